@@ -135,7 +135,7 @@ idle: build ## Measure memory and startup time of an idle member with ten databa
 # of every library. The whole workspace is built, so that all benchmarks use the same features.
 # Dependencies are the same as for `make test`, so RocksDB is not compiled again.
 bench: needs-build ## Benchmark replica sets and etcd for twelve minutes: BENCH='short protocols' OUT=bench-out
-	@scripts/need.sh etcd
+	@scripts/need.sh etcd $(if $(filter queries,$(BENCH)),sql)
 	$(CARGO) build --locked --workspace --bins --test released_data --features "$(BENCH_FEATURES)" \
 		--config profile.dev.package.coffer-cluster-tests.opt-level=2
 	@scripts/install-programs.sh "$(CARGO_TARGET_DIR)/debug" bin cofferd coffer coffer-bench

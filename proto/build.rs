@@ -2,7 +2,7 @@
 
 use std::{env, error::Error, fs, path::PathBuf};
 
-const FILES: [&str; 11] = [
+const FILES: [&str; 12] = [
     "coffer/v1/documents.proto",
     "coffer/v1/admin.proto",
     "coffer/v1/key_admin.proto",
@@ -11,6 +11,7 @@ const FILES: [&str; 11] = [
     "coffer/internal/v1/raft.proto",
     "coffer/internal/v1/members.proto",
     "coffer/internal/v1/record.proto",
+    "coffer/internal/v1/log.proto",
     "coffer/internal/v1/users.proto",
     "coffer/internal/v1/archive.proto",
     "coffer/internal/v1/backup.proto",

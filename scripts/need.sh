@@ -2,7 +2,7 @@
 # Checks and installs system dependencies: need.sh DEPENDENCY...
 #
 # As root on a machine with apt-get, installs missing Debian packages. Otherwise lists the packages and fails.
-# Dependencies: rust, cxx, libclang, python, node, openssl, curl, chromium, iso-codes, etcd, cargo-deb.
+# Dependencies: rust, cxx, libclang, python, node, openssl, curl, chromium, iso-codes, etcd, sql, cargo-deb.
 set -eu
 
 can_install() { [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null; }
@@ -104,6 +104,12 @@ need_chromium() {
 need_etcd() {
     if command -v etcd >/dev/null; then return; fi
     missing "etcd for benchmarks" etcd-server etcd etcd "brew install etcd"
+}
+
+need_sql() {
+    command -v sqlite3 >/dev/null || missing "SQLite for benchmarks" sqlite3 sqlite sqlite "brew install sqlite"
+    if command -v initdb >/dev/null || compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null; then return; fi
+    missing "PostgreSQL for benchmarks" postgresql postgresql-server postgresql "brew install postgresql"
 }
 
 # In a directory of its own, so that it doesn't replace another installed version.

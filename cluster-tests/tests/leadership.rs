@@ -216,3 +216,23 @@ async fn a_frozen_leader_answers_no_stale_read() -> anyhow::Result<()> {
     invariants::hashes_agree(&mut cluster, "db", SOON).await?;
     cluster.finish()
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_whose_process_has_died_is_replaced_before_the_election_timeout() -> anyhow::Result<()> {
+    let builder = ClusterBuilder::new("early-election").settings(|settings| {
+        settings.text("raft.election_timeout", "8s");
+    });
+    let mut cluster = builder.start().await?;
+    let documents = cluster.client()?.database("db").collection("c");
+    documents.insert_one(doc! { "_id": 1 }).await?;
+    let leader = cluster.leader().await?;
+    cluster.member_mut(leader).kill();
+    let killed = Instant::now();
+    documents.insert_one(doc! { "_id": 2 }).await?;
+    let took = killed.elapsed();
+    // Not within the lease, which is half of the timeout.
+    ensure!((Duration::from_secs(3)..Duration::from_secs(7)).contains(&took), "it took {took:?}");
+    cluster.member_mut(leader).start()?;
+    cluster.wait_serving(SOON).await?;
+    cluster.finish()
+}

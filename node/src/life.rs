@@ -439,7 +439,7 @@ mod tests {
         let cmk = admin.create(&Region::parse("eu-central-1").unwrap(), false).unwrap();
         let config = lonely(dir.path(), cmk.to_string());
         // The log is opened after unsealing; then the peers are asked.
-        let log = dir.path().join("data/raft/CURRENT");
+        let log = dir.path().join("data/raft/segment-00000001.log");
         ends_by_revocation(config, (admin, cmk), || log.exists()).await;
     }
 

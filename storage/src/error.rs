@@ -95,6 +95,12 @@ impl StorageError {
         }
     }
 
+    /// The copy of `instance` was read back, and is not what was written.
+    pub(crate) fn copy_differs(instance: &str) -> Self {
+        let why = "the copy differs from the original: the disk or the memory is failing";
+        Self::io(format!("copy {instance}"), io::Error::other(why))
+    }
+
     /// Wraps an error of an operation on a file or directory.
     pub fn io(what: impl Into<String>, source: io::Error) -> Self {
         Self::Io { what: what.into(), source }

@@ -14,15 +14,15 @@ use std::{
 use coffer_keyring::planted;
 use futures::{Stream, StreamExt};
 use openraft::{
-    EntryPayload, OptionalSend, RaftSnapshotBuilder,
-    storage::{EntryResponder, RaftStateMachine},
+    OptionalSend, RaftSnapshotBuilder,
+    storage::{ApplyResponder, EntryResponder, RaftStateMachine},
 };
 
 use crate::{
     blocking::blocking,
-    engine::Engine,
+    engine::{Committed, Engine},
     error::StorageError,
-    raft_types::{Entry, LogId, Outcome, SnapshotMeta, StoredMembership, TypeConfig},
+    raft_types::{LogId, SnapshotMeta, StoredMembership, TypeConfig},
     snapshot::{PinnedView, Snapshot, SnapshotSource},
     write_stages::Stage,
 };
@@ -31,10 +31,13 @@ use crate::{
 pub type Raft = openraft::Raft<TypeConfig, StateMachine>;
 
 /// Entries taken from openraft at a time.
-const MOST_AT_ONCE: usize = 64;
+const MOST_AT_ONCE: usize = 100;
 
 /// Bytes of inserts that are applied without a blocking thread: about a millisecond.
 const SHORT_BYTES: usize = 128 << 10;
+
+/// An entry, and on its leader the way to its caller.
+type Ready = (Committed, Option<ApplyResponder<TypeConfig>>);
 
 /// openraft's handle for the engine.
 pub struct StateMachine {
@@ -51,27 +54,27 @@ impl StateMachine {
     fn apply_before(
         &self,
         end: u64,
-        entries: &mut Peekable<impl Iterator<Item = EntryResponder<TypeConfig>>>,
+        entries: &mut Peekable<impl Iterator<Item = Ready>>,
     ) -> Result<(), StorageError> {
-        while let Some((entry, responder)) = entries.next_if(|(entry, _)| entry.log_id.index < end) {
-            let outcome = self.apply_one(&entry)?;
+        let (began, mut count) = (Instant::now(), 0);
+        let flushed = std::iter::from_fn(|| entries.next_if(|(entry, _)| entry.log_id.index < end));
+        let applied = self.engine.apply_all(flushed, |responder, outcome| {
+            count += 1;
             if let Some(responder) = responder {
                 responder.send(outcome);
             }
+        });
+        if let Err(error) = &applied
+            && !self.engine.is_closed()
+        {
+            // openraft stops; the process is informed too, with the reason.
+            let first = self.engine.applied().map_or(0, |id| id.index + 1);
+            self.engine.log.fail(&format!("apply entry {first}: {error}"));
         }
-        Ok(())
-    }
-
-    fn apply_one(&self, entry: &Entry) -> Result<Outcome, StorageError> {
-        let began = Instant::now();
-        let outcome = self.engine.apply(entry).inspect_err(|error| {
-            if !self.engine.is_closed() {
-                // openraft stops; the process is informed too, with the reason.
-                self.engine.log.fail(&format!("apply entry {}: {error}", entry.log_id.index));
-            }
-        })?;
-        self.engine.log.stages().record(Stage::Engine, began.elapsed());
-        Ok(outcome)
+        if let Some(each) = began.elapsed().checked_div(count) {
+            self.engine.log.stages().record_many(Stage::Engine, each, count as usize);
+        }
+        applied
     }
 
     /// A view of the current state, labelled with its log id.
@@ -96,7 +99,10 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     {
         let mut groups = entries.ready_chunks(MOST_AT_ONCE);
         while let Some(group) = groups.next().await {
-            let group: Vec<_> = group.into_iter().collect::<Result<_, _>>()?;
+            let group = group
+                .into_iter()
+                .map(|item| item.map(|(entry, responder)| (Committed::new(&entry), responder)));
+            let group: Vec<Ready> = group.collect::<Result<_, _>>()?;
             let is_short = is_short(&group);
             let mut group = group.into_iter().peekable();
             while let Some((first, _)) = group.peek() {
@@ -164,15 +170,9 @@ impl RaftSnapshotBuilder<TypeConfig> for ViewBuilder {
 }
 
 /// Whether all entries are inserts of a few documents.
-fn is_short(entries: &[EntryResponder<TypeConfig>]) -> bool {
-    let mut bytes = 0;
-    entries.iter().all(|(entry, _)| match &entry.payload {
-        EntryPayload::Normal(proposal) => {
-            bytes += proposal.bytes().len();
-            bytes <= SHORT_BYTES && proposal.is_insert()
-        }
-        EntryPayload::Blank | EntryPayload::Membership(_) => false,
-    })
+fn is_short(entries: &[Ready]) -> bool {
+    entries.iter().all(|(entry, _)| entry.is_insert())
+        && entries.iter().map(|(entry, _)| entry.bytes).sum::<usize>() <= SHORT_BYTES
 }
 
 /// Makes openraft purge the log up to `target`. Returns false if the state machine is too busy: retry later.

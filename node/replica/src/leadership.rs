@@ -30,11 +30,12 @@ pub fn majority_silence(metrics: &RaftMetrics<TypeConfig>) -> Option<std::time::
 
 /// Spares a member that does not lead the work of checking what it will refuse. Raft itself decides in the end.
 pub fn refuse_unless_leader(raft: &Raft) -> Result<(), ServiceError> {
-    let metrics = raft.metrics().borrow_watched().clone();
+    let metrics = raft.metrics();
+    let metrics = metrics.borrow_watched();
     if leads(&metrics) {
         return Ok(());
     }
-    Err(ServiceError::NotLeader(LeaderHint::from(&metrics)))
+    Err(ServiceError::NotLeader(LeaderHint::from(&*metrics)))
 }
 
 /// Waits until this member, as leader, has applied all that was acknowledged before the call.

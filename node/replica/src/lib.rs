@@ -9,6 +9,7 @@
 
 mod channels;
 mod condition;
+mod early_election;
 mod error;
 mod failed_validation;
 mod freshness;
@@ -19,6 +20,7 @@ mod log_clock;
 mod member;
 pub mod membership;
 mod peer_calls;
+mod proposal_queue;
 mod propose;
 mod refusal;
 mod set_up;
@@ -31,6 +33,7 @@ pub mod transport;
 mod validation_warnings;
 
 pub use condition::{Concern, Condition, MemberState, NotServing};
+pub use early_election::elect_early;
 pub use error::{LeaderHint, ServiceError, Uncertainty};
 pub use freshness::Freshness;
 pub use gate::{Gate, GivenUp, Place, QUEUE_REFUSED, blocking, queue_refused};

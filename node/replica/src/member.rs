@@ -16,7 +16,7 @@ use coffer_proto::internal::v1 as pb;
 use coffer_storage::raft::{Raft, wire};
 use coffer_storage::{Engine, FEATURE, LogStore};
 use coffer_tls::MemberTls;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 use tonic::transport::Channel;
 
@@ -24,6 +24,7 @@ use crate::channels::PeerChannels;
 use crate::condition::{Concern, Concerns, Condition, MemberState, NotServing};
 use crate::freshness::Freshness;
 use crate::log_clock::LogClock;
+use crate::proposal_queue::ProposalQueue;
 
 /// A member: shared by the boot, the services and the health loop.
 pub struct Member {
@@ -43,6 +44,7 @@ pub struct Member {
     routes: OnceLock<BTreeMap<u64, String>>,
     peer_channels: PeerChannels,
     freshness: Freshness,
+    stream_ended: Notify,
     peer_tls: OnceLock<Arc<MemberTls>>,
 }
 
@@ -67,6 +69,7 @@ impl Member {
             routes: OnceLock::new(),
             peer_channels: PeerChannels::default(),
             freshness: Freshness::default(),
+            stream_ended: Notify::new(),
             peer_tls: OnceLock::new(),
         })
     }
@@ -79,6 +82,11 @@ impl Member {
     /// How much it takes on at once.
     pub fn limits(&self) -> &Limits {
         &self.limits
+    }
+
+    /// Notified when a leader's stream to this member has ended.
+    pub(crate) fn stream_ended(&self) -> &Notify {
+        &self.stream_ended
     }
 
     /// How long the process runs.
@@ -389,6 +397,21 @@ pub struct Serving {
     pub log_clock: LogClock,
     /// The start of Raft.
     pub since: Instant,
+    pub(crate) proposals: ProposalQueue,
+}
+
+impl Serving {
+    /// For a Raft that starts now.
+    pub fn new(
+        raft: Raft,
+        engine: Arc<Engine>,
+        log: LogStore,
+        keyring: Keyring,
+        log_clock: LogClock,
+    ) -> Self {
+        let proposals = ProposalQueue::start(raft.clone());
+        Self { raft, engine, log, keyring, log_clock, since: Instant::now(), proposals }
+    }
 }
 
 /// What this member remembers of another one.

@@ -20,6 +20,7 @@ use tokio::time::timeout_at;
 
 use crate::error::{LeaderHint, ServiceError, Uncertainty};
 use crate::member::Serving;
+use crate::proposal_queue::Queued;
 use crate::refusal::{Refusal, RefusalKind};
 use crate::time::{Deadline, now_ms};
 use crate::validation_warnings::warned;
@@ -296,11 +297,7 @@ async fn submit(serving: &Serving, command: &Command, term: Option<u64>) -> Opti
     let proposal = Proposal::new(command);
     let trace = serving.log.trace_write();
     let (responder, answer) = WriteAnswer::new(trace.clone());
-    let write = serving.raft.write(proposal.traced(trace)).responder(responder);
-    match term {
-        Some(term) => write.with_leader(term).await.ok()?,
-        None => write.await.ok()?,
-    }
+    serving.proposals.push(Queued { proposal: proposal.traced(trace), responder, term }).await?;
     Some(answer)
 }
 

@@ -2,10 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Instant;
 
 use coffer_keyring::Keyring;
-use coffer_replica::{LogClock, Member, Serving, set_up_raft};
+use coffer_replica::{LogClock, Member, Serving, elect_early, set_up_raft};
 use coffer_storage::raft::{Raft, restores_leader};
 use coffer_storage::{Engine, LogStore};
 use openraft::{BasicNode, Config, SnapshotPolicy};
@@ -60,10 +59,10 @@ pub(crate) async fn build(
 }
 
 /// Services are ready before Raft starts, so that vote requests can be answered.
-pub(crate) fn run(member: &Member, raft: &Raft, engine: Arc<Engine>, log: LogStore, keyring: Keyring) {
+pub(crate) fn run(member: &Arc<Member>, raft: &Raft, engine: Arc<Engine>, log: LogStore, keyring: Keyring) {
     raft.run();
-    let (log_clock, since) = (LogClock::default(), Instant::now());
-    member.serve(Serving { raft: raft.clone(), engine, log, keyring, log_clock, since });
+    tokio::spawn(elect_early(member.clone(), raft.clone()));
+    member.serve(Serving::new(raft.clone(), engine, log, keyring, LogClock::default()));
 }
 
 /// Starts the replica set from the configured members.

@@ -333,8 +333,7 @@ impl TestMember {
         raft.run();
         let checkpointer = Checkpointer::spawn(engine.clone(), log.clone(), raft.clone());
         let log_clock = LogClock::with_wall(move || wall_ms.load(Ordering::Relaxed));
-        let since = std::time::Instant::now();
-        member.serve(Serving { raft, engine, log, keyring, log_clock, since });
+        member.serve(Serving::new(raft, engine, log, keyring, log_clock));
         if let Some(encryption) = encryption {
             let seed = config::Config { encryption, ..config::Config::default() }.key_settings();
             tokio::spawn(settings::follow(keys.clone(), seed));

@@ -115,7 +115,7 @@ fn encryption_is_not_switched_by_the_configuration_alone() {
 
 #[test]
 fn a_member_that_ran_does_not_start_without_its_log() {
-    for lost in ["raft", "raft/CURRENT"] {
+    for lost in ["raft", "raft/segment-00000001.log"] {
         let member = stopped();
         let lost = member.data_dir().join(lost);
         if lost.is_dir() {

@@ -88,7 +88,7 @@ impl Checkpointer {
     async fn tick(&mut self) -> Result<(), StorageError> {
         let options = &self.engine.options;
         let checkpoint_end = self.checkpoint_end();
-        let unflushed = self.log.bytes_from(checkpoint_end)?;
+        let unflushed = self.log.bytes_from(checkpoint_end);
         let too_long = self.log.bytes() > options.max_log_bytes;
         if unflushed == 0 {
             self.clean = Instant::now();
@@ -123,8 +123,8 @@ impl Checkpointer {
 
     async fn purge(&self) -> Result<(), StorageError> {
         let keep = self.engine.options.max_log_bytes / 4 * 3;
-        let limit = self.purge_limit().min(self.engine.held_from()?);
-        let Some(target) = self.log.purge_target(keep, limit)? else { return Ok(()) };
+        let limit = self.purge_limit().min(self.engine.held_from());
+        let Some(target) = self.log.purge_target(keep, limit) else { return Ok(()) };
         if !purge(&self.raft, target).await? {
             return Ok(());
         }

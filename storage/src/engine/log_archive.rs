@@ -30,17 +30,17 @@ impl Engine {
     }
 
     /// The first entry that must not be purged.
-    pub(crate) fn held_from(&self) -> Result<u64, StorageError> {
+    pub(crate) fn held_from(&self) -> u64 {
         let Some(LogHold { from, max_bytes }) = *self.log_hold.lock().unwrap_or_else(PoisonError::into_inner)
         else {
-            return Ok(u64::MAX);
+            return u64::MAX;
         };
-        let held = self.log.bytes_from(from)?;
+        let held = self.log.bytes_from(from);
         let is_short_of_space = || {
             held > self.options.max_log_bytes
                 && self.options.disk.free_space(&self.options.data_dir).is_ok_and(|free| free < KEPT_FREE)
         };
-        Ok(if held > max_bytes || is_short_of_space() { u64::MAX } else { from })
+        if held > max_bytes || is_short_of_space() { u64::MAX } else { from }
     }
 
     /// Applied entries from `start` on, up to about `budget` bytes; `None` if the log no longer has the first. Blocks.

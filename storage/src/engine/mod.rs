@@ -24,6 +24,7 @@ mod spill;
 mod system_kind;
 mod system_record;
 
+pub(crate) use apply::Committed;
 pub use apply::{check_delete, check_update};
 pub use cancel::Cancel;
 pub use database_slot::{DatabaseSlot, LatePin};

@@ -14,13 +14,13 @@ use coffer_proto::internal::v1::{CheckpointRecord, DatabaseRecord, RecordStoredM
 use openraft::EntryPayload;
 use rocksdb::{Direction, IteratorMode};
 
-use super::{ADMIN, DatabaseSlot, Engine, apply::database_of, database_dir};
+use super::{ADMIN, Committed, DatabaseSlot, Engine, apply::database_of, database_dir};
 use crate::{
     LogStore, StorageOptions,
     error::StorageError,
     instance::{
         DatabaseInstance, Key,
-        opener::{instance_name, remove_tree},
+        opener::{instance_name, list, remove_tree},
     },
     raft_types::{LogId, StoredMembership, wire},
 };
@@ -40,7 +40,7 @@ impl Engine {
     ) -> Result<Arc<Self>, StorageError> {
         let engine = Arc::new(Self::new(options, keyring, log));
         let generation = keyring.generation().0;
-        let checkpoint = log.checkpoint(generation)?.unwrap_or_default();
+        let checkpoint = log.checkpoint(generation).unwrap_or_default();
         engine.spill.clear()?;
         engine.remove_leftovers(generation)?;
         engine.open_all(&checkpoint)?;
@@ -181,13 +181,12 @@ impl Engine {
         let mut next = start;
         while next < end {
             let entries = self.log.read_entries(next, end, REPLAY_BUDGET)?;
-            for entry in &entries {
-                // Planted: entries committed before the start count as applied.
-                if planted!(ApplySkippedAfterRestart) {
-                    self.set_applied(Some(entry.log_id), None);
-                    continue;
+            // Planted: entries committed before the start count as applied.
+            match planted!(ApplySkippedAfterRestart) {
+                true => self.set_applied(entries.last().map(|entry| entry.log_id), None),
+                false => {
+                    self.apply_all(entries.iter().map(|entry| (Committed::new(entry), ())), |(), _| ())?
                 }
-                self.apply(entry)?;
             }
             next += entries.len() as u64;
         }
@@ -221,12 +220,4 @@ pub fn catalog_entry(admin: &DatabaseInstance, bytes: &[u8]) -> Result<(String, 
     let record: DatabaseRecord = wire::decode("database record", bytes, |r: &DatabaseRecord| r.format)
         .map_err(|error| admin.record(error))?;
     Ok((record.name, DatabaseId(record.id)))
-}
-
-fn list(disk: &dyn coffer_disk::Disk, dir: &std::path::Path) -> Result<Vec<String>, StorageError> {
-    match disk.list(dir) {
-        Ok(names) => Ok(names.into_iter().map(|name| name.to_string_lossy().into_owned()).collect()),
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(Vec::new()),
-        Err(error) => Err(StorageError::io(format!("list {}", dir.display()), error)),
-    }
 }

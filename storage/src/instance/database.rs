@@ -213,13 +213,23 @@ impl DatabaseInstance {
     /// # Errors
     /// The record is unreadable.
     pub fn retry_record(&self, session: &[u8]) -> Result<Option<RetryRecord>, StorageError> {
-        if let Some(record) = self.sessions().get(session) {
+        if let Some(record) = self.recent_session(session) {
             return Ok(Some(record));
         }
-        let Some(bytes) = self.get(&Key::session(session))? else { return Ok(None) };
-        wire::decode("retry record", &bytes, |r: &RetryRecord| r.format)
-            .map(Some)
-            .map_err(|error| self.record(error))
+        self.get(&Key::session(session))?.map(|bytes| self.decode_session(&bytes)).transpose()
+    }
+
+    /// The same if it is cached.
+    pub fn recent_session(&self, session: &[u8]) -> Option<RetryRecord> {
+        self.sessions().get(session)
+    }
+
+    /// Decodes a retry record of this instance.
+    ///
+    /// # Errors
+    /// The record is unreadable.
+    pub fn decode_session(&self, bytes: &[u8]) -> Result<RetryRecord, StorageError> {
+        wire::decode("retry record", bytes, |r: &RetryRecord| r.format).map_err(|error| self.record(error))
     }
 
     /// Updates the cached record of a session; `None` if it was deleted.

@@ -19,7 +19,7 @@ use crate::{
 /// The purpose of an instance, which determines how it writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OpenKind {
-    /// The Raft log: written through a WAL that is manually flushed and synced, once per group.
+    /// A Raft log of the first format, with a WAL: opened only to move it into segments.
     Log,
     /// A database: no WAL, because the Raft log is its WAL.
     Database,
@@ -33,26 +33,6 @@ pub struct Opener {
     background_threads: i32,
     encryption: bool,
 }
-
-/// Log entries are read few times, in order, and soon purged: the memtable is as large as a WAL that can be replayed
-/// quickly.
-const LOG_MEMTABLE_BYTES: usize = 32 << 20;
-
-/// Memtables of a log: appends continue in the next one while others wait to be flushed, possibly after those of
-/// databases. RocksDB's default of two would block them.
-const LOG_MEMTABLES: i32 = 4;
-
-/// Appends are buffered up to this size until the next sync; beyond it, they are written to the file immediately. After
-/// a full memtable, this is a new WAL, which can't be written before the previous one is synced, so an append would
-/// wait for a slow disk.
-const LOG_BUFFER_BYTES: u64 = 16 << 20;
-
-/// Number of files of a log that are merged at a time. Merges rewrite entries that will be purged unread, so they are
-/// rare and include many files. The next one removes purged entries from disk.
-const LOG_MERGE_FILES: i32 = 16;
-
-/// The log has one level of merged files: a second one would write everything once more.
-const LOG_LEVEL_BYTES: u64 = 8 << 30;
 
 /// RocksDB flushes a database itself only beyond this size; normally, the checkpointer does.
 const DATABASE_MEMTABLE_BYTES: usize = 64 << 20;
@@ -129,16 +109,7 @@ impl Opener {
         options.set_max_manifest_file_size(MANIFEST_BYTES);
         match kind {
             OpenKind::Log => {
-                options.set_write_buffer_size(LOG_MEMTABLE_BYTES);
-                options.set_max_write_buffer_number(LOG_MEMTABLES);
-                options.set_manual_wal_flush(true);
-                options.set_writable_file_max_buffer_size(LOG_BUFFER_BYTES);
-                options.set_level_zero_file_num_compaction_trigger(LOG_MERGE_FILES);
-                options.set_level_zero_slowdown_writes_trigger(3 * LOG_MERGE_FILES);
-                options.set_level_zero_stop_writes_trigger(4 * LOG_MERGE_FILES);
-                options.set_max_bytes_for_level_base(LOG_LEVEL_BYTES);
-                // Entries are read at most once and soon purged, so compression isn't worth its time.
-                options.set_compression_type(DBCompressionType::None);
+                options.set_disable_auto_compactions(true);
                 sealed_fs::harden_options(&mut options);
             }
             OpenKind::Database => {
@@ -207,11 +178,7 @@ impl Opener {
 
     /// The files in a directory with this suffix; none if the directory does not exist.
     fn files(&self, dir: &Path, extension: &str) -> Result<Vec<PathBuf>, StorageError> {
-        let names = match self.disk.list(dir) {
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
-            names => names.map_err(|error| StorageError::io(format!("list {}", dir.display()), error))?,
-        };
-        let paths = names.into_iter().map(|name| dir.join(name));
+        let paths = list(&*self.disk, dir)?.into_iter().map(|name| dir.join(name));
         Ok(paths.filter(|path| path.extension().is_some_and(|found| found == extension)).collect())
     }
 }
@@ -223,6 +190,18 @@ pub fn instance_name(dir: &Path) -> String {
         [last, ..] if last == "raft" || last.starts_with("raft-") => "raft".to_owned(),
         [last, parent, ..] => format!("data/{parent}/{last}"),
         _ => dir.display().to_string(),
+    }
+}
+
+/// The names in a directory; none if it does not exist.
+///
+/// # Errors
+/// The disk fails.
+pub fn list(disk: &dyn Disk, dir: &Path) -> Result<Vec<String>, StorageError> {
+    match disk.list(dir) {
+        Ok(names) => Ok(names.into_iter().map(|name| name.to_string_lossy().into_owned()).collect()),
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(Vec::new()),
+        Err(error) => Err(StorageError::io(format!("list {}", dir.display()), error)),
     }
 }
 

@@ -1,7 +1,7 @@
 //! Caches the newest records of busy sessions. Every write reads its session's record, and RocksDB needs more time to
 //! find the last of many versions than to write the next one.
 //!
-//! Invariant: the cache matches the instance.
+//! Invariant: the cache matches the instance with the commands that are about to be written to it.
 
 use std::collections::BTreeMap;
 

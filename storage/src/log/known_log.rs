@@ -1,21 +1,29 @@
-//! The state of the log instance, and how to read it.
+//! The log as its users see it: with the changes that wait for the writer.
 
-use std::ops::{Bound, RangeBounds};
-
-use coffer_proto::internal::v1::{
-    CheckpointRecord, PeerRecord, RecordStoredMembership, StoredLogId, StoredVote,
+use std::{
+    collections::BTreeMap,
+    ops::{Bound, RangeBounds},
+    sync::Arc,
 };
-use prost::Message;
-use rocksdb::{DB, IteratorMode, WriteBatch};
 
-use super::{LogKey, durability::Durability, recent::Recent};
+use coffer_proto::internal::v1::{CheckpointRecord, LogState, MovedRuns, log_record::Change};
+
+use super::{durability::Durability, recent::Recent, recovery::unreadable, stored};
 use crate::{
     error::StorageError,
     raft_types::{LogId, StoredMembership, Vote, wire},
+    sealed_fs::Segment,
 };
 
-/// The name of the log instance in messages.
-const INSTANCE: &str = "raft";
+/// What the writer does, in order.
+#[expect(clippy::large_enum_variant, reason = "nearly all are records")]
+pub(super) enum Work {
+    Record(Change),
+    /// Starts a new segment, unless the newest has this number or a higher one.
+    RollBefore(u64),
+    /// Replaces a segment by its durable copy.
+    Adopt(MovedRuns, Arc<Segment>),
+}
 
 /// The in-memory state of the log; its mutex also orders writes.
 pub(super) struct KnownLog {
@@ -26,12 +34,11 @@ pub(super) struct KnownLog {
     pub(super) confirmed: Option<(u64, Vote)>,
     pub(super) committed: Option<LogId>,
     pub(super) purged: Option<LogId>,
-    pub(super) purged_total: u64,
     /// Index of the first entry in the log, or of the next one if it is empty.
     pub(super) first: u64,
     pub(super) last: Option<LogId>,
-    /// Total size of all entries ever written, including the last.
-    pub(super) total: u64,
+    /// By the generation of the databases.
+    pub(super) checkpoints: BTreeMap<u64, CheckpointRecord>,
     /// One more than the index that is in database files according to the checkpoint record.
     pub(super) checkpoint_end: u64,
     /// One more than the index up to which drops of databases are shredded.
@@ -40,44 +47,53 @@ pub(super) struct KnownLog {
     pub(super) durability: Durability,
     /// The end of the log, cached for sending and applying.
     pub(super) recent: Recent,
+    /// What the writer has not taken yet.
+    pub(super) work: Vec<Work>,
+    /// Bytes of the entries among it.
+    pub(super) waiting_bytes: u64,
 }
 
 impl KnownLog {
-    pub(super) fn read(db: &DB, generation: u64) -> Result<Self, StorageError> {
-        let vote = read(db, LogKey::VOTE, "vote", |r: &StoredVote| r.format)?
-            .and_then(|record| record.vote)
-            .map(|vote| wire::vote_from_pb(&vote));
-        let purged = read_log_id(db, LogKey::PURGED)?;
-        let purged_total = db
-            .get(LogKey::PURGED_TOTAL)
-            .map_err(engine)?
-            .and_then(|bytes| bytes.try_into().ok())
-            .map_or(0, u64::from_be_bytes);
-        let membership = read(db, LogKey::MEMBERSHIP, "membership", |r: &RecordStoredMembership| r.format)?
-            .map(|record| wire::stored_membership_from_pb(&record))
-            .transpose()
-            .map_err(record)?;
-        let checkpoint_end =
-            read(db, &LogKey::checkpoint(generation), "checkpoint", |r: &CheckpointRecord| r.format)?
-                .and_then(|record| record.through)
-                .map_or(0, |id| id.index + 1);
-        let first = read_first(db, end(purged))?.unwrap_or(end(purged));
-        let (last, total) = read_last(db)?.map_or((purged, purged_total), |(id, total)| (Some(id), total));
+    pub(super) fn new(state: &LogState, generation: u64) -> Result<Self, StorageError> {
+        let log_id = |id: Option<_>| id.as_ref().map(wire::log_id_from_pb);
+        let checkpoints: BTreeMap<_, _> = state
+            .checkpoints
+            .iter()
+            .map(|checkpoint| (checkpoint.generation, checkpoint.record.clone().unwrap_or_default()))
+            .collect();
+        let membership = state.membership.as_ref().map(wire::stored_membership_from_pb);
         Ok(Self {
-            vote,
+            vote: state.vote.as_ref().map(wire::vote_from_pb),
             confirmed: None,
-            committed: read_log_id(db, LogKey::COMMITTED)?,
-            purged,
-            purged_total,
-            first,
-            last,
-            total,
-            checkpoint_end,
-            shredded_end: end(read_log_id(db, LogKey::SHREDDED)?),
-            membership,
-            durability: Durability::new(last),
+            committed: log_id(state.committed),
+            purged: log_id(state.purged),
+            first: state.first,
+            last: log_id(state.last),
+            checkpoint_end: stored::end(checkpoints.get(&generation).and_then(|record| record.through)),
+            checkpoints,
+            shredded_end: state.shredded_end,
+            membership: membership.transpose().map_err(unreadable)?,
+            durability: Durability::new(log_id(state.last)),
             recent: Recent::default(),
+            work: Vec::new(),
+            waiting_bytes: 0,
         })
+    }
+
+    /// Queues a record, which is durable after the next sync.
+    pub(super) fn record(&mut self, change: Change) {
+        self.push(Work::Record(change));
+    }
+
+    pub(super) fn push(&mut self, work: Work) {
+        self.work.push(work);
+    }
+
+    /// Removes all entries, and continues after `last`.
+    pub(super) fn jump(&mut self, last: LogId) {
+        self.recent.clear();
+        (self.purged, self.last, self.first) = (Some(last), Some(last), last.index + 1);
+        self.durability.jumped(last);
     }
 
     /// The part of `range` that the log contains, as a half-open range.
@@ -99,63 +115,4 @@ impl KnownLog {
 /// One more than the index; 0 for none.
 pub(super) fn end(id: Option<LogId>) -> u64 {
     id.map_or(0, |id| id.index + 1)
-}
-
-pub(super) fn put_purged(batch: &mut WriteBatch, id: &LogId, total: u64) {
-    let record = StoredLogId { format: wire::FORMAT, log_id: Some(wire::log_id_to_pb(id)) };
-    batch.put(LogKey::PURGED, record.encode_to_vec());
-    batch.put(LogKey::PURGED_TOTAL, total.to_be_bytes());
-}
-
-pub(super) fn read<M: Message + Default>(
-    db: &DB,
-    key: &[u8],
-    what: &'static str,
-    format: impl Fn(&M) -> u32,
-) -> Result<Option<M>, StorageError> {
-    let Some(bytes) = db.get(key).map_err(engine)? else { return Ok(None) };
-    wire::decode(what, &bytes, format).map(Some).map_err(record)
-}
-
-pub(super) fn read_log_id(db: &DB, key: &[u8]) -> Result<Option<LogId>, StorageError> {
-    let stored = read(db, key, "log id", |r: &StoredLogId| r.format)?;
-    Ok(stored.and_then(|stored| stored.log_id).map(|id| wire::log_id_from_pb(&id)))
-}
-
-/// Not from 0, because that would scan the range deletions of all purges.
-pub(super) fn read_first(db: &DB, from: u64) -> Result<Option<u64>, StorageError> {
-    let mut iterator = db.raw_iterator();
-    iterator.seek(LogKey::entry(from));
-    let first = iterator.key().and_then(LogKey::index_of);
-    iterator.status().map_err(engine)?;
-    Ok(first)
-}
-
-pub(super) fn read_last(db: &DB) -> Result<Option<(LogId, u64)>, StorageError> {
-    let mut iterator = db.raw_iterator();
-    iterator.seek_for_prev(LogKey::ENTRIES_END);
-    let found = iterator.item().filter(|(key, _)| LogKey::index_of(key).is_some());
-    let result = found.map(|(_, value)| super::reader::decode(value)).transpose()?;
-    iterator.status().map_err(engine)?;
-    Ok(result.map(|(total, entry)| (entry.log_id, total)))
-}
-
-pub(super) fn read_peers(db: &DB) -> Result<Vec<PeerRecord>, StorageError> {
-    let mut peers = Vec::new();
-    for item in db.iterator(IteratorMode::From(LogKey::PEERS, rocksdb::Direction::Forward)) {
-        let (key, value) = item.map_err(engine)?;
-        if !key.starts_with(LogKey::PEERS) {
-            break;
-        }
-        peers.push(wire::decode("peer record", &value, |r: &PeerRecord| r.format).map_err(record)?);
-    }
-    Ok(peers)
-}
-
-pub(super) fn engine(source: rocksdb::Error) -> StorageError {
-    StorageError::Engine { instance: INSTANCE.to_owned(), source }
-}
-
-pub(super) fn record(source: wire::WireError) -> StorageError {
-    StorageError::Record { instance: INSTANCE.to_owned(), source }
 }

@@ -1,34 +1,46 @@
 //! The Raft log of a member: entries, vote, committed log id, checkpoint record, and records about peers.
 //!
-//! It is one RocksDB instance with a WAL. Writes are readable immediately. One thread syncs the WAL for all writes
-//! since its last sync, and then completes their callbacks in order. `docs/raft-log.md` describes the records.
+//! It is a sequence of records in segment files. Changes are readable immediately. One thread writes and syncs all changes
+//! since its last sync, and then completes their callbacks in order. `docs/raft-log.md` describes the format.
 //!
 //! Invariants
-//! * Votes and entries go to one WAL in openraft's order; a completed callback means that everything up to it is on
+//! * Votes and entries go to one stream in openraft's order; a completed callback means that everything up to it is on
 //!   stable storage.
+//! * An entry stays in memory until it is on stable storage, so reads never depend on the writer.
 //! * The flushed index never includes an entry that was truncated and not written again.
 //! * The range of a read and its entries are determined under one lock, so a truncation comes before or after both.
 //! * openraft's loop waits for the disk only when it grants a new vote.
 //! * Nothing is purged beyond the checkpoint record.
 //! * After the first I/O error, nothing more is written, and `failed` is set: the process must exit.
 
+mod appender;
+mod copy;
+#[cfg(test)]
+mod crash_tests;
+mod directory;
 mod durability;
+#[cfg(test)]
+mod fixture;
 mod known_log;
-mod layout;
+mod migration;
+#[cfg(test)]
+mod migration_tests;
 mod peer_memory;
 mod raft_storage;
 #[cfg(test)]
 mod read_tests;
 mod reader;
 mod recent;
+mod recovery;
 mod rewrite;
 mod shared_feature;
 mod shared_log;
 mod store;
+mod stored;
 mod sync_thread;
 mod went_back;
 
-pub use layout::LogKey;
+pub(crate) use directory::LogDirectory;
 pub use peer_memory::PeerMemory;
 pub use store::LogStore;
 pub use went_back::went_back;

@@ -6,7 +6,6 @@ use std::{
 };
 
 use coffer_proto::internal::v1::{PeerRecord, PeerStamp};
-use prost::Message;
 
 use super::went_back::{log_order, vote_order};
 use crate::raft_types::wire;
@@ -92,22 +91,21 @@ impl PeerMemory {
     }
 
     /// Takes the changes since the last call, as records to write.
-    pub(super) fn take_changed(&self) -> Vec<(u64, Vec<u8>)> {
+    pub(super) fn take_changed(&self) -> Vec<PeerRecord> {
         let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let changed = std::mem::take(&mut state.changed);
         changed
             .into_iter()
             .filter_map(|member| {
                 let stamp = state.stamps.get(&member)?;
-                let record = PeerRecord {
+                Some(PeerRecord {
                     format: wire::FORMAT,
                     member_id: member,
                     incarnation: stamp.incarnation,
                     vote: stamp.vote,
                     flushed: stamp.flushed,
                     feature: stamp.feature,
-                };
-                Some((member, record.encode_to_vec()))
+                })
             })
             .collect()
     }
@@ -208,9 +206,7 @@ mod tests {
     fn records_come_back() {
         let memory = PeerMemory::default();
         memory.note(2, &stamp(3, 5, 10));
-        let records = memory.take_changed();
-        let back =
-            PeerMemory::new(records.iter().map(|(_, bytes)| PeerRecord::decode(bytes.as_slice()).unwrap()));
+        let back = PeerMemory::new(memory.take_changed());
         assert_eq!(back.recall(2), Some(stamp(3, 5, 10)));
     }
 }

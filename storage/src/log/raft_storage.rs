@@ -3,24 +3,25 @@
 use std::{io, time::Instant};
 
 use coffer_keyring::planted;
-use coffer_proto::internal::v1::{StoredLogId, StoredVote};
+use coffer_proto::internal::v1::{StoredEntry, Truncation, log_record::Change};
 use openraft::{
     EntryPayload, LogState, OptionalSend, RaftLogReader,
-    entry::RaftEntry,
     storage::{IOFlushed, RaftLogStorage},
 };
 use prost::Message;
-use rocksdb::WriteBatch;
 
 use super::{
-    LogKey, LogStore,
-    known_log::{end, put_purged},
+    LogStore,
+    known_log::{Work, end},
     sync_thread::Waiter,
 };
 use crate::{
     raft_types::{Entry, LogId, TypeConfig, Vote, wire},
     write_stages::Stage,
 };
+
+/// Beyond this size of entries that wait for the disk, appends wait too. It is more than a leader admits or sends at once.
+const MOST_WAITING_BYTES: u64 = 128 << 20;
 
 impl RaftLogStorage<TypeConfig> for LogStore {
     type LogReader = Self;
@@ -35,10 +36,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
-        let record = StoredVote { format: wire::FORMAT, vote: Some(wire::vote_to_pb(vote)) };
         {
-            let mut state = self.inner.state();
-            self.inner.put(LogKey::VOTE, &record.encode_to_vec())?;
+            let mut state = self.inner.writable()?;
+            state.record(Change::Vote(wire::vote_to_pb(vote)));
             let sequence = state.durability.wrote(None);
             // The vote itself is already durable; only the fact that a majority granted it is new, and this member did
             // not promise that. openraft's loop, which waits here, therefore need not wait for a slow disk while the
@@ -63,10 +63,10 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
         let Some(id) = committed else { return Ok(()) };
-        let record = StoredLogId { format: wire::FORMAT, log_id: Some(wire::log_id_to_pb(&id)) };
-        let mut state = self.inner.state();
+        let mut state = self.inner.writable()?;
         // Not synced, but included in the next group. If it is lost, the next start replays less by itself.
-        self.inner.put(LogKey::COMMITTED, &record.encode_to_vec())?;
+        state.work.pop_if(|last| matches!(last, Work::Record(Change::Committed(_))));
+        state.record(Change::Committed(wire::log_id_to_pb(&id)));
         state.committed = Some(id);
         Ok(())
     }
@@ -80,38 +80,30 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
+        if self.inner.state().waiting_bytes > MOST_WAITING_BYTES {
+            self.synced().await?;
+        }
         let taken = Instant::now();
-        let (mut count, mut traces) = (0, Vec::new());
+        let (mut count, mut bytes, mut traces) = (0, 0, Vec::new());
         {
-            let mut state = self.inner.state();
-            let mut batch = WriteBatch::default();
-            let (mut last, mut total) = (state.last, state.total);
-            let mut appended = Vec::new();
+            let state = &mut *self.inner.writable()?;
             for entry in entries {
-                if last == state.purged {
+                if state.last == state.purged {
                     state.first = entry.log_id.index;
                 }
-                let bytes = wire::encode_entry(&entry);
-                total += bytes.len() as u64;
-                let mut value = Vec::with_capacity(8 + bytes.len());
-                value.extend_from_slice(&total.to_be_bytes());
-                value.extend_from_slice(&bytes);
-                batch.put(LogKey::entry(entry.log_id.index), value);
-                last = Some(entry.log_id());
-                count += 1;
-                appended.push(entry);
-            }
-            self.inner.write(batch)?;
-            for entry in appended {
-                state.recent.push(&entry);
+                state.last = Some(entry.log_id);
+                let stored = wire::entry_to_pb(state.recent.push(&entry));
+                (count, bytes) = (count + 1, bytes + stored.encoded_len() as u64);
+                state.record(Change::Entry(StoredEntry { entry: Some(stored), run_offset: 0 }));
                 if let EntryPayload::Normal(proposal) = entry.payload {
                     traces.extend(proposal.into_trace());
                 }
             }
-            self.inner.stages.appended(count, total - state.total);
-            (state.last, state.total) = (last, total);
-            state.durability.wrote(last);
+            state.waiting_bytes += bytes;
+            state.durability.wrote(state.last);
+            self.inner.appended_end.send_replace(end(state.last));
         }
+        self.inner.stages.appended(count, bytes);
         let written = Instant::now();
         // Before the sync can release them, since later stages are measured from here.
         for trace in traces {
@@ -127,33 +119,37 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn truncate_after(&mut self, last_log_id: Option<LogId>) -> Result<(), io::Error> {
-        if end(last_log_id) >= end(self.last_log_id()) {
+        let mut state = self.inner.writable()?;
+        if end(last_log_id) >= end(state.last) {
             return Ok(());
         }
-        let from = end(last_log_id);
-        let total = match last_log_id {
-            Some(id) if Some(id) != self.purged() => self.total_at(id.index)?,
-            _ => None,
-        };
-        let mut state = self.inner.state();
-        let mut batch = WriteBatch::default();
-        batch.delete_range(LogKey::entry(from).as_slice(), LogKey::ENTRIES_END);
-        self.inner.write(batch)?;
-        state.recent.truncate(from);
-        state.last = last_log_id.or(state.purged);
-        state.total = total.unwrap_or(state.purged_total);
-        let last = state.last;
+        state.record(Change::Truncated(Truncation { last: last_log_id.as_ref().map(wire::log_id_to_pb) }));
+        state.recent.truncate(end(last_log_id));
+        let last = last_log_id.or(state.purged);
+        state.last = last;
         state.durability.truncated(last);
         self.inner.show_flushed(&state);
         Ok(())
     }
 
     async fn purge(&mut self, log_id: LogId) -> Result<(), io::Error> {
-        self.record_purge(log_id)?;
+        let mut state = self.inner.writable()?;
+        if log_id.index >= state.checkpoint_end {
+            let reason = format!(
+                "cannot purge the log up to {}: only entries before {} are in database files",
+                log_id.index, state.checkpoint_end
+            );
+            return Err(io::Error::other(reason));
+        }
+        state.record(Change::Purged(wire::log_id_to_pb(&log_id)));
+        (state.purged, state.first) = (Some(log_id), log_id.index + 1);
+        if end(state.last) <= state.first {
+            state.jump(log_id);
+            self.inner.show_flushed(&state);
+        }
         // openraft's loop waits for this call, and must answer heartbeats. A purge need not be durable when it returns,
-        // since a lost one is repeated. But RocksDB makes the deletion of files durable immediately, so the record of
-        // the purge must be durable before that.
-        self.enqueue(Waiter::Purge(log_id.index))
+        // since a lost one is repeated.
+        self.enqueue(Waiter::Purge)
     }
 }
 
@@ -184,35 +180,5 @@ impl RaftLogReader<TypeConfig> for LogStore {
         // Used to apply entries: they are committed, so nothing removes them while they are read.
         let (start, end) = self.inner.state().part_of(&range);
         super::reader::stream(self.clone(), start, end)
-    }
-}
-
-impl LogStore {
-    fn record_purge(&self, log_id: LogId) -> Result<(), io::Error> {
-        let total = self.total_at(log_id.index)?;
-        let mut state = self.inner.state();
-        if log_id.index >= state.checkpoint_end {
-            let reason = format!(
-                "cannot purge the log up to {}: only entries before {} are in database files",
-                log_id.index, state.checkpoint_end
-            );
-            return Err(io::Error::other(reason));
-        }
-        let mut batch = WriteBatch::default();
-        batch.delete_range(LogKey::entry(0).as_slice(), LogKey::entry(log_id.index + 1).as_slice());
-        let total = total.unwrap_or(state.total);
-        put_purged(&mut batch, &log_id, total);
-        self.inner.write(batch)?;
-        state.purged = Some(log_id);
-        state.purged_total = total;
-        state.first = log_id.index + 1;
-        if state.last.is_none_or(|last| last.index <= log_id.index) {
-            state.recent.clear();
-            state.last = Some(log_id);
-            state.total = total;
-            state.durability.jumped(log_id);
-            self.inner.show_flushed(&state);
-        }
-        Ok(())
     }
 }

@@ -11,10 +11,10 @@ use openraft::{
     storage::{IOFlushed, RaftLogStorage},
 };
 
-use super::LogStore;
+use super::{LogStore, fixture::id};
 use crate::{
     StorageOptions,
-    raft_types::{Entry, LogId, Proposal, Vote, wire::log_id_from_pb},
+    raft_types::{Entry, LogId, Proposal, Vote},
     simulation::member_keys::{DATA_DIR, open_keyring},
 };
 
@@ -25,10 +25,6 @@ fn open(disk: &SimDisk) -> LogStore {
     let mut options = StorageOptions::new(DATA_DIR);
     options.disk = Arc::new(disk.clone());
     LogStore::open(&options, &open_keyring(disk, 1).unwrap()).unwrap()
-}
-
-fn id(term: u64, index: u64) -> LogId {
-    log_id_from_pb(&RecordLogId { term, index })
 }
 
 fn append(log: &mut LogStore, term: u64, indexes: std::ops::Range<u64>) {
@@ -55,10 +51,10 @@ fn a_truncation_between_the_range_and_the_entries_of_a_read_changes_neither() {
     append(&mut log, 1, 0..10);
     // From memory, and after a restart from files.
     for _ in 0..2 {
-        let pinned = log.pin(&(2..10), u64::MAX);
+        let pinned = log.pin(&(2..10), u64::MAX).unwrap();
         block_on(log.clone().truncate_after(Some(id(1, 4)))).unwrap();
         let expected: Vec<_> = (2..10).map(|index| id(1, index)).collect();
-        assert_eq!(ids(&pinned.read(u64::MAX).unwrap()), expected);
+        assert_eq!(ids(&pinned.read().unwrap()), expected);
         let now = block_on(log.clone().limited_get_log_entries(2, 10)).unwrap();
         assert_eq!(ids(&now), [id(1, 2), id(1, 3), id(1, 4)]);
         assert!(block_on(log.clone().limited_get_log_entries(5, 10)).unwrap().is_empty());
@@ -80,10 +76,10 @@ fn a_purge_between_the_range_and_the_entries_of_a_read_changes_neither() {
     let through = Some(RecordLogId { term: 1, index: 9 });
     log.use_checkpoint(&CheckpointRecord { through, ..CheckpointRecord::default() });
     let reader = log.clone();
-    let pinned = reader.pin(&(0..10), u64::MAX);
+    let pinned = reader.pin(&(0..10), u64::MAX).unwrap();
     block_on(log.purge(id(1, 7))).unwrap();
     log.sync().unwrap();
-    assert_eq!(pinned.read(u64::MAX).unwrap().len(), 10);
+    assert_eq!(pinned.read().unwrap().len(), 10);
     assert_eq!(ids(&block_on(log.try_get_log_entries(0..10)).unwrap()), [id(1, 8), id(1, 9)]);
 }
 
@@ -98,7 +94,7 @@ fn appends_truncations_and_purges_do_not_wait_for_the_disk() {
     log.use_checkpoint(&CheckpointRecord { through, ..CheckpointRecord::default() });
     disk.hold_syncs("/raft");
     append(&mut log, 1, 10..15);
-    // More than a memtable: a new WAL starts while the previous one is synced.
+    // More than the cache of recent entries.
     append_large(&mut log, 1, 15..55, 1 << 20);
     let what = "it waits for a sync that is held up";
     log.purge(id(1, 5)).now_or_never().expect(what).unwrap();

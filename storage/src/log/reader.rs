@@ -2,74 +2,107 @@
 
 use std::io;
 
-use bytes::Bytes;
+use coffer_proto::internal::v1::{LogEntry, StoredEntry, log_record::Change};
 use futures::{Stream, StreamExt, TryStreamExt, stream};
-use rocksdb::{DB, DBRawIterator, ReadOptions};
+use prost::Message;
 
 use super::{
-    LogKey, LogStore,
-    known_log::{engine, record},
-    layout::split_entry,
+    LogStore,
+    appender::LogFiles,
     recent::Recent,
+    recovery::{decode, unreadable},
+    stored::PinnedRun,
 };
 use crate::{
     error::StorageError,
     raft_types::{Entry, wire},
+    sealed_fs::SegmentReader,
 };
 
 /// Bytes of entries in memory while a range is applied.
 const STREAM_BUDGET: u64 = 4 << 20;
 
-/// The entries `start..end` at the time of this call, under the lock of the log's state: later truncations and purges
-/// don't affect them. All entries of the range must exist.
-pub(super) enum PinnedEntries<'db> {
-    /// They are in memory.
-    Held(Vec<Entry>),
-    /// They are read from the instance, whose files the iterator keeps.
-    Stored { iterator: DBRawIterator<'db>, start: u64, end: u64 },
+/// Entries at the time of a call under the lock of the log's state: later truncations and purges don't affect them.
+pub(super) struct PinnedEntries {
+    /// The older ones, in segments.
+    runs: Vec<PinnedRun>,
+    /// Those after them, in memory.
+    held: Vec<Entry>,
+    budget: u64,
 }
 
-impl<'db> PinnedEntries<'db> {
-    pub(super) fn new(db: &'db DB, recent: &Recent, start: u64, end: u64, budget: u64) -> Self {
-        if start >= end {
-            return Self::Held(Vec::new());
+impl PinnedEntries {
+    /// Pins `start..end`, up to about `budget` bytes but at least one entry.
+    ///
+    /// # Errors
+    /// The log lacks one of them.
+    pub(super) fn new(
+        files: &LogFiles,
+        recent: &Recent,
+        (start, end): (u64, u64),
+        budget: u64,
+    ) -> Result<Self, StorageError> {
+        let mut pinned = Self { runs: Vec::new(), held: Vec::new(), budget };
+        let (mut next, stored_end) = (start, recent.first().map_or(end, |first| first.min(end)));
+        if next < stored_end {
+            let stored = files.stored();
+            let bytes = stored.bytes_from(start);
+            for run in stored.pin(start, stored_end) {
+                if run.start != next {
+                    break;
+                }
+                next = run.end;
+                pinned.runs.push(run);
+                if bytes - stored.bytes_from(next) > budget {
+                    return Ok(pinned);
+                }
+            }
         }
-        if let Some(held) = recent.get(start, end, budget) {
-            return Self::Held(held);
+        if next < end {
+            pinned.held = recent.get(next, end, budget).ok_or_else(|| lacks(next))?;
         }
-        // Bounds keep the iterator away from the range deletions of purged entries.
-        let mut options = ReadOptions::default();
-        options.set_iterate_lower_bound(LogKey::entry(start));
-        options.set_iterate_upper_bound(LogKey::entry(end));
-        Self::Stored { iterator: db.raw_iterator_opt(options), start, end }
+        Ok(pinned)
     }
 
-    /// Reads them, up to about `budget` bytes but at least one.
-    pub(super) fn read(self, budget: u64) -> Result<Vec<Entry>, StorageError> {
-        let (mut iterator, start, end) = match self {
-            Self::Held(entries) => return Ok(entries),
-            Self::Stored { iterator, start, end } => (iterator, start, end),
-        };
-        iterator.seek(LogKey::entry(start));
-        let (mut entries, mut next, mut used) = (Vec::new(), start, 0);
-        while let Some((key, value)) = iterator.item() {
-            if LogKey::index_of(key) != Some(next) {
+    /// Reads them.
+    pub(super) fn read(self) -> Result<Vec<Entry>, StorageError> {
+        if self.runs.is_empty() {
+            return Ok(self.held);
+        }
+        let held = self.held.iter().map(|entry| Ok(wire::entry_to_pb(entry)));
+        let (mut entries, mut used) = (Vec::new(), 0);
+        for entry in self.runs.iter().flat_map(entries_of).chain(held) {
+            let entry = entry?;
+            used += entry.encoded_len() as u64;
+            if used > self.budget && !entries.is_empty() {
                 break;
             }
-            used += value.len() as u64;
-            if used > budget && !entries.is_empty() {
-                return Ok(entries);
-            }
-            entries.push(decode(value)?.1);
-            next += 1;
-            iterator.next();
-        }
-        iterator.status().map_err(engine)?;
-        if next != end {
-            return Err(StorageError::PutBack { what: format!("the log lacks entry {next}") });
+            entries.push(wire::entry_from_pb(entry).map_err(unreadable)?);
         }
         Ok(entries)
     }
+}
+
+/// Reads the entries of a run. The caller stops at the first error.
+pub(super) fn entries_of(run: &PinnedRun) -> impl Iterator<Item = Result<LogEntry, StorageError>> + use<> {
+    let mut reader = SegmentReader::at(run.segment.clone(), run.offset);
+    (run.start..run.end).map(move |index| {
+        loop {
+            let Change::Entry(StoredEntry { entry: Some(entry), .. }) = decode(reader.next_written()?)?
+            else {
+                continue;
+            };
+            match entry.log_id.map(|id| id.index) {
+                Some(found) if found < index => {}
+                Some(found) if found == index => return Ok(entry),
+                _ => return Err(lacks(index)),
+            }
+        }
+    })
+}
+
+pub(super) fn lacks(index: u64) -> StorageError {
+    StorageError::PutBack { what: format!("the log lacks entry {index}") }
 }
 
 /// Streams `start..end` with a few MiB in memory.
@@ -88,12 +121,4 @@ pub(super) fn stream(
     })
     .try_flatten()
     .boxed()
-}
-
-/// Splits and decodes an entry's value.
-pub(super) fn decode(value: &[u8]) -> Result<(u64, Entry), StorageError> {
-    let (total, bytes) = split_entry(value)
-        .ok_or_else(|| record(wire::WireError::Missing { what: "log entry", field: "total" }))?;
-    let entry = wire::decode_entry(Bytes::copy_from_slice(bytes)).map_err(record)?;
-    Ok((total, entry))
 }

@@ -1,6 +1,7 @@
 //! Caches the newest entries, which replication and apply read soon after they were appended.
 //!
-//! Invariant: the cache is empty, or a contiguous range that ends with the last entry of the log.
+//! Invariant: the cache is empty, or a contiguous range that ends with the last entry of the log. It includes all
+//! entries that are not on stable storage yet.
 
 use std::collections::VecDeque;
 
@@ -24,8 +25,8 @@ pub(super) struct Recent {
 }
 
 impl Recent {
-    /// Takes the next entry of the log.
-    pub(super) fn push(&mut self, entry: &Entry) {
+    /// Takes the next entry of the log, and returns its copy.
+    pub(super) fn push(&mut self, entry: &Entry) -> &Entry {
         if self.entries.back().is_some_and(|last| last.log_id.index + 1 != entry.log_id.index) {
             self.clear();
         }
@@ -39,10 +40,21 @@ impl Recent {
         let entry = Entry { log_id: entry.log_id, payload };
         self.bytes += size(&entry);
         self.entries.push_back(entry);
-        while self.bytes > MOST_BYTES || self.entries.len() > MOST_ENTRIES {
-            let Some(oldest) = self.entries.pop_front() else { break };
+        &self.entries[self.entries.len() - 1]
+    }
+
+    /// Removes entries before the index `flushed_end` while it exceeds its limits.
+    pub(super) fn shrink(&mut self, flushed_end: u64) {
+        while (self.bytes > MOST_BYTES || self.entries.len() > MOST_ENTRIES)
+            && let Some(oldest) = self.entries.pop_front_if(|oldest| oldest.log_id.index < flushed_end)
+        {
             self.bytes -= size(&oldest);
         }
+    }
+
+    /// The index of its first entry.
+    pub(super) fn first(&self) -> Option<u64> {
+        self.entries.front().map(|entry| entry.log_id.index)
     }
 
     /// Removes everything from index `end`.
@@ -59,7 +71,7 @@ impl Recent {
 
     /// The entries `start..end` up to about `budget` bytes but at least one; `None` if not all of them are cached.
     pub(super) fn get(&self, start: u64, end: u64, budget: u64) -> Option<Vec<Entry>> {
-        let first = self.entries.front()?.log_id.index;
+        let first = self.first()?;
         let from = usize::try_from(start.checked_sub(first)?).ok()?;
         let to = usize::try_from(end.checked_sub(first)?).ok()?;
         if from >= to || to > self.entries.len() {
@@ -131,10 +143,14 @@ mod tests {
         let mut recent = Recent::default();
         for index in 0..20 {
             recent.push(&entry(index, 1 << 20));
+            recent.shrink(index + 1);
             assert!(recent.bytes <= MOST_BYTES);
         }
         assert_eq!(recent.entries.len(), MOST_BYTES >> 20);
         recent.push(&entry(20, MOST_BYTES + 1));
+        recent.shrink(20);
+        assert_eq!(recent.first(), Some(20), "it is not on stable storage yet");
+        recent.shrink(21);
         assert_eq!((recent.entries.len(), recent.bytes), (0, 0), "one that is larger is read from the log");
         recent.push(&entry(21, 1));
         assert_eq!(indexes(recent.get(21, 22, 1)), Some(vec![21]));

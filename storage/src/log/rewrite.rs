@@ -1,60 +1,75 @@
-//! Rewrites the log's files, and records which drops are thereby shredded.
+//! Replaces the log's segments by copies under the current key, without purged and truncated entries.
 
-use std::path::PathBuf;
+use coffer_proto::internal::v1::{LogRecord, MovedRun, MovedRuns, StoredEntry, log_record::Change};
 
-use coffer_proto::internal::v1::{RecordLogId, StoredLogId};
-use prost::Message;
+use super::{LogStore, directory::Phase, known_log::Work, reader::entries_of, stored::PinnedRun};
+use crate::{error::StorageError, sealed_fs::SegmentWriter};
 
-use super::{LogKey, LogStore, known_log::engine};
-use crate::{
-    error::StorageError,
-    instance::rewrite::{Leftovers, begin_new_files, compact, remove_unused},
-    raft_types::wire,
-};
+/// A copy is synced in steps of this size, so that syncs of new entries don't wait behind a large one.
+const SYNC_BYTES: u64 = 4 << 20;
 
 impl LogStore {
-    /// Replaces the files `old`. Blocks while the log is rewritten; appends continue.
+    /// A number above those of all segments that may use a key from before this call.
+    pub(crate) fn next_segment(&self) -> u64 {
+        self.inner.files.dir.next_number()
+    }
+
+    /// Replaces the segments before the number `end`. Returns false if `is_stopping` became true first. Blocks; appends
+    /// continue.
     ///
     /// # Errors
     /// The disk fails.
-    pub(crate) fn rewrite_files(&self, old: &[PathBuf]) -> Result<(), StorageError> {
-        let inner = &self.inner;
+    pub(crate) fn rewrite_before(
+        &self,
+        end: u64,
+        is_stopping: impl Fn() -> bool,
+    ) -> Result<bool, StorageError> {
         let result = (|| {
-            let leftovers = Leftovers::of(&inner.db, old).map_err(engine)?;
-            if leftovers.others {
-                begin_new_files(&inner.db, "raft", |batch| inner.write(batch))?;
+            self.inner.state().push(Work::RollBefore(end));
+            self.sync_records()?;
+            while let Some(runs) = self.oldest_before(end) {
+                if !self.copy_segment(&runs, &is_stopping)? {
+                    return Ok(false);
+                }
             }
-            if leftovers.others || leftovers.tables {
-                compact(&inner.db);
-            }
-            remove_unused(&inner.db).map_err(engine)
+            // The last entries of a segment may have been purged meanwhile, by a record that is not durable yet.
+            self.sync_records()?;
+            self.inner.remove_unused().map(|()| true)
         })();
-        result.inspect_err(|error| drop(inner.fail(error)))
+        result.inspect_err(|error| drop(self.inner.fail(error)))
     }
 
-    /// Rewrites the log without purged entries. Returns whether all tables were replaced, so that no file contains a
-    /// previously purged entry. Blocks; appends continue.
-    ///
-    /// # Errors
-    /// The disk fails.
-    pub(crate) fn drop_purged(&self) -> Result<bool, StorageError> {
-        let inner = &self.inner;
-        let tables = || -> Result<Vec<String>, StorageError> {
-            Ok(inner.db.live_files().map_err(engine)?.into_iter().map(|file| file.name).collect())
-        };
-        let result = (|| {
-            inner.db.flush().map_err(engine)?;
-            let before = tables()?;
-            compact(&inner.db);
-            let after = tables()?;
-            Ok(!before.iter().any(|name| after.contains(name)))
-        })();
-        result.inspect_err(|error| drop(inner.fail(error)))
+    /// The entries of the first segment before the number `end` that has some.
+    fn oldest_before(&self, end: u64) -> Option<Vec<PinnedRun>> {
+        let stored = self.inner.files.stored();
+        let number = stored.pin_all().map(|run| run.number).find(|number| *number < end)?;
+        Some(stored.pin_all().filter(|run| run.number == number).collect())
     }
 
-    /// Aborts a rewrite in progress, and rejects new ones.
-    pub(crate) fn end_rewrite(&self) {
-        crate::instance::live::end_manual_compactions(&self.inner.db);
+    fn copy_segment(&self, runs: &[PinnedRun], is_stopping: impl Fn() -> bool) -> Result<bool, StorageError> {
+        let dir = &self.inner.files.dir;
+        let (number, segment) = dir.create(Phase::Closed)?;
+        let mut writer = SegmentWriter::new(segment.clone())?;
+        let (mut moved, mut synced) = (MovedRuns { to_segment: number, ..MovedRuns::default() }, 0);
+        for run in runs {
+            if is_stopping() {
+                return dir.remove(number, Phase::Closed).map(|()| false);
+            }
+            moved.from_segment = run.number;
+            moved.runs.push(MovedRun { from_offset: run.offset, to_offset: writer.begin_frame()? });
+            for entry in entries_of(run) {
+                let entry = StoredEntry { entry: Some(entry?), run_offset: 0 };
+                writer.append(&LogRecord { change: Some(Change::Entry(entry)) })?;
+            }
+            if writer.position() - synced >= SYNC_BYTES {
+                writer.sync()?;
+                synced = writer.position();
+            }
+        }
+        writer.sync()?;
+        dir.sync()?;
+        self.inner.state().push(Work::Adopt(moved, segment));
+        self.sync_records().map(|()| true)
     }
 
     /// One more than the index up to which drops of databases are shredded.
@@ -62,20 +77,13 @@ impl LogStore {
         self.inner.state().shredded_end
     }
 
-    /// Whether the memory of a member is on disk.
-    #[cfg(test)]
-    pub(crate) fn has_peer_record(&self, member: u64) -> bool {
-        self.inner.db.get(LogKey::peer(member)).is_ok_and(|record| record.is_some())
-    }
-
     /// Records that drops up to `index` are shredded. Blocks until that is on stable storage.
     ///
     /// # Errors
     /// The disk fails.
     pub(crate) fn write_shredded(&self, index: u64) -> Result<(), StorageError> {
-        let record = StoredLogId { format: wire::FORMAT, log_id: Some(RecordLogId { term: 0, index }) };
-        self.inner.put(LogKey::SHREDDED, &record.encode_to_vec())?;
-        self.sync().map_err(|error| StorageError::io("sync the log", error))?;
+        self.inner.writable()?.record(Change::ShreddedEnd(index + 1));
+        self.sync_records()?;
         let mut state = self.inner.state();
         state.shredded_end = state.shredded_end.max(index + 1);
         Ok(())

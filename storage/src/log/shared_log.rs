@@ -1,4 +1,4 @@
-//! The shared state of a log store's clones and its sync thread: the instance, and the first failure.
+//! The shared state of a log store's clones and its sync thread: the files, and the first failure.
 
 use std::{
     io,
@@ -6,24 +6,27 @@ use std::{
         Arc, Mutex, MutexGuard, PoisonError,
         atomic::{AtomicBool, AtomicU64, Ordering},
     },
-    time::{Duration, Instant},
 };
 
-use rocksdb::{DB, WriteBatch, WriteOptions};
 use tokio::sync::watch;
 
 use super::{
-    LogKey, PeerMemory,
-    known_log::{KnownLog, end, engine},
+    PeerMemory,
+    appender::LogFiles,
+    directory::Phase,
+    known_log::{KnownLog, end},
 };
 use crate::{error::StorageError, write_stages::WriteStages};
 
 /// Shared by the store and its sync thread.
 pub struct SharedLog {
-    pub(super) db: DB,
+    pub(super) files: Arc<LogFiles>,
+    /// Locked before the stored state of the files.
     pub(super) state: Mutex<KnownLog>,
     /// One more than the index of the last entry on stable storage.
     pub(super) flushed_end: watch::Sender<u64>,
+    /// One more than the index of the last entry that was appended.
+    pub(super) appended_end: watch::Sender<u64>,
     /// Entries before this index must be purged soon, even if they are in use; 0 for none.
     pub(super) purge_wanted: AtomicU64,
     /// The same, because they contain the name of a dropped database.
@@ -31,7 +34,10 @@ pub struct SharedLog {
     pub(super) failed: AtomicBool,
     pub(super) failure: watch::Sender<Option<String>>,
     pub(super) peers: PeerMemory,
-    pub(super) peers_written: Mutex<Instant>,
+    /// Segments to delete.
+    pub(super) unused: Mutex<Vec<u64>>,
+    /// Held while some are deleted.
+    pub(super) removing: Mutex<()>,
     pub(super) stages: Arc<WriteStages>,
 }
 
@@ -40,35 +46,23 @@ impl SharedLog {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Writes without a sync; readable on return.
-    pub(super) fn write(&self, batch: WriteBatch) -> Result<(), StorageError> {
-        if self.failed.load(Ordering::Acquire) {
+    /// The state, to change it.
+    pub(super) fn writable(&self) -> Result<MutexGuard<'_, KnownLog>, StorageError> {
+        if self.has_failed() {
             return Err(StorageError::io("write the log", self.failed_error()));
         }
-        self.db.write_opt(batch, &WriteOptions::default()).map_err(|source| {
-            let error = engine(source);
-            self.fail(&error);
-            error
-        })
+        Ok(self.state())
     }
 
-    pub(super) fn put(&self, key: &[u8], value: &[u8]) -> Result<(), StorageError> {
-        let mut batch = WriteBatch::default();
-        batch.put(key, value);
-        self.write(batch)
-    }
-
-    pub(super) fn mark(&self) -> u64 {
-        self.state().durability.mark()
-    }
-
-    pub(super) fn sync_wal(&self) -> Result<(), StorageError> {
-        self.db.flush_wal(true).map_err(engine)
+    pub(super) fn has_failed(&self) -> bool {
+        self.failed.load(Ordering::Acquire)
     }
 
     pub(super) fn synced(&self, mark: u64) {
         let mut state = self.state();
         state.durability.synced(mark);
+        let flushed_end = end(state.durability.flushed());
+        state.recent.shrink(flushed_end);
         if let Some((_, vote)) = state.confirmed.take_if(|(sequence, _)| *sequence <= mark) {
             state.vote = Some(vote);
         }
@@ -80,23 +74,20 @@ impl SharedLog {
         self.flushed_end.send_replace(end(state.durability.flushed()));
     }
 
-    /// Writes the memory of peers, if the last write was longer ago than `interval`. Not synced.
-    pub(super) fn write_peers(&self, interval: Duration) -> Result<(), StorageError> {
-        let mut written = self.peers_written.lock().unwrap_or_else(PoisonError::into_inner);
-        if written.elapsed() < interval {
-            return Ok(());
-        }
-        *written = Instant::now();
-        let changed = self.peers.take_changed();
-        if changed.is_empty() {
-            return Ok(());
-        }
-        let mut batch = WriteBatch::default();
-        for (member, record) in changed {
-            batch.put(LogKey::peer(member), record);
-        }
-        self.write(batch)?;
-        self.db.flush_wal(false).map_err(engine)
+    /// Notes the segments that the durable state does not need. Returns whether there are any.
+    pub(super) fn note_unused(&self, newest: u64) -> bool {
+        let found = self.files.stored().take_unused(newest);
+        let mut unused = self.unused.lock().unwrap_or_else(PoisonError::into_inner);
+        unused.extend(found);
+        !unused.is_empty()
+    }
+
+    /// Durably deletes the noted segments, or waits for the thread that does.
+    pub(super) fn remove_unused(&self) -> Result<(), StorageError> {
+        let _turn = self.removing.lock().unwrap_or_else(PoisonError::into_inner);
+        let unused = std::mem::take(&mut *self.unused.lock().unwrap_or_else(PoisonError::into_inner));
+        unused.iter().try_for_each(|number| self.files.dir.remove(*number, Phase::Closed))?;
+        self.files.dir.sync()
     }
 
     /// Records the first failure; afterwards nothing is written.

@@ -3,36 +3,34 @@
 use std::{
     io,
     ops::RangeBounds,
-    path::Path,
     sync::{
         Arc, Mutex,
         atomic::{AtomicBool, AtomicU64, Ordering},
         mpsc,
     },
     thread::JoinHandle,
-    time::Instant,
 };
 
 use coffer_keyring::{KeyOwner, Keyring};
-use coffer_proto::internal::v1::CheckpointRecord;
-use prost::Message;
-use rocksdb::{IteratorMode, WriteBatch};
+use coffer_proto::internal::v1::{CheckpointRecord, GenerationCheckpoint, log_record::Change};
 use tokio::sync::{oneshot, watch};
 
 use super::{
-    LogKey, PeerMemory,
-    known_log::{KnownLog, end, engine, put_purged, read, read_peers},
-    layout::split_entry,
-    reader::PinnedEntries,
+    PeerMemory,
+    directory::{LogDirectory, Phase, remove_other_logs},
+    known_log::{KnownLog, end},
+    migration,
+    reader::{PinnedEntries, lacks},
+    recovery,
     shared_log::SharedLog,
-    sync_thread::{self, Waiter},
+    sync_thread::{self, SyncThread, Waiter},
 };
 use crate::{
     StorageOptions,
     error::StorageError,
-    instance::{OpenKind, Opener, RingKeys, opener::remove_tree},
-    options::RAFT_DIR,
+    instance::RingKeys,
     raft_types::{Entry, LogId, StoredMembership, Vote, wire},
+    sealed_fs::KeySource,
     write_stages::{WriteStages, WriteTrace},
 };
 
@@ -43,7 +41,7 @@ pub struct LogStore {
     syncing: Arc<Syncing>,
 }
 
-/// The threads and their queues. The last clone of a store stops them, and waits: RocksDB is then closed.
+/// The threads and their queues. The last clone of a store stops them, and waits: the files are then closed.
 struct Syncing {
     queue: Option<mpsc::Sender<Waiter>>,
     /// The sync thread, which must end first.
@@ -52,48 +50,61 @@ struct Syncing {
 
 impl LogStore {
     /// Opens the log in its live directory, or creates it if this member has never completed a start. Deletes
-    /// directories of other generations, which an interrupted change of encryption left.
+    /// directories of other generations, which an interrupted change of encryption left, and migrates a log of the first
+    /// format.
     ///
     /// # Errors
     /// The files are corrupted or encrypted under other keys, or the disk fails.
     pub fn open(options: &StorageOptions, keyring: &Keyring) -> Result<Self, StorageError> {
-        let opener = Opener::new(
-            &StorageOptions { block_cache_bytes: 1 << 20, ..options.clone() },
-            keyring.encryption_enabled(),
-        );
-        let keys = Arc::new(RingKeys::new(keyring.clone(), KeyOwner::Raft));
-        let dir = options.raft_dir(keyring.raft_generation());
-        remove_other_logs(options, &dir)?;
+        let path = options.raft_dir(keyring.raft_generation());
+        remove_other_logs(options, &path)?;
+        let keys = keyring
+            .encryption_enabled()
+            .then(|| Arc::new(RingKeys::new(keyring.clone(), KeyOwner::Raft)) as Arc<dyn KeySource>);
+        let dir = || LogDirectory::new(options, path.clone(), keys.clone());
         // A start is counted after its log is open, and before any vote or acknowledgement. A log that may still be
         // created therefore contains no promises.
         let is_first = keyring.incarnation().0 == 0;
-        let db = opener.open(OpenKind::Log, &dir, keys, is_first)?;
-        let state = KnownLog::read(&db, keyring.generation().0)?;
-        let peers = read_peers(&db)?;
-        let flushed = end(state.last);
+        migration::migrate(options, &dir()?, is_first)?;
+        let (files, appender) = recovery::open(dir()?, is_first)?;
+        migration::remove_instance(&files.dir)?;
+        let state = KnownLog::new(&files.stored().state, keyring.generation().0)?;
+        let peers = PeerMemory::new(files.stored().state.peers.clone());
         let inner = Arc::new(SharedLog {
-            db,
+            files,
+            flushed_end: watch::Sender::new(end(state.last)),
+            appended_end: watch::Sender::new(end(state.last)),
             state: Mutex::new(state),
-            flushed_end: watch::Sender::new(flushed),
             purge_wanted: AtomicU64::new(0),
             shredding_wanted: AtomicU64::new(0),
             failed: AtomicBool::new(false),
             failure: watch::Sender::new(None),
-            peers: PeerMemory::new(peers),
-            peers_written: Mutex::new(Instant::now()),
+            peers,
+            unused: Mutex::default(),
+            removing: Mutex::default(),
             stages: Arc::new(WriteStages::new()),
         });
         let (queue, receiver) = mpsc::channel();
-        let (purged, to_remove) = mpsc::channel();
-        let (weak, also_weak) = (Arc::downgrade(&inner), Arc::downgrade(&inner));
+        let (remove, to_remove) = mpsc::channel();
+        let (writer, shared) = (SyncThread::new(inner.clone(), appender, remove), inner.clone());
         let threads = vec![
-            thread("log-sync", move || sync_thread::run(&weak, &receiver, &purged))?,
-            thread("log-purge", move || sync_thread::remove_purged(&also_weak, &to_remove))?,
+            thread("log-sync", move || writer.run(&receiver))?,
+            thread("log-purge", move || sync_thread::remove_unused(&shared, &to_remove))?,
         ];
         let syncing = Arc::new(Syncing { queue: Some(queue), threads });
         let log = Self { inner, syncing };
         log.align(keyring.generation().0)?;
         Ok(log)
+    }
+
+    /// Whether the live directory contains a log of either format.
+    ///
+    /// # Errors
+    /// The disk fails.
+    pub fn exists(options: &StorageOptions, keyring: &Keyring) -> Result<bool, StorageError> {
+        let dir = LogDirectory::new(options, options.raft_dir(keyring.raft_generation()), None)?;
+        let has_segment = dir.segments()?.iter().any(|(_, phase)| *phase == Phase::Open);
+        Ok(has_segment || dir.names()?.iter().any(|name| name == migration::CURRENT))
     }
 
     /// The vote on stable storage.
@@ -121,54 +132,29 @@ impl LogStore {
         self.inner.state().purged
     }
 
-    /// Bytes of the entries in the log.
+    /// Bytes of the entries in the log's files.
     pub fn bytes(&self) -> u64 {
-        let state = self.inner.state();
-        state.total - state.purged_total
+        self.bytes_from(0)
     }
 
-    /// Bytes of the entries from `start` on.
-    ///
-    /// # Errors
-    /// RocksDB's.
-    pub fn bytes_from(&self, start: u64) -> Result<u64, StorageError> {
-        let (total, first, purged_total) = {
-            let state = self.inner.state();
-            (state.total, end(state.purged), state.purged_total)
-        };
-        if start <= first {
-            return Ok(total - purged_total);
-        }
-        let before = self.total_at(start - 1)?.unwrap_or(total);
-        Ok(total.saturating_sub(before))
+    /// Bytes of those from `start` on, accurate to a run of entries.
+    pub fn bytes_from(&self, start: u64) -> u64 {
+        let first = self.inner.state().first;
+        self.inner.files.stored().bytes_from(start.max(first))
     }
 
     /// The last index to purge, so that about `keep` bytes of entries and everything from `limit` on stay; `None` if
     /// there is nothing to purge.
-    ///
-    /// # Errors
-    /// RocksDB's.
-    pub fn purge_target(&self, keep: u64, limit: u64) -> Result<Option<u64>, StorageError> {
-        let (total, first) = {
-            let state = self.inner.state();
-            (state.total, end(state.purged))
-        };
-        let threshold = total.saturating_sub(keep);
-        // The number of leading entries whose running total is at most the threshold.
+    pub fn purge_target(&self, keep: u64, limit: u64) -> Option<u64> {
+        let first = end(self.purged());
+        let stored = self.inner.files.stored();
+        // The first entry that must stay.
         let (mut low, mut high) = (first, limit);
         while low < high {
             let middle = low + (high - low) / 2;
-            match self.total_at(middle)? {
-                Some(at) if at <= threshold => low = middle + 1,
-                _ => high = middle,
-            }
+            if stored.bytes_from(middle + 1) >= keep { low = middle + 1 } else { high = middle }
         }
-        Ok((low > first).then(|| low - 1))
-    }
-
-    pub(super) fn total_at(&self, index: u64) -> Result<Option<u64>, StorageError> {
-        let value = self.inner.db.get_pinned(LogKey::entry(index)).map_err(engine)?;
-        Ok(value.as_deref().and_then(split_entry).map(|(total, _)| total))
+        (low > first).then(|| low - 1)
     }
 
     /// The last membership that this member applied, known before any database is open.
@@ -181,9 +167,8 @@ impl LogStore {
     /// # Errors
     /// The disk fails.
     pub fn save_membership(&self, membership: &StoredMembership) -> Result<(), StorageError> {
-        let record = wire::stored_membership_to_pb(membership).encode_to_vec();
-        let mut state = self.inner.state();
-        self.inner.put(LogKey::MEMBERSHIP, &record)?;
+        let mut state = self.inner.writable()?;
+        state.record(Change::Membership(wire::stored_membership_to_pb(membership)));
         state.membership = Some(membership.clone());
         Ok(())
     }
@@ -222,10 +207,16 @@ impl LogStore {
         let inner = &self.inner;
         let mut flushed = inner.flushed_end.subscribe();
         let reached = flushed
-            .wait_for(|flushed| *flushed > index || inner.failed.load(Ordering::Acquire))
+            .wait_for(|flushed| *flushed > index || inner.has_failed())
             .await
             .map_err(io::Error::other)?;
         if *reached > index { Ok(*reached) } else { Err(inner.failed_error()) }
+    }
+
+    /// Waits until an entry after `index` has been appended.
+    pub async fn wait_appended_after(&self, index: u64) {
+        // The sender lives as long as this store.
+        drop(self.inner.appended_end.subscribe().wait_for(|end| *end > index + 1).await);
     }
 
     /// Syncs everything written so far, including truncations. Blocks.
@@ -238,12 +229,14 @@ impl LogStore {
         receiver.recv().map_err(io::Error::other)?
     }
 
+    /// As [`Self::sync`].
+    pub(crate) fn sync_records(&self) -> Result<(), StorageError> {
+        self.sync().map_err(|error| StorageError::io("sync the log", error))
+    }
+
     /// The checkpoint record of a generation.
-    ///
-    /// # Errors
-    /// It cannot be read.
-    pub fn checkpoint(&self, generation: u64) -> Result<Option<CheckpointRecord>, StorageError> {
-        read(&self.inner.db, &LogKey::checkpoint(generation), "checkpoint", |r: &CheckpointRecord| r.format)
+    pub fn checkpoint(&self, generation: u64) -> Option<CheckpointRecord> {
+        self.inner.state().checkpoints.get(&generation).cloned()
     }
 
     /// Writes the checkpoint record of a generation, and syncs it. Blocks.
@@ -251,7 +244,14 @@ impl LogStore {
     /// # Errors
     /// The disk fails.
     pub fn write_checkpoint(&self, generation: u64, record: &CheckpointRecord) -> Result<(), StorageError> {
-        self.inner.put(&LogKey::checkpoint(generation), &record.encode_to_vec())?;
+        {
+            let mut state = self.inner.writable()?;
+            state.record(Change::Checkpoint(GenerationCheckpoint {
+                generation,
+                record: Some(record.clone()),
+            }));
+            state.checkpoints.insert(generation, record.clone());
+        }
         self.sync().map_err(|error| StorageError::io("sync the checkpoint record", error))
     }
 
@@ -284,9 +284,10 @@ impl LogStore {
         self.inner.shredding_wanted.store(before, Ordering::Relaxed);
     }
 
-    /// Iterates over all records of the log's instance.
-    pub(crate) fn iterate(&self) -> rocksdb::DBRawIterator<'_> {
-        self.inner.db.raw_iterator()
+    /// Whether the memory of a member has been written.
+    #[cfg(test)]
+    pub(crate) fn has_peer_record(&self, member: u64) -> bool {
+        self.inner.files.stored().state.peers.iter().any(|peer| peer.member_id == member)
     }
 
     /// Removes the records of all generations but `live`.
@@ -294,19 +295,10 @@ impl LogStore {
     /// # Errors
     /// The disk fails.
     pub fn forget_checkpoints_except(&self, live: u64) -> Result<(), StorageError> {
-        let keep = LogKey::checkpoint(live);
-        let mut batch = WriteBatch::default();
-        let from = IteratorMode::From(LogKey::CHECKPOINTS, rocksdb::Direction::Forward);
-        for item in self.inner.db.iterator(from) {
-            let (key, _) = item.map_err(engine)?;
-            if !key.starts_with(LogKey::CHECKPOINTS) {
-                break;
-            }
-            if *key != keep {
-                batch.delete(&key);
-            }
-        }
-        self.inner.write(batch)
+        let mut state = self.inner.writable()?;
+        state.record(Change::LiveGeneration(live));
+        state.checkpoints.retain(|generation, _| *generation == live);
+        Ok(())
     }
 
     /// Removes all entries: a snapshot that ends at `last` has replaced them. Blocks until this is on stable storage.
@@ -315,20 +307,12 @@ impl LogStore {
     /// The disk fails.
     pub fn reset(&self, last: LogId) -> Result<(), StorageError> {
         {
-            let mut state = self.inner.state();
-            let mut batch = WriteBatch::default();
-            batch.delete_range(LogKey::entry(0).as_slice(), LogKey::ENTRIES_END);
-            put_purged(&mut batch, &last, state.total);
-            self.inner.write(batch)?;
-            state.recent.clear();
-            state.purged = Some(last);
-            state.purged_total = state.total;
-            state.first = last.index + 1;
-            state.last = Some(last);
-            state.durability.jumped(last);
+            let mut state = self.inner.writable()?;
+            state.record(Change::Reset(wire::log_id_to_pb(&last)));
+            state.jump(last);
             self.inner.show_flushed(&state);
         }
-        self.sync().map_err(|error| StorageError::io("sync the log", error))
+        self.sync_records()
     }
 
     /// Reads the entries `start..end`, up to about `budget` bytes but at least one.
@@ -336,9 +320,12 @@ impl LogStore {
     /// # Errors
     /// An entry is missing or unreadable.
     pub fn read_entries(&self, start: u64, end: u64, budget: u64) -> Result<Vec<Entry>, StorageError> {
-        // The lock is released before the read.
-        let pinned = PinnedEntries::new(&self.inner.db, &self.inner.state().recent, start, end, budget);
-        pinned.read(budget)
+        let pinned = self.pin(&(start..end), budget)?;
+        let entries = pinned.read()?;
+        if start < end && entries.first().is_none_or(|first| first.log_id.index != start) {
+            return Err(lacks(start));
+        }
+        Ok(entries)
     }
 
     /// Reads the part of `range` that the log currently contains, up to about `budget` bytes.
@@ -347,14 +334,17 @@ impl LogStore {
         range: impl RangeBounds<u64>,
         budget: u64,
     ) -> Result<Vec<Entry>, StorageError> {
-        self.pin(&range, budget).read(budget)
+        self.pin(&range, budget)?.read()
     }
 
     /// Pins the part of `range` that the log currently contains.
-    pub(super) fn pin(&self, range: &impl RangeBounds<u64>, budget: u64) -> PinnedEntries<'_> {
+    pub(super) fn pin(
+        &self,
+        range: &impl RangeBounds<u64>,
+        budget: u64,
+    ) -> Result<PinnedEntries, StorageError> {
         let state = self.inner.state();
-        let (start, end) = state.part_of(range);
-        PinnedEntries::new(&self.inner.db, &state.recent, start, end, budget)
+        PinnedEntries::new(&self.inner.files, &state.recent, state.part_of(range), budget)
     }
 
     /// Whether the log contains this entry on stable storage, or everything up to it is in database files there.
@@ -373,25 +363,23 @@ impl LogStore {
         if state.durability.flushed() == Some(id) || state.last == Some(id) {
             return Ok(true);
         }
-        let pinned = PinnedEntries::new(&self.inner.db, &state.recent, id.index, id.index + 1, 0);
+        let pinned = PinnedEntries::new(&self.inner.files, &state.recent, (id.index, id.index + 1), 0)?;
         drop(state);
-        Ok(pinned.read(0)?.first().is_some_and(|entry| entry.log_id == id))
+        Ok(pinned.read()?.first().is_some_and(|entry| entry.log_id == id))
     }
 
-    /// Syncs and closes the log.
+    /// Syncs the log before a shutdown. Its files are closed with its last clone.
     ///
     /// # Errors
     /// The last sync fails.
     pub fn close(&self) -> Result<(), StorageError> {
-        let result = self.sync().map_err(|error| StorageError::io("sync the log", error));
-        self.inner.db.cancel_all_background_work(true);
-        result
+        self.sync_records()
     }
 
     /// Adjusts the log to a snapshot that was activated just before the process ended, so that all users see the right
     /// end of the log.
     fn align(&self, generation: u64) -> Result<(), StorageError> {
-        let Some(record) = self.checkpoint(generation)? else { return Ok(()) };
+        let Some(record) = self.checkpoint(generation) else { return Ok(()) };
         let through = record.through.as_ref().map(wire::log_id_from_pb);
         match through {
             Some(through) if record.installed && end(self.last_log_id()) <= through.index => {
@@ -416,33 +404,6 @@ impl LogStore {
 fn thread(name: &str, run: impl FnOnce() + Send + 'static) -> Result<JoinHandle<()>, StorageError> {
     let started = std::thread::Builder::new().name(name.to_owned()).spawn(run);
     started.map_err(|error| StorageError::io(format!("start the thread {name}"), error))
-}
-
-/// Removes directories of logs that are not live.
-fn remove_other_logs(options: &StorageOptions, live: &Path) -> Result<(), StorageError> {
-    let disk = &*options.disk;
-    let names = match disk.list(&options.data_dir) {
-        Ok(names) => names,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-        Err(error) => {
-            return Err(StorageError::io(format!("list {}", options.data_dir.display()), error));
-        }
-    };
-    for name in names {
-        let text = name.to_string_lossy();
-        let is_log = text
-            .strip_prefix(RAFT_DIR)
-            .is_some_and(|rest| rest.is_empty() || rest.strip_prefix('-').is_some_and(is_number));
-        let dir = options.data_dir.join(&name);
-        if is_log && dir != live {
-            remove_tree(disk, &dir)?;
-        }
-    }
-    Ok(())
-}
-
-fn is_number(text: &str) -> bool {
-    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
 }
 
 impl Drop for Syncing {

@@ -3,7 +3,7 @@
 use std::{fmt, sync::Arc};
 
 use bytes::Bytes;
-use coffer_proto::internal::v1::{Command, CommandResult, command::Action};
+use coffer_proto::internal::v1::{Command, CommandResult};
 use prost::Message;
 
 use crate::write_stages::WriteTrace;
@@ -48,11 +48,6 @@ impl Proposal {
     /// The bytes are not a command.
     pub fn decode(&self) -> Result<Command, prost::DecodeError> {
         Command::decode(self.bytes.clone())
-    }
-
-    /// Whether the command inserts documents.
-    pub fn is_insert(&self) -> bool {
-        self.decode().is_ok_and(|command| matches!(command.action, Some(Action::Insert(_))))
     }
 }
 

@@ -166,8 +166,13 @@ pub fn stored_membership_from_pb(stored: &pb::RecordStoredMembership) -> Result<
     Ok(StoredMembership::new(stored.log_id.as_ref().map(log_id_from_pb), membership))
 }
 
-/// Encodes a log entry for the log or for a peer.
+/// Encodes a log entry for a peer or a backup.
 pub fn encode_entry(entry: &Entry) -> Vec<u8> {
+    entry_to_pb(entry).encode_to_vec()
+}
+
+/// To the record.
+pub fn entry_to_pb(entry: &Entry) -> pb::LogEntry {
     let payload = match &entry.payload {
         EntryPayload::Blank => pb::log_entry::Payload::Blank(pb::Blank {}),
         EntryPayload::Normal(proposal) => pb::log_entry::Payload::Command(proposal.bytes().clone()),
@@ -176,7 +181,6 @@ pub fn encode_entry(entry: &Entry) -> Vec<u8> {
         }
     };
     pb::LogEntry { format: FORMAT, log_id: Some(log_id_to_pb(&entry.log_id)), payload: Some(payload) }
-        .encode_to_vec()
 }
 
 /// Decodes a log entry.
@@ -184,8 +188,17 @@ pub fn encode_entry(entry: &Entry) -> Vec<u8> {
 /// # Errors
 /// The bytes are not a log entry that this version supports.
 pub fn decode_entry(bytes: Bytes) -> Result<Entry, WireError> {
+    entry_from_pb(
+        pb::LogEntry::decode(bytes).map_err(|source| WireError::Decode { what: "log entry", source })?,
+    )
+}
+
+/// From the record.
+///
+/// # Errors
+/// As [`decode_entry`].
+pub fn entry_from_pb(entry: pb::LogEntry) -> Result<Entry, WireError> {
     const WHAT: &str = "log entry";
-    let entry = pb::LogEntry::decode(bytes).map_err(|source| WireError::Decode { what: WHAT, source })?;
     check_format(WHAT, entry.format)?;
     let log_id = entry.log_id.as_ref().ok_or(WireError::Missing { what: WHAT, field: "log id" })?;
     let payload = match entry.payload.ok_or(WireError::Missing { what: WHAT, field: "payload" })? {

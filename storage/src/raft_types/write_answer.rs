@@ -24,7 +24,8 @@ impl<T> WriteAnswer<T> {
     /// Both ends of a channel for the response to the write of `trace`.
     pub fn new(trace: Arc<WriteTrace>) -> (WriteResponder<T>, Self) {
         let (sender, receiver) = oneshot::channel();
-        let responder = WriteResponder { trace: trace.clone(), committed: None, answer: sender };
+        let responder =
+            WriteResponder { trace: trace.clone(), committed: None, answer: sender, decided: None };
         (responder, Self { trace, answer: receiver })
     }
 
@@ -44,6 +45,17 @@ pub struct WriteResponder<T> {
     pub(super) trace: Arc<WriteTrace>,
     pub(super) committed: Option<Instant>,
     pub(super) answer: oneshot::Sender<Answered<T>>,
+    /// Dropped when the entry is committed, refused or discarded.
+    decided: Option<oneshot::Sender<()>>,
+}
+
+impl<T> WriteResponder<T> {
+    /// Completes when the entry is committed, or when it is known that this leader won't commit it.
+    pub fn decided(&mut self) -> impl Future<Output = ()> + use<T> {
+        let (sender, receiver) = oneshot::channel();
+        self.decided = Some(sender);
+        async { drop(receiver.await) }
+    }
 }
 
 impl<T: OptionalSend + 'static> Responder<TypeConfig, T> for WriteResponder<T> {
@@ -51,6 +63,7 @@ impl<T: OptionalSend + 'static> Responder<TypeConfig, T> for WriteResponder<T> {
         let now = Instant::now();
         self.trace.committed(now);
         self.committed = Some(now);
+        self.decided = None;
     }
 
     fn on_complete(self, result: T) {

@@ -1,7 +1,5 @@
 //! Rotates the raft key, which shreds the entries of dropped databases.
 
-use std::{collections::BTreeSet, path::PathBuf};
-
 use coffer_keyring::{KeyOwner, KeyVersion};
 
 use super::{DropState, database_key::old_files};
@@ -16,8 +14,8 @@ pub struct LogRewrite {
     version: KeyVersion,
     /// The log was purged up to this index before the key was created: drops up to it are shredded at the end.
     purged: Option<u64>,
-    /// The files that existed at the start. With encryption off, the rewrite is complete when they are gone.
-    before: BTreeSet<PathBuf>,
+    /// The segments before this number existed at the start, and are replaced.
+    segments_end: u64,
 }
 
 impl LogRewrite {
@@ -59,22 +57,22 @@ impl Engine {
         self.shred_states().iter().filter(|drop| !drop.shredded).map(|drop| drop.log_index).max()
     }
 
-    /// Starts a rewrite of the log's files under the newest key. With `shred`, this is a new one, created when no file
-    /// contains purged entries, so that it never encrypts them. `None` if that failed: retry. Blocks while the log is
-    /// rewritten.
+    /// Starts a rewrite of the log's files under the newest key. With `shred`, this is a new one, which never encrypts
+    /// entries that are purged by now. `None` if the member stops. Blocks.
     ///
     /// # Errors
     /// The disk fails: the member must stop.
     pub(crate) fn begin_log_rewrite(&self, shred: bool) -> Result<Option<LogRewrite>, StorageError> {
         let purged = self.log.purged().map(|id| id.index).filter(|_| shred);
         if shred {
-            if self.is_stopping() || !self.log.drop_purged()? {
+            if self.is_stopping() {
                 return Ok(None);
             }
+            self.log.sync_records()?;
             self.keyring.rotate_raft_key()?;
         }
         let version = self.keyring.versions(KeyOwner::Raft).last().copied().unwrap_or(KeyVersion::FIRST);
-        Ok(Some(LogRewrite { version, purged, before: self.log_file_names()? }))
+        Ok(Some(LogRewrite { version, purged, segments_end: self.log.next_segment() }))
     }
 
     /// One step of the rewrite. Returns whether it is complete: old keys destroyed, and shredded drops recorded. Blocks
@@ -83,14 +81,11 @@ impl Engine {
     /// # Errors
     /// The disk fails: the member must stop.
     pub(crate) fn step_log_rewrite(&self, rewrite: &LogRewrite) -> Result<bool, StorageError> {
-        if self.is_stopping() {
+        if self.is_stopping()
+            || !self.log.rewrite_before(rewrite.segments_end, || self.is_stopping())?
+            || self.log_uses_keys_before(rewrite.version)?
+        {
             return Ok(false);
-        }
-        if !self.log_files_to_go(rewrite)?.is_empty() {
-            self.log.rewrite_files(&self.log_files_to_go(rewrite)?)?;
-            if !self.log_files_to_go(rewrite)?.is_empty() {
-                return Ok(false);
-            }
         }
         self.keyring.retire_raft_keys_before(rewrite.version)?;
         if let Some(purged) = rewrite.purged {
@@ -108,31 +103,12 @@ impl Engine {
         Ok(())
     }
 
-    pub(crate) fn log_files_to_go(&self, rewrite: &LogRewrite) -> Result<Vec<PathBuf>, StorageError> {
+    /// Asks the files themselves, because a key that is destroyed too early loses the log.
+    fn log_uses_keys_before(&self, version: KeyVersion) -> Result<bool, StorageError> {
         if !self.keyring.encryption_enabled() {
-            return Ok(self.log_file_names()?.intersection(&rewrite.before).cloned().collect());
+            return Ok(false);
         }
-        let files = sealed_files(&**self.opener.disk(), &self.log_dir())?;
-        Ok(old_files(&files, rewrite.version))
-    }
-
-    /// All log files except those that keep their names: CURRENT, which is replaced with the MANIFEST, and LOCK, which
-    /// is empty.
-    fn log_file_names(&self) -> Result<BTreeSet<PathBuf>, StorageError> {
-        let dir = self.log_dir();
-        let names = self
-            .opener
-            .disk()
-            .list(&dir)
-            .map_err(|error| StorageError::io(format!("list {}", dir.display()), error))?;
-        Ok(names
-            .into_iter()
-            .filter(|name| name != "CURRENT" && name != "LOCK")
-            .map(|name| dir.join(name))
-            .collect())
-    }
-
-    fn log_dir(&self) -> PathBuf {
-        self.options.raft_dir(self.keyring.raft_generation())
+        let dir = self.options.raft_dir(self.keyring.raft_generation());
+        Ok(!old_files(&sealed_files(&**self.opener.disk(), &dir)?, version).is_empty())
     }
 }

@@ -20,7 +20,7 @@ use crate::{
     engine::{Engine, database_dir},
     error::StorageError,
     instance::{FixedKey, NoKeys, OpenKind, Opener, opener::remove_tree},
-    log::LogKey,
+    log::LogDirectory,
     sealed_fs::KeySource,
     snapshot::DatabaseDigest,
 };
@@ -46,16 +46,6 @@ pub fn rebuild_form(
     let disk = &*options.disk;
     let (old_data, old_log) =
         (options.generation_dir(old.generation().0), options.raft_dir(old.raft_generation()));
-    // If its files are missing, opening would create a new log, and the switch would hide the loss.
-    let current = old_log.join("CURRENT");
-    let is_there = match options.disk.metadata(&current) {
-        Ok(_) => true,
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => false,
-        Err(error) => return Err(StorageError::io(format!("check {}", current.display()), error)),
-    };
-    if old.incarnation().0 > 0 && !is_there {
-        return Err(StorageError::PutBack { what: "the Raft log is missing".to_owned() });
-    }
     let copied = {
         // Both remove the remains of a failed attempt.
         let log = LogStore::open(options, &old)?;
@@ -140,20 +130,12 @@ fn copy_all(
         let dir = generation.join(database_dir(id));
         let pinned = instance.pin()?;
         let source = pinned.iterate(None, None, true);
-        copy(&opener, OpenKind::Database, &dir, keys(KeyOwner::Database(id)), source, Some, stopped)
+        copy(&opener, &dir, keys(KeyOwner::Database(id)), source, stopped)
             .map_err(|error| error.in_instance(instance.name()))?;
     }
-    let checkpoint = LogKey::checkpoint(old.generation().0);
-    let new_checkpoint = LogKey::checkpoint(change.generation().0);
-    let rename = |key: Vec<u8>| match key {
-        key if key == checkpoint => Some(new_checkpoint.to_vec()),
-        // Of another generation, which no longer exists.
-        key if key.starts_with(LogKey::CHECKPOINTS) && key.len() == checkpoint.len() => None,
-        key => Some(key),
-    };
-    let dir = options.raft_dir(change.raft_generation());
-    copy(&opener, OpenKind::Log, &dir, keys(KeyOwner::Raft), log.iterate(), rename, stopped)
-        .map_err(|error| error.in_instance("raft"))
+    let log_keys = change.encrypts().then(|| keys(KeyOwner::Raft));
+    let dir = LogDirectory::new(options, options.raft_dir(change.raft_generation()), log_keys)?;
+    log.copy_to(dir, (old.generation().0, change.generation().0), || go_on(stopped))
 }
 
 /// An error while copying.
@@ -168,12 +150,7 @@ impl CopyError {
         match self {
             Self::Engine(source) => StorageError::Engine { instance: name.to_owned(), source },
             Self::Other(error) => error,
-            Self::Differs => StorageError::io(
-                format!("copy {name}"),
-                std::io::Error::other(
-                    "the copy differs from the original: the disk or the memory is failing",
-                ),
-            ),
+            Self::Differs => StorageError::copy_differs(name),
         }
     }
 }
@@ -190,38 +167,31 @@ impl From<StorageError> for CopyError {
     }
 }
 
-/// Copies the data of `source` into a new instance, with keys renamed by `rename`, and syncs it.
+/// Copies the data of `source` into a new instance, and syncs it.
 fn copy(
     opener: &Opener,
-    kind: OpenKind,
     dir: &Path,
     keys: Arc<dyn KeySource>,
     mut source: DBRawIterator<'_>,
-    rename: impl Fn(Vec<u8>) -> Option<Vec<u8>>,
     stopped: &AtomicBool,
 ) -> Result<(), CopyError> {
-    let target = opener.open(kind, dir, keys, true)?;
+    let target = opener.open(OpenKind::Database, dir, keys, true)?;
     let mut options = WriteOptions::default();
-    options.disable_wal(kind == OpenKind::Database);
+    options.disable_wal(true);
     let mut written = DatabaseDigest::new(0);
     let mut batch = WriteBatch::default();
     source.seek_to_first();
     while let Some((key, value)) = source.item() {
-        if let Some(key) = rename(key.to_vec()) {
-            written.add(0, &key, value);
-            batch.put(&key, value);
-            if batch.size_in_bytes() >= BATCH_BYTES {
-                go_on(stopped)?;
-                target.write_opt(std::mem::take(&mut batch), &options)?;
-            }
+        written.add(0, key, value);
+        batch.put(key, value);
+        if batch.size_in_bytes() >= BATCH_BYTES {
+            go_on(stopped)?;
+            target.write_opt(std::mem::take(&mut batch), &options)?;
         }
         source.next();
     }
     source.status()?;
     target.write_opt(batch, &options)?;
-    if kind == OpenKind::Log {
-        target.flush_wal(true)?;
-    }
     target.flush()?;
     let same = written.finish() == digest(&target, stopped)?;
     target.cancel_all_background_work(true);

@@ -74,7 +74,7 @@ impl KeyUpkeep {
     }
 
     async fn run(mut self, mut stopped: watch::Receiver<bool>) {
-        let (engine, log) = (self.engine.clone(), self.log.clone());
+        let engine = self.engine.clone();
         let work = async {
             let mut ticks = tokio::time::interval(INTERVAL);
             ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -99,10 +99,7 @@ impl KeyUpkeep {
             _ = stopped.wait_for(|stop| *stop) => {}
         }
         // A running rewrite ends soon, and no new one starts.
-        let ending = tokio::task::spawn_blocking(move || {
-            engine.end_rewrites();
-            log.end_rewrite();
-        });
+        let ending = tokio::task::spawn_blocking(move || engine.end_rewrites());
         drop(ending.await);
         // Waiting for Raft is cancelled, but not waiting for a disk.
         drop(tokio::time::timeout(STOP, work).await);
@@ -146,7 +143,7 @@ impl KeyUpkeep {
         }
         if self.engine.applied().is_none_or(|id| id.index < through)
             || asked.is_some_and(|asked| asked.elapsed() < ASK_AGAIN)
-            || self.engine.held_from()? <= through
+            || self.engine.held_from() <= through
         {
             return Ok(());
         }

@@ -71,6 +71,20 @@ pub(super) fn read_beginning(file: &dyn DiskFile, path: &Path) -> Result<Beginni
     Ok(Beginning::Empty)
 }
 
+/// Starts the new `file` under the current key. That is selected after the name exists, and written to the header
+/// immediately: a scan after a rotation finds every file with an older key, by its version or by its missing header.
+pub(super) fn write_header(
+    keys: &dyn KeySource,
+    file: &dyn DiskFile,
+    path: &Path,
+    kind: FileKind,
+) -> Result<FileCipher> {
+    let key = keys.current().ok_or_else(|| SealedFsError::NoCurrentKey { path: path.to_owned() })?;
+    let (header, cipher) = FileHeader::create(path, kind, &key, random(path)?)?;
+    write_full(file, header.bytes(), 0).map_err(|e| SealedFsError::io("write", path, e))?;
+    Ok(cipher)
+}
+
 impl FileSystem {
     /// Without `keys`, files are not encrypted.
     pub(super) fn new(disk: Arc<dyn Disk>, keys: Option<Arc<dyn KeySource>>) -> Self {
@@ -88,7 +102,7 @@ impl FileSystem {
     }
 
     /// With encryption off: rejects an encrypted file instead of returning its bytes.
-    fn refuse_sealed(file: &dyn DiskFile, path: &Path) -> Result<()> {
+    pub(super) fn refuse_sealed(file: &dyn DiskFile, path: &Path) -> Result<()> {
         let mut magic = [0u8; MAGIC.len()];
         read_full(file, &mut magic, 0).map_err(|e| SealedFsError::io("read", path, e))?;
         if magic == MAGIC {
@@ -98,7 +112,7 @@ impl FileSystem {
     }
 
     /// Reads the header and creates the cipher of an existing file; `None` for an empty stream.
-    fn unlock(
+    pub(super) fn unlock(
         keys: &dyn KeySource,
         file: &dyn DiskFile,
         path: &Path,
@@ -163,16 +177,10 @@ impl FileSystem {
             let file = self.open(path, OpenMode::Create)?;
             return Ok(Box::new(PlainWriter::new(file, path.to_owned(), 0)));
         };
-        let no_key = || SealedFsError::NoCurrentKey { path: path.to_owned() };
-        keys.current().ok_or_else(no_key)?;
-        let kind = FileKind::for_new(path);
-        let (salt, prefix) = (random::<32>(path)?, random::<8>(path)?);
+        keys.current().ok_or_else(|| SealedFsError::NoCurrentKey { path: path.to_owned() })?;
+        let (kind, prefix) = (FileKind::for_new(path), random::<8>(path)?);
         let file = self.open(path, OpenMode::Create)?;
-        // Selected after the name exists, and written to the header immediately: a scan after a rotation finds every
-        // file with an older key, by its version or by its missing header.
-        let key = keys.current().ok_or_else(no_key)?;
-        let (header, cipher) = FileHeader::create(path, kind, &key, salt)?;
-        write_full(&*file, header.bytes(), 0).map_err(|e| SealedFsError::io("write", path, e))?;
+        let cipher = write_header(&**keys, &*file, path, kind)?;
         let path = path.to_owned();
         Ok(match kind {
             FileKind::Block => Box::new(BlockWriter::new(file, cipher, path, prefix)),
@@ -226,7 +234,7 @@ impl FileSystem {
 }
 
 /// Random bytes from the operating system.
-fn random<const N: usize>(path: &Path) -> Result<[u8; N]> {
+pub(super) fn random<const N: usize>(path: &Path) -> Result<[u8; N]> {
     let mut bytes = [0u8; N];
     getrandom::fill(&mut bytes)
         .map_err(|e| SealedFsError::io("random bytes", path, std::io::Error::other(e)))?;

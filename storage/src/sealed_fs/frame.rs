@@ -91,11 +91,34 @@ impl FrameHead {
 
     /// Converts `frame`, with [`FRAME_HEAD`] free bytes followed by `len` bytes of plaintext, to the frame at `offset`.
     pub(super) fn seal(&self, cipher: &FileCipher, offset: u64, frame: &mut Vec<u8>) {
-        debug_assert_eq!(frame.len(), FRAME_HEAD + self.len as usize);
-        let (head, body) = frame.split_at_mut(FRAME_HEAD);
-        self.encode(offset, head);
-        let tag = cipher.seal(self.nonce, &self.aad(offset), body);
-        frame.extend_from_slice(&tag);
+        frame.extend_from_slice(&[0; TAG_LEN]);
+        self.seal_in_place(cipher, offset, frame);
+    }
+
+    /// The same for a `frame` that ends with room for its tag.
+    pub(super) fn seal_in_place(&self, cipher: &FileCipher, offset: u64, frame: &mut [u8]) {
+        self.encode(offset, frame);
+        let (data, tag) = frame[FRAME_HEAD..].split_at_mut(self.len as usize);
+        tag.copy_from_slice(&cipher.seal(self.nonce, &self.aad(offset), data));
+    }
+
+    /// As [`Self::seal_in_place`] with encryption off: the tag is a checksum.
+    pub(super) fn checksum_in_place(&self, offset: u64, frame: &mut [u8]) {
+        self.encode(offset, frame);
+        let (data, tag) = frame[FRAME_HEAD..].split_at_mut(self.len as usize);
+        tag.copy_from_slice(&self.plain_tag(offset, data));
+    }
+
+    /// As [`Self::open`] with encryption off.
+    pub(super) fn verify_checksum(&self, offset: u64, body: &[u8]) -> Result<(), Unauthentic> {
+        let (data, tag) = body.split_at_checked(self.len as usize).ok_or(Unauthentic)?;
+        if tag == self.plain_tag(offset, data) { Ok(()) } else { Err(Unauthentic) }
+    }
+
+    fn plain_tag(&self, offset: u64, data: &[u8]) -> [u8; TAG_LEN] {
+        let mut crc = crc32fast::Hasher::new_with_initial(self.checksum(offset));
+        crc.update(data);
+        u128::from(crc.finalize()).to_le_bytes()
     }
 
     /// Decrypts the body (ciphertext and tag, without the head) of the frame at `offset` in place, and returns the

@@ -34,6 +34,7 @@ mod options;
 mod plain_file;
 mod preflight;
 mod read_buffer;
+mod segment;
 mod stream_reader;
 mod stream_writer;
 mod wal_order;
@@ -47,6 +48,7 @@ pub use options::{allow_missing_wal, harden_options};
 pub use preflight::{
     InstanceState, SealedFile, check_header, check_instance, header_key_versions, sealed_files,
 };
+pub(crate) use segment::{Segment, SegmentReader, SegmentWriter};
 
 /// Removes possible keys from a message of RocksDB: see [`info_log`].
 pub(crate) fn redact(message: &str) -> String {

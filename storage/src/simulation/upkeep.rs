@@ -31,7 +31,7 @@ impl Member {
     /// Purges the log except for about `keep` bytes, as far as a checkpoint allows.
     pub fn purge(&self, keep: u64) -> Step {
         let life = self.life()?;
-        let target = self.allow("look at the log", life.log.purge_target(keep, life.log.checkpoint_end()))?;
+        let target = life.log.purge_target(keep, life.log.checkpoint_end());
         let Some(target) = target else { return Ok(()) };
         let Some(id) = self.id_at(target)? else { return Ok(()) };
         self.allow("purge", block_on(life.log.clone().purge(id)))

@@ -219,7 +219,7 @@ fn a_member_that_joins_may_end_at_any_operation() {
 /// Acknowledged data is never replaced by an empty log, even if the directory looks like an interrupted creation.
 #[test]
 fn a_log_that_was_used_is_not_made_anew() {
-    for lost in [".log", "CURRENT", "raft/"] {
+    for lost in [".log", "raft/"] {
         let disk = SimDisk::new(DISK_BYTES);
         assert_eq!(start_and_write(&disk), 4);
         let disk = disk.kill();

@@ -7,6 +7,7 @@ pub mod commands;
 mod conformance;
 mod first_start_tests;
 mod golden_tests;
+mod grouping_tests;
 mod index_tests;
 mod indexed_state_tests;
 mod limits_tests;
@@ -27,5 +28,5 @@ mod taking_tests;
 mod validation_tests;
 mod write_stage_tests;
 
-pub use node::TestNode;
+pub use node::{TestNode, keyring, plain_keyring};
 pub use seen_metrics::SeenMetrics;

@@ -135,7 +135,7 @@ fn upkeep(world: &mut World, node: &mut TestNode) -> Result<(), StorageError> {
         0 => node.engine.checkpoint().map(drop),
         1 => node.engine.flush_largest(),
         2 => {
-            let Some(target) = node.log.purge_target(2000, node.log.checkpoint_end())? else { return Ok(()) };
+            let Some(target) = node.log.purge_target(2000, node.log.checkpoint_end()) else { return Ok(()) };
             let entry = node.log.read_entries(target, target + 1, u64::MAX)?.remove(0);
             futures::executor::block_on(node.log.purge(entry.log_id)).map_err(io)
         }

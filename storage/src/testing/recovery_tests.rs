@@ -287,7 +287,7 @@ fn the_log_is_purged_only_as_far_as_all_is_in_files() {
     assert!(futures::executor::block_on(node.log.purge(last)).is_err(), "nothing is in files yet");
     node.engine.checkpoint().unwrap();
     let keep = node.log.bytes() / 2;
-    let target = node.log.purge_target(keep, node.log.checkpoint_end()).unwrap().unwrap();
+    let target = node.log.purge_target(keep, node.log.checkpoint_end()).unwrap();
     let entries = node.log.read_entries(target, target + 1, u64::MAX).unwrap();
     futures::executor::block_on(node.log.purge(entries[0].log_id)).unwrap();
     assert!(node.log.bytes() >= keep && node.log.bytes() < keep + 300, "{} of {keep}", node.log.bytes());

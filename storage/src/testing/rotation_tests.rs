@@ -68,14 +68,13 @@ fn shred(node: &mut TestNode) -> Result<(), StorageError> {
         let purged = futures::executor::block_on(node.log.purge(last));
         purged.map_err(|error| StorageError::io("purge", error))?;
     }
-    // A failing disk during a compaction shows nowhere else.
     let rewrite = node.engine.begin_log_rewrite(true)?.ok_or(StorageError::Closed)?;
     for _ in 0..50 {
         if node.engine.step_log_rewrite(&rewrite)? {
             return Ok(());
         }
     }
-    panic!("the log is not rewritten: {:?}", node.engine.log_files_to_go(&rewrite));
+    panic!("the log is not rewritten");
 }
 
 #[test]
@@ -282,7 +281,6 @@ fn a_requested_rotation_of_the_raft_key_goes_on_after_a_restart() {
     assert!(node.engine.raft_rotation_pending());
     // Interrupted before it made progress, as by a shutdown; a new start continues.
     node.engine.end_rewrites();
-    node.log.end_rewrite();
     let rewrite = node.engine.begin_log_rewrite(false).unwrap().unwrap();
     assert!(!node.engine.step_log_rewrite(&rewrite).unwrap());
     assert!(node.engine.begin_log_rewrite(true).unwrap().is_none());

@@ -8,7 +8,7 @@ use std::time::Duration;
 /// How often a blocked sync checks whether the power is off.
 const LOOK: Duration = Duration::from_millis(10);
 
-/// Closed for write-ahead logs whose path contains a text, or open. Other files pass, because RocksDB syncs them on
+/// Closed for logs whose path contains a text, or open. Other files pass, because RocksDB syncs them on
 /// threads shared by all databases of the process.
 #[derive(Debug, Default)]
 pub(super) struct Gate {

@@ -14,7 +14,7 @@ use super::super::systems::{Coffer, System};
 use super::{Finding, Number};
 
 /// Documents with the same value in the first field of the index: the result size of a find.
-const GROUP: i64 = 10;
+pub(super) const GROUP: i64 = 10;
 
 /// Documents per call of an import.
 const BATCH: i64 = 1000;
@@ -46,8 +46,8 @@ impl Indexed {
         let client = coffer.cluster().client_with(options)?;
         let databases = [client.database("small"), client.database("large")];
         let [small, large] = databases.each_ref().map(|database| database.collection("rows"));
-        fill(&small, self.small).await?;
-        fill(&large, self.large).await?;
+        fill_with(&small, self.small, document).await?;
+        fill_with(&large, self.large, document).await?;
         build(&small).await?;
         let mut numbers = build_under_writes(&large).await?;
         for database in &databases {
@@ -105,7 +105,11 @@ fn document(id: i64) -> Document {
     doc! { "_id": id, "group": id / GROUP, "at": id % GROUP, "text": "sixty bytes or so, as a small row of a table would have them" }
 }
 
-async fn fill(collection: &Collection, records: i64) -> anyhow::Result<()> {
+pub(super) async fn fill_with(
+    collection: &Collection,
+    records: i64,
+    document: fn(i64) -> Document,
+) -> anyhow::Result<()> {
     let calls = (0..records).step_by(BATCH as usize).map(|first| async move {
         let documents = (first..records.min(first + BATCH)).map(document);
         collection.insert_many(documents, InsertManyOptions::default()).await.map(drop)
@@ -115,7 +119,7 @@ async fn fill(collection: &Collection, records: i64) -> anyhow::Result<()> {
 }
 
 /// Builds the index, without a time limit.
-async fn build(collection: &Collection) -> anyhow::Result<()> {
+pub(super) async fn build(collection: &Collection) -> anyhow::Result<()> {
     loop {
         match collection.create_index(IndexModel::new(doc! { "group": 1, "at": -1 })).await {
             Ok(_) => return Ok(()),

@@ -8,6 +8,7 @@ mod databases;
 mod failover;
 mod import;
 mod indexed;
+mod queries;
 mod scale;
 
 pub use backup::Backup;
@@ -16,6 +17,7 @@ pub use databases::Databases;
 pub use failover::Failover;
 pub use import::Import;
 pub use indexed::Indexed;
+pub use queries::Queries;
 pub use scale::Scale;
 
 /// One result of an experiment, with its reference.

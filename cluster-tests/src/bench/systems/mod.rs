@@ -4,6 +4,7 @@ mod coffer;
 mod echo;
 mod etcd;
 mod mongo_wire;
+mod sql;
 
 use std::fmt;
 use std::str::FromStr;
@@ -15,6 +16,7 @@ pub use coffer::Coffer;
 pub use echo::{Echo, serve as serve_echo};
 pub use etcd::Etcd;
 pub use mongo_wire::MongoWire;
+pub use sql::Sql;
 
 use super::target::Target;
 

@@ -41,6 +41,8 @@ pub enum Command {
     Scale(Scale),
     /// Compare indexed finds in a large and a small data set, and measure writes during the index build
     Indexed(Indexed),
+    /// Compare finds, sorts and groups with SQLite and PostgreSQL
+    Queries(Queries),
     /// Measure many databases and collections
     Databases(Databases),
     /// Measure how long writes wait after a leader fails or steps down
@@ -121,6 +123,17 @@ pub struct Import {
     /// Documents per call
     #[arg(long, default_value_t = 1000)]
     pub batch: u64,
+    /// The output directory.
+    #[command(flatten)]
+    pub out: Out,
+}
+
+/// The size of the queried collection.
+#[derive(Debug, ClapArgs)]
+pub struct Queries {
+    /// Documents
+    #[arg(long, default_value_t = 1_000_000, value_parser = clap::value_parser!(u32).range(1000..=100_000_000))]
+    pub records: u32,
     /// The output directory.
     #[command(flatten)]
     pub out: Out,

@@ -6,7 +6,7 @@ use std::time::Duration;
 use coffer_cluster_tests::bench::cell::Cell;
 use coffer_cluster_tests::bench::compare::Plan;
 use coffer_cluster_tests::bench::experiments::{
-    Backup, CatchUp, Databases, Failover, Finding, Import, Indexed, Scale,
+    Backup, CatchUp, Databases, Failover, Finding, Import, Indexed, Queries, Scale,
 };
 use coffer_cluster_tests::bench::floors::Floors;
 use coffer_cluster_tests::bench::load::Arrivals;
@@ -61,6 +61,9 @@ pub async fn run(command: Command) -> anyhow::Result<()> {
             let indexed =
                 Indexed { small: args.small.into(), large: args.large.into(), rounds: 5, finds: 1000 };
             found(indexed.run().await?, &args.out.out)
+        }
+        Command::Queries(args) => {
+            found(Queries { records: args.records.into(), rounds: 5 }.run().await?, &args.out.out)
         }
         Command::Databases(args) => {
             let databases = Databases {

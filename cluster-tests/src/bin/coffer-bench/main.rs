@@ -11,6 +11,10 @@ use clap::Parser as _;
 
 use crate::args::Args;
 
+/// That of `cofferd`: RocksDB alone gets the same, and the load takes less of the processors from all systems.
+#[global_allocator]
+static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
+
 fn main() -> ExitCode {
     match run(Args::parse()) {
         Ok(()) => ExitCode::SUCCESS,

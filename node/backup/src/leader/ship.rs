@@ -86,8 +86,7 @@ impl Shipper<'_> {
         let Some(position) = cursor.position.filter(|_| cursor.problem.is_none()) else {
             return waited >= RETRY;
         };
-        let is_large =
-            || self.serving.log.bytes_from(position.next).is_ok_and(|bytes| bytes >= SEGMENT_BYTES);
+        let is_large = || self.serving.log.bytes_from(position.next) >= SEGMENT_BYTES;
         let has_news =
             position.next <= self.applied() && (waited >= self.backups.limits.ship_interval || is_large());
         let is_wanted = position.until_ms < wanted_ms && wanted_ms <= now_ms();

@@ -17,7 +17,7 @@ use futures::{Stream, StreamExt};
 use openraft::raft::{AppendEntriesRequest, StreamAppendError, StreamAppendResult};
 use prost::Message;
 use tokio::sync::mpsc;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until};
 use tonic::{Status, Streaming};
 
 use super::convert;
@@ -33,6 +33,10 @@ const MAX_UNANSWERED: usize = 32;
 
 /// Their total size: what a peer must buffer for one leader.
 const MAX_UNANSWERED_BYTES: usize = 16 * 1024 * 1024;
+
+/// How long the news of a commit waits for entries to travel with. A message of its own, and its answer, would double the
+/// messages of a busy set; this delays only the last write's apply on followers.
+const COMMIT_DELAY: Duration = Duration::from_millis(2);
 
 /// A request under way.
 struct Unanswered {
@@ -54,11 +58,14 @@ pub struct AppendExchange<S> {
     unanswered_bytes: usize,
     limit: Duration,
     deadline: Instant,
+    /// The last index that was sent, while no request is taken before the log has a later one.
+    resting_at: Option<u64>,
 }
 
 enum Event {
     Answer(Result<Option<pb::AppendResponse>, Status>),
     Request(Option<AppendEntriesRequest<TypeConfig>>),
+    Rested,
     TransportClosed,
     Silence,
 }
@@ -88,6 +95,7 @@ where
             unanswered_bytes: 0,
             limit,
             deadline: Instant::now() + limit,
+            resting_at: None,
         }
     }
 
@@ -104,6 +112,7 @@ where
                     self.input_ended = true;
                     self.end_requests();
                 }
+                Event::Rested => self.resting_at = None,
                 Event::TransportClosed => self.end_requests(),
                 Event::Answer(Ok(Some(answer))) => return Some(self.take_answer(&answer)),
                 Event::Answer(Ok(None)) if self.input_ended && self.unanswered.is_empty() => return None,
@@ -130,11 +139,13 @@ where
     async fn event(&mut self) -> Event {
         let room = self.unanswered.len() < MAX_UNANSWERED && self.unanswered_bytes < MAX_UNANSWERED_BYTES;
         let waits = !self.unanswered.is_empty() || self.requests.is_none();
-        let Self { input, requests, responses, deadline, .. } = self;
+        let is_answered = self.unanswered.is_empty();
+        let Self { member, input, requests, responses, deadline, resting_at, .. } = self;
         tokio::select! {
             biased;
             answer = responses.message() => Event::Answer(answer),
-            event = next_request(input, requests.as_ref()), if room && requests.is_some() => event,
+            event = next_request(input, requests.as_ref()), if room && requests.is_some() && resting_at.is_none() => event,
+            () = rest(member, *resting_at, is_answered), if resting_at.is_some() => Event::Rested,
             () = sleep_until(*deadline), if waits => Event::Silence,
         }
     }
@@ -163,6 +174,7 @@ where
             self.deadline = Instant::now() + self.limit;
         }
         self.unanswered_bytes += bytes;
+        self.resting_at = request.entries.last().map(|entry| entry.log_id.index);
         let last = convert::last_log_id(request);
         self.unanswered.push_back(Unanswered { prev: request.prev_log_id, last, bytes });
     }
@@ -189,6 +201,17 @@ where
             }
             Ok(_) | Err(StreamAppendError::Conflict(_) | StreamAppendError::HigherVote(_)) => Ok(result),
         }
+    }
+}
+
+/// Waits for entries after `sent`, or for [`COMMIT_DELAY`] once all `is_answered`; before that, the peer could not apply
+/// them anyway. openraft makes a request when it is polled, and one without entries only if it has none to send.
+async fn rest(member: &Member, sent: Option<u64>, is_answered: bool) {
+    let (Some(log), Some(sent)) = (member.log(), sent) else { return };
+    tokio::select! {
+        biased;
+        () = log.wait_appended_after(sent) => {}
+        () = sleep(COMMIT_DELAY), if is_answered => {}
     }
 }
 

@@ -25,12 +25,20 @@ use crate::member::Member;
 use crate::time::now_ms;
 
 /// What the two ends of one stream have in common.
-#[derive(Default)]
 struct Shared {
+    member: Arc<Member>,
     /// The vote of the stream's leader, known from the first request on.
     vote: OnceLock<pb::RecordVote>,
     /// Why the stream takes no more requests.
     fault: OnceLock<Status>,
+}
+
+impl Drop for Shared {
+    fn drop(&mut self) {
+        if self.vote.get().is_some() {
+            self.member.stream_ended().notify_one();
+        }
+    }
 }
 
 type Requests = BoxStream<'static, AppendEntriesRequest<TypeConfig>>;
@@ -46,7 +54,7 @@ pub fn answers(
     from: u64,
     incoming: Streaming<pb::AppendRequest>,
 ) -> BoxStream<'static, Result<pb::AppendResponse, Status>> {
-    let shared = Arc::new(Shared::default());
+    let shared = Arc::new(Shared { member: member.clone(), vote: OnceLock::new(), fault: OnceLock::new() });
     let input = requests(member.clone(), from, incoming, shared.clone());
     let draining = member.draining().clone().cancelled_owned();
     let results = results(member.clone(), raft.clone(), input.boxed());

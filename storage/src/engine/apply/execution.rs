@@ -3,13 +3,15 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use bson::DateTime;
+use bytes::Bytes;
 use coffer_document::{Collation, DocumentError, Rules, Variables, count_patterns_anew, decode_document};
 use coffer_proto::internal::v1::{
-    CollectionOptions, CollectionOptionsRecord, CollectionRecord, Command, IndexRecord, RetryRecord,
+    CollectionOptions, CollectionOptionsRecord, CollectionRecord, Command, CommandResult, IndexRecord,
+    RetryRecord, command::Action,
 };
 use prost::Message;
-use rocksdb::WriteBatch;
 
+use super::{changes::Changes, unwritten::Unwritten};
 use crate::{
     error::StorageError,
     instance::{CollectionId, DatabaseInstance, IndexId, Key},
@@ -19,7 +21,9 @@ use crate::{
 /// Collects the effects of a command. Nothing is written before `finish`.
 pub struct CommandExecution {
     pub(super) instance: Arc<DatabaseInstance>,
-    pub(super) batch: WriteBatch,
+    pub(super) batch: Changes,
+    /// The effects of the commands before it that the instance does not have yet.
+    pub(super) unwritten: Unwritten,
     /// The values that the leader set in the command: its time and its random seed.
     pub(super) variables: Arc<Variables>,
     /// The session records that the batch writes; `None` for deleted ones.
@@ -39,7 +43,8 @@ impl CommandExecution {
             .with_rules(Rules::of_feature(command.feature));
         Self {
             instance: instance.clone(),
-            batch: WriteBatch::default(),
+            batch: Changes::default(),
+            unwritten: Unwritten::default(),
             variables: Arc::new(variables),
             sessions: Vec::new(),
             changed: BTreeSet::new(),
@@ -47,9 +52,40 @@ impl CommandExecution {
         }
     }
 
+    /// The same after commands whose effects are not written yet. Only inserts look at those.
+    pub(super) fn after(self, unwritten: Unwritten) -> Self {
+        Self { unwritten, ..self }
+    }
+
+    /// Carries out an action within the database.
+    pub(super) fn run(&mut self, log_id: &LogId, action: &Action) -> Result<CommandResult, StorageError> {
+        match action {
+            Action::CreateCollection(action) => self.create_collection(action),
+            Action::DropCollection(action) => self.drop_collection(action),
+            Action::ModifyCollection(action) => self.modify_collection(action),
+            Action::RenameCollection(action) => self.rename_collection(action),
+            Action::CreateIndexes(action) => self.create_indexes(log_id, action),
+            Action::BuildIndex(action) if action.rebuild_index_id != 0 => self.start_rebuild(log_id, action),
+            Action::BuildIndex(action) => self.build_index(action),
+            Action::DropIndexes(action) => self.drop_indexes(action),
+            Action::Insert(action) => self.insert(action),
+            Action::Update(action) => self.update(action),
+            Action::Delete(action) => self.delete(action),
+            Action::PutSystemRecord(action) => self.put_system_record(log_id, action),
+            Action::CreateDatabase(_) | Action::DropDatabase(_) => {
+                unreachable!("the engine applies them itself")
+            }
+        }
+    }
+
+    /// Reads a key as the commands before this one left it.
+    pub(super) fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StorageError> {
+        self.unwritten.get(&self.instance, key)
+    }
+
     /// Discards all pending writes.
     pub fn forget(&mut self) {
-        self.batch.clear();
+        self.batch = Changes::default();
         self.sessions.clear();
         self.changed.clear();
         self.next_id = None;
@@ -57,14 +93,21 @@ impl CommandExecution {
 
     /// Writes the effects, and records the entry as applied.
     pub fn finish(self, log_id: &LogId) -> Result<(), StorageError> {
-        match self.changed.is_empty() {
-            true => self.instance.write(self.batch, log_id)?,
-            false => self.instance.write_catalog(self.batch, log_id, &self.changed)?,
+        self.end(log_id)?.write()
+    }
+
+    /// As [`Self::finish`], but returns effects that can be written with those of the next command.
+    pub(super) fn end(mut self, log_id: &LogId) -> Result<Unwritten, StorageError> {
+        if self.changed.is_empty() {
+            self.unwritten.add(&self.instance, self.batch, log_id)?;
+        } else {
+            self.unwritten.write()?;
+            self.instance.write_catalog(self.batch.into_batch(), log_id, &self.changed)?;
         }
         for (session, record) in self.sessions {
             self.instance.wrote_session(session, record);
         }
-        Ok(())
+        Ok(self.unwritten)
     }
 
     /// The command's variables and those that its caller defines: a document of names and expressions, which may use
@@ -105,7 +148,7 @@ impl CommandExecution {
 
     /// The record of a collection, if it exists.
     pub fn existing(&self, name: &str) -> Result<Option<CollectionRecord>, StorageError> {
-        self.instance.collection(name)
+        self.get(&Key::collection(name))?.map(|bytes| self.instance.decode_collection(&bytes)).transpose()
     }
 
     /// Makes a collection.
@@ -129,9 +172,8 @@ impl CommandExecution {
         let next = match self.next_id {
             Some(next) => next,
             None => self
-                .instance
                 .get(Key::NEXT_ID)?
-                .and_then(|bytes| bytes.try_into().ok())
+                .and_then(|bytes| bytes.as_ref().try_into().ok())
                 .map_or(1, u32::from_be_bytes),
         };
         // Four billion collections and indexes can't be reached in a database's lifetime; an overflow would mix
@@ -139,7 +181,7 @@ impl CommandExecution {
         let after = next.checked_add(1).ok_or_else(|| {
             StorageError::io("create a collection", std::io::Error::other("the database has no more ids"))
         })?;
-        self.batch.put(Key::NEXT_ID, after.to_be_bytes());
+        self.batch.put(Key::NEXT_ID, after.to_be_bytes().to_vec());
         self.next_id = Some(after);
         Ok(next)
     }

@@ -8,9 +8,8 @@ use std::{collections::BTreeMap, sync::Arc};
 use bson::Document;
 use coffer_document::{DocumentError, IndexEntries, MAX_INDEX_BYTES};
 use coffer_proto::internal::v1::IndexRecord;
-use rocksdb::WriteBatch;
 
-use super::refusal::duplicate;
+use super::{changes::Changes, refusal::duplicate};
 use crate::{
     error::StorageError,
     instance::{DatabaseInstance, Index, IndexId, Key},
@@ -39,7 +38,7 @@ impl IndexChanges {
     pub fn apply(
         &mut self,
         instance: &DatabaseInstance,
-        batch: &mut WriteBatch,
+        batch: &mut Changes,
         indexes: &[Arc<Index>],
         id: &[u8],
         before: Option<&Document>,
@@ -89,12 +88,12 @@ impl IndexChanges {
         let mut written = 0;
         for (index, key, value) in changes {
             written += key.len() + value.as_ref().map_or(0, Vec::len);
-            match &value {
-                Some(value) => batch.put(&key, value),
-                None => batch.delete(&key),
-            }
             if index.spec.is_unique() {
-                self.unique.insert(key, value.is_some());
+                self.unique.insert(key.clone(), value.is_some());
+            }
+            match value {
+                Some(value) => batch.put(key, value),
+                None => batch.delete(key),
             }
         }
         Ok(written)

@@ -21,6 +21,10 @@ impl CommandExecution {
         }
         let record = self.existing_or_new(&action.collection)?;
         let catalog = self.instance.catalog().collection(CollectionId(record.id));
+        // Unique keys are checked by iterating.
+        if catalog.indexes.iter().any(|index| index.spec.is_unique()) {
+            self.unwritten.write()?;
+        }
         let mut told = 0;
         let mut writer = Writer::new(self, record, action.bypass_validation);
         for (index, bytes) in (0..).zip(&action.documents) {
@@ -30,7 +34,7 @@ impl CommandExecution {
             }
             let inserted = read(bytes)
                 .map_err(StorageError::from)
-                .and_then(|(id, document)| writer.insert(&id, &document, bytes));
+                .and_then(|(id, document)| writer.insert(&id, &document, bytes.clone()));
             match separate(inserted)? {
                 Ok(()) => result.inserted += 1,
                 Err(error) => {

@@ -1,13 +1,16 @@
 //! Applies log entries, with identical effects on every member.
 //!
-//! Invariants: an entry reads and writes one instance. Its effect, its retry record and the applied record are one
-//! write batch. The result depends only on the instance and the entry: no clock, no random numbers, no other database.
+//! Invariants: an entry reads and writes one instance. Its effect, its retry record and the applied record are in
+//! one write batch, which consecutive inserts share.
+//! The result depends only on the instance and the entry: no clock, no random numbers, no other database.
 //! An error of the request ([`StorageError::Document`]) is part of the result and reverts the whole command. Only
 //! dropping a database also reads the dropped one.
 
 mod build;
+mod changes;
 mod check;
 mod collections;
+mod committed;
 mod databases;
 mod delete;
 mod dropped_sessions;
@@ -23,6 +26,7 @@ mod refusal;
 mod retry;
 mod selection;
 mod system;
+mod unwritten;
 pub mod update;
 mod window;
 mod writer;
@@ -30,22 +34,24 @@ mod writer;
 use coffer_document::DocumentError;
 use coffer_keyring::{DatabaseId, planted};
 use coffer_proto::internal::v1::{Command, CommandResult, command::Action};
-use openraft::EntryPayload;
 use prost::Message;
 use rocksdb::WriteBatch;
 
 use self::{
+    committed::Content,
     execution::CommandExecution,
     explanation::kept,
     refusal::{refused, separate},
+    unwritten::Unwritten,
 };
 use super::{ADMIN, Engine};
 use crate::{
     error::StorageError,
     instance::Key,
-    raft_types::{Entry, FEATURE, LogId, Membership, Outcome, Proposal, StoredMembership, wire},
+    raft_types::{Entry, FEATURE, LogId, Membership, Outcome, StoredMembership, wire},
 };
 pub use check::{check_delete, check_update};
+pub use committed::Committed;
 pub use dropped_sessions::last_drop;
 
 /// The database whose documents, collections or indexes a command affects. Creating or dropping a database affects the
@@ -74,17 +80,42 @@ impl Engine {
     /// Only errors after which this member can't continue: the disk, corruption, a command of a newer version. Problems
     /// of the request are part of the result.
     pub(crate) fn apply(&self, entry: &Entry) -> Result<Outcome, StorageError> {
-        let mut membership = None;
-        let outcome = match &entry.payload {
-            EntryPayload::Blank => Outcome::default(),
-            EntryPayload::Membership(new) => {
-                membership = Some(self.apply_membership(&entry.log_id, new)?);
-                Outcome::default()
-            }
-            EntryPayload::Normal(proposal) => Outcome(self.apply_command(&entry.log_id, proposal)?),
-        };
-        self.set_applied(Some(entry.log_id), membership);
+        let mut outcome = Outcome::default();
+        self.apply_all([(Committed::new(entry), ())], |(), applied| outcome = applied)?;
         Ok(outcome)
+    }
+
+    /// Applies entries as [`Engine::apply`] does, and passes each result to `done` when its effect is readable. Consecutive
+    /// inserts are written together, so the caller limits their size.
+    ///
+    /// # Errors
+    /// As [`Engine::apply`].
+    pub(crate) fn apply_all<T>(
+        &self,
+        entries: impl IntoIterator<Item = (Committed, T)>,
+        mut done: impl FnMut(T, Outcome),
+    ) -> Result<(), StorageError> {
+        let (mut unwritten, mut waiting) = (Unwritten::default(), Vec::new());
+        let mut entries = entries.into_iter().peekable();
+        while let Some((entry, caller)) = entries.next() {
+            let joins_next = entry.is_insert() && entries.peek().is_some_and(|(next, _)| next.is_insert());
+            let (log_id, mut membership) = (entry.log_id, None);
+            let result = match entry.content? {
+                Content::Blank => CommandResult::default(),
+                Content::Membership(new) => {
+                    membership = Some(self.apply_membership(&log_id, &new)?);
+                    CommandResult::default()
+                }
+                Content::Command(command) => self.apply_command(&log_id, &command, &mut unwritten)?,
+            };
+            waiting.push((caller, Outcome(result)));
+            if !joins_next {
+                unwritten.write()?;
+                self.set_applied(Some(log_id), membership);
+                waiting.drain(..).for_each(|(caller, outcome)| done(caller, outcome));
+            }
+        }
+        Ok(())
     }
 
     fn apply_membership(&self, log_id: &LogId, new: &Membership) -> Result<StoredMembership, StorageError> {
@@ -99,16 +130,21 @@ impl Engine {
         Ok(stored)
     }
 
-    fn apply_command(&self, log_id: &LogId, proposal: &Proposal) -> Result<CommandResult, StorageError> {
-        let command = proposal.decode().map_err(|source| StorageError::Record {
-            instance: "raft".to_owned(),
-            source: wire::WireError::Decode { what: "command", source },
-        })?;
-        if command.format > wire::FORMAT || command.feature > FEATURE {
-            let needed = command.feature.max(command.format);
-            return Err(StorageError::Feature { needed, known: FEATURE });
+    fn apply_command(
+        &self,
+        log_id: &LogId,
+        command: &Command,
+        unwritten: &mut Unwritten,
+    ) -> Result<CommandResult, StorageError> {
+        let mut result = match &command.action {
+            Some(Action::CreateDatabase(action)) => self.create_database(log_id, action)?,
+            Some(Action::DropDatabase(action)) => self.drop_database(log_id, command, action)?,
+            _ => self.within(log_id, command, unwritten)?,
+        };
+        if let Some(Action::PutSystemRecord(_)) = command.action {
+            unwritten.write()?;
+            self.note_system_change();
         }
-        let mut result = self.dispatch(log_id, &command)?;
         result.format = wire::FORMAT;
         // A replayed result contains the time of the first try.
         if !result.replayed {
@@ -117,63 +153,17 @@ impl Engine {
         Ok(result)
     }
 
-    fn dispatch(&self, log_id: &LogId, command: &Command) -> Result<CommandResult, StorageError> {
-        match &command.action {
-            Some(Action::CreateDatabase(action)) => self.create_database(log_id, action),
-            Some(Action::DropDatabase(action)) => self.drop_database(log_id, command, action),
-            Some(Action::CreateCollection(action)) => {
-                self.within(log_id, command, action.database_id, |x| x.create_collection(action))
-            }
-            Some(Action::DropCollection(action)) => {
-                self.within(log_id, command, action.database_id, |x| x.drop_collection(action))
-            }
-            Some(Action::ModifyCollection(action)) => {
-                self.within(log_id, command, action.database_id, |x| x.modify_collection(action))
-            }
-            Some(Action::RenameCollection(action)) => {
-                self.within(log_id, command, action.database_id, |x| x.rename_collection(action))
-            }
-            Some(Action::CreateIndexes(action)) => {
-                self.within(log_id, command, action.database_id, |x| x.create_indexes(log_id, action))
-            }
-            Some(Action::BuildIndex(action)) if action.rebuild_index_id != 0 => {
-                self.within(log_id, command, action.database_id, |x| x.start_rebuild(log_id, action))
-            }
-            Some(Action::BuildIndex(action)) => {
-                self.within(log_id, command, action.database_id, |x| x.build_index(action))
-            }
-            Some(Action::DropIndexes(action)) => {
-                self.within(log_id, command, action.database_id, |x| x.drop_indexes(action))
-            }
-            Some(Action::Insert(action)) => {
-                self.within(log_id, command, action.database_id, |x| x.insert(action))
-            }
-            Some(Action::Update(action)) => {
-                self.within(log_id, command, action.database_id, |x| x.update(action))
-            }
-            Some(Action::Delete(action)) => {
-                self.within(log_id, command, action.database_id, |x| x.delete(action))
-            }
-            Some(Action::PutSystemRecord(action)) => {
-                let result =
-                    self.within(log_id, command, ADMIN.0, |x| x.put_system_record(log_id, action))?;
-                self.note_system_change();
-                Ok(result)
-            }
-            // A command of a known feature version has an action; prost drops unknown ones.
-            None => Err(StorageError::Feature { needed: command.feature.max(FEATURE + 1), known: FEATURE }),
-        }
-    }
-
     /// Executes a command within its database, once, however often it is retried.
     fn within(
         &self,
         log_id: &LogId,
         command: &Command,
-        database: u64,
-        run: impl FnOnce(&mut CommandExecution) -> Result<CommandResult, StorageError>,
+        unwritten: &mut Unwritten,
     ) -> Result<CommandResult, StorageError> {
-        let instance = match self.instance(DatabaseId(database)) {
+        // A command of a known feature version has an action; prost drops unknown ones.
+        let unknown = || StorageError::Feature { needed: command.feature.max(FEATURE + 1), known: FEATURE };
+        let (action, database) = command.action.as_ref().zip(database_of(command)).ok_or_else(unknown)?;
+        let instance = match self.instance(database) {
             Ok(instance) => instance,
             // Dropped, or never created: the leader looks the name up again.
             Err(StorageError::DatabaseNotFound(_)) => {
@@ -185,7 +175,8 @@ impl Engine {
         if instance.has(log_id.index) {
             return Ok(CommandResult::default());
         }
-        let mut execution = CommandExecution::new(&instance, command);
+        unwritten.turn_to(&instance)?;
+        let mut execution = CommandExecution::new(&instance, command).after(std::mem::take(unwritten));
         let retry = command.retry.as_ref();
         let session = retry.map(|id| execution.session_of(id)).transpose()?.flatten();
         let session = session.as_ref();
@@ -195,13 +186,13 @@ impl Engine {
                 CommandResult { not_run: true, ..CommandResult::default() }
             }
             None => {
-                let mut result = separate(run(&mut execution))?.unwrap_or_else(|error| {
+                let mut result = separate(execution.run(log_id, action))?.unwrap_or_else(|error| {
                     execution.forget();
                     refused(error)
                 });
                 result.format = wire::FORMAT;
                 result.applied_index = log_id.index;
-                if let Some(Action::Insert(action)) = &command.action {
+                if let Action::Insert(action) = action {
                     result.ids_ms = action.ids_ms;
                 }
                 // Planted: a retry takes effect again.
@@ -211,8 +202,8 @@ impl Engine {
                 result
             }
         };
-        execution.finish(log_id)?;
-        result.database_id = database;
+        *unwritten = execution.end(log_id)?;
+        result.database_id = database.0;
         Ok(result)
     }
 }

@@ -29,7 +29,10 @@ const TRANSACTION_TOO_OLD: i32 = 225;
 impl CommandExecution {
     /// The stored state of a write's session.
     pub fn session_of(&self, id: &RetryId) -> Result<Option<RetryRecord>, StorageError> {
-        self.instance.retry_record(&id.session_id)
+        if let Some(record) = self.instance.recent_session(&id.session_id) {
+            return Ok(Some(record));
+        }
+        self.get(&Key::session(&id.session_id))?.map(|bytes| self.instance.decode_session(&bytes)).transpose()
     }
 
     /// The result of an earlier attempt of the same write, if any. `session` is the stored session.
@@ -54,8 +57,7 @@ impl CommandExecution {
         let earlier = if id.part == 0 {
             record.first.clone()
         } else {
-            self.instance
-                .get(&Key::part(&id.session_id, id.part))?
+            self.get(&Key::part(&id.session_id, id.part))?
                 .map(|bytes| wire::decode("result", &bytes, |r: &CommandResult| r.format))
                 .transpose()
                 .map_err(|error| self.instance.record(error))?
@@ -106,7 +108,7 @@ impl CommandExecution {
         if seen_before.as_ref() == Some(&seen) {
             return Ok(());
         }
-        self.batch.put(seen, b"");
+        self.batch.put(seen, Vec::new());
         if let Some(seen_before) = seen_before {
             self.batch.delete(seen_before);
         }
@@ -125,6 +127,7 @@ impl CommandExecution {
 
     fn forget_old_sessions(&mut self, now_ms: i64, present: &[u8]) -> Result<(), StorageError> {
         let before = Key::session_by_time(minute(now_ms.saturating_sub(SESSION_MS)), &[]);
+        self.unwritten.write()?;
         let instance = self.instance.clone();
         let mut options = ReadOptions::default();
         options.set_iterate_lower_bound(Key::SESSIONS_BY_TIME);
@@ -142,7 +145,7 @@ impl CommandExecution {
             }
             self.batch.delete(Key::session(session));
             self.sessions.push((session.to_vec(), None));
-            self.batch.delete(&key);
+            self.batch.delete(key);
         }
         Ok(())
     }

@@ -69,7 +69,7 @@ impl CommandExecution {
         let id = document.get("_id").cloned().unwrap_or(Bson::Null);
         let record = self.existing_or_new(&action.collection)?;
         let mut writer = Writer::new(self, record, action.bypass_validation);
-        let inserted = writer.insert(&encode_key(&id)?, &document, &to_bytes(&document)?);
+        let inserted = writer.insert(&encode_key(&id)?, &document, to_bytes(&document)?.into());
         inserted.map_err(|error| writer.explained(error, &document))?;
         result.warned += writer.finish();
         result.inserted = 1;
@@ -130,7 +130,7 @@ impl Request {
         let (after, written) = match self.update.apply(before, &self.wanted.filter)? {
             Updated::Unchanged => (None, 0),
             Updated::Changed(after) => {
-                let written = writer.replace(&found.id, before, &after, &to_bytes(&after)?);
+                let written = writer.replace(&found.id, before, &after, to_bytes(&after)?.into());
                 let written = written.map_err(|error| writer.explained(error, &after))?;
                 result.modified += 1;
                 (Some(after), written)

@@ -5,6 +5,7 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use bson::Document;
+use bytes::Bytes;
 use coffer_document::{DocumentError, IndexSpec, MAX_EXPRESSION_STEPS, MAX_INDEX_BYTES, steps_taken};
 use coffer_proto::internal::v1::CollectionRecord;
 
@@ -57,7 +58,7 @@ impl<'a> Writer<'a> {
     /// # Errors
     /// `DocumentValidationFailure`; `DuplicateKey` for an existing `_id` or unique index key; others if an index can't
     /// contain the document, or the entry's limits are exhausted.
-    pub fn insert(&mut self, id: &[u8], document: &Document, bytes: &[u8]) -> Result<(), StorageError> {
+    pub fn insert(&mut self, id: &[u8], document: &Document, bytes: Bytes) -> Result<(), StorageError> {
         if self.execution.batch.size_in_bytes() > MAX_INDEX_BYTES {
             return Err(DocumentError::cannot_build_index_keys(format!(
                 "the documents before this one take more than {MAX_INDEX_BYTES} bytes with their index \
@@ -67,11 +68,11 @@ impl<'a> Writer<'a> {
         }
         let warned = self.validate(None, document)?;
         let key = self.key(id);
-        if self.inserted.contains(&key) || self.execution.instance.get(&key)?.is_some() {
+        if self.inserted.contains(&key) || self.execution.get(&key)?.is_some() {
             return Err(duplicate(&IndexSpec::id_index(), id, Some(document)).into());
         }
         self.change_indexes(id, None, Some(document))?;
-        self.execution.batch.put(&key, bytes);
+        self.execution.batch.put(key.clone(), bytes);
         self.inserted.insert(key);
         self.record.documents += 1;
         self.warned += warned;
@@ -87,13 +88,13 @@ impl<'a> Writer<'a> {
         id: &[u8],
         before: &Document,
         after: &Document,
-        bytes: &[u8],
+        bytes: Bytes,
     ) -> Result<usize, StorageError> {
         let warned = self.validate(Some(before), after)?;
-        let written = self.change_indexes(id, Some(before), Some(after))?;
+        let written = self.change_indexes(id, Some(before), Some(after))? + bytes.len();
         self.execution.batch.put(self.key(id), bytes);
         self.warned += warned;
-        Ok(written + bytes.len())
+        Ok(written)
     }
 
     /// Deletes a document. Returns the number of bytes written.
@@ -103,9 +104,10 @@ impl<'a> Writer<'a> {
     pub fn delete(&mut self, id: &[u8], before: &Document) -> Result<usize, StorageError> {
         let written = self.change_indexes(id, Some(before), None)?;
         let key = self.key(id);
-        self.execution.batch.delete(&key);
+        let written = written + key.len();
+        self.execution.batch.delete(key);
         self.record.documents = self.record.documents.saturating_sub(1);
-        Ok(written + key.len())
+        Ok(written)
     }
 
     /// The error for a refused `document`, with an explanation if the validator refused it. Must be called last in a

@@ -1,0 +1,59 @@
+//! Passes the writes of many clients to Raft in groups.
+//!
+//! Writes that arrive while a group is being committed form the next one. A group costs each member one sync, one message
+//! and one answer, however large it is; writes that trickle in cost that for every few. Each write stays an entry of its
+//! own, with its retry token, result and index. A lone client never waits: its last write is committed before it is answered.
+
+use std::time::Duration;
+
+use coffer_storage::raft::{Proposal, Raft, TypeConfig, WriteResponder};
+use openraft::raft::ClientWriteResult;
+use tokio::sync::mpsc;
+use tokio::time::timeout;
+
+/// How long a group holds back the next one at most: with distant members or slow disks, several are under way.
+const LONGEST_WAIT: Duration = Duration::from_millis(5);
+
+/// A command on its way to Raft.
+pub(crate) struct Queued {
+    pub(crate) proposal: Proposal,
+    pub(crate) responder: WriteResponder<ClientWriteResult<TypeConfig>>,
+    /// The term outside of which it is refused.
+    pub(crate) term: Option<u64>,
+}
+
+/// Writes that wait for Raft, in order.
+pub struct ProposalQueue(mpsc::Sender<Queued>);
+
+/// More than the calls that a member admits by default; further ones wait.
+const MOST_QUEUED: usize = 4096;
+
+impl ProposalQueue {
+    /// Starts its task, which ends with the queue or with Raft.
+    pub fn start(raft: Raft) -> Self {
+        let (sender, receiver) = mpsc::channel(MOST_QUEUED);
+        tokio::spawn(pass_on(raft, receiver));
+        Self(sender)
+    }
+
+    /// Adds a command; `None` if Raft has stopped.
+    pub(crate) async fn push(&self, command: Queued) -> Option<()> {
+        self.0.send(command).await.ok()
+    }
+}
+
+async fn pass_on(raft: Raft, mut queue: mpsc::Receiver<Queued>) -> Option<()> {
+    let mut group = Vec::new();
+    loop {
+        queue.recv_many(&mut group, MOST_QUEUED).await;
+        let decided = group.last_mut()?.responder.decided();
+        for Queued { proposal, responder, term } in group.drain(..) {
+            let write = raft.write(proposal).responder(responder);
+            match term {
+                Some(term) => write.with_leader(term).await.ok()?,
+                None => write.await.ok()?,
+            }
+        }
+        let _ = timeout(LONGEST_WAIT, decided).await;
+    }
+}
