@@ -15,7 +15,7 @@ use support::{Form, Member};
 
 /// Entries of a group.
 const GROUPS: [u64; 3] = [1, 16, 256];
-/// Different entries, so that a block of a table does not compress to one of them.
+/// Different entries.
 const DIFFERENT: u32 = 64;
 
 fn append(c: &mut Criterion) {

@@ -9,7 +9,7 @@ use std::path::Path;
 pub enum FileKind {
     /// Fixed chunks, for random access: `.sst`, `.blob`.
     Block = 1,
-    /// Frames of variable length, for sequential access: WAL, MANIFEST, CURRENT, OPTIONS, IDENTITY.
+    /// Frames of variable length, for sequential access: WAL, MANIFEST, CURRENT, OPTIONS, IDENTITY, segments.
     Stream = 2,
 }
 

@@ -26,7 +26,7 @@ pub const WRITE_STAGE_SECONDS: &str = "coffer_write_stage_seconds";
 pub const LOG_SYNC_ENTRIES: &str = "coffer_log_sync_entries";
 /// Entries that were written to the log.
 pub const LOG_APPENDED_ENTRIES: &str = "coffer_log_appended_entries_total";
-/// Encoded bytes of the entries written to the log, without the overhead of RocksDB and encryption.
+/// Encoded bytes of the entries written to the log, without the overhead of frames and encryption.
 pub const LOG_APPENDED_BYTES: &str = "coffer_log_appended_bytes_total";
 
 /// The metrics of write stages. The process's metrics recorder must be installed before they are created.

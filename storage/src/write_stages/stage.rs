@@ -5,8 +5,8 @@
 pub enum Stage {
     /// From the proposal until Raft passes the entry to the log. Once per client command, on its leader.
     Queue,
-    /// The log's write of the entry to RocksDB's WAL, without a sync. Once per entry, with the duration of the call
-    /// that wrote it.
+    /// The log takes the entry into memory. Once per entry, with the duration of the call
+    /// that added it.
     Append,
     /// From there until the entry is committed: on stable storage on a majority, as far as the leader knows. Once per
     /// client command, on its leader.
@@ -18,7 +18,7 @@ pub enum Stage {
     Reply,
     /// From the append until a sync of this member's log has released the entry. Once per entry.
     FsyncWait,
-    /// A sync of the log's WAL. Once per sync, however many entries wait for it.
+    /// A write and sync of the log. Once per sync, however many entries wait for it.
     Fsync,
     /// The engine's part of applying an entry to a database. Once per entry.
     Engine,
