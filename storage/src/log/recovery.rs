@@ -28,7 +28,7 @@ pub(super) fn open(dir: LogDirectory, may_create: bool) -> Result<(Arc<LogFiles>
     let newest = open.map(|(number, _)| replay(&dir, *number)).find_map(Result::transpose).transpose()?;
     let Some(Replayed { number: newest, mut stored, reader }) = newest else {
         if !may_create {
-            return Err(StorageError::PutBack { what: format!("{INSTANCE} is missing") });
+            return Err(missing());
         }
         dir.create_itself()?;
         found.into_iter().try_for_each(|(number, phase)| dir.remove(number, phase))?;
@@ -90,6 +90,10 @@ pub(super) fn decode(bytes: Bytes) -> Result<Change, StorageError> {
     let record = LogRecord::decode(bytes).map_err(|source| WireError::Decode { what: WHAT, source });
     let missing = WireError::Missing { what: WHAT, field: "a change that this version of cofferd knows" };
     record.and_then(|record| record.change.ok_or(missing)).map_err(unreadable)
+}
+
+pub(super) fn missing() -> StorageError {
+    StorageError::PutBack { what: format!("{INSTANCE} is missing") }
 }
 
 pub(super) fn unreadable(source: WireError) -> StorageError {

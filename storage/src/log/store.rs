@@ -56,15 +56,19 @@ impl LogStore {
     /// # Errors
     /// The files are corrupted or encrypted under other keys, or the disk fails.
     pub fn open(options: &StorageOptions, keyring: &Keyring) -> Result<Self, StorageError> {
+        // A start is counted after its log is open, and before any vote or acknowledgement. A log that may still be
+        // created therefore contains no promises.
+        let is_first = keyring.incarnation().0 == 0;
+        // Before anything is deleted: the keystore may be an old one, and another directory the real log.
+        if !is_first && !Self::exists(options, keyring)? {
+            return Err(recovery::missing());
+        }
         let path = options.raft_dir(keyring.raft_generation());
         remove_other_logs(options, &path)?;
         let keys = keyring
             .encryption_enabled()
             .then(|| Arc::new(RingKeys::new(keyring.clone(), KeyOwner::Raft)) as Arc<dyn KeySource>);
         let dir = || LogDirectory::new(options, path.clone(), keys.clone());
-        // A start is counted after its log is open, and before any vote or acknowledgement. A log that may still be
-        // created therefore contains no promises.
-        let is_first = keyring.incarnation().0 == 0;
         migration::migrate(options, &dir()?, is_first)?;
         let (files, appender) = recovery::open(dir()?, is_first)?;
         migration::remove_instance(&files.dir)?;

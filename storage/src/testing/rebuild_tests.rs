@@ -42,7 +42,7 @@ struct Seen {
     committed: Option<crate::raft_types::LogId>,
     checkpoint: u64,
     applied: Option<crate::raft_types::LogId>,
-    log_bytes: u64,
+    entries: Vec<crate::raft_types::Entry>,
     peer: Option<PeerStamp>,
     shredded: u64,
 }
@@ -63,7 +63,7 @@ fn seen(node: &TestNode) -> Seen {
         committed: node.log.committed(),
         checkpoint: node.log.checkpoint_end(),
         applied: node.engine.applied(),
-        log_bytes: node.log.bytes(),
+        entries: node.log.read_present(.., u64::MAX).unwrap(),
         peer: node.log.peer_memory().recall(2),
         shredded: node.log.shredded_end(),
     }
@@ -271,9 +271,13 @@ fn a_change_does_not_hide_that_the_log_is_lost() {
     node.crash();
     let old = plain_keyring(dir.path(), 1);
     remove_tree(&disk, &options.raft_dir(old.raft_generation())).unwrap();
+    // The keystore may be an old one, and this the real log.
+    let other = options.raft_dir(RaftGeneration(2)).join("segment-00000001.log");
+    disk.write_file(&other, vec![1]);
     let change = change(dir.path(), &old, 1);
     let refused = rebuild_form(&options, old.clone(), change, &GOES_ON);
     assert!(matches!(refused, Err(StorageError::PutBack { .. })), "{:?}", refused.err());
+    assert!(disk.files().contains(&other));
     assert!(!old.encryption_enabled());
 }
 
