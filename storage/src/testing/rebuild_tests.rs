@@ -172,6 +172,7 @@ fn on_off_and_on_again_with_everything_carried_over() {
             checkpoint: now.checkpoint,
             hashes: before.hashes.clone(),
             names: before.names.clone(),
+            entries: before.entries.clone(),
             peer: before.peer,
             ..before
         };
