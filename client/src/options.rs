@@ -24,7 +24,7 @@ pub struct ClientOptions {
     pub learn_members: bool,
     /// First pause between retries; doubles with each retry. Half of it is random.
     pub first_backoff: Duration,
-    /// Longest pause between retries. Default 100 ms: much less than an election takes.
+    /// Longest pause between retries. Default 250 ms: much less than an election takes.
     pub max_backoff: Duration,
     /// How long a connection with an open call may be silent before it is pinged, and again until it counts as lost.
     /// This detects unresponsive members without limiting slow calls. Default 1 s: lost after two, less than an
@@ -53,7 +53,7 @@ impl Default for ClientOptions {
             give_up_after: None,
             learn_members: true,
             first_backoff: Duration::from_millis(20),
-            max_backoff: Duration::from_millis(100),
+            max_backoff: Duration::from_millis(250),
             keep_alive: Duration::from_secs(1),
         }
     }
