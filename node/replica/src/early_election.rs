@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use coffer_storage::raft::Raft;
 use openraft::Instant as _;
+use openraft::async_runtime::WatchReceiver as _;
 use tokio::time::sleep;
 
 use crate::member::Member;
@@ -31,9 +32,13 @@ pub async fn elect_early(member: Arc<Member>, raft: Raft) {
     let _: Option<Option<()>> = member.draining().run_until_cancelled(watch).await;
 }
 
-/// `None` if Raft has stopped.
+/// `None` if Raft has stopped, or the member is stopping.
 async fn stand_if_silent(member: &Member, raft: &Raft) -> Option<()> {
     let last_heard = async || {
+        // openraft logs an error if it is asked after its end.
+        if member.is_stopping() || raft.metrics().borrow_watched().running_state.is_err() {
+            return None;
+        }
         let heard =
             raft.with_raft_state(|state| state.vote_last_modified().filter(|_| state.vote_ref().committed));
         heard.await.ok()
@@ -42,7 +47,7 @@ async fn stand_if_silent(member: &Member, raft: &Raft) -> Option<()> {
     let lease = Duration::from_millis(raft.config().election_timeout_max);
     // Leases differ by the members' ids; chance separates those that are equal.
     sleep(lease.mul_f64(1.0 + rand::random::<f64>() / 100.0).saturating_sub(heard.elapsed())).await;
-    while heard.elapsed() < 2 * lease && last_heard().await? == Some(heard) && !member.is_stopping() {
+    while heard.elapsed() < 2 * lease && last_heard().await? == Some(heard) {
         raft.trigger().elect(true).await.ok()?;
         sleep(AGAIN).await;
     }
