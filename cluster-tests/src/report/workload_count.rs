@@ -53,6 +53,10 @@ fn quantile(values: &[u64], percent: usize) -> u64 {
 
 /// Whether `event` is the acknowledgement of an operation that changes something.
 pub(super) fn is_acknowledged_write(event: &Event) -> bool {
+    event.kind == EventKind::Ok && is_write(event)
+}
+
+fn is_write(event: &Event) -> bool {
     let reads = match event.function.as_str() {
         "read" | "scan" => true,
         "txn" => event.value.as_list().is_some_and(|parts| {
@@ -62,13 +66,16 @@ pub(super) fn is_acknowledged_write(event: &Event) -> bool {
         }),
         _ => false,
     };
-    event.kind == EventKind::Ok && !reads
+    !reads
 }
 
 /// The longest period in a run of `length` without an acknowledged write in any history. All times are nanoseconds
 /// since the start of the run.
 pub(super) fn longest_silence(histories: &[History], length: u64) -> (u64, u64) {
     let events = histories.iter().flat_map(|history| &history.events);
+    // Nobody writes during the final reads, which take long after a long run.
+    let last_try = events.clone().filter(|event| is_write(event)).map(|event| event.time).max();
+    let length = last_try.map_or(length, |time| time.min(length));
     let mut times: Vec<u64> = events
         .filter(|event| event.time < length && is_acknowledged_write(event))
         .map(|event| event.time)
@@ -125,5 +132,8 @@ mod tests {
         let appends = history("append", "txn", &append, &[4000]);
         assert_eq!(longest_silence(&[writes, appends], 12_000), (5000, 10_000));
         assert_eq!(longest_silence(&[], 12_000), (0, 12_000));
+        let mut early = history("register", "write", &Value::Nil, &[1000, 4000]);
+        early.events[3].kind = EventKind::Fail;
+        assert_eq!(longest_silence(&[early], 60_000), (2000, 5000), "up to the last attempt");
     }
 }
