@@ -30,6 +30,8 @@ const ERRORS: &[&str] = &[
     "is missing in the audit log",
 ];
 
+const SLOW_SYNC: &str = "disk slow-sync 100ms";
+
 /// One kind of sickness.
 #[derive(Clone, Debug)]
 pub struct SickDisk {
@@ -56,7 +58,7 @@ impl SickDisk {
                 "disk eio sync 33",
             ),
             Self::new("disk-eio-read", "reads fail on the disk of a member", "disk eio read"),
-            Self::new("disk-slow-sync", "syncs of a member take 100 ms longer", "disk slow-sync 100ms"),
+            Self::new("disk-slow-sync", "syncs of a member take 100 ms longer", SLOW_SYNC),
             Self::new("disk-short-writes", "half of all writes of a member are short", "disk short-writes"),
         ]
     }
@@ -96,10 +98,12 @@ impl Fault for SickDisk {
     }
 
     async fn lift(&mut self, field: &mut Battlefield) -> anyhow::Result<()> {
-        match self.victim.take() {
-            Some(victim) => recover(&mut field.cluster, victim).await,
-            None => Ok(()),
+        let Some(victim) = self.victim.take() else { return Ok(()) };
+        // A member that was only slow goes on, so that elections in such a run are its own.
+        if self.command == SLOW_SYNC && field.cluster.member(victim).chaos("disk heal").await.is_ok() {
+            return Ok(());
         }
+        recover(&mut field.cluster, victim).await
     }
 
     fn expected_errors(&self) -> &'static [&'static str] {
