@@ -22,7 +22,8 @@ pub struct ClientOptions {
     /// Whether to contact members that are not in `endpoints` but reported by others. Turn it off if their own
     /// addresses are unreachable, for example through a tunnel.
     pub learn_members: bool,
-    /// First pause between retries; doubles with each retry. Half of it is random.
+    /// First pause between retries; doubles with each retry, but only twice while an election may be under way. Half of it is
+    /// random.
     pub first_backoff: Duration,
     /// Longest pause between retries. Default 250 ms: much less than an election takes.
     pub max_backoff: Duration,
