@@ -183,6 +183,19 @@ impl DatabaseInstance {
         self.db.iterator_opt(IteratorMode::Start, options).map(|item| item.map_err(|e| self.engine(e)))
     }
 
+    /// Whether one quick search shows that the current state has no key from `first` to `last`.
+    pub fn has_surely_none(&self, first: Vec<u8>, mut last: Vec<u8>) -> bool {
+        /// Deleted keys to pass before the search gives up.
+        const MAX_SKIPPED: u64 = 1000;
+        last.push(0);
+        let mut options = ReadOptions::default();
+        options.set_iterate_range(first..last);
+        options.set_max_skippable_internal_keys(MAX_SKIPPED);
+        let mut iterator = self.db.raw_iterator_opt(options);
+        iterator.seek_to_first();
+        !iterator.valid() && iterator.status().is_ok()
+    }
+
     /// Reads a collection's record.
     ///
     /// # Errors

@@ -11,12 +11,13 @@ use coffer_proto::internal::v1::{BuildIndex, CommandResult, IndexBuild, IndexRec
 use super::{
     CommandExecution,
     index_changes::IndexChanges,
+    prepared,
     refusal::{command_error, separate},
 };
 use crate::{
-    engine::collection_view::CollectionView,
+    engine::collection_view::{CollectionView, as_it_is},
     error::StorageError,
-    instance::{CollectionId, DatabaseInstance, Index},
+    instance::{CollectionId, Index},
 };
 
 /// Default if the command has no limit. Writes are blocked for some milliseconds while a part is applied.
@@ -71,18 +72,37 @@ impl CommandExecution {
             // No key is a prefix of another: this is the first possible next key.
             rest.lower = [&build.built_through[..], &[0]].concat();
         }
-        let mut found =
-            view.read(Source::Collection, vec![rest], Direction::Forward, DatabaseInstance::decode_document);
+        let mut found = view.read(Source::Collection, vec![rest], Direction::Forward, as_it_is);
+        // All that the part can have if nothing is written: each `_id` with the bytes read up to it, and the documents.
+        let (mut ids, mut stored) = (Vec::new(), Vec::new());
+        while (ids.len() as u64) < max_documents
+            && view.bytes_read() < max_bytes
+            && let Some((id, bytes)) = found.next().transpose()?
+        {
+            ids.push((id, view.bytes_read()));
+            stored.push(bytes);
+        }
+        let mut ahead = ids.into_iter().zip(prepared::for_build(indexes, &stored)).zip(&stored);
         let mut changes = IndexChanges::new(indexes);
-        let (mut documents, mut written, mut through) = (0, 0, Vec::new());
+        let (mut documents, mut read, mut written, mut through) = (0, 0, 0, Vec::new());
         let is_done = loop {
-            if documents == max_documents || view.bytes_read() + written >= max_bytes {
+            if documents == max_documents || read + written >= max_bytes {
                 break false;
             }
-            let Some((id, document)) = found.next().transpose()? else { break true };
-            written += changes.apply(&instance, &mut self.batch, indexes, &id, None, Some(&document))? as u64;
+            let Some(((next, entries), bytes)) = ahead.next() else { break true };
+            (through, read) = next;
+            let batch = &mut self.batch;
+            let added =
+                entries.map(|entries| separate(changes.add(&instance, batch, indexes, &through, entries)));
+            written += match added.transpose()? {
+                Some(Ok(added)) => added,
+                // The error names the values of the document.
+                _ => {
+                    let document = instance.decode_document(bytes)?;
+                    changes.apply(&instance, batch, indexes, &through, None, Some(&document))?
+                }
+            } as u64;
             documents += 1;
-            through = id;
         };
         let further = (!is_done).then(|| IndexBuild {
             id: build.id,

@@ -15,6 +15,9 @@ use crate::{
     instance::{DatabaseInstance, Index, IndexId, Key},
 };
 
+/// The entries of a document in an index, or why it can't have any.
+type Computed = Result<IndexEntries, DocumentError>;
+
 /// The changes of one command to the indexes of a collection.
 pub struct IndexChanges {
     /// Entries of unique indexes: true for added, false for deleted ones.
@@ -44,15 +47,45 @@ impl IndexChanges {
         before: Option<&Document>,
         after: Option<&Document>,
     ) -> Result<usize, StorageError> {
+        let entries = indexes.iter().map(|index| {
+            let of = |document: Option<&Document>| {
+                document.map_or_else(|| Ok(IndexEntries::default()), |document| index.spec.entries(document))
+            };
+            (index, of(before), of(after))
+        });
+        self.change(instance, batch, id, entries, after)
+    }
+
+    /// As [`IndexChanges::apply`] for a new document, whose entries for each index are known.
+    ///
+    /// # Errors
+    /// The same, but without the values of a duplicate key that can't be decoded.
+    pub fn add(
+        &mut self,
+        instance: &DatabaseInstance,
+        batch: &mut Changes,
+        indexes: &[Arc<Index>],
+        id: &[u8],
+        entries: Vec<IndexEntries>,
+    ) -> Result<usize, StorageError> {
+        let entries =
+            indexes.iter().zip(entries).map(|(index, new)| (index, Ok(IndexEntries::default()), Ok(new)));
+        self.change(instance, batch, id, entries, None)
+    }
+
+    /// `entries` has each index with the document's entries before and after.
+    fn change<'i>(
+        &mut self,
+        instance: &DatabaseInstance,
+        batch: &mut Changes,
+        id: &[u8],
+        entries: impl Iterator<Item = (&'i Arc<Index>, Computed, Computed)>,
+        after: Option<&Document>,
+    ) -> Result<usize, StorageError> {
         let mut changes = Vec::new();
         let mut multikey = Vec::new();
         let mut bytes = 0;
-        for (place, index) in indexes.iter().enumerate() {
-            let entries = |document: Option<&Document>| match document {
-                Some(document) => index.spec.entries(document),
-                None => Ok(IndexEntries::default()),
-            };
-            let (old, new) = (entries(before), entries(after));
+        for (place, (index, old, new)) in entries.enumerate() {
             let new = match new {
                 Ok(new) => new,
                 // This was already violated before: the build of this index has yet to reach it, and will fail there.

@@ -1,13 +1,13 @@
 //! Inserts documents that the leader has prepared: each has an `_id`.
 
-use bson::{Bson, Document};
-use coffer_document::{DocumentError, MAX_WRITE_ERROR_BYTES, decode_document, encode_key};
+use coffer_document::{MAX_WRITE_ERROR_BYTES, decode_document};
 use coffer_keyring::planted;
 use coffer_proto::internal::v1::{CommandResult, DocumentFailure, InsertDocuments};
 
 use super::{
     CommandExecution,
     explanation::explain_failures,
+    prepared::{self, MIN_DOCUMENTS},
     refusal::{command_error, separate},
     writer::Writer,
 };
@@ -20,11 +20,20 @@ impl CommandExecution {
             return Ok(result);
         }
         let record = self.existing_or_new(&action.collection)?;
-        let catalog = self.instance.catalog().collection(CollectionId(record.id));
-        // Unique keys are checked by iterating.
-        if catalog.indexes.iter().any(|index| index.spec.is_unique()) {
+        let collection = CollectionId(record.id);
+        let catalog = self.instance.catalog().collection(collection);
+        // The work of a validator is limited over all documents, in their order.
+        let is_bulk = action.documents.len() >= MIN_DOCUMENTS
+            && (action.bypass_validation || catalog.validator.is_none());
+        // Both search the instance itself.
+        if is_bulk || catalog.indexes.iter().any(|index| index.spec.is_unique()) {
             self.unwritten.write()?;
         }
+        let mut prepared = match is_bulk {
+            true => prepared::for_insert(&self.instance, collection, &catalog.indexes, &action.documents),
+            false => Vec::new(),
+        }
+        .into_iter();
         let mut told = 0;
         let mut writer = Writer::new(self, record, action.bypass_validation);
         for (index, bytes) in (0..).zip(&action.documents) {
@@ -32,7 +41,13 @@ impl CommandExecution {
             if planted!(DocumentInLog) {
                 tracing::info!(document = ?decode_document(bytes), "inserting");
             }
-            let inserted = read(bytes)
+            if let Some(new) = prepared.next().flatten()
+                && writer.insert_prepared(new, bytes)?
+            {
+                result.inserted += 1;
+                continue;
+            }
+            let inserted = prepared::read(bytes)
                 .map_err(StorageError::from)
                 .and_then(|(id, document)| writer.insert(&id, &document, bytes.clone()));
             match separate(inserted)? {
@@ -56,10 +71,4 @@ impl CommandExecution {
         }
         Ok(result)
     }
-}
-
-/// The encoded `_id` of a document, and the document.
-fn read(bytes: &[u8]) -> Result<(Vec<u8>, Document), DocumentError> {
-    let document = decode_document(bytes)?;
-    Ok((encode_key(document.get("_id").unwrap_or(&Bson::Null))?, document))
 }

@@ -21,6 +21,7 @@ mod index_changes;
 mod indexes;
 mod insert;
 mod position;
+mod prepared;
 mod rebuild;
 mod refusal;
 mod retry;

@@ -9,7 +9,13 @@ use bytes::Bytes;
 use coffer_document::{DocumentError, IndexSpec, MAX_EXPRESSION_STEPS, MAX_INDEX_BYTES, steps_taken};
 use coffer_proto::internal::v1::CollectionRecord;
 
-use super::{CommandExecution, explanation::explained, index_changes::IndexChanges, refusal::duplicate};
+use super::{
+    CommandExecution,
+    explanation::explained,
+    index_changes::IndexChanges,
+    prepared::NewDocument,
+    refusal::{duplicate, separate},
+};
 use crate::{
     error::StorageError,
     instance::{CollectionCatalog, CollectionId, Key},
@@ -72,11 +78,32 @@ impl<'a> Writer<'a> {
             return Err(duplicate(&IndexSpec::id_index(), id, Some(document)).into());
         }
         self.change_indexes(id, None, Some(document))?;
+        self.put_new(key, bytes);
+        self.warned += warned;
+        Ok(())
+    }
+
+    /// Inserts a document that needs no validation. False if it is refused: [`Writer::insert`] says why.
+    ///
+    /// # Errors
+    /// The disk fails.
+    pub fn insert_prepared(&mut self, new: NewDocument, bytes: &Bytes) -> Result<bool, StorageError> {
+        let key = self.key(&new.id);
+        let CommandExecution { instance, batch, .. } = &mut *self.execution;
+        let is_accepted = batch.size_in_bytes() <= MAX_INDEX_BYTES
+            && !self.inserted.contains(&key)
+            && separate(self.indexes.add(instance, batch, &self.catalog.indexes, &new.id, new.entries))?
+                .is_ok();
+        if is_accepted {
+            self.put_new(key, bytes.clone());
+        }
+        Ok(is_accepted)
+    }
+
+    fn put_new(&mut self, key: Vec<u8>, bytes: Bytes) {
         self.execution.batch.put(key.clone(), bytes);
         self.inserted.insert(key);
         self.record.documents += 1;
-        self.warned += warned;
-        Ok(())
     }
 
     /// Replaces `before` with `after`. Returns the number of bytes written.
