@@ -65,7 +65,9 @@ mod work;
 pub use clause::KeyRange;
 pub use collation::Collation;
 pub use compare::{compare, element_type_name};
-pub use decode::{decode_argument, decode_document, decode_fields, decode_stored, validate_document};
+pub use decode::{
+    FieldReader, decode_argument, decode_document, decode_fields, decode_stored, validate_document,
+};
 pub use distinct::DistinctValues;
 pub use error::{DocumentError, code};
 pub use expression::{Expression, Variables};
@@ -86,8 +88,8 @@ pub use names::{RESERVED_DATABASES, validate_collection_name, validate_database_
 pub use number::int_or_long;
 pub use pattern::{Found, Pattern, count_patterns_anew};
 pub use pipeline::{
-    Execution, ExecutionOptions, Host, Leading, MergeStage, Output, Pipeline, ScanRows, Target, Temporary,
-    WhenMatched, WhenNotMatched,
+    Execution, ExecutionOptions, Host, Leading, Lent, MergeStage, Output, Pipeline, ScanRows, Target,
+    Temporary, WhenMatched, WhenNotMatched,
 };
 pub use plan::{
     CountKeys, Direction, Hint, IndexCandidate, IndexRange, Match, Matches, Plan, PlanRequest, Scan, Source,

@@ -261,52 +261,44 @@ impl<T> Entries<'_, T> {
         }
     }
 
-    fn advance(&mut self) -> Result<Option<(Vec<u8>, T)>, StorageError> {
-        let instance = self.view.instance;
+    /// Lends the next key and its value to `see`.
+    ///
+    /// # Errors
+    /// Those of `see`; the read was cancelled, the database was dropped, or the disk fails.
+    pub fn next_with<R>(
+        &mut self,
+        see: impl FnOnce(&[u8], &[u8]) -> Result<R, StorageError>,
+    ) -> Result<Option<R>, StorageError> {
+        let view = self.view;
         loop {
-            self.view.check()?;
+            view.check()?;
             let Some(iterator) = &mut self.iterator else {
                 let Some(range) = self.ranges.next() else { return Ok(None) };
-                if let Some(found) = self.begin(&range)? {
-                    return Ok(Some(found));
+                // A single document is read by a get, which uses the files' filters.
+                if let (Source::Collection, Some(id)) = (self.source, range.common_start()) {
+                    let Some(value) = view.value(id)? else { continue };
+                    return see(id, &value).map(Some);
+                }
+                let iterator = self.iterator.insert(view.open(self.source, &range));
+                match self.direction {
+                    Direction::Forward => iterator.seek_to_first(),
+                    Direction::Backward => iterator.seek_to_last(),
                 }
                 continue;
             };
             let Some((key, value)) = iterator.item() else {
-                iterator.status().map_err(|error| instance.engine(error))?;
+                iterator.status().map_err(|error| view.instance.engine(error))?;
                 self.iterator = None;
                 continue;
             };
-            self.view.count_bytes(key, value);
-            let found = (Key::rest_of(key).to_vec(), (self.decode)(instance, value)?);
+            view.count_bytes(key, value);
+            let seen = see(Key::rest_of(key), value)?;
             match self.direction {
                 Direction::Forward => iterator.next(),
                 Direction::Backward => iterator.prev(),
             }
-            return Ok(Some(found));
+            return Ok(Some(seen));
         }
-    }
-
-    /// Starts a range. A single document is read by a get, which uses the files' filters.
-    fn begin(&mut self, range: &KeyRange) -> Result<Option<(Vec<u8>, T)>, StorageError> {
-        let view = self.view;
-        if let (Source::Collection, Some(id)) = (self.source, range.common_start()) {
-            let key = view.key(self.source, id);
-            let value = view.data.get(&key).map_err(|error| view.instance.engine(error))?;
-            return value
-                .map(|value| {
-                    view.count_bytes(&key, &value);
-                    Ok((id.to_vec(), (self.decode)(view.instance, &value)?))
-                })
-                .transpose();
-        }
-        let mut iterator = view.open(self.source, range);
-        match self.direction {
-            Direction::Forward => iterator.seek_to_first(),
-            Direction::Backward => iterator.seek_to_last(),
-        }
-        self.iterator = Some(iterator);
-        Ok(None)
     }
 }
 
@@ -314,6 +306,7 @@ impl<T> Iterator for Entries<'_, T> {
     type Item = Result<(Vec<u8>, T), StorageError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        self.advance().transpose()
+        let (instance, decode) = (self.view.instance, self.decode);
+        self.next_with(|key, value| Ok((key.to_vec(), decode(instance, value)?))).transpose()
     }
 }

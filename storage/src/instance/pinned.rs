@@ -47,7 +47,6 @@ impl Pinned {
         if scan {
             // A collection scan must not evict frequently used blocks from the cache.
             options.fill_cache(false);
-            options.set_readahead_size(256 << 10);
         }
         self.snapshot.raw_iterator_opt(options)
     }

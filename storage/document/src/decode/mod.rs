@@ -7,12 +7,14 @@
 
 mod build;
 mod duplicates;
+mod field_reader;
 mod measure;
 mod scan;
 mod storable;
 
 use bson::{Document, RawDocument};
 
+pub use field_reader::FieldReader;
 pub(crate) use measure::{check_nesting, measure, value_length};
 pub(crate) use storable::check_storable;
 

@@ -14,7 +14,7 @@ use super::{
     type_set::TypeSet, value_set::ValueSet,
 };
 use crate::{
-    Collation, Variables,
+    Collation, FieldReader, Variables,
     clause::{Clause, Edge, ElementMatch, FieldClause, Intervals, Values},
     compare::{TypeClass, compare},
     db_pointer, encode_key,
@@ -43,6 +43,11 @@ impl Filter {
     pub(crate) fn top_level_fields(&self) -> Option<BTreeSet<String>> {
         let names = self.paths()?.into_iter().filter_map(|path| path.components().first());
         Some(names.map(|first| first.name.clone()).collect())
+    }
+
+    /// A reader of the fields that the filter tests; None if it may need any.
+    pub fn field_reader(&self) -> Option<FieldReader> {
+        Some(FieldReader::of_paths(self.paths()?.into_iter().map(FieldPath::text)))
     }
 
     /// The required conditions whose paths `takes` accepts; None if there are none.

@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 
 use bson::Document;
 
-use super::{Host, context::Context, operator::Operator};
+use super::{Host, context::Context, operator::Operator, sink::Sink};
 
 /// The unfinished stages of an execution.
 pub(super) struct Chain<H> {
@@ -30,6 +30,11 @@ impl<H: Host> Chain<H> {
     /// Takes a row, only after [`Chain::next`] has returned None, and returns one if it comes out.
     pub(super) fn push(&mut self, row: Document, context: &Context<H>) -> Result<Option<Document>, H::Error> {
         self.carry(0, row, context)
+    }
+
+    /// The first stage, if it is a [`Sink`].
+    pub(super) fn sink(&mut self) -> Option<&mut dyn Sink<H>> {
+        self.operators.front_mut()?.sink()
     }
 
     /// Signals the end of the input.

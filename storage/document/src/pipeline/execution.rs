@@ -4,9 +4,9 @@ use std::{fmt, sync::Arc, vec};
 
 use bson::Document;
 
-use super::{Host, chain::Chain, context::Context, foreign_table::ForeignTable};
+use super::{Host, chain::Chain, context::Context, foreign_table::ForeignTable, sink::LentRow};
 use crate::{
-    DocumentError,
+    DocumentError, FieldReader,
     decode::measure,
     limits::{DEFAULT_PIPELINE_MEMORY_BYTES, MAX_DOCUMENT_BYTES},
 };
@@ -26,6 +26,8 @@ pub struct Execution<H: Host> {
 pub(super) enum Feed<H: Host> {
     /// A collection.
     Rows(H::Rows),
+    /// A collection for a first stage that is a sink, and the reader of the needed fields.
+    Lent(H::Rows, Box<FieldReader>),
     /// `$documents`.
     Documents(vec::IntoIter<Document>),
     /// Places in a table.
@@ -78,6 +80,15 @@ impl<H: Host> Execution<H> {
             self.context.host.check()?;
             let row = match &mut self.feed {
                 Feed::Rows(rows) => rows.next().transpose()?,
+                Feed::Lent(rows, needed) => {
+                    if let Some(sink) = self.chain.sink() {
+                        H::lend(rows, |stored| {
+                            self.context.host.check()?;
+                            sink.take_lent(LentRow { stored, needed }, &self.context)
+                        })?;
+                    }
+                    None
+                }
                 Feed::Documents(documents) => documents.next(),
                 Feed::Table(table, places) => places.next().map(|place| table.document(place)).transpose()?,
             };

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bson::Document;
 
 use super::Leading;
-use crate::{DocumentError, Variables};
+use crate::{DocumentError, FieldReader, Variables};
 
 /// A store as one execution sees it: a snapshot, temporary records, and cancellation. Cheap to clone.
 pub trait Host: Clone + Send + 'static {
@@ -32,6 +32,16 @@ pub trait Host: Clone + Send + 'static {
         leading: &Leading,
         variables: &Arc<Variables>,
     ) -> Result<ScanRows<Self::Rows>, Self::Error>;
+
+    /// Passes all remaining `rows` to `take`, which keeps none, so they need not be copied or decoded.
+    ///
+    /// # Errors
+    ///
+    /// Those of the rows, and of `take`.
+    fn lend(
+        rows: &mut Self::Rows,
+        take: impl FnMut(Lent<'_>) -> Result<(), Self::Error>,
+    ) -> Result<(), Self::Error>;
 
     /// The result of `stage` (`$collStats` or `$indexStats`) for `collection`.
     ///
@@ -59,6 +69,28 @@ pub trait Host: Clone + Send + 'static {
     ///
     /// The reason to stop.
     fn check(&self) -> Result<(), Self::Error>;
+}
+
+/// A document that stays with its host.
+#[derive(Clone, Copy)]
+pub enum Lent<'a> {
+    /// As it is stored.
+    Encoded(&'a [u8]),
+    /// With at least the required fields.
+    Decoded(&'a Document),
+}
+
+impl<'a> Lent<'a> {
+    /// The document, with at least the fields of `reader`.
+    pub(super) fn fields<'r>(self, reader: &'r mut FieldReader) -> Result<&'r Document, DocumentError>
+    where
+        'a: 'r,
+    {
+        match self {
+            Self::Encoded(bytes) => reader.read(bytes),
+            Self::Decoded(document) => Ok(document),
+        }
+    }
 }
 
 /// What a host found.

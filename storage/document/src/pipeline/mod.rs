@@ -18,7 +18,7 @@
 //! | --- | --- |
 //! | `parse`, `reorder` | allowed positions of stages, and their optimization |
 //! | `host`, `leading` | the interface to a store |
-//! | `execution`, `chain`, `operator` | running a pipeline |
+//! | `execution`, `chain`, `operator`, `sink` | running a pipeline |
 //! | `stages/` | one file or more for each stage |
 //! | `memory`, `sorter`, `buffer`, `merge`, `record` | data that exceeds the memory limit |
 //! | `foreign_table` | an in-memory table of another collection |
@@ -40,6 +40,7 @@ mod plain_path;
 mod random;
 mod record;
 mod reorder;
+mod sink;
 mod sorter;
 mod source;
 mod specification;
@@ -51,11 +52,11 @@ use std::{borrow::Cow, fmt, sync::Arc};
 use bson::{Bson, Document, doc};
 
 pub use execution::{Execution, ExecutionOptions};
-pub use host::{Host, ScanRows, Temporary};
+pub use host::{Host, Lent, ScanRows, Temporary};
 pub use leading::Leading;
 pub use output::{MergeStage, Output, Target, WhenMatched, WhenNotMatched};
 
-use crate::{DocumentError, Filter, Sort, Variables};
+use crate::{DocumentError, FieldReader, Filter, Sort, Variables};
 use chain::Chain;
 use context::Context;
 use execution::Feed;
@@ -253,7 +254,14 @@ impl Pipeline {
             }
         };
         operators.extend(self.stages.iter().map(|stage| stage.operator(&context)));
-        Ok(Execution::new(context, feed, Chain::new(operators)).reading_all(reads_all))
+        let mut chain = Chain::new(operators);
+        let feed = match feed {
+            Feed::Rows(rows) if chain.sink().is_some() => {
+                Feed::Lent(rows, Box::new(FieldReader::of_needed(self.leading.fields.as_ref())))
+            }
+            other => other,
+        };
+        Ok(Execution::new(context, feed, chain).reading_all(reads_all))
     }
 }
 

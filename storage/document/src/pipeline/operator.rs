@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bson::Document;
 
-use super::{Host, context::Context};
+use super::{Host, context::Context, sink::Sink};
 use crate::{DocumentError, Variables, decode::measure, limits::MAX_COMPUTED_BYTES};
 
 /// A running stage: rows go in and come out one at a time. The caller takes all finished rows before it adds more, so
@@ -12,6 +12,11 @@ use crate::{DocumentError, Variables, decode::measure, limits::MAX_COMPUTED_BYTE
 pub(super) trait Operator<H: Host>: Send {
     /// Takes a row, and returns the first output row.
     fn push(&mut self, row: Document, context: &Context<H>) -> Result<Option<Document>, H::Error>;
+
+    /// The stage as a [`Sink`], if it is one.
+    fn sink(&mut self) -> Option<&mut dyn Sink<H>> {
+        None
+    }
 
     /// Signals the end of the input.
     fn end(&mut self, _context: &Context<H>) -> Result<(), H::Error> {

@@ -24,11 +24,20 @@ impl Record {
     ///
     /// `InvalidBSON` for a document that can't be encoded: a stage has created a field name with a NUL.
     pub(super) fn new(key: &[u8], document: &Document) -> Result<Self, DocumentError> {
-        let length =
-            u32::try_from(key.len()).map_err(|_| DocumentError::key_too_long("a sort key exceeds 4 GiB"))?;
         let document = document.to_vec().map_err(|_| {
             DocumentError::invalid_bson("a field name of a document in the pipeline contains a NUL character")
         })?;
+        Self::of_encoded(key, &document)
+    }
+
+    /// The record of a document that is encoded already.
+    ///
+    /// # Errors
+    ///
+    /// `KeyTooLong` past 4 GiB.
+    pub(super) fn of_encoded(key: &[u8], document: &[u8]) -> Result<Self, DocumentError> {
+        let length =
+            u32::try_from(key.len()).map_err(|_| DocumentError::key_too_long("a sort key exceeds 4 GiB"))?;
         let mut bytes = Vec::with_capacity(LENGTH_BYTES + key.len() + document.len());
         bytes.extend(length.to_le_bytes());
         bytes.extend(key);

@@ -12,6 +12,7 @@ use super::{
     memory::Reservation,
     merge::{Merge, Source},
     record::Record,
+    sink::LentRow,
 };
 
 /// Number of runs merged at once: the number of their records in memory.
@@ -47,11 +48,33 @@ impl<H: Host> Sorter<H> {
         document: &Document,
         context: &Context<H>,
     ) -> Result<(), H::Error> {
-        // Equal ones after the last needed one are never needed.
-        if [self.end.as_deref(), self.buffer.end()].into_iter().flatten().any(|end| key >= end) {
+        if self.wants(key) { self.add(Record::new(key, document)?, context) } else { Ok(()) }
+    }
+
+    /// As [`Sorter::push`]; a row that is not needed is not decoded.
+    pub(super) fn push_lent(
+        &mut self,
+        key: &[u8],
+        row: LentRow<'_>,
+        context: &Context<H>,
+    ) -> Result<(), H::Error> {
+        if !self.wants(key) {
             return Ok(());
         }
-        self.buffer.push(Record::new(key, document)?);
+        let record = match row.encoded() {
+            Some(bytes) => Record::of_encoded(key, bytes)?,
+            None => Record::new(key, row.document()?)?,
+        };
+        self.add(record, context)
+    }
+
+    fn wants(&self, key: &[u8]) -> bool {
+        // Equal ones after the last needed one are never needed.
+        [self.end.as_deref(), self.buffer.end()].into_iter().flatten().all(|end| key < end)
+    }
+
+    fn add(&mut self, record: Record, context: &Context<H>) -> Result<(), H::Error> {
+        self.buffer.push(record);
         self.held.set(self.buffer.held());
         if self.held.must_spill(self.stage)? {
             if let Some(end) = self.buffer.end() {

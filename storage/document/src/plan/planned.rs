@@ -89,6 +89,15 @@ impl Plan {
         &self.scans
     }
 
+    /// The plan's only scan, if it reads the documents themselves. Its matches are those that pass the filter, if
+    /// [`Plan::needs_filter`].
+    pub fn collection_scan(&self) -> Option<&Scan> {
+        match self.scans.as_slice() {
+            [scan] if scan.source == Source::Collection && !self.repeats => Some(scan),
+            _ => None,
+        }
+    }
+
     /// Whether the scans are merged, each reading one key ahead; otherwise they are read sequentially.
     pub fn is_merged(&self) -> bool {
         self.merged

@@ -36,6 +36,19 @@ pub(super) fn values<'a>(
     values
 }
 
+/// The sort value of one field if no array is in the way, which needs no lists.
+pub(super) fn only_value<'a>(
+    document: &'a Document,
+    field: &SortField,
+    collation: &Collation,
+) -> Option<&'a Bson> {
+    let path = field.path.components();
+    match (Cursor { field: 0, ascending: field.ascending, collation, document, path }).advance() {
+        Reached::Value(value) => Some(value),
+        Reached::Array(..) => None,
+    }
+}
+
 /// The values of some fields: field index and value, sorted by index.
 type Values<'a> = Vec<(usize, &'a Bson)>;
 

@@ -87,6 +87,11 @@ impl Sort {
 
     /// The sort key of `document` as bytes: cheaper than [`Sort::compare`] if each document is compared many times.
     pub fn key(&self, document: &Document) -> SortKey {
+        if let [field] = self.fields.as_slice()
+            && let Some(value) = keys::only_value(document, field, &self.collation)
+        {
+            return SortKey::new(&self.collation, [(value, field.ascending)].into_iter());
+        }
         let values = keys::values(document, &self.fields, &self.collation);
         SortKey::new(&self.collation, values.into_iter().zip(self.fields.iter().map(|field| field.ascending)))
     }

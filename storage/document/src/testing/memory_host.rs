@@ -11,7 +11,7 @@ use std::{
 
 use bson::{Bson, Document};
 
-use crate::{DocumentError, Host, Leading, Projection, ScanRows, Temporary, Variables};
+use crate::{DocumentError, Host, Leading, Lent, Projection, ScanRows, Temporary, Variables};
 
 /// Collections in memory. Clones share them, and the counts.
 #[derive(Clone, Default)]
@@ -82,6 +82,21 @@ impl Host for MemoryHost {
         }
         let rows: Vec<_> = found.into_iter().map(Ok).collect();
         Ok(ScanRows { rows: rows.into_iter(), sorted: self.sorts, reads_all: !self.sorts })
+    }
+
+    fn lend(
+        rows: &mut Self::Rows,
+        mut take: impl FnMut(Lent<'_>) -> Result<(), DocumentError>,
+    ) -> Result<(), DocumentError> {
+        // Both forms in turns, as a store may mix them.
+        for (number, row) in rows.enumerate() {
+            let row = row?;
+            match row.to_vec() {
+                Ok(bytes) if number % 3 != 2 => take(Lent::Encoded(&bytes))?,
+                _ => take(Lent::Decoded(&row))?,
+            }
+        }
+        Ok(())
     }
 
     fn statistics(&self, collection: &str, stage: &str, _: &Document) -> Result<Self::Rows, DocumentError> {

@@ -137,7 +137,7 @@ struct SkippingView<'a> {
 
 impl View for SkippingView<'_> {
     type Error = StorageError;
-    type Document = StoredDocument;
+    type Document = StoredDocument<'static>;
 
     fn entries<'v>(
         &'v self,
@@ -162,11 +162,11 @@ impl View for SkippingView<'_> {
         &'v self,
         ranges: &'v [KeyRange],
         direction: Direction,
-    ) -> Stream<'v, StoredDocument, StorageError> {
+    ) -> Stream<'v, Self::Document, StorageError> {
         Box::new(self.view.read(Source::Collection, ranges.to_vec(), direction, StoredDocument::copied))
     }
 
-    fn document(&self, id: &[u8]) -> Result<StoredDocument, StorageError> {
+    fn document(&self, id: &[u8]) -> Result<Self::Document, StorageError> {
         let value = self.view.value(id)?.ok_or_else(|| self.view.without_document())?;
         Ok(StoredDocument::new(value))
     }

@@ -181,7 +181,7 @@ pub(super) fn count(
             Some(count) => count,
             None => {
                 let mut count = 0;
-                search.run(&mut |_| {
+                search.run(|_| {
                     count += 1;
                     Ok(count < most)
                 })?;

@@ -40,15 +40,15 @@ impl FindRows {
         }
         let Self { search, shape, skip, left } = self;
 
-        search.run(&mut |mut found| {
+        search.run(|mut found| {
             if *skip > 0 {
                 *skip -= 1;
                 return Ok(true);
             }
             // Without a projection, the stored bytes are returned unchanged.
             let shown = match shape {
-                Some(shape) => to_bytes(&shape.apply(found.document.document()?)?)?.into(),
-                None => found.document.into_bytes()?,
+                Some(shape) => to_bytes(&shape.apply(found.document()?)?)?.into(),
+                None => found.into_bytes()?,
             };
             let wants_more = batch.push(shown);
             if let Some(left) = left {

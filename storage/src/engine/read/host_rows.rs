@@ -7,6 +7,7 @@ use std::{
 };
 
 use bson::Document;
+use coffer_document::{FieldReader, Lent};
 
 use super::{demand::Demand, search::Search};
 use crate::error::StorageError;
@@ -32,8 +33,8 @@ pub enum HostRows {
 /// A search with the documents that it has read ahead.
 pub struct SearchRows {
     search: Search,
-    /// The top-level fields that the pipeline reads; `None` for all.
-    fields: Option<BTreeSet<String>>,
+    /// Of the fields that the pipeline reads.
+    fields: FieldReader,
     read: VecDeque<Document>,
     chunk: usize,
     demand: Arc<Demand>,
@@ -50,12 +51,33 @@ impl HostRows {
         wanted: Option<u64>,
         demand: &Arc<Demand>,
     ) -> Self {
-        let top_level = |path: &String| path.split('.').next().unwrap_or_default().to_owned();
-        let fields = needed.map(|paths| paths.iter().map(top_level).collect());
+        let fields = FieldReader::of_needed(needed);
         let wanted = wanted.map(|wanted| usize::try_from(wanted).unwrap_or(usize::MAX));
         let chunk = wanted.unwrap_or(CHUNK.0).clamp(1, CHUNK.1);
         let (read, demand, given) = (VecDeque::new(), demand.clone(), demand.given());
         Self::Search(Box::new(SearchRows { search, fields, read, chunk, demand, given }))
+    }
+
+    /// Lends all remaining rows to `take`.
+    ///
+    /// # Errors
+    /// Those of the search, and of `take`.
+    pub fn lend(
+        &mut self,
+        mut take: impl FnMut(Lent<'_>) -> Result<(), StorageError>,
+    ) -> Result<(), StorageError> {
+        let rows = match self {
+            Self::Ready(rows) => return rows.try_for_each(|row| take(Lent::Decoded(&row))),
+            Self::Search(rows) => rows,
+        };
+        rows.read.drain(..).try_for_each(|row| take(Lent::Decoded(&row)))?;
+        let mut matches = 0;
+        rows.search.run(|found| {
+            matches += 1;
+            take(found.lent()).map(|()| true)
+        })?;
+        rows.search.reader().examined.found(matches);
+        Ok(())
     }
 }
 
@@ -71,9 +93,9 @@ impl SearchRows {
             most_bytes = most_bytes.min(bytes.max(MIN_CHUNK_BYTES));
         }
         let mut bytes = 0;
-        search.run(&mut |found| {
-            bytes += found.document.len();
-            read.push_back(found.document.into_document(fields.as_ref())?);
+        search.run(|found| {
+            bytes += found.len();
+            read.push_back(found.into_document(fields)?);
             Ok(read.len() < most && bytes < most_bytes)
         })?;
         search.reader().examined.found(read.len() as u64);

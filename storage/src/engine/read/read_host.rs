@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex, PoisonError};
 
 use bson::Document;
-use coffer_document::{Hint, Host, Leading, ScanRows, Variables};
+use coffer_document::{Hint, Host, Leading, Lent, ScanRows, Variables};
 
 use super::{
     database_view::DatabaseView,
@@ -88,6 +88,13 @@ impl Host for ReadHost {
         let wanted = leading.rows.filter(|_| sorted);
         let rows = HostRows::new(search, leading.fields.as_ref(), wanted, &self.demand);
         Ok(ScanRows { rows, sorted, reads_all })
+    }
+
+    fn lend(
+        rows: &mut HostRows,
+        take: impl FnMut(Lent<'_>) -> Result<(), StorageError>,
+    ) -> Result<(), StorageError> {
+        rows.lend(take)
     }
 
     fn statistics(

@@ -92,7 +92,7 @@ impl<'a> ResumedView<'a> {
 
 impl View for ResumedView<'_> {
     type Error = StorageError;
-    type Document = StoredDocument;
+    type Document = StoredDocument<'static>;
 
     fn entries<'v>(
         &'v self,
@@ -107,11 +107,11 @@ impl View for ResumedView<'_> {
         &'v self,
         ranges: &'v [KeyRange],
         direction: Direction,
-    ) -> Stream<'v, StoredDocument, StorageError> {
+    ) -> Stream<'v, Self::Document, StorageError> {
         self.open(Source::Collection, ranges, direction, StoredDocument::copied)
     }
 
-    fn document(&self, id: &[u8]) -> Result<StoredDocument, StorageError> {
+    fn document(&self, id: &[u8]) -> Result<Self::Document, StorageError> {
         let value = self.view.value(id)?.ok_or_else(|| self.view.without_document())?;
         Ok(StoredDocument::new(value))
     }

@@ -5,14 +5,18 @@
 use std::sync::Arc;
 
 use bson::Document;
-use coffer_document::{Filter, Hint, Match, Plan, PlanRequest, Sort, Source, code};
+use coffer_document::{FieldReader, Filter, Hint, Plan, PlanRequest, Scan, Sort, Source, code};
 
 use super::{
     database_view::DatabaseView, examined::Examined, resumed_view::ResumedView,
     stored_document::StoredDocument,
 };
 use crate::{
-    engine::{Cancel, collection_view::CollectionView, progress::Progress},
+    engine::{
+        Cancel,
+        collection_view::{CollectionView, as_it_is},
+        progress::Progress,
+    },
     error::StorageError,
     instance::{CollectionId, Index},
     raft_types::wire::WireError,
@@ -60,9 +64,6 @@ pub struct Reader {
     /// What it has looked at.
     pub examined: Arc<Examined>,
 }
-
-/// Receives a match, and returns whether it wants another.
-pub type Take<'a> = dyn FnMut(Match<StoredDocument>) -> Result<bool, StorageError> + 'a;
 
 /// See the module.
 pub struct Search {
@@ -155,12 +156,15 @@ impl Search {
         self.is_done
     }
 
-    /// Passes matches to `take` until it wants no more, or there are none.
+    /// Passes matches to `take` until it returns false, or there are none.
     ///
     /// # Errors
     /// Those of `take` and of the filter; the read was cancelled, the database was dropped, or the disk fails. The
     /// search can't continue then.
-    pub fn run(&mut self, take: &mut Take<'_>) -> Result<(), StorageError> {
+    pub fn run(
+        &mut self,
+        take: impl FnMut(StoredDocument<'_>) -> Result<bool, StorageError>,
+    ) -> Result<(), StorageError> {
         if self.is_done {
             return Ok(());
         }
@@ -168,14 +172,60 @@ impl Search {
         if self.progress.is_empty() {
             view.count_usage(&self.plan);
         }
-        let resumed = ResumedView::new(&view, &self.plan, &self.progress);
+        let paused = match self.plan.collection_scan().map(|scan| (scan, self.filter.field_reader())) {
+            Some((scan, Some(tested))) => self.scan_in_place(&view, scan, tested, take),
+            _ => self.follow_plan(&view, take),
+        };
+        self.is_done = !matches!(paused, Ok(Some(_)));
+        self.progress = paused?.unwrap_or_default();
+        Ok(())
+    }
+
+    /// Tests documents where RocksDB has them, so that those that don't match are never copied. Returns where to
+    /// continue; `None` at the end.
+    fn scan_in_place(
+        &self,
+        view: &CollectionView<'_>,
+        scan: &Scan,
+        mut tested: FieldReader,
+        mut take: impl FnMut(StoredDocument<'_>) -> Result<bool, StorageError>,
+    ) -> Result<Option<Vec<Progress>>, StorageError> {
+        let rest =
+            self.progress.first().unwrap_or(&Progress::Beginning).rest_of(&scan.ranges, scan.direction);
+        let mut documents = view.read(Source::Collection, rest, scan.direction, as_it_is);
+        let (filters, mut examined) = (self.plan.needs_filter(), 0);
+        let mut examine = |id: &[u8], bytes: &[u8]| {
+            examined += 1;
+            let is_match = !filters
+                || (tested.read(bytes).and_then(|fields| self.filter.matches(fields)))
+                    .map_err(|error| self.damaged(error.into()))?;
+            let pauses = is_match && !take(StoredDocument::new(bytes))?;
+            Ok(pauses.then(|| vec![Progress::Behind(id.to_vec())]))
+        };
+        let paused = loop {
+            match documents.next_with(&mut examine) {
+                Ok(Some(None)) => {}
+                last => break last.map(Option::flatten),
+            }
+        };
+        self.reader.examined.add(0, examined);
+        paused
+    }
+
+    /// As [`Search::scan_in_place`], for any plan.
+    fn follow_plan(
+        &self,
+        view: &CollectionView<'_>,
+        mut take: impl FnMut(StoredDocument<'_>) -> Result<bool, StorageError>,
+    ) -> Result<Option<Vec<Progress>>, StorageError> {
+        let resumed = ResumedView::new(view, &self.plan, &self.progress);
         let candidates = view.candidates();
         let mut matches = self.plan.matches(&resumed, &self.filter, &candidates);
         let result = loop {
             match matches.next() {
                 None => break Ok(true),
                 Some(Err(error)) => break Err(self.damaged(error)),
-                Some(Ok(found)) => match take(found) {
+                Some(Ok(found)) => match take(found.document) {
                     Ok(true) => {}
                     Ok(false) => break Ok(false),
                     Err(error) => break Err(error),
@@ -184,10 +234,7 @@ impl Search {
         };
         self.reader.examined.add(matches.keys_examined(), matches.documents_examined());
         drop(matches);
-        let progress = resumed.progress(&self.plan);
-        self.progress = progress;
-        self.is_done = !matches!(result, Ok(false));
-        result.map(drop)
+        Ok((!result?).then(|| resumed.progress(&self.plan)))
     }
 
     /// The number of matches, up to `limit`, if keys alone determine it; `None` if documents must be read.

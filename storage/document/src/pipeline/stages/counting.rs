@@ -4,7 +4,13 @@ use bson::{Bson, Document};
 
 use crate::{
     DocumentError, int_or_long,
-    pipeline::{Host, context::Context, operator::Operator, specification::whole_number},
+    pipeline::{
+        Host,
+        context::Context,
+        operator::Operator,
+        sink::{LentRow, Sink},
+        specification::whole_number,
+    },
 };
 
 /// Reads the argument of `$limit`.
@@ -80,10 +86,21 @@ impl Count {
     }
 }
 
+impl<H: Host> Sink<H> for Count {
+    fn take_lent(&mut self, _: LentRow<'_>, _: &Context<H>) -> Result<(), H::Error> {
+        self.rows += 1;
+        Ok(())
+    }
+}
+
 impl<H: Host> Operator<H> for Count {
     fn push(&mut self, _: Document, _: &Context<H>) -> Result<Option<Document>, H::Error> {
         self.rows += 1;
         Ok(None)
+    }
+
+    fn sink(&mut self) -> Option<&mut dyn Sink<H>> {
+        Some(self)
     }
 
     fn end(&mut self, _: &Context<H>) -> Result<(), H::Error> {

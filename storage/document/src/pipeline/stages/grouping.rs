@@ -19,7 +19,13 @@ use super::{accumulation::Accumulation, group_syntax::Group};
 use crate::{
     accumulator::Packed,
     pipeline::{
-        Host, context::Context, memory::Reservation, merge::Merge, operator::Operator, sorter::Sorter,
+        Host,
+        context::Context,
+        memory::Reservation,
+        merge::Merge,
+        operator::Operator,
+        sink::{LentRow, Sink},
+        sorter::Sorter,
     },
 };
 
@@ -68,12 +74,13 @@ impl<H: Host> Grouping<H> {
         let GroupPhase::Taking(groups, written) = &mut self.state else { return Ok(()) };
         let (fields, variables) = (&self.stage.fields, &context.variables);
         let id = self.stage.key.of(row, variables)?;
-        let group = groups.entry(variables.collation().key(&id)?.into_boxed_slice());
-        let added = match (group, written.as_mut()) {
-            (Entry::Occupied(mut group), _) if !self.grows => {
-                group.get_mut().values.take(fields, row, variables)?;
-                return Ok(());
-            }
+        let key = variables.collation().key(&id)?;
+        if !self.grows
+            && let Some(group) = groups.get_mut(key.as_slice())
+        {
+            return Ok(group.values.take(fields, row, variables)?);
+        }
+        let added = match (groups.entry(key.into_boxed_slice()), written.as_mut()) {
             (group, Some(written)) => {
                 let inputs = Accumulation::inputs(fields, row, variables)?;
                 return written.push(group.key(), &Accumulation::to_document(id, inputs), context);
@@ -137,10 +144,20 @@ impl<H: Host> Grouping<H> {
     }
 }
 
+impl<H: Host> Sink<H> for Grouping<H> {
+    fn take_lent(&mut self, row: LentRow<'_>, context: &Context<H>) -> Result<(), H::Error> {
+        self.take(row.document()?, context)
+    }
+}
+
 impl<H: Host> Operator<H> for Grouping<H> {
     fn push(&mut self, row: Document, context: &Context<H>) -> Result<Option<Document>, H::Error> {
         self.take(&row, context)?;
         Ok(None)
+    }
+
+    fn sink(&mut self) -> Option<&mut dyn Sink<H>> {
+        Some(self)
     }
 
     fn end(&mut self, _: &Context<H>) -> Result<(), H::Error> {

@@ -3,11 +3,17 @@
 use bson::{Bson, Document};
 
 use crate::{
-    Collation, DocumentError, Sort,
+    Collation, DocumentError, FieldReader, Sort,
     compare::type_name,
     number::Number,
     pipeline::{
-        Host, context::Context, merge::Merge, operator::Operator, random::Random, sorter::Sorter,
+        Host,
+        context::Context,
+        merge::Merge,
+        operator::Operator,
+        random::Random,
+        sink::{LentRow, Sink},
+        sorter::Sorter,
         specification::Specification,
     },
 };
@@ -47,7 +53,8 @@ pub(super) fn parse_sample(argument: &Bson) -> Result<u64, DocumentError> {
 
 /// The sort criterion.
 enum Order {
-    Sort(Sort),
+    /// With the reader of its fields.
+    Sort(Sort, Box<FieldReader>),
     Chance(Random),
 }
 
@@ -67,7 +74,11 @@ enum SortPhase<H: Host> {
 impl<H: Host> Sorting<H> {
     /// By `sort`; `wanted` is the number of first rows needed.
     pub(in crate::pipeline) fn new(sort: Sort, wanted: Option<u64>, context: &Context<H>) -> Self {
-        Self { order: Order::Sort(sort), state: SortPhase::Taking(Sorter::new("$sort", wanted, context)) }
+        let fields = Box::new(FieldReader::of_paths(sort.fields().map(|(path, _)| path.text())));
+        Self {
+            order: Order::Sort(sort, fields),
+            state: SortPhase::Taking(Sorter::new("$sort", wanted, context)),
+        }
     }
 
     /// `size` random rows; `stage` makes the samples of one pipeline independent.
@@ -80,15 +91,31 @@ impl<H: Host> Sorting<H> {
     }
 }
 
+impl<H: Host> Sink<H> for Sorting<H> {
+    fn take_lent(&mut self, row: LentRow<'_>, context: &Context<H>) -> Result<(), H::Error> {
+        let SortPhase::Taking(sorter) = &mut self.state else { return Ok(()) };
+        match &mut self.order {
+            Order::Sort(sort, fields) => {
+                sorter.push_lent(sort.key(row.stored.fields(fields)?).as_bytes(), row, context)
+            }
+            Order::Chance(random) => sorter.push_lent(&random.next().to_be_bytes(), row, context),
+        }
+    }
+}
+
 impl<H: Host> Operator<H> for Sorting<H> {
     fn push(&mut self, row: Document, context: &Context<H>) -> Result<Option<Document>, H::Error> {
         if let SortPhase::Taking(sorter) = &mut self.state {
             match &mut self.order {
-                Order::Sort(sort) => sorter.push(sort.key(&row).as_bytes(), &row, context)?,
+                Order::Sort(sort, _) => sorter.push(sort.key(&row).as_bytes(), &row, context)?,
                 Order::Chance(random) => sorter.push(&random.next().to_be_bytes(), &row, context)?,
             }
         }
         Ok(None)
+    }
+
+    fn sink(&mut self) -> Option<&mut dyn Sink<H>> {
+        Some(self)
     }
 
     fn end(&mut self, _: &Context<H>) -> Result<(), H::Error> {

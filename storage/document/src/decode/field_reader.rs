@@ -1,0 +1,215 @@
+//! Decodes the same few fields of many stored documents, for scans.
+//!
+//! The documents of a collection mostly have the same fields in the same order. So the values of the last result are
+//! overwritten, and nothing is allocated.
+//!
+//! Invariant: the result is that of [`decode_fields`], which decodes whatever is unusual.
+
+use std::{collections::BTreeSet, fmt};
+
+use bson::{Bson, DateTime, Document, oid::ObjectId, spec::ElementType};
+
+use super::decode_fields;
+use crate::DocumentError;
+
+/// See the module.
+pub struct FieldReader {
+    /// The top-level fields, sorted by [`rank`]; `None` for all.
+    names: Option<Vec<String>>,
+    last: Document,
+}
+
+impl FieldReader {
+    /// Reads the top-level fields in which these dotted paths start.
+    pub fn of_paths<'a>(paths: impl IntoIterator<Item = &'a str>) -> Self {
+        let top_level = |path: &'a str| path.split('.').next().unwrap_or_default();
+        let names: BTreeSet<&str> = paths.into_iter().map(top_level).collect();
+        let mut names: Vec<String> = names.into_iter().map(str::to_owned).collect();
+        names.sort_by(|a, b| rank(a.as_bytes()).cmp(&rank(b.as_bytes())));
+        Self { names: Some(names), last: Document::new() }
+    }
+
+    /// Reads the fields of [`crate::Leading::fields`]: all for `None`.
+    pub fn of_needed(paths: Option<&BTreeSet<String>>) -> Self {
+        match paths {
+            Some(paths) => Self::of_paths(paths.iter().map(String::as_str)),
+            None => Self { names: None, last: Document::new() },
+        }
+    }
+
+    /// Whether it reads whole documents.
+    pub(crate) fn reads_all(&self) -> bool {
+        self.names.is_none()
+    }
+
+    /// The fields of a stored document, until the next call.
+    ///
+    /// # Errors
+    ///
+    /// As [`decode_fields`].
+    pub fn read(&mut self, bytes: &[u8]) -> Result<&Document, DocumentError> {
+        if self.overwrite(bytes).is_none() {
+            self.last = self.decode(bytes)?;
+        }
+        Ok(&self.last)
+    }
+
+    /// The fields of a stored document, to keep.
+    ///
+    /// # Errors
+    ///
+    /// As [`decode_fields`].
+    pub fn decode(&self, bytes: &[u8]) -> Result<Document, DocumentError> {
+        decode_fields(bytes, |name| self.names.as_ref().is_none_or(|names| has(names, name.as_bytes())))
+    }
+
+    /// `None` unless `bytes` have the same wanted fields as the last result, with simple values.
+    fn overwrite(&mut self, bytes: &[u8]) -> Option<()> {
+        let names = self.names.as_ref()?;
+        let mut rest = bytes.get(4..).filter(|_| length(bytes) == Some(bytes.len()))?;
+        let (mut slots, mut missing) = (self.last.iter_mut(), names.len());
+        while missing > 0 && rest != [0] {
+            let (kind, after_kind) = rest.split_first()?;
+            let kind = ElementType::from(*kind)?;
+            let (name, after_name) = after_kind.split_at(after_kind.iter().position(|byte| *byte == 0)?);
+            let value;
+            (value, rest) = after_name[1..].split_at_checked(value_length(kind, &after_name[1..])?)?;
+            if has(names, name) {
+                let (_, slot) = slots.next().filter(|(before, _)| before.as_bytes() == name)?;
+                set(slot, kind, value)?;
+                missing -= 1;
+            }
+        }
+        slots.next().is_none().then_some(())
+    }
+}
+
+/// Most names differ in length, which is compared without a call.
+fn rank(name: &[u8]) -> (usize, &[u8]) {
+    (name.len(), name)
+}
+
+fn has(names: &[String], name: &[u8]) -> bool {
+    names.binary_search_by(|known| rank(known.as_bytes()).cmp(&rank(name))).is_ok()
+}
+
+/// The length at the start of `bytes`.
+fn length(bytes: &[u8]) -> Option<usize> {
+    usize::try_from(i32::from_le_bytes(*bytes.first_chunk()?)).ok()
+}
+
+/// The bytes of the value at the start of `bytes` (bsonspec.org/spec.html); `None` for rare types.
+fn value_length(kind: ElementType, bytes: &[u8]) -> Option<usize> {
+    Some(match kind {
+        ElementType::Null => 0,
+        ElementType::Boolean => 1,
+        ElementType::Int32 => 4,
+        ElementType::Double | ElementType::Int64 | ElementType::DateTime | ElementType::Timestamp => 8,
+        ElementType::ObjectId => 12,
+        ElementType::Decimal128 => 16,
+        ElementType::String => 4 + length(bytes)?,
+        ElementType::Binary => 5 + length(bytes)?,
+        ElementType::EmbeddedDocument | ElementType::Array => length(bytes)?,
+        _ => return None,
+    })
+}
+
+fn set(slot: &mut Bson, kind: ElementType, value: &[u8]) -> Option<()> {
+    *slot = match (kind, value) {
+        (ElementType::Null, _) => Bson::Null,
+        (ElementType::Boolean, [byte @ (0 | 1)]) => Bson::Boolean(*byte == 1),
+        (ElementType::Int32, _) => Bson::Int32(i32::from_le_bytes(*value.as_array()?)),
+        (ElementType::Int64, _) => Bson::Int64(i64::from_le_bytes(*value.as_array()?)),
+        (ElementType::Double, _) => Bson::Double(f64::from_le_bytes(*value.as_array()?)),
+        (ElementType::DateTime, _) => DateTime::from_millis(i64::from_le_bytes(*value.as_array()?)).into(),
+        (ElementType::ObjectId, _) => ObjectId::from_bytes(*value.as_array()?).into(),
+        (ElementType::String, [_, _, _, _, text @ .., 0]) => {
+            let text = str::from_utf8(text).ok()?;
+            if let Bson::String(before) = slot {
+                text.clone_into(before);
+                return Some(());
+            }
+            text.into()
+        }
+        _ => return None,
+    };
+    Some(())
+}
+
+impl fmt::Debug for FieldReader {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("FieldReader").finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bson::{Binary, Decimal128, Timestamp, doc, spec::BinarySubtype};
+
+    use super::*;
+    use crate::compare::identical_documents;
+
+    fn values() -> Vec<Bson> {
+        vec![
+            Bson::Null,
+            true.into(),
+            false.into(),
+            7.into(),
+            (-7_i64).into(),
+            (-0.0).into(),
+            "".into(),
+            "žluť\0oučký".into(),
+            DateTime::from_millis(-5).into(),
+            ObjectId::from_bytes([3; 12]).into(),
+            Timestamp { time: 1, increment: 2 }.into(),
+            Decimal128::from_bytes([1; 16]).into(),
+            Binary { subtype: BinarySubtype::BinaryOld, bytes: vec![0, 1] }.into(),
+            doc! {"a": 1}.into(),
+            vec![Bson::Null].into(),
+            Bson::MinKey,
+            Bson::Symbol("s".to_owned()),
+        ]
+    }
+
+    #[test]
+    fn the_result_does_not_depend_on_the_document_before() {
+        let shapes = |value: Bson| {
+            let copy = || value.clone();
+            [
+                doc! {"a": copy(), "bb": 1},
+                doc! {"bb": 1, "a": copy()},
+                doc! {"c": copy(), "a": 2, "ab": copy(), "bb": "x"},
+                doc! {"a": copy()},
+                doc! {"c": copy()},
+            ]
+        };
+        let stored: Vec<_> = values().into_iter().flat_map(shapes).map(|one| one.to_vec().unwrap()).collect();
+        let mut reader = FieldReader::of_paths(["a.x", "bb", "a"]);
+        for before in &stored {
+            for bytes in &stored {
+                reader.read(before).unwrap();
+                let expected = decode_fields(bytes, |name| name == "a" || name == "bb").unwrap();
+                assert!(identical_documents(reader.read(bytes).unwrap(), &expected), "{expected}");
+            }
+        }
+    }
+
+    #[test]
+    fn damage_is_an_error_or_a_value_but_no_panic() {
+        let mut document: Document = (0..).map(|n: u8| n.to_string()).zip(values()).take(15).collect();
+        document.insert("a", "text");
+        let bytes = document.to_vec().unwrap();
+        let mut reader = FieldReader::of_paths(["a"]);
+        for place in 0..bytes.len() {
+            assert!(reader.read(&bytes[..place]).is_err());
+            for bit in 0..8 {
+                assert_eq!(reader.read(&bytes).unwrap(), &doc! {"a": "text"});
+                let mut damaged = bytes.clone();
+                damaged[place] ^= 1 << bit;
+                if let (Ok(expected), read) = (reader.decode(&damaged), reader.read(&damaged)) {
+                    assert_eq!(read.unwrap(), &expected);
+                }
+            }
+        }
+    }
+}
