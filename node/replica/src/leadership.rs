@@ -1,19 +1,17 @@
 //! Confirms this member's leadership before a linearizable read: ReadIndex, which is a new round of heartbeats,
 //! followed by a wait until it has applied everything committed at that moment (Raft dissertation, section 6.4).
 
-use std::time::Duration;
+use std::cmp::min;
 
 use coffer_keyring::planted;
 use coffer_storage::Engine;
 use coffer_storage::raft::{Raft, TypeConfig};
 use openraft::async_runtime::WatchReceiver;
-use openraft::errors::{Fatal, LinearizableReadError, RaftError};
-use openraft::raft::linearizable_read::Linearizer;
+use openraft::errors::{LinearizableReadError, RaftError};
 use openraft::{Instant as _, LinearizerOption, RaftMetrics, ReadPolicy};
 use tokio::time::timeout_at;
 
 use crate::error::{LeaderHint, ServiceError};
-use crate::member::Serving;
 use crate::time::Deadline;
 
 /// Whether a member leads, as far as its Raft knows.
@@ -22,10 +20,10 @@ pub fn leads(metrics: &RaftMetrics<TypeConfig>) -> bool {
 }
 
 /// On a leader, how long ago a majority last confirmed it; `None` before that, and on other members.
-pub fn majority_silence(metrics: &RaftMetrics<TypeConfig>) -> Option<Duration> {
+pub fn majority_silence(metrics: &RaftMetrics<TypeConfig>) -> Option<std::time::Duration> {
     // The only voter is its own majority: no heartbeat ever renews openraft's time.
     if metrics.state.is_leader() && metrics.membership_config.voter_ids().eq([metrics.id]) {
-        return Some(Duration::ZERO);
+        return Some(std::time::Duration::ZERO);
     }
     metrics.last_quorum_acked.map(|at| at.elapsed())
 }
@@ -45,41 +43,16 @@ pub fn refuse_unless_leader(raft: &Raft) -> Result<(), ServiceError> {
 /// # Errors
 /// It does not lead, no majority answers, or the deadline came first.
 pub async fn linearize(raft: &Raft, deadline: &Deadline) -> Result<(), ServiceError> {
-    // Boxed, or the futures of callers are nested too deeply for the compiler.
-    linearize_by(Box::pin(confirm(raft.clone())), raft, deadline).await
-}
-
-/// As [`linearize`], for the reads of clients, which are many.
-///
-/// # Errors
-/// As [`linearize`].
-pub async fn linearize_shared(serving: &Serving, deadline: &Deadline) -> Result<(), ServiceError> {
-    let shared = async { serving.reads.next_round().await.unwrap_or(Err(RaftError::Fatal(Fatal::Stopped))) };
-    linearize_by(shared, &serving.raft, deadline).await
-}
-
-/// The result of a round of heartbeats: what must be applied before a read.
-pub(crate) type Confirmation =
-    Result<Linearizer<TypeConfig>, RaftError<TypeConfig, LinearizableReadError<TypeConfig>>>;
-
-/// Asks a majority whether this member still leads.
-pub(crate) async fn confirm(raft: Raft) -> Confirmation {
-    // After this time other members have started an election: openraft's own lease and timeout, each at most
-    // `election_timeout_max`.
-    let silence = Duration::from_millis(2 * raft.config().election_timeout_max);
-    raft.get_read_linearizer(LinearizerOption::from(ReadPolicy::ReadIndex).with_wait_timeout(silence)).await
-}
-
-async fn linearize_by(
-    confirmation: impl Future<Output = Confirmation>,
-    raft: &Raft,
-    deadline: &Deadline,
-) -> Result<(), ServiceError> {
     // Planted: a member that was once elected believes that there was no later election.
     if planted!(StaleRead) && raft.metrics().borrow_watched().state.is_leader() {
         return Ok(());
     }
-    let linearizer = match timeout_at(deadline.at(), confirmation).await {
+    // After this time other members have started an election: openraft's own lease and timeout, each at most
+    // `election_timeout_max`.
+    let silence = std::time::Duration::from_millis(2 * raft.config().election_timeout_max);
+    let option =
+        LinearizerOption::from(ReadPolicy::ReadIndex).with_wait_timeout(min(silence, deadline.left()));
+    let linearizer = match timeout_at(deadline.at(), raft.get_read_linearizer(option)).await {
         Err(_) => return Err(ServiceError::Deadline("a majority of the members answered")),
         Ok(Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward)))) => {
             return Err(ServiceError::NotLeader(forward.into()));

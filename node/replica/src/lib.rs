@@ -22,7 +22,6 @@ pub mod membership;
 mod peer_calls;
 mod proposal_queue;
 mod propose;
-mod read_queue;
 mod refusal;
 mod set_up;
 mod span;
@@ -38,9 +37,7 @@ pub use early_election::elect_early;
 pub use error::{LeaderHint, ServiceError, Uncertainty};
 pub use freshness::Freshness;
 pub use gate::{Gate, GivenUp, Place, QUEUE_REFUSED, blocking, queue_refused};
-pub use leadership::{
-    leads, linearize, linearize_shared, majority_silence, refuse_unless_leader, wait_applied,
-};
+pub use leadership::{leads, linearize, majority_silence, refuse_unless_leader, wait_applied};
 pub use log_clock::{LogClock, term_that_has_begun};
 pub use member::{Limits, Member, MemberIdentity, Recall, Serving, has_cluster};
 pub use peer_calls::{MAX_MESSAGE_BYTES, PeerCall, PeerCallError, call_peer};

@@ -23,10 +23,8 @@ use tonic::transport::Channel;
 use crate::channels::PeerChannels;
 use crate::condition::{Concern, Concerns, Condition, MemberState, NotServing};
 use crate::freshness::Freshness;
-use crate::leadership::{Confirmation, confirm};
 use crate::log_clock::LogClock;
 use crate::proposal_queue::ProposalQueue;
-use crate::read_queue::ReadQueue;
 
 /// A member: shared by the boot, the services and the health loop.
 pub struct Member {
@@ -400,7 +398,6 @@ pub struct Serving {
     /// The start of Raft.
     pub since: Instant,
     pub(crate) proposals: ProposalQueue,
-    pub(crate) reads: ReadQueue<Confirmation>,
 }
 
 impl Serving {
@@ -413,9 +410,7 @@ impl Serving {
         log_clock: LogClock,
     ) -> Self {
         let proposals = ProposalQueue::start(raft.clone());
-        let asked = raft.clone();
-        let reads = ReadQueue::start(move || confirm(asked.clone()));
-        Self { raft, engine, log, keyring, log_clock, since: Instant::now(), proposals, reads }
+        Self { raft, engine, log, keyring, log_clock, since: Instant::now(), proposals }
     }
 }
 

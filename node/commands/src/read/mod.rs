@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use coffer_document::{DocumentError, RESERVED_DATABASES, validate_database_name, validate_namespace};
 use coffer_proto::v1::ReadConcern;
-use coffer_replica::{Deadline, Place, ServiceError, Serving, blocking, linearize_shared};
+use coffer_replica::{Deadline, Place, ServiceError, Serving, blocking, linearize};
 use coffer_storage::DatabaseSummary;
 
 use crate::context::Context;
@@ -40,7 +40,7 @@ pub async fn begin(
     let serving = context.serving()?;
     let place = context.reads.enter(0, deadline).await?;
     match concern {
-        ReadConcern::Linearizable => linearize_shared(&serving, deadline).await?,
+        ReadConcern::Linearizable => linearize(&serving.raft, deadline).await?,
         ReadConcern::Local => {}
     }
     Ok((serving, place))
