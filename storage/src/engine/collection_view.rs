@@ -50,7 +50,10 @@ impl<'a> CollectionView<'a> {
     }
 
     /// Whether reading may continue.
-    fn check(&self) -> Result<(), StorageError> {
+    ///
+    /// # Errors
+    /// The read was cancelled, or the database was dropped.
+    pub fn check(&self) -> Result<(), StorageError> {
         if self.instance.is_closed() {
             return Err(StorageError::DatabaseNotFound(self.instance.id()));
         }

@@ -15,6 +15,7 @@ mod database_stats;
 mod database_view;
 mod demand;
 mod distinct;
+mod document_scan;
 mod examined;
 mod explain;
 mod find;

@@ -8,15 +8,11 @@ use bson::Document;
 use coffer_document::{FieldReader, Filter, Hint, Plan, PlanRequest, Scan, Sort, Source, code};
 
 use super::{
-    database_view::DatabaseView, examined::Examined, resumed_view::ResumedView,
-    stored_document::StoredDocument,
+    database_view::DatabaseView, document_scan::scan_documents, examined::Examined,
+    resumed_view::ResumedView, stored_document::StoredDocument,
 };
 use crate::{
-    engine::{
-        Cancel,
-        collection_view::{CollectionView, as_it_is},
-        progress::Progress,
-    },
+    engine::{Cancel, collection_view::CollectionView, progress::Progress},
     error::StorageError,
     instance::{CollectionId, Index},
     raft_types::wire::WireError,
@@ -173,7 +169,7 @@ impl Search {
             view.count_usage(&self.plan);
         }
         let paused = match self.plan.collection_scan().map(|scan| (scan, self.filter.field_reader())) {
-            Some((scan, Some(tested))) => self.scan_in_place(&view, scan, tested, take),
+            Some((scan, Some(tested))) => self.scan_in_place(scan, tested, take),
             _ => self.follow_plan(&view, take),
         };
         self.is_done = !matches!(paused, Ok(Some(_)));
@@ -185,31 +181,22 @@ impl Search {
     /// continue; `None` at the end.
     fn scan_in_place(
         &self,
-        view: &CollectionView<'_>,
         scan: &Scan,
         mut tested: FieldReader,
         mut take: impl FnMut(StoredDocument<'_>) -> Result<bool, StorageError>,
     ) -> Result<Option<Vec<Progress>>, StorageError> {
-        let rest =
-            self.progress.first().unwrap_or(&Progress::Beginning).rest_of(&scan.ranges, scan.direction);
-        let mut documents = view.read(Source::Collection, rest, scan.direction, as_it_is);
         let (filters, mut examined) = (self.plan.needs_filter(), 0);
-        let mut examine = |id: &[u8], bytes: &[u8]| {
+        let progress = self.progress.first().unwrap_or(&Progress::Beginning);
+        let examine = |bytes: &[u8]| {
             examined += 1;
             let is_match = !filters
                 || (tested.read(bytes).and_then(|fields| self.filter.matches(fields)))
                     .map_err(|error| self.damaged(error.into()))?;
-            let pauses = is_match && !take(StoredDocument::new(bytes))?;
-            Ok(pauses.then(|| vec![Progress::Behind(id.to_vec())]))
+            Ok(!is_match || take(StoredDocument::new(bytes))?)
         };
-        let paused = loop {
-            match documents.next_with(&mut examine) {
-                Ok(Some(None)) => {}
-                last => break last.map(Option::flatten),
-            }
-        };
+        let paused = scan_documents(|| self.view(), scan, progress, examine);
         self.reader.examined.add(0, examined);
-        paused
+        Ok(paused?.map(|progress| vec![progress]))
     }
 
     /// As [`Search::scan_in_place`], for any plan.
