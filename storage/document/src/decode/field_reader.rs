@@ -54,6 +54,11 @@ impl FieldReader {
         Ok(&self.last)
     }
 
+    /// Frees the last result, which an idle cursor would hold without counting it.
+    pub(crate) fn clear(&mut self) {
+        self.last = Document::new();
+    }
+
     /// The fields of a stored document, to keep.
     ///
     /// # Errors

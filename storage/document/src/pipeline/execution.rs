@@ -87,6 +87,7 @@ impl<H: Host> Execution<H> {
                             sink.take_lent(LentRow { stored, needed }, &self.context)
                         })?;
                     }
+                    needed.clear();
                     None
                 }
                 Feed::Documents(documents) => documents.next(),

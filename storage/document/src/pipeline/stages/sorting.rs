@@ -119,6 +119,9 @@ impl<H: Host> Operator<H> for Sorting<H> {
     }
 
     fn end(&mut self, _: &Context<H>) -> Result<(), H::Error> {
+        if let Order::Sort(_, fields) = &mut self.order {
+            fields.clear();
+        }
         if let SortPhase::Taking(sorter) = std::mem::replace(&mut self.state, SortPhase::Turning) {
             self.state = SortPhase::Giving(sorter.finish()?);
         }
