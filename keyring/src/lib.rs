@@ -5,6 +5,7 @@
 //!  └─ node master key v1, v2…         [`SealedKeystore::unseal`], [`Keyring::create`]
 //!      ├─ raft key v1, v2…            [`Keyring::current`] of [`KeyOwner::Raft`]
 //!      ├─ database key v1, v2…        [`Keyring::current`] of [`KeyOwner::Database`]
+//!      ├─ peer key                   [`Keyring::peer_key`]
 //!      └─ audit key                   [`Keyring::audit_key`]
 //! ```
 //!
@@ -27,6 +28,7 @@ mod keyring_report;
 pub mod keystore;
 pub mod kms;
 pub mod moment;
+mod peer_key;
 mod planted;
 pub mod secret;
 #[cfg(any(test, feature = "simulation"))]
@@ -43,6 +45,7 @@ pub use self::keyring_report::{
     DataKeyReport, DatabaseKeysReport, KeyringReport, MasterKeyReport, TombstoneReport,
 };
 pub use self::keystore::{FileError, FormOrder, KeystoreError, UnsealError};
+pub use self::peer_key::{Challenge, PeerKey};
 pub use self::timestamp::{Timestamp, TimestampError};
 pub use self::wrap_info::WrapInfo;
 #[cfg(feature = "chaos")]

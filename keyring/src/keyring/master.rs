@@ -14,9 +14,9 @@ use super::{Keyring, Master, MasterKey};
 use crate::audit::{AuditAction, AuditEvent, AuditedKey};
 use crate::keystore::{CmkWrap, KeystoreError, MasterEntry, UnsealError};
 use crate::kms::{KeyArn, Kms, Region};
-use crate::secret::{MacKey, SecretKey};
+use crate::secret::{MacKey, SecretKey, derive_key};
 use crate::timestamp::Timestamp;
-use crate::{KeyVersion, WrapInfo};
+use crate::{KeyVersion, PeerKey, WrapInfo};
 
 /// The result of a master key rotation.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -75,6 +75,27 @@ impl Keyring {
         let keyring = self.clone();
         blocking(move || keyring.switch_wrap(&master, wrap, &requests)).await?;
         Ok(())
+    }
+
+    /// The key that this member shows its peers, and the version of the master key that it is derived from. With
+    /// encryption off, each call gives a new one. Blocks during a change of the keystore.
+    ///
+    /// # Errors
+    /// If the system has no memory or randomness.
+    pub fn peer_key(&self) -> Result<(PeerKey, Option<KeyVersion>), KeystoreError> {
+        let (inner, master) = (&self.inner, self.writer().master.clone());
+        let seed = match master.as_deref() {
+            Some(Master { key, .. }) => derive_key(
+                &inner.arena,
+                b"coffer peer key v1",
+                &key.secret,
+                key.version,
+                &inner.cluster,
+                inner.member,
+            ),
+            None => inner.arena.generate(),
+        };
+        Ok((PeerKey::new(seed.map_err(KeystoreError::NoKey)?), master.map(|master| master.key.version)))
     }
 
     fn switch_master(

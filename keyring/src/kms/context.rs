@@ -29,6 +29,11 @@ impl EncryptionContext {
             .with("coffer:purpose", "backup")
     }
 
+    /// The context of a secret by which a member tests whether a peer can use the customer key.
+    pub fn peer_challenge(cluster: &ClusterId) -> Self {
+        Self::default().with("coffer:cluster", cluster.as_str()).with("coffer:purpose", "peer-challenge")
+    }
+
     /// This context with another pair, which replaces an existing one of the same name.
     #[must_use]
     pub fn with(mut self, name: &str, value: &str) -> Self {

@@ -1,11 +1,9 @@
 //! The MAC keys of the keystore and the audit log.
 
-use hkdf::Hkdf;
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::Sha256;
-use zeroize::Zeroizing;
 
-use super::{KEY_LEN, SecretArena, SecretKey, on_scrubbed_stack};
+use super::{SecretArena, SecretKey, derive_key, on_scrubbed_stack};
 use crate::{ClusterId, KeyVersion, MemberId};
 
 /// The purpose of the derived key, for HKDF.
@@ -23,16 +21,7 @@ impl MacKey {
         cluster: &ClusterId,
         member: MemberId,
     ) -> std::io::Result<Self> {
-        let mut info = Vec::with_capacity(64);
-        super::wrap::put(&mut info, cluster.as_str().as_bytes());
-        super::wrap::put(&mut info, &member.0.to_be_bytes());
-        super::wrap::put(&mut info, &version.0.to_be_bytes());
-        let mut bytes = Zeroizing::new([0; KEY_LEN]);
-        on_scrubbed_stack(|| {
-            let kdf = Hkdf::<Sha256>::new(Some(PURPOSE), master.bytes());
-            kdf.expand(&info, bytes.as_mut_slice()).expect("32 bytes are within HKDF's limit of 8,160");
-        });
-        Ok(Self(arena.adopt(&mut bytes)?))
+        derive_key(arena, PURPOSE, master, version, cluster, member).map(Self)
     }
 
     /// A random key that is used directly.

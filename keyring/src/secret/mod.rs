@@ -7,6 +7,7 @@
 //!   version, and the version of the wrapping key.
 
 mod arena;
+mod derive;
 mod key;
 mod mac;
 mod page;
@@ -16,6 +17,7 @@ mod wiping_alloc;
 mod wrap;
 
 pub use self::arena::SecretArena;
+pub(crate) use self::derive::derive_key;
 pub use self::key::SecretKey;
 pub(crate) use self::mac::MacKey;
 pub use self::scrub::on_scrubbed_stack;
