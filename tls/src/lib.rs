@@ -6,15 +6,20 @@
 //! Invariants:
 //! - Between members, the chain and the member id count, never the host name. Clients check the host name.
 //! - Sessions are not resumed, so every connection is checked against the current CAs and revocation lists.
+//! - A certificate that any list revokes is revoked, in whatever order the lists are.
 
 mod authority;
 mod certificate;
 mod client;
 mod connect;
 mod member;
+mod outgoing;
 mod pem;
+mod proof;
+mod revocation;
 #[cfg(test)]
 mod tests;
+mod to_peer;
 mod website;
 
 use std::path::{Path, PathBuf};
@@ -25,6 +30,8 @@ pub use certificate::Certificate;
 pub use client::ClientTls;
 pub use connect::{Dial, Stream, channel};
 pub use member::{MemberFiles, MemberTls, Presented};
+pub use proof::{PublicKey, Signer, signers};
+pub use to_peer::ToPeer;
 use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
 pub use website::WebsiteTls;
 

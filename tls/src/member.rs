@@ -9,20 +9,21 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::SystemTime;
 
-use tokio::net::TcpStream;
-use tokio_rustls::rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use tokio_rustls::LazyConfigAcceptor;
+use tokio_rustls::rustls::pki_types::{CertificateDer, UnixTime};
 use tokio_rustls::rustls::server::danger::ClientCertVerifier;
-use tokio_rustls::rustls::server::{Acceptor, NoServerSessionStorage, WebPkiClientVerifier};
+use tokio_rustls::rustls::server::{Acceptor, NoServerSessionStorage};
 use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
-use tokio_rustls::rustls::{ClientConfig, DigitallySignedStruct, Error, ServerConfig, SignatureScheme};
-use tokio_rustls::{LazyConfigAcceptor, TlsConnector};
+use tokio_rustls::rustls::{Error, RootCertStore, ServerConfig};
 
+use crate::outgoing::Outgoing;
 use crate::pem::Pem;
-use crate::{Certificate, Dial, Stream, TlsError, provider};
+use crate::proof::{self, Binding, End, PROTOCOL};
+use crate::revocation::Revocations;
+use crate::{Certificate, PublicKey, Signer, Stream, TlsError, ToPeer, provider};
 
 /// In a domain that nobody can own (RFC 6761).
-const PEER_NAME: &str = "member.coffer.invalid";
+pub(crate) const PEER_NAME: &str = "member.coffer.invalid";
 
 /// Who a member is, and its files.
 #[derive(Clone, Debug)]
@@ -52,6 +53,8 @@ pub struct Presented {
     pub subject: String,
     /// The member's id, on a connection between members.
     pub member: Option<u64>,
+    /// The keys that a member has proven on this connection; `None` if its version knows no proofs.
+    pub keys: Option<Vec<PublicKey>>,
     chain: Vec<CertificateDer<'static>>,
 }
 
@@ -60,6 +63,8 @@ pub struct Presented {
 pub struct MemberTls {
     files: MemberFiles,
     loaded: RwLock<Arc<Loaded>>,
+    keys: RwLock<Vec<Arc<dyn Signer>>>,
+    pub(crate) outgoing: Outgoing,
 }
 
 #[derive(Debug)]
@@ -74,6 +79,7 @@ struct Loaded {
 #[derive(Debug)]
 struct Side {
     identity: Arc<CertifiedKey>,
+    roots: Arc<RootCertStore>,
     verifier: Arc<dyn ClientCertVerifier>,
     server: Arc<ServerConfig>,
 }
@@ -84,17 +90,34 @@ impl MemberTls {
     /// # Errors
     /// A file can't be used, or the member's peers would refuse its certificate.
     pub fn load(files: MemberFiles) -> Result<Arc<Self>, TlsError> {
-        Ok(Arc::new(Self { loaded: RwLock::new(Arc::new(files.load()?)), files }))
+        let loaded = RwLock::new(Arc::new(files.load(&files.revocations()?)?));
+        Ok(Arc::new(Self { files, loaded, keys: RwLock::default(), outgoing: Outgoing::default() }))
     }
 
     /// Reads the files again, for new connections. Blocks.
     ///
     /// # Errors
-    /// As [`MemberTls::load`]; the earlier files stay in use.
+    /// As [`MemberTls::load`]. The earlier files stay in use, but usable revocation lists take effect anyway.
     pub fn reload(&self) -> Result<(), TlsError> {
-        let loaded = Arc::new(self.files.load()?);
-        *self.loaded.write().unwrap_or_else(PoisonError::into_inner) = loaded;
-        Ok(())
+        let revocations = self.files.revocations()?;
+        let (loaded, result) = match self.files.load(&revocations) {
+            Ok(loaded) => (loaded, Ok(())),
+            Err(error) => (self.files.renew_revocations(&self.loaded(), &revocations)?, Err(error)),
+        };
+        *self.loaded.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(loaded);
+        result
+    }
+
+    /// Proves `key` to peers from now on, and the last few keys before it, which a peer that was away may know instead.
+    pub fn show_key(&self, key: Arc<dyn Signer>) {
+        let mut keys = self.keys.write().unwrap_or_else(PoisonError::into_inner);
+        keys.insert(0, key);
+        keys.truncate(proof::MAX_KEYS);
+    }
+
+    /// Signs `message` with these keys; see [`signers`](crate::signers).
+    pub fn prove(&self, message: &[u8]) -> Vec<u8> {
+        proof::prove(&self.keys(), message)
     }
 
     /// For each file in use, when the first of its certificates expires.
@@ -112,10 +135,14 @@ impl MemberTls {
     ) -> io::Result<(Box<dyn Stream>, Option<Presented>)> {
         let start = LazyConfigAcceptor::new(Acceptor::default(), stream).await?;
         let is_peer = start.client_hello().server_name() == Some(PEER_NAME);
-        let stream = start.into_stream(self.loaded().side(is_peer).server.clone()).await?;
-        let presented =
-            stream.get_ref().1.peer_certificates().map(|chain| self.files.identify(chain, is_peer));
-        Ok((Box::new(stream), presented.transpose().map_err(io::Error::other)?))
+        let mut stream = start.into_stream(self.loaded().side(is_peer).server.clone()).await?;
+        let session = stream.get_ref().1;
+        let presented = session.peer_certificates().map(|chain| self.files.identify(chain, is_peer));
+        let mut presented = presented.transpose().map_err(io::Error::other)?;
+        if let (Some(peer), Some(binding)) = (&mut presented, Binding::of(session, End::Callee)?) {
+            peer.keys = Some(binding.exchange(&mut stream, &self.keys()).await?);
+        }
+        Ok((Box::new(stream), presented))
     }
 
     /// Whether the certificate of an open connection would still be accepted.
@@ -124,8 +151,37 @@ impl MemberTls {
     }
 
     /// Connects to the member `id`, and to no other.
-    pub fn to_peer(self: &Arc<Self>, id: u64) -> impl Dial + use<> {
-        ToPeer { tls: self.clone(), id }
+    pub fn to_peer(self: &Arc<Self>, id: u64) -> ToPeer {
+        ToPeer::new(self.clone(), id)
+    }
+
+    /// Closes the connections to peers that would be refused now. Returns each one's subject, and the reason.
+    pub fn recheck_outgoing(&self) -> Vec<(String, &'static str)> {
+        let closed = self.outgoing.open().into_iter().filter_map(|link| {
+            let reason = match self.still_accepts(&link.peer) {
+                true => (link.condition)(&link.peer).err()?,
+                false => "has expired or was revoked",
+            };
+            link.close();
+            Some((link.peer.subject.clone(), reason))
+        });
+        closed.collect()
+    }
+
+    pub(crate) fn keys(&self) -> Vec<Arc<dyn Signer>> {
+        self.keys.read().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    pub(crate) fn peer_identity(&self) -> Arc<CertifiedKey> {
+        self.loaded().peers.identity.clone()
+    }
+
+    pub(crate) fn peer_verifier(&self) -> Arc<dyn ClientCertVerifier> {
+        self.loaded().peers.verifier.clone()
+    }
+
+    pub(crate) fn identify_peer(&self, chain: &[CertificateDer<'static>]) -> Result<Presented, String> {
+        self.files.identify(chain, true)
     }
 
     fn loaded(&self) -> Arc<Loaded> {
@@ -134,10 +190,24 @@ impl MemberTls {
 }
 
 impl MemberFiles {
-    fn load(&self) -> Result<Loaded, TlsError> {
+    fn revocations(&self) -> Result<Revocations, TlsError> {
+        let Some(path) = &self.crl else { return Ok(Revocations::default()) };
+        Ok(Revocations::new(Pem::read(path)?.revocations()?))
+    }
+
+    /// The certificates and CAs of `earlier`, with other revocations.
+    fn renew_revocations(&self, earlier: &Loaded, revocations: &Revocations) -> Result<Loaded, TlsError> {
+        let side = |is_peer| {
+            let Side { identity, roots, .. } = earlier.side(is_peer);
+            self.side(identity.clone(), roots.clone(), revocations, is_peer)
+        };
+        Ok(Loaded { clients: side(false)?, peers: side(true)?, ends: earlier.ends.clone() })
+    }
+
+    fn load(&self, revocations: &Revocations) -> Result<Loaded, TlsError> {
         let mut ends = BTreeMap::new();
-        let clients = self.load_side(&self.certificate, &self.client_ca, false, &mut ends)?;
-        let peers = self.load_side(&self.member_certificate, &self.ca, true, &mut ends)?;
+        let clients = self.load_side(revocations, false, &mut ends)?;
+        let peers = self.load_side(revocations, true, &mut ends)?;
         let refuse = |reason: String| TlsError::new(&self.member_certificate, reason);
         peers.verify(&peers.identity.cert).map_err(|error| {
             refuse(format!("peers would refuse it ({error}): it must come from a CA in tls.ca, and allow client authentication"))
@@ -148,13 +218,18 @@ impl MemberFiles {
         Ok(Loaded { clients, peers, ends })
     }
 
+    /// The certificate and the CAs for peers, or for clients.
+    fn paths(&self, is_peer: bool) -> (&Path, &Path) {
+        if is_peer { (&self.member_certificate, &self.ca) } else { (&self.certificate, &self.client_ca) }
+    }
+
     fn load_side(
         &self,
-        certificate: &Path,
-        ca: &Path,
+        revocations: &Revocations,
         is_peer: bool,
         ends: &mut BTreeMap<PathBuf, SystemTime>,
     ) -> Result<Side, TlsError> {
+        let (certificate, ca) = self.paths(is_peer);
         let (own, authorities) = (Pem::read(certificate)?, Pem::read(ca)?);
         let chain = Certificate::all_of(certificate, &own)?;
         if !(chain[0].not_before..chain[0].not_after).contains(&SystemTime::now()) {
@@ -166,15 +241,19 @@ impl MemberFiles {
         for (path, all) in [(certificate, chain), (ca, Certificate::all_of(ca, &authorities)?)] {
             ends.extend(all.iter().map(|one| one.not_after).min().map(|end| (path.to_owned(), end)));
         }
-        let revocations = self.crl.as_ref().map(|path| Pem::read(path)?.revocations()).transpose()?;
-        let verifier =
-            WebPkiClientVerifier::builder_with_provider(Arc::new(authorities.roots()?), provider())
-                .with_crls(revocations.unwrap_or_default())
-                // Not every CA needs a list.
-                .allow_unknown_revocation_status();
-        let verifier = if is_peer { verifier } else { verifier.allow_unauthenticated() }.build();
+        self.side(Arc::new(own.identity()?), Arc::new(authorities.roots()?), revocations, is_peer)
+    }
+
+    fn side(
+        &self,
+        identity: Arc<CertifiedKey>,
+        roots: Arc<RootCertStore>,
+        revocations: &Revocations,
+        is_peer: bool,
+    ) -> Result<Side, TlsError> {
+        let (certificate, ca) = self.paths(is_peer);
+        let verifier = revocations.verifier(&roots, !is_peer);
         let verifier = verifier.map_err(|error| TlsError::new(self.crl.as_deref().unwrap_or(ca), error))?;
-        let identity = Arc::new(own.identity()?);
         let mut server = ServerConfig::builder_with_provider(provider())
             .with_safe_default_protocol_versions()
             .map_err(|error| TlsError::new(certificate, error))?
@@ -182,9 +261,12 @@ impl MemberFiles {
             .with_cert_resolver(Arc::new(SingleCertAndKey::from(identity.clone())));
         // gRPC clients insist on it; MongoDB's drivers offer none.
         server.alpn_protocols = vec![b"h2".to_vec()];
+        if is_peer {
+            server.alpn_protocols.insert(0, PROTOCOL.to_vec());
+        }
         server.session_storage = Arc::new(NoServerSessionStorage {});
         server.send_tls13_tickets = 0;
-        Ok(Side { identity, verifier, server: Arc::new(server) })
+        Ok(Side { identity, roots, verifier, server: Arc::new(server) })
     }
 
     /// Whose a verified chain is.
@@ -201,7 +283,7 @@ impl MemberFiles {
                 first.subject, self.cluster
             ));
         }
-        Ok(Presented { subject: first.subject, member, chain: chain.to_vec() })
+        Ok(Presented { subject: first.subject, member, keys: None, chain: chain.to_vec() })
     }
 }
 
@@ -215,71 +297,5 @@ impl Side {
     fn verify(&self, chain: &[CertificateDer<'_>]) -> Result<(), Error> {
         let (first, rest) = chain.split_first().ok_or(Error::NoCertificatesPresented)?;
         self.verifier.verify_client_cert(first, rest, UnixTime::now()).map(drop)
-    }
-}
-
-/// Checks a peer that this member calls by the same rules as one that calls it.
-#[derive(Clone, Debug)]
-struct ToPeer {
-    tls: Arc<MemberTls>,
-    id: u64,
-}
-
-impl Dial for ToPeer {
-    async fn secure(&self, _host: &str, stream: TcpStream) -> io::Result<Box<dyn Stream>> {
-        let config = ClientConfig::builder_with_provider(provider())
-            .with_safe_default_protocol_versions()
-            .map_err(io::Error::other)?
-            .dangerous()
-            .with_custom_certificate_verifier(Arc::new(self.clone()))
-            .with_client_cert_resolver(Arc::new(SingleCertAndKey::from(
-                self.tls.loaded().peers.identity.clone(),
-            )));
-        let name = ServerName::try_from(PEER_NAME).map_err(io::Error::other)?;
-        Ok(Box::new(TlsConnector::from(Arc::new(config)).connect(name, stream).await?))
-    }
-}
-
-impl ServerCertVerifier for ToPeer {
-    fn verify_server_cert(
-        &self,
-        first: &CertificateDer<'_>,
-        rest: &[CertificateDer<'_>],
-        _name: &ServerName<'_>,
-        _ocsp: &[u8],
-        now: UnixTime,
-    ) -> Result<ServerCertVerified, Error> {
-        self.tls.loaded().peers.verifier.verify_client_cert(first, rest, now)?;
-        let presented =
-            self.tls.files.identify(&[first.clone().into_owned()], true).map_err(Error::General)?;
-        if presented.member != Some(self.id) {
-            return Err(Error::General(format!(
-                "`{}` answered instead of member {}",
-                presented.subject, self.id
-            )));
-        }
-        Ok(ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.tls.loaded().peers.verifier.verify_tls12_signature(message, certificate, signature)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.tls.loaded().peers.verifier.verify_tls13_signature(message, certificate, signature)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.tls.loaded().peers.verifier.supported_verify_schemes()
     }
 }

@@ -5,7 +5,9 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::time::{Duration, SystemTime};
 
+use ::ring::signature::{Ed25519KeyPair, KeyPair};
 use tempfile::TempDir;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
 use super::*;
@@ -53,12 +55,40 @@ impl Fixture {
     }
 }
 
+#[derive(Debug)]
+struct TestKey(Ed25519KeyPair);
+
+fn key(seed: u8) -> Arc<TestKey> {
+    Arc::new(TestKey(Ed25519KeyPair::from_seed_unchecked(&[seed; 32]).unwrap()))
+}
+
+impl Signer for TestKey {
+    fn public_key(&self) -> PublicKey {
+        self.0.public_key().as_ref().try_into().unwrap()
+    }
+
+    fn sign(&self, message: &[u8]) -> [u8; 64] {
+        self.0.sign(message).as_ref().try_into().unwrap()
+    }
+}
+
+/// The caller's end, the member's end, and what the member saw.
+type Connected = (Box<dyn Stream>, Box<dyn Stream>, Option<Presented>);
+
 async fn handshake(member: &MemberTls, host: &str, dial: impl Dial) -> Result<Option<Presented>, String> {
+    connect(member, host, dial).await.map(|(.., presented)| presented)
+}
+
+async fn connect(member: &MemberTls, host: &str, dial: impl Dial) -> Result<Connected, String> {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let stream = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
     let (dialled, accepted) =
         tokio::join!(dial.secure(host, stream), member.accept(listener.accept().await.unwrap().0));
-    dialled.and(accepted).map(|(_, presented)| presented).map_err(|error| error.to_string())
+    match (dialled, accepted) {
+        (Ok(dialled), Ok((accepted, presented))) => Ok((dialled, accepted, presented)),
+        (Err(error), Ok(_)) | (Ok(_), Err(error)) => Err(error.to_string()),
+        (Err(dialling), Err(accepting)) => Err(format!("{dialling}; {accepting}")),
+    }
 }
 
 #[tokio::test]
@@ -167,4 +197,98 @@ async fn the_certificate_of_a_website_keeps_its_hosts_and_logs_nobody_in() {
     fixture.authority.renew(&path, None).unwrap();
     assert_eq!(Certificate::read(&path).unwrap()[0].hosts, hosts);
     assert!(handshake(&fixture.member(1), "127.0.0.1", fixture.client(Some(path))).await.is_err());
+}
+
+#[tokio::test]
+async fn every_list_of_a_ca_counts_in_any_order() {
+    let set = Fixture::new();
+    set.authority.issue(&Holder::Client("bob".to_owned()), None).unwrap();
+    set.authority.issue(&Holder::Client("eve".to_owned()), None).unwrap();
+    let list = || fs::read_to_string(set.path("crl")).unwrap();
+    let revoke = |before: &str, name| {
+        fs::write(set.path("crl"), before).unwrap();
+        set.authority.revoke(&set.path(name)).unwrap();
+        list()
+    };
+    let empty = list();
+    let (ada, bob) = (revoke(&empty, "ada"), revoke(&empty, "bob"));
+    let (both, foreign) = (revoke(&ada, "bob"), fs::read_to_string(Fixture::new().path("crl")).unwrap());
+    for lists in [[&empty, &ada, &both], [&both, &ada, &empty], [&ada, &foreign, &bob], [&empty, &bob, &ada]]
+    {
+        fs::write(set.path("crl"), lists.map(String::as_str).concat()).unwrap();
+        let one = set.member(1);
+        for (name, is_served) in [("ada", false), ("bob", false), ("eve", true)] {
+            let result = handshake(&one, "localhost", set.client(Some(set.path(name)))).await;
+            assert_eq!(result.is_ok(), is_served, "{name}: {result:?}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn revocations_take_effect_although_the_members_own_certificate_is_refused() {
+    let set = Fixture::new();
+    let (one, ada) = (set.member(1), set.client(Some(set.path("ada"))));
+    for name in ["member-1", "ada"] {
+        set.authority.revoke(&set.path(name)).unwrap();
+    }
+    assert!(one.reload().unwrap_err().reason.contains("peers would refuse it"));
+    assert!(handshake(&one, "localhost", ada).await.unwrap_err().contains("Revoked"));
+    handshake(&one, "localhost", set.client(None)).await.unwrap();
+}
+
+#[tokio::test]
+async fn an_outgoing_connection_ends_with_its_peers_certificate() {
+    let set = Fixture::new();
+    let (one, two) = (set.member(1), set.member(2));
+    let (mut to_two, _accepted, _) = connect(&two, "", one.to_peer(2)).await.unwrap();
+    assert_eq!(one.recheck_outgoing(), []);
+    to_two.write_all(b"entries").await.unwrap();
+    set.authority.revoke(&set.path("member-2")).unwrap();
+    one.reload().unwrap();
+    let (waiting, closed) = tokio::join!(to_two.read_u8(), async { one.recheck_outgoing() });
+    assert_eq!(closed, [("CN=member-2".to_owned(), "has expired or was revoked")]);
+    assert!(waiting.is_err() && to_two.write_all(b"more").await.is_err());
+}
+
+#[tokio::test]
+async fn peers_prove_their_keys_in_both_directions() {
+    let set = Fixture::new();
+    let (one, two) = (set.member(1), set.member(2));
+    let has_key = |peer: &Presented| match peer.keys.as_ref().unwrap().contains(&key(1).public_key()) {
+        true => Ok(()),
+        false => Err("lacks its key"),
+    };
+    assert_eq!(handshake(&one, "", two.to_peer(1)).await.unwrap().unwrap().keys, Some(Vec::new()));
+    assert_eq!(
+        handshake(&one, "", two.to_peer(1).requiring(has_key)).await.unwrap_err(),
+        "member 1 lacks its key"
+    );
+    one.show_key(key(1));
+    (2..=7).for_each(|seed| two.show_key(key(seed)));
+    let caller = handshake(&one, "", two.to_peer(1).requiring(has_key)).await.unwrap().unwrap();
+    assert_eq!(caller.keys.unwrap(), [7, 6, 5, 4].map(|seed| key(seed).public_key()));
+}
+
+/// Shows the public half of a key with a signature that was seen on another connection.
+#[derive(Debug, Default)]
+struct Replayed(std::sync::OnceLock<[u8; 64]>);
+
+impl Signer for Replayed {
+    fn public_key(&self) -> PublicKey {
+        key(2).public_key()
+    }
+
+    fn sign(&self, message: &[u8]) -> [u8; 64] {
+        *self.0.get_or_init(|| key(2).sign(message))
+    }
+}
+
+#[tokio::test]
+async fn a_proof_is_good_for_one_connection() {
+    let set = Fixture::new();
+    let (one, two) = (set.member(1), set.member(2));
+    two.show_key(Arc::new(Replayed::default()));
+    for proven in [1, 0] {
+        assert_eq!(handshake(&one, "", two.to_peer(1)).await.unwrap().unwrap().keys.unwrap().len(), proven);
+    }
 }
