@@ -131,6 +131,11 @@ impl Member {
         self.write_config()
     }
 
+    /// Sets the program of its next starts, as an upgrade does.
+    pub fn set_program(&mut self, program: PathBuf) {
+        self.program = program;
+    }
+
     /// Sets an environment variable for its next starts.
     pub fn environment(&mut self, name: &str, value: &str) {
         self.environment.push((name.to_owned(), value.to_owned()));

@@ -13,20 +13,37 @@ impl ClusterBuilder {
     /// # Errors
     /// If a step fails.
     pub async fn start_secured(self) -> anyhow::Result<Cluster> {
+        let mut cluster = self.prepare_secured().await?;
+        cluster.start_secured().await?;
+        Ok(cluster)
+    }
+
+    /// Its first half: the members have certificates, but are not started.
+    ///
+    /// # Errors
+    /// If a step fails.
+    pub async fn prepare_secured(self) -> anyhow::Result<Cluster> {
         let builder = self.settings(|settings| {
             settings.text("tls.mode", "require").text("identity.mode", "require");
         });
         let mut cluster = builder.prepare().await?;
         cluster.make_certificates().await?;
         cluster.connect_with(Some("ca"), Some("operator"));
-        cluster.start_all()?;
-        cluster.wait_serving(Duration::from_secs(30)).await?;
-        cluster.coffer(&["user", "grant", "CN=operator", "root"]).await?.succeeded()?;
         Ok(cluster)
     }
 }
 
 impl Cluster {
+    /// The second half of [`ClusterBuilder::start_secured`].
+    ///
+    /// # Errors
+    /// If a step fails.
+    pub async fn start_secured(&mut self) -> anyhow::Result<()> {
+        self.start_all()?;
+        self.wait_serving(Duration::from_secs(30)).await?;
+        self.coffer(&["user", "grant", "CN=operator", "root"]).await?.succeeded().map(drop)
+    }
+
     /// The file `name.pem` among its certificates.
     pub fn pem(&self, name: &str) -> String {
         format!("{}/certs/{name}.pem", self.folder().display())

@@ -18,7 +18,7 @@ use coffer_front::server;
 use coffer_keys::alerts::AlertKind;
 use coffer_keys::cmk::{KeyAccess, Unsealing};
 use coffer_keys::rotation::Rotator;
-use coffer_keys::{Keys, audit, cmk, rotation, settings};
+use coffer_keys::{Keys, audit, cmk, inventory, rotation, settings};
 use coffer_replica::help::hint;
 use coffer_replica::{HandOverError, Limits, Member, MemberIdentity, MemberState, Unfit, hand_over};
 use futures::FutureExt;
@@ -149,7 +149,9 @@ async fn start(config: &Config, stop: &mut Stop) -> Result<Ended, BootError> {
     }
     // Before calls are answered and the keystore is touched, so that no event is missing.
     audit::begin(&keys.audit, &keys.access, data_dir.audit_dir()).await;
+    tokio::spawn(inventory::watch(keys.clone(), config.storage.data_dir.clone(), config.health.interval.0));
     tokio::spawn(coffer_access::watch(commands.access.clone(), reloads));
+    tokio::spawn(coffer_access::verify_peers(commands.access.clone()));
     let connections = possible_connections(config.listen.max_connections);
     let server =
         server::spawn(commands.clone(), rotator.clone(), backups.clone(), ports.services, connections)
@@ -240,6 +242,7 @@ async fn serve(
         End::Asked | End::Restart => Exit::Stopped,
         End::Revoked(reason) => {
             tracing::error!(%reason, help = hint(Exit::Revoked.help_code()), "this member shuts down");
+            inventory::report(keys);
             Exit::Revoked
         }
         End::Failed(reason) => {
@@ -329,11 +332,12 @@ enum Early {
 }
 
 /// A member that isn't serving has no leadership and no data to close.
-async fn stop_early(keys: &Keys, why: Early, server: Server, config: &Config) -> Ended {
+async fn stop_early(keys: &Arc<Keys>, why: Early, server: Server, config: &Config) -> Ended {
     let (exit, reason) = match why {
         Early::Asked => (Exit::Stopped, "stopping on request".to_owned()),
         Early::Revoked(reason) => {
             tracing::error!(%reason, help = hint(Exit::Revoked.help_code()), "this member shuts down");
+            inventory::report(keys);
             (Exit::Revoked, reason)
         }
         Early::Failed(error) => {

@@ -5,6 +5,7 @@
 //! - A member that has not heard of a leader for `max_staleness` serves no data.
 
 use std::net::SocketAddr;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -14,9 +15,11 @@ use coffer_proto::internal::v1::GrantedRole;
 use coffer_replica::{
     Deadline, MemberState, ServiceError, Serving, majority_silence, now_ms, term_that_has_begun,
 };
+use coffer_tls::Presented;
 use openraft::async_runtime::watch::WatchReceiver;
 
 use crate::journal::{Journal, Occurrence};
+use crate::peers::Challenges;
 use crate::remote::{Identity, Remote, Remotes};
 use crate::rights::Right;
 use crate::roles::{ORGANIZATION_OWNER, ROLES, gives};
@@ -41,6 +44,7 @@ pub struct Access {
     pub settings: AccessSettings,
     pub(crate) journal: Journal,
     pub(crate) remotes: Remotes,
+    pub(crate) challenges: Challenges,
     pub(crate) throttle: Mutex<Throttle>,
     pub(crate) password_queues: [Arc<tokio::sync::Mutex<()>>; PASSWORD_QUEUES],
     /// Held while a password is checked: all addresses together get one processor.
@@ -55,14 +59,15 @@ pub struct Access {
 impl Access {
     /// Call it before the member connects to its peers.
     pub fn new(keys: Arc<Keys>, settings: AccessSettings) -> Arc<Self> {
-        if let Some(tls) = settings.tls.clone().filter(|_| settings.tls_mode >= TlsMode::Prefer) {
-            keys.member.set_peer_tls(tls);
+        if let Some(tls) = settings.tls.clone() {
+            keys.member.trust().set_tls(tls, settings.tls_mode >= TlsMode::Prefer);
         }
         Arc::new(Self {
             journal: Journal::new(keys.audit.clone()),
             keys,
             settings,
             remotes: Remotes::default(),
+            challenges: Challenges::default(),
             throttle: Mutex::default(),
             password_queues: std::array::from_fn(|_| Arc::default()),
             hashing: tokio::sync::Mutex::default(),
@@ -182,7 +187,7 @@ impl Access {
     /// Admits a call between members, whose caller claims to be member `claimed`. Without TLS, it is believed.
     ///
     /// # Errors
-    /// Its certificate is not that member's, or the member was removed.
+    /// Its certificate is not that member's, the member was removed, or it has not proven its key.
     pub fn authorize_peer(
         &self,
         who: &Identity,
@@ -194,20 +199,34 @@ impl Access {
             return Ok(());
         }
         let certificate = who.remote.certificate();
-        let reason =
-            match certificate.and_then(|certificate| certificate.member).filter(|id| Some(*id) == claimed) {
-                None => "this call needs the certificate of the calling member",
-                Some(id) if right == Right::Peer && self.is_outsider(id) => {
-                    "the caller is not a member of this replica set"
-                }
-                Some(_) => {
+        let reason = match certificate.filter(|shown| shown.member.is_some() && shown.member == claimed) {
+            None => "this call needs the certificate of the calling member".to_owned(),
+            Some(_) if right != Right::Join && claimed.is_some_and(|id| self.is_outsider(id)) => {
+                "the caller is not a member of this replica set".to_owned()
+            }
+            Some(shown) => match self.admits_to_data(&who.remote, shown, right) {
+                Err(lack) => format!("the caller {lack}"),
+                Ok(()) => {
                     who.remote.recognize();
                     return Ok(());
                 }
-            };
+            },
+        };
         let name = certificate.map_or("anonymous", |certificate| &certificate.subject).to_owned();
         self.journal.note(name, who.remote.address.ip(), Occurrence::Refused { call, enforced: true });
-        Err(ServiceError::Unauthorized(reason.to_owned()))
+        Err(ServiceError::Unauthorized(reason))
+    }
+
+    /// A connection stays admitted when its member replaces its key, until `watch` closes it.
+    fn admits_to_data(&self, remote: &Remote, shown: &Presented, right: Right) -> Result<(), &'static str> {
+        if right == Right::UnsealedPeer && !remote.has_data.load(Ordering::Acquire) {
+            let trust = self.keys.member.trust();
+            // Read first: a sealed member can't tell, and must ask again when it has data.
+            let is_unsealed = trust.own().is_some();
+            trust.admits(shown)?;
+            remote.has_data.store(is_unsealed, Ordering::Release);
+        }
+        Ok(())
     }
 
     /// A caller's name for logs and alerts.

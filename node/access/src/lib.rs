@@ -3,9 +3,11 @@
 //! A [`Remote`] is the other end of a connection; [`login`] turns it into an [`Identity`]. `rights` has the one table of
 //! calls, `roles` says who has which [`Right`], and [`Access::authorize`] decides. `users` reads the replicated users
 //! and [`manage`] changes them. `journal` writes the access log, and [`watch`] reloads certificates and raises alerts.
+//! [`verify_peers`] finds out which members can use the customer key.
 //!
 //! Invariants:
 //! - A call that is not in the table is refused, where logins are required.
+//! - A member's certificate alone gives no data.
 //! - Rights are looked up for every call; connections keep only who they are.
 //! - Passwords are never stored, replicated or logged. The access log contains no names of databases.
 
@@ -13,6 +15,7 @@ mod access;
 mod journal;
 pub mod login;
 pub mod manage;
+mod peers;
 mod remote;
 mod rights;
 mod roles;
@@ -25,6 +28,7 @@ mod watch;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 pub use access::Access;
+pub use peers::verify_peers;
 pub use remote::{Identity, Login, Remote};
 pub use rights::{CALLS, Right, right_of};
 pub use roles::{ROLES, Role};

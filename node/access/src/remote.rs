@@ -94,6 +94,8 @@ pub struct Remote {
     pub(crate) progress: Mutex<LoginProgress>,
     is_stranger: AtomicBool,
     is_dismissed: AtomicBool,
+    /// It was admitted as an unsealed member.
+    pub(crate) has_data: AtomicBool,
     reader: AtomicWaker,
     all: Arc<Mutex<Registry>>,
 }
@@ -196,6 +198,7 @@ impl Remotes {
             progress: Mutex::default(),
             is_stranger: AtomicBool::new(true),
             is_dismissed: AtomicBool::new(false),
+            has_data: AtomicBool::new(false),
             reader: AtomicWaker::new(),
             all: self.0.clone(),
         });

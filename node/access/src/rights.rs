@@ -46,6 +46,8 @@ pub enum Right {
     Join,
     /// The certificate of a current member.
     Peer,
+    /// That certificate, and a key that only the customer key unseals.
+    UnsealedPeer,
 }
 
 /// MongoDB's commands by their names, and gRPC calls as `Service/Method`.
@@ -186,17 +188,18 @@ pub const CALLS: &[(Right, &[&str])] = &[
     (Right::BackUp, &["Backups/ShipLog", "Backups/StartBackup", "Backups/StartBackupTest"]),
     (Right::ManageBackups, &["Backups/AcceptRestore", "Backups/SetBackups", "Backups/StartRestore"]),
     (Right::Audit, &["KeyAdmin/VerifyAudit"]),
-    (Right::Join, &["BackupPeers/NameOrigin", "Members/NameKey", "Raft/Recall"]),
+    (Right::Join, &["BackupPeers/NameOrigin", "Members/Introduce", "Members/NameKey", "Raft/Recall"]),
+    (Right::Peer, &["Members/TellDenied"]),
     (
-        Right::Peer,
+        Right::UnsealedPeer,
         &[
             "BackupPeers/ReadLog",
             "BackupPeers/ReportBackup",
             "BackupPeers/TryStore",
+            "Members/AwaitApplied",
             "Members/CheckKms",
             "Members/DoKeyWork",
             "Members/ReportKeys",
-            "Members/TellDenied",
             "Members/TellStopping",
             "Raft/Append",
             "Raft/PreVote",

@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime};
 
 use coffer_keys::alerts::AlertKind;
@@ -72,17 +73,28 @@ fn check_certificates(access: &Access, tls: &MemberTls) {
         let text = is_near.then(|| format!("a certificate in {file} is valid only until {date}"));
         alerts.set(AlertKind::CertificateExpiring, &place.to_string(), text);
     }
+    close_refused(access, tls);
+}
+
+/// Closes the connections, in both directions, that would not be admitted now.
+fn close_refused(access: &Access, tls: &MemberTls) {
     let (open, mut verdicts) = (access.remotes.open(), HashMap::new());
     for remote in &open {
-        if let Some(certificate) = remote.certificate()
-            && !*verdicts.entry(certificate).or_insert_with(|| tls.still_accepts(certificate))
+        let Some(shown) = remote.certificate() else { continue };
+        if !*verdicts.entry(shown).or_insert_with(|| tls.still_accepts(shown)) {
+            access.handshake_failed(remote, &format_args!("`{}` has expired or was revoked", shown.subject));
+            remote.dismiss();
+        } else if remote.has_data.load(Ordering::Acquire) && access.keys.member.trust().admits(shown).is_err()
         {
-            access.handshake_failed(
-                remote,
-                &format_args!("`{}` has expired or was revoked", certificate.subject),
+            tracing::info!(
+                subject = shown.subject,
+                "closing a peer's connection, which lacks its current key"
             );
             remote.dismiss();
         }
+    }
+    for (subject, reason) in tls.recheck_outgoing() {
+        tracing::info!(subject, reason, "closed a connection to a peer");
     }
 }
 

@@ -10,7 +10,7 @@ use coffer_proto::internal::v1::backup_peers_server::{BackupPeers, BackupPeersSe
 use coffer_proto::internal::v1::{self as pb, ArchivedEntry, ReportBackupResponse, TryStoreResponse};
 use coffer_proto::wire::MAX_CLIENT_MESSAGE_BYTES;
 use coffer_replica::transport::admit;
-use coffer_replica::{Member, PeerCallError, call_peer};
+use coffer_replica::{Member, PeerCallError, call_peer, call_sealed_peer};
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
@@ -41,6 +41,8 @@ impl BackupPeers for BackupPeersService {
         request: Request<pb::TryStoreRequest>,
     ) -> Result<Response<TryStoreResponse>, Status> {
         admit(&self.0.keys.member, &request)?;
+        // A sealed member can't tell its peers from a holder of their certificates.
+        self.0.keys.member.serving().map_err(unavailable)?;
         Ok(Response::new(try_here(self.0.clone(), request.into_inner()).await))
     }
 
@@ -91,7 +93,7 @@ fn is_own(backups: &Backups, member: u64) -> bool {
 /// There was no answer.
 pub async fn ask_origin(member: &Member, to: u64) -> Result<String, PeerCallError> {
     let send = async |channel, request| client(channel).name_origin(request).await;
-    Ok(call_peer(member, to, QUICK, pb::NameOriginRequest {}, send).await?.origin)
+    Ok(call_sealed_peer(member, to, QUICK, pb::NameOriginRequest {}, send).await?.origin)
 }
 
 /// Tells a member, which can be this one, how far the log is shipped, and returns its progress.

@@ -29,7 +29,7 @@ pub fn right_on_database(name: &str, arguments: &Arguments<'_>) -> Right {
 
 /// A command that the table lacks needs what no user has.
 fn listed(name: &str) -> Right {
-    right_of(name).map_or(Right::Peer, |(_, right)| right)
+    right_of(name).map_or(Right::UnsealedPeer, |(_, right)| right)
 }
 
 /// The lesser right of a pipeline that returns no documents of users.

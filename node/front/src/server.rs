@@ -126,7 +126,7 @@ pub fn spawn(
         .add_service(BackupsServer::new(BackupsService(backups.clone())))
         .add_service(coffer_backup::peers::server(backups))
         .add_service(coffer_replica::transport::server(member.clone()))
-        .add_service(grpc::members(rotator));
+        .add_service(grpc::members(rotator, context.access.clone()));
     tokio::spawn(report_health(member.clone(), reporter));
     // Limited by the places that its connections hold.
     let (grpc, connections) = mpsc::unbounded_channel();

@@ -1,10 +1,10 @@
 //! Connections to peers, opened on first use and kept.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use coffer_tls::MemberTls;
+use coffer_tls::ToPeer;
 use tonic::transport::{Channel, Endpoint};
 
 /// The connect timeout. A peer of the same replica set is a few milliseconds away; a dead host never answers.
@@ -29,7 +29,7 @@ impl Channels {
     /// openraft has no error for it here.
     pub fn get(
         &mut self,
-        tls: Option<&Arc<MemberTls>>,
+        tls: Option<ToPeer>,
         target: u64,
         address: &str,
         purpose: Purpose,
@@ -38,7 +38,7 @@ impl Channels {
         if let Some((_, channel)) = known {
             return channel.clone();
         }
-        let channel = lazy_channel(tls, target, address);
+        let channel = lazy_channel(tls, address);
         self.0.insert((target, purpose), (address.to_owned(), channel.clone()));
         channel
     }
@@ -48,7 +48,7 @@ impl Channels {
 ///
 /// # Errors
 /// The address cannot be one.
-pub fn lazy_channel(tls: Option<&Arc<MemberTls>>, peer: u64, address: &str) -> Result<Channel, String> {
+pub fn lazy_channel(tls: Option<ToPeer>, address: &str) -> Result<Channel, String> {
     let endpoint = Endpoint::from_shared(format!("http://{address}"))
         .map_err(|error| format!("invalid address `{address}`: expected host:port ({error})"))?;
     let endpoint = endpoint
@@ -60,7 +60,7 @@ pub fn lazy_channel(tls: Option<&Arc<MemberTls>>, peer: u64, address: &str) -> R
         .initial_stream_window_size(ANSWERS_WINDOW)
         .initial_connection_window_size(ANSWERS_WINDOW);
     Ok(match tls {
-        Some(tls) => coffer_tls::channel(&endpoint, tls.to_peer(peer)),
+        Some(tls) => coffer_tls::channel(&endpoint, tls),
         None => endpoint.connect_lazy(),
     })
 }
@@ -87,12 +87,12 @@ impl PeerChannels {
     ///
     /// # Errors
     /// The address cannot be one.
-    pub fn get(&self, tls: Option<&Arc<MemberTls>>, peer: u64, address: &str) -> Result<Channel, String> {
+    pub fn get(&self, tls: Option<ToPeer>, peer: u64, address: &str) -> Result<Channel, String> {
         let mut channels = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some((_, channel)) = channels.get(&peer).filter(|(known, _)| known == address) {
             return Ok(channel.clone());
         }
-        let channel = lazy_channel(tls, peer, address)?;
+        let channel = lazy_channel(tls, address)?;
         channels.insert(peer, (address.to_owned(), channel.clone()));
         Ok(channel)
     }

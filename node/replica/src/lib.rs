@@ -2,8 +2,8 @@
 //!
 //! [`Member`] contains its identity and state; `transport` carries Raft between members; `propose` adds commands to the
 //! log and waits for their results; `leadership` confirms that this member still leads; `transfer` and `membership`
-//! change the leader and the members; `system_records` are the replica set's own records. Errors, deadlines and limits
-//! are here too, since all callers share them.
+//! change the leader and the members; `system_records` are the replica set's own records; `trust` says which peers get
+//! data. Errors, deadlines and limits are here too, since all callers share them.
 //!
 //! Invariant: nothing here depends on clients' commands, or on the customer key.
 
@@ -30,6 +30,7 @@ pub mod system_records;
 mod time;
 mod transfer;
 pub mod transport;
+mod trust;
 mod validation_warnings;
 
 pub use condition::{Concern, Condition, MemberState, NotServing};
@@ -40,11 +41,14 @@ pub use gate::{Gate, GivenUp, Place, QUEUE_REFUSED, blocking, queue_refused};
 pub use leadership::{leads, linearize, majority_silence, refuse_unless_leader, wait_applied};
 pub use log_clock::{LogClock, term_that_has_begun};
 pub use member::{Limits, Member, MemberIdentity, Recall, Serving, has_cluster};
-pub use peer_calls::{MAX_MESSAGE_BYTES, PeerCall, PeerCallError, call_peer};
-pub use propose::{Proposer, RetryToken, check, database_is_gone, detached, propose_system, shared_feature};
+pub use peer_calls::{MAX_MESSAGE_BYTES, PeerCall, PeerCallError, call_peer, call_sealed_peer, introduce};
+pub use propose::{
+    Begun, Proposer, RetryToken, check, database_is_gone, detached, propose_system, shared_feature,
+};
 pub use refusal::{Refusal, RefusalKind};
 pub use set_up::set_up_raft;
 pub use span::{Span, SpanError};
 pub use time::{Deadline, now_ms};
 pub use transfer::{HandOverError, Unfit, answers, hand_over, transfer};
+pub use trust::{Claim, KnownKeys, PeerTrust};
 pub use validation_warnings::VALIDATION_WARNINGS;

@@ -15,7 +15,6 @@ use coffer_proto::help::HelpCode;
 use coffer_proto::internal::v1 as pb;
 use coffer_storage::raft::{Raft, wire};
 use coffer_storage::{Engine, FEATURE, LogStore};
-use coffer_tls::MemberTls;
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 use tonic::transport::Channel;
@@ -25,6 +24,7 @@ use crate::condition::{Concern, Concerns, Condition, MemberState, NotServing};
 use crate::freshness::Freshness;
 use crate::log_clock::LogClock;
 use crate::proposal_queue::ProposalQueue;
+use crate::trust::{PeerTrust, Showing};
 
 /// A member: shared by the boot, the services and the health loop.
 pub struct Member {
@@ -45,7 +45,7 @@ pub struct Member {
     peer_channels: PeerChannels,
     freshness: Freshness,
     stream_ended: Notify,
-    peer_tls: OnceLock<Arc<MemberTls>>,
+    trust: Arc<PeerTrust>,
 }
 
 impl Member {
@@ -54,6 +54,7 @@ impl Member {
         let reason = "reading the configuration and opening the data directory".to_owned();
         let (condition, _) = watch::channel(Condition { state: MemberState::Starting, reason });
         Arc::new(Self {
+            trust: PeerTrust::new(identity.clone()),
             identity,
             limits,
             started: Instant::now(),
@@ -70,7 +71,6 @@ impl Member {
             peer_channels: PeerChannels::default(),
             freshness: Freshness::default(),
             stream_ended: Notify::new(),
-            peer_tls: OnceLock::new(),
         })
     }
 
@@ -160,22 +160,17 @@ impl Member {
         let _ = self.routes.set(routes);
     }
 
-    /// Makes this member call its peers over TLS.
-    pub fn set_peer_tls(&self, tls: Arc<MemberTls>) {
-        // Set once, at the start, before the first peer is called.
-        let _ = self.peer_tls.set(tls);
+    /// Which peers may send and get data.
+    pub fn trust(&self) -> &Arc<PeerTrust> {
+        &self.trust
     }
 
-    pub(crate) fn peer_tls(&self) -> Option<&Arc<MemberTls>> {
-        self.peer_tls.get()
-    }
-
-    /// The connection to `peer`, which the replica set knows at `address`, for calls other than Raft's.
+    /// The connection to `peer`, which the replica set knows at `address`, for calls with data other than Raft's.
     ///
     /// # Errors
     /// The address is invalid.
     pub fn peer_channel(&self, peer: u64, address: &str) -> Result<Channel, String> {
-        self.peer_channels.get(self.peer_tls(), peer, self.dialled(peer, address))
+        self.peer_channels.get(self.trust.dial(peer, Showing::VerifiedKey), peer, self.dialled(peer, address))
     }
 
     /// How current its data is while it follows a leader.
@@ -235,6 +230,11 @@ impl Member {
         if !warnings.contains(&warning) {
             warnings.push(warning);
         }
+    }
+
+    /// Removes a warning that no longer holds.
+    pub fn withdraw_warning(&self, warning: &str) {
+        self.warnings.write().unwrap_or_else(PoisonError::into_inner).retain(|known| known != warning);
     }
 
     /// Goes to a state that has no data to answer from; answers whether that, or its reason, is new. Nothing follows Stopping.
@@ -498,5 +498,7 @@ mod tests {
         member.warn("look");
         member.warn("look");
         assert_eq!(member.warnings(), ["look"]);
+        member.withdraw_warning("look");
+        assert!(member.warnings().is_empty());
     }
 }

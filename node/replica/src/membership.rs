@@ -30,12 +30,13 @@ use crate::transport::{RecallError, ask_recall};
 /// The timeout for a new member's answer.
 const HELLO_LIMIT: Duration = Duration::from_secs(2);
 
-/// Adds a learner.
+/// Adds a learner, if it answers and `verified` finds that it may get data.
 pub async fn add(
     member: &Member,
     serving: Arc<Serving>,
     id: u64,
     address: String,
+    verified: impl Future<Output = Result<(), String>>,
     deadline: Deadline,
 ) -> Result<Vec<v1::Member>, ServiceError> {
     check_address(&address)?;
@@ -51,6 +52,7 @@ pub async fn add(
     let asked = ask_recall(member, id, member.dialled(id, &address), limit).await;
     let (_, feature) = asked.map_err(|error| refused(absent(id, &address, &error)))?;
     check_program(id, feature)?;
+    verified.await.map_err(|why| refused(format!("member {id} would get no data: {why}")))?;
     serving.log.peer_memory().note_feature(id, feature);
     let node = BasicNode::new(address);
     let response = outcome(&deadline, serving.raft.add_learner(id, node, false)).await?;

@@ -9,8 +9,10 @@ use tokio::time::timeout;
 use tonic::transport::Channel;
 use tonic::{Code, Request, Response, Status};
 
+use crate::channels::lazy_channel;
 use crate::member::Member;
 use crate::transport::Route;
+use crate::trust::Showing;
 
 /// Largest message of this service: reports and settings are a few KiB.
 pub const MAX_MESSAGE_BYTES: usize = 1 << 20;
@@ -32,6 +34,8 @@ pub enum PeerCallError {
 /// The calls to one peer. Each waits for its answer at most `limit`.
 pub struct PeerCall {
     stub: MembersClient<Channel>,
+    /// For the calls that a sealed member answers too.
+    sealed: MembersClient<Channel>,
     route: Route,
     limit: Duration,
 }
@@ -42,10 +46,10 @@ impl PeerCall {
     /// # Errors
     /// The peer's address is not known, or cannot be one.
     pub fn new(member: &Member, to: u64, limit: Duration) -> Result<Self, PeerCallError> {
-        let stub = MembersClient::new(channel(member, to)?)
-            .max_decoding_message_size(MAX_MESSAGE_BYTES)
-            .max_encoding_message_size(MAX_MESSAGE_BYTES);
-        Ok(Self { stub, route: Route::new(member.identity(), to), limit })
+        let address = address(member, to)?;
+        let kept = member.peer_channel(to, &address).map_err(PeerCallError::Address)?;
+        let sealed = stub(new_channel(member, to, &address, Showing::Certificate)?);
+        Ok(Self { stub: stub(kept), sealed, route: Route::new(member.identity(), to), limit })
     }
 
     /// Tells that the key is disabled or being deleted.
@@ -54,7 +58,7 @@ impl PeerCall {
     /// There was no answer.
     pub async fn tell_denied(&mut self, fact: pb::DeniedFact) -> Result<(), PeerCallError> {
         let request = self.route.request(fact);
-        within(self.limit, self.stub.tell_denied(request)).await.map(drop)
+        within(self.limit, self.sealed.tell_denied(request)).await.map(drop)
     }
 
     /// Asks under which customer keys the peer and the cluster are.
@@ -63,7 +67,7 @@ impl PeerCall {
     /// There was no answer.
     pub async fn name_key(&mut self) -> Result<pb::NameKeyResponse, PeerCallError> {
         let request = self.route.request(pb::NameKeyRequest {});
-        within(self.limit, self.stub.name_key(request)).await
+        within(self.limit, self.sealed.name_key(request)).await
     }
 
     /// Has the peer try settings against KMS.
@@ -75,7 +79,7 @@ impl PeerCall {
         request: pb::CheckKmsRequest,
     ) -> Result<pb::CheckKmsResponse, PeerCallError> {
         let request = self.route.request(request);
-        within(self.limit, self.stub.check_kms(request)).await
+        within(self.limit, self.sealed.check_kms(request)).await
     }
 
     /// Asks what the peer's keys are.
@@ -99,6 +103,15 @@ impl PeerCall {
         within(self.limit, self.stub.tell_stopping(request)).await
     }
 
+    /// Waits until the peer has applied the entry at `index`.
+    ///
+    /// # Errors
+    /// There was no answer, or the peer's version doesn't support the call.
+    pub async fn await_applied(&mut self, index: u64) -> Result<(), PeerCallError> {
+        let request = self.route.request(pb::AwaitAppliedRequest { index });
+        within(self.limit, self.stub.await_applied(request)).await.map(drop)
+    }
+
     /// Has the peer do a piece of key work.
     ///
     /// # Errors
@@ -109,7 +122,7 @@ impl PeerCall {
     }
 }
 
-/// One call of another service from `member` to its peer `to`.
+/// One call of another service from `member` to its peer `to`, which must be unsealed.
 ///
 /// # Errors
 /// There was no answer within `limit`.
@@ -120,13 +133,55 @@ pub async fn call_peer<Q, T, F: Future<Output = Result<Response<T>, Status>>>(
     message: Q,
     send: impl FnOnce(Channel, Request<Q>) -> F,
 ) -> Result<T, PeerCallError> {
-    within(limit, send(channel(member, to)?, Route::new(member.identity(), to).request(message))).await
+    let channel = member.peer_channel(to, &address(member, to)?).map_err(PeerCallError::Address)?;
+    within(limit, send(channel, Route::new(member.identity(), to).request(message))).await
 }
 
-fn channel(member: &Member, to: u64) -> Result<Channel, PeerCallError> {
-    let peers = member.peers();
-    let address = peers.get(&to).ok_or_else(|| format!("this member does not know member {to}"));
-    address.and_then(|address| member.peer_channel(to, address)).map_err(PeerCallError::Address)
+/// As [`call_peer`], for a call without data: the peer shows only its certificate.
+///
+/// # Errors
+/// There was no answer within `limit`.
+pub async fn call_sealed_peer<Q, T, F: Future<Output = Result<Response<T>, Status>>>(
+    member: &Member,
+    to: u64,
+    limit: Duration,
+    message: Q,
+    send: impl FnOnce(Channel, Request<Q>) -> F,
+) -> Result<T, PeerCallError> {
+    let channel = new_channel(member, to, &address(member, to)?, Showing::Certificate)?;
+    within(limit, send(channel, Route::new(member.identity(), to).request(message))).await
+}
+
+/// Exchanges introductions with `to` at `address`, which need not be a member yet.
+///
+/// # Errors
+/// There was no answer within `limit`.
+pub async fn introduce(
+    member: &Member,
+    to: u64,
+    address: &str,
+    limit: Duration,
+    introduction: pb::Introduction,
+) -> Result<pb::Introduction, PeerCallError> {
+    let mut stub = stub(new_channel(member, to, address, Showing::AnyKey)?);
+    within(limit, stub.introduce(Route::new(member.identity(), to).request(introduction))).await
+}
+
+fn stub(channel: Channel) -> MembersClient<Channel> {
+    MembersClient::new(channel)
+        .max_decoding_message_size(MAX_MESSAGE_BYTES)
+        .max_encoding_message_size(MAX_MESSAGE_BYTES)
+}
+
+fn address(member: &Member, to: u64) -> Result<String, PeerCallError> {
+    let unknown = || PeerCallError::Address(format!("this member does not know member {to}"));
+    member.peers().remove(&to).ok_or_else(unknown)
+}
+
+/// Not kept: a connection shows the keys that both ends had when it was made.
+fn new_channel(member: &Member, to: u64, address: &str, showing: Showing) -> Result<Channel, PeerCallError> {
+    lazy_channel(member.trust().dial(to, showing), member.dialled(to, address))
+        .map_err(PeerCallError::Address)
 }
 
 async fn within<T>(

@@ -62,7 +62,7 @@ pub struct ReplicaSet {
     /// What the wall clocks of all members show, milliseconds since 1970.
     wall_ms: Arc<AtomicI64>,
     /// Whether its members follow settings of the customer's key.
-    keyed: bool,
+    pub keyed: bool,
     /// Whether its leader has the members work on their keys.
     works: bool,
     /// The disks of members that do not write to the real one.
@@ -325,6 +325,8 @@ impl TestMember {
         let log = LogStore::open(&options, &keyring).unwrap();
         member.set_log(log.clone());
         member.set_incarnation(keyring.next_incarnation().unwrap().0);
+        member.trust().start(&keyring, &log).unwrap();
+        tokio::spawn(coffer_access::verify_peers(commands.access.clone()));
         let engine = Engine::recover(&options, &keyring, &log).unwrap();
         let raft = set_up_raft(member.clone(), config(), log.clone(), engine.clone()).await.unwrap();
         let backups = backups_of(commands.clone());

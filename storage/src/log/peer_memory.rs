@@ -32,6 +32,7 @@ impl PeerMemory {
     pub fn new(records: impl IntoIterator<Item = PeerRecord>) -> Self {
         let stamps = records
             .into_iter()
+            .filter(|record| record.keys.is_none())
             .map(|record| {
                 let PeerRecord { incarnation, vote, flushed, feature, .. } = record;
                 let stamp = PeerStamp { incarnation, vote, flushed, feature };
@@ -105,6 +106,7 @@ impl PeerMemory {
                     vote: stamp.vote,
                     flushed: stamp.flushed,
                     feature: stamp.feature,
+                    keys: None,
                 })
             })
             .collect()

@@ -12,7 +12,9 @@ use std::{
 };
 
 use coffer_keyring::{KeyOwner, Keyring};
-use coffer_proto::internal::v1::{CheckpointRecord, GenerationCheckpoint, log_record::Change};
+use coffer_proto::internal::v1::{
+    CheckpointRecord, GenerationCheckpoint, PeerKeys, PeerRecord, log_record::Change,
+};
 use tokio::sync::{oneshot, watch};
 
 use super::{
@@ -190,6 +192,21 @@ impl LogStore {
     /// The memory of peers.
     pub fn peer_memory(&self) -> &PeerMemory {
         &self.inner.peers
+    }
+
+    /// The public keys of peers, as last written.
+    pub fn peer_keys(&self) -> PeerKeys {
+        self.inner.files.stored().state.peers.iter().find_map(|peer| peer.keys.clone()).unwrap_or_default()
+    }
+
+    /// Replaces them, and syncs. Blocks.
+    ///
+    /// # Errors
+    /// The disk fails.
+    pub fn write_peer_keys(&self, keys: PeerKeys) -> Result<(), StorageError> {
+        let record = PeerRecord { format: wire::FORMAT, keys: Some(keys), ..PeerRecord::default() };
+        self.inner.writable()?.record(Change::Peer(record));
+        self.sync_records()
     }
 
     /// Becomes `Some(reason)` after an I/O error: the process must exit then.

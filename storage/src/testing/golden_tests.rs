@@ -84,8 +84,14 @@ fn records_of_version_one_are_still_read_and_written() {
     check("stored_membership", &stored);
     check("database", &DatabaseRecord { format: 1, id: 5, name: "shop".to_owned() });
     check("collection", &CollectionRecord { format: 1, id: 2, name: "orders".to_owned(), documents: 77 });
-    let peer =
-        PeerRecord { format: 1, member_id: 2, incarnation: 4, vote: vote(), flushed: log_id(), feature: 0 };
+    let peer = PeerRecord {
+        format: 1,
+        member_id: 2,
+        incarnation: 4,
+        vote: vote(),
+        flushed: log_id(),
+        ..PeerRecord::default()
+    };
     check("peer", &peer);
     let databases = vec![CheckpointDatabase { database_id: 5, writes_end: 1200, at_rest: None }];
     check("checkpoint", &CheckpointRecord { format: 1, through: log_id(), databases, installed: true });

@@ -168,6 +168,8 @@ fn actions(right: Right) -> &'static [&'static str] {
         Right::ManageBackups => &["manageBackups"],
         Right::Audit => &["verifyAuditLog"],
         Right::Acknowledge => &["acknowledgeAlert"],
-        Right::Anyone | Right::Login | Right::Override | Right::Join | Right::Peer => &[],
+        Right::Anyone | Right::Login | Right::Override | Right::Join | Right::Peer | Right::UnsealedPeer => {
+            &[]
+        }
     }
 }

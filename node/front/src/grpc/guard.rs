@@ -95,7 +95,7 @@ async fn admit(access: &Arc<Access>, request: &mut Parts) -> Result<Admitted, Se
     let Some((call, right)) = request.uri.path().rsplit('.').next().and_then(right_of) else {
         access.check_transport(&remote)?;
         return access
-            .authorize(&remote.identity(), "unknown", Right::Peer, "")
+            .authorize(&remote.identity(), "unknown", Right::UnsealedPeer, "")
             .await
             .map(|()| Admitted::Stranger);
     };
@@ -103,14 +103,14 @@ async fn admit(access: &Arc<Access>, request: &mut Parts) -> Result<Admitted, Se
     if !call.starts_with("Health/") {
         access.check_transport(&remote)?;
     }
-    if matches!(right, Right::Join | Right::Peer) {
+    if matches!(right, Right::Join | Right::Peer | Right::UnsealedPeer) {
         let claimed = request.headers.get(FROM_METADATA).and_then(|id| id.to_str().ok()?.parse().ok());
         return access.authorize_peer(&remote.identity(), call, right, claimed).map(|()| Admitted::Known);
     }
     // The leader compares the members' data by this call.
     if call == "Admin/StateHash" && remote.member().is_some() {
         return access
-            .authorize_peer(&remote.identity(), call, Right::Peer, remote.member())
+            .authorize_peer(&remote.identity(), call, Right::UnsealedPeer, remote.member())
             .map(|()| Admitted::Known);
     }
     // Other schemes belong to proxies.

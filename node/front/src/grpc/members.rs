@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
+use coffer_access::Access;
 use coffer_keys::rotation::Rotator;
 use coffer_keys::settings::check_kms;
 use coffer_keys::{cmk, rotation};
 use coffer_proto::internal::v1 as pb;
 use coffer_proto::internal::v1::members_server::Members;
 use coffer_replica::transport::admit;
-use coffer_replica::{Member, NotServing};
+use coffer_replica::{Deadline, Member, NotServing, wait_applied};
 use tokio::sync::Semaphore;
 use tonic::{Request, Response, Status};
 
@@ -16,6 +17,7 @@ use tonic::{Request, Response, Status};
 pub struct MembersService {
     member: Arc<Member>,
     rotator: Arc<Rotator>,
+    access: Arc<Access>,
     checks: Semaphore,
 }
 
@@ -24,8 +26,8 @@ const MAX_CHECKS: usize = 2;
 
 impl MembersService {
     /// The service of a member.
-    pub fn new(rotator: Arc<Rotator>) -> Self {
-        Self { member: rotator.keys.member.clone(), rotator, checks: Semaphore::new(MAX_CHECKS) }
+    pub fn new(rotator: Arc<Rotator>, access: Arc<Access>) -> Self {
+        Self { member: rotator.keys.member.clone(), rotator, access, checks: Semaphore::new(MAX_CHECKS) }
     }
 }
 
@@ -79,6 +81,28 @@ impl Members for MembersService {
         let _from = admit(&self.member, &request)?;
         let serving = self.member.serving().map_err(not_serving)?;
         Ok(Response::new(rotation::do_key_work(&self.rotator, &serving, request.into_inner()).await))
+    }
+
+    async fn introduce(
+        &self,
+        request: Request<pb::Introduction>,
+    ) -> Result<Response<pb::Introduction>, Status> {
+        let from = admit(&self.member, &request)?;
+        self.access.answer_introduction(from, request.get_ref()).await.map(Response::new)
+    }
+
+    async fn await_applied(
+        &self,
+        request: Request<pb::AwaitAppliedRequest>,
+    ) -> Result<Response<pb::AwaitAppliedResponse>, Status> {
+        admit(&self.member, &request)?;
+        let serving = self.member.serving().map_err(not_serving)?;
+        let deadline = Deadline::after(self.member.limits().default_deadline);
+        let applied = wait_applied(&serving.engine, request.get_ref().index, &deadline);
+        match self.member.draining().run_until_cancelled(applied).await {
+            Some(Ok(())) => Ok(Response::new(pb::AwaitAppliedResponse {})),
+            Some(Err(_)) | None => Err(Status::unavailable("this member has not applied the entry")),
+        }
     }
 
     async fn tell_stopping(

@@ -50,8 +50,8 @@ pub fn admin(rotator: Arc<Rotator>, access: Arc<Access>) -> AdminServer<AdminSer
 }
 
 /// The service that answers the other members about keys, with its limits.
-pub fn members(rotator: Arc<Rotator>) -> MembersServer<MembersService> {
-    MembersServer::new(MembersService::new(rotator))
+pub fn members(rotator: Arc<Rotator>, access: Arc<Access>) -> MembersServer<MembersService> {
+    MembersServer::new(MembersService::new(rotator, access))
         .max_decoding_message_size(MAX_MESSAGE_BYTES)
         .max_encoding_message_size(MAX_MESSAGE_BYTES)
 }

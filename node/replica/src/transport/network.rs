@@ -8,6 +8,7 @@ use openraft::{BasicNode, RaftNetworkFactory};
 use super::peer::Peer;
 use crate::channels::{Channels, Purpose};
 use crate::member::Member;
+use crate::trust::Showing;
 
 /// Makes a client for each peer and purpose. It never connects: the client does, when it is used.
 pub struct Network {
@@ -23,7 +24,7 @@ impl Network {
 
     fn peer(&mut self, target: u64, node: &BasicNode, purpose: Purpose) -> Peer {
         let channel = self.channels.get(
-            self.member.peer_tls(),
+            self.member.trust().dial(target, Showing::VerifiedKey),
             target,
             self.member.dialled(target, &node.addr),
             purpose,

@@ -10,6 +10,7 @@ use tonic::Status;
 use super::route::Route;
 use crate::channels::lazy_channel;
 use crate::member::Member;
+use crate::trust::Showing;
 
 /// Why a peer gave no answer.
 #[derive(Debug, thiserror::Error)]
@@ -40,7 +41,8 @@ pub async fn ask_recall(
     limit: Duration,
 ) -> Result<(pb::recall_response::Answer, u32), RecallError> {
     let identity = member.identity();
-    let channel = lazy_channel(member.peer_tls(), peer, address).map_err(RecallError::Address)?;
+    let channel = lazy_channel(member.trust().dial(peer, Showing::Certificate), address)
+        .map_err(RecallError::Address)?;
     let request = Route::new(identity, peer).request(pb::RecallRequest { member_id: identity.member_id.0 });
     let mut stub = RaftClient::new(channel);
     let response = timeout(limit, stub.recall(request))

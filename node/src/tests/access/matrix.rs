@@ -148,12 +148,14 @@ fn every_call_and_command_has_one_right() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_passes_is_what_the_manual_says() {
-    let (secured, elsewhere) = (Secured::start(1).await, tempfile::tempdir().unwrap());
+    let (mut secured, elsewhere) = (Secured::start(1).await, tempfile::tempdir().unwrap());
+    let [with_key, without_key] = secured.join(2).await;
     let other_ca = Authority::create(elsewhere.path(), &secured.set.cluster.to_string()).unwrap();
     let visitor = |certificate| secured.visitor(&secured.set.members[0], certificate);
-    let peer = || visitor(None).peer(secured.set.access[&1].tls.clone().unwrap());
+    let peer = || visitor(None).peer(without_key.clone());
     let public = over_grpc(visitor(None), None).await;
     let of_members = &over_grpc(peer(), None).await - &public;
+    let of_unsealed = &(&over_grpc(visitor(None).peer(with_key), None).await - &public) - &of_members;
     let of_roles = join_all(ROLES.iter().map(async |role| {
         let certificates = enroll(&secured, &other_ca, role.name).await;
         let own = &over_grpc(visitor(None), Some((role.name, PASSWORD))).await - &public;
@@ -186,6 +188,7 @@ async fn what_passes_is_what_the_manual_says() {
         }
         who.extend(public.contains(call).then_some("*public*"));
         who.extend(of_members.contains(call).then_some("*members*"));
+        who.extend(of_unsealed.contains(call).then_some("*unsealed members*"));
         rows.entry(who.join(", ")).or_default().push(format!("`{call}`"));
     }
     let rows: Vec<_> =
@@ -205,12 +208,15 @@ async fn a_members_certificate_counts_only_for_its_id_and_while_it_is_a_member()
     let secured = Secured::start(1).await;
     let outsider = member_tls(&secured.set, &secured.authority, 9);
     let mut grpc = secured.visitor(secured.set.leader().await, None).peer(outsider).grpc(None);
-    for (claim, call, passes) in
-        [(1, "Vote", false), (1, "Recall", false), (9, "Vote", false), (9, "Recall", true)]
-    {
+    for (claim, call, passes) in [
+        (1, "Members/TellDenied", false),
+        (1, "Raft/Recall", false),
+        (9, "Members/TellDenied", false),
+        (9, "Raft/Recall", true),
+    ] {
         grpc.claims_member = claim;
         assert_eq!(
-            grpc.passes(&format!("/coffer.internal.v1.Raft/{call}"), ()).await,
+            grpc.passes(&format!("/coffer.internal.v1.{call}"), ()).await,
             passes,
             "{call} as {claim}"
         );

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use bson::{Bson, doc};
 use coffer_access::{AccessSettings, IdentityMode, TlsMode};
 use coffer_tls::{Authority, CA_FILE, ClientTls, Holder, MemberFiles, MemberTls};
+use openraft::BasicNode;
 use tempfile::TempDir;
 use visitor::{SecureWire, Visitor};
 
@@ -47,8 +48,23 @@ impl Secured {
             };
             set.access.insert(id, settings);
         }
+        // Members verify each other under the customer key.
+        set.keyed = true;
         set.elect(members).await;
         Self { set, authority, certs }
+    }
+
+    /// Adds a learner, and waits until it has got data. Returns its certificate with its key, and without.
+    async fn join(&mut self, id: u64) -> [Arc<MemberTls>; 2] {
+        let files = member_files(&self.set, &self.authority, id);
+        let [with_key, without] = [(); 2].map(|()| MemberTls::load(files.clone()).unwrap());
+        let settings = AccessSettings { tls: Some(with_key.clone()), ..self.set.access[&1].clone() };
+        self.set.access.insert(id, settings);
+        let node = BasicNode::new(&self.set.add_process(id).await.address);
+        let leader = self.set.leader().await;
+        leader.raft().add_learner(id, node, false).await.unwrap();
+        self.set.applied_everywhere(leader.last_index()).await;
+        [with_key, without]
     }
 
     fn visitor(&self, member: &TestMember, certificate: Option<PathBuf>) -> Visitor {
@@ -80,9 +96,13 @@ impl Secured {
 
 /// Issues and loads the certificate of a member.
 fn member_tls(set: &ReplicaSet, authority: &Authority, id: u64) -> Arc<MemberTls> {
+    MemberTls::load(member_files(set, authority, id)).unwrap()
+}
+
+fn member_files(set: &ReplicaSet, authority: &Authority, id: u64) -> MemberFiles {
     let certificate =
         authority.issue(&Holder::Member { id, hosts: vec!["127.0.0.1".to_owned()] }, None).unwrap();
-    let files = MemberFiles {
+    MemberFiles {
         cluster: set.cluster.to_string(),
         member: id,
         ca: certificate.with_file_name(CA_FILE),
@@ -91,8 +111,7 @@ fn member_tls(set: &ReplicaSet, authority: &Authority, id: u64) -> Arc<MemberTls
         certificate,
         crl: None,
         subjects: BTreeMap::new(),
-    };
-    MemberTls::load(files).unwrap()
+    }
 }
 
 /// Roles of one database are granted on `shop`.

@@ -63,7 +63,7 @@ impl Visitor {
         Grpc {
             channel: coffer_tls::channel(&endpoint, self),
             authorization: login.map(basic),
-            claims_member: 1,
+            claims_member: 2,
         }
     }
 

@@ -83,9 +83,11 @@ impl AdminService {
     async fn add(&self, request: Request<v1::AddMemberRequest>) -> Result<Vec<v1::Member>, ServiceError> {
         let deadline = self.deadline(&request)?;
         let v1::AddMemberRequest { id, address } = request.into_inner();
-        let member = self.member.clone();
-        let run =
-            move |serving| async move { membership::add(&member, serving, id, address, deadline).await };
+        let (member, access) = (self.member.clone(), self.access.clone());
+        let run = move |serving| async move {
+            let verified = access.verify_new_member(id, &address);
+            membership::add(&member, serving, id, address.clone(), verified, deadline).await
+        };
         self.change(&deadline, run).await
     }
 

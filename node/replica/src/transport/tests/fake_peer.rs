@@ -37,7 +37,7 @@ pub async fn fake_peer(behaviour: Behaviour) -> Peer {
     let address = listener.local_addr().unwrap().to_string();
     let server = Server::builder().add_service(RaftServer::new(FakePeer(behaviour)));
     tokio::spawn(server.serve_with_incoming(TcpListenerStream::new(listener)));
-    Peer::new(member(), 2, lazy_channel(None, 2, &address))
+    Peer::new(member(), 2, lazy_channel(None, &address))
 }
 
 /// A client for an address without a listener.
@@ -45,7 +45,7 @@ pub async fn absent_peer() -> Peer {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     drop(listener);
-    Peer::new(member(), 2, lazy_channel(None, 2, &address))
+    Peer::new(member(), 2, lazy_channel(None, &address))
 }
 
 fn member() -> Arc<Member> {
