@@ -102,6 +102,7 @@ fn plan(
     for (id, address) in &args.members {
         let mut config = member_config(args, cluster, *id)?;
         adjust(&mut config);
+        let config = Config::from_table(table(&config), &args.set)?;
         // What is left to be filled in is no reason not to make the file.
         let mut checked = config.clone();
         if checked.encryption.cmk_arn.is_empty() {
@@ -145,6 +146,8 @@ fn member_config(args: &InitConfigArgs, cluster: &ClusterId, id: u64) -> Result<
     encryption.enabled = !args.no_encryption;
     encryption.cmk_arn = args.cmk.clone().unwrap_or_default();
     encryption.regions = args.regions.clone();
+    encryption.role_arn = args.role.clone().unwrap_or_default();
+    encryption.external_id = args.external_id.clone().unwrap_or_default();
     if let Some(dir) = &args.kms_dir {
         encryption.provider = Provider::Local;
         encryption.local_dir = absolute_text(dir)?;
@@ -157,10 +160,13 @@ fn absolute_text(path: &Path) -> Result<PathBuf, InitConfigError> {
     if found.to_str().is_some() { Ok(found) } else { Err(InitConfigError::NotText(path.to_owned())) }
 }
 
+fn table(config: &Config) -> Table {
+    Table::try_from(config).expect("the configuration is a table with string keys")
+}
+
 /// Only values that differ from the defaults, so that other options follow the defaults of later versions.
 fn text(config: &Config, address: &str) -> String {
-    let all = Table::try_from(config).expect("the configuration is a table with string keys");
-    let defaults = Table::try_from(Config::default()).expect("the configuration is a table with string keys");
+    let (all, defaults) = (table(config), table(&Config::default()));
     let mut chosen = Table::new();
     for (name, section) in &all {
         let (Some(section), Some(default)) =
@@ -230,7 +236,10 @@ mod tests {
             cmk: Some(ARN.to_owned()),
             kms_dir: Some(PathBuf::from("/tmp/kms")),
             regions: vec!["eu-central-1".to_owned(), "eu-west-1".to_owned()],
+            role: None,
+            external_id: None,
             no_encryption: false,
+            set: Vec::new(),
         }
     }
 
@@ -299,6 +308,28 @@ mod tests {
         let error = init_config(&wrong).unwrap_err().to_string();
         assert!(error.contains("alias"), "{error}");
         assert!(!dir.path().join("out").exists());
+    }
+
+    #[test]
+    fn a_role_and_other_options_reach_all_files_and_are_checked() {
+        const ROLE: &str = "arn:aws:iam::111122223333:role/coffer";
+        let dir = tempfile::tempdir().unwrap();
+        let with = |role: &str, key: &str| InitConfigArgs {
+            kms_dir: None,
+            role: Some(role.to_owned()),
+            external_id: Some("set-7".to_owned()),
+            set: vec![(key.to_owned(), "true".to_owned())],
+            ..args(&dir.path().join("out"))
+        };
+        for wrong in [with("coffer", "encryption.require_private_network"), with(ROLE, "encryption.private")]
+        {
+            assert!(matches!(init(&wrong), Err(InitConfigError::Config(_))) && !wrong.out.exists());
+        }
+        for file in init_config(&with(ROLE, "encryption.require_private_network")).unwrap() {
+            let encryption = Config::load(Some(&file), [], &[]).unwrap().encryption;
+            assert_eq!((encryption.role_arn.as_str(), encryption.external_id.as_str()), (ROLE, "set-7"));
+            assert!(encryption.require_private_network);
+        }
     }
 
     #[test]

@@ -105,9 +105,18 @@ pub struct InitConfigArgs {
     /// The Regions of the key, home Region first.
     #[arg(long, value_name = "REGION,…", value_delimiter = ',')]
     pub regions: Vec<String>,
-    /// Leaves files unsealed, for comparison.
-    #[arg(long, conflicts_with_all = ["cmk", "kms_dir", "regions"])]
+    /// The IAM role that members assume to use the key; without it they use their machine's credentials.
+    #[arg(long, value_name = "ARN", conflicts_with = "kms_dir")]
+    pub role: Option<String>,
+    /// The external ID that the role's trust policy requires.
+    #[arg(long, value_name = "ID", requires = "role")]
+    pub external_id: Option<String>,
+    /// Leaves files unsealed, for comparison, or until the key's owner turns encryption on.
+    #[arg(long, conflicts_with_all = ["cmk", "kms_dir", "regions", "role"])]
     pub no_encryption: bool,
+    /// Sets another option in all files, such as encryption.sts_endpoint=URL; may be given many times.
+    #[arg(long, value_name = "SECTION.KEY=VALUE", value_parser = parse_setting)]
+    pub set: Vec<(String, String)>,
 }
 
 fn parse_setting(text: &str) -> Result<(String, String), String> {

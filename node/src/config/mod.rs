@@ -108,13 +108,20 @@ impl Config {
             None => toml::Table::new(),
         };
         layers::lay_environment(&mut table, environment)?;
+        let config = Self::from_table(table, settings)?;
+        config.check()?;
+        Ok(config)
+    }
+
+    /// `table` with `settings` (`section.key`, value), not validated.
+    pub(crate) fn from_table(
+        mut table: toml::Table,
+        settings: &[(String, String)],
+    ) -> Result<Self, ConfigError> {
         for (key, value) in settings {
             layers::set(&mut table, key, value, "--set")?;
         }
-        let config: Self =
-            table.try_into().map_err(|error: toml::de::Error| ConfigError::Layers(error.to_string()))?;
-        config.check()?;
-        Ok(config)
+        table.try_into().map_err(|error: toml::de::Error| ConfigError::Layers(error.to_string()))
     }
 
     /// Reads a configuration from the text of one file alone, and checks it.
@@ -122,9 +129,7 @@ impl Config {
     /// # Errors
     /// As [`Config::load`].
     pub fn from_text(text: &str) -> Result<Self, ConfigError> {
-        let table = layers::parse(Path::new("cofferd.toml"), text)?;
-        let config: Self =
-            table.try_into().map_err(|error: toml::de::Error| ConfigError::Layers(error.to_string()))?;
+        let config = Self::from_table(layers::parse(Path::new("cofferd.toml"), text)?, &[])?;
         config.check()?;
         Ok(config)
     }
