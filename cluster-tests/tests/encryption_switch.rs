@@ -10,6 +10,7 @@ use coffer_client::CountOptions;
 use coffer_cluster_tests::invariants::{self, files_with_marker};
 use coffer_cluster_tests::write_load::{Load, LoadOptions, bulk};
 use coffer_cluster_tests::{Cluster, ClusterBuilder, restart_revoked};
+use coffer_proto::v1::MemberState;
 use coffer_testkit::seeded;
 
 const SOON: Duration = Duration::from_secs(30);
@@ -79,6 +80,14 @@ async fn encryption_goes_off_and_on_under_a_load_and_nothing_is_lost() -> anyhow
 
     for encrypted in [false, true, false, true] {
         switch(&cluster, &load, encrypted).await?;
+        for member in cluster.members() {
+            let warnings = member.wait_state(MemberState::Serving, SOON).await?.warnings;
+            let says = |text| warnings.iter().any(|warning| warning.contains(text));
+            ensure!(
+                says("written unencrypted") != encrypted && says("stored in a file") == encrypted,
+                "{warnings:?}"
+            );
+        }
         let files = shown(&cluster)?;
         if encrypted {
             ensure!(files == [0, 0, 0], "sealed, and so many files of each member show a marker: {files:?}");

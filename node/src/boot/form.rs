@@ -110,7 +110,6 @@ pub(crate) async fn carry_out(
     match keyring.wrap_info() {
         Some(wrap) => rotator.keys.access.rewrapped(wrap),
         None => {
-            rotator.keys.member.warn(super::OFF);
             // There is no key left to lose.
             rotator.turned_off();
             rotator.keys.member.concern(Concern::Key, None);

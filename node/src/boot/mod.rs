@@ -13,7 +13,7 @@
 //! | 10 | the key monitored from here on; identity written, once | [`IdentityFile`] |
 //! | 11 | log opened: from here on peers are answered | `LogStore` |
 //! | 12 | peers asked what they remember of this member, and what they were restored from | [`Peers`], `origin` |
-//! | 13 | incarnation increased | `Keyring` |
+//! | 13 | incarnation increased; its key shown to peers, and theirs loaded | `Keyring`, `PeerTrust` |
 //! | 14 | databases recovered | `Engine` |
 //! | 15, 16 | Raft set up, services connected, Raft started | `raft` |
 //! | 17 | a new replica set initialized | `raft` |
@@ -127,6 +127,10 @@ pub(crate) async fn bring_up(
         blocking(move || keyring.next_incarnation()).await??
     };
     keys.member.set_incarnation(incarnation.0);
+    {
+        let (trust, keyring, log) = (keys.member.trust().clone(), keyring.clone(), log.clone());
+        blocking(move || trust.start(&keyring, &log)).await??;
+    }
     // Step 14.
     keys.enter(MemberState::Recovering, "replaying the log");
     let engine = {
@@ -207,9 +211,7 @@ pub(crate) async fn open_keyring(
     }
     let policy = config.health.policy();
     let (keyring, unsealing) = if stored.unwrap_or(config.encryption.enabled) {
-        if config.encryption.provider == Provider::Local {
-            keys.member.warn(LOCAL);
-        }
+        warn_of_form(keys, true);
         // Its file may still say off, from before the replica set was encrypted.
         keys.set_kms_status(|status| *status = KmsStatus::new(&keys.access, true));
         let unseal = Unseal { keys: keys.clone(), policy, keystore: path };
@@ -235,8 +237,17 @@ fn remove_readable(path: &Path, ids: &MemberIdentity, options: &StorageOptions) 
     Ok(remove_clear_copies(options, generation, log, turning_off)?)
 }
 
+/// Makes the warnings those of encrypted data, or of unencrypted data.
+fn warn_of_form(keys: &Keys, is_encrypted: bool) {
+    let is_local = keys.access.config().provider == Provider::Local;
+    for (warning, holds) in [(OFF, !is_encrypted), (LOCAL, is_encrypted && is_local)] {
+        if holds { keys.member.warn(warning) } else { keys.member.withdraw_warning(warning) }
+    }
+}
+
 /// Has the status say which form the data have.
 fn show_form(keys: &Keys, keyring: &Keyring) {
+    warn_of_form(keys, keyring.encryption_enabled());
     let provider = keys.access.config().provider.name();
     let wrap = keyring.wrap_info();
     keys.set_kms_status(|status| {
@@ -252,7 +263,6 @@ fn show_form(keys: &Keys, keyring: &Keyring) {
 
 async fn open_plain(keys: &Arc<Keys>, config: &Config, known: bool) -> Result<Keyring, BootError> {
     tracing::warn!("{OFF}");
-    keys.member.warn(OFF);
     let path = config.storage.keystore();
     let (cluster, id) = (keys.member.identity().cluster_id.clone(), keys.member.identity().member_id);
     let keyring = blocking(move || match Keyring::open_plain(&path, &cluster, id)? {
