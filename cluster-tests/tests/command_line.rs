@@ -150,3 +150,53 @@ async fn indexes_pipelines_and_commands_on_the_command_line() -> anyhow::Result<
     ok(&["index", "drop", "shop.orders", "customer_1"]).await?;
     cluster.finish()
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn imports_tell_files_apart_and_have_the_modes_of_mongoimport() -> anyhow::Result<()> {
+    let cluster = ClusterBuilder::new("import-modes").members(1).start().await?;
+    let import = async |text: &str, more: &[&str]| {
+        let arguments = [&["import", "shop.sales", "-", "--type", "csv", "--headerline"][..], more].concat();
+        cluster.cli().input(format!("item,qty\n{text}")).run(&arguments).await
+    };
+    let stored = async || {
+        let find =
+            ["find", "shop.sales", "--projection", r#"{"_id": 0}"#, "--sort", r#"{"item": 1, "qty": 1}"#];
+        let text = cluster.coffer(&find).await?.succeeded()?.stdout;
+        anyhow::Ok(
+            text.replace(['"', '{', '}', ':', ','], "")
+                .replace("item", "")
+                .replace("qty", "")
+                .replace('\n', " "),
+        )
+    };
+    import("tea,1\njam,2\n", &["--drop"]).await?.succeeded()?;
+    for day in ["tea,1\nrye,5\n", "tea,1\njam,2\n"] {
+        import(day, &[]).await?.succeeded()?;
+    }
+    assert_eq!(stored().await?, "jam2 rye5 tea1 tea1 ");
+
+    import("\"open\n", &["--drop"]).await?.ended_with(USAGE)?;
+    assert_eq!(stored().await?, "jam2 rye5 tea1 tea1 ");
+    import("tea,1\nbroken\njam,2\nrye,3\n", &["--drop"]).await?.ended_with(REFUSED)?;
+    let edited = import("tea,1\njam,2\nrye,3\n", &[]).await?.ended_with(REFUSED)?;
+    assert!(edited.stderr.contains("--as-new"), "{edited:?}");
+    assert_eq!(stored().await?, "jam2 rye3 tea1 ");
+
+    import("tea,7\nfig,4\n", &["--upsertFields", "item"]).await?.succeeded()?;
+    import("jam,8\n", &["--mode", "merge", "--upsertFields", "item"]).await?.succeeded()?;
+    let deleted =
+        import("rye,0\nnut,0\n", &["--mode", "delete", "--upsertFields", "item"]).await?.succeeded()?;
+    assert!(deleted.stdout.contains("1 deleted, 1 skipped"), "{deleted:?}");
+    assert_eq!(stored().await?, "fig4 jam8 tea7 ");
+
+    // An edit far into the file is found before its batch is written.
+    let rows = |left_out| {
+        (0..400).filter(|row| *row != left_out).map(|row| format!("x,{row}\n")).collect::<String>()
+    };
+    import(&rows(-1), &["--drop"]).await?.succeeded()?;
+    import(&rows(300), &[]).await?.ended_with(REFUSED)?;
+    assert_eq!(cluster.coffer(&["count", "shop.sales"]).await?.stdout, "400\n");
+    import(&rows(300), &["--as-new"]).await?.succeeded()?;
+    assert_eq!(cluster.coffer(&["count", "shop.sales"]).await?.stdout, "799\n");
+    cluster.finish()
+}

@@ -12,6 +12,7 @@ Examples:
   coffer import iso.languages iso_639-3.json --pointer /639-3 --id-field alpha_3
   coffer import shop.orders orders.json.gz --refused refused.json
   coffer import shop.customers customers.csv --type csv --headerline
+  coffer import shop.stock stock.csv --type csv --headerline --mode merge --upsert-fields sku
   coffer import shop.customers customers.tsv --type tsv --columns-have-types \\
       --fields 'name.string(),born.date(2006-01-02),visits.int32()'
 
@@ -24,10 +25,37 @@ become numbers, unless that would lose digits: 01067 stays a string.";
 pub enum FileType {
     /// Extended JSON: an array of documents, or one document after another.
     Json,
-    /// Comma-separated values. Semicolons and tabs are detected from the header.
+    /// Comma-separated values. Semicolons, tabs and bars are detected from the header.
     Csv,
     /// Tab-separated values.
     Tsv,
+}
+
+/// What an import does with a document.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum ImportMode {
+    /// Insert it.
+    Insert,
+    /// Replace the matching document, or insert it.
+    Upsert,
+    /// Set its fields in the matching document, or insert it.
+    Merge,
+    /// Delete the matching document.
+    Delete,
+}
+
+/// What happens to a cell that doesn't have the type of its column.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+#[value(rename_all = "camelCase")]
+pub enum ParseGrace {
+    /// Store it as a number or a string.
+    AutoCast,
+    /// Leave out its field.
+    SkipField,
+    /// Leave out its row.
+    SkipRow,
+    /// End the import.
+    Stop,
 }
 
 /// `coffer import`.
@@ -72,6 +100,40 @@ pub struct Import {
     /// The character encoding of a file that is not Unicode, such as windows-1252, iso-8859-2, shift_jis or gb18030.
     #[arg(long, value_name = "NAME", value_parser = encoding)]
     pub encoding: Option<&'static Encoding>,
+    /// What to do with a cell that doesn't have its column's type [default: refuse its row].
+    #[arg(long, alias = "parseGrace", value_name = "GRACE", value_enum)]
+    pub parse_grace: Option<ParseGrace>,
+    /// Accepted as in mongoimport; an array is recognized without it.
+    #[arg(long, alias = "jsonArray")]
+    pub json_array: bool,
+    /// Drop the collection first, with its indexes.
+    #[arg(long)]
+    pub drop: bool,
+    /// What to do with each document [default: insert; with --upsert-fields, upsert].
+    #[arg(long, value_name = "MODE", value_enum)]
+    mode: Option<ImportMode>,
+    /// The fields by which documents match, separated by commas [default: _id]. Large collections need an index on them.
+    #[arg(long, alias = "upsertFields", value_name = "FIELDS", value_delimiter = ',')]
+    pub upsert_fields: Vec<String>,
+    /// Insert all documents without an _id, even if an import of the same or a similar file has inserted them.
+    #[arg(long)]
+    pub as_new: bool,
+}
+
+impl Import {
+    /// The mode, as given or implied.
+    pub fn mode(&self) -> ImportMode {
+        self.mode.unwrap_or(if self.upsert_fields.is_empty() {
+            ImportMode::Insert
+        } else {
+            ImportMode::Upsert
+        })
+    }
+
+    /// The fields by which a document matches a stored one.
+    pub fn match_fields(&self) -> Vec<String> {
+        if self.upsert_fields.is_empty() { vec!["_id".to_owned()] } else { self.upsert_fields.clone() }
+    }
 }
 
 fn delimiter(text: &str) -> Result<u8, String> {

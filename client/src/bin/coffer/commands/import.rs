@@ -1,24 +1,19 @@
 //! `coffer import`.
 //!
-//! Invariant: each document of the file is counted once: inserted, existing, or rejected. "Existing" means that the
-//! collection contains an identical document under its `_id`; a different one is a conflict.
+//! Invariant: each document of the file is counted once: inserted, existing, modified, deleted, skipped or rejected.
+//! "Existing" means that the collection contains an identical document under its `_id`; a different one is a conflict.
 
-use std::collections::HashMap;
 use std::path::Path;
 
-use bson::{Bson, Document, doc};
-use coffer_client::{
-    Collection, Error, ErrorKind, FindOptions, InsertManyOptions, InsertManyResult, WriteError,
-};
-use futures::TryStreamExt;
+use coffer_client::{Collection, ErrorKind};
 use serde_json::json;
 
 use super::Context;
 use super::documents::collection;
-use crate::args::{FileType, Import};
-use crate::ext_json::to_line;
+use crate::args::{FileType, Import, ImportMode};
 use crate::failure::Failure;
-use crate::import::ids::with_id;
+use crate::import::batch::{Batch, derived_bytes};
+use crate::import::earlier::{FileChoice, HEAD};
 use crate::import::pointer::steps;
 use crate::import::progress::Progress;
 use crate::import::reader::{Entry, Form, Reader};
@@ -27,13 +22,7 @@ use crate::import::tally::Tally;
 use crate::input::read_argument;
 use crate::table::{documents, grouped};
 
-/// Bytes of documents in one write, unless a single document is larger. Smaller writes lose less when interrupted;
-/// larger ones gain nothing, since a member splits them at 2 MiB.
-const BATCH_BYTES: usize = 2 * 1024 * 1024;
-
-/// MongoDB's error codes for a document that no collection accepts: nested too deep, invalid BSON, a name with a dollar
-/// sign, an `_id` of an invalid type, too large. Members of 0.1.0 reject the whole write because of it.
-const OWN_FAULTS: [i32; 5] = [15, 22, 52, 53, 10334];
+const NAMESPACE_NOT_FOUND: i32 = 26;
 
 /// Runs it.
 pub async fn run(cx: &mut Context, args: Import) -> Result<(), Failure> {
@@ -45,12 +34,18 @@ pub async fn run(cx: &mut Context, args: Import) -> Result<(), Failure> {
     let ended = import(&collection, &args, &mut reader, &progress, &mut tally).await;
     progress.finish();
     let written = tally.finish(ended.is_ok());
+    let others = [(tally.modified, "modified"), (tally.deleted, "deleted"), (tally.skipped, "skipped")];
+    let others = others
+        .iter()
+        .filter(|(count, _)| *count > 0)
+        .map(|(count, what)| format!(", {} {what}", grouped(*count)));
     let text = format!(
-        "{}: {} inserted, {} already there, {} refused ({}/s)",
+        "{}: {} inserted, {} already there, {} refused{} ({}/s)",
         documents(tally.done()),
         grouped(tally.inserted),
         grouped(tally.already_there),
         grouped(tally.refused),
+        others.collect::<String>(),
         grouped(progress.rate(tally.done()))
     );
     if tally.is_on_output {
@@ -61,9 +56,11 @@ pub async fn run(cx: &mut Context, args: Import) -> Result<(), Failure> {
             &json!({
                 "documents": tally.done(), "inserted": tally.inserted, "already_there": tally.already_there,
                 "refused": tally.refused, "complete": ended.is_ok(),
+                "modified": tally.modified, "deleted": tally.deleted, "skipped": tally.skipped,
             }),
         )?;
     }
+    tally.notes.iter().for_each(|note| eprintln!("coffer: {note}"));
     if tally.mended > 0 {
         eprintln!(
             "coffer: replaced half surrogate pairs, which are not characters, by U+FFFD in {}",
@@ -78,8 +75,9 @@ pub async fn run(cx: &mut Context, args: Import) -> Result<(), Failure> {
                 ErrorKind::Refused | ErrorKind::Usage => "fix the cause, then ",
                 _ => "",
             };
+            let without = if args.as_new { " without --as-new" } else { "" };
             eprintln!(
-                "coffer: the import stopped after {}; {first}repeat the same command to continue: nothing \
+                "coffer: the import stopped after {}; {first}repeat the same command{without} to continue: nothing \
                  is inserted twice",
                 documents(tally.done())
             );
@@ -101,15 +99,26 @@ fn form(args: &Import) -> Result<Form, Failure> {
         || args.fields.is_some()
         || args.columns_have_types
         || args.ignore_blanks
+        || args.parse_grace.is_some()
         || args.delimiter.is_some();
+    if args.mode() == ImportMode::Insert && !args.upsert_fields.is_empty() {
+        return wrong("--upsert-fields needs --mode upsert, merge or delete");
+    }
+    if args
+        .upsert_fields
+        .iter()
+        .any(|field| field.split('.').any(|part| part.is_empty() || part.starts_with('$')))
+    {
+        return wrong("--upsert-fields takes names of fields, separated by commas");
+    }
     if args.file_type == FileType::Json {
         if of_tables {
             return wrong("column options apply to tables: add --type csv or --type tsv");
         }
         return Ok(Form::Json(args.pointer.as_deref().map(steps).transpose().map_err(Failure::Usage)?));
     }
-    if args.pointer.is_some() {
-        return wrong("--pointer applies to JSON files only");
+    if args.pointer.is_some() || args.json_array {
+        return wrong("--pointer and --jsonArray apply to JSON files only");
     }
     let names = match (&args.fields, args.headerline) {
         (None, false) => {
@@ -126,6 +135,7 @@ fn form(args: &Import) -> Result<Form, Failure> {
         names,
         typed: args.columns_have_types,
         ignore_blanks: args.ignore_blanks,
+        grace: args.parse_grace,
     }))
 }
 
@@ -162,146 +172,47 @@ async fn import(
     progress: &Progress,
     tally: &mut Tally,
 ) -> Result<(), Failure> {
-    let mut batch: Vec<(u64, Document)> = Vec::new();
-    let mut batch_bytes = 0;
-    let mut position = 0;
-    let mut mistake = None;
-    while let Some(group) = reader.groups.recv().await {
-        let entries = match group {
-            Ok(entries) => entries,
-            Err(error) => {
-                mistake = Some(error);
-                break;
+    let (mut entries, mut mistake) = reader.head(2 * HEAD as usize).await;
+    if args.drop {
+        let is_readable = entries.iter().any(|entry| entry.document().is_some());
+        match (&mistake, entries.iter().find(|entry| matches!(entry, Entry::Refused { .. }))) {
+            (Some(why), _) => return Err(not_dropped(&args.file, why)),
+            (None, Some(Entry::Refused { why, .. })) if !is_readable => {
+                return Err(not_dropped(&args.file, why));
             }
-        };
-        for entry in entries {
-            tally.mended += u64::from(matches!(entry, Entry::Mended(_)));
-            match entry {
-                Entry::Document(document) | Entry::Mended(document) => {
-                    match with_id(document, position, args.id_field.as_deref()) {
-                        Ok(document) => {
-                            batch_bytes += document.to_vec().map_or(0, |bytes| bytes.len());
-                            batch.push((position, document));
-                        }
-                        Err((document, why)) => tally.refuse(position, &why, || to_line(document, true))?,
-                    }
-                }
-                Entry::Refused { why, text } => tally.refuse(position, &why, || text)?,
-            }
-            position += 1;
-            if batch.len() >= args.batch as usize || batch_bytes >= BATCH_BYTES {
-                insert(collection, std::mem::take(&mut batch), tally).await?;
-                batch_bytes = 0;
+            _ => match collection.drop().await {
+                Err(error) if error.code() != Some(NAMESPACE_NOT_FOUND) => return Err(error.into()),
+                _ => {}
+            },
+        }
+    }
+    let counted = (0..2 * HEAD).zip(entries.iter().filter(|entry| !matches!(entry, Entry::Note(_))));
+    let head: Vec<_> = counted
+        .filter_map(|(position, entry)| Some((position, derived_bytes(args, entry.document()?)?)))
+        .collect();
+    let mut batch = Batch::new(args, FileChoice::new(collection, &head, args.as_new).await?);
+    loop {
+        for entry in std::mem::take(&mut entries) {
+            batch.add(entry, tally)?;
+            if batch.is_full() {
+                batch.write(collection, tally).await?;
                 progress.read(reader.bytes_read());
                 progress.documents(tally.done());
             }
         }
-    }
-    if !batch.is_empty() {
-        insert(collection, batch, tally).await?;
-    }
-    match mistake {
-        None => Ok(()),
-        Some(error) => Err(broken_file(&args.file, position, &error, tally)),
-    }
-}
-
-/// Inserts a batch and counts the result of each document.
-async fn insert(
-    collection: &Collection,
-    batch: Vec<(u64, Document)>,
-    tally: &mut Tally,
-) -> Result<(), Failure> {
-    let mut parts = vec![&batch[..]];
-    while let Some(part) = parts.pop() {
-        let documents = part.iter().map(|(_, document)| document.clone());
-        match collection.insert_many(documents, InsertManyOptions { unordered: true }).await {
-            Ok(outcome) => settle(collection, part, outcome, tally).await?,
-            Err(Error::Refused { code, .. }) if OWN_FAULTS.contains(&code) && part.len() > 1 => {
-                // One document refused the whole write: find it by halving the batch.
-                let (first, second) = part.split_at(part.len() / 2);
-                parts.extend([second, first]);
-            }
-            Err(Error::Refused { code, code_name, message, .. }) if OWN_FAULTS.contains(&code) => {
-                let (position, document) = &part[0];
-                tally.refuse(*position, &format!("{message} ({code_name})"), || {
-                    to_line(document.clone(), true)
-                })?;
-            }
-            Err(Error::Partial { done, source }) => {
-                tally.inserted += done;
-                return Err((*source).into());
-            }
-            Err(error) => return Err(error.into()),
+        match reader.groups.recv().await {
+            Some(Ok(more)) => entries = more,
+            Some(Err(error)) => mistake = Some(error),
+            None => break,
         }
     }
-    Ok(())
+    batch.write(collection, tally).await?;
+    mistake.map_or(Ok(()), |error| Err(broken_file(&args.file, batch.position, &error, tally)))
 }
 
-/// Counts the result of each document of a write.
-async fn settle(
-    collection: &Collection,
-    batch: &[(u64, Document)],
-    outcome: InsertManyResult,
-    tally: &mut Tally,
-) -> Result<(), Failure> {
-    tally.inserted += outcome.inserted;
-    let mut duplicates = Vec::new();
-    for error in outcome.errors {
-        let (position, document) = &batch[error.index];
-        let why = format!("{} ({})", error.message, error.code_name);
-        if error.code == WriteError::DUPLICATE_KEY {
-            duplicates.push((*position, document, why));
-        } else {
-            tally.refuse(*position, &why, || to_line(document.clone(), true))?;
-        }
-    }
-    if duplicates.is_empty() {
-        return Ok(());
-    }
-    let ids = duplicates.iter().filter_map(|(_, document, _)| document.get("_id"));
-    let there = stored(collection, ids).await?;
-    for (position, document, why) in duplicates {
-        let why = match there.get(&key(document)) {
-            Some(stored) if same(stored, document) => {
-                tally.already_there += 1;
-                continue;
-            }
-            Some(_) => "the collection holds a different document with this _id",
-            // A duplicate in another unique index.
-            None => &why,
-        };
-        tally.refuse(position, why, || to_line(document.clone(), true))?;
-    }
-    Ok(())
-}
-
-/// The documents with these ids, by id.
-async fn stored(
-    collection: &Collection,
-    ids: impl Iterator<Item = &Bson>,
-) -> Result<HashMap<Vec<u8>, Document>, Failure> {
-    let ids: Vec<Bson> = ids.cloned().collect();
-    let filter = doc! { "_id": { "$in": ids } };
-    let mut cursor = collection.find(&filter, FindOptions::default()).await?;
-    let mut documents = HashMap::new();
-    while let Some(document) = cursor.try_next().await? {
-        documents.insert(key(&document), document);
-    }
-    Ok(documents)
-}
-
-/// The id with its type, as a map key.
-fn key(document: &Document) -> Vec<u8> {
-    let mut id = Document::new();
-    id.insert("_id", document.get("_id").cloned().unwrap_or(Bson::Null));
-    id.to_vec().unwrap_or_default()
-}
-
-/// Compares types too: 1 is not 1.0. NaN equals NaN.
-fn same(one: &Document, other: &Document) -> bool {
-    matches!((one.to_vec(), other.to_vec()), (Ok(one), Ok(other)) if one == other)
-        || to_line(one.clone(), true) == to_line(other.clone(), true)
+/// A file that is wrong from its start is likely the wrong file.
+fn not_dropped(file: &Path, why: &str) -> Failure {
+    Failure::Usage(format!("cannot read {}: {why}; nothing was dropped or imported", file.display()))
 }
 
 #[cfg(test)]

@@ -16,6 +16,7 @@ use bson::Document;
 pub use self::advice::{explain_start, shorthand, without_half_pairs};
 pub use self::print::{to_line, to_value};
 pub use self::read::{Parsed, Use};
+pub use self::typed::decimal;
 use crate::failure::Failure;
 
 /// Parses one document, relaxed or canonical. `what` names it in an error, such as "the filter".

@@ -40,6 +40,11 @@ pub fn is_type(name: &str) -> bool {
         )
 }
 
+/// Parses a decimal. The crate `bson` alone takes a text without digits for zero.
+pub fn decimal(text: &str) -> Option<bson::Decimal128> {
+    text.parse::<f64>().ok().and_then(|_| text.parse().ok())
+}
+
 /// Converts an object with `value` under the type name `name`, and other fields `rest`.
 ///
 /// # Errors
@@ -52,7 +57,7 @@ pub fn typed(name: &str, value: Bson, mut rest: Document) -> Result<Bson, String
         ("$numberInt", Bson::String(text)) => text.parse().ok().map(Bson::Int32),
         ("$numberLong", Bson::String(text)) => text.parse().ok().map(Bson::Int64),
         ("$numberDouble", Bson::String(text)) => text.parse().ok().map(Bson::Double),
-        ("$numberDecimal", Bson::String(text)) => text.parse().ok().map(Bson::Decimal128),
+        ("$numberDecimal", Bson::String(text)) => decimal(text).map(Bson::Decimal128),
         // Older tools wrote these without quotes.
         ("$numberInt" | "$numberLong" | "$numberDouble", number) => plain_number(name, number),
         ("$binary", Bson::Document(body)) => new_binary(body),

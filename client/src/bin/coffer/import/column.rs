@@ -3,10 +3,11 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bson::spec::BinarySubtype;
-use bson::{Binary, Bson, DateTime, Decimal128, Document};
+use bson::{Binary, Bson, DateTime, Document};
 
 use super::layout::{Dialect, Layout};
 use crate::ext_json::date::moment;
+use crate::ext_json::decimal;
 
 /// The types, as shown in messages.
 const TYPES: &str = "auto(), string(), int32(), int64(), double(), decimal(), boolean(), date(2006-01-02), \
@@ -100,6 +101,11 @@ impl Column {
         Ok(Self { name: name.to_owned(), kind })
     }
 
+    /// Whether each cell's text decides its type.
+    pub fn is_auto(&self) -> bool {
+        matches!(self.kind, Kind::Auto)
+    }
+
     /// Converts a cell of this column.
     ///
     /// # Errors
@@ -108,16 +114,12 @@ impl Column {
         let trimmed = text.trim();
         let not = |what: &str| format!("expected {what} in the column '{}'", self.name);
         let value = match &self.kind {
-            Kind::Auto => return Ok(number(trimmed).unwrap_or_else(|| text.into())),
+            Kind::Auto => return Ok(auto(text)),
             Kind::Text => return Ok(text.into()),
             Kind::Int32 => trimmed.parse().ok().map(Bson::Int32).ok_or("a 32-bit integer"),
             Kind::Int64 => trimmed.parse().ok().map(Bson::Int64).ok_or("a 64-bit integer"),
             Kind::Double => trimmed.parse().ok().map(Bson::Double).ok_or("a decimal number"),
-            Kind::Decimal => trimmed
-                .parse::<Decimal128>()
-                .ok()
-                .map(Bson::Decimal128)
-                .ok_or("a number with at most 34 digits"),
+            Kind::Decimal => decimal(trimmed).map(Bson::Decimal128).ok_or("a number with at most 34 digits"),
             Kind::Boolean => match trimmed.to_ascii_lowercase().as_str() {
                 "true" | "t" | "1" => Ok(true.into()),
                 "false" | "f" | "0" => Ok(false.into()),
@@ -163,13 +165,18 @@ fn base32(text: &str) -> Option<Vec<u8>> {
     (bits == 0 && count < 5).then_some(bytes)
 }
 
+/// A cell without a type: a number or a string.
+pub fn auto(text: &str) -> Bson {
+    number(text.trim()).unwrap_or_else(|| text.into())
+}
+
 /// Converts a cell to a number, if the number preserves its text. Leading zeros (postal codes), a leading plus (phone
 /// numbers) and too many digits stay strings.
 fn number(text: &str) -> Option<Bson> {
     let digits = text.strip_prefix('-').unwrap_or(text);
     let (whole, rest) =
         digits.split_at(digits.find(|letter: char| !letter.is_ascii_digit()).unwrap_or(digits.len()));
-    if whole.is_empty() || whole.len() > 1 && whole.starts_with('0') {
+    if whole.is_empty() && !rest.starts_with('.') || whole.len() > 1 && whole.starts_with('0') {
         return None;
     }
     if rest.is_empty() {
@@ -178,12 +185,19 @@ fn number(text: &str) -> Option<Bson> {
         let negative_zero = integer == 0 && text.starts_with('-');
         return (!negative_zero).then(|| i32::try_from(integer).map_or(Bson::Int64(integer), Bson::Int32));
     }
-    let significant =
-        digits.bytes().take_while(|byte| !matches!(byte, b'e' | b'E')).filter(u8::is_ascii_digit).count();
-    if significant > 17 {
-        return None;
-    }
-    text.parse().ok().filter(|number: &f64| number.is_finite()).map(Bson::Double)
+    let number: f64 = text.parse().ok().filter(|number: &f64| number.is_finite())?;
+    let written = significant(digits);
+    // 17 digits identify a double. Programs that print more print those of a double.
+    let is_whole =
+        written.len() <= 17 || significant(&format!("{:.*e}", written.len().min(800) - 1, number)) == written;
+    (is_whole && (number != 0.0 || written.is_empty())).then_some(Bson::Double(number))
+}
+
+/// The digits of a number, without zeros at both ends.
+fn significant(number: &str) -> String {
+    let digits: String =
+        number.chars().take_while(|c| !matches!(c, 'e' | 'E')).filter(char::is_ascii_digit).collect();
+    digits.trim_matches('0').to_owned()
 }
 
 /// Stores `value` under the dotted `name`. No column name is a prefix of another.
@@ -216,6 +230,10 @@ mod tests {
             ("1.50", Bson::Double(1.5)),
             ("0.5", Bson::Double(0.5)),
             ("1e3", Bson::Double(1000.0)),
+            (".5", Bson::Double(0.5)),
+            ("-.5", Bson::Double(-0.5)),
+            ("0.30000000000000004", Bson::Double(0.1 + 0.2)),
+            ("1.000000000000000056e-01", Bson::Double(0.1)),
         ] {
             assert_eq!(column.value(text), Ok(expected), "{text}");
         }
@@ -238,7 +256,8 @@ mod tests {
             "92233720368547758080",
             "0.12345678901234567890",
             "true",
-            ".5",
+            ".",
+            "1e-999",
         ] {
             assert_eq!(column.value(text), Ok(text.into()), "{text}");
         }
@@ -252,7 +271,7 @@ mod tests {
             ("a.b.int32()", "7", 7.into()),
             ("a.int64()", "7", 7_i64.into()),
             ("a.double()", "7", 7.0.into()),
-            ("a.decimal()", "1.50", "1.50".parse::<Decimal128>().unwrap().into()),
+            ("a.decimal()", "1.50", "1.50".parse::<bson::Decimal128>().unwrap().into()),
             ("a.boolean()", "TRUE", true.into()),
             ("a.date(02.01.2006)", "01.02.1970", DateTime::from_millis(31 * 86_400_000).into()),
             ("a.date()", "1970-01-01T00:00:01+0000", DateTime::from_millis(1000).into()),
@@ -267,6 +286,8 @@ mod tests {
             ("a.double()", "1,5", "a decimal number"),
             ("a.boolean()", "yes", "true or false"),
             ("a.int32()", "", "a 32-bit integer"),
+            ("a.decimal()", "", "a number"),
+            ("a.decimal()", "-", "a number"),
             ("a.date(2006-01-02)", "x", "expected a date like 2006-01-02, in the column 'a'"),
         ] {
             let error = read(column, text).unwrap_err();

@@ -1,6 +1,11 @@
 //! Generates the same ids each time a file is imported.
 //!
-//! Invariant: an id depends only on the document's content and its position in the file.
+//! ```text
+//! the first file of a collection   position (4), hash (8)
+//! later ones                       position (4), C0 FF, number of the file (2), hash (4)
+//! ```
+//!
+//! Invariant: an id depends only on the document's content, its position in the file, and the file's number.
 
 use bson::oid::ObjectId;
 use bson::{Bson, Document};
@@ -9,15 +14,28 @@ use sha2::{Digest, Sha256};
 /// Separates these hashes from all others.
 const DOMAIN: &[u8] = b"coffer import id v1";
 
+/// Marks the ids of later files.
+const LATER: [u8; 2] = [0xC0, 0xFF];
+
+/// Counts the files that were imported into a collection, from 0.
+pub type FileNumber = u16;
+
+/// Whether neither the document nor the user gives it an id.
+pub fn needs_derived_id(document: &Document, id_field: Option<&str>) -> bool {
+    id_field.is_none() && !document.contains_key("_id")
+}
+
 /// Gives `document`, at zero-based `position` in its file, an `_id` as its first field: its own, else the value of
-/// `id_field`, else a derived one.
+/// `id_field`, else one that is derived from its BSON, `bytes`.
 ///
 /// # Errors
-/// The document, and why the value of `id_field` cannot be an id.
+/// The document, and why it gets no id.
 pub fn with_id(
     mut document: Document,
-    position: u64,
     id_field: Option<&str>,
+    bytes: Option<&[u8]>,
+    position: u64,
+    file: FileNumber,
 ) -> Result<Document, (Document, String)> {
     let id = match (document.remove("_id"), id_field) {
         (Some(id), _) => Ok(id),
@@ -28,7 +46,9 @@ pub fn with_id(
             }
             Some(value) => Ok(value.clone()),
         },
-        (None, None) => derived(&document, position).map(Bson::from),
+        (None, None) => bytes
+            .map(|bytes| derive(bytes, position, file).into())
+            .ok_or("cannot be encoded as BSON".to_owned()),
     };
     let id = match id {
         Ok(id) => id,
@@ -40,26 +60,47 @@ pub fn with_id(
     Ok(with_id)
 }
 
-fn lookup<'d>(document: &'d Document, path: &str) -> Option<&'d Bson> {
+/// The value at a dotted path.
+pub fn lookup<'d>(document: &'d Document, path: &str) -> Option<&'d Bson> {
     match path.split_once('.') {
         None => document.get(path),
         Some((first, rest)) => lookup(document.get_document(first).ok()?, rest),
     }
 }
 
-/// Four bytes of the position, which keep the file's order, and eight bytes of a hash.
-fn derived(document: &Document, position: u64) -> Result<ObjectId, String> {
-    let bytes = document.to_vec().map_err(|error| format!("cannot be encoded as BSON: {error}"))?;
+/// The position comes first, which keeps the file's order.
+pub fn derive(bytes: &[u8], position: u64, file: FileNumber) -> ObjectId {
     let mut hash = Sha256::new();
     hash.update(DOMAIN);
     hash.update(position.to_be_bytes());
     hash.update(bytes);
     let hash = hash.finalize();
-    let mut id = [0; 12];
-    // Files with more than 2^32 documents lose the order, but ids stay unique.
-    id[..4].copy_from_slice(&position.to_be_bytes()[4..]);
+    let mut id = first_at(position).bytes();
     id[4..].copy_from_slice(&hash[..8]);
-    Ok(ObjectId::from_bytes(id))
+    if file > 0 {
+        id[4..6].copy_from_slice(&LATER);
+        id[6..8].copy_from_slice(&file.to_be_bytes());
+    }
+    ObjectId::from_bytes(id)
+}
+
+/// The lowest id of a position. Files with more than 2^32 documents lose the order, but ids stay unique.
+pub fn first_at(position: u64) -> ObjectId {
+    let mut id = [0; 12];
+    id[..4].copy_from_slice(&position.to_be_bytes()[4..]);
+    ObjectId::from_bytes(id)
+}
+
+/// The position in a derived id.
+pub fn position_of(id: ObjectId) -> u64 {
+    let [a, b, c, d, ..] = id.bytes();
+    u32::from_be_bytes([a, b, c, d]).into()
+}
+
+/// The file in a derived id. One in 65,536 ids of a first file looks like that of a later one, which leaves that number unused.
+pub fn file_of(id: ObjectId) -> FileNumber {
+    let id = id.bytes();
+    if id[4..6] == LATER { FileNumber::from_be_bytes([id[6], id[7]]) } else { 0 }
 }
 
 #[cfg(test)]
@@ -67,6 +108,15 @@ mod tests {
     use bson::doc;
 
     use super::*;
+
+    fn with_id(
+        document: Document,
+        position: u64,
+        id_field: Option<&str>,
+    ) -> Result<Document, (Document, String)> {
+        let bytes = document.to_vec().unwrap();
+        super::with_id(document, id_field, Some(&bytes), position, 0)
+    }
 
     #[test]
     fn a_document_keeps_its_own_id_and_it_comes_first() {

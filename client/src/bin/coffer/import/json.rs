@@ -151,6 +151,7 @@ mod tests {
             match entry {
                 Entry::Document(document) | Entry::Mended(document) => found.push(document),
                 Entry::Refused { why, .. } => refused.push(why),
+                Entry::Skipped | Entry::Note(_) => unreachable!("only tables have these"),
             }
             Ok(())
         };

@@ -25,10 +25,12 @@ const SHORT_OFFSET: &str = "[offset_hour sign:mandatory][offset_minute]";
 /// The parts of each syntax; a longer one precedes its prefixes.
 const GO: &[(&str, &str)] = &[
     ("2006", "[year]"),
-    ("January", "[month repr:long]"),
-    ("Jan", "[month repr:short]"),
-    ("Monday", "[weekday]"),
-    ("Mon", "[weekday repr:short]"),
+    ("January", "[month repr:long case_sensitive:false]"),
+    ("Jan", "[month repr:short case_sensitive:false]"),
+    ("Monday", "[weekday case_sensitive:false]"),
+    ("Mon", "[weekday repr:short case_sensitive:false]"),
+    // Other names of zones are ambiguous.
+    ("MST", "[first [UTC] [GMT] [Z]]"),
     ("Z07:00", "[first [Z] [[offset_hour sign:mandatory]:[offset_minute]]]"),
     ("Z0700", "[first [Z] [[offset_hour sign:mandatory][offset_minute]]]"),
     ("-07:00", OFFSET),
@@ -39,7 +41,7 @@ const GO: &[(&str, &str)] = &[
     ("04", "[minute]"),
     ("05", SECOND),
     ("06", "[year repr:last_two]"),
-    ("15", "[hour]"),
+    ("15", "[hour padding:none]"),
     ("PM", "[period case:upper]"),
     ("pm", "[period case:lower]"),
     ("_2", "[day padding:space]"),
@@ -52,12 +54,12 @@ const GO: &[(&str, &str)] = &[
 const SQL_SERVER: &[(&str, &str)] = &[
     ("yyyy", "[year]"),
     ("yy", "[year repr:last_two]"),
-    ("MMMM", "[month repr:long]"),
-    ("MMM", "[month repr:short]"),
+    ("MMMM", "[month repr:long case_sensitive:false]"),
+    ("MMM", "[month repr:short case_sensitive:false]"),
     ("MM", "[month]"),
     ("M", "[month padding:none]"),
-    ("dddd", "[weekday]"),
-    ("ddd", "[weekday repr:short]"),
+    ("dddd", "[weekday case_sensitive:false]"),
+    ("ddd", "[weekday repr:short case_sensitive:false]"),
     ("dd", "[day]"),
     ("d", "[day padding:none]"),
     ("HH", "[hour]"),
@@ -199,6 +201,9 @@ mod tests {
             ),
             (Dialect::SqlServer, "d.M.yy", "29.2.24", day),
             (Dialect::Oracle, "DD-MON-YYYY HH24:MI", "29-FEB-2024 13:14", "2024-02-29T13:14:00Z"),
+            (Dialect::Go, "02-Jan-2006", "29-FEB-2024", day),
+            (Dialect::Go, "2006-01-02 15:04 MST", "2024-02-29 3:14 UTC", "2024-02-29T03:14:00Z"),
+            (Dialect::Go, "200601021504", "202402290314", "2024-02-29T03:14:00Z"),
             (Dialect::Go, "06-01-02", "69-01-01", "1969-01-01T00:00:00Z"),
         ] {
             let found = Layout::new(layout, dialect).unwrap().parse(text);

@@ -1,12 +1,17 @@
-//! The parts of `coffer import`: reading files, deriving ids, showing progress.
+//! The parts of `coffer import`: reading files, deriving ids, writing, showing progress.
 
+pub mod batch;
 pub mod column;
+pub mod earlier;
+mod header;
 pub mod ids;
+mod insert;
 pub mod json;
 pub mod layout;
+mod modes;
 pub mod pointer;
 pub mod progress;
-pub mod quotes;
 pub mod reader;
+mod records;
 pub mod table;
 pub mod tally;

@@ -5,10 +5,12 @@ use std::io::{self, Read};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use bson::Document;
 use encoding_rs::Encoding;
 use tokio::sync::mpsc;
+use tokio::time::timeout;
 
 use super::{json, table};
 use crate::failure::Failure;
@@ -20,6 +22,10 @@ const READ_AHEAD: usize = 4;
 /// Limits of a group: documents, and bytes of text, unless a single document is larger.
 const GROUP_DOCUMENTS: usize = 1000;
 const GROUP_BYTES: u64 = 1024 * 1024;
+
+/// Limits of the first entries: bytes of the file, and the wait for more from a pipe.
+const HEAD_BYTES: u64 = 32 << 20;
+const HEAD_PATIENCE: Duration = Duration::from_secs(1);
 
 /// One entry of a file, in order.
 #[derive(Clone, Debug, PartialEq)]
@@ -35,9 +41,21 @@ pub enum Entry {
         /// Its text.
         text: String,
     },
+    /// A row that is left out on request.
+    Skipped,
+    /// Something that the user should know. It has no position.
+    Note(String),
 }
 
 impl Entry {
+    /// Its document, if it is one.
+    pub fn document(&self) -> Option<&Document> {
+        match self {
+            Self::Document(document) | Self::Mended(document) => Some(document),
+            Self::Refused { .. } | Self::Skipped | Self::Note(_) => None,
+        }
+    }
+
     /// An invalid entry.
     pub fn refused(text: &str, why: impl Into<String>) -> Self {
         Self::Refused { why: why.into(), text: text.to_owned() }
@@ -115,6 +133,24 @@ impl Reader {
             }
         });
         Ok(Self { groups, size, read })
+    }
+
+    /// The first `count` entries or more, and the error that ends the file among them. There are fewer if they are large,
+    /// or come slowly.
+    pub async fn head(&mut self, count: usize) -> (Vec<Entry>, Option<String>) {
+        let mut entries = Vec::new();
+        let mut next = self.groups.recv().await;
+        while let Some(group) = next.take() {
+            match group {
+                Ok(more) => entries.extend(more),
+                Err(error) => return (entries, Some(error)),
+            }
+            if entries.len() < count && self.bytes_read() < HEAD_BYTES {
+                let patience = if self.size.is_some() { Duration::MAX } else { HEAD_PATIENCE };
+                next = timeout(patience, self.groups.recv()).await.ok().flatten();
+            }
+        }
+        (entries, None)
     }
 
     /// Bytes read so far.

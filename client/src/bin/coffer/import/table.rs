@@ -2,19 +2,20 @@
 //!
 //! Invariant: each row is a document or is refused; empty rows are skipped.
 
-use std::io::{self, BufRead, BufReader, Read};
+use std::io::Read;
 
-use bson::Document;
-use csv::{ErrorKind, ReaderBuilder, StringRecord, Trim};
+use bson::{Bson, Document};
 use serde_json::{Value, json};
 
-use super::column::{Column, put};
-use super::quotes::Quotes;
+use super::column::{Column, auto, put};
+use super::header;
 use super::reader::{Entry, Take};
+use super::records::Records;
+use crate::args::ParseGrace;
 use crate::table::counted;
 
-/// Longest first line, from which the separator is detected.
-const MAX_FIRST_LINE: u64 = 1024 * 1024;
+/// The field of a first column without a name, in which pandas and R write the labels of rows.
+const ROW_LABELS: &str = "index";
 
 /// The format of a table.
 #[derive(Clone, Debug, Default)]
@@ -27,6 +28,8 @@ pub struct TableForm {
     pub typed: bool,
     /// Whether the fields of empty cells are omitted.
     pub ignore_blanks: bool,
+    /// What happens to a cell that doesn't have its type; `None`: its row is refused.
+    pub grace: Option<ParseGrace>,
 }
 
 /// Reads the rows.
@@ -34,61 +37,105 @@ pub struct TableForm {
 /// # Errors
 /// If the header is invalid, or the text is truncated.
 pub fn read(source: impl Read, form: &TableForm, take: Take<'_>) -> Result<(), String> {
-    let mut source = BufReader::with_capacity(64 * 1024, source);
-    let mut first = first_line(&mut source)?;
-    // A line that tells Excel the separator.
-    let told = first.trim_ascii().strip_prefix(b"sep=").and_then(|rest| rest.first().copied());
-    if told.is_some() {
-        first = first_line(&mut source)?;
+    let mut records = Records::new(source);
+    let comments = header::prepare(&mut records, form.delimiter, form.names.is_none())?;
+    if comments > 0 {
+        take(Entry::Note(format!("skipped {} before the header", counted(comments as u64, "comment line"))))?;
     }
-    let in_header = form.names.is_none();
-    let delimiter =
-        form.delimiter.or(told).unwrap_or_else(|| if in_header { most_frequent(&first) } else { b',' });
-    // Spaces after the separators are not part of the values if the header has them.
-    let padded = in_header && is_padded(&first, delimiter);
-    let (source, unclosed) = Quotes::new(io::Cursor::new(first).chain(source), delimiter);
-    let mut reader = ReaderBuilder::new()
-        .delimiter(delimiter)
-        .has_headers(false)
-        .flexible(true)
-        .trim(if padded { Trim::All } else { Trim::None })
-        .from_reader(source);
-    let mut row = StringRecord::new();
-    let names: Vec<String> = match &form.names {
+    let mut names: Vec<String> = match &form.names {
         Some(names) => names.clone(),
-        None => {
-            if !next(&mut reader, &mut row)? {
-                return Ok(());
-            }
-            row.iter().map(|name| name.trim().to_owned()).collect()
-        }
+        None => match records.next()? {
+            None => return Ok(()),
+            Some(header) => match header.fault {
+                Some(fault) => return Err(format!("line {}: {fault}", header.line)),
+                None => header.cells.iter().map(|name| name.trim().to_owned()).collect(),
+            },
+        },
     };
-    let columns = columns(&names, form.typed)?;
-    while next(&mut reader, &mut row)? {
-        if let Some(quote) = unclosed.get().filter(|quote| quote.byte < reader.position().byte()) {
-            let line = quote.line + u64::from(told.is_some());
-            return Err(format!("unclosed quote in line {line}"));
+    let mut columns = columns(&names, form.typed)?;
+    let is_taken = columns.iter().flatten().any(|column| column.name.split('.').next() == Some(ROW_LABELS));
+    let mut may_have_labels = columns[0].is_none() && !is_taken;
+    let mut mixtures = vec![Mixture::default(); columns.len()];
+    while let Some(row) = records.next()? {
+        if row.cells.iter().all(|cell| cell.trim().is_empty()) {
+            continue;
         }
-        if row.iter().any(|cell| !cell.trim().is_empty()) {
-            let line = row.position().map_or(0, csv::Position::line) + u64::from(told.is_some());
-            take(match document(&row, &columns, form.ignore_blanks) {
-                Ok(document) => Entry::Document(document),
-                Err(why) => Entry::refused(&as_json(&row, &names), format!("line {line}: {why}")),
-            })?;
+        if may_have_labels && !row.cells[0].trim().is_empty() {
+            (names[0], columns[0], may_have_labels) =
+                (ROW_LABELS.to_owned(), Some(Column::new(ROW_LABELS, false)?), false);
+            take(Entry::Note(format!("the first column has no name: it is stored as '{ROW_LABELS}'")))?;
+        }
+        let refused =
+            |why: &str| Entry::refused(&as_json(&row.cells, &names), format!("line {}: {why}", row.line));
+        let values = match row.fault {
+            Some(fault) => Err(Unfit::Row(fault.to_owned())),
+            None => document(&row.cells, &columns, form, &mut mixtures),
+        };
+        take(match (values, form.grace) {
+            (Ok(document), _) => Entry::Document(document),
+            (Err(Unfit::Cell(_)), Some(ParseGrace::SkipRow)) => Entry::Skipped,
+            (Err(Unfit::Cell(why)), Some(ParseGrace::Stop)) => {
+                return Err(format!("line {}: {why}", row.line));
+            }
+            (Err(Unfit::Cell(why) | Unfit::Row(why)), _) => refused(&why),
+        })?;
+    }
+    let has_commas = mixtures.iter().any(|mixture| mixture.has_decimal_comma);
+    for (name, mixture) in names.iter().zip(mixtures) {
+        if mixture.has_exponent && mixture.has_text {
+            take(Entry::Note(format!(
+                "the column '{name}' has text, and cells like 12E3 that became numbers: if they are codes, import it \
+                 again with --columns-have-types and the type string()"
+            )))?;
+        }
+        if mixture.has_three_decimals && has_commas {
+            take(Entry::Note(format!(
+                "the table has numbers like 0,25, but in the column '{name}' cells like 1.200 became 1.2: if the \
+                 point separates thousands, save the table without that separator and import it again with --drop"
+            )))?;
         }
     }
     Ok(())
 }
 
-/// Reads the next row.
-fn next(reader: &mut csv::Reader<impl Read>, row: &mut StringRecord) -> Result<bool, String> {
-    reader.read_record(row).map_err(|error| match error.kind() {
-        ErrorKind::Utf8 { pos, .. } => format!(
-            "line {} is not UTF-8: specify the encoding of the file, such as --encoding windows-1252",
-            pos.as_ref().map_or(0, csv::Position::line)
-        ),
-        _ => error.to_string(),
-    })
+/// Why a row is no document.
+enum Unfit {
+    /// A cell doesn't have the type of its column.
+    Cell(String),
+    Row(String),
+}
+
+/// What the cells of a column without a type have become.
+#[derive(Clone, Copy, Default)]
+struct Mixture {
+    /// A number that was written with a letter and without a point.
+    has_exponent: bool,
+    has_text: bool,
+    /// A number whose point may separate thousands.
+    has_three_decimals: bool,
+    /// Text like `0,25`, whose comma can't.
+    has_decimal_comma: bool,
+}
+
+impl Mixture {
+    fn note(&mut self, cell: &str, value: &Bson) {
+        let is_digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
+        let digits_after = |mark| {
+            let (whole, rest) = cell.trim().trim_start_matches('-').split_once(mark)?;
+            (is_digits(whole) && is_digits(rest)).then_some(rest.len())
+        };
+        match value {
+            Bson::Double(_) => {
+                self.has_exponent |= cell.trim().bytes().all(|byte| byte.is_ascii_alphanumeric());
+                self.has_three_decimals |= digits_after('.') == Some(3);
+            }
+            Bson::String(text) => {
+                self.has_text |= !text.trim().is_empty();
+                self.has_decimal_comma |= digits_after(',').is_some_and(|digits| digits != 3);
+            }
+            _ => {}
+        }
+    }
 }
 
 /// The columns; `None` for those without a name.
@@ -117,65 +164,52 @@ fn columns(names: &[String], typed: bool) -> Result<Vec<Option<Column>>, String>
     Ok(columns)
 }
 
-fn document(row: &StringRecord, columns: &[Option<Column>], ignore_blanks: bool) -> Result<Document, String> {
+fn document(
+    row: &[String],
+    columns: &[Option<Column>],
+    form: &TableForm,
+    mixtures: &mut [Mixture],
+) -> Result<Document, Unfit> {
     // Spreadsheets add empty columns at the end.
-    let cells =
-        row.iter().enumerate().filter(|(_, cell)| !cell.trim().is_empty()).last().map_or(0, |(at, _)| at + 1);
+    let cells = row.iter().rposition(|cell| !cell.trim().is_empty()).map_or(0, |at| at + 1);
     let named = columns.iter().rposition(Option::is_some).map_or(0, |last| last + 1);
     if cells > columns.len() || row.len() < named {
-        return Err(format!(
+        return Err(Unfit::Row(format!(
             "found {} for {}",
             counted(row.len() as u64, "value"),
             counted(named as u64, "column")
-        ));
+        )));
     }
     let mut document = Document::new();
     for (at, (cell, column)) in row.iter().zip(columns).enumerate() {
         match column {
-            Some(_) if ignore_blanks && cell.is_empty() => {}
-            Some(column) => put(&mut document, &column.name, column.value(cell)?),
+            Some(_) if form.ignore_blanks && cell.is_empty() => {}
+            Some(column) => {
+                let value = match (column.value(cell), form.grace) {
+                    (Ok(value), _) => value,
+                    (Err(_), Some(ParseGrace::AutoCast)) => auto(cell),
+                    (Err(_), Some(ParseGrace::SkipField)) => continue,
+                    (Err(why), _) => return Err(Unfit::Cell(why)),
+                };
+                if column.is_auto() {
+                    mixtures[at].note(cell, &value);
+                }
+                put(&mut document, &column.name, value);
+            }
             None if cell.trim().is_empty() => {}
-            None => return Err(format!("column {} has no name in the header", at + 1)),
+            None => return Err(Unfit::Row(format!("column {} has no name in the header", at + 1))),
         }
     }
     Ok(document)
 }
 
 /// A refused row as strings.
-fn as_json(row: &StringRecord, names: &[String]) -> String {
+fn as_json(row: &[String], names: &[String]) -> String {
     let name = |at: usize| names.get(at).filter(|name| !name.is_empty()).cloned();
     let cells = row.iter().enumerate();
     let cells =
         cells.map(|(at, cell)| (name(at).unwrap_or_else(|| format!("column {}", at + 1)), json!(cell)));
     Value::Object(cells.collect()).to_string()
-}
-
-/// The first line, including its end.
-fn first_line(source: &mut impl BufRead) -> Result<Vec<u8>, String> {
-    let mut line = Vec::new();
-    source.take(MAX_FIRST_LINE).read_until(b'\n', &mut line).map_err(|error| error.to_string())?;
-    Ok(line)
-}
-
-/// The most frequent separator of a header: comma, semicolon or tab.
-fn most_frequent(header: &[u8]) -> u8 {
-    let line = header.split(|byte| matches!(byte, b'\r' | b'\n')).next().unwrap_or_default();
-    let mut quoted = false;
-    let mut counts = [(b',', 0), (b';', 0), (b'\t', 0)];
-    for byte in line {
-        quoted ^= *byte == b'"';
-        if !quoted && let Some((_, count)) = counts.iter_mut().find(|(delimiter, _)| delimiter == byte) {
-            *count += 1;
-        }
-    }
-    // The first of several maxima.
-    counts.into_iter().rev().max_by_key(|(_, count)| *count).map_or(b',', |(delimiter, _)| delimiter)
-}
-
-fn is_padded(header: &[u8], delimiter: u8) -> bool {
-    let line = header.split(|byte| matches!(byte, b'\r' | b'\n')).next().unwrap_or_default();
-    let mut names = line.split(|byte| *byte == delimiter).skip(1).peekable();
-    names.peek().is_some() && names.all(|name| name.first() == Some(&b' '))
 }
 
 #[cfg(test)]
@@ -189,7 +223,8 @@ mod tests {
         let mut take = |entry| {
             match entry {
                 Entry::Document(document) | Entry::Mended(document) => found.push(document),
-                Entry::Refused { why, .. } => refused.push(why),
+                Entry::Refused { why, .. } | Entry::Note(why) => refused.push(why),
+                Entry::Skipped => refused.push("skipped".to_owned()),
             }
             Ok(())
         };
@@ -265,5 +300,49 @@ mod tests {
             let error = read_all(text, &TableForm::default()).unwrap_err();
             assert!(error.contains(why), "{text}: {error}");
         }
+    }
+
+    #[test]
+    fn what_is_guessed_about_a_table_is_said() {
+        let ada = || doc! { "id": 1, "name": "Ada" };
+        for (text, document, note) in [
+            ("id|name\n1|Ada\n", ada(), None),
+            ("id, name\n1, \"Ada\"\n", ada(), None),
+            (
+                "# From: till 3\n\n# Rows; all, of, them\nid,name\n1,Ada\n",
+                ada(),
+                Some("skipped 2 comment lines"),
+            ),
+            (
+                "# From: till 3\n#,name\n1,Ada\n",
+                doc! { "#": 1, "name": "Ada" },
+                Some("skipped 1 comment line"),
+            ),
+            ("#,name\n#1,Ada\n", doc! { "#": "#1", "name": "Ada" }, None),
+            (",name\n0,Ada\n", doc! { "index": 0, "name": "Ada" }, Some("stored as 'index'")),
+            (",name\n,Ada\n", doc! { "name": "Ada" }, None),
+            ("code\n7E2\n7A2\n", doc! { "code": 700.0 }, Some("the column 'code' has text")),
+            ("n;m\n1.200;0,5\n", doc! { "n": 1.2, "m": "0,5" }, Some("in the column 'n' cells like 1.200")),
+            ("n;m\n1.200;1,500\n", doc! { "n": 1.2, "m": "1,500" }, None),
+        ] {
+            let (found, said) = read_all(text, &TableForm::default()).unwrap();
+            assert_eq!(found[0], document, "{text}");
+            assert!(
+                said.len() == usize::from(note.is_some()) && note.is_none_or(|note| said[0].contains(note)),
+                "{said:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_cell_of_another_type_gets_the_grace_that_was_asked_for() {
+        let read = |grace| {
+            let form = TableForm { typed: true, grace: Some(grace), ..TableForm::default() };
+            read_all("a.int32(),b.string()\n1.5,y\n", &form)
+        };
+        assert_eq!(read(ParseGrace::AutoCast), Ok((vec![doc! { "a": 1.5, "b": "y" }], vec![])));
+        assert_eq!(read(ParseGrace::SkipField), Ok((vec![doc! { "b": "y" }], vec![])));
+        assert_eq!(read(ParseGrace::SkipRow), Ok((vec![], vec!["skipped".to_owned()])));
+        assert!(read(ParseGrace::Stop).unwrap_err().starts_with("line 2: expected a 32-bit integer"));
     }
 }

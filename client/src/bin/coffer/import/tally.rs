@@ -17,6 +17,14 @@ pub struct Tally {
     pub inserted: u64,
     /// Already in the collection with the same content.
     pub already_there: u64,
+    /// Existing documents that were changed.
+    pub modified: u64,
+    /// Existing documents that were deleted.
+    pub deleted: u64,
+    /// Left out on request, or without a match to delete.
+    pub skipped: u64,
+    /// What the user should know of the file.
+    pub notes: Vec<String>,
     /// Refused.
     pub refused: u64,
     /// Documents in which U+FFFD replaced half a surrogate pair.
@@ -53,7 +61,7 @@ impl Tally {
 
     /// All processed documents.
     pub fn done(&self) -> u64 {
-        self.inserted + self.already_there + self.refused
+        self.inserted + self.already_there + self.modified + self.deleted + self.skipped + self.refused
     }
 
     /// Counts the document at `position`, with the text `text`, as refused.
