@@ -51,7 +51,7 @@ pub use engine::{
     ADMIN, AggregateQuery, BuildProgress, Cancel, CollectionHash, CollectionStats, CollectionSummary, Cursor,
     DatabaseLoader, DatabaseStats, DatabaseSummary, Engine, FindQuery, IndexStats, IndexSummary, LogHold,
     Operation, Restoration, StateHash, SystemKind, SystemRecord, TEMPORARY_PREFIX, TtlIndex,
-    UNACCEPTED_RESTORE, Verbosity, check_delete, check_update,
+    UNACCEPTED_RESTORE, Verbosity, check_delete, check_update, check_update_and_insert,
 };
 pub use error::StorageError;
 pub use log::{LogStore, PeerMemory, went_back};

@@ -59,6 +59,8 @@ pub struct Call {
     write_concern: WriteConcern,
     /// Whether a write was begun.
     writes: AtomicBool,
+    /// Whether one has succeeded.
+    has_effect: AtomicBool,
     /// Who has sent it, as far as cursors are concerned.
     pub client: Client,
     /// How long it is.
@@ -125,6 +127,7 @@ impl Call {
             consistency,
             write_concern,
             writes,
+            has_effect: AtomicBool::new(false),
             client,
             command_bytes,
         })
@@ -181,7 +184,14 @@ impl Call {
         F: Future<Output = Result<T, ServiceError>> + Send + 'static,
     {
         self.writes.store(true, Ordering::Relaxed);
-        write::begin(&self.context, self.deadline, self.token.clone(), bytes, run).await
+        let result = write::begin(&self.context, self.deadline, self.token.clone(), bytes, run).await?;
+        self.has_effect.store(true, Ordering::Relaxed);
+        Ok(result)
+    }
+
+    /// An error of this command. After a write, it can't be one that says that nothing was done.
+    pub fn failed(&self, error: ServiceError) -> ServiceError {
+        if self.has_effect.load(Ordering::Relaxed) { error.after_effect() } else { error }
     }
 
     /// Whether a write was begun, which can't be interrupted.

@@ -106,7 +106,7 @@ async fn run_listed(
     listed.succeeded = result.is_ok();
     histogram!(COMMAND_SECONDS, "command" => call.name)
         .record(listed.command.started.elapsed().as_secs_f64());
-    result
+    result.map_err(|error| call.failed(error))
 }
 
 /// Frameworks work without transactions if they get code 20, or find the sentence of a standalone MongoDB server. It

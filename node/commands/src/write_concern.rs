@@ -1,6 +1,7 @@
 //! `writeConcern`: the number of members that must have a write before it is acknowledged.
 //!
 //! Every write is on stable storage on a majority before it is acknowledged, so only greater numbers require waiting.
+//! Those wait until the members have also applied it, since applications use them to read it from a follower.
 //! If a write concern isn't satisfied, the reply contains MongoDB's `writeConcernError`, but the write stays. After a
 //! change of leader, a retryable write also gets the label by which drivers retry it, to wait at the new leader.
 //! Source: "Write Concern" in MongoDB's manual, and the drivers' specifications "Read and Write Concern" and "Retryable
@@ -11,11 +12,14 @@ use std::time::Duration;
 use bson::raw::{RawBsonRef, cstr};
 use bson::{Document, RawDocumentBuf, doc};
 use coffer_document::DocumentError;
-use coffer_replica::{Deadline, Refusal, ServiceError, leads};
+use coffer_replica::{Deadline, Member, PeerCall, PeerCallError, Refusal, ServiceError, leads};
 use coffer_storage::raft::{Raft, TypeConfig};
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
 use openraft::RaftMetrics;
 use openraft::async_runtime::watch::WatchReceiver;
-use tokio::time::timeout_at;
+use tokio::time::{sleep, timeout_at};
+use tonic::Code;
 
 use crate::arguments::{Arguments, whole};
 use crate::context::Context;
@@ -23,6 +27,9 @@ use crate::reply::Reply;
 
 /// The maximum number of members, as in MongoDB.
 const MOST: i64 = 50;
+
+/// The pause before a member is asked again whether it has applied a write.
+const PAUSE: Duration = Duration::from_millis(100);
 
 /// The write concern of a command.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -111,7 +118,7 @@ impl WriteConcern {
                 } else {
                     *serving.engine.applied_index().borrow()
                 };
-                self.unmet(&serving.raft, last, deadline).await
+                self.unmet(&context.member, &serving.raft, last, deadline).await
             }
         };
         match unmet {
@@ -120,7 +127,7 @@ impl WriteConcern {
         }
     }
 
-    async fn unmet(&self, raft: &Raft, index: u64, deadline: &Deadline) -> Option<Unmet> {
+    async fn unmet(&self, member: &Member, raft: &Raft, index: u64, deadline: &Deadline) -> Option<Unmet> {
         let (ends_at, over) = match self.limit.filter(|limit| *limit < deadline.left()) {
             Some(limit) => (deadline.within(limit).at(), Unmet::TimedOut),
             None => (deadline.at(), Unmet::Deadline),
@@ -135,7 +142,17 @@ impl WriteConcern {
                 return Some(Unmet::SteppedDown);
             }
             if holders(&now, index) >= self.members {
-                return None;
+                let voters: Vec<u64> = now.membership_config.voter_ids().collect();
+                if self.members <= voters.len() / 2 + 1 {
+                    return None;
+                }
+                let others = voters.into_iter().filter(|id| *id != now.id);
+                let applying: FuturesUnordered<_> = others.map(|id| applied_at(member, id, index)).collect();
+                let applied = timeout_at(ends_at, applying.take(self.members - 1).count());
+                return match member.draining().run_until_cancelled(applied).await {
+                    Some(applied) => applied.err().map(|_| over),
+                    None => Some(Unmet::SteppedDown),
+                };
             }
             match timeout_at(ends_at, metrics.changed()).await {
                 Ok(Ok(())) => {}
@@ -168,6 +185,25 @@ impl WriteConcern {
             info.insert("wtimeout", true);
         }
         doc! { "code": code, "codeName": name, "errmsg": message, "errInfo": info }
+    }
+}
+
+/// Returns when `peer` has applied the entry at `index`, which it holds.
+async fn applied_at(member: &Member, peer: u64, index: u64) {
+    loop {
+        let ask = async {
+            PeerCall::new(member, peer, member.limits().default_deadline)?.await_applied(index).await
+        };
+        match ask.await {
+            Ok(()) => return,
+            // A version without the call refuses it in one of these ways, and promises only to hold the entry.
+            Err(PeerCallError::Refused(status))
+                if matches!(status.code(), Code::Unimplemented | Code::PermissionDenied) =>
+            {
+                return;
+            }
+            Err(_) => sleep(PAUSE).await,
+        }
     }
 }
 

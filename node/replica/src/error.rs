@@ -117,6 +117,24 @@ impl ServiceError {
         Self::Internal
     }
 
+    /// This error for a call that has had an effect: none that tells a client that it may simply repeat the call.
+    #[must_use]
+    pub fn after_effect(self) -> Self {
+        match self {
+            Self::NotLeader(hint) => Self::OutcomeUnknown(Uncertainty::Interrupted(hint)),
+            Self::NotServing(_) | Self::ReadNotConfirmed(_) => {
+                Self::OutcomeUnknown(Uncertainty::Interrupted(LeaderHint::default()))
+            }
+            Self::Deadline(_) => Self::OutcomeUnknown(Uncertainty::Deadline),
+            Self::Overloaded { queue, .. } => {
+                let message =
+                    format!("the write took effect, at least partly, before there were too many {queue}");
+                Refusal::named(96, "OperationFailed", message).into()
+            }
+            other => other,
+        }
+    }
+
     /// A result of storage: the caller's fault, or this member's.
     pub fn from_storage(what: &'static str, error: &StorageError) -> Self {
         if let StorageError::DatabaseNotFound(_) = error {

@@ -40,7 +40,7 @@ pub struct Gate {
 #[derive(Debug)]
 pub struct Place {
     _place: OwnedSemaphorePermit,
-    _line: OwnedSemaphorePermit,
+    _line: Option<OwnedSemaphorePermit>,
     _bytes: Option<OwnedSemaphorePermit>,
 }
 
@@ -80,11 +80,23 @@ impl Gate {
         };
         // No timer if a place is free. It overtakes nobody: tokio gives free places to those who wait.
         if let Ok(place) = self.places.clone().try_acquire_owned() {
-            return Ok(Place { _place: place, _line: line, _bytes: bytes });
+            return Ok(Place { _place: place, _line: Some(line), _bytes: bytes });
         }
         match timeout_at(deadline.at(), self.places.clone().acquire_owned()).await {
-            Ok(Ok(place)) => Ok(Place { _place: place, _line: line, _bytes: bytes }),
+            Ok(Ok(place)) => Ok(Place { _place: place, _line: Some(line), _bytes: bytes }),
             Ok(Err(_)) | Err(_) => Err(self.refuse()),
+        }
+    }
+
+    /// Waits for a place for more work of a call that must not be refused any more, even if the line is full. Another
+    /// gate limits the number of such calls.
+    ///
+    /// # Errors
+    /// The deadline passed.
+    pub async fn reenter(&self, deadline: &Deadline) -> Result<Place, ServiceError> {
+        match timeout_at(deadline.at(), self.places.clone().acquire_owned()).await {
+            Ok(Ok(place)) => Ok(Place { _place: place, _line: None, _bytes: None }),
+            Ok(Err(_)) | Err(_) => Err(ServiceError::Deadline("this member had room to continue")),
         }
     }
 
@@ -95,7 +107,7 @@ impl Gate {
     pub fn try_enter(&self) -> Result<Place, ServiceError> {
         let line = self.line.clone().try_acquire_owned().map_err(|_| self.refuse())?;
         let place = self.places.clone().try_acquire_owned().map_err(|_| self.refuse())?;
-        Ok(Place { _place: place, _line: line, _bytes: None })
+        Ok(Place { _place: place, _line: Some(line), _bytes: None })
     }
 
     /// How many calls have a place.

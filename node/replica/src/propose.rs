@@ -2,6 +2,7 @@
 
 use std::future::Future;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use coffer_document::DocumentError;
@@ -39,15 +40,29 @@ pub struct Proposer {
     seed: u64,
     /// The term outside of which nothing is proposed.
     term: Option<u64>,
-    /// Whether a command of this call has taken effect, so that an error can't say that nothing was done.
-    begun: bool,
+    begun: Begun,
+}
+
+/// Whether a command of a call has taken effect, so that an error can't say that nothing was done. Clones share it.
+#[derive(Clone, Default)]
+pub struct Begun(Arc<AtomicBool>);
+
+impl Begun {
+    /// `error`, as it is true now.
+    pub fn adjust(&self, error: ServiceError) -> ServiceError {
+        if self.0.load(Ordering::Relaxed) { error.after_effect() } else { error }
+    }
+
+    fn set(&self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
 }
 
 impl Proposer {
     /// The commands of a call.
     pub fn new(serving: Arc<Serving>, deadline: Deadline, token: Option<RetryToken>) -> Self {
         let (now_ms, seed) = (now_ms(), rand::random());
-        Self { serving, deadline, token, part: 0, now_ms, seed, term: None, begun: false }
+        Self { serving, deadline, token, part: 0, now_ms, seed, term: None, begun: Begun::default() }
     }
 
     /// The time that all commands of the call carry, milliseconds since 1970.
@@ -72,7 +87,7 @@ impl Proposer {
         warned(&result);
         if !database_is_gone(&result) {
             self.part += 1;
-            self.begun = true;
+            self.begun.set();
         }
         Ok(result)
     }
@@ -92,7 +107,7 @@ impl Proposer {
             let submitted = self.submit(action, ordered && place > 0).await;
             answers.push(submitted.map_err(|error| self.after_begin(error))?);
             self.part += 1;
-            self.begun = true;
+            self.begun.set();
         }
         let mut results = Vec::with_capacity(answers.len());
         for answer in answers {
@@ -200,12 +215,12 @@ impl Proposer {
 
     /// "Nothing was done" is no longer true after the first part.
     pub fn after_begin(&self, error: ServiceError) -> ServiceError {
-        match error {
-            ServiceError::NotLeader(hint) if self.begun => interrupted(hint),
-            ServiceError::ReadNotConfirmed(_) if self.begun => interrupted(LeaderHint::default()),
-            ServiceError::Deadline(_) if self.begun => ServiceError::OutcomeUnknown(Uncertainty::Deadline),
-            other => other,
-        }
+        self.begun.adjust(error)
+    }
+
+    /// The same, for errors that don't come from proposing.
+    pub fn begun(&self) -> Begun {
+        self.begun.clone()
     }
 }
 

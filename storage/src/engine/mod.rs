@@ -25,7 +25,7 @@ mod system_kind;
 mod system_record;
 
 pub(crate) use apply::Committed;
-pub use apply::{check_delete, check_update};
+pub use apply::{check_delete, check_update, check_update_and_insert};
 pub use cancel::Cancel;
 pub use database_slot::{DatabaseSlot, LatePin};
 pub use databases::{ADMIN, Databases};

@@ -54,9 +54,11 @@ pub(super) async fn run(
         if next.is_empty() {
             return Ok(applied_index);
         }
-        let by_id = stage.on == ["_id"];
-        let new = if by_id { next.clone() } else { insertable(stage, &next, takes_null)? };
-        let batch = InsertBatch::prepare(new, 0, &IdSource::Fresh, true);
+        if stage.on != ["_id"] {
+            // Rejected even if there is no document yet.
+            next.iter().try_for_each(|row| same(stage, &decode_document(row)?, takes_null).map(drop))?;
+        }
+        let batch = InsertBatch::prepare(next.clone(), 0, &IdSource::Fresh, true);
         if let Some((_, refusal)) = batch.refused.into_iter().next() {
             return Err(refusal.within("$merge").into());
         }
@@ -69,7 +71,7 @@ pub(super) async fn run(
                 database_id: write.database_or_new(&target.database).await?.0,
                 collection: target.collection.clone(),
                 documents: batch.documents.clone(),
-                ordered: stage.when_matched == WhenMatched::Fail,
+                ordered: false,
                 bypass_validation,
                 ids_ms: 0,
             };
@@ -145,45 +147,6 @@ fn check_matched(
             let message = "$merge could not find a matching document in the target collection for at least one document in \
                            the source collection";
             Err(Refusal::named(13113, "MergeStageNoMatchingDocument", message))
-        }
-    }
-}
-
-/// The rows as inserted if there is no document. With the modes that keep existing fields, a missing `on` field becomes
-/// null, as in an upsert with a null filter.
-fn insertable(stage: &MergeStage, rows: &[Bytes], takes_null: bool) -> Result<Vec<Bytes>, ServiceError> {
-    let keeps_fields = matches!(stage.when_matched, WhenMatched::Merge | WhenMatched::KeepExisting);
-    let insertable = |bytes: &Bytes| {
-        let mut row = decode_document(bytes)?;
-        // Rejected even if there is no document yet.
-        same(stage, &row, takes_null)?;
-        let is_lacking =
-            |field: &&String| *field != "_id" && !row.contains_key(field.split('.').next().unwrap_or(field));
-        let lacking: Vec<&String> = stage.on.iter().filter(is_lacking).collect();
-        if lacking.is_empty() || !keeps_fields {
-            return Ok(bytes.clone());
-        }
-        let mut document = Document::new();
-        if let Some(id) = row.remove("_id") {
-            document.insert("_id", id);
-        }
-        lacking.into_iter().for_each(|field| insert_null(&mut document, field));
-        document.extend(row);
-        encode(&document)
-    };
-    rows.iter().map(insertable).collect()
-}
-
-fn insert_null(document: &mut Document, path: &str) {
-    match path.split_once('.') {
-        None => {
-            document.insert(path, Bson::Null);
-        }
-        Some((first, rest)) => {
-            if let Bson::Document(inner) = document.entry(first.to_owned()).or_insert_with(|| doc! {}.into())
-            {
-                insert_null(inner, rest);
-            }
         }
     }
 }

@@ -35,7 +35,8 @@ impl OutputRows {
     /// Those of the pipeline.
     pub async fn next(&mut self) -> Result<Vec<Bytes>, ServiceError> {
         let Some(mut cursor) = self.cursor.take() else { return Ok(Vec::new()) };
-        let place = self.context.reads.enter(0, &self.deadline).await?;
+        // Earlier rows may be written, so it is too late to refuse the call as one that did nothing.
+        let place = self.context.reads.reenter(&self.deadline).await?;
         let (cursor, rows) = blocking("the next rows were computed", place, &self.deadline, move || {
             let rows = Rows::next_batch(&mut cursor, MAX_ROWS, ENTRY_TARGET_BYTES)?;
             Ok((cursor, rows))

@@ -11,12 +11,12 @@
 use std::ops::Range;
 
 use bytes::Bytes;
-use coffer_document::{Filter, decode_document};
+use coffer_document::{DocumentError, Filter, decode_document};
 use coffer_proto::internal::v1::command::Action;
 use coffer_proto::internal::v1::{CommandResult, DeleteDocuments, UpdateDocuments};
 use coffer_proto::wire::MAX_COMMAND_BYTES;
 use coffer_replica::{Refusal, ServiceError, check, database_is_gone, shared_feature};
-use coffer_storage::{FEATURE, check_delete, check_update};
+use coffer_storage::{FEATURE, check_delete, check_update, check_update_and_insert};
 
 use super::{Write, delete, in_collection, insert, update};
 
@@ -52,10 +52,20 @@ pub struct Outcome {
 /// Statements that are proposed without waiting for each other, at most: enough to share the syncs of the log.
 pub const AT_ONCE: usize = 64;
 
+type CheckUpdate = fn(&UpdateDocuments) -> Result<(), DocumentError>;
+
+/// How an update is checked before it gets the number of a part; `is_followed`: statements run after it even if it fails.
+///
+/// Released leaders refuse an upsert whose insert would fail, also if it matches, and give it no number. No feature version
+/// tells them from later ones, so where a retry at such a leader would shift the numbers of other statements, so does this.
+fn check_of(write: &Write, is_followed: bool) -> CheckUpdate {
+    if is_followed && write.commands.can_be_retried() { check_update_and_insert } else { check_update }
+}
+
 impl Statement {
     /// The command of a statement that ends in one entry, whatever the data: it is for the one document with an `_id`, and not so large that it
     /// is refused.
-    fn into_single_entry(self) -> Option<Action> {
+    fn into_single_entry(self, check_update: CheckUpdate) -> Option<Action> {
         let (is_single, filter, action) = match self {
             Self::Update(action) => {
                 let is_single = !action.multi
@@ -120,8 +130,10 @@ pub async fn run_in_databases(
     statement: impl Fn(usize) -> Result<Statement, Refusal>,
 ) -> Result<(Vec<Outcome>, u64), ServiceError> {
     check_supported(write, count, &statement)?;
-    let mut targets: Vec<Target<'_>> =
-        databases.iter().map(|name| Target { name, is_there: true, next_part: 0 }).collect();
+    let mut targets: Vec<Target<'_>> = databases
+        .iter()
+        .map(|name| Target { name, is_one_of_many: count > 1, is_there: true, next_part: 0 })
+        .collect();
     if count > 1 {
         // `None` for a database without statements.
         let mut inserts = vec![None; targets.len()];
@@ -161,6 +173,8 @@ pub async fn run_in_databases(
 /// A database of a batch.
 struct Target<'a> {
     name: &'a str,
+    /// The batch has several statements.
+    is_one_of_many: bool,
     /// Without a database, updates and deletions find nothing, and propose nothing either.
     is_there: bool,
     next_part: u32,
@@ -226,7 +240,7 @@ async fn run_range(
                 next += length;
             }
             Statement::Update(action) => {
-                let result = match check_update(&action) {
+                let result = match check_of(write, !ordered && target.is_one_of_many)(&action) {
                     Ok(()) if is_there => update::run(write, database, *action, next).await,
                     Ok(()) => Ok(CommandResult::default()),
                     Err(error) => Err(error.into()),
@@ -265,7 +279,7 @@ async fn run_at_once(
     let first = rest.start;
     let mut actions = Vec::new();
     for index in rest.take(AT_ONCE) {
-        match statement(index)?.into_single_entry() {
+        match statement(index)?.into_single_entry(check_of(write, !ordered)) {
             Some(action) => actions.push(action),
             None => break,
         }

@@ -121,12 +121,12 @@ where
     let commands = Proposer::new(serving.clone(), deadline, token.clone());
     // If a member with an earlier version becomes the leader, it returns `_id`s without a time for a retry.
     let ids_ms = if shared_feature(&serving) >= TIMED_IDS { commands.now_ms() } else { 0 };
+    let (new_databases, begun) = (context.new_databases.clone(), commands.begun());
     // Boxed, as it would be copied once more for its task.
-    let new_databases = context.new_databases.clone();
     let write = Box::pin(run(Write { serving, commands, deadline, token, ids_ms, new_databases }));
     detached(async move {
         let _place = place;
-        write.await
+        write.await.map_err(|error| begun.adjust(error))
     })
     .await
 }

@@ -141,4 +141,28 @@ mod tests {
             assert!(page.contains(&format!("| {code} `{name}` |")), "{code} {name}");
         }
     }
+
+    #[test]
+    fn after_an_effect_no_error_says_that_nothing_was_done() {
+        let errors = || {
+            let stopping = NotServing { state: MemberState::Stopping, reason: String::new() };
+            [
+                ServiceError::NotServing(stopping),
+                ServiceError::NotLeader(LeaderHint::default()),
+                ServiceError::Overloaded { queue: "reads", retry_after: Duration::ZERO },
+                ServiceError::ReadNotConfirmed("no majority"),
+                ServiceError::Deadline("the rows were computed"),
+            ]
+        };
+        for is_retryable in [false, true] {
+            for error in errors().map(ServiceError::after_effect) {
+                let (_, _, labels) = classify(&error, Attempt { is_retryable, ..Attempt::default() });
+                // A retry with a transaction number is recognized.
+                assert!(
+                    labels.is_empty() || (is_retryable && labels == [RETRYABLE_WRITE]),
+                    "{error}: {labels:?}"
+                );
+            }
+        }
+    }
 }

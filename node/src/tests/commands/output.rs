@@ -11,7 +11,7 @@ use coffer_document::{Pipeline, Variables};
 use coffer_front::grpc::to_status;
 use coffer_proto::internal::v1::CreateCollection;
 use coffer_proto::internal::v1::command::Action;
-use coffer_replica::{Deadline, GivenUp, propose_system};
+use coffer_replica::{Deadline, GivenUp, Limits, propose_system};
 use coffer_storage::AggregateQuery;
 
 use super::{Commands, ReplicaSet, SHOP, TestMember, batch, code, limits, until};
@@ -208,31 +208,24 @@ async fn merge_by_fields_that_a_row_lacks() {
         doc! { "_id": 5, "k": null, "a": 5 },
     ];
     commands.ok(doc! { "insert": "rows", "documents": rows }).await;
-    let with_null = doc! { "_id": 1, "k": null, "a": 1 };
+    let first = || Ok(vec![doc! { "_id": 1, "a": 1 }]);
+    // The answers of MongoDB 8.3.7: rows are stored as they are.
     for (ids, on, mode, sparse, expected) in [
-        (vec![1], vec!["k"], "merge", false, Ok(vec![with_null.clone()])),
-        (vec![1], vec!["k"], "keepExisting", false, Ok(vec![with_null])),
+        (vec![1], vec!["k"], "merge", false, first()),
+        (vec![1], vec!["k"], "keepExisting", false, first()),
         (vec![5], vec!["k"], "merge", false, Ok(vec![doc! { "_id": 5, "k": null, "a": 5 }])),
-        // A replacement document is stored unchanged.
-        (vec![1], vec!["k"], "replace", false, Ok(vec![doc! { "_id": 1, "a": 1 }])),
-        (vec![1], vec!["k.x"], "merge", false, Ok(vec![doc! { "_id": 1, "k": { "x": null }, "a": 1 }])),
+        (vec![1], vec!["k"], "replace", false, first()),
+        (vec![1], vec!["k.x"], "merge", false, first()),
         (vec![3], vec!["k.x"], "merge", false, Ok(vec![doc! { "_id": 3, "k": { "y": 1 } }])),
-        // Only what is lacking, of several.
         (
             vec![1, 2],
             vec!["k", "a"],
             "merge",
             false,
-            Ok(vec![doc! { "_id": 1, "k": null, "a": 1 }, doc! { "_id": 2, "k": null, "a": 2 }]),
+            Ok(vec![doc! { "_id": 1, "a": 1 }, doc! { "_id": 2, "a": 2 }]),
         ),
-        (
-            vec![1],
-            vec!["z", "k.x"],
-            "merge",
-            false,
-            Ok(vec![doc! { "_id": 1, "z": null, "k": { "x": null }, "a": 1 }]),
-        ),
-        (vec![1], vec!["_id", "k"], "merge", false, Ok(vec![doc! { "_id": 1, "k": null, "a": 1 }])),
+        (vec![1], vec!["z", "k.x"], "merge", false, first()),
+        (vec![1], vec!["_id", "k"], "merge", false, first()),
         // The second is the same as the first, whose `_id` would change.
         (vec![1, 2], vec!["k"], "merge", false, Err(66)),
         (vec![1], vec!["k"], "merge", true, Err(51132)),
@@ -255,5 +248,49 @@ async fn merge_by_fields_that_a_row_lacks() {
             assert_eq!(found, expected, "{stage} of {ids:?}");
         }
     }
+    set.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn merge_that_fails_on_a_match_still_inserts_the_other_rows() {
+    let set = ReplicaSet::start_with(1, limits(), 1 << 30).await;
+    let commands = Commands::of(set.leader().await);
+    let rows: Vec<_> = (1..=3).map(|id| doc! { "_id": id }).collect();
+    commands.ok(doc! { "insert": "rows", "documents": &rows }).await;
+    commands.ok(doc! { "insert": "into", "documents": &rows[..1] }).await;
+    let merge = doc! { "$merge": { "into": "into", "whenMatched": "fail" } };
+    assert_eq!(run(&commands, vec![merge]).await, Err(11000));
+    assert_eq!(all(&commands, "into").await, rows);
+    set.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn merge_that_has_written_is_not_refused_by_a_full_queue_of_reads() {
+    const ROWS: i32 = 12_000;
+    let limits = Limits { max_concurrent_reads: 1, max_queued_reads: 0, ..limits() };
+    let set = ReplicaSet::start_with(1, limits, 1 << 30).await;
+    let leader = set.leader().await;
+    let (commands, reads) = (Commands::of(leader), &leader.commands.reads);
+    let rows: Vec<_> = (0..ROWS).map(|id| doc! { "_id": id, "n": 0 }).collect();
+    for collection in ["rows", "into"] {
+        commands.ok(doc! { "insert": collection, "documents": &rows }).await;
+    }
+    let before = leader.last_index();
+    let count = vec![doc! { "$set": { "n": { "$add": ["$n", 1] } } }];
+    let merged = run(&commands, vec![doc! { "$merge": { "into": "into", "whenMatched": count } }]);
+    let crowd = async {
+        // Its first batch has 10,000 rows, each an entry.
+        until("the first write", || async { leader.last_index() > before }).await;
+        let only_place = reads.try_enter().unwrap();
+        let mut applied = leader.serving().engine.applied_index();
+        applied.wait_for(|applied| *applied > before + 10_000).await.unwrap();
+        // Two rounds through Raft, in which it asks for the next batch.
+        for id in 0..2 {
+            commands.ok(doc! { "insert": "other", "documents": [{ "_id": id }] }).await;
+        }
+        drop(only_place);
+    };
+    assert_eq!(tokio::join!(merged, crowd).0, Ok(vec![]));
+    assert_eq!(commands.ok(doc! { "count": "into", "query": { "n": 1 } }).await, doc! { "n": ROWS });
     set.stop().await;
 }

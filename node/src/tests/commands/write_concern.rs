@@ -77,3 +77,20 @@ async fn a_number_of_members_is_waited_for_or_said_to_be_missing() {
     assert_eq!(code(&waiting.await.unwrap()), None);
     set.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_write_to_all_members_can_be_read_from_each_at_once() {
+    let set = ReplicaSet::start().await;
+    let commands = Commands::of(set.leader().await);
+    let followers: Vec<_> = set.members.iter().map(Commands::of).collect();
+    for id in 0..20 {
+        commands
+            .ok(doc! { "insert": "rows", "documents": [{ "_id": id }], "writeConcern": { "w": 3 } })
+            .await;
+        let count = doc! { "count": "rows", "readConcern": { "level": "local" } };
+        for found in futures::future::join_all(followers.iter().map(|one| one.ok(count.clone()))).await {
+            assert_eq!(found, doc! { "n": id + 1 });
+        }
+    }
+    set.stop().await;
+}

@@ -242,3 +242,35 @@ async fn many_changes_of_single_documents_are_fast_and_keep_their_order() {
     assert_eq!(commands.ok(unordered).await.get_i32("n").unwrap(), 499);
     set.stop().await;
 }
+
+/// The answers are those of MongoDB 8.3.7.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_upsert_fails_for_its_insert_only_if_nothing_matches() {
+    let set = ReplicaSet::start_with(1, limits(), 1 << 30).await;
+    let commands = Commands::of(set.leader().await);
+    let cart =
+        doc! { "_id": 1, "items": [{ "sku": "tea", "qty": 1 }], "tags": ["new"], "people": ["ada", "bob"] };
+    commands.ok(doc! { "insert": "carts", "documents": [cart] }).await;
+    let cases: [(Document, bson::Bson); 5] = [
+        (doc! { "_id": 1, "items.sku": "tea" }, doc! { "$inc": { "items.$.qty": 1 } }.into()),
+        (doc! { "_id": 1, "tags": "new" }, doc! { "$addToSet": { "tags": "sale" } }.into()),
+        (doc! { "_id": 1, "tags": "new" }, doc! { "$pull": { "tags": "sale" } }.into()),
+        (doc! { "people": { "$all": ["ada", "bob"] } }, doc! { "$inc": { "messages": 1 } }.into()),
+        (doc! { "_id": 1 }, vec![doc! { "$set": { "n": { "$size": "$items" } } }].into()),
+    ];
+    let updates: Vec<_> = cases.iter().map(|(q, u)| doc! { "q": q, "u": u, "upsert": true }).collect();
+    let reply = commands.run_once(doc! { "update": "carts", "updates": &updates }, token(1, 1)).await;
+    assert_eq!(reply.unwrap(), doc! { "n": 5, "nModified": 5 });
+    let (query, update) = &cases[0];
+    let modify =
+        doc! { "findAndModify": "carts", "query": query, "update": update, "upsert": true, "new": true };
+    let items = commands.ok(modify).await.get_document("value").unwrap().get_array("items").unwrap().clone();
+    assert_eq!(items, [doc! { "sku": "tea", "qty": 3 }.into()]);
+
+    let reply = commands.ok(doc! { "update": "empty", "updates": updates, "ordered": false }).await;
+    let errors = reply.get_array("writeErrors").unwrap().iter();
+    let codes: Vec<_> = errors.map(|error| error.as_document().unwrap().get_i32("code").unwrap()).collect();
+    assert_eq!(codes, [2, 2, 2, 54, 17124]);
+    assert_eq!(commands.ok(doc! { "count": "empty" }).await, doc! { "n": 0 });
+    set.stop().await;
+}

@@ -10,13 +10,20 @@ use coffer_proto::internal::v1::{DeleteDocuments, UpdateDocuments};
 
 use super::{delete, update};
 
-/// Parses an update, and creates the document that an upsert would insert.
+/// Parses an update.
 ///
 /// # Errors
 /// Problems of the update.
 pub fn check_update(action: &UpdateDocuments) -> Result<(), DocumentError> {
-    let variables = define(&action.r#let)?;
-    let request = update::Request::parse(action, variables)?;
+    update::Request::parse(action, define(&action.r#let)?).map(drop)
+}
+
+/// As [`check_update`], and creates the document that an upsert would insert if nothing matched.
+///
+/// # Errors
+/// Problems of the update, or of that document.
+pub fn check_update_and_insert(action: &UpdateDocuments) -> Result<(), DocumentError> {
+    let request = update::Request::parse(action, define(&action.r#let)?)?;
     if action.upsert {
         request.new_document(ObjectId::from_bytes([0; 12]))?;
     }

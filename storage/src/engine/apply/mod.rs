@@ -51,7 +51,7 @@ use crate::{
     instance::Key,
     raft_types::{Entry, FEATURE, LogId, Membership, Outcome, StoredMembership, wire},
 };
-pub use check::{check_delete, check_update};
+pub use check::{check_delete, check_update, check_update_and_insert};
 pub use committed::Committed;
 pub use dropped_sessions::last_drop;
 
