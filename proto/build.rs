@@ -21,6 +21,10 @@ const FILES: [&str; 12] = [
 const SECRETS: [&str; 3] =
     [".coffer.internal.v1.UserRecord", ".coffer.internal.v1.ScramKeys", ".coffer.internal.v1.AccessRecord"];
 
+/// Messages that are also stored and printed as JSON.
+const JSON: [&str; 4] =
+    [".coffer.v1.KeyInventory", ".coffer.v1.InventoryKey", ".coffer.v1.KeyReplica", ".coffer.v1.KeyUse"];
+
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo:rerun-if-changed=proto");
     let descriptors = protox::compile(FILES, ["proto"])?;
@@ -28,6 +32,11 @@ fn main() -> Result<(), Box<dyn Error>> {
     // Reflection serves the public contracts only.
     let public = protox::compile(&FILES[..5], ["proto"])?;
     fs::write(out.join("public.bin"), prost::Message::encode_to_vec(&public))?;
-    tonic_prost_build::configure().bytes(".").skip_debug(SECRETS).compile_fds(descriptors)?;
+    let mut builder = tonic_prost_build::configure().bytes(".").skip_debug(SECRETS);
+    for message in JSON {
+        builder = builder
+            .message_attribute(message, "#[derive(serde::Serialize, serde::Deserialize)] #[serde(default)]");
+    }
+    builder.compile_fds(descriptors)?;
     Ok(())
 }

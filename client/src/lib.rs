@@ -47,6 +47,7 @@ mod hint;
 mod index;
 mod insert;
 mod inspect;
+pub mod inventory;
 mod key_admin;
 mod member_call;
 mod operation;

@@ -21,4 +21,5 @@ pub mod internal {
 }
 
 pub mod help;
+pub mod inventory;
 pub mod wire;

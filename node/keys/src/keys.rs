@@ -9,6 +9,7 @@ use coffer_replica::{Member, MemberState};
 use crate::alerts::Alerts;
 use crate::audit::Audit;
 use crate::cmk::{KeyAccess, KmsStatus};
+use crate::inventory::Inventory;
 
 /// A member with what it holds of the customer's key: shared by the boot, the services and the watch of the key.
 pub struct Keys {
@@ -20,6 +21,8 @@ pub struct Keys {
     pub alerts: Arc<Alerts>,
     /// Where events of the keys are written.
     pub audit: Audit,
+    /// Every key that can open anything of the replica set.
+    pub inventory: Inventory,
     status: RwLock<KmsStatus>,
 }
 
@@ -30,6 +33,7 @@ impl Keys {
         Arc::new(Self {
             audit: Audit::new(alerts.clone()),
             status: RwLock::new(KmsStatus::new(&access, access.config().enabled)),
+            inventory: Inventory::default(),
             member,
             access,
             alerts,
@@ -43,7 +47,10 @@ impl Keys {
 
     /// Changes what is known of the customer's key.
     pub fn set_kms_status(&self, change: impl FnOnce(&mut KmsStatus)) {
-        change(&mut self.status.write().unwrap_or_else(PoisonError::into_inner));
+        let mut status = self.status.write().unwrap_or_else(PoisonError::into_inner);
+        let before = status.regions.clone();
+        change(&mut status);
+        self.inventory.probed(&before, &status);
     }
 
     /// The page that explains why the member is in the state that it is in; `None` in health.

@@ -180,6 +180,8 @@ table! {
         "check the data, set up backups, and run `coffer restore accept`";
     RestoreIncomplete "CK0086" "restore-incomplete" "a restore was interrupted, or differs between members"
         "run `cofferd restore` again, with the same --at on every machine";
+    BackupHidden "CK0087" "backup-hidden" "somebody has deleted or overwritten objects of backups"
+        "find out who it was, and run `cofferd backup undelete URL`";
 }
 
 impl HelpCode {

@@ -93,6 +93,8 @@ kinds! {
     BackupDiverged "backup_diverged" true BackupDiverged;
     /// The replica set was restored, and documents don't expire yet.
     RestoreNotAccepted "restore_not_accepted" false RestoreNotAccepted;
+    /// Delete markers or overwrites hide objects of backups.
+    BackupHidden "backup_hidden" true BackupHidden;
 }
 
 #[cfg(test)]

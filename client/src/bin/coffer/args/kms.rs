@@ -1,5 +1,7 @@
 //! `coffer kms`.
 
+use std::path::PathBuf;
+
 use clap::{Args as ClapArgs, Subcommand};
 use coffer_keyring::kms::{IamArn, KeyArn, Region};
 
@@ -15,6 +17,16 @@ pub enum Kms {
     ///
     /// Without --member or --all, the first endpoint that answers is asked.
     Show(Members),
+    /// List every key and replica that can open anything of the replica set, what it opens, and its last known state.
+    ///
+    /// Disabling the current key stops the members. The data is unreadable only when all of these are disabled. Sealed
+    /// members answer too.
+    Inventory {
+        /// Ask no member, but read what one last knew from its data directory, or from a copy of its
+        /// keyring/inventory.json. Repeat the option to combine several.
+        #[arg(long, value_name = "DIR")]
+        data_dir: Vec<PathBuf>,
+    },
     /// Test the current settings against KMS from every member, without changing anything.
     Validate {
         /// A member that may be unavailable. Repeat the option or separate ids by commas.

@@ -32,7 +32,7 @@ use std::time::Duration;
 use clap::CommandFactory;
 use coffer_client::{Client, ClientOptions};
 
-use crate::args::{Args, Audit, Command, Explain, Global, Index};
+use crate::args::{Args, Audit, Command, Explain, Global, Index, Kms};
 use crate::failure::Failure;
 use crate::login::credentials;
 use crate::output::Output;
@@ -89,6 +89,9 @@ pub async fn run(args: Args) -> Result<(), Failure> {
         Command::ManPages { directory } => return man_pages::run(&directory),
         Command::Certs(certs) => return certs::run(certs, &mut Output::new(args.global.output)),
         Command::DevKms(kms) => return dev_kms::run(kms, &mut Output::new(args.global.output)),
+        Command::Kms(Kms::Inventory { ref data_dir }) if !data_dir.is_empty() => {
+            return kms::inventory::read(&mut Output::new(args.global.output), data_dir);
+        }
         Command::Explain(Explain { ref what, .. })
             if what.as_ref().is_none_or(|what| !what.contains('.')) =>
         {

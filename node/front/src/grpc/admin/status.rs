@@ -34,6 +34,7 @@ pub fn status(rotator: &Rotator) -> v1::StatusResponse {
         help_code: keys.help_code().map(|code| code.to_string()).unwrap_or_default(),
         alerts: keys.alerts.open().iter().map(to_public).collect(),
         notices: rotator.notices(),
+        key_inventory: keys.inventory.get(),
         ..v1::StatusResponse::default()
     };
     if let Some(log) = member.log() {

@@ -2,6 +2,7 @@
 
 mod change;
 mod findings;
+pub mod inventory;
 mod overrides;
 mod policy;
 mod region;
@@ -19,6 +20,7 @@ use crate::failure::Failure;
 pub async fn run(cx: &mut Context, args: Kms) -> Result<(), Failure> {
     match args {
         Kms::Show(members) => show::run(cx, members).await,
+        Kms::Inventory { .. } => inventory::ask(cx).await,
         Kms::Validate { allow_absent } => {
             let request =
                 KmsChangeRequest { allow_absent, validate_only: true, ..KmsChangeRequest::default() };

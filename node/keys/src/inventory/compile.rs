@@ -1,0 +1,126 @@
+//! Which key opens what, from the replica set's records.
+
+use std::collections::BTreeMap;
+
+use coffer_keyring::kms::{KeyArn, Region};
+use coffer_proto::internal::v1::{BackupRecord, MemberKeysRecord};
+use coffer_proto::inventory::{KeyInventory, KeyUse};
+use coffer_replica::{Serving, now_ms};
+use coffer_storage::{StorageError, SystemKind};
+use prost::Message;
+
+use crate::Keys;
+use crate::rotation::plan::{backup_cmks, is_same_key};
+use crate::rotation::read_backups;
+
+/// The list, without what KMS and earlier lists know. Blocks.
+pub(super) fn compile(keys: &Keys, serving: &Serving) -> Result<KeyInventory, StorageError> {
+    let log_index = *serving.engine.applied_index().borrow();
+    let own = serving.keyring.wrap_info().map(|wrap| wrap.cmk.to_string()).unwrap_or_default();
+    // A member that has not reported yet has just joined, and is set up like this one.
+    let mut members: BTreeMap<_, _> = keys.member.peers().into_keys().map(|id| (id, own.clone())).collect();
+    for (_, stored) in serving.engine.system_records(SystemKind::MemberKeys)? {
+        if let Ok(report) = MemberKeysRecord::decode(stored.value) {
+            members.entry(report.member_id).and_modify(|arn| *arn = report.cmk_arn);
+        }
+    }
+    members.insert(keys.member.identity().member_id.0, own);
+    let list = of_records(keys.access.cmk().as_ref(), &members, &read_backups(&serving.engine)?.0);
+    Ok(KeyInventory { log_index, updated_ms: now_ms(), ..list })
+}
+
+/// `members`: the key of each; empty for one without encryption.
+fn of_records(
+    current: Option<&KeyArn>,
+    members: &BTreeMap<u64, String>,
+    backups: &BackupRecord,
+) -> KeyInventory {
+    let mut list = KeyInventory::default();
+    if let Some(current) = current {
+        list.key_mut(&current.to_string()).current = true;
+    }
+    for arn in members.values() {
+        let ids = members.iter().filter(|(_, other)| is_same_key(arn, other)).map(|(id, _)| *id);
+        let uses = list.uses_mut(arn);
+        if uses.is_empty() {
+            uses.push(KeyUse::members(ids.collect()));
+        }
+    }
+    for (age, store) in backups.stores.iter().rev().enumerate() {
+        let url = store.location.as_ref().map_or("", |location| &location.url);
+        let chains = backups.chains.iter().filter(|chain| chain.store == store.id).cloned().collect();
+        let stored = BackupRecord { chains, ..BackupRecord::default() };
+        for (arn, until_ms) in backup_cmks(&stored) {
+            let opened = stored.chains.iter().filter(|chain| {
+                is_same_key(&chain.cmk_arn, &arn)
+                    || (!arn.is_empty() && is_same_key(&chain.rewrap_cmk_arn, &arn))
+            });
+            list.uses_mut(&arn).push(KeyUse::backups(url, age > 0, opened.count() as u64, until_ms));
+        }
+        for key in backups.rewrapped_keys.iter().filter(|key| key.store == store.id) {
+            list.uses_mut(&key.cmk_arn)
+                .push(KeyUse::backups(url, age > 0, key.chains, key.kept_until_ms).rewrapped());
+        }
+    }
+    list
+}
+
+/// Marks the Regions of `cmk` that members use. Until KMS has listed the replicas, each is taken to have one.
+pub(super) fn mark_configured(list: &mut KeyInventory, cmk: &KeyArn, regions: &[Region]) {
+    let Some(key) = list.keys.iter_mut().find(|key| key.has(&cmk.to_string())) else { return };
+    for arn in regions.iter().filter_map(|region| cmk.in_region(region).ok()).map(|arn| arn.to_string()) {
+        if key.replicas_listed_ms == 0 || key.replicas.iter().any(|replica| replica.arn == arn) {
+            key.replica_mut(&arn).configured = true;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use coffer_proto::internal::v1::{ChainRecord, RewrappedKey, StoreRecord};
+    use coffer_proto::v1::BackupStore;
+
+    use super::*;
+
+    fn arn(digit: char) -> String {
+        format!("arn:aws:kms:eu-central-1:111122223333:key/mrk-{digit}123456789abcdef0123456789abcdef")
+    }
+
+    #[test]
+    fn members_stores_and_unfinished_rewraps_are_listed_under_their_keys() {
+        let store = |id, url: &str| StoreRecord {
+            id,
+            location: Some(BackupStore { url: url.to_owned(), ..BackupStore::default() }),
+        };
+        let chain = |store, cmk_arn, kept_until_ms| ChainRecord {
+            store,
+            cmk_arn,
+            kept_until_ms,
+            ..ChainRecord::default()
+        };
+        let backups = BackupRecord {
+            stores: vec![store(1, "/old"), store(2, "/new")],
+            chains: vec![
+                chain(1, String::new(), 5),
+                ChainRecord { rewrap_cmk_arn: arn('2'), ..chain(1, arn('1'), 6) },
+                chain(2, arn('2'), 8),
+                chain(2, arn('2'), 7),
+            ],
+            rewrapped_keys: vec![RewrappedKey { cmk_arn: arn('0'), store: 2, chains: 1, kept_until_ms: 7 }],
+            ..BackupRecord::default()
+        };
+        let members = [(1, arn('2')), (2, arn('1')), (3, arn('2').replace("eu-central", "eu-west"))].into();
+        let list = of_records(Some(&KeyArn::parse(&arn('2')).unwrap()), &members, &backups);
+        let found: Vec<_> = list.keys.iter().map(|key| (key.cmk_arn.clone(), key.opens.clone())).collect();
+        let (old, new) = (KeyUse::backups("/old", true, 1, 6), KeyUse::backups("/new", false, 2, 8));
+        assert_eq!(
+            found,
+            [
+                (arn('2'), vec![KeyUse::members(vec![1, 3]), new, old.clone()]),
+                (arn('1'), vec![KeyUse::members(vec![2]), old]),
+                (arn('0'), vec![KeyUse::backups("/new", false, 1, 7).rewrapped()]),
+            ]
+        );
+        assert_eq!(list.unencrypted, [KeyUse::backups("/old", true, 1, 5)]);
+    }
+}

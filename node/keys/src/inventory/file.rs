@@ -1,0 +1,49 @@
+//! `keyring/inventory.json`: the list as JSON, for the time when the member is down or sealed.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
+
+use coffer_disk::machine_disk;
+use coffer_proto::inventory::{FILE, KeyInventory, MAX_FILE_BYTES};
+
+pub(super) struct InventoryFile {
+    path: PathBuf,
+    /// Held while it is written: whether the last write failed.
+    has_failed: Mutex<bool>,
+}
+
+impl InventoryFile {
+    pub(super) fn new(data_dir: &Path) -> Self {
+        Self { path: data_dir.join(FILE), has_failed: Mutex::new(false) }
+    }
+
+    pub(super) fn read(&self) -> Option<KeyInventory> {
+        let read = || -> io::Result<_> {
+            let bytes = machine_disk().read(&self.path, MAX_FILE_BYTES)?;
+            Ok(bytes.map(|bytes| serde_json::from_slice(&bytes)).transpose()?)
+        };
+        read().unwrap_or_else(|error| {
+            tracing::warn!(%error, path = %self.path.display(), "can't read the list of keys: former keys are forgotten");
+            None
+        })
+    }
+
+    /// Writes the list that `latest` returns when it is this caller's turn. Blocks.
+    pub(super) fn write(&self, latest: impl FnOnce() -> Option<KeyInventory>) {
+        let mut has_failed = self.has_failed.lock().unwrap_or_else(PoisonError::into_inner);
+        let Some(list) = latest() else { return };
+        let written = self.replace(&list);
+        if let (Err(error), false) = (&written, *has_failed) {
+            tracing::warn!(%error, path = %self.path.display(), "can't write the list of keys");
+        }
+        *has_failed = written.is_err();
+    }
+
+    fn replace(&self, list: &KeyInventory) -> io::Result<()> {
+        let (disk, new) = (machine_disk(), self.path.with_extension("new"));
+        disk.write_synced(&new, format!("{}\n", serde_json::to_string_pretty(list)?).as_bytes())?;
+        disk.rename(&new, &self.path)?;
+        self.path.parent().map_or(Ok(()), |dir| disk.sync_dir(dir))
+    }
+}

@@ -1,0 +1,114 @@
+//! Keeps the list current, in every state of the member.
+
+use std::collections::HashMap;
+use std::convert::Infallible;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use coffer_keyring::kms::KmsErrorClass;
+use coffer_proto::inventory::{self, DELETED, KeyInventory};
+use coffer_replica::now_ms;
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+use tokio::task::spawn_blocking;
+use tokio::time::{Instant, sleep_until};
+
+use super::compile::{compile, mark_configured};
+use super::describe::{describe, enter};
+use super::file::InventoryFile;
+use crate::Keys;
+
+/// How soon a change of a record or of a verdict is noticed: well within the confirmation of a denial.
+const LOOK: Duration = Duration::from_secs(1);
+
+/// Probe intervals between two checks of a replica: a minute by default.
+const OFTEN: u32 = 2;
+
+/// The same for former keys, and after a refusal, which the owner's audit trail would show each time: an hour.
+const SELDOM: u32 = 120;
+
+/// The same between two writes of a file in which only times have changed: ten minutes.
+const REWRITE: u32 = 20;
+
+/// Runs until the member stops. `interval` is that of the probes of the customer key.
+pub async fn watch(keys: Arc<Keys>, data_dir: PathBuf, interval: Duration) -> Infallible {
+    *keys.inventory.list() = keys.inventory.file.get_or_init(|| InventoryFile::new(&data_dir)).read();
+    let mut written = (keys.inventory.get().map(without_times), Instant::now());
+    // When each replica is asked next; `None` while it is being asked.
+    let mut due = HashMap::<String, Option<Instant>>::new();
+    let (mut asking, mut verdicts, mut compiled) = (FuturesUnordered::new(), Vec::new(), None);
+    loop {
+        let now = Instant::now();
+        let seen: Vec<_> = keys.kms_status().regions.iter().map(|region| region.verdict).collect();
+        if std::mem::replace(&mut verdicts, seen) != verdicts {
+            // The owner may be at work on the other keys too, and the member may be about to stop.
+            due.retain(|_, at| at.is_none());
+        }
+        update(&keys, &mut compiled, interval * OFTEN).await;
+        let list = keys.inventory.get();
+        for key in list.iter().flat_map(|list| &list.keys) {
+            for replica in key.replicas.iter().filter(|one| !key.is_former() || one.state != DELETED) {
+                if due.get(&replica.arn).is_none_or(|at| at.is_some_and(|at| at <= now)) {
+                    due.insert(replica.arn.clone(), None);
+                    let (access, arn, is_former) =
+                        (keys.access.clone(), replica.arn.clone(), key.is_former());
+                    asking.push(async move { (now_ms(), describe(&access, &arn).await, arn, is_former) });
+                }
+            }
+        }
+        due.retain(|_, at| at.is_none_or(|at| at > now));
+        let content = list.map(without_times);
+        if content != written.0 || written.1.elapsed() > interval * REWRITE {
+            written = (content, now);
+            save(&keys);
+        }
+        tokio::select! {
+            () = sleep_until(now + LOOK.min(interval)) => {}
+            () = keys.member.draining().cancelled() => return std::future::pending().await,
+            Some((asked_ms, answer, arn, is_former)) = asking.next() => {
+                let is_refused = answer.as_ref().is_err_and(|error| error.class == KmsErrorClass::Denied);
+                keys.inventory.list().iter_mut().for_each(|list| enter(list, &arn, &answer, asked_ms));
+                due.insert(arn, Some(Instant::now() + interval * if is_former || is_refused { SELDOM } else { OFTEN }));
+            }
+        }
+    }
+}
+
+/// Compiles the list again if the member serves, and a record or its key has changed, or `period` is over.
+async fn update(keys: &Arc<Keys>, compiled: &mut Option<((u64, u64), Instant)>, period: Duration) {
+    let Ok(serving) = keys.member.serving() else { return };
+    let changes = (*serving.engine.system_changes().borrow(), *keys.access.changes().borrow());
+    if compiled.is_some_and(|(known, at)| known == changes && at.elapsed() < period) {
+        return;
+    }
+    let shared = keys.clone();
+    // It fails only in a member that stops.
+    let Ok(Ok(mut new)) = spawn_blocking(move || compile(&shared, &serving)).await else { return };
+    let (watched, cmk, regions) = (keys.access.watched(), keys.access.cmk(), keys.access.regions());
+    let mut list = keys.inventory.list();
+    list.iter().for_each(|older| new.inherit(older));
+    watched.iter().for_each(|key| mark_configured(&mut new, &key.cmk, &key.regions));
+    cmk.iter().for_each(|cmk| mark_configured(&mut new, cmk, &regions));
+    (*list, *compiled) = (Some(new), Some((changes, Instant::now())));
+}
+
+/// Logs what is still readable, for a member that stops after a revocation. It waits neither for KMS nor for the disk.
+pub fn report(keys: &Arc<Keys>) {
+    keys.inventory.get().iter().flat_map(inventory::lines).for_each(|line| tracing::warn!("{line}"));
+    save(keys);
+}
+
+fn save(keys: &Arc<Keys>) {
+    let keys = keys.clone();
+    drop(spawn_blocking(move || keys.inventory.file.get().map(|file| file.write(|| keys.inventory.get()))));
+}
+
+fn without_times(mut list: KeyInventory) -> KeyInventory {
+    (list.updated_ms, list.log_index) = (0, 0);
+    for key in &mut list.keys {
+        key.replicas_listed_ms = key.replicas_listed_ms.min(1);
+        key.replicas.iter_mut().for_each(|replica| replica.state_ms = 0);
+    }
+    list
+}

@@ -1,0 +1,106 @@
+//! The list as people read it: in a terminal, a log and a mail.
+
+use super::{BACKUPS, COPIES, KeyInventory, KeyReplica, KeyUse, MEMBERS};
+
+impl KeyUse {
+    /// The data directories of these members.
+    pub fn members(member_ids: Vec<u64>) -> Self {
+        let ids: Vec<_> = member_ids.iter().map(u64::to_string).collect();
+        let text = format!("the data of member{} {}", plural(ids.len() as u64), ids.join(", "));
+        Self { kind: MEMBERS.to_owned(), text, member_ids, ..Self::default() }
+    }
+
+    /// Chains of backups in one store.
+    pub fn backups(store: &str, former_store: bool, chains: u64, until_ms: i64) -> Self {
+        let place = if former_store { "the former store " } else { "" };
+        let mut text = format!("{chains} chain{} of backups in {place}{store}", plural(chains));
+        if until_ms != 0 {
+            text += &format!(", kept until {}", time(until_ms));
+        }
+        Self {
+            kind: BACKUPS.to_owned(),
+            text,
+            store: store.to_owned(),
+            former_store,
+            chains,
+            until_ms,
+            ..Self::default()
+        }
+    }
+
+    /// Says that these backups were moved to another key, but still open with this one.
+    #[must_use]
+    pub fn rewrapped(self) -> Self {
+        Self { text: self.text + " (rewrapped, but the old wrapped key is still in the store)", ..self }
+    }
+
+    pub(super) fn copies(until_ms: i64) -> Self {
+        let text = format!("copies of disks or backups from before {}, if there are any", time(until_ms));
+        Self { kind: COPIES.to_owned(), text, until_ms, ..Self::default() }
+    }
+}
+
+/// The whole list. The last line is its [`summary`].
+pub fn lines(inventory: &KeyInventory) -> Vec<String> {
+    let mut lines =
+        vec![format!("Keys that open data of this replica set, as of {}:", time(inventory.updated_ms))];
+    for key in &inventory.keys {
+        lines.push(format!("{}{}", key.cmk_arn, if key.current { " (current)" } else { "" }));
+        lines.extend(key.opens.iter().map(|one| format!("  opens {}", one.text)));
+        let has_configured = key.replicas.iter().any(|replica| replica.configured);
+        for replica in &key.replicas {
+            let unused =
+                if has_configured && !replica.configured { " (not a configured Region)" } else { "" };
+            lines.push(format!("  in {}{unused}: {}", replica.region, state(replica)));
+        }
+        if key.is_multi_region() && key.replicas_listed_ms == 0 {
+            lines.push("  KMS has not listed its replicas, so there may be more".to_owned());
+        }
+    }
+    if !inventory.unencrypted.is_empty() {
+        lines.push("No key is needed for".to_owned());
+        lines.extend(inventory.unencrypted.iter().map(|one| format!("  {}", one.text)));
+    }
+    lines.push(summary(inventory));
+    // A store or a file can contain anything.
+    lines.into_iter().map(|line| line.replace(char::is_control, " ")).collect()
+}
+
+/// What is left to disable, if nothing is to be readable.
+pub fn summary(inventory: &KeyInventory) -> String {
+    let used = || inventory.keys.iter().filter(|key| !key.opens.is_empty());
+    let all = || used().flat_map(|key| &key.replicas);
+    let open: Vec<_> = all().filter(|replica| replica.can_open).map(|replica| replica.arn.as_str()).collect();
+    let mut text = match (open.len(), all().count()) {
+        (_, 0) => "No key is in use.".to_owned(),
+        (0, _) => "None of these keys and replicas could open data when it was last checked.".to_owned(),
+        (count, of) => format!("{count} of {of} keys and replicas can still open data: {}.", open.join(", ")),
+    };
+    if used().any(|key| key.is_multi_region() && key.replicas_listed_ms == 0) {
+        text += " There may be more replicas.";
+    }
+    if inventory.unencrypted.iter().any(|one| one.kind != COPIES) {
+        text += " Some data is not encrypted.";
+    }
+    text
+}
+
+fn state(replica: &KeyReplica) -> String {
+    let mut text = match replica.state.as_str() {
+        "" => "state unknown".to_owned(),
+        state => format!("{state} at {}", time(replica.state_ms)),
+    };
+    if !replica.error_code.is_empty() {
+        text += &format!("; the last check failed: {}", replica.error_code);
+    }
+    text
+}
+
+fn time(time_ms: i64) -> String {
+    prost_types::Timestamp { seconds: time_ms.clamp(0, i64::from(u32::MAX) * 1000) / 1000, nanos: 0 }
+        .to_string()
+}
+
+fn plural(count: u64) -> &'static str {
+    if count == 1 { "" } else { "s" }
+}
