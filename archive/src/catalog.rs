@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use coffer_keyring::ClusterId;
+use coffer_keyring::kms::{KeyArn, KmsErrorClass};
 use coffer_proto::v1::BackupInfo;
 
 use crate::chain::{Chain, ChainHead, ChainPlace};
@@ -15,6 +16,9 @@ use crate::store::Store;
 /// Most chains of a replica set, and most backups of a chain, that are read.
 const MAX_HEADS: usize = 4096;
 
+/// Most versions of a chain's head that are read besides the newest.
+const MAX_OLDER_HEADS: usize = 16;
+
 /// A chain in a store.
 #[derive(Clone)]
 pub struct ListedChain {
@@ -22,6 +26,8 @@ pub struct ListedChain {
     pub place: ChainPlace,
     /// The newest version of its head.
     pub head: ChainHead,
+    /// The readable versions before it, oldest first. A rewrap deletes them unless they are locked.
+    pub older_heads: Vec<ChainHead>,
     /// All versions of its head, ascending.
     pub versions: Vec<u32>,
     /// Oldest first.
@@ -30,7 +36,7 @@ pub struct ListedChain {
     pub tested: BTreeSet<u64>,
     /// In the order of their first entries.
     pub segments: Vec<SegmentName>,
-    /// False if a manifest can't be read.
+    /// False if a manifest or the newest head can't be read.
     pub is_whole: bool,
 }
 
@@ -40,8 +46,38 @@ impl ListedChain {
     /// # Errors
     /// As [`Chain::open`].
     pub fn open(&self, cmks: &Cmks) -> Result<Chain> {
-        Chain::open(self.place.clone(), self.head.clone(), cmks)
+        let open = |head: &ChainHead| Chain::open(self.place.clone(), head.clone(), cmks);
+        open(&self.head).or_else(|error| {
+            // Whoever can write can add a head that opens nothing. A denial by KMS stands.
+            let may_be_forged = match &error {
+                ArchiveError::Kms { source, .. } => source.class == KmsErrorClass::Misconfigured,
+                error => matches!(error, ArchiveError::Unaccepted(_)),
+            };
+            let older = self.older_heads.iter().filter(|head| may_be_forged && head.cmk().is_some());
+            older.rev().find_map(|head| open(head).ok()).ok_or(error)
+        })
     }
+
+    /// The other customer keys that open it, through older versions of its head.
+    pub fn former_cmks(&self) -> Vec<&KeyArn> {
+        let mut cmks = Vec::new();
+        for cmk in self.older_heads.iter().filter_map(ChainHead::cmk) {
+            if !self.head.cmk().into_iter().chain(cmks.iter().copied()).any(|known| known.is_same_key(cmk)) {
+                cmks.push(cmk);
+            }
+        }
+        cmks
+    }
+}
+
+/// Something in a store that can't be read, and what it may hold.
+#[derive(Clone)]
+pub(crate) struct Unread {
+    pub(crate) error: ArchiveError,
+    /// Its chain; for a whole store, the newest that it may have.
+    pub(crate) chain: u64,
+    /// One more than the last index of that chain's log, as far as it is listed.
+    pub(crate) log_end: u64,
 }
 
 /// The chains of a replica set.
@@ -51,6 +87,10 @@ pub struct Catalog {
     pub chains: Vec<ListedChain>,
     /// The stores and the heads that can't be read.
     pub problems: Vec<ArchiveError>,
+    /// For each chain that is in an archive storage class, one object. That is no damage.
+    pub archived: Vec<ArchiveError>,
+    /// Both, with their places.
+    pub(crate) unread: Vec<Unread>,
 }
 
 impl Catalog {
@@ -75,22 +115,26 @@ impl Catalog {
             store.list(&folder)?.iter().filter_map(|one| one.name.parse().ok()).collect();
         check_count(&folder, ids.len())?;
         for id in ids {
-            let read = catalog.read_chain(ChainPlace { store: store.clone(), cluster: cluster.clone(), id });
-            if let Some(Some(chain)) = catalog.unless_damaged(read)? {
+            let place = ChainPlace { store: store.clone(), cluster: cluster.clone(), id };
+            let Some(segments) = catalog.unless_unread(place.segments(), id, &[])? else { continue };
+            let read = catalog.read_chain(place, &segments);
+            if let Some(Some(chain)) = catalog.unless_unread(read, id, &segments)? {
                 catalog.chains.push(chain);
             }
         }
         Ok(catalog)
     }
 
-    /// Adds another store, or why it can't be read.
-    pub fn merge(&mut self, other: Result<Self>) {
+    /// Adds another store, or why it can't be read. It has no chain after `newest_chain`.
+    pub fn merge(&mut self, other: Result<Self>, newest_chain: u64) {
         match other {
             Ok(other) => {
                 self.chains.extend(other.chains);
                 self.problems.extend(other.problems);
+                self.archived.extend(other.archived);
+                self.unread.extend(other.unread);
             }
-            Err(error) => self.problems.push(error),
+            Err(error) => self.note(Unread { error, chain: newest_chain, log_end: 0 }),
         }
         self.chains.sort_by_key(|chain| chain.head.id);
         // A store that was moved can be reachable under both its URLs.
@@ -109,43 +153,69 @@ impl Catalog {
             .collect()
     }
 
-    fn read_chain(&mut self, place: ChainPlace) -> Result<Option<ListedChain>> {
+    fn read_chain(&mut self, place: ChainPlace, segments: &[SegmentName]) -> Result<Option<ListedChain>> {
         let version = |name: &str| name.strip_prefix("chain.")?.strip_suffix(".json")?.parse().ok();
         let mut versions: Vec<u32> =
             place.store.list(&place.name(""))?.iter().filter_map(|one| version(&one.name)).collect();
         versions.sort_unstable();
-        let (ids, segments) = (place.numbers("backups/", ".json")?, place.segments()?);
+        let ids = place.numbers("backups/", ".json")?;
         if versions.is_empty() && ids.is_empty() {
             // It is just being created or deleted.
             return Ok(None);
         }
         check_count(&place.name("backups/"), ids.len())?;
-        let head = place.head(versions.last().copied().unwrap_or(1))?;
-        let (mut backups, problems) = (Vec::new(), self.problems.len());
+        let (unread, mut older_heads) = (self.unread.len(), Vec::new());
+        let (newest, older) = versions.split_last().unwrap_or((&1, &[]));
+        for version in older.iter().take(MAX_OLDER_HEADS) {
+            match place.head(*version) {
+                // A rewrap may just have deleted it.
+                Err(error) if error.is_of_object() => {}
+                head => older_heads.push(head?),
+            }
+        }
+        let head = self.unless_unread(place.head(*newest), place.id, segments)?;
+        let Some(head) = head.or_else(|| older_heads.pop()) else { return Ok(None) };
+        let mut backups = Vec::new();
         for id in ids {
-            backups.extend(self.unless_damaged(ManifestHead::read(&place, id))?.flatten());
+            backups.extend(self.unless_unread(ManifestHead::read(&place, id), place.id, segments)?.flatten());
         }
         let tested = place.numbers("backups/", ".tested")?.into_iter().collect();
-        let is_whole = self.problems.len() == problems;
-        Ok(Some(ListedChain { place, head, versions, backups, tested, segments, is_whole }))
+        let (is_whole, segments) = (self.unread.len() == unread, segments.to_vec());
+        Ok(Some(ListedChain { place, head, older_heads, versions, backups, tested, segments, is_whole }))
     }
 
-    /// One bad object must not hide the other backups.
-    fn unless_damaged<T>(&mut self, read: Result<T>) -> Result<Option<T>> {
+    /// One object that can't be read must not hide the other backups.
+    fn unless_unread<T>(
+        &mut self,
+        read: Result<T>,
+        chain: u64,
+        segments: &[SegmentName],
+    ) -> Result<Option<T>> {
         match read {
-            Err(error @ (ArchiveError::Damaged { .. } | ArchiveError::Newer { .. })) => {
-                self.problems.push(error);
+            Err(error) if error.is_of_object() => {
+                let log_end = segments.iter().map(|segment| segment.end).max().unwrap_or(0);
+                self.note(Unread { error, chain, log_end });
                 Ok(None)
             }
             read => read.map(Some),
         }
+    }
+
+    fn note(&mut self, unread: Unread) {
+        let is_archived = |one: &Unread| matches!(one.error, ArchiveError::Archived(_));
+        if !is_archived(&unread) {
+            self.problems.push(unread.error.clone());
+        } else if !self.unread.iter().any(|known| known.chain == unread.chain && is_archived(known)) {
+            self.archived.push(unread.error.clone());
+        }
+        self.unread.push(unread);
     }
 }
 
 fn check_count(folder: &str, count: usize) -> Result<()> {
     if count > MAX_HEADS {
         let why = format!("it has more than {MAX_HEADS} entries");
-        return Err(ArchiveError::Store { action: "list", name: folder.to_owned(), why });
+        return Err(ArchiveError::Store { action: "list", name: folder.to_owned(), why, transient: false });
     }
     Ok(())
 }

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use coffer_keyring::ClusterId;
-use coffer_keyring::kms::{EncryptionContext, KeyArn};
+use coffer_keyring::kms::{EncryptionContext, IamArn, KeyArn};
 use coffer_keyring::secret::{SecretArena, SecretKey};
 use coffer_proto::internal::v1::DroppedDatabase;
 use prost::Message;
@@ -95,6 +95,11 @@ impl ChainHead {
     /// The customer key that opens the chain; `None` if it needs none.
     pub fn cmk(&self) -> Option<&KeyArn> {
         self.wrap.as_ref().map(|wrap| &wrap.cmk)
+    }
+
+    /// The IAM role with which its key was wrapped, if any.
+    pub fn role(&self) -> Option<IamArn> {
+        self.wrap.as_ref()?.role()
     }
 
     /// Its bytes in the store.
@@ -301,6 +306,6 @@ impl Chain {
     }
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use coffer_keyring::kms::{EncryptionContext, KeyArn, Kms, KmsError, KmsErrorClass};
+use coffer_keyring::kms::{EncryptionContext, IamArn, KeyArn, Kms, KmsError, KmsErrorClass};
 use coffer_keyring::secret::{KEY_LEN, SecretArena, SecretKey};
 use serde::{Deserialize, Serialize};
 use tokio::runtime::Handle;
@@ -20,6 +20,13 @@ pub(crate) struct Wrap {
     role_arn: String,
     #[serde(with = "base64_text")]
     ciphertext: Vec<u8>,
+}
+
+impl Wrap {
+    /// Nothing authenticates it, so only an ARN is shown.
+    pub(crate) fn role(&self) -> Option<IamArn> {
+        IamArn::parse(&self.role_arn).ok()
+    }
 }
 
 /// KMS, and the customer keys whose backups the caller accepts. Whoever can write to a store can put a chain of their
@@ -61,20 +68,36 @@ impl Cmks {
 
     /// Unwraps a chain's key with a new call to KMS. A chain without encryption has a key of zeros.
     pub(crate) fn unwrap(&self, wrap: Option<&Wrap>, context: &EncryptionContext) -> Result<SecretKey> {
-        let mut bytes =
-            match wrap {
-                None if self.accepts_plain => Zeroizing::new(vec![0; KEY_LEN]),
-                None => return Err(ArchiveError::Unaccepted(None)),
-                Some(wrap) => self.with_replica(&wrap.cmk, |kms, replica| {
+        let mut bytes = match wrap {
+            None if self.accepts_plain => Zeroizing::new(vec![0; KEY_LEN]),
+            None => return Err(ArchiveError::Unaccepted(None)),
+            Some(wrap) => self
+                .with_replica(&wrap.cmk, |kms, replica| {
                     let (ciphertext, context) = (wrap.ciphertext.clone(), context.clone());
                     async move {
                         Ok(kms.decrypt(replica.region(), &replica, &ciphertext, &context).await?.plaintext)
                     }
-                })?,
-            };
+                })
+                .map_err(|error| self.with_role_advice(wrap, error))?,
+        };
         let bytes =
             bytes.as_mut_slice().try_into().map_err(|_| ArchiveError::system("KMS returned no key"))?;
         SecretArena::new().adopt(bytes).map_err(ArchiveError::system)
+    }
+
+    /// A refusal of the caller may only mean that it lacks the role that the members had.
+    fn with_role_advice(&self, wrap: &Wrap, mut error: ArchiveError) -> ArchiveError {
+        if let ArchiveError::Kms { source, .. } = &mut error
+            && source.class == KmsErrorClass::Denied
+            && !source.is_fact_of_key()
+            && let Some(role) = wrap.role().filter(|role| role.to_string() != self.role_arn)
+        {
+            source.message += &format!(
+                "; the backup was made with the IAM role {role}: set encryption.role_arn and encryption.external_id \
+                 (cofferd init --role ARN --external-id ID)"
+            );
+        }
+        error
     }
 
     /// Goes on to the next Region after an outage, but never after a denial.

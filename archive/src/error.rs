@@ -14,7 +14,14 @@ pub enum ArchiveError {
         name: String,
         /// What the store said.
         why: String,
+        /// Whether it looks like an outage.
+        transient: bool,
     },
+    /// An object is in a storage class that can't be read at once.
+    #[error(
+        "the backup object {0} is archived: to use its chain, restore the chain's objects in the bucket first"
+    )]
+    Archived(String),
     /// An object is missing, or not as it was written.
     #[error("the backup object {name} {why}")]
     Damaged {
@@ -60,6 +67,17 @@ pub enum ArchiveError {
 }
 
 impl ArchiveError {
+    /// Whether it is about one object or folder, so that the others can still be read.
+    pub fn is_of_object(&self) -> bool {
+        matches!(
+            self,
+            Self::Damaged { .. }
+                | Self::Newer { .. }
+                | Self::Archived(_)
+                | Self::Store { transient: false, .. }
+        )
+    }
+
     pub(crate) fn damaged(name: &str, why: &'static str) -> Self {
         Self::Damaged { name: name.to_owned(), why }
     }

@@ -11,10 +11,12 @@
 //! Invariants:
 //! - Names of databases and collections, keys and values are only in encrypted frames.
 //! - An object is never changed, and a manifest is written after everything that it refers to.
+//! - In a bucket with versions, the first version of an object counts: delete markers and overwrites hide nothing.
 //! - A reader returns what was written, or an error that names the object.
 //! - A listing may lack recent objects: nothing is deleted or called complete because of what it lacks.
 //!
-//! Not protected: ids, sizes and times are readable; whoever can delete objects can remove the newest backups unnoticed.
+//! Not protected: ids, sizes and times are readable; whoever can delete versions of objects can remove the newest backups
+//! unnoticed.
 //!
 //! All calls block.
 
@@ -24,6 +26,7 @@ mod cmks;
 mod error;
 pub mod expiry;
 mod head;
+mod hidden;
 mod in_flight;
 mod object;
 mod segment;
@@ -36,6 +39,7 @@ pub use catalog::{Catalog, ListedChain};
 pub use chain::{Chain, ChainHead, ChainPlace};
 pub use cmks::Cmks;
 pub use error::ArchiveError;
+pub use hidden::hidden_text;
 pub use segment::{LogPosition, LogReader, Segment, SegmentName};
 pub use snapshot::{Chunk, DatabaseWriter, Manifest, ManifestHead, SnapshotWriter};
 pub use target::{RestorePlan, Target, time_text};

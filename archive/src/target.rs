@@ -50,7 +50,7 @@ pub struct RestorePlan<'a> {
 
 impl<'a> RestorePlan<'a> {
     /// As far as the log continues a backup without a hole.
-    fn longest(chain: &'a ListedChain, backup: &'a ManifestHead) -> Self {
+    pub fn longest(chain: &'a ListedChain, backup: &'a ManifestHead) -> Self {
         let mut plan =
             Self { chain, backup, segments: Vec::new(), to_index: backup.log_index, to_ms: backup.time_ms };
         for segment in &chain.segments {
@@ -70,7 +70,7 @@ impl<'a> RestorePlan<'a> {
     }
 
     /// The part of it that restores `target`, if it does.
-    fn to(mut self, target: Target) -> Option<Self> {
+    pub fn to(mut self, target: Target) -> Option<Self> {
         let backup = self.backup;
         (self.to_index, self.to_ms) = match target {
             Target::Latest => (self.to_index, i64::MAX),
@@ -127,9 +127,12 @@ impl Catalog {
     /// Restoring less than the store once had must be the operator's decision.
     fn check_latest(&self, plan: &RestorePlan<'_>) -> Result<()> {
         let beyond = plan.chain.segments.iter().find(|segment| segment.first > plan.to_index + 1);
-        let why = match (beyond, self.problems.first()) {
+        // An older chain can't have a later state, unless its log is longer.
+        let unread =
+            self.unread.iter().find(|one| one.chain >= plan.chain.head.id || one.log_end > plan.to_index + 1);
+        let why = match (beyond, unread) {
             (Some(segment), _) => format!("the log is missing before {}", plan.chain.place.name(segment)),
-            (None, Some(problem)) => problem.to_string(),
+            (None, Some(unread)) => unread.error.to_string(),
             (None, None) => return Ok(()),
         };
         Err(ArchiveError::Refused(format!(
@@ -153,7 +156,11 @@ impl Catalog {
                 range.from_index, range.to_index
             );
         }
-        self.problems.iter().take(3).for_each(|problem| text += &format!("; {problem}"));
+        self.problems
+            .iter()
+            .chain(&self.archived)
+            .take(3)
+            .for_each(|problem| text += &format!("; {problem}"));
         ArchiveError::Refused(text)
     }
 }

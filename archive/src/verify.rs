@@ -9,7 +9,7 @@ use crate::segment::SegmentName;
 use crate::snapshot::Manifest;
 
 impl ListedChain {
-    /// Decrypts every backup and every segment, and returns what is missing or corrupted, each object once.
+    /// Decrypts every backup and every segment, and returns what is missing, corrupted or unreadable, each object once.
     ///
     /// # Errors
     /// The store fails.
@@ -62,7 +62,7 @@ impl Findings {
     fn note<T>(&mut self, result: Result<T>) -> Result<Option<T>> {
         match result {
             Err(ArchiveError::Shredded(_)) => {}
-            Err(error @ (ArchiveError::Damaged { .. } | ArchiveError::Newer { .. })) => {
+            Err(error) if error.is_of_object() => {
                 if self.0.iter().all(|known| known.to_string() != error.to_string()) {
                     self.0.push(error);
                 }

@@ -110,9 +110,9 @@ pub fn open(store: &BackupStore, access: AwsKmsConfig, runtime: &Handle) -> Resu
         profile: given(profile),
         access: AwsKmsConfig { assume_role: given(role_arn).map(role), ..access },
     };
-    let bucket = Arc::new(Bucket::new(config).map_err(|error| refuse(&error))?);
+    let bucket = Bucket::new(config).map_err(|error| refuse(&error))?;
     let prefix = if path.is_empty() { path } else { path + "/" };
-    Ok(Store::new(Arc::new(S3 { bucket, prefix, lock, runtime: runtime.clone() })))
+    Ok(Store::new(Arc::new(S3::new(bucket, prefix, lock, runtime.clone()))))
 }
 
 #[cfg(test)]

@@ -3,11 +3,13 @@
 mod directory;
 mod location;
 mod s3;
+mod versions;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use coffer_keyring::ClusterId;
 use tokio_util::sync::CancellationToken;
 
 pub use directory::Directory;
@@ -37,6 +39,15 @@ pub struct Failure {
     pub why: String,
     /// Whether the same call may succeed in a moment.
     pub transient: bool,
+    /// Whether the object must first be restored from an archive storage class.
+    pub archived: bool,
+}
+
+impl Failure {
+    /// One that a retry doesn't mend.
+    pub fn lasting(why: impl ToString) -> Self {
+        Self { why: why.to_string(), transient: false, archived: false }
+    }
 }
 
 /// An entry of a folder.
@@ -60,6 +71,18 @@ pub trait Backend: Send + Sync {
     fn list(&self, folder: &str) -> Result<Vec<Listed>, Failure>;
     /// Deletes an object with all its versions, if it exists.
     fn delete(&self, name: &str) -> Result<(), Failure>;
+    /// The objects under a delete marker or an overwrite whose names start with `prefix`, and come after `after`.
+    fn hidden(&self, _prefix: &str, _after: &str) -> Result<Vec<String>, Failure> {
+        Ok(Vec::new())
+    }
+    /// Deletes what hides an object.
+    fn undelete(&self, _name: &str) -> Result<(), Failure> {
+        Ok(())
+    }
+    /// What the credentials lack to find or read hidden objects.
+    fn missing_permission(&self) -> Result<Option<&'static str>, Failure> {
+        Ok(None)
+    }
 }
 
 /// A store whose calls are retried, and whose writes are confirmed. Cheap to clone.
@@ -105,8 +128,13 @@ impl Store {
     /// It is not, or it fails.
     pub fn check(&self) -> Result<()> {
         let why = "it does not exist: check the URL, and that the share is mounted".to_owned();
-        let absent = ArchiveError::Store { action: "read", name: MARKER.to_owned(), why };
-        self.size(MARKER)?.map(drop).ok_or(absent)
+        // No lock protects the marker, so backups count without it.
+        let has_backups =
+            || self.list("").is_ok_and(|all| all.iter().any(|one| ClusterId::parse(&one.name).is_ok()));
+        if self.size(MARKER)?.is_some() || has_backups() {
+            return Ok(());
+        }
+        Err(ArchiveError::Store { action: "read", name: MARKER.to_owned(), why, transient: false })
     }
 
     /// Stores an object, and returns when the store shows it.
@@ -114,8 +142,10 @@ impl Store {
     /// # Errors
     /// The store fails, or has other content under this name.
     pub fn put(&self, name: &str, bytes: Bytes, needed_until_ms: Option<i64>) -> Result<()> {
-        let lost =
-            || Failure { why: "the store acknowledged it, but doesn't have it".to_owned(), transient: true };
+        let lost = || Failure {
+            transient: true,
+            ..Failure::lasting("the store acknowledged it, but doesn't have it")
+        };
         let is_ours = self.retry("write", name, || {
             if self.backend.put(name, bytes.clone(), needed_until_ms)? {
                 let is_there = self.backend.size(name)? == Some(bytes.len() as u64);
@@ -185,6 +215,37 @@ impl Store {
         Ok(deleted)
     }
 
+    /// The objects under a delete marker or an overwrite whose names start with `prefix`, and come after `after`. All
+    /// other calls see them as they were written.
+    ///
+    /// # Errors
+    /// The store fails.
+    pub fn hidden(&self, prefix: &str, after: &str) -> Result<Vec<String>> {
+        self.retry("list", prefix, || self.backend.hidden(prefix, after))
+    }
+
+    /// Deletes the markers and the overwrites that hide an object.
+    ///
+    /// # Errors
+    /// The store fails, or an overwrite is locked.
+    pub fn undelete(&self, name: &str) -> Result<()> {
+        self.retry("undelete", name, || self.backend.undelete(name))
+    }
+
+    /// A warning if the credentials can't find or read hidden objects.
+    ///
+    /// # Errors
+    /// The store fails.
+    pub fn permission_warning(&self) -> Result<Option<String>> {
+        let missing = self.retry("read", MARKER, || self.backend.missing_permission())?;
+        Ok(missing.map(|permission| {
+            format!(
+                "the credentials for the bucket lack {permission}: if it has versions, a plain DELETE or an overwrite \
+                 can hide backups from them, even locked ones. Allow s3:ListBucketVersions and s3:GetObjectVersion"
+            )
+        }))
+    }
+
     #[expect(clippy::disallowed_methods, reason = "a store gives no sign when it works again")]
     fn retry<T>(&self, action: &'static str, name: &str, call: impl Fn() -> Result<T, Failure>) -> Result<T> {
         let (mut tries, mut pause) = (1, self.first_pause);
@@ -195,8 +256,9 @@ impl Store {
             match call() {
                 Ok(answer) => return Ok(answer),
                 Err(Failure { transient: true, .. }) if tries < TRIES => std::thread::sleep(pause),
-                Err(Failure { why, .. }) => {
-                    return Err(ArchiveError::Store { action, name: name.to_owned(), why });
+                Err(Failure { archived: true, .. }) => return Err(ArchiveError::Archived(name.to_owned())),
+                Err(Failure { why, transient, .. }) => {
+                    return Err(ArchiveError::Store { action, name: name.to_owned(), why, transient });
                 }
             }
             (tries, pause) = (tries + 1, pause * 2);
@@ -206,7 +268,7 @@ impl Store {
 
 fn check_listed(count: usize) -> Result<(), Failure> {
     if count > MAX_LISTED {
-        return Err(Failure { why: format!("it has more than {MAX_LISTED} entries"), transient: false });
+        return Err(Failure::lasting(format!("it has more than {MAX_LISTED} entries")));
     }
     Ok(())
 }

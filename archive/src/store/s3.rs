@@ -1,32 +1,183 @@
 //! A bucket as a store.
+//!
+//! Invariant: if the credentials may list versions, reads and listings see the first version of each object, whatever
+//! delete markers and overwrites lie on it.
 
-use std::sync::Arc;
+use std::collections::{BTreeMap, HashMap};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use coffer_keyring::kms::aws::{Bucket, BucketError, Retention};
+use coffer_keyring::kms::aws::{Bucket, BucketError, Retention, VersionQuery};
 use coffer_proto::v1::ObjectLock;
 use tokio::runtime::Handle;
 
-use super::{Backend, Failure, Listed, MAX_OBJECT_BYTES, check_listed};
+use super::versions::{Original, Originals};
+use super::{Backend, Failure, Listed, MARKER, MAX_OBJECT_BYTES, check_listed};
+use crate::chain::lock;
 use crate::in_flight::wait_on;
 
+/// How long reads rely on a folder's last listing, so that they don't each need one.
+const FRESH: Duration = Duration::from_secs(600);
+
+/// Most folders whose listings are remembered.
+const MAX_FOLDERS: usize = 1024;
+
+/// How long versions are not asked for after a refusal, which the bucket's access log would show each time.
+const REFUSED: Duration = Duration::from_secs(60);
+
+/// The ids of the hidden objects in a folder, by their keys.
+type HiddenVersions = BTreeMap<String, String>;
+
+/// The keys in a folder with their sizes, and its folders without.
+type Entries = Vec<(String, Option<u64>)>;
+
 pub(super) struct S3 {
-    pub(super) bucket: Arc<Bucket>,
+    bucket: Arc<Bucket>,
     /// Empty, or ends with `/`.
-    pub(super) prefix: String,
-    pub(super) lock: ObjectLock,
-    pub(super) runtime: Handle,
+    prefix: String,
+    lock: ObjectLock,
+    runtime: Handle,
+    folders: Mutex<HashMap<String, (Instant, HiddenVersions)>>,
+    versions_refused: Mutex<Option<Instant>>,
+}
+
+impl From<BucketError> for Failure {
+    fn from(error: BucketError) -> Self {
+        Self { why: error.to_string(), transient: error.is_transient(), archived: error.is_archived() }
+    }
 }
 
 impl S3 {
-    fn call<T, F>(&self, name: &str, call: impl FnOnce(Arc<Bucket>, String) -> F) -> Result<T, Failure>
+    pub(super) fn new(bucket: Bucket, prefix: String, lock: ObjectLock, runtime: Handle) -> Self {
+        let (folders, versions_refused) = Default::default();
+        Self { bucket: Arc::new(bucket), prefix, lock, runtime, folders, versions_refused }
+    }
+
+    fn key(&self, name: &str) -> String {
+        format!("{}{name}", self.prefix)
+    }
+
+    /// The outer error is the runtime's.
+    fn call<T, F>(
+        &self,
+        name: &str,
+        call: impl FnOnce(Arc<Bucket>, String) -> F,
+    ) -> Result<Result<T, BucketError>, Failure>
     where
         T: Send + 'static,
         F: Future<Output = Result<T, BucketError>> + Send + 'static,
     {
-        let answer = wait_on(&self.runtime, call(self.bucket.clone(), format!("{}{name}", self.prefix)));
-        let answer = answer.map_err(|error| Failure { why: error.to_string(), transient: false })?;
-        answer.map_err(|error| Failure { why: error.to_string(), transient: error.is_transient() })
+        wait_on(&self.runtime, call(self.bucket.clone(), self.key(name))).map_err(Failure::lasting)
+    }
+
+    fn read(
+        &self,
+        name: &str,
+        version: Option<String>,
+    ) -> Result<Result<Option<Bytes>, BucketError>, Failure> {
+        self.call(
+            name,
+            |bucket, key| async move { bucket.get(&key, version.as_deref(), MAX_OBJECT_BYTES).await },
+        )
+    }
+
+    /// The originals whose names start with `prefix` and come after `after`, and the folders if `is_shallow`. Otherwise
+    /// only hidden ones are sure to be included. `None` if versions can't be listed.
+    fn originals(
+        &self,
+        prefix: &str,
+        after: &str,
+        is_shallow: bool,
+    ) -> Result<Option<(Originals, Vec<String>)>, Failure> {
+        if lock(&self.versions_refused).is_some_and(|at| at.elapsed() < REFUSED) {
+            return Ok(None);
+        }
+        let (mut originals, mut folders) = (Originals::default(), Vec::new());
+        let after = (!after.is_empty()).then(|| (self.key(after), None));
+        let mut query = VersionQuery { prefix: self.key(prefix), is_shallow, after };
+        loop {
+            let asked = query.clone();
+            let page = match self.call("", |bucket, _| async move { bucket.versions(&asked).await })? {
+                // After the first page, the rest must not be taken for complete.
+                Err(error) if (error.is_denied() || error.is_unsupported()) && originals.0.is_empty() => {
+                    return Ok(None);
+                }
+                page => page?,
+            };
+            page.versions.into_iter().for_each(|version| originals.add(version));
+            folders.extend(page.folders);
+            if !is_shallow {
+                originals.keep_hidden();
+            }
+            check_listed(originals.0.len() + folders.len())?;
+            if page.next.is_none() {
+                return Ok(Some((originals, folders)));
+            }
+            query.after = page.next;
+        }
+    }
+
+    /// Asks the bucket about one object.
+    fn original(&self, name: &str) -> Result<Option<Original>, Failure> {
+        Ok(self.originals(name, "", true)?.and_then(|(mut originals, _)| originals.0.remove(&self.key(name))))
+    }
+
+    /// `None` if versions can't be listed.
+    fn list_originals(&self, folder: &str) -> Result<Option<Entries>, Failure> {
+        let listed = self.originals(folder, "", true)?;
+        let hidden = listed
+            .iter()
+            .flat_map(|(originals, _)| &originals.0)
+            .filter(|(_, original)| original.is_hidden());
+        let hidden = hidden.map(|(key, original)| (key.clone(), original.id.clone())).collect();
+        let mut known = lock(&self.folders);
+        if known.len() >= MAX_FOLDERS {
+            known.clear();
+        }
+        known.insert(folder.to_owned(), (Instant::now(), hidden));
+        let Some((Originals(originals), folders)) = listed else { return Ok(None) };
+        let objects = originals.into_iter().map(|(key, original)| (key, Some(original.size)));
+        Ok(Some(objects.chain(folders.into_iter().map(|key| (key, None))).collect()))
+    }
+
+    fn list_current(&self, folder: &str) -> Result<Entries, Failure> {
+        let (mut listed, mut page) = (Vec::new(), None);
+        loop {
+            let (entries, next) =
+                self.call(folder, |bucket, key| async move { bucket.list(&key, page).await })??;
+            listed.extend(entries);
+            check_listed(listed.len())?;
+            if next.is_none() {
+                return Ok(listed);
+            }
+            page = next;
+        }
+    }
+
+    /// The version to read if the object was hidden when its folder was listed.
+    fn hidden_version(&self, name: &str) -> Result<Option<String>, Failure> {
+        let folder = &name[..name.rfind('/').map_or(0, |at| at + 1)];
+        let known = || {
+            let folders = lock(&self.folders);
+            let (_, hidden) = folders.get(folder).filter(|(at, _)| at.elapsed() < FRESH)?;
+            Some(hidden.get(&self.key(name)).cloned())
+        };
+        match known() {
+            Some(version) => Ok(version),
+            None => self.list_originals(folder).map(|_| known().flatten()),
+        }
+    }
+
+    fn read_hidden(&self, name: &str, version: String) -> Result<Option<Bytes>, Failure> {
+        match self.read(name, Some(version))? {
+            Err(error) if error.is_denied() => Err(Failure::lasting(format!(
+                "it was deleted or overwritten, and its first version can't be read without s3:GetObjectVersion: {error}"
+            ))),
+            // A copy over it is the usual way out of an archive. Readers authenticate what they get.
+            Err(error) if error.is_archived() => Ok(Some(self.read(name, None)??.ok_or(error)?)),
+            read => Ok(read?),
+        }
     }
 }
 
@@ -38,36 +189,90 @@ impl Backend for S3 {
             compliance: self.lock == ObjectLock::Compliance,
             until_ms: until_ms.max(soon_ms),
         });
-        self.call(name, |bucket, key| async move { bucket.put(&key, bytes, lock).await })
+        Ok(self.call(name, |bucket, key| async move { bucket.put(&key, bytes, lock).await })??)
     }
 
     fn get(&self, name: &str) -> Result<Option<Bytes>, Failure> {
-        self.call(name, |bucket, key| async move { bucket.get(&key, MAX_OBJECT_BYTES).await })
+        let read = match self.hidden_version(name)? {
+            Some(version) => self.read_hidden(name, version)?,
+            None => match self.read(name, None)? {
+                // It can be an archived copy over the original, with the same tag.
+                Err(error) if error.is_archived() => {
+                    let first = self
+                        .original(name)?
+                        .map(|original| self.read(name, Some(original.id)))
+                        .transpose()?;
+                    Some(first.and_then(Result::ok).flatten().ok_or(error)?)
+                }
+                read => read?,
+            },
+        };
+        if read.is_some() {
+            return Ok(read);
+        }
+        // It may have been hidden since the listing.
+        self.original(name)?.map_or(Ok(None), |original| self.read_hidden(name, original.id))
     }
 
     fn size(&self, name: &str) -> Result<Option<u64>, Failure> {
-        self.call(name, |bucket, key| async move { bucket.size(&key).await })
-    }
-
-    fn list(&self, folder: &str) -> Result<Vec<Listed>, Failure> {
-        let (prefix, mut listed, mut page) = (format!("{}{folder}", self.prefix), Vec::new(), None);
-        loop {
-            let (entries, next) =
-                self.call(folder, |bucket, key| async move { bucket.list(&key, page).await })?;
-            listed.extend(entries.into_iter().filter_map(|(key, size)| {
-                let name = key.strip_prefix(&prefix)?.trim_end_matches('/');
-                // Consoles store an empty object for a folder.
-                (!name.is_empty()).then(|| Listed { name: name.to_owned(), size })
-            }));
-            check_listed(listed.len())?;
-            if next.is_none() {
-                return Ok(listed);
-            }
-            page = next;
+        match self.call(name, |bucket, key| async move { bucket.size(&key).await })? {
+            Ok(Some(size)) => Ok(Some(size)),
+            Err(error) if error.is_transient() => Err(error.into()),
+            // What lies on it can also be unreadable.
+            shown => self.original(name)?.map_or_else(|| Ok(shown?), |original| Ok(Some(original.size))),
         }
     }
 
+    fn list(&self, folder: &str) -> Result<Vec<Listed>, Failure> {
+        let entries = match self.list_originals(folder)? {
+            Some(entries) => entries,
+            // Only if this works is it the one permission that is lacking.
+            None => self.list_current(folder).inspect(|_| {
+                let mut refused = lock(&self.versions_refused);
+                *refused = refused.filter(|at| at.elapsed() < REFUSED).or_else(|| Some(Instant::now()));
+            })?,
+        };
+        let prefix = self.key(folder);
+        let listed = entries.into_iter().filter_map(|(key, size)| {
+            let name = key.strip_prefix(&prefix)?.trim_end_matches('/');
+            // Consoles store an empty object for a folder.
+            (!name.is_empty()).then(|| Listed { name: name.to_owned(), size })
+        });
+        Ok(listed.collect())
+    }
+
     fn delete(&self, name: &str) -> Result<(), Failure> {
-        self.call(name, |bucket, key| async move { bucket.delete(&key).await })
+        Ok(self.call(name, |bucket, key| async move { bucket.delete(&key, None).await })??)
+    }
+
+    fn hidden(&self, prefix: &str, after: &str) -> Result<Vec<String>, Failure> {
+        let originals =
+            self.originals(prefix, after, false)?.into_iter().flat_map(|(originals, _)| originals.0);
+        let hidden = originals.filter(|(_, original)| original.is_hidden());
+        Ok(hidden.filter_map(|(key, _)| Some(key.strip_prefix(&self.prefix)?.to_owned())).collect())
+    }
+
+    fn undelete(&self, name: &str) -> Result<(), Failure> {
+        let Some(Original { id, .. }) = self.original(name)? else { return Ok(()) };
+        Ok(self.call(name, |bucket, key| async move { bucket.delete(&key, Some(&id)).await })??)
+    }
+
+    fn missing_permission(&self) -> Result<Option<&'static str>, Failure> {
+        let listed = self.call(MARKER, |bucket, prefix| async move {
+            bucket.versions(&VersionQuery { prefix, is_shallow: true, after: None }).await
+        })?;
+        let versions = match listed {
+            Err(error) if error.is_denied() => return Ok(Some("s3:ListBucketVersions")),
+            Err(error) if error.is_unsupported() => return Ok(None),
+            page => page?.versions,
+        };
+        *lock(&self.versions_refused) = None;
+        // `null` is the id in a bucket without versions.
+        let Some(version) = versions.into_iter().rfind(|one| one.content.is_some() && one.id != "null")
+        else {
+            return Ok(None);
+        };
+        let is_denied = self.read(MARKER, Some(version.id))?.is_err_and(|error| error.is_denied());
+        Ok(is_denied.then_some("s3:GetObjectVersion"))
     }
 }

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use coffer_archive::Target;
+use coffer_archive::store::Failure;
 use coffer_testkit::seeds;
 
 use crate::set::Set;
@@ -94,4 +95,46 @@ fn no_increment_is_built_on_a_lost_pack() {
     set.memory.state().objects.retain(|name, _| !name.contains("/packs/"));
     let error = set.back_up(0).unwrap_err().to_string();
     assert!(error.contains("/packs/") && error.ends_with("is missing"), "{error}");
+}
+
+#[test]
+fn a_chain_that_cannot_be_read_hinders_only_what_it_may_hold() {
+    let mut set = Set::with_backups(seeds::seed());
+    let old = set.chain.place().name("");
+    set.new_chain(Some(&set.cmk()));
+    set.back_up(0).unwrap();
+    set.write(5, 20);
+    set.ship().unwrap();
+    let denied = Failure::lasting("AccessDenied");
+    for failure in [Failure { archived: true, ..denied.clone() }, denied] {
+        for part in ["", "backups/"] {
+            set.memory.state().unreadable = Some((format!("{old}{part}"), failure.clone()));
+            let catalog = set.catalog().unwrap();
+            assert_eq!(catalog.backups().count(), 1);
+            assert_eq!(
+                (catalog.archived.len(), catalog.problems.is_empty()),
+                (failure.archived.into(), failure.archived)
+            );
+            set.assert_restores(Target::Latest, set.index());
+            assert!(set.restore(Target::Index(20)).unwrap_err().to_string().contains(&old));
+        }
+        set.memory.state().unreadable = Some((set.chain.place().name(""), failure));
+        let error = set.restore(Target::Latest).unwrap_err().to_string();
+        assert!(error.contains("use --at 36"), "{error}");
+    }
+    set.memory.state().unreadable = Some((old, Failure { transient: true, ..Failure::lasting("slow down") }));
+    assert!(set.catalog().is_err(), "an outage is not a property of one chain");
+}
+
+#[test]
+fn neither_an_added_head_nor_a_lost_marker_takes_a_chain_away() {
+    let set = Set::with_backups(seeds::seed());
+    set.memory.state().objects.remove("store.json").unwrap();
+    let mut foreign = set.cmks.clone();
+    foreign.accepted = vec![set.kms.create(set.cmk().region(), false).unwrap()];
+    set.chain.rewrap(&foreign, &foreign.accepted[0]).unwrap();
+    set.assert_restores(Target::Latest, set.index());
+    set.memory.state().objects.insert(set.chain.place().head_name(2), Bytes::from_static(b"junk"));
+    set.assert_restores(Target::Index(set.index()), set.index());
+    assert!(set.problems()[0].contains("chain.2.json"));
 }

@@ -18,6 +18,8 @@ pub struct State {
     pub capacity: usize,
     /// The calls that succeed before all fail, as if the caller had died.
     pub calls_left: u64,
+    /// Objects whose names contain the text can't be read.
+    pub unreadable: Option<(String, Failure)>,
     /// Writes that timed out, and arrive later.
     delayed: Vec<(String, Bytes)>,
     /// Objects that listings don't show yet.
@@ -27,9 +29,18 @@ pub struct State {
 
 impl Memory {
     pub fn new(seed: u64) -> Self {
-        let (objects, delayed, unlisted) = Default::default();
+        let (objects, unreadable, delayed, unlisted) = Default::default();
         let (capacity, calls_left, rng) = (usize::MAX, u64::MAX, ChaCha8Rng::seed_from_u64(seed));
-        Self(Mutex::new(State { objects, faults: 0.0, capacity, calls_left, delayed, unlisted, rng }))
+        Self(Mutex::new(State {
+            objects,
+            faults: 0.0,
+            capacity,
+            calls_left,
+            unreadable,
+            delayed,
+            unlisted,
+            rng,
+        }))
     }
 
     pub fn state(&self) -> MutexGuard<'_, State> {
@@ -63,7 +74,7 @@ impl State {
 }
 
 fn failure(why: &str, transient: bool) -> Failure {
-    Failure { why: why.to_owned(), transient }
+    Failure { why: why.to_owned(), transient, archived: false }
 }
 
 impl Backend for Memory {
@@ -91,7 +102,11 @@ impl Backend for Memory {
     }
 
     fn get(&self, name: &str) -> Result<Option<Bytes>, Failure> {
-        Ok(self.call()?.objects.get(name).cloned())
+        let state = self.call()?;
+        match &state.unreadable {
+            Some((part, failure)) if name.contains(part) => Err(failure.clone()),
+            _ => Ok(state.objects.get(name).cloned()),
+        }
     }
 
     fn size(&self, name: &str) -> Result<Option<u64>, Failure> {

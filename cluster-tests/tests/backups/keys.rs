@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 
 use anyhow::Context;
-use coffer_cluster_tests::Cluster;
-use coffer_cluster_tests::dev_kms::HOME_REGION;
+use coffer_cluster_tests::dev_kms::{HOME_REGION, OTHER_REGION};
+use coffer_cluster_tests::{Cluster, wait_for};
+use coffer_keyring::kms::local::LocalKmsAdmin;
 use coffer_keyring::kms::{KeyArn, Region};
 
 use super::{SOON, alert, back_up, builder, finish, idle, newer, run};
@@ -74,12 +75,7 @@ async fn old_keys_are_named_until_their_backups_are_rewrapped() -> anyhow::Resul
     let mut cmks = vec![cluster.kms().cmk().clone()];
     for _ in 0..2 {
         run(&cluster, &["backup", "now"]).await?;
-        let last = idle(&cluster).await?;
-        let cmk = cluster.kms().admin().create(&Region::parse(HOME_REGION)?, false)?;
-        run(&cluster, &["kms", "set-cmk", &cmk.to_string()]).await?;
-        cluster.wait_keys("the new key", SOON, |key| key.cmk_arn == cmk.to_string()).await?;
-        newer(&cluster, last).await?;
-        cmks.push(cmk);
+        cmks.push(replace_key(&cluster, idle(&cluster).await?).await?);
     }
     let (oldest, older) = (cmks[0].to_string(), cmks[1].to_string());
     assert!(run(&cluster, &["keys", "progress"]).await?.contains(&oldest));
@@ -94,4 +90,87 @@ async fn old_keys_are_named_until_their_backups_are_rewrapped() -> anyhow::Resul
     assert!(keys.iter().all(|key| key.problem.is_empty() != (key.cmk_arn == older)), "{keys:?}");
     alert(&cluster, "backup_key_unusable", true).await?;
     finish(cluster, &["CK0083"])
+}
+
+/// Switches to a new single-Region key, and waits for the first backup under it.
+async fn replace_key(cluster: &Cluster, last_backup: u64) -> anyhow::Result<KeyArn> {
+    let cmk = cluster.kms().admin().create(&Region::parse(HOME_REGION)?, false)?;
+    run(cluster, &["kms", "set-cmk", &cmk.to_string()]).await?;
+    cluster.wait_keys("the new key", SOON, |key| key.cmk_arn == cmk.to_string()).await?;
+    newer(cluster, last_backup).await?;
+    Ok(cmk)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_old_key_that_backups_need_is_watched() -> anyhow::Result<()> {
+    let cluster = builder("backup-watched").members(1).start().await?;
+    back_up(&cluster).await?;
+    replace_key(&cluster, idle(&cluster).await?).await?;
+    // After the look at the stores that follows a backup.
+    run(&cluster, &["backup", "list"]).await?;
+    cluster.kms().disable()?;
+    alert(&cluster, "backup_key_unusable", true).await?;
+    cluster.kms().enable()?;
+    alert(&cluster, "backup_key_unusable", false).await?;
+    finish(cluster, &["CK0083"])
+}
+
+/// Waits until `coffer kms inventory` has every text.
+async fn listed(cluster: &Cluster, more: &[&str], texts: &[&str]) -> anyhow::Result<String> {
+    wait_for(&format!("the list of keys to have {texts:?}"), SOON, async || {
+        let list = run(cluster, &[&["kms", "inventory"], more].concat())
+            .await
+            .map_err(|error| format!("{error:#}"))?;
+        if texts.iter().all(|text| list.contains(text)) { Ok(list) } else { Err(list) }
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_revocation_says_which_keys_still_open_data() -> anyhow::Result<()> {
+    let mut cluster = builder("backup-inventory").members(1).start().await?;
+    let (home, admin) = (cluster.kms().cmk().clone(), LocalKmsAdmin::new(cluster.kms().dir()));
+    let replicas = [
+        home.in_region(&Region::parse(OTHER_REGION)?)?,
+        admin.replicate(&home, &Region::parse("us-east-1")?)?,
+    ];
+    let store = back_up(&cluster).await?;
+    let backups = format!("opens 1 chain of backups in {store}");
+    listed(
+        &cluster,
+        &[],
+        &["the data of member 1", &backups, "us-east-1 (not a configured Region): Enabled"],
+    )
+    .await?;
+    let new = replace_key(&cluster, idle(&cluster).await?).await?;
+    listed(
+        &cluster,
+        &[],
+        &[&format!("{new} (current)\n  opens the data of member 1\n  {backups}"), "4 of 4"],
+    )
+    .await?;
+
+    admin.disable(&new)?;
+    assert_eq!(cluster.member_mut(1).exited(SOON).await?.code(), Some(77));
+    let open =
+        format!("3 of 4 keys and replicas can still open data: {home}, {}, {}.", replicas[0], replicas[1]);
+    assert!(cluster.member(1).output().contains(&open), "{}", cluster.log_tails());
+    assert!(cluster.coffer(&["kms", "inventory"]).await?.ended_with(3)?.stderr.contains("--data-dir"));
+    let data_dir = cluster.member(1).data_dir().display().to_string();
+    assert!(run(&cluster, &["kms", "inventory", "--data-dir", &data_dir]).await?.contains(&open));
+    admin.disable(&home)?;
+    let of_store = cluster.member(1).cofferd(&["backup", "keys", &store]).await?.succeeded()?.stdout;
+    assert!(
+        of_store.contains(&format!(
+            "2 of 4 keys and replicas can still open data: {}, {}.",
+            replicas[0], replicas[1]
+        )),
+        "{of_store}"
+    );
+
+    // A sealed member goes on asking.
+    cluster.member_mut(1).start()?;
+    replicas.iter().try_for_each(|replica| admin.disable(replica))?;
+    listed(&cluster, &[], &[&backups, "None of these keys"]).await?;
+    finish(cluster, &["customer key", "CK00"])
 }

@@ -1,5 +1,6 @@
 //! Backups and restores. The format, and stores that misbehave, are tested in `coffer-archive`.
 
+mod bucket;
 mod keys;
 mod moments;
 mod outage;

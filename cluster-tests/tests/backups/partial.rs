@@ -1,8 +1,10 @@
 //! Databases and collections, restored into a running replica set or shredded.
 
+use anyhow::Context;
 use bson::{DateTime, doc};
 use coffer_cluster_tests::files::files_under;
 use coffer_cluster_tests::wait_for;
+use serde_json::Value;
 
 use super::{SOON, alert, back_up, builder, finish, idle, newer, run};
 
@@ -94,5 +96,63 @@ async fn a_time_restores_documents_that_expired_after_it() -> anyhow::Result<()>
     run(&cluster, &["restore", "shop.carts", "--as", "before", "--at", &moment.try_to_rfc3339_string()?])
         .await?;
     assert_eq!(run(&cluster, &["count", "shop.before"]).await?.trim(), "1");
+    finish(cluster, &[])
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn what_was_dropped_is_restored_as_it_was_last() -> anyhow::Result<()> {
+    let cluster = builder("backup-dropped").members(1).start().await?;
+    let restore = async |source, name: &str| {
+        let said = cluster.coffer(&["restore", source, "--as", name]).await?.succeeded()?.stderr;
+        let collection = if name.contains('.') { name.to_owned() } else { format!("{name}.orders") };
+        anyhow::Ok((run(&cluster, &["count", &collection]).await?.trim().parse::<u32>()?, said))
+    };
+    for collection in ["shop.orders", "shop.carts", "other.carts", "paused.orders"] {
+        run(&cluster, &["insert", collection, "{}"]).await?;
+    }
+    let store = back_up(&cluster).await?;
+    for collection in ["shop.carts", "brief.orders"] {
+        run(&cluster, &["insert", collection, "{}"]).await?;
+    }
+    for drop in
+        [["collection", "drop", "shop.carts"], ["collection", "drop", "other.carts"], ["db", "drop", "brief"]]
+    {
+        run(&cluster, &[&drop[..], &["--yes"]].concat()).await?;
+    }
+    run(&cluster, &["backup", "now", "--full"]).await?;
+    let last = idle(&cluster).await?;
+    run(&cluster, &["backup", "pause"]).await?;
+    run(&cluster, &["db", "drop", "paused", "--yes"]).await?;
+    run(&cluster, &["backup", "resume"]).await?;
+    newer(&cluster, last).await?;
+    let (before, orders) =
+        (DateTime::now().try_to_rfc3339_string()?, cluster.client()?.database("shop").collection("orders"));
+    for _ in 0..60 {
+        orders.insert_one(doc! {}).await?;
+    }
+    run(&cluster, &["db", "drop", "shop", "--yes"]).await?;
+
+    let near = cluster.cli().json(&["backup", "list", "--around", &before]).await?;
+    let writes = near["writes"].as_array().context("a list")?;
+    for (kind, collection) in [("dropDatabase", ""), ("drop", "carts"), ("insert", "")] {
+        let is_listed = |write: &Value| {
+            write["kind"] == kind && write["database"] == "shop" && write["collection"] == collection
+        };
+        assert!(writes.iter().any(is_listed), "{kind}: {near:#}");
+    }
+    for (source, name, documents, note) in [
+        ("shop", "back", 61, "was dropped"),
+        ("shop.orders", "saved.orders", 61, "was dropped"),
+        ("shop.carts", "saved.carts", 2, "was dropped"),
+        ("brief", "brief", 1, "was dropped"),
+        ("paused", "paused", 1, "no longer exists"),
+    ] {
+        let (count, said) = restore(source, name).await?;
+        assert!(count == documents && said.contains(note), "{source}: {count}, {said}");
+    }
+    let printed = cluster.member(1).cofferd(&["backup", "cat", &store, "shop.carts"]).await?.succeeded()?;
+    assert_eq!(printed.stdout.lines().count(), 2);
+    let refused = cluster.coffer(&["restore", "shop.typo", "--as", "saved.typo"]).await?.ended_with(1)?;
+    assert!(refused.stderr.contains("no backup has a collection"), "{refused:?}");
     finish(cluster, &[])
 }

@@ -125,11 +125,15 @@ impl Owner {
 
     /// Creates a bucket with Object Lock, and therefore with versions.
     pub fn create_bucket(&self, name: &str) {
-        let headers =
-            format!("x-amz-bucket-object-lock-enabled: true\r\n{}", self.signature("us-east-1", "s3"));
-        let (status, body) =
-            send(&self.address, &format!("PUT /{name}"), &headers, "").expect("the emulator answers");
-        assert_eq!(status, 200, "CreateBucket: {body}");
+        self.s3(&format!("PUT /{name}"), "x-amz-bucket-object-lock-enabled: true\r\n", "");
+    }
+
+    /// Sends a request such as `DELETE /bucket/key` to S3, and returns the body of the answer. Each header ends its line.
+    pub fn s3(&self, request: &str, headers: &str, body: &str) -> String {
+        let headers = format!("{headers}{}", self.signature("us-east-1", "s3"));
+        let (status, body) = send(&self.address, request, &headers, body).expect("the emulator answers");
+        assert!(matches!(status, 200 | 204), "{request}: {status} {body}");
+        body
     }
 
     /// The emulator takes a 12-digit access key for the root user of that account, without checking the signature.

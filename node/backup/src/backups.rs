@@ -147,10 +147,9 @@ impl Backups {
     pub(crate) fn catalog(&self, record: &BackupRecord) -> Result<Catalog> {
         let mut catalog = Catalog::default();
         for store in record.stores.iter().rev() {
-            catalog.merge(Catalog::read(
-                &self.store(record, store.id)?,
-                &self.keys.member.identity().cluster_id,
-            ));
+            let read = Catalog::read(&self.store(record, store.id)?, &self.keys.member.identity().cluster_id);
+            let chains = record.chains.iter().filter(|chain| chain.store == store.id);
+            catalog.merge(read, chains.map(|chain| chain.id).max().unwrap_or(0));
         }
         catalog.chains.retain(|listed| match record.chains.iter().find(|chain| chain.id == listed.head.id) {
             // Else a plain head could replace an encrypted one.

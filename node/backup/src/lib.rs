@@ -1,7 +1,7 @@
 //! Backups in a member. `coffer-archive` has their format.
 //!
 //! ```text
-//! calls ──► record ◄── leader    schedules jobs, ships the log, deletes what has expired
+//! calls ──► record ◄── leader    schedules jobs, ships the log, deletes what has expired, watches keys and stores
 //!             │
 //!           worker               on every member: holds its log, keeps the chains' keys, runs its job
 //!
@@ -17,7 +17,9 @@
 
 mod backups;
 pub mod calls;
+mod changes;
 mod error;
+mod extract;
 mod leader;
 pub mod peers;
 mod policy;
@@ -31,6 +33,7 @@ use std::sync::Arc;
 
 pub use backups::{BackupLimits, Backups};
 pub use error::BackupError;
+pub use extract::{Extract, Extracted};
 pub use leader::{BACKUP_LAG, BACKUP_TIME};
 pub use replay::{Replayed, replay};
 pub use scratch::Scratch;

@@ -6,17 +6,16 @@ use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
 use async_trait::async_trait;
-use coffer_archive::{ArchiveError, Chain, RestorePlan};
+use coffer_archive::ArchiveError;
 use coffer_keyring::kms::{
     EncryptionContext, KeyArn, KeyDescription, Kms, KmsError, Region, Unwrapped, Wrapped,
 };
-use coffer_keyring::{ClusterId, DatabaseId, Keyring, KeystoreParams, MemberId};
+use coffer_keyring::{ClusterId, Keyring, KeystoreParams, MemberId};
 use coffer_storage::{Restoration, StorageError, StorageOptions};
 use zeroize::Zeroizing;
 
 use crate::backups::lock;
 use crate::error::Result;
-use crate::replay::{Replayed, replay};
 
 /// Disk space that stays free for the member's log.
 const KEPT_FREE: u64 = 1 << 30;
@@ -64,35 +63,6 @@ impl Scratch {
         ));
         let keyring = keyring.map_err(|error| ArchiveError::System(error.to_string()))?;
         Ok(Self { restoration: Restoration::begin(&StorageOptions::new(&folder.0), &keyring)?, folder })
-    }
-
-    /// Restores the database that has this name at the end of `plan`, and no other. Blocks.
-    ///
-    /// # Errors
-    /// As [`replay`], or the backup doesn't have it.
-    pub fn restore_database(
-        &self,
-        plan: &RestorePlan<'_>,
-        chain: &Chain,
-        name: &str,
-        proceed: impl FnMut(usize) -> Result<()>,
-    ) -> Result<(DatabaseId, Replayed)> {
-        let state = replay(
-            plan,
-            chain,
-            &self.restoration,
-            |engine, id, _| engine.database_id(name) == Some(id),
-            proceed,
-        )?;
-        let why = match self.restoration.engine().database_id(name) {
-            Some(id) if !state.lacking.contains(&id) => return Ok((id, state)),
-            Some(_) => "the database was shredded, or dropped while this backup was taken".to_owned(),
-            None => format!(
-                "there is no such database at log index {}: choose another time with --at",
-                state.index
-            ),
-        };
-        Err(ArchiveError::Refused(why).into())
     }
 
     /// Checks that its disk is not about to fill up.

@@ -109,12 +109,24 @@ pub enum BackupCommand {
         /// The collection.
         #[arg(value_name = "DB.COLLECTION")]
         namespace: String,
-        /// Which state.
+        /// Which state; by default the last one in which the collection exists.
         #[command(flatten)]
         target: TargetArgs,
     },
-    /// Decrypts all backups and their log, and names every object that is missing or corrupted.
+    /// Decrypts all backups and their log, and names every object that is missing, corrupted or hidden.
     Verify {
+        /// The store.
+        #[command(flatten)]
+        store: StoreArgs,
+    },
+    /// Lists every key and replica that opens the backups, and asks KMS for its state.
+    Keys {
+        /// The store.
+        #[command(flatten)]
+        store: StoreArgs,
+    },
+    /// Deletes the delete markers and overwrites that hide objects in a bucket with versions. Needs no key.
+    Undelete {
         /// The store.
         #[command(flatten)]
         store: StoreArgs,

@@ -1,18 +1,22 @@
-//! `cofferd backup`: lists, reads, verifies and expires the backups in a store. Of KMS it needs only Decrypt.
+//! `cofferd backup`: lists, reads, verifies and expires the backups in a store. Of KMS it needs only Decrypt and
+//! DescribeKey.
 
+use std::collections::BTreeSet;
 use std::io::{self, BufWriter, Write};
 use std::time::Duration;
 
 use bson::Bson;
 use bytesize::ByteSize;
 use coffer_archive::expiry::{self, Rules};
-use coffer_archive::{ArchiveError, Catalog, Cmks, time_text};
-use coffer_backup::{BackupError, Scratch};
+use coffer_archive::store::{MARKER, Store};
+use coffer_archive::{ArchiveError, Catalog, Cmks, hidden_text, time_text};
+use coffer_backup::{BackupError, Extract, Extracted};
+use coffer_keyring::ClusterId;
 use coffer_keys::cmk::{EncryptionSection, Provider};
 use coffer_replica::now_ms;
 
-use super::RestoreError;
-use super::source::{Source, cmks};
+use super::source::{Source, cmks, warn};
+use super::{RestoreError, keys};
 use crate::args::{BackupCommand, StoreArgs, TargetArgs};
 use crate::config::Config;
 
@@ -20,9 +24,11 @@ pub(super) fn run(command: &BackupCommand) -> Result<(), RestoreError> {
     let (BackupCommand::Ls { store }
     | BackupCommand::Cat { store, .. }
     | BackupCommand::Verify { store }
+    | BackupCommand::Keys { store }
+    | BackupCommand::Undelete { store }
     | BackupCommand::Expire { store, .. }) = command;
     let encryption = encryption(store)?;
-    let Source { cluster, catalog } = Source::read(&store.url, &store.source, &encryption)?;
+    let Source { store: opened, cluster, catalog } = Source::read(&store.url, &store.source, &encryption)?;
     let cmks = || cmks(&store.source, &encryption);
     let mut out = BufWriter::new(io::stdout().lock());
     let done = match command {
@@ -31,6 +37,9 @@ pub(super) fn run(command: &BackupCommand) -> Result<(), RestoreError> {
         }
         BackupCommand::Cat { namespace, target, .. } => cat(&catalog, &cmks()?, namespace, target, &mut out),
         BackupCommand::Verify { .. } => verify(&catalog, &cmks()?, &mut out),
+        BackupCommand::Keys { .. } => keys::print(&store.url, &catalog, &encryption, &mut out)
+            .and_then(|()| report(&catalog.problems, &mut out)),
+        BackupCommand::Undelete { .. } => undelete(&opened, &cluster, &mut out),
         BackupCommand::Expire { window, locked, .. } => expire(&catalog, *window, *locked, &mut out),
     };
     out.flush()?;
@@ -61,10 +70,18 @@ fn list(catalog: &Catalog, out: &mut impl Write) -> Result<(), RestoreError> {
             "backup {id}  {time}  {kind}  log index {index}, {size}, kept until {until}{tested}  {key}"
         )?;
     }
+    let roles: BTreeSet<_> =
+        catalog.chains.iter().filter_map(|chain| Some(chain.head.role()?.to_string())).collect();
+    roles.iter().try_for_each(|role| writeln!(out, "the members used the IAM role {role}"))?;
     for range in catalog.ranges() {
         let (from, to) = (time_text(range.from_ms + 999), time_text(range.to_ms));
         writeln!(out, "restorable: {from} to {to} (log index {} to {})", range.from_index, range.to_index)?;
     }
+    out.flush()?;
+    let hidden =
+        catalog.chains.iter().map(|chain| chain.place.hidden_from(0)).collect::<Result<Vec<_>, _>>()?;
+    hidden_text(&hidden.concat()).into_iter().for_each(warn);
+    catalog.archived.iter().for_each(warn);
     report(&catalog.problems, out)
 }
 
@@ -76,14 +93,18 @@ fn cat(
     out: &mut impl Write,
 ) -> Result<(), RestoreError> {
     let usage = || RestoreError::Usage("name a collection as DB.COLLECTION".to_owned());
-    let (database, collection) = namespace.split_once('.').ok_or_else(usage)?;
-    let plan = catalog.plan(target.target())?;
-    let chain = plan.chain.open(cmks)?;
-    let scratch = Scratch::new(&std::env::temp_dir())?;
-    let (database, state) = scratch.restore_database(&plan, &chain, database, |_| scratch.check_room())?;
-    if !scratch.restoration.engine().collection_form(database, collection)?.exists {
-        return Err(RestoreError::Usage(format!("there is no such collection at log index {}", state.index)));
-    }
+    let (database, collection) =
+        namespace.split_once('.').filter(|(_, name)| !name.is_empty()).ok_or_else(usage)?;
+    let extract = Extract {
+        catalog,
+        cmks,
+        parent: &std::env::temp_dir(),
+        database,
+        collection,
+        is_cancelled: &|| false,
+    };
+    let Extracted { scratch, database, note, .. } = extract.at(target.target())?;
+    note.into_iter().for_each(warn);
     scratch.restoration.documents(database, collection, |bytes| {
         let document = coffer_document::decode_stored(&bytes).map_err(coffer_storage::StorageError::from)?;
         Ok(writeln!(out, "{}", Bson::Document(document).into_canonical_extjson())?)
@@ -91,15 +112,40 @@ fn cat(
 }
 
 fn verify(catalog: &Catalog, cmks: &Cmks, out: &mut impl Write) -> Result<(), RestoreError> {
-    let mut problems = catalog.problems.clone();
+    let (mut problems, mut unopened) = ([&catalog.problems[..], &catalog.archived].concat(), None);
     for listed in &catalog.chains {
-        let found = listed.verify(&listed.open(cmks)?)?;
         let (id, backups, segments) = (listed.head.id, listed.backups.len(), listed.segments.len());
-        writeln!(out, "chain {id}: {backups} backups, {segments} segments, {} problems", found.len())?;
+        let why = "was deleted or overwritten: restores use its first version (CK0087)";
+        let mut found: Vec<_> =
+            listed.place.hidden()?.into_iter().map(|name| ArchiveError::Damaged { name, why }).collect();
+        match listed.open(cmks) {
+            Ok(chain) => {
+                found.extend(listed.verify(&chain)?);
+                writeln!(
+                    out,
+                    "chain {id}: {backups} backups, {segments} segments, {} problems",
+                    found.len()
+                )?;
+            }
+            // The other chains may be under other keys.
+            Err(error) => writeln!(out, "chain {id} can't be opened: {}", unopened.insert(error))?,
+        }
         out.flush()?;
         problems.extend(found);
     }
-    report(&problems, out)
+    let reported = report(&problems, out);
+    unopened.map_or(reported, |error| Err(error.into()))
+}
+
+fn undelete(store: &Store, cluster: &ClusterId, out: &mut impl Write) -> Result<(), RestoreError> {
+    if let Some(lack) = store.permission_warning()? {
+        return Err(RestoreError::Usage(lack));
+    }
+    let hidden = [store.hidden(MARKER, "")?, store.hidden(&format!("{cluster}/"), "")?].concat();
+    // An overwrite can be locked, which must not keep the others hidden.
+    let failed: Vec<_> = hidden.iter().filter_map(|name| store.undelete(name).err()).collect();
+    writeln!(out, "brought back {} objects", hidden.len() - failed.len())?;
+    report(&failed, out)
 }
 
 fn expire(
@@ -115,6 +161,7 @@ fn expire(
         .map(|expired| expired.delete(rules.now_ms))
         .sum::<Result<u64, _>>()?;
     writeln!(out, "deleted {deleted} objects")?;
+    catalog.archived.iter().for_each(warn);
     report(&catalog.problems, out)
 }
 
@@ -123,7 +170,7 @@ fn report(problems: &[ArchiveError], out: &mut impl Write) -> Result<(), Restore
     match problems.len() {
         0 => Ok(()),
         count => {
-            Err(BackupError::Differs(format!("the store is damaged: {count} objects can't be read")).into())
+            Err(BackupError::Differs(format!("the store is damaged: {count} objects have problems")).into())
         }
     }
 }

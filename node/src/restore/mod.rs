@@ -1,6 +1,7 @@
 //! `cofferd restore` and `cofferd backup`: what can be done with a store when no member runs.
 
 mod inspect;
+mod keys;
 mod source;
 mod whole_set;
 

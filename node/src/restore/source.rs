@@ -1,5 +1,7 @@
 //! The store and the replica set that the arguments name, and the keys that may open its backups.
 
+use std::fmt::Display;
+use std::io::{self, Write};
 use std::sync::Arc;
 
 use coffer_archive::{Catalog, Cmks, store};
@@ -17,6 +19,7 @@ use crate::boot::BootError;
 const NO_MEMBER: MemberId = MemberId(0);
 
 pub(super) struct Source {
+    pub(super) store: store::Store,
     pub(super) cluster: ClusterId,
     pub(super) catalog: Catalog,
 }
@@ -28,6 +31,8 @@ impl Source {
         encryption: &EncryptionSection,
     ) -> Result<Self, RestoreError> {
         let store = open_store(url, args, encryption)?;
+        // If the store fails, the next call says so.
+        store.permission_warning().into_iter().flatten().for_each(warn);
         let clusters = Catalog::clusters(&store)?;
         let wanted = args.cluster.as_deref().map(str::trim);
         let mut found = Vec::new();
@@ -36,8 +41,8 @@ impl Source {
             .filter(|id| wanted.is_none_or(|wanted| id.as_str().eq_ignore_ascii_case(wanted)))
         {
             let catalog = Catalog::read(&store, &cluster)?;
-            if !catalog.chains.is_empty() || !catalog.problems.is_empty() {
-                found.push(Self { cluster, catalog });
+            if !catalog.chains.is_empty() || !catalog.problems.is_empty() || !catalog.archived.is_empty() {
+                found.push(Self { store: store.clone(), cluster, catalog });
             }
         }
         if found.len() > 1 {
@@ -89,8 +94,17 @@ fn open_store(
     Ok(store::open(&location, encryption.aws(NO_MEMBER), &Handle::current())?)
 }
 
+/// Tells the user on standard error, which is no reason to fail.
+pub(super) fn warn(text: impl Display) {
+    let _ = writeln!(io::stderr(), "warning: {text}");
+}
+
+pub(super) fn access(encryption: &EncryptionSection) -> Result<Arc<KeyAccess>, RestoreError> {
+    Ok(KeyAccess::new(encryption, NO_MEMBER).map_err(BootError::from)?)
+}
+
 pub(super) fn kms(encryption: &EncryptionSection) -> Result<Arc<dyn Kms>, RestoreError> {
-    Ok(KeyAccess::new(encryption, NO_MEMBER).map_err(BootError::from)?.kms())
+    Ok(access(encryption)?.kms())
 }
 
 /// The configured key in its Regions.

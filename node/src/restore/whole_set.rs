@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 
-use coffer_archive::{ArchiveError, RestorePlan, time_text};
+use coffer_archive::{ArchiveError, RestorePlan, hidden_text, time_text};
 use coffer_backup::replay;
 use coffer_keyring::kms::KmsErrorClass;
 use coffer_keyring::{ClusterId, Keyring, KeystoreParams, UnsealError};
@@ -32,7 +32,7 @@ pub(super) fn restore(args: &RestoreArgs) -> Result<(), RestoreError> {
                 .to_owned(),
         ));
     }
-    let Source { cluster: source, catalog } = Source::read(&args.from, &args.source, &config.encryption)?;
+    let Source { cluster: source, catalog, .. } = Source::read(&args.from, &args.source, &config.encryption)?;
     if source == cluster {
         return Err(RestoreError::Usage(format!(
             "the configuration has the id of the backed-up replica set, {source}, whose members could still be running: \
@@ -45,6 +45,7 @@ pub(super) fn restore(args: &RestoreArgs) -> Result<(), RestoreError> {
     let origin = Origin::new(data_dir.path());
     origin.begin_restore()?;
     announce(&source, &plan);
+    hidden_text(&plan.chain.place.hidden()?).into_iter().for_each(source::warn);
 
     let keyring = create_keyring(&config, &cluster)?;
     let restoration = Restoration::begin(&storage_options(&config, &data_dir), &keyring)?;

@@ -77,6 +77,30 @@ impl CredentialStore {
         Ok(())
     }
 
+    /// Reads this machine's credentials again, for callers without probes. On an error, the cache is unchanged.
+    pub(super) async fn reread(&self, transport: &Arc<Transport>, region: &Region) {
+        drop(self.own.renewed(transport, region).await);
+    }
+
+    /// Whether there are other credentials than `used`, which a service rejected without saying why.
+    pub(super) async fn replace(
+        &self,
+        transport: &Arc<Transport>,
+        region: &Region,
+        used: &Credentials,
+    ) -> bool {
+        if self.role.is_none() {
+            // Also runs a program again, whose result a probe would keep.
+            drop(self.own.replaced(transport, region, used, false).await);
+        }
+        // Some services let a secret change under the same id.
+        let differs = |new: Credentials| {
+            (new.access_key_id(), new.secret_access_key()) != (used.access_key_id(), used.secret_access_key())
+        };
+        self.fresh(transport, region).await.is_ok()
+            && self.current(transport, region).await.is_ok_and(differs)
+    }
+
     /// Who this machine's own credentials belong to. GetCallerIdentity needs no permission (STS API reference).
     pub(super) async fn principal(
         &self,

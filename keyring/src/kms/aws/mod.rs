@@ -23,4 +23,4 @@ mod transport;
 
 pub use self::config::{AssumeRole, AwsKmsConfig, AwsKmsConfigError, AwsTimeouts};
 pub use self::provider::AwsKms;
-pub use self::s3::{Bucket, BucketConfig, BucketError, Retention};
+pub use self::s3::{Bucket, BucketConfig, BucketError, Retention, Version, VersionPage, VersionQuery};

@@ -48,6 +48,8 @@ const MAX_PROFILES: usize = 16;
 pub(super) enum Base {
     /// Environment, profile, web identity, container, instance metadata.
     DefaultChain,
+    /// A profile by its name.
+    Profile(String),
     /// A provider given by the program.
     Given(SharedCredentialsProvider),
 }
@@ -267,8 +269,13 @@ impl Base {
     async fn ask(&self, transport: &Transport, region: &Region) -> Result<(Credentials, bool), KmsError> {
         let (found, kept) = match self {
             Self::Given(provider) => (provider.provide_credentials().await, false),
+            // A provider reads the files only once.
+            Self::Profile(name) => (
+                transport.profile(name, region).provide_credentials().await,
+                profile_is_costly(Some(name)).await,
+            ),
             Self::DefaultChain => match transport.default_chain(region).await {
-                Some(chain) => (chain.provide_credentials().await, profile_is_costly().await),
+                Some(chain) => (chain.provide_credentials().await, profile_is_costly(None).await),
                 None => (Err(CredentialsError::not_loaded("there is no provider")), false),
             },
         };
@@ -277,12 +284,12 @@ impl Base {
     }
 }
 
-/// Whether the profile in use, or one of its source profiles, has one of [`KEPT`].
-async fn profile_is_costly() -> bool {
+/// Whether a profile, by default the one in use, or one of its source profiles has one of [`KEPT`].
+async fn profile_is_costly(name: Option<&str>) -> bool {
     let loaded =
         aws_config::profile::load(&Default::default(), &Default::default(), &Default::default(), None).await;
     let Ok(profiles) = loaded else { return false };
-    let mut name = profiles.selected_profile();
+    let mut name = name.unwrap_or(profiles.selected_profile());
     for _ in 0..MAX_PROFILES {
         let Some(profile) = profiles.get_profile(name) else { return false };
         if KEPT.iter().any(|entry| profile.get(entry).is_some()) {

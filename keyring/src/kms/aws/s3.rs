@@ -2,11 +2,11 @@
 //!
 //! Invariants:
 //! - It is reached as KMS is: with the same proxy, and the same check of private addresses.
-//! - Every call is one attempt with a time limit; the caller retries.
+//! - Every call is one attempt with a time limit; the caller retries. Only new credentials get a second one.
 
 use std::error::Error;
-use std::sync::Arc;
-use std::time::Duration;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
 
 use aws_sdk_s3::Client;
 use aws_sdk_s3::primitives::{ByteStream, DateTime};
@@ -29,6 +29,12 @@ use crate::kms::{KmsError, Region};
 
 /// Time limit of a call: an object of 16 MiB at 2 Mbit/s.
 pub(super) const CALL_LIMIT: Duration = Duration::from_secs(90);
+
+/// How often credentials are read again, as by the probes of KMS: a replaced access key is out of use before it is deleted.
+const REREAD: Duration = Duration::from_secs(30);
+
+/// The same while the service rejects them.
+const REREAD_REJECTED: Duration = Duration::from_secs(1);
 
 /// Where a bucket is, and who calls it.
 #[derive(Clone, Debug)]
@@ -54,6 +60,41 @@ pub struct Retention {
     pub until_ms: i64,
 }
 
+/// Which versions are listed.
+#[derive(Clone, Debug)]
+pub struct VersionQuery {
+    /// How their keys start.
+    pub prefix: String,
+    /// Whether keys with a further `/` are only given as folders.
+    pub is_shallow: bool,
+    /// The key, and the version of it, after which the page starts.
+    pub after: Option<(String, Option<String>)>,
+}
+
+/// A version of an object, or a delete marker.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Version {
+    /// The object.
+    pub key: String,
+    /// `null` if it was written without versioning.
+    pub id: String,
+    /// Whether a read without a version id finds it.
+    pub is_latest: bool,
+    /// Its size and its ETag; `None` for a delete marker.
+    pub content: Option<(u64, String)>,
+}
+
+/// A part of a listing.
+#[derive(Clone, Debug)]
+pub struct VersionPage {
+    /// Versions, those of a key from the newest to the oldest (ListObjectVersions, S3 API Reference); then the markers.
+    pub versions: Vec<Version>,
+    /// They end with `/`.
+    pub folders: Vec<String>,
+    /// [`VersionQuery::after`] of the next page, if there is one.
+    pub next: Option<(String, Option<String>)>,
+}
+
 /// A failed call.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("{code}: {message}")]
@@ -71,6 +112,21 @@ impl BucketError {
     pub fn is_transient(&self) -> bool {
         self.status.is_none_or(|status| matches!(status, 408 | 409 | 429 | 500 | 502..=504))
             || self.code == "RequestTimeout"
+    }
+
+    /// Whether the caller is known, but lacks a permission.
+    pub fn is_denied(&self) -> bool {
+        self.code == "AccessDenied"
+    }
+
+    /// Whether the object is in a storage class from which it must be restored first.
+    pub fn is_archived(&self) -> bool {
+        self.code == "InvalidObjectState"
+    }
+
+    /// Whether the service lacks the call.
+    pub fn is_unsupported(&self) -> bool {
+        self.status == Some(501)
     }
 
     fn of<E: ProvideErrorMetadata + Error + 'static>(error: SdkError<E, HttpResponse>) -> Self {
@@ -107,6 +163,8 @@ pub struct Bucket {
     endpoint: Option<String>,
     transport: Arc<Transport>,
     credentials: CredentialStore,
+    /// When they were last read.
+    read: Mutex<Instant>,
 }
 
 impl Bucket {
@@ -120,8 +178,8 @@ impl Bucket {
         endpoint.iter().try_for_each(|endpoint| access.check_endpoint(endpoint))?;
         let role = access.assume_role.clone();
         let transport = Arc::new(Transport::new(access, PrivateResolver::default()));
-        let base = profile.map_or(Base::DefaultChain, |name| Base::Given(transport.profile(&name, &region)));
-        Ok(Self { name, region, endpoint, transport, credentials: CredentialStore::new(base, role) })
+        let credentials = CredentialStore::new(profile.map_or(Base::DefaultChain, Base::Profile), role);
+        Ok(Self { name, region, endpoint, transport, credentials, read: Mutex::new(Instant::now()) })
     }
 
     /// Stores a new object. Returns false if the name is taken, which some services don't check.
@@ -129,31 +187,42 @@ impl Bucket {
     /// # Errors
     /// The call failed; the object may exist nevertheless.
     pub async fn put(&self, key: &str, bytes: Bytes, lock: Option<Retention>) -> Result<bool, BucketError> {
-        let mut call = self.client().await?.put_object().bucket(&self.name).key(key).if_none_match("*");
-        if let Some(Retention { compliance, until_ms }) = lock {
-            let mode = if compliance { ObjectLockMode::Compliance } else { ObjectLockMode::Governance };
-            let until = DateTime::from_secs(until_ms.div_euclid(1000) + 1);
-            call = call.object_lock_mode(mode).object_lock_retain_until_date(until);
-        }
         // The one checksum that all services understand; locks require one. It takes too long for an async thread.
         let summed = bytes.clone();
         let sum = tokio::task::spawn_blocking(move || STANDARD.encode(Md5::digest(&summed)));
-        let call = call.content_md5(sum.await.map_err(BucketError::of_body)?);
-        match call.body(ByteStream::from(bytes)).send().await.map_err(BucketError::of) {
+        let sum = sum.await.map_err(BucketError::of_body)?;
+        let put = |client: Client| {
+            let mut call =
+                client.put_object().bucket(&self.name).key(key).if_none_match("*").content_md5(&sum);
+            if let Some(Retention { compliance, until_ms }) = lock {
+                let mode = if compliance { ObjectLockMode::Compliance } else { ObjectLockMode::Governance };
+                let until = DateTime::from_secs(until_ms.div_euclid(1000) + 1);
+                call = call.object_lock_mode(mode).object_lock_retain_until_date(until);
+            }
+            call.body(ByteStream::from(bytes.clone())).send()
+        };
+        match self.call(put).await {
             Ok(_) => Ok(true),
             Err(error) if error.status == Some(412) => Ok(false),
             Err(error) => Err(error),
         }
     }
 
-    /// Reads up to `limit` bytes of an object, or slightly more; `None` if it does not exist.
+    /// Reads up to `limit` bytes of an object or of one version of it, or slightly more; `None` if it does not exist.
     ///
     /// # Errors
     /// The call failed.
-    pub async fn get(&self, key: &str, limit: usize) -> Result<Option<Bytes>, BucketError> {
-        let answer = self.client().await?.get_object().bucket(&self.name).key(key).send().await;
-        let mut answer = match answer.map_err(BucketError::of) {
-            Err(error) if error.code == "NoSuchKey" => return Ok(None),
+    pub async fn get(
+        &self,
+        key: &str,
+        version: Option<&str>,
+        limit: usize,
+    ) -> Result<Option<Bytes>, BucketError> {
+        let get = |client: Client| {
+            client.get_object().bucket(&self.name).key(key).set_version_id(version.map(str::to_owned)).send()
+        };
+        let mut answer = match self.call(get).await {
+            Err(error) if matches!(error.code.as_str(), "NoSuchKey" | "NoSuchVersion") => return Ok(None),
             answer => answer?,
         };
         let announced = answer.content_length().and_then(|length| usize::try_from(length).ok());
@@ -175,8 +244,7 @@ impl Bucket {
     /// # Errors
     /// The call failed.
     pub async fn size(&self, key: &str) -> Result<Option<u64>, BucketError> {
-        let answer = self.client().await?.head_object().bucket(&self.name).key(key).send().await;
-        match answer.map_err(BucketError::of) {
+        match self.call(|client| client.head_object().bucket(&self.name).key(key).send()).await {
             Ok(answer) => Ok(Some(answer.content_length().unwrap_or(0).unsigned_abs())),
             Err(error) if error.status == Some(404) => Ok(None),
             Err(error) => Err(error),
@@ -193,8 +261,11 @@ impl Bucket {
         prefix: &str,
         page: Option<String>,
     ) -> Result<(Vec<(String, Option<u64>)>, Option<String>), BucketError> {
-        let call = self.client().await?.list_objects_v2().bucket(&self.name).prefix(prefix).delimiter("/");
-        let answer = call.set_continuation_token(page).send().await.map_err(BucketError::of)?;
+        let list = |client: Client| {
+            let call = client.list_objects_v2().bucket(&self.name).prefix(prefix).delimiter("/");
+            call.set_continuation_token(page.clone()).send()
+        };
+        let answer = self.call(list).await?;
         let objects = answer.contents().iter().filter_map(|object| {
             Some((object.key()?.to_owned(), Some(object.size().unwrap_or(0).unsigned_abs())))
         });
@@ -204,37 +275,107 @@ impl Bucket {
         Ok((objects.chain(folders).collect(), next.map(str::to_owned)))
     }
 
-    /// Deletes an object with all its versions. In a bucket with versions, a deletion without one only hides the
-    /// object, even a locked one ("Deleting object versions from a versioning-enabled bucket", S3 User Guide).
+    /// One page of versions and delete markers.
+    ///
+    /// # Errors
+    /// The call failed.
+    pub async fn versions(&self, query: &VersionQuery) -> Result<VersionPage, BucketError> {
+        let list = |client: Client| {
+            let (key, version) = query.after.clone().unzip();
+            let call = client.list_object_versions().bucket(&self.name).prefix(&query.prefix);
+            let call = call.set_delimiter(query.is_shallow.then(|| "/".to_owned()));
+            call.set_key_marker(key).set_version_id_marker(version.flatten()).send()
+        };
+        let answer = self.call(list).await?;
+        let stored = answer.versions().iter().map(|one| {
+            let content =
+                (one.size().unwrap_or(0).unsigned_abs(), one.e_tag().unwrap_or_default().to_owned());
+            (one.key(), one.version_id(), one.is_latest(), Some(content))
+        });
+        let markers =
+            answer.delete_markers().iter().map(|one| (one.key(), one.version_id(), one.is_latest(), None));
+        let versions = stored.chain(markers).filter_map(|(key, id, is_latest, content)| {
+            let (id, is_latest) = (id.unwrap_or("null").to_owned(), is_latest.unwrap_or(true));
+            Some(Version { key: key?.to_owned(), id, is_latest, content })
+        });
+        let given = |text: Option<&str>| text.filter(|text| !text.is_empty()).map(str::to_owned);
+        let next = given(answer.next_key_marker()).map(|key| (key, given(answer.next_version_id_marker())));
+        let is_truncated = answer.is_truncated().unwrap_or(false);
+        if is_truncated && (next.is_none() || next == query.after) {
+            return Err(BucketError::of_body("the listing is incomplete, and can't be continued"));
+        }
+        Ok(VersionPage {
+            versions: versions.collect(),
+            folders: answer.common_prefixes().iter().filter_map(|one| given(one.prefix())).collect(),
+            next: next.filter(|_| is_truncated),
+        })
+    }
+
+    /// Deletes all versions and delete markers of an object, except for the version `kept`. In a bucket with versions, a
+    /// deletion without one only hides the object, even a locked one ("Deleting object versions from a versioning-enabled
+    /// bucket", S3 User Guide).
     ///
     /// # Errors
     /// A call failed, or the object is locked.
-    pub async fn delete(&self, key: &str) -> Result<(), BucketError> {
-        let client = self.client().await?;
-        let listed = client.list_object_versions().bucket(&self.name).prefix(key).send().await;
-        let mut versions: Vec<Option<String>> = match listed.map_err(BucketError::of) {
-            Ok(listed) => {
-                let stored = listed.versions().iter().map(|one| (one.key(), one.version_id()));
-                let markers = listed.delete_markers().iter().map(|one| (one.key(), one.version_id()));
-                let own = stored.chain(markers).filter(|(found, _)| *found == Some(key));
-                own.map(|(_, version)| version.map(str::to_owned)).collect()
+    pub async fn delete(&self, key: &str, kept: Option<&str>) -> Result<(), BucketError> {
+        let mut query = VersionQuery { prefix: key.to_owned(), is_shallow: true, after: None };
+        let mut versions = Vec::new();
+        loop {
+            let page = match self.versions(&query).await {
+                Err(error) if error.is_unsupported() => break,
+                page => page?,
+            };
+            versions.extend(page.versions.into_iter().filter(|one| one.key == key).map(|one| Some(one.id)));
+            query.after = page.next.filter(|(next, _)| next.starts_with(key));
+            if query.after.is_none() {
+                break;
             }
-            // A service without versions.
-            Err(error) if error.status == Some(501) => Vec::new(),
-            Err(error) => return Err(error),
-        };
-        if versions.is_empty() {
+        }
+        // A service without versions. In one with versions, this would leave a marker for an object that doesn't exist.
+        if versions.is_empty() && kept.is_none() && self.size(key).await?.is_some() {
             versions.push(None);
         }
-        for version in versions {
-            let call = client.delete_object().bucket(&self.name).key(key).set_version_id(version);
-            call.send().await.map_err(BucketError::of)?;
+        for version in versions.iter().filter(|version| kept.is_none() || version.as_deref() != kept) {
+            let delete = |client: Client| {
+                client.delete_object().bucket(&self.name).key(key).set_version_id(version.clone()).send()
+            };
+            self.call(delete).await?;
         }
         Ok(())
     }
 
-    async fn client(&self) -> Result<Client, KmsError> {
-        let credentials = self.credentials.current(&self.transport, &self.region).await?;
-        self.transport.s3(&self.region, self.endpoint.clone(), credentials).await
+    /// Sends a request, and again if the service rejects the credentials and there are new ones.
+    async fn call<T, E, F>(&self, send: impl Fn(Client) -> F) -> Result<T, BucketError>
+    where
+        E: ProvideErrorMetadata + Error + 'static,
+        F: Future<Output = Result<T, SdkError<E, HttpResponse>>>,
+    {
+        let Self { transport, region, credentials, .. } = self;
+        if self.is_time_to_read(REREAD) {
+            credentials.reread(transport, region).await;
+        }
+        let used = credentials.current(transport, region).await?;
+        let client = transport.s3(region, self.endpoint.clone(), used.clone()).await?;
+        let error = match send(client).await.map_err(BucketError::of) {
+            Err(error) if matches!(error.status, Some(400 | 401 | 403)) && !error.is_archived() => error,
+            answer => return answer,
+        };
+        if !self.is_time_to_read(REREAD_REJECTED) || !credentials.replace(transport, region, &used).await {
+            return Err(error);
+        }
+        let client = transport
+            .s3(region, self.endpoint.clone(), credentials.current(transport, region).await?)
+            .await?;
+        send(client).await.map_err(BucketError::of)
+    }
+
+    /// True once in `period`.
+    fn is_time_to_read(&self, period: Duration) -> bool {
+        let mut read = self.read.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_due = read.elapsed() >= period;
+        if is_due {
+            *read = Instant::now();
+        }
+        is_due
     }
 }

@@ -1,9 +1,9 @@
 //! Which customer keys backups need; rewraps; and the destruction of a dropped database's keys.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use coffer_archive::{Catalog, Chain, ListedChain, Manifest, time_text};
+use coffer_archive::{ArchiveError, Catalog, Chain, ListedChain, Manifest, time_text};
 use coffer_keyring::DatabaseId;
 use coffer_keyring::kms::KeyArn;
 use coffer_keys::rotation::plan::{backup_cmks, is_same_key};
@@ -18,7 +18,7 @@ use super::settings::invalid;
 use super::{leading, take_turn};
 use crate::backups::Backups;
 use crate::error::{Result, blocking, refuse};
-use crate::leader::{check_keys, wanted_cmk};
+use crate::leader::wanted_cmk;
 use crate::record::{self, edit, open_chains, require_store};
 
 /// The customer keys that backups need. They come from the record, so a store that can't be listed hides none.
@@ -49,12 +49,25 @@ pub async fn list_keys(backups: &Arc<Backups>, deadline: &Deadline) -> Result<Li
             cmk_arn,
         });
         backups.leading.survey.notify_one();
+        backups.leading.try_keys.notify_one();
         Ok(ListBackupKeysResponse {
             keys: keys.collect(),
             problems: catalog.problems.iter().map(ToString::to_string).collect(),
         })
     })
     .await
+}
+
+/// Has KMS unwrap the key of every chain with backups. Returns the customer keys with which that fails. Blocks.
+fn check_keys(backups: &Backups, record: &BackupRecord, catalog: &Catalog) -> BTreeMap<String, ArchiveError> {
+    let (cmks, mut failed) = (backups.cmks(record), BTreeMap::new());
+    for chain in catalog.chains.iter().filter(|chain| !chain.backups.is_empty()) {
+        let cmk = chain.head.cmk().map(ToString::to_string).unwrap_or_default();
+        if !failed.contains_key(&cmk) {
+            failed.extend(chain.open(&cmks).err().map(|error| (cmk, error)));
+        }
+    }
+    failed
 }
 
 /// Moves closed chains to another customer key. After a failure, the same call continues.
@@ -100,6 +113,7 @@ pub async fn rewrap(
         }
     }
     backups.leading.survey.notify_one();
+    backups.leading.try_keys.notify_one();
     Ok(answer)
 }
 
@@ -213,7 +227,7 @@ fn open_all<'a>(
     record: &BackupRecord,
     catalog: &'a Catalog,
 ) -> Result<Vec<(Chain, &'a ListedChain)>> {
-    if let Some(problem) = catalog.problems.first() {
+    if let Some(problem) = catalog.problems.first().or(catalog.archived.first()) {
         return Err(problem.clone().into());
     }
     let cmks = backups.cmks(record);
@@ -257,7 +271,11 @@ fn check_unlocked(
         })
     };
     let mut until_ms = 0;
-    for ((chain, _), _) in chains.iter().zip(&record.chains).filter(|(_, known)| has_lock(known.store)) {
+    for ((chain, _), _) in chains
+        .iter()
+        .zip(&record.chains)
+        .filter(|(_, known)| has_lock(known.store) || known.lock() != ObjectLock::None)
+    {
         for id in ids {
             if chain.has_keys(*id)? {
                 until_ms = until_ms.max(chain.head().first_until_ms);

@@ -1,5 +1,6 @@
 //! The calls of the service `coffer.v1.Backups`, on the leader.
 
+mod around;
 mod keys;
 mod restore;
 mod settings;

@@ -29,8 +29,8 @@ use super::leading;
 use super::settings::invalid;
 use crate::backups::Backups;
 use crate::error::{Result, refuse};
+use crate::extract::{Extract, Extracted};
 use crate::record::{self, RAFT_LIMIT, edit, next_id, open_chains, require_store, short};
-use crate::scratch::Scratch;
 use crate::worker::in_background;
 
 /// Restores that the record remembers.
@@ -164,7 +164,9 @@ impl Restore {
                 Piece::Documents(documents) => self.insert(documents).await?,
             }
         }
-        self.job.log_index = reader.await.map_err(|_| ArchiveError::Cancelled)??;
+        let (log_index, note) = reader.await.map_err(|_| ArchiveError::Cancelled)??;
+        self.job.log_index = log_index;
+        self.job.notes.extend(note);
         check_free(&self.serving, &self.request)?;
         for (database_id, name, to) in self.filled.clone() {
             self.put(Action::RenameCollection(RenameCollection {
@@ -248,41 +250,30 @@ impl Restore {
     }
 }
 
-/// Restores the database into a scratch directory and sends what was asked for. Returns the log index of its state.
+/// Restores the database into a scratch directory and sends what was asked for. Returns the log index of its state, and
+/// a note if that is an earlier one.
 fn read(
     backups: &Backups,
     serving: &Serving,
     record: &BackupRecord,
     request: &StartRestoreRequest,
     send: &mpsc::Sender<Piece>,
-) -> Result<u64> {
-    let catalog = backups.catalog(record)?;
-    let plan = catalog.plan(request.target.into())?;
-    let chain = plan.chain.open(&backups.cmks(record))?;
-    let scratch = Scratch::new(&serving.engine.temporary_dir())?;
-    let proceed =
-        |_| if send.is_closed() { Err(ArchiveError::Cancelled.into()) } else { scratch.check_room() };
-    let (database, state) = scratch.restore_database(&plan, &chain, &request.database, proceed)?;
+) -> Result<(u64, Option<String>)> {
+    let extract = Extract {
+        catalog: &backups.catalog(record)?,
+        cmks: &backups.cmks(record),
+        parent: &serving.engine.temporary_dir(),
+        database: &request.database,
+        collection: &request.collection,
+        is_cancelled: &|| send.is_closed(),
+    };
+    let Extracted { scratch, database, collections, index, note } = extract.at(request.target.into())?;
     let engine = scratch.restoration.engine();
-    let mut collections = engine.list_collections(database)?;
-    collections.retain(|one| match request.collection.as_str() {
-        "" => !one.name.starts_with(TEMPORARY_PREFIX),
-        wanted => one.name == wanted,
-    });
-    if collections.is_empty() {
-        return Err(refuse(format!(
-            "there is no such collection at log index {}: choose another time with --at",
-            state.index
-        )));
-    }
     let send = |piece| -> Result<()> { Ok(send.blocking_send(piece).map_err(|_| ArchiveError::Cancelled)?) };
     for collection in collections {
-        send(Piece::Collection(
-            collection.name.clone(),
-            engine.collection_form(database, &collection.name)?,
-        ))?;
+        send(Piece::Collection(collection.clone(), engine.collection_form(database, &collection)?))?;
         let (mut batch, mut bytes) = (Vec::new(), 0);
-        scratch.restoration.documents(database, &collection.name, |document| {
+        scratch.restoration.documents(database, &collection, |document| {
             bytes += document.len();
             batch.push(document);
             if bytes < ENTRY_TARGET_BYTES && batch.len() < MAX_DOCUMENTS {
@@ -293,7 +284,7 @@ fn read(
         })?;
         send(Piece::Documents(batch))?;
     }
-    Ok(state.index)
+    Ok((index, note))
 }
 
 /// Lets documents expire again after a restore of the whole replica set. Returns false if there was none to accept.

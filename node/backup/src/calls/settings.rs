@@ -6,7 +6,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use coffer_archive::store::Location;
 use coffer_proto::internal::v1::{BackupRecord, JobRecord, StoreRecord, TryStoreRequest};
-use coffer_proto::v1::{BackupJob, BackupStore, SetBackupsRequest, SetBackupsResponse, StartBackupRequest};
+use coffer_proto::v1::{
+    BackupJob, BackupStatus, BackupStore, ObjectLock, SetBackupsRequest, SetBackupsResponse,
+    StartBackupRequest,
+};
 use coffer_replica::{Deadline, Refusal, ServiceError, Serving, now_ms, shared_feature};
 use coffer_storage::BACKUP_FEATURE;
 use futures::future::join_all;
@@ -18,7 +21,7 @@ use crate::error::{BackupError, Result, blocking, refuse};
 use crate::leader::schedule::{self, Moment};
 use crate::leader::wanted_cmk;
 use crate::peers;
-use crate::policy::{HOUR_MS, check_keep, millis};
+use crate::policy::{HOUR_MS, Policy, check_keep, millis};
 use crate::record::{self, edit, next_id, open_chains, policy, require_store};
 
 /// Most stores with backups at a time.
@@ -59,7 +62,8 @@ pub async fn set(
     let (store, mut warnings) = match request.store {
         Some(store) => {
             let store = complete(backups, &serving, store)?;
-            let warnings = try_everywhere(backups, &store, changed.expire).await?;
+            let mut warnings = try_everywhere(backups, &store, changed.expire).await?;
+            warnings.extend(lock_warning(&before, &store));
             (Some(store), warnings)
         }
         None => (require_store(&before).map(|()| None)?, Vec::new()),
@@ -81,6 +85,12 @@ pub async fn set(
             // Soon, so that a store that can't restore is noticed on the first day.
             record.next_test_ms = now_ms() + HOUR_MS;
         }
+        let needed_ms = |policy: Policy| policy.every_ms + policy.keep_ms.max(policy.window_ms);
+        if schedule::store_lock(record) != ObjectLock::None && needed_ms(changed) > needed_ms(policy(record))
+        {
+            // The locks of a chain end at dates that were fixed when it began.
+            record.chains.iter_mut().for_each(schedule::end_increments);
+        }
         record.policy = Some(changed.into());
         forgotten.iter().try_for_each(|url| forget(record, &url.to_string()))?;
         store.iter().try_for_each(|store| enter(record, store))?;
@@ -88,13 +98,35 @@ pub async fn set(
         Ok(())
     };
     let (record, ()) = edit(&serving, change).await?;
-    let status = status(backups, &serving, record)?;
+    // Those of the last look may be of other credentials.
+    let status = BackupStatus { warnings: Vec::new(), ..status(backups, &serving, record)? };
     backups.audit(format!(
         "stored in {} with {changed:?}",
         status.store.as_ref().map_or("", |store| &store.url)
     ));
     backups.leading.survey.notify_one();
+    backups.leading.look_for_hidden.notify_one();
     Ok(SetBackupsResponse { status: Some(status), warnings })
+}
+
+/// What a change of the lock does not do.
+fn lock_warning(before: &BackupRecord, store: &BackupStore) -> Option<String> {
+    let old = schedule::store_lock(before);
+    if before.chains.is_empty() || old == store.lock() {
+        return None;
+    }
+    let text = match (old, store.lock()) {
+        (_, ObjectLock::None) => {
+            "new backups are no longer locked: to keep the lock, repeat this with --lock"
+        }
+        (ObjectLock::None, _) => {
+            "existing backups stay unlocked and can be deleted: the lock holds from the next full backup on, which is due now"
+        }
+        _ => {
+            "existing backups keep their locks: the new one holds from the next full backup on, which is due now"
+        }
+    };
+    Some(text.to_owned())
 }
 
 /// A store with its URL in one spelling, and with its Region.
@@ -144,6 +176,8 @@ async fn try_everywhere(backups: &Arc<Backups>, location: &BackupStore, expire: 
             Err(error) => warnings.push(format!("member {id} did not test the store: {error}")),
         }
     }
+    let asked = store.clone();
+    warnings.extend(blocking(move || Ok(asked.permission_warning()?)).await.ok().flatten());
     // Locked probes stay until the next test.
     let clean = move || {
         store.list(&folder)?.iter().for_each(|one| drop(store.delete(&format!("{folder}{}", one.name))));
@@ -215,6 +249,7 @@ pub async fn start_backup(backups: &Backups, request: StartBackupRequest) -> Res
 /// # Errors
 /// As [`start_backup`], or there is no backup.
 pub async fn start_test(backups: &Backups) -> Result<BackupJob> {
+    backups.leading.look_for_hidden.notify_one();
     order(backups, |_| Ok(JobRecord { test: true, ..JobRecord::default() })).await
 }
 

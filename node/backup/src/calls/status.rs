@@ -1,23 +1,21 @@
 //! What there is, and what is under way.
 
 use std::sync::Arc;
+use std::time::Duration;
 
-use coffer_archive::{Catalog, Cmks};
-use coffer_proto::internal::v1::{BackupRecord, EntryKind, JobRecord};
-use coffer_proto::v1::{BackupJob, BackupStatus, ListBackupsRequest, ListBackupsResponse, LoggedWrite};
+use coffer_proto::internal::v1::{BackupRecord, JobRecord};
+use coffer_proto::v1::{BackupJob, BackupStatus, ListBackupsRequest, ListBackupsResponse};
 use coffer_replica::{Deadline, Serving};
 
+use super::around::around;
 use super::{leading, take_turn};
 use crate::backups::{Backups, lock};
 use crate::error::{Result, blocking, refuse};
 use crate::leader::schedule::next_backup_ms;
-use crate::record::{self, policy, require_store};
+use crate::record::{self, open_chains, policy, require_store};
 
-/// Writes that are listed before a time, and after it.
-const AROUND: usize = 50;
-
-/// Segments that are read for that on each side.
-const AROUND_SEGMENTS: usize = 30;
+/// How long a list of writes waits for the latest ones to be shipped.
+const SHIPMENT: Duration = Duration::from_secs(5);
 
 /// The settings and the progress.
 ///
@@ -48,6 +46,8 @@ pub(super) fn status(backups: &Backups, serving: &Serving, mut record: BackupRec
     let shipped = *leading.shipped.borrow();
     let mut problems: Vec<_> = lock(&leading.problems).values().map(|(_, text)| text.clone()).collect();
     problems.extend(Some(record.damage.clone()).filter(|damage| !damage.is_empty()));
+    let hidden = lock(&leading.hidden).clone();
+    problems.extend(hidden.problem);
     let store = record.stores.pop().and_then(|store| store.location);
     Ok(BackupStatus {
         next_backup_ms: if store.is_none() || policy.paused { 0 } else { next_backup_ms(&record) },
@@ -64,6 +64,7 @@ pub(super) fn status(backups: &Backups, serving: &Serving, mut record: BackupRec
         tested_ms: record.tested_ms,
         test_failure: record.test_failure,
         problems,
+        warnings: hidden.warnings,
         restores: record.restores.into_iter().filter_map(|restore| restore.job).collect(),
         kept_until_ms: record.chains.iter().map(|chain| chain.kept_until_ms).max().unwrap_or(0),
         former_stores: record.stores.into_iter().filter_map(|store| Some(store.location?.url)).collect(),
@@ -87,70 +88,35 @@ pub(super) fn public_job(job: &JobRecord) -> BackupJob {
 /// What the stores contain.
 ///
 /// # Errors
-/// This member does not lead. With a time: its log can't be read.
+/// This member does not lead.
 pub async fn list(
     backups: &Arc<Backups>,
     request: ListBackupsRequest,
     deadline: &Deadline,
 ) -> Result<ListBackupsResponse> {
-    let serving = leading(backups)?;
+    let (serving, mut warnings) = (leading(backups)?, Vec::new());
+    if request.around_ms != 0 && open_chains(&record::latest(&serving).await?).next().is_some() {
+        let shipped = backups.leading.ship_now(&deadline.within(SHIPMENT)).await;
+        warnings.extend(shipped.err().map(|error| format!("the latest writes may be missing: {error}")));
+    }
     let turn = take_turn(backups, deadline).await?;
     let (backups, record) = (backups.clone(), record::latest(&serving).await?);
     blocking(move || {
         let (catalog, _turn) = (backups.catalog(&record)?, turn);
+        let (around, unlisted) = match request.around_ms {
+            0 => Default::default(),
+            time_ms => around(&catalog, &backups.cmks(&record), &serving.engine, time_ms),
+        };
+        let hidden = lock(&backups.leading.hidden).clone();
+        warnings.extend(unlisted.into_iter().chain(hidden.problem).chain(hidden.warnings));
+        warnings.extend(catalog.archived.iter().map(ToString::to_string));
         Ok(ListBackupsResponse {
             backups: catalog.infos(),
             ranges: catalog.ranges(),
             problems: catalog.problems.iter().map(ToString::to_string).collect(),
-            around: match request.around_ms {
-                0 => Vec::new(),
-                time_ms => around(&catalog, &backups.cmks(&record), time_ms)?,
-            },
+            around,
+            warnings,
         })
     })
     .await
-}
-
-/// The writes of clients that are nearest to a time in the log.
-fn around(catalog: &Catalog, cmks: &Cmks, time_ms: i64) -> Result<Vec<LoggedWrite>> {
-    let logged = || catalog.chains.iter().filter(|chain| !chain.segments.is_empty());
-    let began_before = logged().rfind(|chain| chain.head.id.cast_signed() <= time_ms);
-    let Some(listed) = began_before.or(logged().next()) else { return Ok(Vec::new()) };
-    let chain = listed.open(cmks)?;
-    let segments: Vec<_> = listed.segments.iter().filter(|name| name.first < name.end).collect();
-    let (earlier, later) =
-        segments.split_at(segments.iter().take_while(|name| name.until_ms < time_ms).count());
-    let mut writes = Vec::new();
-    for (side, is_later) in [(later.to_vec(), true), (earlier.iter().rev().copied().collect(), false)] {
-        for name in side.into_iter().take(AROUND_SEGMENTS) {
-            if writes.iter().filter(|write: &&LoggedWrite| (write.time_ms > time_ms) == is_later).count()
-                >= AROUND
-            {
-                break;
-            }
-            let segment = chain.segment(*name)?;
-            writes.extend((name.first..name.end).filter_map(|log_index| {
-                let entry = segment.described(log_index)?;
-                let kind = kind_name(entry.kind())?.to_owned();
-                Some(LoggedWrite { log_index, time_ms: entry.time_ms, database_id: entry.database_id, kind })
-            }));
-        }
-    }
-    writes.sort_by_key(|write| write.log_index);
-    writes.dedup();
-    let at = writes.iter().take_while(|write| write.time_ms <= time_ms).count();
-    Ok(writes.into_iter().take(at + AROUND).skip(at.saturating_sub(AROUND)).collect())
-}
-
-fn kind_name(kind: EntryKind) -> Option<&'static str> {
-    Some(match kind {
-        EntryKind::Internal => return None,
-        EntryKind::Insert => "insert",
-        EntryKind::Update => "update",
-        EntryKind::Delete => "delete",
-        EntryKind::CreateDatabase => "createDatabase",
-        EntryKind::DropDatabase => "dropDatabase",
-        EntryKind::DropCollection => "drop",
-        EntryKind::Catalog => "catalog",
-    })
 }

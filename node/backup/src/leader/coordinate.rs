@@ -138,6 +138,7 @@ impl Coordinator<'_> {
             store,
             cmk_arn: arn.to_owned(),
             version: 1,
+            lock: schedule::store_lock(&record).into(),
             ..Default::default()
         };
         let place = backups.place(&record, &chain)?;

@@ -1,7 +1,9 @@
-//! The leader's part: three tasks that end with its term.
+//! The leader's part: tasks that end with its term.
 
 mod alerts;
 mod coordinate;
+mod hidden;
+mod needed_keys;
 pub(crate) mod schedule;
 mod ship;
 mod survey;
@@ -18,8 +20,6 @@ use metrics::gauge;
 use openraft::async_runtime::watch::WatchReceiver;
 use tokio::sync::{Notify, watch};
 use tokio::time::timeout_at;
-
-pub(crate) use survey::check_keys;
 
 use crate::backups::{Backups, lock};
 use crate::error::{Result, refuse};
@@ -46,6 +46,11 @@ pub(crate) struct Leading {
     pub(crate) read_bytes: Mutex<u64>,
     /// Asks for a look at the stores.
     pub(crate) survey: Notify,
+    /// Asks for a try of the customer keys.
+    pub(crate) try_keys: Notify,
+    /// What is hidden in the stores, and the request to look again.
+    pub(crate) hidden: Mutex<hidden::Hidden>,
+    pub(crate) look_for_hidden: Notify,
     /// Held while stores are changed, and while chains are deleted, rewrapped or shredded.
     pub(crate) turn: Arc<tokio::sync::Mutex<()>>,
 }
@@ -54,6 +59,8 @@ pub(crate) struct Leading {
 pub(crate) struct Shipped {
     pub(crate) index: u64,
     pub(crate) until_ms: i64,
+    /// The first index of the newest segment.
+    last_segment: u64,
 }
 
 /// What can fail for a while.
@@ -125,7 +132,10 @@ pub(crate) async fn lead(backups: &Arc<Backups>, serving: &Arc<Serving>) -> Infa
             never = coordinate::run(backups, serving, term) => match never {},
             never = ship::run(backups, serving) => match never {},
             never = survey::run(backups, serving) => match never {},
+            never = hidden::run(backups, serving) => match never {},
+            never = needed_keys::run(backups, serving) => match never {},
         }
+        *lock(&backups.leading.hidden) = hidden::Hidden::default();
         lock(&backups.leading.problems).clear();
         backups.leading.shipped.send_replace(Shipped::default());
         for name in [BACKUP_LAG, BACKUP_TIME] {

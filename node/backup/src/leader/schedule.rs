@@ -3,7 +3,7 @@
 use coffer_archive::time_text;
 use coffer_keys::rotation::plan::is_same_key;
 use coffer_proto::internal::v1::{BackupRecord, ChainRecord, JobRecord, OpenChain};
-use coffer_proto::v1::BackupInfo;
+use coffer_proto::v1::{BackupInfo, ObjectLock};
 
 use crate::policy::{DAY_MS, HOUR_MS, MAX_CHAIN_BACKUPS, WEEK_MS};
 use crate::record::{next_id, open_chains, policy, short};
@@ -22,10 +22,30 @@ pub(crate) fn current<'a>(record: &'a BackupRecord, cmk: &str) -> Option<(&'a Ch
     newest.filter(|(chain, open)| is_same_key(&chain.cmk_arn, cmk) && !open.damaged && open.log_through == 0)
 }
 
+/// The lock of new objects.
+pub(crate) fn store_lock(record: &BackupRecord) -> ObjectLock {
+    record
+        .stores
+        .last()
+        .and_then(|store| store.location.as_ref())
+        .map_or(ObjectLock::None, |store| store.lock())
+}
+
+/// Has the next backup start a new chain. This one gets the log until then.
+pub(crate) fn end_increments(chain: &mut ChainRecord) {
+    chain.open.take_if(|open| open.backups == 0);
+    chain.open.iter_mut().for_each(|open| open.damaged = true);
+}
+
 /// Closes chains that must get no more log, and orders what is due.
 pub(crate) fn advance(record: &mut BackupRecord, Moment { now_ms, cmk }: Moment<'_>) {
     let (Some(store), policy) = (record.stores.last().map(|store| store.id), policy(record)) else { return };
+    let lock = store_lock(record);
     for chain in &mut record.chains {
+        // Increments and log are only as safe as the head, the keys and the full backup that they need.
+        if chain.lock() != lock {
+            end_increments(chain);
+        }
         let is_unused = chain.open.as_ref().is_some_and(|open| open.backups == 0);
         let is_outdated = !is_same_key(&chain.cmk_arn, cmk) && (is_unused || chain.cmk_arn.is_empty());
         if policy.paused || chain.store != store || is_outdated {
@@ -142,7 +162,7 @@ pub(super) fn close(record: &mut BackupRecord, id: u64, lost_after_ms: Option<i6
 #[cfg(test)]
 mod tests {
     use coffer_proto::internal::v1::StoreRecord;
-    use coffer_proto::v1::BackupPolicy;
+    use coffer_proto::v1::{BackupPolicy, BackupStore};
 
     use super::*;
 
@@ -165,7 +185,14 @@ mod tests {
             date_chain(record, now_ms);
             let id = next_id(record, now_ms);
             let open = Some(OpenChain::default());
-            record.chains.push(ChainRecord { id, cmk_arn: cmk.to_owned(), open, ..ChainRecord::default() });
+            let lock = store_lock(record).into();
+            record.chains.push(ChainRecord {
+                id,
+                cmk_arn: cmk.to_owned(),
+                open,
+                lock,
+                ..ChainRecord::default()
+            });
             record.job.as_mut()?.chain = id;
         }
         let JobRecord { id, kept_until_ms, chain, .. } = record.job.clone()?;
@@ -220,6 +247,23 @@ mod tests {
         close(&mut record, id, Some(NEW_YEAR_MS + 5));
         assert_eq!(run(&mut record, NEW_YEAR_MS + 9, KEY), Some((true, 7)));
         assert_eq!((record.gap_from_ms - NEW_YEAR_MS, record.gap_until_ms - NEW_YEAR_MS), (5, 9));
+    }
+
+    #[test]
+    fn each_change_of_the_lock_starts_a_chain_even_if_it_is_undone() {
+        let (mut record, mut now_ms) = (set_up(), NEW_YEAR_MS);
+        run(&mut record, now_ms, KEY);
+        use ObjectLock::{Compliance, Governance};
+        for locks in [&[Governance][..], &[Compliance], &[ObjectLock::None, Compliance]] {
+            now_ms += 1;
+            for lock in locks {
+                record.stores[0].location =
+                    Some(BackupStore { lock: (*lock).into(), ..BackupStore::default() });
+                advance(&mut record, Moment { now_ms, cmk: KEY });
+            }
+            assert_eq!(run(&mut record, now_ms, KEY), Some((true, 7)), "{locks:?}");
+            assert_eq!(run(&mut record, now_ms, KEY), None);
+        }
     }
 
     #[test]

@@ -30,9 +30,12 @@ const SILENCE: Duration = Duration::from_secs(300);
 const PATIENCE: u32 = 3;
 
 /// The state of one chain.
+#[derive(Default)]
 struct Cursor {
     /// `None` until the store was asked.
     position: Option<LogPosition>,
+    /// The first index of the segment that was shipped last.
+    last_segment: u64,
     /// The start of the last try.
     tried: Option<Instant>,
     /// Whether there was more than a segment to ship.
@@ -57,8 +60,7 @@ pub(super) async fn run(backups: &Arc<Backups>, serving: &Arc<Serving>) -> Infal
         let record = Arc::new(record::read(&serving.engine).unwrap_or_default());
         cursors.retain(|id, _| open_chains(&record).any(|(chain, _)| chain.id == *id));
         for (chain, open) in open_chains(&record) {
-            let new = Cursor { position: None, tried: None, is_behind: false, problem: None, lacks: None };
-            let cursor = cursors.entry(chain.id).or_insert(new);
+            let cursor: &mut Cursor = cursors.entry(chain.id).or_default();
             if shipper.is_due(cursor, open, wanted_ms) {
                 (cursor.tried, cursor.is_behind) = (Some(Instant::now()), false);
                 cursor.problem = shipper.ship(&record, chain.id, open, cursor).await.err();
@@ -143,7 +145,9 @@ impl Shipper<'_> {
             true => entries.iter().map(|entry| entry.time_ms).max().unwrap_or(0).min(time_ms),
             false => time_ms,
         };
+        let first = position.next;
         let position = blocking(move || Ok(chain.append(position, entries, until_ms)?)).await?;
+        cursor.last_segment = first;
         (cursor.position, cursor.is_behind, cursor.lacks) = (Some(position), is_behind, None);
         if open.log_through != 0 && position.next > open.log_through && !is_behind {
             self.close(id, None).await?;
@@ -216,6 +220,7 @@ impl Shipper<'_> {
         let shipped = Shipped {
             index: positions().map(|position| position.next.saturating_sub(1)).min().unwrap_or(0),
             until_ms: positions().map(|position| position.until_ms).min().unwrap_or(0),
+            last_segment: cursors.values().map(|cursor| cursor.last_segment).min().unwrap_or(0),
         };
         leading.shipped.send_if_modified(|known| std::mem::replace(known, shipped) != shipped);
         let is_complete = cursors.is_empty() || shipped.index >= self.applied();

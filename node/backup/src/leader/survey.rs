@@ -6,10 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use coffer_archive::expiry::{self, Rules};
-use coffer_archive::{ArchiveError, Catalog, ManifestHead, time_text};
-use coffer_keyring::kms::KmsErrorClass;
-use coffer_keys::alerts::AlertKind;
-use coffer_proto::internal::v1::{BackupRecord, ChainRecord};
+use coffer_archive::{Catalog, ListedChain, ManifestHead};
+use coffer_proto::internal::v1::{BackupRecord, ChainRecord, RewrappedKey};
 use coffer_proto::v1::ObjectLock;
 use coffer_replica::{Serving, now_ms};
 use tokio::time::timeout;
@@ -24,6 +22,9 @@ const PERIOD: Duration = Duration::from_secs(3600);
 /// The period while a store fails.
 const RETRY: Duration = Duration::from_secs(30);
 
+/// Most such keys in the record, where each takes 100 bytes.
+const MAX_REWRAPPED_KEYS: usize = 32;
+
 /// What a look has found.
 #[derive(Default)]
 struct Findings {
@@ -31,7 +32,7 @@ struct Findings {
     gone: Vec<u64>,
     /// The newest backup, if the store lacks it.
     lost: Option<u64>,
-    keys: BTreeMap<String, ArchiveError>,
+    rewrapped_keys: Vec<RewrappedKey>,
     problems: Vec<BackupError>,
 }
 
@@ -52,9 +53,10 @@ async fn survey(backups: &Arc<Backups>, serving: &Serving) -> Result<()> {
     let (record, shared) = (record::latest(serving).await?, backups.clone());
     // The turn stays with the thread, which outlives this future if the term ends.
     let (findings, _turn) = blocking(move || Ok((look(&shared, &record)?, turn))).await?;
-    let Findings { gone, lost, keys, problems } = findings;
+    let Findings { gone, lost, rewrapped_keys, problems } = findings;
     let change = |record: &mut BackupRecord| {
         record.chains.retain(|chain| chain.open.is_some() || !gone.contains(&chain.id));
+        record.rewrapped_keys.clone_from(&rewrapped_keys);
         let current = record.stores.last().map(|store| store.id);
         record.stores.retain(|store| {
             Some(store.id) == current || record.chains.iter().any(|chain| chain.store == store.id)
@@ -68,19 +70,7 @@ async fn survey(backups: &Arc<Backups>, serving: &Serving) -> Result<()> {
         }
         Ok(())
     };
-    let (record, ()) = edit(serving, change).await?;
-    let is_outage = |error: &ArchiveError| matches!(error, ArchiveError::Kms { source, .. } if !matches!(source.class, KmsErrorClass::Denied | KmsErrorClass::Misconfigured));
-    for (cmk, error) in keys.iter().filter(|(_, error)| !is_outage(error)) {
-        let until =
-            record.chains.iter().filter(|chain| chain.cmk_arn == *cmk).map(|chain| chain.kept_until_ms).max();
-        let text =
-            format!("backups that are kept until {} can't be opened: {error}", time_text(until.unwrap_or(0)));
-        backups.keys.alerts.raise_of_set(AlertKind::BackupKeyUnusable, cmk, text);
-    }
-    backups
-        .keys
-        .alerts
-        .retain_of_set(AlertKind::BackupKeyUnusable, &keys.keys().map(String::as_str).collect::<Vec<_>>());
+    edit(serving, change).await?;
     problems.into_iter().next().map_or(Ok(()), Err)
 }
 
@@ -106,7 +96,8 @@ fn look(backups: &Backups, record: &BackupRecord) -> Result<Findings> {
                 .stores
                 .iter()
                 .flat_map(|store| &store.location)
-                .any(|store| store.lock() != ObjectLock::None),
+                .any(|store| store.lock() != ObjectLock::None)
+                || record.chains.iter().any(|chain| chain.lock() != ObjectLock::None),
         };
         for expired in expiry::plan(&catalog, &rules) {
             match expired.delete(rules.now_ms) {
@@ -126,7 +117,7 @@ fn look(backups: &Backups, record: &BackupRecord) -> Result<Findings> {
         }
     }
     catalog.chains.retain(|chain| !findings.gone.contains(&chain.head.id));
-    findings.keys = check_keys(backups, record, &catalog);
+    findings.rewrapped_keys = rewrapped_keys(record, &catalog);
     findings.problems.extend(catalog.problems.into_iter().map(Into::into));
     Ok(findings)
 }
@@ -142,18 +133,23 @@ fn is_gone(backups: &Backups, record: &BackupRecord, chain: &ChainRecord) -> Res
     Ok(place.store.check().map(|()| true)?)
 }
 
-/// Has KMS unwrap the key of every chain with backups. Returns the customer keys with which that fails. Blocks.
-pub(crate) fn check_keys(
-    backups: &Backups,
-    record: &BackupRecord,
-    catalog: &Catalog,
-) -> BTreeMap<String, ArchiveError> {
-    let (cmks, mut failed) = (backups.cmks(record), BTreeMap::new());
-    for chain in catalog.chains.iter().filter(|chain| !chain.backups.is_empty()) {
-        let cmk = chain.head.cmk().map(ToString::to_string).unwrap_or_default();
-        if !failed.contains_key(&cmk) {
-            failed.extend(chain.open(&cmks).err().map(|error| (cmk, error)));
+/// The keys that open chains only through heads that a rewrap could not delete.
+fn rewrapped_keys(record: &BackupRecord, catalog: &Catalog) -> Vec<RewrappedKey> {
+    let mut keys = BTreeMap::<_, RewrappedKey>::new();
+    for chain in &record.chains {
+        let listed = catalog.chains.iter().filter(|listed| listed.head.id == chain.id);
+        for cmk_arn in listed.flat_map(ListedChain::former_cmks).map(ToString::to_string) {
+            let new =
+                RewrappedKey { cmk_arn: cmk_arn.clone(), store: chain.store, ..RewrappedKey::default() };
+            let key = keys.entry((cmk_arn, chain.store)).or_insert(new);
+            (key.chains, key.kept_until_ms) = (key.chains + 1, key.kept_until_ms.max(chain.kept_until_ms));
         }
     }
-    failed
+    // What can't be read now may still have its old heads.
+    if !catalog.problems.is_empty() || !catalog.archived.is_empty() {
+        for known in &record.rewrapped_keys {
+            keys.entry((known.cmk_arn.clone(), known.store)).or_insert_with(|| known.clone());
+        }
+    }
+    keys.into_values().take(MAX_REWRAPPED_KEYS).collect()
 }

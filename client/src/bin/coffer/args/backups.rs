@@ -25,7 +25,7 @@ pub enum Backup {
     },
     /// List the backups and the periods that can be restored.
     List {
-        /// Instead list the writes around a time, with their log indexes.
+        /// Instead list the writes around a time, and the drops within a minute of it, with their log indexes.
         #[arg(long, value_name = "TIME", value_parser = parse_time)]
         around: Option<i64>,
     },
@@ -88,7 +88,7 @@ pub struct SetBackups {
     /// A role to assume for the bucket.
     #[arg(long, value_name = "ARN", requires = "to")]
     pub role: Option<String>,
-    /// Lock objects while backups need them. The bucket must have Object Lock enabled.
+    /// Lock objects while backups need them. The bucket must have Object Lock enabled. A change starts a full backup.
     #[arg(long, value_enum, requires = "to")]
     pub lock: Option<Lock>,
     /// The time between backups [initially: 1d].
@@ -129,7 +129,8 @@ pub struct Restore {
     /// The new name: of a database, or for a collection DB.COLLECTION or a name in the same database.
     #[arg(long = "as", value_name = "NAME")]
     pub name: Option<String>,
-    /// `latest`, a time such as 2026-12-24T18:00:00Z, or a log index.
+    /// `latest`, a time such as 2026-12-24T18:00:00Z, or a log index. Of something that was dropped, `latest` is the last
+    /// state before that.
     #[arg(long, value_name = "latest|TIME|INDEX", default_value = "latest", value_parser = parse_moment, requires = "name")]
     pub at: Moment,
     /// A backup by its id, without the log after it.

@@ -84,6 +84,7 @@ pub(super) async fn test(cx: &mut Context) -> Result<(), Failure> {
     if !status.test_failure.is_empty() {
         return Err(Failure::Refused(format!("the test failed: {} (CK0082)", status.test_failure)));
     }
+    warn(&[status.problems, status.warnings].concat());
     let backup = status.newest.unwrap_or_default().id;
     Ok(cx.output.print(
         format!("backup {backup} and its log restore the members' data"),

@@ -8,7 +8,7 @@ use coffer_client::backups::{
 use coffer_keyring::Timestamp;
 use serde_json::{Value, json};
 
-use super::Context;
+use super::{Context, warn};
 use crate::failure::Failure;
 use crate::table::{bytes, documents, table};
 
@@ -57,6 +57,7 @@ pub(super) fn status(cx: &mut Context, status: &BackupStatus) -> Result<(), Fail
         "job": status.job.as_ref().map(|job| json!({ "id": job.id, "test": job.test, "member_id": job.member_id, "read_bytes": job.read_bytes })),
         "next_backup": time(status.next_backup_ms), "shipped_index": status.shipped_index, "shipped_until": time(status.shipped_ms),
         "tested": time(status.tested_ms), "test_failure": status.test_failure, "problems": status.problems,
+        "warnings": status.warnings,
         "restores": status.restores.iter().map(restore_json).collect::<Vec<_>>(),
         "former_stores": status.former_stores, "restored_from": status.restored_from,
     });
@@ -152,6 +153,7 @@ fn status_text(status: &BackupStatus) -> String {
         line("restore", format!("{} of {}: {outcome}", job.id, time(job.started_ms)));
     }
     status.problems.iter().for_each(|problem| line("PROBLEM", problem.clone()));
+    status.warnings.iter().for_each(|warning| line("warning", warning.clone()));
     text
 }
 
@@ -195,20 +197,39 @@ pub(super) fn list(cx: &mut Context, listed: &ListBackupsResponse) -> Result<(),
         );
     }
     let backups: Vec<_> = listed.backups.iter().map(backup_json).collect();
-    cx.output.print(text, &json!({ "backups": backups, "ranges": ranges, "problems": listed.problems }))?;
+    let json = json!({ "backups": backups, "ranges": ranges, "problems": listed.problems, "warnings": listed.warnings });
+    cx.output.print(text, &json)?;
+    warn(&listed.warnings);
     complete(&listed.problems, "the list is incomplete")
 }
 
 pub(super) fn writes(cx: &mut Context, listed: &ListBackupsResponse) -> Result<(), Failure> {
-    let (mut rows, mut writes) = (table(&["LOG INDEX", "TIME", "WRITE", "DATABASE ID"], &[0, 3]), Vec::new());
+    let (mut rows, mut writes) = (table(&["LOG INDEX", "TIME", "WRITE", "DATABASE"], &[0]), Vec::new());
     for write in &listed.around {
         let time = exact(write.time_ms);
-        writes.push(json!({ "log_index": write.log_index, "time": time, "kind": write.kind, "database_id": write.database_id }));
-        rows.add_row([write.log_index.to_string(), time, write.kind.clone(), write.database_id.to_string()]);
+        writes.push(json!({
+            "log_index": write.log_index, "time": time, "kind": write.kind, "database_id": write.database_id,
+            "database": write.database, "collection": write.collection,
+        }));
+        let name = match (write.database.as_str(), write.collection.as_str()) {
+            ("", _) => format!("id {}", write.database_id),
+            (database, "") => database.to_owned(),
+            (database, collection) => format!("{database}.{collection}"),
+        };
+        rows.add_row([
+            write.log_index.to_string(),
+            time,
+            write.kind.clone(),
+            name.replace(char::is_control, " "),
+        ]);
     }
     let text =
         if writes.is_empty() { "the log has no writes near this time".to_owned() } else { rows.to_string() };
-    cx.output.print(text, &json!({ "writes": writes, "problems": listed.problems }))?;
+    cx.output.print(
+        text,
+        &json!({ "writes": writes, "problems": listed.problems, "warnings": listed.warnings }),
+    )?;
+    warn(&listed.warnings);
     complete(&listed.problems, "the list is incomplete")
 }
 

@@ -1,0 +1,27 @@
+//! What an entry of a stored log does to the names of databases and collections.
+
+use coffer_archive::{ArchiveError, Segment};
+use coffer_proto::internal::v1::EntryKind;
+use coffer_proto::internal::v1::command::Action;
+use coffer_storage::StorageError;
+use coffer_storage::raft::wire;
+use openraft::EntryPayload;
+
+use crate::error::Result;
+
+/// The command `index`, if it can create, drop or rename something, and its database was not shredded.
+pub(crate) fn catalog_change(segment: &mut Segment, index: u64) -> Result<Option<Action>> {
+    use EntryKind::{Catalog, CreateDatabase, DropCollection, DropDatabase};
+    let kind = segment.described(index).map(|entry| entry.kind());
+    if !matches!(kind, Some(Catalog | CreateDatabase | DropCollection | DropDatabase)) {
+        return Ok(None);
+    }
+    let bytes = match segment.entry(index) {
+        Err(ArchiveError::Shredded(_)) => return Ok(None),
+        bytes => bytes?,
+    };
+    let entry = wire::decode_entry(bytes)
+        .map_err(|source| StorageError::Record { instance: "backup".to_owned(), source })?;
+    let EntryPayload::Normal(proposal) = entry.payload else { return Ok(None) };
+    Ok(proposal.decode().ok().and_then(|command| command.action))
+}

@@ -1,0 +1,203 @@
+//! Restores one database into a scratch directory. If what is wanted no longer exists, finds its last state.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::path::Path;
+
+use coffer_archive::{
+    ArchiveError, Catalog, Chain, Cmks, LogReader, Manifest, RestorePlan, Target, time_text,
+};
+use coffer_keyring::DatabaseId;
+use coffer_proto::internal::v1::command::Action;
+use coffer_storage::TEMPORARY_PREFIX;
+
+use crate::changes::catalog_change;
+use crate::error::{BackupError, Result};
+use crate::replay::replay;
+use crate::scratch::Scratch;
+
+/// Most drops between two backups that are tried. The last one is the right one, unless it found nothing to drop.
+const MAX_DROPS: usize = 16;
+
+/// What to take out of the backups.
+pub struct Extract<'a> {
+    /// The backups.
+    pub catalog: &'a Catalog,
+    /// Their keys.
+    pub cmks: &'a Cmks,
+    /// Where scratch directories are created.
+    pub parent: &'a Path,
+    /// The database's name.
+    pub database: &'a str,
+    /// Empty: all its collections.
+    pub collection: &'a str,
+    /// Asked often: whether the work has lost its purpose.
+    pub is_cancelled: &'a dyn Fn() -> bool,
+}
+
+/// A restored database that has what was wanted.
+pub struct Extracted {
+    /// Where it is.
+    pub scratch: Scratch,
+    /// Its id there.
+    pub database: DatabaseId,
+    /// The wanted collections; at least one.
+    pub collections: Vec<String>,
+    /// The log index of this state.
+    pub index: u64,
+    /// For the user, if this is not the state that was asked for.
+    pub note: Option<String>,
+}
+
+/// Why a state doesn't have what is wanted.
+struct Absent {
+    what: &'static str,
+    index: u64,
+}
+
+impl Extract<'_> {
+    /// Restores `target`. For [`Target::Latest`], that is the last state in which the database or collection exists. Blocks.
+    ///
+    /// # Errors
+    /// As [`replay`], or the backups don't have it.
+    pub fn at(&self, target: Target) -> Result<Extracted> {
+        let plan = self.catalog.plan(target)?;
+        let Absent { what, index } = match self.restore(&plan)? {
+            Ok(extracted) => return Ok(extracted),
+            Err(absent) => absent,
+        };
+        let why = match (target == Target::Latest).then(|| self.last_state(plan.to_index)) {
+            Some(Ok(Some(extracted))) => return Ok(extracted),
+            Some(Ok(None)) => format!("no backup has a {what} of this name"),
+            Some(Err(BackupError::Archive(
+                error @ (ArchiveError::Kms { .. } | ArchiveError::Unaccepted(_)),
+            ))) => {
+                format!(
+                    "there is no such {what} at log index {index}, and older backups can't be searched: {error}"
+                )
+            }
+            Some(Err(error)) => return Err(error),
+            None => format!("there is no such {what} at log index {index}: choose another time with --at"),
+        };
+        Err(ArchiveError::Refused(why).into())
+    }
+
+    fn restore(&self, plan: &RestorePlan<'_>) -> Result<Result<Extracted, Absent>> {
+        let (chain, scratch) = (plan.chain.open(self.cmks)?, Scratch::new(self.parent)?);
+        let proceed = |_| self.proceed().and_then(|()| scratch.check_room());
+        let wanted = |engine: &coffer_storage::Engine, id, _| engine.database_id(self.database) == Some(id);
+        let state = replay(plan, &chain, &scratch.restoration, wanted, proceed)?;
+        let (engine, index) = (scratch.restoration.engine(), state.index);
+        let Some(database) = engine.database_id(self.database) else {
+            return Ok(Err(Absent {
+                what: if self.collection.is_empty() { "database" } else { "collection" },
+                index,
+            }));
+        };
+        if state.lacking.contains(&database) {
+            let why = "the database was shredded, or dropped while this backup was taken";
+            return Err(ArchiveError::Refused(why.to_owned()).into());
+        }
+        let names = engine.list_collections(database)?.into_iter().map(|collection| collection.name);
+        let collections: Vec<_> = names.filter(|name| self.wants(name)).collect();
+        if collections.is_empty() {
+            return Ok(Err(Absent { what: "collection", index }));
+        }
+        Ok(Ok(Extracted { scratch, database, collections, index, note: None }))
+    }
+
+    /// Goes back from `absent_at`, one backup with its log at a time.
+    fn last_state(&self, mut absent_at: u64) -> Result<Option<Extracted>> {
+        let mut lacked_at = None;
+        for (listed, backup) in self.catalog.backups().rev() {
+            let chain = listed.open(self.cmks)?;
+            let longest = RestorePlan::longest(listed, backup);
+            let to_index = longest.to_index.min(absent_at);
+            let plan = longest.clone().to(Target::Index(to_index)).or(longest.to(Target::Backup(backup.id)));
+            let Some(plan) = plan else { continue };
+            let stored = Manifest::read(&chain, backup.id)?
+                .databases
+                .into_iter()
+                .find(|one| one.name == self.database);
+            let mut ids: BTreeSet<u64> = stored.iter().map(|database| database.id).collect();
+            let drops = self.drops(&chain, &plan, &mut ids)?;
+            // Without the log up to the next backup, it can have existed to the end of what there is.
+            let state = stored.map(|database| (database.id, database.writes_end));
+            let is_known_to_lack = plan.segments.is_empty() && lacked_at == Some(state);
+            if plan.to_index < absent_at && !ids.is_empty() && !is_known_to_lack {
+                if let Ok(extracted) = self.restore(&plan)? {
+                    let time = time_text(RestorePlan::longest(listed, backup).to_ms);
+                    let note = format!(
+                        "it no longer exists: this is the last state that the backups have of it, from {time}"
+                    );
+                    return Ok(Some(Extracted { note: Some(note), ..extracted }));
+                }
+                lacked_at = plan.segments.is_empty().then_some(state);
+            }
+            for (index, time_ms) in drops {
+                // Another backup than this one, if the drop came while this one was taken.
+                let Ok(before) = self.catalog.plan(Target::Index(index - 1)) else { continue };
+                if let Ok(extracted) = self.restore(&before)? {
+                    let note = format!(
+                        "it was dropped or renamed at {}, at log index {index}: this is its last state before that",
+                        time_text(time_ms)
+                    );
+                    return Ok(Some(Extracted { note: Some(note), ..extracted }));
+                }
+            }
+            absent_at = absent_at.min(backup.log_index);
+        }
+        self.catalog.problems.iter().chain(&self.catalog.archived).next().map_or(Ok(None), |error| {
+            Err(ArchiveError::Refused(format!("no readable backup has it: {error}")).into())
+        })
+    }
+
+    /// The entries of `plan` that may have removed what is wanted, with their times, the last one first. Adds the
+    /// databases that get the wanted name to `ids`.
+    fn drops(
+        &self,
+        chain: &Chain,
+        plan: &RestorePlan<'_>,
+        ids: &mut BTreeSet<u64>,
+    ) -> Result<VecDeque<(u64, i64)>> {
+        let (mut log, mut next) = (LogReader::new(chain, plan.segments.clone()), plan.backup.log_index + 1);
+        let mut drops = VecDeque::new();
+        while let Some(mut segment) = log.next_segment()? {
+            self.proceed()?;
+            let end = segment.name().end.min(plan.to_index + 1);
+            for index in next..end {
+                let is_drop = match catalog_change(&mut segment, index)? {
+                    Some(Action::CreateDatabase(new)) if new.name == self.database => {
+                        // Its id is the index of its entry.
+                        ids.insert(index);
+                        false
+                    }
+                    Some(Action::DropDatabase(drop)) => drop.name == self.database,
+                    Some(Action::DropCollection(drop)) => {
+                        ids.contains(&drop.database_id) && self.wants(&drop.name)
+                    }
+                    Some(Action::RenameCollection(rename)) => {
+                        ids.contains(&rename.database_id) && rename.name == self.collection
+                    }
+                    _ => false,
+                };
+                if is_drop {
+                    drops.push_front((index, segment.described(index).map_or(0, |entry| entry.time_ms)));
+                    drops.truncate(MAX_DROPS);
+                }
+            }
+            next = next.max(end);
+        }
+        Ok(drops)
+    }
+
+    fn wants(&self, collection: &str) -> bool {
+        match self.collection {
+            "" => !collection.starts_with(TEMPORARY_PREFIX),
+            wanted => collection == wanted,
+        }
+    }
+
+    fn proceed(&self) -> Result<()> {
+        if (self.is_cancelled)() { Err(ArchiveError::Cancelled.into()) } else { Ok(()) }
+    }
+}

@@ -1,0 +1,102 @@
+//! Looks for objects that somebody has deleted or overwritten in a bucket with versions: everywhere once an hour, and
+//! each minute among those that a restore of the latest state depends on first.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use coffer_archive::hidden_text;
+use coffer_keys::alerts::AlertKind;
+use coffer_proto::internal::v1::BackupRecord;
+use coffer_replica::Serving;
+use tokio::time::timeout;
+
+use crate::backups::{Backups, lock};
+use crate::error::{Result, blocking};
+use crate::record::{self, open_chains};
+
+/// Intervals of shipping between two quick looks: a minute by default.
+const QUICK: u32 = 6;
+
+/// The time between two complete ones, which list every object.
+const COMPLETE: Duration = Duration::from_secs(3600);
+
+/// What the last complete look has found.
+#[derive(Clone, Default)]
+pub(crate) struct Hidden {
+    pub(crate) problem: Option<String>,
+    /// Of stores in which it can't see everything.
+    pub(crate) warnings: Vec<String>,
+    /// One hidden object, with its store.
+    example: Option<(u32, String)>,
+}
+
+pub(super) async fn run(backups: &Arc<Backups>, serving: &Serving) -> Infallible {
+    let (leading, mut completed, mut from_index) = (&backups.leading, None::<Instant>, None);
+    loop {
+        let record = record::read(&serving.engine).unwrap_or_default();
+        let (shared, last_segment) = (backups.clone(), leading.shipped.borrow().last_segment);
+        let (is_due, from) =
+            (completed.is_none_or(|at| at.elapsed() > COMPLETE), from_index.unwrap_or(last_segment));
+        let look = move || match is_due || has_changed(&shared, &record, from)? {
+            true => look(&shared, &record).map(Some),
+            false => Ok(None),
+        };
+        // An outage of the store has its own alert.
+        if let Ok(found) = blocking(look).await {
+            from_index = Some(last_segment).filter(|index| *index != 0);
+            if let Some(found) = found {
+                (*lock(&leading.hidden), completed) = (found, Some(Instant::now()));
+            }
+        }
+        let problem = lock(&leading.hidden).problem.clone();
+        backups.keys.alerts.set_of_set(AlertKind::BackupHidden, problem);
+        if timeout(backups.limits.ship_interval * QUICK, leading.look_for_hidden.notified()).await.is_ok() {
+            completed = None;
+        }
+    }
+}
+
+/// Whether a quick look contradicts the last complete one. `from_index`: where the newest segment began at the last look.
+fn has_changed(backups: &Backups, record: &BackupRecord, from_index: u64) -> Result<bool> {
+    let known = lock(&backups.leading.hidden).clone();
+    if !known.warnings.is_empty() && warnings(backups, record) != known.warnings {
+        return Ok(true);
+    }
+    if let Some((store, name)) = known.example {
+        let hidden = backups.store(record, store).and_then(|store| Ok(store.hidden(&name, "")?));
+        return Ok(
+            hidden.is_ok_and(|hidden| hidden.is_empty()) || record.stores.iter().all(|one| one.id != store)
+        );
+    }
+    for (chain, _) in open_chains(record) {
+        if !backups.place(record, chain)?.hidden_from(from_index)?.is_empty() {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+fn look(backups: &Backups, record: &BackupRecord) -> Result<Hidden> {
+    let (warnings, mut names, mut example) = (warnings(backups, record), Vec::new(), None);
+    for store in record.stores.iter().rev() {
+        for chain in record.chains.iter().rev().filter(|chain| chain.store == store.id) {
+            match backups.place(record, chain)?.hidden() {
+                Ok(hidden) => names.extend(hidden),
+                // A former store that is gone must not keep the current one from being watched.
+                Err(_) if record.stores.last() != Some(store) => break,
+                Err(error) => return Err(error.into()),
+            }
+            example = example.or_else(|| Some((store.id, names.first()?.clone())));
+        }
+    }
+    Ok(Hidden { problem: hidden_text(&names), warnings, example })
+}
+
+fn warnings(backups: &Backups, record: &BackupRecord) -> Vec<String> {
+    let of_stores = record.stores.iter().filter_map(|store| {
+        let warning = backups.store(record, store.id).ok()?.permission_warning().ok()??;
+        Some(format!("{}: {warning}", store.location.as_ref()?.url))
+    });
+    of_stores.collect()
+}
