@@ -1,21 +1,22 @@
 //! What requests and background tasks share.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, Weak};
 
-use crate::alerts::Books;
+use crate::alerts::{Books, Inventory};
 use crate::config::Config;
 use crate::fleet::Fleet;
 use crate::login::Passwords;
-use crate::model::Id;
+use crate::model::{Cluster, Id, Project, ProjectKey};
 use crate::notices::Mailer;
-use crate::records::{Database, Records, RecordsKey, StateDir};
+use crate::records::{Database, PendingKeys, Records, RecordsKey, StateDir};
 use crate::sync::lock;
 
 pub struct App {
     pub config: Arc<Config>,
     pub key: RecordsKey,
     pub records: Records,
+    pub pending: PendingKeys,
     pub fleet: Fleet,
     pub books: Books,
     pub mailer: Option<Mailer>,
@@ -33,13 +34,42 @@ impl App {
         Ok(Arc::new(Self {
             records: Records::new(database, Some(local.clone()))?,
             fleet: Fleet::new(config.clone()),
+            pending: PendingKeys::load(local.clone())?,
             books: Books::load(local)?,
-            mailer: config.smtp.as_ref().map(Mailer::new).transpose()?,
+            mailer: config.smtp.as_ref().map(|smtp| Mailer::new(smtp, config.host())).transpose()?,
             passwords: Passwords::default(),
             turns: Mutex::default(),
             config,
             key,
         }))
+    }
+
+    /// A project's key as its owner last set it, which the records may not have yet.
+    pub fn key_of(&self, project: &Project) -> Option<ProjectKey> {
+        self.pending.key_of(project).or_else(|| project.key.clone())
+    }
+
+    /// The members that were denied the key when they last said how they are.
+    pub fn denied_members(&self, project: &Project, cluster: &Cluster) -> BTreeSet<u64> {
+        // After a restart, only the alert remembers why a member stopped.
+        let witnesses: BTreeSet<u64> = self.books.with(project.id, |book| {
+            book.denials(cluster.id).flat_map(|alert| alert.condition.members()).collect()
+        });
+        let view = self.fleet.view(cluster);
+        let denied = view.members.iter().filter(|member| {
+            let is_unexplained = member.status.is_none() || member.awaits_first_probe();
+            member.was_denied() || (is_unexplained && witnesses.contains(&member.id))
+        });
+        denied.map(|member| member.id).collect()
+    }
+
+    pub fn is_denied(&self, project: &Project) -> bool {
+        project.clusters.values().any(|cluster| !self.denied_members(project, cluster).is_empty())
+    }
+
+    /// What can open a cluster's data, as its members last said.
+    pub fn inventory(&self, project: &Project, cluster: &Cluster) -> Option<Inventory> {
+        self.books.with(project.id, |book| book.inventory(cluster.id).cloned())
     }
 
     /// Held from the test of a project's key to its storing, so that what is stored was tested on all its clusters.

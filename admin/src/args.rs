@@ -38,6 +38,8 @@ pub enum Command {
         #[command(flatten)]
         set: ReplicaSet,
     },
+    /// Continue with records that were restored from a backup, on this replica set. Stop the server first.
+    Recover(ReplicaSet),
     /// Print the completions for a shell.
     Completions {
         /// The shell.

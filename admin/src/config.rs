@@ -64,6 +64,7 @@ pub struct SmtpSection {
     #[serde(default)]
     pub tls: SmtpTls,
     pub from: Parsed<Mailbox>,
+    pub hello_name: Option<String>,
     pub user: Option<String>,
     pub password_file: Option<PathBuf>,
 }
@@ -177,7 +178,7 @@ pub fn is_plain_name(name: &str) -> bool {
 }
 
 /// Reads UTF-8, or what a byte order mark announces.
-fn read_text(path: &Path) -> Result<String, String> {
+pub fn read_text(path: &Path) -> Result<String, String> {
     let mut bytes = Vec::new();
     let read = File::open(path).and_then(|file| file.take(MAX_FILE_BYTES).read_to_end(&mut bytes));
     let length = read.map_err(|error| format!("can't read {}: {error}", path.display()))?;

@@ -14,6 +14,7 @@ mod model;
 mod notices;
 mod problem;
 mod records;
+mod recover;
 mod server;
 mod setup;
 mod sync;
@@ -55,6 +56,7 @@ async fn run(Args { config, command }: Args) -> Result<String, Box<dyn std::erro
         }
         Command::Init(init) => setup::init(&config, &init).await,
         Command::Enroll { name, set } => setup::enroll(&Config::load(&config)?, &name, &set).await,
+        Command::Recover(set) => recover::recover(&config, &set).await,
         Command::AddOwner(owner) => setup::add_owner(&Config::load(&config)?, &owner).await,
         Command::Completions { shell } => {
             let mut script = Vec::new();

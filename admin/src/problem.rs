@@ -58,6 +58,11 @@ impl Problem {
         Self::conflict("CONCURRENT_MODIFICATION", detail)
     }
 
+    pub fn denial_pending() -> Self {
+        let detail = "Members were denied the current key. Restore their access first. (CK0034)";
+        Self::bad("ENCRYPTION_AT_REST_SETTINGS_INVALID", detail)
+    }
+
     pub fn unavailable(detail: impl Into<String>) -> Self {
         Self::new(StatusCode::SERVICE_UNAVAILABLE, "SERVICE_UNAVAILABLE", detail)
     }

@@ -19,7 +19,7 @@ use crate::model::{self, Account, AccountKind, Author, Event, Id, Login, OrgRole
 use crate::problem::Problem;
 use crate::records::{Database, Records, RecordsKey};
 
-type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
+pub type Result<T, E = Box<dyn std::error::Error>> = std::result::Result<T, E>;
 
 /// MongoDB's code for a user that exists.
 const USER_EXISTS: i32 = 51003;

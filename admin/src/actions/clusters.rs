@@ -64,6 +64,7 @@ pub async fn adopt(
             take_over(project, details.access.clone(), age_days);
         }
         project.clusters.insert(cluster.id, cluster.clone());
+        project.note_key_tested();
         Ok((
             "CLUSTER_CREATED",
             format!("Adopted the cluster {} at {}", cluster.name, listed(cluster.endpoints.values())),

@@ -34,13 +34,15 @@ pub async fn create(scope: &mut Scope) -> Result<Id> {
     scope.change_project(Right::OwnKey, add).await.map(|()| role.id)
 }
 
-/// Every member assumes the role first. One that is in use must also reach the keys.
+/// Every member assumes the role first. One that is in use must also reach the keys. Without clusters, it is
+/// only saved.
 pub async fn authorize(scope: &mut Scope, id: &str, arn: &str) -> Result<()> {
     let _turn = scope.take_turn().await?;
     let mut wanted = scope.project()?.clone();
     let (old, arn) =
         (wanted.iam_role(id)?, IamArn::parse_role(arn.trim()).map_err(Problem::invalid)?.to_string());
-    let role = IamRole { arn: Some(arn.clone()), authorized: Some(Moment::now()), ..old.clone() };
+    let authorized = (!wanted.clusters.is_empty()).then(Moment::now);
+    let role = IamRole { arn: Some(arn.clone()), authorized, ..old.clone() };
     let changes_key = wanted.uses(old) && old.arn != role.arn;
     if changes_key {
         wanted.iam_roles.insert(role.id, role.clone());
@@ -60,7 +62,10 @@ pub async fn authorize(scope: &mut Scope, id: &str, arn: &str) -> Result<()> {
         project.revisions.key += u64::from(changes_key);
         Ok((
             "CLOUD_PROVIDER_ACCESS_AWS_IAM_ROLE_UPDATED",
-            format!("Authorized {arn} as the role {}", role.id),
+            match authorized {
+                Some(_) => format!("Authorized {arn} as the role {}", role.id),
+                None => format!("Saved {arn} as the role {}, without a test", role.id),
+            },
         ))
     };
     scope.change_project(Right::OwnKey, authorize).await

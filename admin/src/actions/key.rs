@@ -1,40 +1,55 @@
 //! A project's key. A change is tested by every member of every cluster, then stored, then brought to the clusters. One
-//! refusal changes nothing.
+//! refusal changes nothing. `outage` has the exception.
 
 use std::sync::Arc;
 
 use coffer_client::keys::{ChangeAccessRequest, KmsChangeResponse};
 use futures::future::join_all;
+use tokio::time::Instant;
 
-use super::Scope;
+use super::{Scope, outage};
 use crate::fleet::{Findings, Health, Link};
-use crate::model::{DEFAULT_KEY_AGE_DAYS, KeyChange, Project, Right, listed};
+use crate::model::{DEFAULT_KEY_AGE_DAYS, Event, KeyChange, Project, Right, listed};
 use crate::problem::{Problem, Result};
-
-const UPDATED: &str = "ENCRYPTION_AT_REST_CONFIGURATION_UPDATED";
 
 /// Returns the members' warnings.
 pub async fn test(scope: &mut Scope, change: &KeyChange) -> Result<Vec<String>> {
-    let _turn = scope.take_turn().await?;
+    let _turn = scope.take_turn_without_records().await?;
+    scope.app.records.available().map_err(|why| {
+        Problem::unavailable(format!(
+            "Nothing can be tested now. A new home Region is tested when it is saved. {why}"
+        ))
+    })?;
     let project = scope.project()?;
     test_everywhere(scope, &project.with_key(change.apply(project)?)).await
 }
 
 /// `seen` is the revision of the key that a form was filled in from.
 pub async fn set(scope: &mut Scope, change: &KeyChange, seen: Option<u64>) -> Result<Vec<String>> {
-    let _turn = scope.take_turn().await?;
+    let start = Instant::now();
+    let turn = scope.take_turn_without_records().await?;
     let project = scope.project()?;
     if seen.is_some_and(|seen| seen != project.revisions.key) {
         return Err(Problem::changed_meanwhile());
     }
-    let key = change.apply(project)?;
+    let pending = scope.app.pending.key_of(project);
+    let key = change.apply(&pending.clone().map_or_else(|| project.clone(), |key| project.with_key(key)))?;
+    if pending.as_ref() == Some(&key) && !scope.app.is_denied(project) {
+        return Ok(Vec::new());
+    }
+    if outage::applies(scope, &key).await? {
+        return outage::move_home(scope, key, turn, start).await;
+    }
+    scope.app.records.available().map_err(|why| {
+        Problem::unavailable(format!(
+            "Nothing can be changed now, except a home Region that members can't reach. {why}"
+        ))
+    })?;
     let warnings = test_everywhere(scope, &project.with_key(key.clone())).await?;
     let set = |project: &mut Project| {
         project.set_key(key.clone(), Some(DEFAULT_KEY_AGE_DAYS));
-        let role = project.access().map(|access| access.role_arn).filter(|arn| !arn.is_empty());
-        let role = role.map_or("the members' own credentials".to_owned(), |arn| format!("the role {arn}"));
-        let network = if key.private_network { ", over private networks only" } else { "" };
-        Ok((UPDATED, format!("Set the key {} in {}, with {role}{network}", key.arn, listed(&key.regions))))
+        project.note_key_tested();
+        Ok((Event::KEY_UPDATED, project.key_text()))
     };
     scope.change_project(Right::OwnKey, set).await.map(|()| warnings)
 }
@@ -57,25 +72,14 @@ pub async fn disable(scope: &mut Scope) -> Result<()> {
     let disable = |project: &mut Project| {
         project.key = None;
         project.revisions.key += 1;
-        Ok((UPDATED, "Removed the key".to_owned()))
+        Ok((Event::KEY_UPDATED, project.key_text()))
     };
     scope.change_project(Right::OwnKey, disable).await
 }
 
-/// False if a member was denied the key. An outage leaves it true.
+/// Whether members have tested the key, and none was denied it since. An outage leaves it true.
 pub fn is_valid(scope: &Scope, project: &Project) -> bool {
-    scope.views(project).iter().all(|(cluster, view)| {
-        // After a restart, only the alert remembers why a member stopped.
-        let is_unexplained =
-            |id: &u64| view.members.iter().any(|member| member.id == *id && member.status.is_none());
-        let was_denied = scope.app.books.with(project.id, |book| {
-            let mut denials = book.open().filter(|alert| {
-                alert.cluster_id() == Some(cluster.id) && alert.condition.kind == "denial_pending"
-            });
-            denials.any(|alert| alert.condition.witnesses.iter().any(is_unexplained))
-        });
-        view.health() != Health::Denied && !was_denied
-    })
+    project.key.is_some() && !project.clusters.is_empty() && !scope.app.is_denied(project)
 }
 
 /// Tests the key of `wanted` on its clusters.
@@ -94,10 +98,7 @@ pub(super) async fn test_everywhere(scope: &Scope, wanted: &Project) -> Result<V
 
 pub(super) async fn test_on(link: Arc<Link>, wanted: &Project) -> Result<KmsChangeResponse> {
     let keys = link.leader().await.map_err(|problem| match link.view().health() {
-        Health::Denied => Problem::bad(
-            "ENCRYPTION_AT_REST_SETTINGS_INVALID",
-            "Its members were denied the current key. Restore their access first. (CK0034)",
-        ),
+        Health::Denied => Problem::denial_pending(),
         _ => problem,
     });
     let request = ChangeAccessRequest {

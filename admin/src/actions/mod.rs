@@ -6,6 +6,7 @@ pub mod backups;
 pub mod clusters;
 pub mod iam_roles;
 pub mod key;
+mod outage;
 pub mod projects;
 mod scope;
 

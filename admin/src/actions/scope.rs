@@ -9,7 +9,7 @@ use tokio::sync::OwnedMutexGuard;
 use tokio::time::timeout;
 
 use crate::app::App;
-use crate::background::{Place, follow};
+use crate::background::{Place, follow, store_pending};
 use crate::fleet::View;
 use crate::model::{Account, Author, Cluster, Event, Id, Organization, Project, Right};
 use crate::problem::{Problem, Result};
@@ -91,6 +91,10 @@ impl Scope {
         self.app.records.events(self.organization.id, &filter, skip, limit).await
     }
 
+    pub(super) fn author(&self) -> Author {
+        Author { name: self.account.to_string(), address: Some(self.address) }
+    }
+
     /// Stores a change with its event.
     pub(super) async fn change(
         &mut self,
@@ -98,7 +102,7 @@ impl Scope {
         mut edit: impl FnMut(&mut Organization) -> Result<Deed> + Send,
     ) -> Result<()> {
         self.may_change(right)?;
-        let author = Author { name: self.account.to_string(), address: Some(self.address) };
+        let author = self.author();
         let mut recorded = |organization: &mut Organization| {
             // Again: the role may have been revoked while a key was tested.
             organization.account_mut(self.account.id)?.require(right, self.project_id)?;
@@ -145,9 +149,20 @@ impl Scope {
     /// Waits for other changes of the project's key, roles and clusters.
     pub(super) async fn take_turn(&mut self) -> Result<OwnedMutexGuard<()>> {
         self.may_change(Right::OwnKey)?;
-        let turn = timeout(WAIT, self.app.turn(self.project()?.id).lock_owned()).await;
+        self.take_turn_without_records().await
+    }
+
+    pub(super) async fn take_turn_without_records(&mut self) -> Result<OwnedMutexGuard<()>> {
+        self.require(Right::OwnKey)?;
+        let id = self.project()?.id;
+        let turn =
+            timeout(WAIT, self.app.turn(id).lock_owned()).await.map_err(|_| Problem::changed_meanwhile())?;
+        if self.app.records.available().is_ok() {
+            // A change from an outage came first.
+            store_pending(&self.app, id).await?;
+        }
         self.reload();
-        turn.map_err(|_| Problem::changed_meanwhile())
+        Ok(turn)
     }
 
     pub(super) fn place(&self, project: &Project, cluster: &Cluster) -> Place {
@@ -163,7 +178,7 @@ impl Scope {
         Ok(project.clusters.values().filter(|cluster| project.is_ahead_of(cluster)).map(start).collect())
     }
 
-    fn reload(&mut self) {
+    pub(super) fn reload(&mut self) {
         if let Some(organization) = self.app.records.get(self.organization.id) {
             self.organization = organization;
         }

@@ -6,8 +6,10 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
+use coffer_client::inventory;
 use serde::{Deserialize, Serialize};
 
+use super::Inventory;
 use super::condition::{Condition, Observation};
 use crate::model::{AlertType, Id, Moment, Organization, Project, Target};
 
@@ -24,6 +26,9 @@ pub struct Book {
     pub outbox: Vec<Notice>,
     /// Notices that were given up.
     pub undelivered: u64,
+    /// By cluster. Owners need it when no member answers.
+    #[serde(default)]
+    inventories: BTreeMap<Id, Inventory>,
     #[serde(skip)]
     pub is_changed: bool,
     /// Since when conditions have been there that are no alerts yet, and since when those of open alerts have been gone.
@@ -45,6 +50,12 @@ pub struct Alert {
     pub acknowledgement: Option<Acknowledgement>,
     /// Since when former witnesses have been without it.
     recovered: BTreeMap<u64, Moment>,
+    /// When it last came back without having closed.
+    #[serde(default)]
+    returned: Option<Moment>,
+    /// While a revocation lasts: what can still open the data.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keys: Option<Inventory>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -81,6 +92,11 @@ impl Alert {
         self.cluster.as_ref().map(|(id, _)| *id)
     }
 
+    /// When the current incident was first seen.
+    pub fn since(&self) -> Moment {
+        self.returned.unwrap_or(self.created)
+    }
+
     /// Returns whether it has come back: a member that stays down keeps an alert open, which must not hide a new incident.
     fn continue_as(&mut self, new: Condition, unheard: &BTreeSet<u64>, now: Moment, patience: i64) -> bool {
         let old = std::mem::replace(&mut self.condition, new).witnesses;
@@ -89,6 +105,7 @@ impl Alert {
         self.recovered.extend(old.difference(&self.condition.witnesses).map(|id| (*id, now)));
         if is_back {
             (self.acknowledgement, self.updated, self.recovered) = (None, now, BTreeMap::new());
+            self.returned = Some(now);
         }
         is_back
     }
@@ -122,6 +139,15 @@ impl Book {
         self.alerts.iter().filter(|alert| alert.resolved.is_none())
     }
 
+    /// The open alerts about a denial of a cluster's key, the oldest first.
+    pub fn denials(&self, cluster: Id) -> impl Iterator<Item = &Alert> {
+        self.open().filter(move |alert| alert.cluster_id() == Some(cluster) && alert.condition.is_denial())
+    }
+
+    pub fn inventory(&self, cluster: Id) -> Option<&Inventory> {
+        self.inventories.get(&cluster).filter(|known| known.is_known())
+    }
+
     /// Takes one look at the whole project. `patience` is in seconds.
     pub fn update(
         &mut self,
@@ -130,6 +156,7 @@ impl Book {
         patience: i64,
         recipients: impl Fn(&Alert) -> BTreeSet<Recipient>,
     ) {
+        self.remember_inventories(&seen);
         let (before, mut news) = (std::mem::take(&mut self.since), Vec::new());
         let mut has_lasted = |cluster: Option<Id>, condition: &Condition, times: u32| {
             let key = (cluster, condition.kind.clone(), condition.subject.clone());
@@ -175,10 +202,18 @@ impl Book {
                         resolved: None,
                         acknowledgement: None,
                         recovered: BTreeMap::new(),
+                        returned: None,
+                        keys: None,
                     });
                     self.alerts.extend(news.last().cloned());
                 }
             }
+        }
+        for alert in self.alerts.iter_mut().chain(&mut news) {
+            let cluster =
+                alert.cluster_id().filter(|_| alert.resolved.is_none() && alert.condition.is_of_revocation());
+            alert.keys =
+                cluster.and_then(|id| self.inventories.get(&id)).filter(|known| known.is_known()).cloned();
         }
         for alert in news {
             self.is_changed = true;
@@ -193,6 +228,21 @@ impl Book {
         self.outbox.retain(|waiting| waiting.id != notice);
         self.undelivered += u64::from(!is_delivered);
         self.is_changed = true;
+    }
+
+    /// Silence changes nothing, and released clusters are forgotten.
+    fn remember_inventories(&mut self, seen: &[Observation]) {
+        let mut before = std::mem::take(&mut self.inventories);
+        for one in seen {
+            let Some((id, _)) = one.cluster else { continue };
+            let old = before.remove(&id);
+            let all = old.iter().map(|old| &old.0).chain(&one.inventory);
+            if let Some(new) = inventory::merge(all).map(Inventory) {
+                self.is_changed |= old.is_none_or(|old| new.differs_from(&old));
+                self.inventories.insert(id, new);
+            }
+        }
+        self.is_changed |= !before.is_empty();
     }
 
     fn post(&mut self, to: Recipient, alert: &Alert) {
@@ -264,6 +314,24 @@ mod tests {
     }
 
     #[test]
+    fn the_list_of_keys_is_in_the_notice_and_outlasts_silence_and_a_restart() {
+        let (mut scene, mut denied) = (Scene::new(), member(1, "denied"));
+        let keys = vec![inventory::InventoryKey { cmk_arn: examples::KEY.to_owned(), ..Default::default() }];
+        denied.status.as_mut().unwrap().key_inventory =
+            Some(inventory::KeyInventory { keys, ..Default::default() });
+        scene.look(0, [denied]);
+        assert!(scene.book.outbox[0].alert.keys.is_some());
+        scene.book = serde_json::from_str(&serde_json::to_string(&scene.book).unwrap()).unwrap();
+        scene.look(1, [MemberView { id: 1, ..MemberView::default() }]);
+        let id = scene.cluster.id;
+        assert_eq!(scene.book.inventory(id).unwrap().0.keys[0].cmk_arn, examples::KEY);
+        assert!(!scene.book.is_changed);
+        scene.cluster = examples::cluster();
+        scene.look(2, []);
+        assert!(scene.book.inventory(id).is_none());
+    }
+
+    #[test]
     fn a_member_that_stays_down_does_not_hide_the_next_revocation() {
         let mut scene = Scene::new();
         scene.look(0, [1, 2, 3].map(|id| member(id, "denied")));
@@ -272,6 +340,7 @@ mod tests {
             scene.look(second, [member(1, verdict), member(2, verdict), down(member(3, "denied"))])
         });
         assert_eq!(mails, ["", "+member_down", "+denial_pending", ""]);
+        assert_eq!(scene.book.alerts[0].since(), Moment(200));
     }
 
     #[test]

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use coffer_client::inventory::{self, KeyInventory};
 use coffer_client::keys::{Alert, AlertSeverity};
 use coffer_client::status::MemberState;
 use coffer_proto::help;
 use serde::{Deserialize, Serialize};
 
-use crate::fleet::{Health, MemberView, View};
+use crate::fleet::{Denial, Health, MemberView, View};
 use crate::model::{AlertType, Cluster, DAY, Id, Moment, Project, listed};
 
 /// Stands for the whole replica set, as in the members' alerts.
@@ -42,6 +43,8 @@ pub struct Observation {
     pub conditions: Vec<Condition>,
     /// The witnesses that can't say how they are.
     pub unheard: BTreeSet<u64>,
+    /// What can open the cluster's data.
+    pub inventory: Option<KeyInventory>,
 }
 
 impl Condition {
@@ -71,6 +74,15 @@ impl Condition {
             "owners_changed" | "owner_granted" => AlertType::OwnersChanged,
             _ => AlertType::Other,
         }
+    }
+
+    pub fn is_denial(&self) -> bool {
+        matches!(self.kind.as_str(), "denial_pending" | "revoked")
+    }
+
+    /// Whether it is a denial or what follows from one. Its notice says what can still open the data.
+    pub fn is_of_revocation(&self) -> bool {
+        self.is_denial() || self.help_code == "CK0031"
     }
 
     pub fn title(&self) -> String {
@@ -146,6 +158,7 @@ impl Observation {
 
     pub fn of_cluster(project: &Project, cluster: &Cluster, view: &View, now: Moment) -> Self {
         let mut seen = Self { cluster: Some((cluster.id, cluster.name.clone())), ..Self::default() };
+        seen.inventory = inventory::merge(view.inventories());
         view.members.iter().for_each(|member| seen.look_at(member));
         // Until it has the settings, nothing that is wrong with them is over.
         seen.unheard.extend(project.is_ahead_of(cluster).then_some(SET));
@@ -203,8 +216,8 @@ impl Observation {
         };
         // Also from its last answer: it may have stopped right after it.
         if let Some(key) = member.encryption().filter(|_| health == Health::Denied) {
-            let text = format!("KMS denies access to {} ({})", key.cmk_arn, key.last_error_code);
-            self.add(Condition { patience: 0, ..lasting("denial_pending", &key.help_code, text) });
+            let Denial { text, help_code } = Denial::of(key);
+            self.add(Condition { critical: true, ..Condition::new("denial_pending", id, &help_code, text) });
         }
         if let Some(reason) = &member.silence {
             let (help_code, after) =

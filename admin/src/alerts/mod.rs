@@ -4,6 +4,7 @@
 
 mod book;
 mod condition;
+mod inventory;
 mod payload;
 
 use std::collections::HashMap;
@@ -11,6 +12,7 @@ use std::sync::{Arc, Mutex};
 
 pub use book::{Acknowledgement, Alert, Book, Notice, Recipient};
 pub use condition::Observation;
+pub use inventory::{Inventory, InventoryView};
 pub use payload::AlertView;
 
 use crate::model::Id;

@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use super::Alert;
+use super::{Alert, InventoryView};
 use crate::model::{AlertType, Id, Moment, Project};
 
 #[derive(Serialize, JsonSchema)]
@@ -32,6 +32,9 @@ pub struct AlertView {
     help_code: String,
     /// What to do first.
     advice: String,
+    /// While a revocation lasts: every key and replica that can open anything of the cluster.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    key_inventory: Option<InventoryView>,
 }
 
 impl AlertView {
@@ -58,6 +61,7 @@ impl AlertView {
             members: condition.members(),
             help_code: condition.help_code.clone(),
             advice: condition.advice(),
+            key_inventory: alert.keys.as_ref().map(InventoryView::from),
         }
     }
 }

@@ -23,7 +23,7 @@ pub struct Place {
 }
 
 impl Place {
-    fn find(self, organization: Option<&Organization>) -> Option<(&Project, &Cluster)> {
+    pub(super) fn find(self, organization: Option<&Organization>) -> Option<(&Project, &Cluster)> {
         let project = organization?.projects.get(&self.project)?;
         Some((project, project.clusters.get(&self.cluster)?))
     }

@@ -2,12 +2,14 @@
 
 mod courier;
 mod follow;
+mod outage;
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 pub use follow::{Place, follow};
+pub use outage::store_pending;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
@@ -33,6 +35,7 @@ pub async fn run(app: Arc<App>, stop: CancellationToken) {
             sleep(PERIOD).await;
             // It logs and remembers its failures.
             drop(app.records.refresh().await);
+            outage::store_all(&app).await;
         }
     };
     tokio::join!(stop.run_until_cancelled(refresh), supervise(&app, &stop), courier::run(&app, &stop));
@@ -91,7 +94,7 @@ fn raise_alerts(app: &App, organization: &Organization, project: &Project) {
     app.books.with(project.id, |book| book.update(seen, now, patience, recipients));
 }
 
-/// Two loops, so that a slow leader never delays the news of a denial.
+/// Separate loops, so that a slow leader never delays the news of a denial.
 async fn watch(app: Arc<App>, place: Place, link: Arc<Link>) {
     let spread = || PERIOD_PER_CLUSTER * app.fleet.count() as u32;
     sleep(spread().mul_f64(rand::random())).await;
@@ -112,10 +115,17 @@ async fn watch(app: Arc<App>, place: Place, link: Arc<Link>) {
             {
                 tracing::debug!(cluster = %place.cluster, %problem, "can't read the settings");
             }
-            if next_try <= tokio::time::Instant::now() && follow(&app, place).await.is_err() {
+            let is_due = next_try <= tokio::time::Instant::now() && app.records.available().is_ok();
+            if is_due && follow(&app, place).await.is_err() {
                 next_try = tokio::time::Instant::now() + RETRY_PERIOD;
             }
         }
     };
-    tokio::join!(status, details);
+    let sealed = async {
+        loop {
+            let has_called = outage::redirect(&app, place, &link).await.unwrap_or(true);
+            sleep(if has_called { RETRY_PERIOD } else { PERIOD }).await;
+        }
+    };
+    tokio::join!(status, details, sealed);
 }

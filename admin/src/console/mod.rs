@@ -5,6 +5,7 @@
 
 mod entrance;
 mod pages;
+mod revocation;
 mod sessions;
 mod visit;
 mod widgets;

@@ -3,6 +3,7 @@
 use std::borrow::Borrow;
 
 use super::pages::Page;
+use super::revocation::Revocation;
 use super::widgets::{Form, Message};
 use crate::actions::Scope;
 use crate::model::{Cluster, Project, Right, listed};
@@ -48,6 +49,11 @@ impl Done {
         Self { message: Message::success(text), next: Next::Go(None) }
     }
 
+    /// It worked, but is no good news.
+    pub fn with_warning(text: impl Into<String>) -> Self {
+        Self { message: Message::warning(&text.into()), next: Next::Go(None) }
+    }
+
     pub fn go(self, path: String) -> Self {
         self.then(Next::Go(Some(path)))
     }
@@ -85,7 +91,14 @@ impl Visit {
 
     /// A form that is disabled, with the reason, if its change is not possible now.
     pub fn form(&self, action: &'static str, right: impl Borrow<Right>) -> Form<'_> {
-        Form { visit: self, action, obstacle: self.scope.may_change(*right.borrow()).err() }
+        // The banner has the reason, once.
+        let read_only = self
+            .scope
+            .app
+            .records
+            .available()
+            .map_err(|_| Problem::unavailable("This can't be changed now."));
+        Form { visit: self, action, obstacle: self.scope.require(*right.borrow()).and(read_only).err() }
     }
 
     /// One that needs no records.
@@ -126,13 +139,28 @@ impl Visit {
         tabs.iter().map(tab).collect()
     }
 
-    /// Who still needs a replaced key: in this project, or in all that the person sees.
-    pub fn old_keys(&self) -> Vec<String> {
-        let projects = self
-            .scope
+    /// Those that banners are about: this project, or all that the person sees.
+    fn projects(&self) -> impl Iterator<Item = &Project> {
+        self.scope
             .visible_projects()
-            .filter(|project| self.scope.project_id.is_none_or(|id| id == project.id));
-        projects.flat_map(|project| self.old_keys_of(project)).collect()
+            .filter(|project| self.scope.project_id.is_none_or(|id| id == project.id))
+    }
+
+    pub fn revocations(&self) -> Vec<Revocation> {
+        let clusters =
+            self.projects().flat_map(|project| project.clusters.values().map(move |one| (project, one)));
+        clusters.filter_map(|(project, cluster)| Revocation::of(&self.scope.app, project, cluster)).collect()
+    }
+
+    /// The projects whose new home Region is not in the records yet, with that Region.
+    pub fn pending_regions(&self) -> Vec<(&str, String)> {
+        let pending = |project| self.scope.app.pending.key_of(project).map(|key| key.home().to_owned());
+        self.projects().filter_map(|project| Some((project.name.as_str(), pending(project)?))).collect()
+    }
+
+    /// Who still needs a replaced key.
+    pub fn old_keys(&self) -> Vec<String> {
+        self.projects().flat_map(|project| self.old_keys_of(project)).collect()
     }
 
     fn old_keys_of(&self, project: &Project) -> Vec<String> {

@@ -38,6 +38,11 @@ impl Findings {
         }
     }
 
+    pub fn append(&mut self, other: Self) {
+        self.errors.extend(other.errors);
+        self.warnings.extend(other.warnings);
+    }
+
     fn add_one(&mut self, who: &str, finding: &KmsFinding) {
         let region = if finding.region.is_empty() { String::new() } else { format!(", {}", finding.region) };
         let text = format!("{who}{region}: {} ({})", finding.problem, finding.help_code);

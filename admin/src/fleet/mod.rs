@@ -1,5 +1,6 @@
 //! The adopted replica sets: connections to them, and what they last said. Pages read that, and never wait for a member.
 
+mod denial;
 mod findings;
 mod link;
 mod view;
@@ -7,11 +8,12 @@ mod view;
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 
+pub use denial::{Denial, region_help};
 pub use findings::Findings;
 pub use link::{Link, connect};
 #[cfg(test)]
 pub use view::examples;
-pub use view::{Health, MemberView, View};
+pub use view::{Health, MemberView, View, is_same_key};
 
 use crate::config::Config;
 use crate::model::{Cluster, Id};

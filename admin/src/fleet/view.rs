@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use coffer_client::backups::BackupStatus;
+use coffer_client::inventory::KeyInventory;
 use coffer_client::keys::{Alert, KeyTask, KeyWorkResponse, KmsAccessSettings, KmsSettings};
-use coffer_client::status::{EncryptionStatus, MemberState, RaftRole, StatusResponse};
+use coffer_client::status::{EncryptionStatus, MemberState, RaftRole, RegionStatus, StatusResponse};
 use coffer_keyring::kms::KeyArn;
 
 use crate::model::{Cluster, Moment, Project};
@@ -98,12 +99,38 @@ impl MemberView {
         self.status.as_ref()?.encryption.as_ref().filter(|encryption| encryption.enabled)
     }
 
+    fn home(&self) -> Option<&RegionStatus> {
+        self.encryption()?.regions.iter().find(|region| region.home)
+    }
+
+    /// Its home Region, if it last found that unreachable.
+    pub fn lost_home(&self) -> Option<&str> {
+        self.home().filter(|home| home.verdict == "unreachable").map(|home| home.region.as_str())
+    }
+
+    /// Whether it answers, but doesn't know yet how its key is in the home Region.
+    pub fn awaits_first_probe(&self) -> bool {
+        self.current().and(self.encryption()).is_some()
+            && self.home().is_none_or(|home| home.verdict == "unknown")
+    }
+
+    /// Whether it last had a denial: its own, one from before its start, or one that a peer reported.
+    pub fn was_denied(&self) -> bool {
+        self.health() == Health::Denied || self.has_alert("denial_pending") || self.has_alert("revoked")
+    }
+
+    fn has_alert(&self, kind: &str) -> bool {
+        self.status.iter().flat_map(|status| &status.alerts).any(|alert| alert.kind == kind)
+    }
+
     pub fn health(&self) -> Health {
         let of_key = match self.status.as_ref().and_then(|status| status.encryption.as_ref()) {
             None => Health::Unknown,
             Some(key) if !key.enabled => Health::NotEncrypted,
             // Also in a Region that it has failed over from.
             Some(key) if key.denied_in_a_row > 0 => Health::Denied,
+            // An outage doesn't end a denial from before its start.
+            Some(_) if self.is(MemberState::Sealed) && self.has_alert("denial_pending") => Health::Denied,
             Some(key) => Health::of_verdict(&key.verdict),
         };
         match (self.silence.is_some(), self.is(MemberState::Sealed)) {
@@ -127,6 +154,11 @@ impl View {
 
     pub fn endpoints(&self) -> BTreeMap<u64, String> {
         self.members.iter().map(|member| (member.id, member.endpoint.clone())).collect()
+    }
+
+    /// What can open its data, from the last answers of all members.
+    pub fn inventories(&self) -> impl Iterator<Item = &KeyInventory> {
+        self.members.iter().filter_map(|member| member.status.as_ref()?.key_inventory.as_ref())
     }
 
     pub fn backups(&self) -> Option<&BackupStatus> {
@@ -228,7 +260,7 @@ impl View {
     }
 }
 
-fn is_same_key(one: &str, other: &str) -> bool {
+pub fn is_same_key(one: &str, other: &str) -> bool {
     one == other
         || KeyArn::parse(one).is_ok_and(|one| KeyArn::parse(other).is_ok_and(|other| one.is_same_key(&other)))
 }

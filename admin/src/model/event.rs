@@ -25,6 +25,8 @@ pub struct Author {
 }
 
 impl Event {
+    pub const KEY_UPDATED: &str = "ENCRYPTION_AT_REST_CONFIGURATION_UPDATED";
+
     pub fn new(author: &Author, project: Option<Id>, kind: &str, text: String) -> Self {
         Self {
             id: Id::generate(),

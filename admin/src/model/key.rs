@@ -28,8 +28,9 @@ pub struct IamRole {
     pub external_id: Secret,
     /// Whom its trust policy must name.
     pub principals: Vec<String>,
-    /// Set when it is authorized.
+    /// Set when its owner authorizes it.
     pub arn: Option<String>,
+    /// When members first assumed it. In a project without clusters, nobody has tried.
     pub authorized: Option<Moment>,
 }
 
@@ -69,6 +70,20 @@ impl ProjectKey {
 
     pub fn fallbacks(&self) -> &[String] {
         self.regions.get(1..).unwrap_or_default()
+    }
+
+    pub fn is_multi_region(&self) -> bool {
+        KeyArn::parse(&self.arn).is_ok_and(|arn| arn.is_multi_region())
+    }
+
+    /// Whether `other` is this multi-Region key or a replica, with the same role and network.
+    pub fn differs_only_in_regions(&self, other: &Self) -> bool {
+        let (Ok(own), Ok(theirs)) = (KeyArn::parse(&self.arn), KeyArn::parse(&other.arn)) else {
+            return false;
+        };
+        own.is_multi_region()
+            && own.is_same_key(&theirs)
+            && (self.role, self.private_network) == (other.role, other.private_network)
     }
 }
 
@@ -193,6 +208,17 @@ mod tests {
             regions(KeyChange { fallback_regions: Some(Vec::new()), ..KeyChange::default() }),
             "us-east-1"
         );
+    }
+
+    #[test]
+    fn a_replicas_arn_is_a_change_of_regions_and_another_key_or_network_is_not() {
+        let project = with_key();
+        let only_regions = |change: KeyChange| {
+            project.key.as_ref().unwrap().differs_only_in_regions(&change.apply(&project).unwrap())
+        };
+        assert!(only_regions(change(Some(&KEY.replace("us-east-1", "eu-west-1")), Some("EU_WEST_1"))));
+        assert!(!only_regions(change(Some(&KEY.replace("mrk-0", "mrk-f")), Some("EU_WEST_1"))));
+        assert!(!only_regions(KeyChange { private_network: Some(true), ..change(None, Some("EU_WEST_1")) }));
     }
 
     #[test]

@@ -104,14 +104,10 @@ impl Organization {
         self.projects.values().try_for_each(Project::check)
     }
 
-    /// The local copy: of all credentials, only hashes remain that nobody can log in with.
+    /// The local copy, without external ids and webhooks. Logins stay: an outage is when owners need them most, and whoever
+    /// can open the copy has the key that signs tokens anyway.
     pub fn without_secrets(&self) -> Self {
         let mut copy = Self { events: Vec::new(), ..self.clone() };
-        for account in copy.accounts.values_mut() {
-            if let Login::ApiKey { digest, .. } = &mut account.login {
-                *digest = Secret::default();
-            }
-        }
         for project in copy.projects.values_mut() {
             project.iam_roles.values_mut().for_each(|role| role.external_id = Secret::default());
             for notifier in project.alert_configs.values_mut().flat_map(|config| &mut config.notifiers) {
@@ -122,6 +118,61 @@ impl Organization {
         }
         copy
     }
+
+    /// Makes a local copy whole with the secrets of an `older` record. Removes what that lacks, and returns a line for each.
+    pub fn take_secrets_from(&mut self, older: &Self) -> Vec<String> {
+        let mut lost = Vec::new();
+        // Copies of older versions lack the API keys.
+        self.accounts.retain(|id, account| {
+            if !matches!(&account.login, Login::ApiKey { digest, .. } if digest.0.is_empty()) {
+                return true;
+            }
+            let known = older.accounts.get(id).map(|known| account.login = known.login.clone());
+            lost.extend(known.is_none().then(|| format!("The {account} is lost: create a new one")));
+            known.is_some()
+        });
+        for project in self.projects.values_mut() {
+            let lines = take_project_secrets(project, older.projects.get(&project.id));
+            lost.extend(lines.into_iter().map(|line| format!("Project {}: {line}", project.name)));
+        }
+        lost
+    }
+}
+
+fn take_project_secrets(project: &mut Project, older: Option<&Project>) -> Vec<String> {
+    let mut lost = Vec::new();
+    project.iam_roles.retain(|id, role| {
+        let known = older.and_then(|older| older.iam_roles.get(id));
+        match known {
+            Some(known) => role.external_id = known.external_id.clone(),
+            None => lost.push(format!(
+                "the IAM role {} is lost: authorize it again",
+                role.arn.clone().unwrap_or(id.to_string())
+            )),
+        }
+        known.is_some()
+    });
+    if let Some(key) =
+        project.key.take_if(|key| key.role.is_some_and(|id| !project.iam_roles.contains_key(&id)))
+    {
+        project.revisions.key += 1;
+        lost.push(format!(
+            "the key {} was removed with its role. Clusters keep it: adopt one anew, or save the key again",
+            key.arn
+        ));
+    }
+    for config in project.alert_configs.values_mut() {
+        config.notifiers.retain_mut(|notifier| {
+            let Some(fingerprint) = notifier.target.fingerprint() else { return true };
+            let known = older.and_then(|older| older.webhook(fingerprint));
+            match known {
+                Some(known) => notifier.target = known.clone(),
+                None => lost.push(format!("a webhook for \"{}\" is lost: add it again", config.kind.label())),
+            }
+            known.is_some()
+        });
+    }
+    lost
 }
 
 fn has_new_credential(old: &Account, new: &Account, author: &Author) -> bool {
@@ -136,14 +187,30 @@ fn has_new_credential(old: &Account, new: &Account, author: &Author) -> bool {
 mod tests {
     use super::*;
     use crate::model::examples::{self, SECRET};
-    use crate::model::{HashedSecret, ProjectRole};
+    use crate::model::{HashedSecret, ProjectKey, ProjectRole};
 
     #[test]
-    fn the_local_copy_has_no_secret() {
+    fn the_local_copy_has_no_secret_but_logins() {
         let organization = examples::organization();
         assert_eq!(serde_json::to_string(&organization).unwrap().matches(SECRET).count(), 4);
-        assert!(!serde_json::to_string(&organization.without_secrets()).unwrap().contains(SECRET));
+        assert!(!serde_json::to_string(&organization.without_secrets().projects).unwrap().contains(SECRET));
         assert!(!format!("{organization:?}").contains(SECRET));
+    }
+
+    #[test]
+    fn a_local_copy_gets_its_secrets_from_an_older_record_and_loses_what_is_newer() {
+        let mut whole = examples::organization();
+        let project = whole.projects.values_mut().next().unwrap();
+        let role = project.iam_roles.keys().next().copied();
+        project.key = Some(ProjectKey { role, ..ProjectKey::default() });
+        let mut copy = whole.without_secrets();
+        assert_eq!((copy.take_secrets_from(&whole).len(), &copy), (0, &whole));
+
+        let mut copy = whole.without_secrets();
+        assert_eq!(copy.take_secrets_from(&Organization::new(whole.id)).len(), 3);
+        let project = copy.projects.values().next().unwrap();
+        assert_eq!((&project.key, project.iam_roles.len(), &copy.accounts), (&None, 0, &whole.accounts));
+        assert!(project.alert_configs.values().all(|config| config.notifiers.is_empty()));
     }
 
     #[test]

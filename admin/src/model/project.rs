@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use coffer_client::keys::{KmsAccessSettings, MaintenanceWindow};
 use serde::{Deserialize, Serialize};
 
-use super::{AlertConfig, AlertType, DAY, IamRole, Id, Moment, ProjectKey, Target};
+use super::{AlertConfig, AlertType, DAY, IamRole, Id, Moment, ProjectKey, Target, listed};
 use crate::problem::{Problem, Result, within};
 
 /// A change of the key is tested on all of them at once. Atlas has 25.
@@ -135,6 +135,30 @@ impl Project {
 
     pub fn uses(&self, role: &IamRole) -> bool {
         self.key.as_ref().is_some_and(|key| key.role == Some(role.id))
+    }
+
+    /// When members first assumed a role. Older records also have a time where no member had tried.
+    pub fn authorized(&self, role: &IamRole) -> Option<Moment> {
+        role.authorized.filter(|_| !self.clusters.is_empty())
+    }
+
+    /// Records that all members have used the key, and so its role.
+    pub fn note_key_tested(&mut self) {
+        let role = self.key.as_ref().and_then(|key| key.role).and_then(|id| self.iam_roles.get_mut(&id));
+        if let Some(role) = role.filter(|_| !self.clusters.is_empty()) {
+            role.authorized.get_or_insert_with(Moment::now);
+        }
+    }
+
+    /// For the activity, after a change of the key.
+    pub fn key_text(&self) -> String {
+        let Some(access) = self.access() else { return "Removed the key".to_owned() };
+        let role = match access.role_arn.as_str() {
+            "" => "the members' own credentials".to_owned(),
+            arn => format!("the role {arn}"),
+        };
+        let network = if access.require_private_network { ", over private networks only" } else { "" };
+        format!("Set the key {} in {}, with {role}{network}", access.cmk_arn, listed(&access.regions))
     }
 
     /// The key as members take it.

@@ -1,9 +1,14 @@
 //! Notices as plain-text email.
 
+use std::error::Error;
+use std::net::IpAddr;
+
 use lettre::message::Mailbox;
 use lettre::message::header::ContentType;
 use lettre::transport::smtp::authentication::Credentials;
+use lettre::transport::smtp::extension::ClientId;
 use lettre::{AsyncSmtpTransport, AsyncTransport, Message, Tokio1Executor};
+use url::Host;
 
 use super::Failure;
 use crate::alerts::Notice;
@@ -12,19 +17,24 @@ use crate::model::{Project, listed};
 
 type Transport = AsyncSmtpTransport<Tokio1Executor>;
 
+const OTHER_KEYS: &str = "If you meant to take the data away: each replica of a key opens it too, and former keys open \
+                          older backups. Disable all of them.";
+
 pub struct Mailer {
     transport: Transport,
     from: Mailbox,
 }
 
 impl Mailer {
-    pub fn new(smtp: &SmtpSection) -> Result<Self, String> {
+    /// `host` is that of the console's URL.
+    pub fn new(smtp: &SmtpSection, host: &str) -> Result<Self, String> {
         let builder = match smtp.tls {
             SmtpTls::Starttls => Transport::starttls_relay(&smtp.host),
             SmtpTls::Implicit => Transport::relay(&smtp.host),
             SmtpTls::Off => Ok(Transport::builder_dangerous(&smtp.host)),
         };
         let mut builder = builder.map_err(|error| format!("smtp.host: {error}"))?;
+        builder = builder.hello_name(hello_name(smtp.hello_name.as_deref().unwrap_or(host))?);
         if let Some(port) = smtp.port {
             builder = builder.port(port);
         }
@@ -69,12 +79,31 @@ impl Mailer {
             .header(ContentType::TEXT_PLAIN)
             .body(body(config, project, notice))
             .map_err(|error| invalid(&error))?;
-        self.transport.send(message).await.map(drop).map_err(|error| match error.status().map(u16::from) {
-            // About the recipient or the message (RFC 5321, 4.2.3). A login or a policy (5.7.x) can be corrected.
-            Some(550..=553) if !error.to_string().contains("5.7.") => invalid(&error),
-            _ => Failure::temporary(error),
+        self.transport.send(message).await.map(drop).map_err(|error| {
+            match error.is_permanent() && error.source().is_some_and(|reply| is_final(&reply.to_string())) {
+                true => invalid(&error),
+                false => Failure::temporary(error),
+            }
         })
     }
+}
+
+/// A name, or an address literal (RFC 5321, 4.1.3).
+fn hello_name(host: &str) -> Result<ClientId, String> {
+    match (host.trim_matches(['[', ']']).parse(), Host::parse(host)) {
+        (Ok(IpAddr::V4(address)), _) => Ok(ClientId::Ipv4(address)),
+        (Ok(IpAddr::V6(address)), _) => Ok(ClientId::Ipv6(address)),
+        (_, Ok(Host::Domain(name))) => Ok(ClientId::Domain(name)),
+        _ => Err("smtp.hello_name must be a host name or an IP address".to_owned()),
+    }
+}
+
+/// Whether the text of a reply says that the mailbox doesn't exist, or rejects this very message (RFC 3463, RFC 7505). The
+/// reply code can't say that: 550 also stands for relay rules, quotas and senders, which people can correct.
+fn is_final(reply: &str) -> bool {
+    let status = reply.split_whitespace().next().unwrap_or_default();
+    matches!(status, "5.1.1" | "5.1.2" | "5.1.3" | "5.1.6" | "5.1.10" | "5.2.3" | "5.3.4")
+        || status.starts_with("5.6.")
 }
 
 fn body(config: &Config, project: &Project, Notice { alert, .. }: &Notice) -> String {
@@ -99,5 +128,37 @@ fn body(config: &Config, project: &Project, Notice { alert, .. }: &Notice) -> St
     ];
     let facts =
         facts.iter().filter(|(_, value)| !value.is_empty()).map(|(name, value)| format!("{name}: {value}\n"));
-    format!("{lead}\n\n{}", facts.collect::<String>())
+    let keys = match &alert.keys {
+        Some(keys) => format!("\n{OTHER_KEYS}\n\n{}\n", keys.lines().join("\n")),
+        None if alert.resolved.is_none() && condition.is_of_revocation() => format!("\n{OTHER_KEYS}\n"),
+        None => String::new(),
+    };
+    format!("{lead}\n\n{}{keys}", facts.collect::<String>())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_missing_mailbox_or_a_rejected_message_is_final() {
+        for reply in ["5.1.1 no such user", "5.1.10 null MX", "5.3.4 too big", "5.6.0 bad content"] {
+            assert!(is_final(reply), "{reply}");
+        }
+        for reply in
+            ["relay not permitted", "5.4.5 quota", "5.2.2 full", "5.1.8 sender", "5.7.1 see 5.1.1", ""]
+        {
+            assert!(!is_final(reply), "{reply}");
+        }
+    }
+
+    #[test]
+    fn the_greeting_is_a_name_or_an_address_literal() {
+        for (host, greeting) in
+            [("a.example.com", "a.example.com"), ("10.0.0.1", "[10.0.0.1]"), ("[::1]", "[IPv6:::1]")]
+        {
+            assert_eq!(hello_name(host).unwrap().to_string(), greeting);
+        }
+        assert!(["", "a b", "a\r\nQUIT"].iter().all(|host| hello_name(host).is_err()));
+    }
 }

@@ -79,15 +79,20 @@ impl Database {
 
     /// Replaces the revision before this one.
     pub async fn write(&self, organization: &Organization) -> Result<()> {
+        self.replace(organization, organization.revision - 1).await
+    }
+
+    /// Replaces the revision `stored`; 0: there is none.
+    pub async fn replace(&self, organization: &Organization, stored: i64) -> Result<()> {
         let Organization { id, revision, .. } = *organization;
         let sealed = self.key.seal(&format!("organization {id}"), organization);
         within(sealed.len(), MAX_RECORD_BYTES, "bytes of projects and accounts in an organization")?;
         let record = doc! { "_id": id.to_string(), "revision": revision, "sealed": binary(sealed) };
-        if revision == 1 {
+        if stored == 0 {
             self.create_indexes().await?;
             return self.organizations.insert_one(record).await.map(drop).map_err(unavailable);
         }
-        let filter = doc! { "_id": id.to_string(), "revision": revision - 1 };
+        let filter = doc! { "_id": id.to_string(), "revision": stored };
         let result = self.organizations.replace_one(&filter, &record, UpdateOptions::default()).await;
         if result.map_err(unavailable)?.matched == 0 { Err(Problem::changed_meanwhile()) } else { Ok(()) }
     }
@@ -165,7 +170,9 @@ fn unavailable(error: coffer_client::Error) -> Problem {
         Sealed => "is sealed: its members wait for the customer key. (CK0030)",
         OutcomeUnknown => "did not confirm the change. Check whether it was made before you repeat it.",
         Refused => "refuses access. An operator finds the reason in the log of coffer-admin.",
-        _ => "is unavailable. (CK0063)",
+        _ => {
+            "is unavailable. If it was replaced from a backup, an operator runs `coffer-admin recover`. (CK0063)"
+        }
     };
     Problem {
         cause: error.to_string(),

@@ -1,4 +1,5 @@
-//! The organizations: stored in a replica set, read from memory, and copied to the local disk without their secrets.
+//! The organizations: stored in a replica set, read from memory, and copied to the local disk without the
+//! secrets that outsiders share.
 //!
 //! Invariants:
 //! - A change starts from the stored record, never from the local copy, and replaces exactly that revision.
@@ -6,6 +7,7 @@
 //! - A record never goes back behind the local copy: that would restore revoked rights.
 
 mod database;
+mod pending;
 mod seal;
 mod state_dir;
 
@@ -13,6 +15,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 pub use database::{Database, EventFilter};
+pub use pending::{PendingKey, PendingKeys};
 pub use seal::RecordsKey;
 pub use state_dir::StateDir;
 
@@ -20,7 +23,8 @@ use crate::model::{Account, Event, Id, Organization};
 use crate::problem::{Problem, Result};
 use crate::sync::lock;
 
-const COPY: &str = "organization";
+/// The kind of the files with the local copies.
+pub const COPY: &str = "organization";
 
 pub struct Records {
     database: Database,
@@ -133,7 +137,7 @@ impl Records {
         let went_back = |id| {
             Problem::unavailable(format!(
                 "The record of organization {id} is missing or older than its local copy. If a backup was restored, \
-                 an operator must delete {COPY}-{id} in state_dir and restart coffer-admin."
+                 an operator must run `coffer-admin recover`."
             ))
         };
         let stored = self.database.revisions().await?;

@@ -36,10 +36,11 @@ async fn an_owner_protects_three_members_revokes_the_key_and_rescues_them_in_an_
     }
     admin.restart().await?;
     assert_eq!(service.get(&path).await?.json()["awsKms"]["valid"], false);
-    assert_eq!(admin.curl(&admin.key, "GET", "/api/atlas/v1.0/groups", json!({})).await?["error"], 503);
+    browse(&admin, &cluster, "revoked", &key).await?;
     cluster.aws().owner().enable_key(&key);
     cluster.start_all()?;
     cluster.wait_serving(PATIENCE).await?;
+    service.until(&path, |reply| reply.json()["awsKms"]["valid"] == true).await?;
 
     // The key has a replica, but the project doesn't list its Region.
     cluster.kill_all()?;
@@ -51,11 +52,13 @@ async fn an_owner_protects_three_members_revokes_the_key_and_rescues_them_in_an_
             reply.text.matches("SEALED").count() == 3
         })
         .await?;
-    assert_eq!(service.get(&path).await?.json()["awsKms"]["valid"], true, "an outage is no revocation");
-    let refused = service.send("PATCH", &path, json!({ "awsKms": { "region": FALLBACK } })).await?;
+    // An outage is no revocation.
+    service.until(&path, |reply| reply.json()["awsKms"]["valid"] == true).await?;
+    let refused =
+        service.send("PATCH", &path, json!({ "awsKms": { "requirePrivateNetworking": true } })).await?;
     assert_eq!((refused.status, refused.header("retry-after")), (503, "5"));
     browse(&admin, &cluster, "rescue", &key).await?;
-    cluster.wait_keys("the other Region", PATIENCE, |key| key.region == FALLBACK).await?;
+    cluster.wait_keys("the other Region", PATIENCE, |key| key.home_region == FALLBACK).await?;
     admin.stop().await?;
     cluster.finish_expecting(&["denied", "denial", "revoked", "unreachable"])
 }

@@ -73,10 +73,7 @@ async fn the_documented_call_moves_three_members_to_a_new_key_and_role() -> Resu
         (&json!(new), &json!(true)),
         "{answer}"
     );
-    admin
-        .owner
-        .until(&format!("{group}/clusters/orders"), |reply| reply.json()["stateName"] == "IDLE")
-        .await?;
+    admin.idle(&group).await?;
     // What the API calls done must be.
     aws.disable_key(&old);
     wait_wrapped_by(&cluster, &new).await?;
@@ -147,10 +144,7 @@ async fn refusals_have_the_codes_of_atlas_and_change_nothing() -> Result<()> {
         "Terraform sends back what it got"
     );
 
-    admin
-        .owner
-        .until(&format!("{group}/clusters/orders"), |reply| reply.json()["stateName"] == "IDLE")
-        .await?;
+    admin.idle(&group).await?;
     // What an operator changes on the cluster is reported, and stays.
     cluster.coffer(&["kms", "require-private-network", "false"]).await?.succeeded()?;
     admin
@@ -206,6 +200,39 @@ async fn one_cluster_can_refuse_for_all_and_one_that_lags_is_named_until_it_foll
     admin.owner.until(&format!("{group}/clusters"), |reply| reply.text.matches("IDLE").count() == 2).await?;
     assert_eq!(keys(), [new.as_str(); 2]);
     admin.anonymous.as_person(OWNER).await?.until("/", |page| !page.text.contains("old key")).await?;
+    admin.stop().await?;
+    cluster.finish()
+}
+
+#[tokio::test]
+async fn without_a_cluster_nothing_is_valid_or_authorized_until_one_has_tested_it() -> Result<()> {
+    let (cluster, double) = (lone_member("admin-untested").start().await?, Double::start().await?);
+    let mut admin =
+        Admin::start_with(&cluster, |config| config.replace("#aws_principal", "aws_principal")).await?;
+    let (group, owner) = (admin.project("Shop").await?, admin.owner.clone());
+    let (roles, path) = (format!("{group}/cloudProviderAccess"), format!("{group}/encryptionAtRest"));
+    let id = text(&owner.ok("POST", &roles, json!({ "providerName": "AWS" })).await?["roleId"]);
+    let arn = "arn:aws:iam::111122223333:role/nobody";
+    let role = owner
+        .ok("PATCH", &format!("{roles}/{id}"), json!({ "providerName": "AWS", "iamAssumedRoleArn": arn }))
+        .await?;
+    assert_eq!((&role["iamAssumedRoleArn"], &role["authorizedDate"]), (&json!(arn), &Value::Null));
+    let change = json!({ "awsKms": { "enabled": true, "roleId": id, "customerMasterKeyID": KEY } });
+    assert_eq!(
+        owner.ok("POST", &format!("/api/coffer/v1{path}/test"), change.clone()).await?["tested"],
+        false
+    );
+    assert_eq!(owner.ok("PATCH", &path, change).await?["awsKms"]["valid"], false);
+    let page =
+        admin.anonymous.as_person(OWNER).await?.get(&format!("{}/advanced", page_of(&group))).await?.text;
+    assert!(page.matches("Not tested").count() == 2 && !page.contains("state good"), "{page}");
+
+    double.with(|script| script.refuses_tests = true);
+    assert!(admin.adopt(&group, "orders", &double.endpoints).await.is_err());
+    double.with(|script| script.refuses_tests = false);
+    admin.adopt(&group, "orders", &double.endpoints).await?;
+    assert_eq!(owner.get(&path).await?.json()["awsKms"]["valid"], true);
+    assert!(owner.get(&format!("{roles}/{id}")).await?.json()["authorizedDate"].is_string());
     admin.stop().await?;
     cluster.finish()
 }

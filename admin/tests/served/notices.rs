@@ -126,3 +126,27 @@ async fn each_notice_arrives_once_and_in_order_over_a_minute_away_and_restarts()
     admin.stop().await?;
     cluster.finish()
 }
+
+#[tokio::test]
+async fn mail_waits_for_a_relay_rule_and_a_quota_but_not_for_a_missing_mailbox() -> Result<()> {
+    let (cluster, double) = (lone_member("admin-rejections").start().await?, Double::start().await?);
+    let mail = Receiver::smtp().await?;
+    let mut admin = Admin::start_with(&cluster, |config| config + &mail.as_smtp()).await?;
+    admin.adopt(&admin.project("Shop").await?, "orders", &double.endpoints).await?;
+    let rejections =
+        [vec!["550 5.4.5 daily quota exceeded", "550 relay not permitted"], vec!["550 5.1.1 no such user"]];
+    for (rejections, (kind, help_code, _)) in rejections.into_iter().zip(ALERTS) {
+        mail.inbox.lock().unwrap().rejections = rejections;
+        double.with(|script| script.alerts.push((kind, help_code)));
+        mail.until(kind, |inbox| inbox.rejections.is_empty() && inbox.letters.len() == 1).await?;
+    }
+    double.with(|script| script.alerts.push((ALERTS[3].0, ALERTS[3].1)));
+    let letters = mail.until("the next notice", |inbox| inbox.letters.len() > 1).await?;
+    assert!(
+        letters[0].body.starts_with(ALERTS[0].2) && letters[1].body.starts_with(ALERTS[3].2),
+        "{letters:?}"
+    );
+    assert_eq!(mail.inbox.lock().unwrap().greeting, "EHLO localhost\r\n");
+    admin.stop().await?;
+    cluster.finish()
+}

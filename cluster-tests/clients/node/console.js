@@ -180,19 +180,34 @@ async function revoke() {
   await inspect("help");
 }
 
+async function revoked() {
+  await follow("Shop");
+  const first = page.locator("#banners .notice").first();
+  await watch(first.getByText(/the key was revoked.*UTC/));
+  await watch(first.getByText("Members 1, 2, 3 have stopped"));
+  await follow("Advanced");
+  await inspect("revoked");
+  await follow("What each key opens");
+  await watch(page.locator("#inventory").getByRole("row", { name: /eu-west-1.*(Yes|Assume so)/ }));
+  await inspect("inventory");
+}
+
 async function rescue() {
   await follow("Shop");
   await follow("Advanced");
   await see(/Nothing can be changed now.*is sealed/);
   await watch(page.getByRole("cell", { name: /Sealed.*unreachable/ }).nth(2));
-  assert.deepEqual(await page.locator("main form button:enabled").allTextContents(), ["Change Region"]);
+  assert.deepEqual(await page.locator("main form button:enabled").allTextContents(), ["Test", "Save", "Change Region"]);
   await inspect("sealed");
-  for (const member of [1, 2, 3]) {
-    await page.getByLabel("Member", { exact: true }).selectOption(`orders, member ${member}`);
-    await fill("Region to use", "eu-west-1");
-    await press("Change Region");
-    await see("has changed its Region");
-  }
+  await page.getByLabel("Member", { exact: true }).selectOption("orders, member 1");
+  await fill("Region to use", "eu-west-1");
+  await press("Change Region");
+  await see("has changed its Region");
+  await fill("Home Region", "eu-west-1");
+  await press("Save");
+  await see("The key was saved");
+  assert.equal(await page.getByLabel("Fallback Regions").inputValue(), "us-east-1");
+  await inspect("rescued");
   await watch(page.locator("main", { hasNotText: "Nothing can be changed" }));
 }
 
@@ -236,7 +251,7 @@ async function main() {
   try {
     await page.goto(scene.url);
     await signIn();
-    await { protect, protectWithoutScripts: protect, revoke, rescue, backups }[scene.part]();
+    await { protect, protectWithoutScripts: protect, revoke, revoked, rescue, backups }[scene.part]();
     assert.deepEqual(errors, []);
   } catch (error) {
     console.log(await page.locator("main").innerText());

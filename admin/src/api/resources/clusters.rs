@@ -6,6 +6,7 @@ use serde_json::{Map, Value, json};
 
 use super::region_name;
 use crate::actions::clusters;
+use crate::alerts::InventoryView;
 use crate::api::call::{Call, Page};
 use crate::api::operation::{Operation, operation, unsupported};
 use crate::api::version::{FIRST, Prefix};
@@ -38,6 +39,11 @@ pub fn operations() -> Vec<Operation> {
             .versions(&[SHARDS_LISTED]),
         operation("DELETE C", "Release a cluster, which keeps running", release),
         operation("GET C/members", "List members, with the state of their key", members),
+        operation(
+            "GET C/keyInventory",
+            "List every key and replica that can open anything of a cluster, also while all members are down",
+            key_inventory,
+        ),
         operation(
             "PUT C/members/{memberId}/region",
             "Make one member use another Region, also while all are sealed",
@@ -157,6 +163,7 @@ fn view(call: &Call, cluster: &Cluster) -> Result<ClusterView> {
         cluster_type: "REPLICASET",
         state_name: match view.leader() {
             _ if view.is_updating(project, cluster) => "UPDATING",
+            Some(_) if call.scope.app.pending.key_of(project).is_some() => "UPDATING",
             Some(_) => "IDLE",
             None => "REPAIRING",
         },
@@ -240,6 +247,15 @@ async fn members(call: Call, (): ()) -> Result<Page<MemberReport>> {
         region: member.encryption().map(|key| region_name(&key.region)),
         needs_old_key: old_keys.values().any(|members| members.contains(&member.id)),
     }))
+}
+
+async fn key_inventory(call: Call, (): ()) -> Result<InventoryView> {
+    // An empty list would say that no key opens anything.
+    let known = call.scope.app.inventory(call.scope.project()?, named(&call)?).ok_or_else(|| {
+        let detail = "No member has reported the keys yet. Start the members, or upgrade them.";
+        Problem::conflict("KEY_INVENTORY_UNKNOWN", detail)
+    })?;
+    Ok(InventoryView::from(&known))
 }
 
 async fn choose_region(mut call: Call, choice: RegionChoice) -> Result<()> {

@@ -11,7 +11,7 @@ use crate::api::call::{Call, Page};
 use crate::api::operation::{Operation, operation, unsupported};
 use crate::api::version::Prefix;
 use crate::fleet::MemberView;
-use crate::model::{Id, KeyChange, Project, Right};
+use crate::model::{Id, KeyChange, ProjectKey, Right};
 use crate::problem::{Problem, Result};
 
 pub fn operations() -> Vec<Operation> {
@@ -59,7 +59,7 @@ struct AwsKms {
     #[serde(skip_serializing_if = "Option::is_none")]
     role_id: Option<String>,
     require_private_networking: Option<bool>,
-    /// Read-only. False if a member was denied the key; an outage leaves it true.
+    /// Read-only. True if members have tested the key, and none was denied it since; an outage leaves it true.
     valid: Option<bool>,
     /// Refused: use a role.
     #[serde(rename = "accessKeyID", skip_serializing)]
@@ -77,6 +77,8 @@ struct OtherProvider {
 
 #[derive(Serialize, JsonSchema)]
 struct TestResult {
+    /// False in a project without clusters: only members can test a key.
+    tested: bool,
     warnings: Vec<String>,
 }
 
@@ -93,7 +95,7 @@ struct PrivateEndpoint {
 
 impl EncryptionAtRest {
     /// Whether the key is to be enabled, and its change.
-    fn into_change(self, project: &Project) -> Result<(Option<bool>, KeyChange)> {
+    fn into_change(self, call: &Call) -> Result<(Option<bool>, KeyChange)> {
         let others =
             [self.azure_key_vault, self.google_cloud_kms].map(|other| other.and_then(|other| other.enabled));
         if others.contains(&Some(true)) {
@@ -110,35 +112,39 @@ impl EncryptionAtRest {
                 "Access keys are not accepted. Authorize an IAM role, and send its roleId.",
             ));
         }
+        let current = call.scope.app.key_of(call.scope.project()?);
         let change = KeyChange {
             // An empty variable in a script must not look like a change that worked.
             key: aws.customer_master_key_id,
             role: aws.role_id,
             region: aws.region,
             // Clients send back what they read, which is no wish to change it.
-            fallback_regions: aws.fallback_regions.filter(|sent| Some(sent) != fallbacks(project).as_ref()),
+            fallback_regions: aws
+                .fallback_regions
+                .filter(|sent| Some(sent) != fallbacks(current.as_ref()).as_ref()),
             private_network: aws.require_private_networking,
         };
         Ok((aws.enabled, change))
     }
 }
 
-fn fallbacks(project: &Project) -> Option<Vec<String>> {
-    let regions = project.key.as_ref()?.fallbacks();
+fn fallbacks(key: Option<&ProjectKey>) -> Option<Vec<String>> {
+    let regions = key?.fallbacks();
     (!regions.is_empty()).then(|| regions.iter().map(|region| region_name(region)).collect())
 }
 
 async fn get(call: Call, (): ()) -> Result<EncryptionAtRest> {
     let project = call.scope.project()?;
-    let (key, off) = (project.key.as_ref(), Some(OtherProvider { enabled: Some(false) }));
+    let key = call.scope.app.key_of(project);
+    let (key, off) = (key.as_ref(), Some(OtherProvider { enabled: Some(false) }));
     let aws_kms = AwsKms {
         enabled: Some(key.is_some()),
         customer_master_key_id: key.map(|key| key.typed.clone()),
         region: key.map(|key| region_name(key.home())),
-        fallback_regions: fallbacks(project),
+        fallback_regions: fallbacks(key),
         role_id: key.and_then(|key| key.role).map(|id| id.to_string()),
         require_private_networking: Some(key.is_some_and(|key| key.private_network)),
-        valid: Some(key.is_some() && key::is_valid(&call.scope, project)),
+        valid: Some(key::is_valid(&call.scope, project)),
         ..AwsKms::default()
     };
     Ok(EncryptionAtRest {
@@ -151,7 +157,7 @@ async fn get(call: Call, (): ()) -> Result<EncryptionAtRest> {
 
 async fn change(mut call: Call, body: EncryptionAtRest) -> Result<EncryptionAtRest> {
     call.scope.require(Right::OwnKey)?;
-    match body.into_change(call.scope.project()?)? {
+    match body.into_change(&call)? {
         (Some(false), _) => key::disable(&mut call.scope).await?,
         (None, change) if change == KeyChange::default() => {}
         (_, change) => drop(key::set(&mut call.scope, &change, None).await?),
@@ -160,9 +166,14 @@ async fn change(mut call: Call, body: EncryptionAtRest) -> Result<EncryptionAtRe
 }
 
 async fn test(mut call: Call, body: EncryptionAtRest) -> Result<TestResult> {
-    match body.into_change(call.scope.project()?)? {
+    match body.into_change(&call)? {
         (Some(false), _) => Err(Problem::invalid("Only a key that is enabled can be tested.")),
-        (_, change) => Ok(TestResult { warnings: key::test(&mut call.scope, &change).await? }),
+        (_, change) => {
+            let mut warnings = key::test(&mut call.scope, &change).await?;
+            let tested = !call.scope.project()?.clusters.is_empty();
+            warnings.extend((!tested).then(|| "Nothing was tested: the project has no cluster.".to_owned()));
+            Ok(TestResult { tested, warnings })
+        }
     }
 }
 

@@ -56,6 +56,7 @@ struct RoleView {
     atlas_assumed_role_external_id: Option<String>,
     iam_assumed_role_arn: Option<String>,
     created_date: Moment,
+    /// When members first assumed it; none while the project has no cluster to test it.
     authorized_date: Option<Moment>,
     feature_usages: Vec<Value>,
 }
@@ -90,7 +91,7 @@ fn view(call: &Call, role: &IamRole) -> Result<RoleView> {
             .map(|()| role.external_id.0.clone()),
         iam_assumed_role_arn: role.arn.clone(),
         created_date: role.created,
-        authorized_date: role.authorized,
+        authorized_date: project.authorized(role),
         feature_usages: project.uses(role).then_some(usage).into_iter().collect(),
     })
 }

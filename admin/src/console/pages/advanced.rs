@@ -8,7 +8,7 @@ use super::members::{ClusterRow, cluster_rows};
 use crate::actions::{clusters, iam_roles, key};
 use crate::console::html;
 use crate::console::visit::{Done, Next, Visit};
-use crate::console::widgets::State;
+use crate::console::widgets::{Form, State};
 use crate::model::{IamRole, KeyChange, Project, ProjectKey, Right};
 use crate::problem::{Problem, Result};
 use crate::web::Response;
@@ -18,6 +18,8 @@ use crate::web::Response;
 struct AdvancedPage<'a> {
     v: &'a Visit,
     project: &'a Project,
+    state: State,
+    form: Form<'a>,
     /// What the form starts with.
     key: ProjectKey,
     role: String,
@@ -31,6 +33,7 @@ struct AdvancedPage<'a> {
 struct RolePage<'a> {
     v: &'a Visit,
     role: &'a IamRole,
+    state: State,
     trust: String,
     /// The key that was asked about, and the one that is in use.
     keys: Vec<(String, Result<Policies>)>,
@@ -38,7 +41,17 @@ struct RolePage<'a> {
 
 pub fn show(v: &Visit) -> Result<Response> {
     let (project, rows) = (v.scope.project()?, cluster_rows(v)?);
-    let key = project.key.clone().unwrap_or_default();
+    let (key, is_denied) = (v.scope.app.key_of(project).unwrap_or_default(), v.scope.app.is_denied(project));
+    let state = match &project.key {
+        None => State::neutral("Off"),
+        Some(_) if is_denied => State::bad("Key denied"),
+        Some(_) if rows.is_empty() => State::warning("Not tested"),
+        Some(_) => State::good("On"),
+    };
+    let form = match key.is_multi_region() && !is_denied {
+        true => v.rescue_form("key", Right::OwnKey),
+        false => v.form("key", Right::OwnKey),
+    };
     let mut roles: Vec<_> = project
         .iam_roles
         .values()
@@ -59,7 +72,7 @@ pub fn show(v: &Visit) -> Result<Response> {
             )
         })
     });
-    html(&AdvancedPage { v, project, key, role, roles, members: members.collect(), rows })
+    html(&AdvancedPage { v, project, state, form, key, role, roles, members: members.collect(), rows })
 }
 
 pub fn show_role(v: &Visit) -> Result<Response> {
@@ -84,7 +97,22 @@ pub fn show_role(v: &Visit) -> Result<Response> {
         .chain(in_use)
         .map(|(key, regions)| (key.clone(), key_policies(role, &key, &regions)))
         .collect();
-    html(&RolePage { v, role, trust: trust_policy(&principals, &role.external_id.0), keys })
+    html(&RolePage {
+        v,
+        role,
+        state: role_state(project, role),
+        trust: trust_policy(&principals, &role.external_id.0),
+        keys,
+    })
+}
+
+fn role_state(project: &Project, role: &IamRole) -> State {
+    match (&role.arn, project.authorized(role)) {
+        (None, _) => State::warning("Not authorized"),
+        (Some(_), None) => State::warning("Not tested"),
+        _ if project.uses(role) => State::good("In use"),
+        _ => State::good("Authorized"),
+    }
 }
 
 fn key_policies(role: &IamRole, key: &str, regions: &[String]) -> Result<Policies> {
@@ -118,7 +146,12 @@ pub async fn act(v: &mut Visit) -> Result<Done> {
         }
         "authorize" => {
             iam_roles::authorize(&mut v.scope, v.path.get("role"), v.form.get("arn")).await?;
-            Ok(Done::new("The role is authorized. Now let it use your key."))
+            Ok(match v.scope.project()?.clusters.is_empty() {
+                true => Done::with_warning(
+                    "The role was saved, but not tested: the project has no cluster. Now let it use your key.",
+                ),
+                false => Done::new("The role is authorized. Now let it use your key."),
+            })
         }
         "remove-role" => {
             iam_roles::delete(&mut v.scope, v.path.get("role")).await?;
@@ -137,23 +170,34 @@ async fn change_key(v: &mut Visit) -> Result<Done> {
         return Err(Problem::changed_meanwhile());
     }
     let given = |name| Some(v.form.get(name).trim().to_owned()).filter(|value| !value.is_empty());
+    let (old, fallbacks) =
+        (v.scope.app.key_of(v.scope.project()?).unwrap_or_default(), v.form.words("fallbacks"));
+    // As in the API, the old home Region stays as a fallback unless those were changed too.
+    let is_untouched = v.form.get("key").trim() == old.typed && fallbacks == old.fallbacks();
     let change = KeyChange {
         key: Some(v.form.get("key").to_owned()),
         region: given("region"),
-        fallback_regions: Some(v.form.words("fallbacks")),
+        fallback_regions: (!is_untouched).then_some(fallbacks),
         role: given("role"),
         private_network: Some(v.form.get("private") == "true"),
     };
-    let result = match v.scope.project()?.clusters.is_empty() {
-        true => "It will be tested when the project has a cluster.",
-        false => "Every member can use it.",
+    let is_tested = !v.scope.project()?.clusters.is_empty();
+    let done = |what: &str| match is_tested {
+        true => Done::new(format!("{what} Every member can use it.")),
+        false => {
+            Done::with_warning(format!("{what} It was not tested: that happens when a cluster is adopted."))
+        }
     };
     if v.form.find("save").is_none() {
         let warnings = key::test(&mut v.scope, &change).await?;
-        return Ok(Done::new(format!("The key is not saved yet. {result}"))
-            .with_lines(warnings)
-            .then(Next::Stay));
+        return Ok(done("The key is not saved yet.").with_lines(warnings).then(Next::Stay));
     }
     let warnings = key::set(&mut v.scope, &change, Some(seen)).await?;
-    Ok(Done::new(format!("The key was saved. {result}")).with_lines(warnings))
+    let views = v.scope.views(v.scope.project()?);
+    let done = match views.iter().flat_map(|(_, view)| &view.members).all(|member| member.current().is_some())
+    {
+        true => done("The key was saved."),
+        false => Done::with_warning("The key was saved. The members that answer can use it."),
+    };
+    Ok(done.with_lines(warnings))
 }

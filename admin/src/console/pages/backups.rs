@@ -53,6 +53,10 @@ impl BackupsPage<'_> {
         format!("{from} as {to}")
     }
 
+    fn warnings(&self) -> BTreeSet<&String> {
+        self.status.warnings.iter().chain(&self.listed.warnings).collect()
+    }
+
     /// The keys of listed backups but that of the newest.
     fn old_keys(&self) -> Vec<(String, String)> {
         let current = self.status.newest.as_ref().map(|backup| &backup.cmk_arn);

@@ -4,9 +4,10 @@ use std::sync::Arc;
 
 use coffer_client::status::{EncryptionStatus, MemberState, RaftRole, RegionStatus};
 
+use crate::alerts::Inventory;
 use crate::console::visit::Visit;
 use crate::console::widgets::{State, choices, span};
-use crate::fleet::{Health, MemberView, View};
+use crate::fleet::{Health, MemberView, View, region_help};
 use crate::model::{Cluster, Moment, Project};
 use crate::problem::Result;
 
@@ -15,6 +16,11 @@ pub struct ClusterRow<'a> {
     pub view: Arc<View>,
     pub href: String,
     pub is_updating: bool,
+    pub inventory: Option<Inventory>,
+    /// Also from before a restart of `coffer-admin`.
+    health: Health,
+    /// The kinds of its open critical alerts.
+    critical: Vec<String>,
 }
 
 pub struct MemberRow<'a> {
@@ -43,8 +49,21 @@ pub fn cluster_choices(project: &Project) -> Vec<(String, String)> {
 
 impl<'a> ClusterRow<'a> {
     pub fn new(v: &Visit, project: &Project, cluster: &'a Cluster) -> Self {
-        let view = v.scope.app.fleet.view(cluster);
+        let (app, view) = (&v.scope.app, v.scope.app.fleet.view(cluster));
+        let critical = app.books.with(project.id, |book| {
+            let own = book
+                .open()
+                .filter(|alert| alert.cluster_id() == Some(cluster.id) && alert.condition.critical);
+            own.map(|alert| alert.condition.kind.clone()).collect()
+        });
         Self {
+            health: if app.denied_members(project, cluster).is_empty() {
+                view.health()
+            } else {
+                Health::Denied
+            },
+            critical,
+            inventory: app.inventory(project, cluster),
             cluster,
             href: format!("{}/clusters/{}", v.base(), cluster.id),
             is_updating: view.is_updating(project, cluster),
@@ -52,16 +71,44 @@ impl<'a> ClusterRow<'a> {
         }
     }
 
+    /// The state of the key on the member that is worst off.
+    pub fn key_state(&self) -> State {
+        self.health.into()
+    }
+
+    /// The worst of that state and its critical alerts, after a rank that grows with it.
+    pub fn worst(&self) -> ((bool, Health), State) {
+        let has = |is: fn(&str) -> bool| self.critical.iter().any(|kind| is(kind));
+        let state = match self.health {
+            health if health >= Health::Down => health.into(),
+            _ if has(|kind| kind.starts_with("backup_")) => State::bad("Backups at risk"),
+            _ if has(|kind| kind != "kms_unreachable") => State::bad("Critical alert"),
+            Health::Unreachable if !self.critical.is_empty() => State::bad("KMS unreachable"),
+            _ if !self.critical.is_empty() => State::bad("Critical alert"),
+            health => health.into(),
+        };
+        ((self.health >= Health::Down || !self.critical.is_empty(), self.health), state)
+    }
+
     pub fn state(&self) -> State {
-        self.view.health().into()
+        self.worst().1
+    }
+
+    pub fn has_critical_alerts(&self) -> bool {
+        !self.critical.is_empty()
     }
 
     pub fn backups(&self) -> State {
-        super::backups::state(self.view.backups())
+        match self.view.backups() {
+            _ if self.critical.iter().any(|kind| kind.starts_with("backup_")) => State::bad("At risk"),
+            // Old good news is no news.
+            status => super::backups::state(status.filter(|_| self.view.leader().is_some())),
+        }
     }
 
     pub fn encryption(&self) -> State {
         match (self.view.is_encrypted(), self.is_updating) {
+            _ if self.health == Health::Denied => State::bad("On, key denied"),
             (None, _) => State::UNKNOWN,
             (Some(true), false) => State::good("On"),
             (Some(true), true) => State::warning("On, updating"),
@@ -166,7 +213,7 @@ impl<'a> MemberRow<'a> {
             state: if answers || health != Health::Accessible { health.into() } else { State::UNKNOWN },
             since: (is_main && answers).then(|| ago(key.verdict_age_ms)),
             error: &region.last_error_code,
-            help_code: if is_main { &key.help_code } else { "" },
+            help_code: region_help(key, region),
             probes: if is_main && answers {
                 format!("{last}, next in {}", span(seconds(key.next_probe_ms)))
             } else {

@@ -2,6 +2,7 @@
 
 use askama::Template;
 
+use super::members::ClusterRow;
 use crate::actions::projects;
 use crate::console::html;
 use crate::console::visit::{Done, Visit};
@@ -26,13 +27,18 @@ struct SettingsPage<'a> {
 }
 
 pub fn show(v: &Visit) -> Result<Response> {
-    let worst = |project| v.scope.views(project).iter().map(|(_, view)| view.health()).max();
+    let worst = |project: &Project| {
+        let all = project.clusters.values().map(|cluster| ClusterRow::new(v, project, cluster).worst());
+        all.max_by_key(|(rank, _)| *rank)
+    };
     let mut all: Vec<_> = v.scope.visible_projects().map(|project| (worst(project), project)).collect();
-    all.sort_by_cached_key(|(worst, project)| (std::cmp::Reverse(*worst), project.name.to_lowercase()));
+    all.sort_by_cached_key(|(worst, project)| {
+        (std::cmp::Reverse(worst.map(|(rank, _)| rank)), project.name.to_lowercase())
+    });
     let projects = all.into_iter().map(|(worst, project)| {
         (
             project,
-            worst.map_or(State::neutral("No clusters"), State::from),
+            worst.map_or(State::neutral("No clusters"), |(_, state)| state),
             v.scope.app.books.with(project.id, |book| book.open().count()),
         )
     });

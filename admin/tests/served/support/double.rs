@@ -23,7 +23,7 @@ pub struct Double {
 
 #[derive(Clone, Default)]
 pub struct Script {
-    /// Kinds and help codes of the alerts that every member has.
+    /// Kinds and help codes of the alerts that every member has. Those of backups are critical.
     pub alerts: Vec<(&'static str, &'static str)>,
     pub silent_member: u64,
     /// Whether tests of a key fail, and whether changes do.
@@ -135,6 +135,7 @@ impl Double {
             kind: kind.into(),
             help_code: help_code.into(),
             text: kind.into(),
+            severity: if kind.starts_with("backup_") { AlertSeverity::Critical.into() } else { 0 },
             ..Default::default()
         };
         StatusResponse {

@@ -19,12 +19,16 @@ use tokio::process::Command;
 
 pub use self::http::Caller;
 
-const PROGRAM: &str = env!("CARGO_BIN_EXE_coffer-admin");
 pub const OWNER: &str = "ada@example.com";
 pub const PASSWORD: &str = "correct horse battery";
 pub const PATIENCE: Duration = Duration::from_secs(90);
 pub const HOME: &str = "us-east-1";
 pub const FALLBACK: &str = "eu-west-1";
+
+/// The program to test. `COFFER_ADMIN_PROGRAM` names another one, such as that of a release.
+fn program() -> PathBuf {
+    std::env::var_os("COFFER_ADMIN_PROGRAM").unwrap_or(env!("CARGO_BIN_EXE_coffer-admin").into()).into()
+}
 
 /// One idle member, which doesn't disturb the replica set of another test.
 pub fn lone_member(name: &str) -> ClusterBuilder {
@@ -110,7 +114,7 @@ impl Admin {
 
     /// Runs `coffer-admin` in its directory.
     pub async fn command(&self, line: &str) -> Result<String> {
-        let mut command = Command::new(PROGRAM);
+        let mut command = Command::new(program());
         let output = command
             .env_remove("COFFER_ADMIN_CONFIG")
             .current_dir(&self.directory)
@@ -143,7 +147,7 @@ impl Admin {
         let config = self.directory.join("coffer-admin.toml").display().to_string();
         let log = self.directory.join(format!("serve-{}.log", self.directory.read_dir()?.count()));
         let process =
-            self.process.insert(ChildProcess::start(PROGRAM.as_ref(), &["serve", "--config", &config], log)?);
+            self.process.insert(ChildProcess::start(&program(), &["serve", "--config", &config], log)?);
         self.anonymous
             .until("/health", |reply| reply.status == 200)
             .await
@@ -197,6 +201,12 @@ impl Admin {
                 json!({ "name": name, "endpoints": endpoints[..1] }),
             )
             .await
+    }
+
+    /// Waits until the cluster `orders` has all settings of its project.
+    pub async fn idle(&self, group: &str) -> Result<()> {
+        let path = format!("{group}/clusters/orders");
+        self.owner.until(&path, |reply| reply.json()["stateName"] == "IDLE").await.map(drop)
     }
 
     /// A new API key with a role in an organization or project.

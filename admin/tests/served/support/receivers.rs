@@ -21,6 +21,10 @@ pub struct Inbox {
     /// When it last turned somebody away.
     pub refused: Option<Instant>,
     pub letters: Vec<Letter>,
+    /// The replies to the next recipients of mail, the last first.
+    pub rejections: Vec<&'static str>,
+    /// The last line with EHLO.
+    pub greeting: String,
 }
 
 #[derive(Clone, Debug)]
@@ -84,7 +88,12 @@ impl Receiver {
     async fn take_mail(self: Arc<Self>, mut stream: Stream, is_away: bool) -> Result<()> {
         stream.write_all(if is_away { b"421 away\r\n" } else { b"220 here\r\n" }).await?;
         loop {
-            if read_until(&mut stream, "\r\n").await? == "DATA\r\n" {
+            let (line, mut reply) = (read_until(&mut stream, "\r\n").await?, "250 ok");
+            if line.starts_with("EHLO") {
+                self.inbox.lock().unwrap().greeting = line;
+            } else if line.starts_with("RCPT") {
+                reply = self.inbox.lock().unwrap().rejections.pop().unwrap_or(reply);
+            } else if line == "DATA\r\n" {
                 stream.write_all(b"354 go on\r\n").await?;
                 let head = read_until(&mut stream, "\r\n\r\n").await?.replace("\r\n ", " ");
                 // As much of quoted-printable as ASCII needs.
@@ -92,7 +101,7 @@ impl Receiver {
                     read_until(&mut stream, "\r\n.\r\n").await?.replace("=\r\n", "").replace("=3D", "=");
                 self.inbox.lock().unwrap().letters.push(Letter { head, body });
             }
-            stream.write_all(b"250 ok\r\n").await?;
+            stream.write_all(format!("{reply}\r\n").as_bytes()).await?;
         }
     }
 

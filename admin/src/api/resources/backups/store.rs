@@ -69,7 +69,7 @@ struct BackupState {
     tested_at: Option<Moment>,
     /// Empty if the last test passed.
     test_failure: String,
-    /// What fails now, and warnings about a change.
+    /// What fails now, and warnings.
     problems: Vec<String>,
 }
 
@@ -131,7 +131,7 @@ async fn get(call: Call, (): ()) -> Result<BackupState> {
         shipped_until: Moment::if_set(status.shipped_ms),
         tested_at: Moment::if_set(status.tested_ms),
         test_failure: status.test_failure,
-        problems: status.problems,
+        problems: [status.problems, status.warnings].concat(),
     })
 }
 
