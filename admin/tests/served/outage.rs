@@ -151,5 +151,6 @@ async fn the_new_region_waits_over_a_restart_for_records_that_are_elsewhere() ->
     wait_at_home_in(&cluster, FALLBACK).await?;
     assert_eq!(admin.owner.get(&path).await?.json(), answer);
     admin.stop().await?;
-    cluster.finish_expecting(&["unreachable"]).and(records.finish())
+    // At first, one Region has no replica.
+    cluster.finish_expecting(&["unreachable", "CK0006"]).and(records.finish())
 }
