@@ -21,7 +21,7 @@ use coffer_client::ReadConcern;
 pub use self::access::{Account, Assignment, Certs, CertsCommand, LoginOptions, User, Validity};
 pub use self::backups::{Backup, Lock, Restore, SetBackups};
 pub use self::dev_kms::{DevKms, DevKmsCommand, RegionFault};
-pub use self::import::{FileType, Import};
+pub use self::import::{FileType, Import, ImportMode, ParseGrace};
 pub use self::indexes::{CreateIndex, Index};
 pub use self::keys::{Alerts, AlertsCommand, Audit, Encryption, Keys, KeysCommand};
 pub use self::kms::{Change, Kms, SetPolicy, SetRegion};
