@@ -35,7 +35,6 @@ pub fn identify(app: &Arc<App>, nonces: &Nonces, request: &Request, headers: &mu
         });
         let found = found.ok_or_else(|| refuse(Refusal::Wrong))?;
         let Login::ApiKey { digest, .. } = &found.1.login else { return Err(refuse(Refusal::Wrong)) };
-        // The local copy of an older version lacks it.
         if digest.0.is_empty() {
             return Err(Problem::unavailable(
                 "API keys can't be checked until the records are available. Use the console or a service account.",

@@ -104,10 +104,14 @@ impl Organization {
         self.projects.values().try_for_each(Project::check)
     }
 
-    /// The local copy, without external ids and webhooks. Logins stay: an outage is when owners need them most, and whoever
-    /// can open the copy has the key that signs tokens anyway.
+    /// The local copy: of all credentials, only hashes remain that nobody can log in with.
     pub fn without_secrets(&self) -> Self {
         let mut copy = Self { events: Vec::new(), ..self.clone() };
+        for account in copy.accounts.values_mut() {
+            if let Login::ApiKey { digest, .. } = &mut account.login {
+                *digest = Secret::default();
+            }
+        }
         for project in copy.projects.values_mut() {
             project.iam_roles.values_mut().for_each(|role| role.external_id = Secret::default());
             for notifier in project.alert_configs.values_mut().flat_map(|config| &mut config.notifiers) {
@@ -122,7 +126,6 @@ impl Organization {
     /// Makes a local copy whole with the secrets of an `older` record. Removes what that lacks, and returns a line for each.
     pub fn take_secrets_from(&mut self, older: &Self) -> Vec<String> {
         let mut lost = Vec::new();
-        // Copies of older versions lack the API keys.
         self.accounts.retain(|id, account| {
             if !matches!(&account.login, Login::ApiKey { digest, .. } if digest.0.is_empty()) {
                 return true;
@@ -190,10 +193,10 @@ mod tests {
     use crate::model::{HashedSecret, ProjectKey, ProjectRole};
 
     #[test]
-    fn the_local_copy_has_no_secret_but_logins() {
+    fn the_local_copy_has_no_secret() {
         let organization = examples::organization();
         assert_eq!(serde_json::to_string(&organization).unwrap().matches(SECRET).count(), 4);
-        assert!(!serde_json::to_string(&organization.without_secrets().projects).unwrap().contains(SECRET));
+        assert!(!serde_json::to_string(&organization.without_secrets()).unwrap().contains(SECRET));
         assert!(!format!("{organization:?}").contains(SECRET));
     }
 
@@ -207,9 +210,10 @@ mod tests {
         assert_eq!((copy.take_secrets_from(&whole).len(), &copy), (0, &whole));
 
         let mut copy = whole.without_secrets();
-        assert_eq!(copy.take_secrets_from(&Organization::new(whole.id)).len(), 3);
+        assert_eq!(copy.take_secrets_from(&Organization::new(whole.id)).len(), 4);
         let project = copy.projects.values().next().unwrap();
-        assert_eq!((&project.key, project.iam_roles.len(), &copy.accounts), (&None, 0, &whole.accounts));
+        assert_eq!((&project.key, project.iam_roles.len()), (&None, 0));
+        assert_eq!(copy.accounts.len(), whole.accounts.len() - 1, "only the API key is lost");
         assert!(project.alert_configs.values().all(|config| config.notifiers.is_empty()));
     }
 

@@ -1,5 +1,4 @@
-//! The organizations: stored in a replica set, read from memory, and copied to the local disk without the
-//! secrets that outsiders share.
+//! The organizations: stored in a replica set, read from memory, and copied to the local disk without their secrets.
 //!
 //! Invariants:
 //! - A change starts from the stored record, never from the local copy, and replaces exactly that revision.

@@ -36,6 +36,7 @@ async fn an_owner_protects_three_members_revokes_the_key_and_rescues_them_in_an_
     }
     admin.restart().await?;
     assert_eq!(service.get(&path).await?.json()["awsKms"]["valid"], false);
+    assert_eq!(admin.curl(&admin.key, "GET", "/api/atlas/v1.0/groups", json!({})).await?["error"], 503);
     browse(&admin, &cluster, "revoked", &key).await?;
     cluster.aws().owner().enable_key(&key);
     cluster.start_all()?;

@@ -76,7 +76,6 @@ async fn one_call_brings_three_members_and_the_records_back_but_not_against_a_de
         |region| json!({ "enabled": true, "roleId": role, "customerMasterKeyID": cmk, "region": region });
 
     seal(&mut cluster, HOME, &[1, 2, 3]).await?;
-    admin.restart().await?;
     for (change, code) in [
         (to("US_WEST_2"), "AWS_CUSTOMER_MASTER_KEY_NOT_FOUND"),
         (json!({ "region": "EU_WEST_1", "requirePrivateNetworking": true }), "SERVICE_UNAVAILABLE"),
@@ -94,11 +93,13 @@ async fn one_call_brings_three_members_and_the_records_back_but_not_against_a_de
         .until(&format!("{group}/events"), |reply| reply.text.contains("requested in an outage"))
         .await?;
 
-    // The way back, without a fallback, while one member is down.
+    // The way back, without a fallback, while one member is down. After a restart, only service accounts get in.
+    let service = (group.clone(), admin.owner.token().to_owned());
     drop_fallbacks(&admin, &cluster, group).await?;
     cluster.aws().region(HOME).set(ServiceFault::None).await?;
     seal(&mut cluster, FALLBACK, &[1, 2]).await?;
-    let answer = patch(&admin, &project, json!({ "region": HOME, "fallbackRegions": [] })).await?;
+    admin.restart().await?;
+    let answer = patch(&admin, &service, json!({ "region": HOME, "fallbackRegions": [] })).await?;
     assert_eq!(answer["awsKms"]["region"], "US_EAST_1", "{answer}");
     cluster.member_mut(3).start()?;
     wait_at_home_in(&cluster, HOME).await?;
@@ -113,7 +114,7 @@ async fn one_call_brings_three_members_and_the_records_back_but_not_against_a_de
     }
     seal(&mut cluster, HOME, &[1, 2, 3]).await?;
     admin.restart().await?;
-    let refused = patch(&admin, &project, to("EU_WEST_1")).await?;
+    let refused = patch(&admin, &service, to("EU_WEST_1")).await?;
     assert_eq!(refused["errorCode"], "ENCRYPTION_AT_REST_SETTINGS_INVALID", "{refused}");
     let shown = admin.owner.get(&path).await?.json()["awsKms"].take();
     assert_eq!((&shown["region"], &shown["valid"]), (&json!("US_EAST_1"), &json!(false)));
@@ -141,11 +142,8 @@ async fn the_new_region_waits_over_a_restart_for_records_that_are_elsewhere() ->
     cluster.wait_serving(PATIENCE).await?;
     admin.restart().await?;
     assert_eq!(admin.owner.get(&path).await?.json(), answer);
-    assert_eq!(
-        patch(&admin, &project, json!({ "region": "EU_WEST_1" })).await?,
-        answer,
-        "it can be repeated"
-    );
+    let repeated = admin.owner.ok("PATCH", &path, json!({ "awsKms": { "region": "EU_WEST_1" } })).await?;
+    assert_eq!(repeated, answer);
 
     records.start_all()?;
     wait_at_home_in(&cluster, FALLBACK).await?;

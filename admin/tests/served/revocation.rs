@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use coffer_cluster_tests::kms::ServiceFault;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::support::double::Double;
 use crate::support::receivers::Receiver;
@@ -51,7 +51,7 @@ async fn after_a_failover_it_has_its_reason_and_names_the_replica_that_still_ope
         .await?;
     admin.restart().await?;
     let path = format!("/api/coffer/v1{group}/clusters/orders/keyInventory");
-    let inventory = admin.curl(&admin.key, "GET", &path, json!({})).await?;
+    let inventory = admin.owner.get(&path).await?.json();
     let expected = [(replica.clone(), "Enabled".to_owned(), true), (home, "Disabled".to_owned(), false)];
     assert_eq!(replicas(&inventory), expected, "{inventory}");
     assert_eq!(inventory["keys"][0]["opens"][0]["kind"], "MEMBERS");

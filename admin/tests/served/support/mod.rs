@@ -165,19 +165,15 @@ impl Admin {
         Ok(())
     }
 
-    /// The call of Atlas's documentation.
+    /// The call of Atlas's documentation. `key` is an API key's pair, or a service account's token.
     pub async fn curl(&self, key: &str, method: &str, path: &str, body: Value) -> Result<Value> {
         let mut curl = Command::new("curl");
         curl.env("CURL_CA_BUNDLE", &self.anonymous.ca).env("no_proxy", "localhost");
-        curl.args([
-            "--user",
-            key,
-            "--digest",
-            "--header",
-            "Content-Type: application/json",
-            "--request",
-            method,
-        ]);
+        match key.contains(':') {
+            true => curl.args(["--user", key, "--digest"]),
+            false => curl.args(["--oauth2-bearer", key]),
+        };
+        curl.args(["--header", "Content-Type: application/json", "--request", method]);
         let output = curl
             .args([&format!("{}{path}", self.anonymous.origin()), "--data", &body.to_string()])
             .output()
