@@ -20,7 +20,7 @@ type Calls = BTreeSet<String>;
 /// With the password that is given.
 const LOGINS: [(&str, Option<&str>); 4] =
     [("none", None), (X509, None), ("wrong password", Some("wrong")), ("right password", Some(PASSWORD))];
-const PEER: &str = "a member's, as a peer";
+const PEER: &str = "a member's, as a peer with its key";
 const X509: &str = "MONGODB-X509";
 
 fn repository() -> &'static Path {
@@ -152,14 +152,19 @@ async fn what_passes_is_what_the_manual_says() {
     let [with_key, without_key] = secured.join(2).await;
     let other_ca = Authority::create(elsewhere.path(), &secured.set.cluster.to_string()).unwrap();
     let visitor = |certificate| secured.visitor(&secured.set.members[0], certificate);
-    let peer = || visitor(None).peer(without_key.clone());
+    let peer = || visitor(None).peer(with_key.clone());
     let public = over_grpc(visitor(None), None).await;
-    let of_members = &over_grpc(peer(), None).await - &public;
-    let of_unsealed = &(&over_grpc(visitor(None).peer(with_key), None).await - &public) - &of_members;
+    let of_members = &over_grpc(visitor(None).peer(without_key), None).await - &public;
+    let of_unsealed = &(&over_grpc(peer(), None).await - &public) - &of_members;
     let of_roles = join_all(ROLES.iter().map(async |role| {
         let certificates = enroll(&secured, &other_ca, role.name).await;
         let own = &over_grpc(visitor(None), Some((role.name, PASSWORD))).await - &public;
-        let groups = [("public", public.clone()), ("by role", own.clone()), ("members", of_members.clone())];
+        let groups = [
+            ("public", public.clone()),
+            ("by role", own.clone()),
+            ("members", of_members.clone()),
+            ("unsealed members", of_unsealed.clone()),
+        ];
         let commands = groups.clone().map(|(name, group)| (name, &group & &NAMES.map(str::to_owned).into()));
         let mut table =
             "| Certificate | Login | MongoDB protocol | gRPC |\n| --- | --- | --- | --- |\n".to_owned();
