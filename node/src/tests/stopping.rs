@@ -5,11 +5,20 @@ use std::time::{Duration, Instant};
 use coffer_proto::v1::TransferLeaderRequest;
 use coffer_replica::{HandOverError, Unfit, hand_over};
 
-use super::{ReplicaSet, until};
+use super::{ReplicaSet, TestMember, until};
 use crate::announce::tell_stopping;
 
 /// Long enough that a test fails if it waits for it.
 const LIMIT: Duration = Duration::from_secs(60);
+
+/// One attempt gives up soon, which a busy machine can miss.
+async fn tell_until_heard(stopping: &TestMember, leader: &TestMember) {
+    until("the leader knows who stops", || async {
+        tell_stopping(&stopping.member, &stopping.serving().log).await;
+        leader.serving().log.peer_memory().is_stopping(stopping.id)
+    })
+    .await;
+}
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nobody_hands_over_to_a_member_that_stops() {
@@ -18,13 +27,13 @@ async fn nobody_hands_over_to_a_member_that_stops() {
     let serving = leader.serving();
     let unfit = Unfit::known(&serving.engine, &serving.log);
     let followers: Vec<_> = set.members.iter().filter(|member| member.id != leader.id).collect();
-    tell_stopping(&followers[0].member, &followers[0].serving().log).await;
+    tell_until_heard(followers[0], leader).await;
     let named = TransferLeaderRequest { to: followers[0].id };
     let refused = leader.admin().transfer_leader(named).await.unwrap_err();
     assert!(refused.message().contains("is stopping and can't become the leader"), "{refused:?}");
 
     // Both: there is no other member to wait for.
-    tell_stopping(&followers[1].member, &followers[1].serving().log).await;
+    tell_until_heard(followers[1], leader).await;
     let began = Instant::now();
     let alone = hand_over(&serving.raft, None, &unfit, LIMIT).await;
     assert_eq!(alone, Err(HandOverError::AllStopping));
