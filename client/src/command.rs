@@ -24,6 +24,7 @@ const READS: &[&str] = &[
     "distinct",
     "endSessions",
     "explain",
+    "filemd5",
     "find",
     "getCmdLineOpts",
     "getLog",

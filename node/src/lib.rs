@@ -17,6 +17,7 @@ pub mod exit;
 pub mod init_config;
 mod life;
 mod logging;
+mod machine_memory;
 mod manual;
 pub mod metrics;
 mod process;

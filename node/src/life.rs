@@ -20,7 +20,7 @@ use coffer_keys::cmk::{KeyAccess, Unsealing};
 use coffer_keys::rotation::Rotator;
 use coffer_keys::{Keys, audit, cmk, inventory, rotation, settings};
 use coffer_replica::help::hint;
-use coffer_replica::{HandOverError, Limits, Member, MemberIdentity, MemberState, Unfit, hand_over};
+use coffer_replica::{HandOverError, Member, MemberIdentity, MemberState, Unfit, hand_over};
 use futures::FutureExt;
 use openraft::async_runtime::watch::WatchReceiver;
 use tokio::task::JoinHandle;
@@ -29,10 +29,10 @@ use tokio::time::{Instant, timeout_at};
 use crate::announce::{tell_leadership, tell_stopping};
 use crate::attend::attend;
 use crate::boot::{BootError, DataDir, IdentityFile, Opened, Origin, Ports, Running};
-use crate::config::Config;
+use crate::config::{Config, MemoryPlan};
 use crate::exit::Exit;
 use crate::process::{Signals, hangups, possible_connections};
-use crate::{boot, compare, metrics};
+use crate::{boot, compare, machine_memory, metrics};
 
 type Server = JoinHandle<Result<(), tonic::transport::Error>>;
 
@@ -133,10 +133,18 @@ async fn start(config: &Config, stop: &mut Stop) -> Result<Ended, BootError> {
         data_dir = %data_dir.path().display(),
         "cofferd"
     );
+    let MemoryPlan { budget, block_cache, requests, is_overdrawn } = config.memory();
+    tracing::info!(budget, block_cache, requests, "memory in bytes");
+    if is_overdrawn {
+        tracing::warn!(
+            "storage.block_cache and storage.write_buffers leave requests little memory: set limits.memory"
+        );
+    }
     // Step 7.
     let access = KeyAccess::new(&config.encryption, identity.member_id)?;
     access.open_files(&config.storage.keyring_dir(), config.health.key_store());
-    let member = Member::new(identity, Limits::from(&config.limits));
+    let member = Member::new(identity, config.member_limits());
+    member.requests().memory().set_purge(machine_memory::purge);
     let keys = Keys::new(member.clone(), access);
     let rotator = Rotator::new(keys.clone());
     let commands = Context::new(Access::new(keys.clone(), access_settings), config.set_names());

@@ -4,11 +4,13 @@ use std::process::ExitCode;
 
 use clap::Parser;
 use coffer_keyring::secret::WipingAllocator;
+use coffer_memory::CountingAllocator;
+use tikv_jemallocator::Jemalloc;
 
-/// Wipes freed memory, because keys pass through buffers of libraries. RocksDB uses jemalloc too: with the C library's
-/// allocator, a write took a quarter more processor time.
+/// Measures requests, and wipes freed memory, because keys pass through buffers of libraries. RocksDB uses jemalloc too:
+/// with the C library's allocator, a write took a quarter more processor time.
 #[global_allocator]
-static ALLOCATOR: WipingAllocator<tikv_jemallocator::Jemalloc> = WipingAllocator(tikv_jemallocator::Jemalloc);
+static ALLOCATOR: CountingAllocator<WipingAllocator<Jemalloc>> = CountingAllocator(WipingAllocator(Jemalloc));
 
 fn main() -> ExitCode {
     coffer_node::program(coffer_node::args::Args::parse()).into()

@@ -86,6 +86,12 @@ pub enum StorageError {
     },
 }
 
+impl From<coffer_memory::Shortage> for StorageError {
+    fn from(shortage: coffer_memory::Shortage) -> Self {
+        Self::Document(shortage.into())
+    }
+}
+
 impl StorageError {
     /// The error in the caller's request, if it is one.
     pub fn document_error(&self) -> Option<&DocumentError> {

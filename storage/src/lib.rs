@@ -46,17 +46,20 @@ pub mod raft {
     };
 }
 
+pub use blocking::blocking;
 pub use checkpoint::{Checkpointer, CheckpointerHandle};
 pub use engine::{
     ADMIN, AggregateQuery, BuildProgress, Cancel, CollectionHash, CollectionStats, CollectionSummary, Cursor,
     DatabaseLoader, DatabaseStats, DatabaseSummary, Engine, FindQuery, IndexStats, IndexSummary, LogHold,
-    Operation, Restoration, StateHash, SystemKind, SystemRecord, TEMPORARY_PREFIX, TtlIndex,
+    Observer, Operation, Restoration, StateHash, SystemKind, SystemRecord, TEMPORARY_PREFIX, TtlIndex,
     UNACCEPTED_RESTORE, Verbosity, check_delete, check_update, check_update_and_insert,
 };
 pub use error::StorageError;
 pub use log::{LogStore, PeerMemory, went_back};
 pub use options::StorageOptions;
-pub use raft_types::{BACKUP_FEATURE, FEATURE, PRIVATE_NETWORK_FEATURE, USERS_FEATURE, required_feature};
+pub use raft_types::{
+    BACKUP_FEATURE, FEATURE, PRIVATE_NETWORK_FEATURE, STATE_FEATURE, USERS_FEATURE, required_feature,
+};
 pub use rotation::{DatabaseKeyProgress, DropState, rebuild_form, remove_clear_copies};
 pub use snapshot::{PinnedView, SnapshotReceiver, SnapshotSource, ViewedDatabase};
 pub use state_machine::StateMachine;

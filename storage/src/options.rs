@@ -4,6 +4,7 @@ use std::{path::PathBuf, sync::Arc};
 
 use coffer_disk::{Disk, machine_disk};
 use coffer_keyring::RaftGeneration;
+use coffer_memory::Budget;
 
 /// The first directory of the Raft log; the prefix of all others.
 pub(crate) const RAFT_DIR: &str = "raft";
@@ -25,6 +26,8 @@ pub struct StorageOptions {
     pub max_replay_bytes: u64,
     /// Memory limit for the sorts and groups of one read, before they write to temporary files.
     pub read_memory_bytes: usize,
+    /// The memory of requests, in which applying entries counts too.
+    pub memory: Budget,
     /// Limit on the temporary files of all reads together.
     pub max_temporary_bytes: u64,
     /// Threads for flushes and compactions, shared by all instances.
@@ -37,13 +40,13 @@ impl StorageOptions {
         Self {
             data_dir: data_dir.into(),
             disk: machine_disk(),
-            // Suitable for a small machine with three members; a production member gets a third of its memory.
             block_cache_bytes: 64 << 20,
             // A quarter of the replay limit, so that flushes for memory rarely precede the checkpoint.
             write_buffer_bytes: 64 << 20,
             max_log_bytes: 1 << 30,
             max_replay_bytes: 128 << 20,
             read_memory_bytes: coffer_document::DEFAULT_PIPELINE_MEMORY_BYTES,
+            memory: Budget::unlimited(),
             max_temporary_bytes: 16 << 30,
             background_threads: 2,
         }

@@ -12,6 +12,7 @@ use std::{
 };
 
 use coffer_keyring::planted;
+use coffer_memory::Mode;
 use futures::{Stream, StreamExt};
 use openraft::{
     OptionalSend, RaftSnapshotBuilder,
@@ -33,7 +34,7 @@ pub type Raft = openraft::Raft<TypeConfig, StateMachine>;
 /// Entries taken from openraft at a time.
 const MOST_AT_ONCE: usize = 100;
 
-/// Bytes of inserts that are applied without a blocking thread: about a millisecond.
+/// Bytes of inserts, times their cost, that are applied without a blocking thread: about a millisecond.
 const SHORT_BYTES: usize = 128 << 10;
 
 /// An entry, and on its leader the way to its caller.
@@ -77,6 +78,15 @@ impl StateMachine {
         applied
     }
 
+    /// Whether all entries are inserts of a few documents, for which no user has defined costly work.
+    fn is_short(&self, entries: &[Ready]) -> bool {
+        let cost = |(entry, _): &Ready| {
+            let instance = self.engine.databases().get(entry.inserts_into()?).ok()?.used_instance()?;
+            Some(entry.bytes * instance.catalog().insert_cost()?)
+        };
+        entries.iter().map(cost).sum::<Option<usize>>().is_some_and(|cost| cost <= SHORT_BYTES)
+    }
+
     /// A view of the current state, labelled with its log id.
     fn view(&self) -> io::Result<Snapshot> {
         let view = blocking(|| PinnedView::new(&self.engine))?;
@@ -103,7 +113,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
                 .into_iter()
                 .map(|item| item.map(|(entry, responder)| (Committed::new(&entry), responder)));
             let group: Vec<Ready> = group.collect::<Result<_, _>>()?;
-            let is_short = is_short(&group);
+            let is_short = self.is_short(&group);
             let mut group = group.into_iter().peekable();
             while let Some((first, _)) = group.peek() {
                 let index = first.log_id.index;
@@ -115,7 +125,10 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
                 let mut apply = || self.apply_before(flushed_end, &mut group);
                 // Blocking moves the thread's other tasks to another thread, which takes longer than a few inserts. If
                 // RocksDB stalls them, only one of several threads waits.
-                let applied = if is_short { apply() } else { blocking(apply) };
+                let applied = match is_short {
+                    true => apply(),
+                    false => blocking(|| self.engine.options.memory.hold(0).measure(Mode::Count, apply)),
+                };
                 match applied {
                     Ok(()) => {}
                     // During a shutdown, the databases are closed while openraft runs: this is not a failure.
@@ -167,12 +180,6 @@ impl RaftSnapshotBuilder<TypeConfig> for ViewBuilder {
     async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {
         self.0.take().unwrap_or_else(|| Err(io::Error::other("a snapshot is built once")))
     }
-}
-
-/// Whether all entries are inserts of a few documents.
-fn is_short(entries: &[Ready]) -> bool {
-    entries.iter().all(|(entry, _)| entry.is_insert())
-        && entries.iter().map(|(entry, _)| entry.bytes).sum::<usize>() <= SHORT_BYTES
 }
 
 /// Makes openraft purge the log up to `target`. Returns false if the state machine is too busy: retry later.

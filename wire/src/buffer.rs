@@ -12,7 +12,7 @@ use bytes::BytesMut;
 use crate::{
     MAX_BYTES_BEFORE_LOGIN, Message,
     error::{Code, ErrorKind, Refusal},
-    header::{HEADER_BYTES, Header},
+    header::{HEADER_BYTES, Header, decoded_size},
     responder::Responder,
 };
 
@@ -82,6 +82,13 @@ impl MessageBuffer {
     pub fn missing(&self) -> usize {
         let length = self.claimed_length().and_then(|length| usize::try_from(length).ok());
         length.unwrap_or(0).max(HEADER_BYTES).saturating_sub(self.bytes.len())
+    }
+
+    /// The size that the next message claims, or that of its decompressed form if that is larger.
+    pub fn claimed_size(&self) -> usize {
+        let decoded =
+            Header::read(&self.bytes).and_then(|header| decoded_size(&header, &self.bytes[HEADER_BYTES..]));
+        (self.bytes.len() + self.missing()).max(decoded.unwrap_or(0))
     }
 
     /// Whether no part of a message has been received.

@@ -68,10 +68,21 @@ impl Message {
         HEADER_BYTES + self.body.len()
     }
 
+    /// The size that it claims to have after decompression.
+    pub fn decoded_size(&self) -> usize {
+        decoded_size(&self.header, &self.body).unwrap_or(self.size())
+    }
+
     /// Whether decoding includes decompression, which takes milliseconds per megabyte.
     pub fn is_compressed(&self) -> bool {
         self.header.op_code == op_code::COMPRESSED
     }
+}
+
+/// What the start of a compressed message's body says of its size; `None` for other messages.
+pub(crate) fn decoded_size(header: &Header, body: &[u8]) -> Option<usize> {
+    let claimed = body.get(4..)?.first_chunk().filter(|_| header.op_code == op_code::COMPRESSED)?;
+    Some(HEADER_BYTES + usize::try_from(i32::from_le_bytes(*claimed)).ok()?)
 }
 
 impl fmt::Debug for Message {

@@ -11,6 +11,7 @@ use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::task::Waker;
 
 use bytes::Bytes;
+use coffer_proto::internal::v1::ForwardedLogin;
 use coffer_tls::Presented;
 use futures::task::AtomicWaker;
 use ring::digest::{SHA256, digest};
@@ -45,6 +46,19 @@ pub struct Identity {
 }
 
 impl Identity {
+    /// The caller of a command that another member has forwarded over `remote`. Only for peers that may have all data.
+    pub fn vouched(remote: Arc<Remote>, login: Option<ForwardedLogin>) -> Self {
+        let login = login
+            .map(|login| Login::new(UserName { name: login.name, database: login.database }, login.user_id));
+        Self { remote, login }
+    }
+
+    /// Its login, for [`Identity::vouched`].
+    pub fn forwarded(&self) -> Option<ForwardedLogin> {
+        let Login { name: UserName { name, database }, user_id, .. } = self.login.as_deref()?;
+        Some(ForwardedLogin { name: name.clone(), database: database.clone(), user_id: user_id.clone() })
+    }
+
     /// The [fingerprint](UserName::fingerprint) of its name, by which it owns cursors and commands.
     pub fn owner(&self) -> Option<[u8; 32]> {
         self.login.as_ref().map(|login| login.fingerprint)

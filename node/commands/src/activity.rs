@@ -10,6 +10,7 @@ use tokio::sync::Notify;
 
 use crate::command::Caller;
 use crate::cursors::Client;
+use crate::latency::Latencies;
 
 /// The most collections that `top` reports; its reply stays below 16 MiB.
 const MAX_NAMESPACES: usize = 10_000;
@@ -84,7 +85,7 @@ struct Ledger {
     last_id: i32,
     running: BTreeMap<i32, Arc<RunningCommand>>,
     total: Usage,
-    by_namespace: HashMap<String, Usage>,
+    by_namespace: HashMap<String, (Usage, Box<Latencies>)>,
 }
 
 /// Lists a command until it is dropped.
@@ -115,7 +116,11 @@ impl Activity {
     }
 
     pub(crate) fn by_namespace(&self) -> HashMap<String, Usage> {
-        self.ledger().by_namespace.clone()
+        self.ledger().by_namespace.iter().map(|(namespace, (usage, _))| (namespace.clone(), *usage)).collect()
+    }
+
+    pub(crate) fn latencies(&self, namespace: &str) -> Box<Latencies> {
+        self.ledger().by_namespace.get(namespace).map(|(_, latencies)| latencies.clone()).unwrap_or_default()
     }
 
     fn ledger(&self) -> MutexGuard<'_, Ledger> {
@@ -142,10 +147,12 @@ impl Drop for Registration<'_> {
             (_, Some(_)) => {}
             ("drop", None) => _ = usage.remove(namespace),
             (_, None) => {
-                if let Some(usage) = usage.get_mut(namespace) {
+                if usage.len() < MAX_NAMESPACES && !usage.contains_key(namespace) {
+                    usage.insert(namespace.clone(), Default::default());
+                }
+                if let Some((usage, latencies)) = usage.get_mut(namespace) {
                     add(usage);
-                } else if usage.len() < MAX_NAMESPACES {
-                    add(usage.entry(namespace.clone()).or_default());
+                    latencies.add(name, elapsed);
                 }
             }
         }

@@ -148,6 +148,13 @@ impl<'a> Arguments<'a> {
         self.fields.iter().find(|(name, _)| *name == field).map(|(_, value)| *value)
     }
 
+    /// Whether the first or the last stage of its pipeline has one of these names.
+    pub fn has_stage(&self, names: &[&str]) -> bool {
+        let stages = self.only("pipeline").documents("pipeline").ok().flatten().unwrap_or_default();
+        let mut ends = stages.first().into_iter().chain(stages.last());
+        ends.any(|stage| first_name("pipeline", stage).is_ok_and(|name| names.contains(&name)))
+    }
+
     /// A copy with one field, to parse it without taking it.
     pub fn only(&self, field: &str) -> Self {
         Self {
@@ -224,7 +231,7 @@ impl<'a> Arguments<'a> {
         }
     }
 
-    /// Takes a number, without its fraction.
+    /// Takes a number as an integer: see [`whole`].
     ///
     /// # Errors
     /// `TypeMismatch`.
@@ -254,12 +261,12 @@ impl<'a> Arguments<'a> {
     /// Takes a number from zero on.
     ///
     /// # Errors
-    /// `TypeMismatch`, and 51024 for one below zero.
+    /// `TypeMismatch`, and `BadValue` for one below zero.
     pub fn count(&mut self, field: &str) -> Result<Option<u64>, Refusal> {
         let Some(number) = self.number(field)? else { return Ok(None) };
         u64::try_from(number).map(Some).map_err(|_| {
             let message = format!("BSON field '{field}' value must be >= 0, actual value '{number}'");
-            DocumentError::location(51024, message).into()
+            DocumentError::bad_value(message).into()
         })
     }
 
@@ -363,14 +370,14 @@ impl<'a> Arguments<'a> {
     }
 }
 
-/// The whole part of a number; zero for what is none.
+/// A number as an integer: a double loses its fraction, a decimal is rounded.
 pub fn whole(value: RawBsonRef<'_>) -> Option<i64> {
     match value {
         RawBsonRef::Int32(number) => Some(number.into()),
         RawBsonRef::Int64(number) => Some(number),
         // The conversion ends at the bounds of an i64, as MongoDB's does.
         RawBsonRef::Double(number) => Some(number as i64),
-        RawBsonRef::Decimal128(_) => as_double(value).map(|number| number as i64),
+        RawBsonRef::Decimal128(_) => as_double(value).map(|number| number.round_ties_even() as i64),
         _ => None,
     }
 }
@@ -495,7 +502,7 @@ mod tests {
         assert_eq!(arguments.integer("part").unwrap_err().code, 9);
         assert_eq!(arguments.integer("endless").unwrap_err().code, 9);
         assert_eq!(arguments.integer("two").unwrap(), Some(2));
-        assert_eq!(arguments.count("below").unwrap_err().code, 51024);
+        assert_eq!(arguments.count("below").unwrap_err().code, 2);
         assert_eq!(arguments.document("document").unwrap_err().code, 14);
         let refusal = arguments.documents("documents").unwrap_err();
         assert_eq!(

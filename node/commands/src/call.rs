@@ -22,15 +22,14 @@ use crate::context::Context;
 use crate::cursors::Client;
 use crate::fields::is_write;
 use crate::reply::Reply;
+use crate::timestamps::EmptyTimestamps;
 use crate::write::Write;
 use crate::write_concern::WriteConcern;
 use crate::{read, stable_api, write};
 
 /// Arguments without effect.
-const IGNORED: [&str; 12] = [
+const IGNORED: [&str; 11] = [
     "comment",
-    // Empty timestamps are always stored unchanged.
-    "bypassEmptyTsReplacement",
     "$clusterTime",
     "$configTime",
     "$topologyTime",
@@ -63,6 +62,7 @@ pub struct Call {
     has_effect: AtomicBool,
     /// Who has sent it, as far as cursors are concerned.
     pub client: Client,
+    pub timestamps: EmptyTimestamps,
     /// How long it is.
     pub command_bytes: usize,
 }
@@ -114,6 +114,7 @@ impl Call {
         let write_concern = WriteConcern::read(arguments)?;
         let client = Client::of(&caller.identity, session);
         let right = right_on_database(name, arguments);
+        let timestamps = EmptyTimestamps { are_kept: arguments.flag("bypassEmptyTsReplacement")? };
         let command_bytes = arguments.source_bytes();
         let (context, writes) = (context.clone(), AtomicBool::new(false));
         Ok(Self {
@@ -129,6 +130,7 @@ impl Call {
             writes,
             has_effect: AtomicBool::new(false),
             client,
+            timestamps,
             command_bytes,
         })
     }
@@ -138,6 +140,7 @@ impl Call {
         arguments.ignore(&IGNORED);
         arguments.ignore(&[
             "$db",
+            "bypassEmptyTsReplacement",
             "lsid",
             "txnNumber",
             "maxTimeMS",

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use coffer_access::Access;
 use coffer_replica::{Gate, Limits, Member, NotServing, Serving};
+use coffer_storage::Observer;
 use tokio::sync::Mutex;
 
 use crate::activity::Activity;
@@ -11,9 +12,11 @@ use crate::cursors::{CursorLimits, Cursors};
 use crate::topology::{SetNames, Topology};
 use crate::upkeep::IndexBuilds;
 
-/// Bytes of the writes that are under way or wait. Five batches of the largest size; what a leader holds for them is a
-/// small multiple of it.
-const MAX_WRITE_BYTES: usize = 256 * 1024 * 1024;
+/// Bytes that writes may have beyond the large messages, so that bulk loads wait for room instead of being refused.
+const SMALL_WRITES_BYTES: usize = 64 << 20;
+
+/// Forwarded commands at once. They share a connection with the calls about keys, which must find a free stream.
+const MAX_FORWARDS: usize = 32;
 
 /// What all commands of a member share.
 #[derive(Clone)]
@@ -26,6 +29,8 @@ pub struct Context {
     pub writes: Gate,
     /// The way in for reads; for a cursor, for each of its batches.
     pub reads: Gate,
+    /// The way out for commands that the leader runs for this member.
+    pub forwards: Gate,
     /// The cursors that wait for their clients.
     pub open_cursors: Arc<Cursors>,
     /// Held while a new database is entered: its name depends on those that there are.
@@ -36,6 +41,22 @@ pub struct Context {
     pub topology: Arc<Topology>,
     /// Running commands, and totals.
     pub activity: Arc<Activity>,
+    observer: Arc<MemberObserver>,
+}
+
+struct MemberObserver {
+    host: String,
+    activity: Arc<Activity>,
+}
+
+impl Observer for MemberObserver {
+    fn host(&self) -> &str {
+        &self.host
+    }
+
+    fn latencies(&self, namespace: &str, with_histograms: bool) -> bson::Document {
+        self.activity.latencies(namespace).to_document(with_histograms)
+    }
 }
 
 impl Context {
@@ -45,19 +66,30 @@ impl Context {
         let Limits {
             max_concurrent_writes, max_queued_writes, max_concurrent_reads, max_queued_reads, ..
         } = *member.limits();
-        let open_cursors = Arc::new(Cursors::new(CursorLimits::from(member.limits())));
+        let write_bytes = member.limits().message_bytes() + SMALL_WRITES_BYTES;
+        let open_cursors =
+            Arc::new(Cursors::new(CursorLimits::from(member.limits()), member.requests().memory()));
         open_cursors.look_after(member.draining().clone());
+        let activity = Arc::<Activity>::default();
+        let host = member.identity().address.clone();
         Self {
+            observer: Arc::new(MemberObserver { host, activity: activity.clone() }),
             topology: Topology::start(member.clone(), names),
-            activity: Arc::default(),
+            activity,
             member,
             access,
-            writes: Gate::new("writes", max_concurrent_writes, max_queued_writes).with_bytes(MAX_WRITE_BYTES),
+            writes: Gate::new("writes", max_concurrent_writes, max_queued_writes).with_bytes(write_bytes),
             reads: Gate::new("reads", max_concurrent_reads, max_queued_reads),
+            forwards: Gate::new("forwarded_commands", MAX_FORWARDS, max_queued_writes),
             open_cursors,
             new_databases: Arc::default(),
             index_builds: Arc::default(),
         }
+    }
+
+    /// What pipelines need for statistics.
+    pub fn observer(&self) -> Option<Arc<dyn Observer>> {
+        Some(self.observer.clone())
     }
 
     /// What the member serves with.

@@ -1,9 +1,8 @@
 //! All arguments of all commands, and of the documents within them, with their types. Others are rejected, so that
 //! every argument has a rule.
 //!
-//! Source: the .idl files of MongoDB's public source (`src/mongo/db`, `src/mongo/idl`), each by the name of its
-//! command. `bool` there is a [`Kind::Flag`] here, `safeBool` a `LooseFlag`, `optionalBool` a `GivenFlag`, `safeInt`
-//! and `safeInt64` a `Number`, `long` a `Long`.
+//! The arguments are those of MongoDB's manual. Which types a server accepts for them is recorded in
+//! `cluster-tests/compare/cases/arguments.jsonl`.
 
 use crate::kinds::Kind;
 use crate::kinds::Kind::{
@@ -165,6 +164,7 @@ pub const COMMANDS: &[(&str, Kind, Fields)] = &[
     ("dropUser", Text, &[]),
     ("endSessions", Array, &[]),
     ("explain", Object, &[("verbosity", Text)]),
+    ("filemd5", Any, &[("root", Any)]),
     (
         "find",
         Collection,

@@ -122,7 +122,6 @@ impl First {
                 right: call.right,
                 applied_index: page.applied_index,
                 is_patient: self.is_patient,
-                command_bytes: call.command_bytes,
                 given_up,
             };
             page.id = call.context.open_cursors.keep(opened, batches)?;

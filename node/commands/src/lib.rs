@@ -9,7 +9,7 @@
 //!   nothing, and the reply to a batch lists the rejected statements.
 //! - A write is fully validated before it is proposed, so that invalid requests cost no log entries. Everything that
 //!   the request doesn't determine (time, generated `_id`s) is decided here, once, by the leader.
-//! - Everything is limited: calls by deadlines, queues by length, cursors by timeouts.
+//! - Everything is limited: calls by deadlines, queues by length, cursors by timeouts, memory by the member's budget.
 //! - Client input may appear in the answer to that client, and nowhere else.
 
 mod activity;
@@ -25,15 +25,19 @@ mod fields;
 mod first_batch;
 mod handlers;
 mod kinds;
+mod latency;
+mod nested;
 pub mod output;
 mod query;
 pub mod read;
 mod reply;
 mod run;
 mod stable_api;
+mod timestamps;
 mod topology;
 pub mod upkeep;
 mod validation;
+mod weight;
 pub mod write;
 mod write_concern;
 
@@ -44,3 +48,4 @@ pub use fields::{NAMES, is_write};
 pub use reply::Reply;
 pub use run::{COMMAND_SECONDS, COMMANDS, run};
 pub use topology::{SetHost, SetNames, SetView, Standing, Topology};
+pub use weight::weight;

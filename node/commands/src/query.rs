@@ -36,7 +36,7 @@ pub fn read_query(call: &Call, arguments: &mut Arguments<'_>, filter: &str) -> R
 /// As [`Collation::parse`].
 pub fn read_collation(arguments: &mut Arguments<'_>) -> Result<Option<Collation>, Refusal> {
     let given = arguments.decoded("collation")?.filter(|collation| !collation.is_empty());
-    Ok(given.as_ref().map(Collation::parse).transpose()?)
+    Ok(given.as_ref().map(Collation::parse_requested).transpose()?)
 }
 
 /// Takes `collation` for a log entry; no bytes select the default of the collection.

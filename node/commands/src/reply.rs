@@ -1,12 +1,19 @@
 //! What commands answer with: documents as MongoDB has them.
 
-use bson::raw::cstr;
-use bson::{Bson, Document, RawArrayBuf, RawDocument, RawDocumentBuf, doc, rawdoc};
+use bson::spec::ElementType;
+use bson::{Bson, Document, RawDocument, RawDocumentBuf, doc, rawdoc};
 use bytes::Bytes;
 use coffer_document::{DocumentError, MAX_WRITE_ERROR_BYTES, decode_document, int_or_long};
 use coffer_replica::{Refusal, ServiceError};
 
 use crate::arguments::Arguments;
+use crate::nested::Nested;
+
+/// The type and the position of a document in a batch.
+const ELEMENT_BYTES: usize = 8;
+
+/// The names and numbers around a batch.
+const FRAME_BYTES: usize = 96;
 
 /// The reply to a command that was not refused.
 pub struct Reply {
@@ -33,22 +40,21 @@ impl Reply {
     /// A document of the batch is not BSON, which is a fault of this member.
     pub fn cursor(page: &Page, further: Document) -> Result<Self, ServiceError> {
         let fault = |error| ServiceError::internal("write a batch", &error);
-        let mut documents = RawArrayBuf::new();
-        for document in &page.documents {
-            documents.push(RawDocument::from_bytes(document.as_ref()).map_err(fault)?);
+        let further = RawDocumentBuf::try_from(&further).map_err(fault)?;
+        let bytes = page.documents.iter().map(|document| document.len() + ELEMENT_BYTES).sum::<usize>();
+        let mut reply =
+            Nested::with_capacity(bytes + page.namespace.len() + further.as_bytes().len() + FRAME_BYTES);
+        reply.open(ElementType::EmbeddedDocument, "cursor");
+        reply.append(&rawdoc! { "id": page.id, "ns": page.namespace.as_str() });
+        reply.open(ElementType::Array, if page.is_first { "firstBatch" } else { "nextBatch" });
+        for (position, document) in page.documents.iter().enumerate() {
+            reply.document(position, RawDocument::from_bytes(document).map_err(fault)?);
         }
-        let mut cursor = rawdoc! { "id": page.id, "ns": page.namespace.as_str() };
-        match page.is_first {
-            true => cursor.append(cstr!("firstBatch"), documents),
-            false => cursor.append(cstr!("nextBatch"), documents),
-        }
-        let mut reply = rawdoc! { "cursor": cursor };
-        for element in &RawDocumentBuf::try_from(&further).map_err(fault)? {
-            let (name, value) = element.map_err(fault)?;
-            reply.append(name, value);
-        }
-        reply.append(cstr!("ok"), 1.0);
-        Ok(Self { bytes: reply.into_bytes().into(), applied_index: page.applied_index })
+        reply.close();
+        reply.close();
+        reply.append(&further);
+        reply.append(&rawdoc! { "ok": 1.0 });
+        Ok(Self { bytes: reply.finish().into(), applied_index: page.applied_index })
     }
 }
 
@@ -112,13 +118,13 @@ pub fn position(index: usize) -> i32 {
 /// Takes the argument `scale`: what sizes are divided by.
 ///
 /// # Errors
-/// `TypeMismatch`, and 51024 for less than 1.
+/// `TypeMismatch`, and `BadValue` for less than 1.
 pub fn scale(arguments: &mut Arguments<'_>) -> Result<u64, Refusal> {
     match arguments.number("scale")? {
         None => Ok(1),
         Some(scale) => u64::try_from(scale).ok().filter(|scale| *scale > 0).ok_or_else(|| {
             let message = format!("BSON field 'scale' value must be >= 1, actual value '{scale}'");
-            DocumentError::location(51024, message).into()
+            DocumentError::bad_value(message).into()
         }),
     }
 }

@@ -26,6 +26,7 @@ use crate::handlers::{
 };
 use crate::kinds::Kind;
 use crate::reply::Reply;
+use crate::weight;
 
 /// Seconds until a command was answered, except handshakes and logins; label `command`.
 pub const COMMAND_SECONDS: &str = "coffer_command_seconds";
@@ -63,7 +64,11 @@ pub async fn run(
         "saslStart" => logins::start(&call, &call.database, arguments).and_then(|reply| Reply::new(reply, 0)),
         "saslContinue" => logins::proceed(&call, arguments).await,
         // Boxed, so that the thousands of `hello`s that wait stay small.
-        _ => Box::pin(run_listed(&call, first, &body, arguments)).await,
+        _ => {
+            let weight = weight::of_command(name, call.command_bytes, &arguments);
+            let listed = Box::pin(run_listed(&call, first, &body, arguments));
+            context.member.requests().run(weight, call.command_bytes, &call.deadline, listed).await
+        }
     };
     counter!(COMMANDS, "command" => name, "outcome" => if result.is_ok() { "ok" } else { "error" })
         .increment(1);
@@ -163,6 +168,7 @@ async fn dispatch(call: &Call, arguments: Arguments<'_>) -> Result<Reply, Servic
         "dropIndexes" => drop_indexes::run(call, arguments).await,
         "endSessions" => sessions::end(call, arguments),
         "explain" => explain::run(call, arguments).await,
+        "filemd5" => checksums::file_md5(call, arguments).await,
         "find" => find::run(call, arguments).await,
         "findAndModify" => find_and_modify::run(call, arguments).await,
         "getCmdLineOpts" => server::options(call),

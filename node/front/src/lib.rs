@@ -6,6 +6,7 @@
 pub mod grpc;
 mod health_service;
 mod incoming;
+mod large_messages;
 pub mod mongo;
 pub mod server;
 mod short_status;

@@ -41,10 +41,9 @@ use crate::grpc::{AdminService, BackupsService, DocumentsService, KeyAdminServic
 use crate::incoming::{Connection, accept};
 use crate::mongo::MongoService;
 use crate::short_status::shorten;
-use crate::{grpc, health_service};
+use crate::{grpc, health_service, large_messages};
 
-/// Concurrent calls per connection; clients and peers use few. The message of each call is buffered in memory before it
-/// reaches a gate that counts bytes, so this limits them until then.
+/// Concurrent calls per connection; clients and peers use few. It limits the messages that are too small to be counted.
 const MAX_STREAMS: u32 = 128;
 
 /// Calls cancelled before they are processed, for example because clients time out while this member is busy. As a
@@ -106,6 +105,7 @@ pub fn spawn(
         .build_v1()
         .map_err(|error| format!("reflection: {error}"))?;
     let key_admin = Arc::new(KeyAdminService::new(rotator.clone(), context.access.clone()));
+    let room = large_messages::room(member.limits());
     let router = Server::builder()
         .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
         .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
@@ -119,14 +119,14 @@ pub fn spawn(
         .layer(grpc::guard(context.access.clone()))
         .add_service(health)
         .add_service(reflection)
-        .add_service(grpc::documents(context.clone()))
+        .add_service(grpc::documents(context.clone(), room.clone()))
         .add_service(grpc::admin(rotator.clone(), context.access.clone()))
         .add_service(KeyAdminServer::from_arc(key_admin.clone()))
         .add_service(KmsAccessServer::from_arc(key_admin))
         .add_service(BackupsServer::new(BackupsService(backups.clone())))
         .add_service(coffer_backup::peers::server(backups))
         .add_service(coffer_replica::transport::server(member.clone()))
-        .add_service(grpc::members(rotator, context.access.clone()));
+        .add_service(grpc::members(rotator, context.clone()));
     tokio::spawn(report_health(member.clone(), reporter));
     // Limited by the places that its connections hold.
     let (grpc, connections) = mpsc::unbounded_channel();
@@ -135,7 +135,7 @@ pub fn spawn(
         max_connections,
         access: context.access.clone(),
         grpc,
-        mongo: MongoService::new(context, max_connections),
+        mongo: MongoService::new(context, max_connections, room),
         tasks: TaskTracker::new(),
         draining: member.draining().clone(),
     });

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use coffer_memory::Mode;
 use coffer_storage::Cancel;
 use metrics::counter;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -21,6 +22,12 @@ pub fn queue_refused(queue: &'static str) {
 
 /// When a refused call may come again.
 const RETRY_AFTER: Duration = Duration::from_millis(100);
+
+/// Counts a request that `queue` has no room for, and returns its error.
+pub fn overloaded(queue: &'static str) -> ServiceError {
+    queue_refused(queue);
+    ServiceError::Overloaded { queue, retry_after: RETRY_AFTER }
+}
 
 /// Bytes are counted in units of this size.
 const UNIT_BYTES: usize = 1024;
@@ -121,13 +128,12 @@ impl Gate {
     }
 
     fn refuse(&self) -> ServiceError {
-        queue_refused(self.queue);
-        ServiceError::Overloaded { queue: self.queue, retry_after: RETRY_AFTER }
+        overloaded(self.queue)
     }
 }
 
-/// Runs `work` on a thread where it may block. The slot is held until the work is done, even if the caller has stopped
-/// waiting, so that running work is counted.
+/// Runs `work` on a thread where it may block, with the memory of the present request. The slot is held until the work is
+/// done, even if the caller has stopped waiting, so that running work is counted.
 ///
 /// # Errors
 /// Those of the work; the deadline passed before `what`; or the work panicked.
@@ -137,9 +143,13 @@ pub async fn blocking<T: Send + 'static>(
     deadline: &Deadline,
     work: impl FnOnce() -> Result<T, ServiceError> + Send + 'static,
 ) -> Result<T, ServiceError> {
+    let request = coffer_memory::current();
     let task = tokio::task::spawn_blocking(move || {
         let _place = place;
-        work()
+        match request {
+            Some((account, _)) => account.measure(Mode::Limit, work),
+            None => work(),
+        }
     });
     match timeout_at(deadline.at(), task).await {
         Err(_) => Err(ServiceError::Deadline(what)),

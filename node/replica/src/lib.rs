@@ -3,7 +3,8 @@
 //! [`Member`] contains its identity and state; `transport` carries Raft between members; `propose` adds commands to the
 //! log and waits for their results; `leadership` confirms that this member still leads; `transfer` and `membership`
 //! change the leader and the members; `system_records` are the replica set's own records; `trust` says which peers get
-//! data. Errors, deadlines and limits are here too, since all callers share them.
+//! data; `requests` keeps clients within their memory, and off Raft's threads. Errors, deadlines and limits are here too,
+//! since all callers share them.
 //!
 //! Invariant: nothing here depends on clients' commands, or on the customer key.
 
@@ -23,6 +24,7 @@ mod peer_calls;
 mod proposal_queue;
 mod propose;
 mod refusal;
+mod requests;
 mod set_up;
 mod span;
 pub mod state_hash;
@@ -37,7 +39,7 @@ pub use condition::{Concern, Condition, MemberState, NotServing};
 pub use early_election::elect_early;
 pub use error::{LeaderHint, ServiceError, Uncertainty};
 pub use freshness::Freshness;
-pub use gate::{Gate, GivenUp, Place, QUEUE_REFUSED, blocking, queue_refused};
+pub use gate::{Gate, GivenUp, Place, QUEUE_REFUSED, blocking, overloaded, queue_refused};
 pub use leadership::{leads, linearize, majority_silence, refuse_unless_leader, wait_applied};
 pub use log_clock::{LogClock, term_that_has_begun};
 pub use member::{Limits, Member, MemberIdentity, Recall, Serving, has_cluster};
@@ -46,6 +48,7 @@ pub use propose::{
     Begun, Proposer, RetryToken, check, database_is_gone, detached, propose_system, shared_feature,
 };
 pub use refusal::{Refusal, RefusalKind};
+pub use requests::{Requests, Weight};
 pub use set_up::set_up_raft;
 pub use span::{Span, SpanError};
 pub use time::{Deadline, now_ms};

@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 use coffer_keyring::{ClusterId, Keyring, MemberId};
 use coffer_proto::help::HelpCode;
 use coffer_proto::internal::v1 as pb;
+use coffer_proto::wire::MAX_CLIENT_MESSAGE_BYTES;
 use coffer_storage::raft::{Raft, wire};
 use coffer_storage::{Engine, FEATURE, LogStore};
 use tokio::sync::{Notify, watch};
@@ -24,12 +25,14 @@ use crate::condition::{Concern, Concerns, Condition, MemberState, NotServing};
 use crate::freshness::Freshness;
 use crate::log_clock::LogClock;
 use crate::proposal_queue::ProposalQueue;
+use crate::requests::Requests;
 use crate::trust::{PeerTrust, Showing};
 
 /// A member: shared by the boot, the services and the health loop.
 pub struct Member {
     identity: MemberIdentity,
     limits: Limits,
+    requests: Requests,
     started: Instant,
     condition: watch::Sender<Condition>,
     log: OnceLock<LogStore>,
@@ -57,6 +60,7 @@ impl Member {
             trust: PeerTrust::new(identity.clone()),
             identity,
             limits,
+            requests: Requests::new(limits),
             started: Instant::now(),
             condition,
             log: OnceLock::new(),
@@ -82,6 +86,11 @@ impl Member {
     /// How much it takes on at once.
     pub fn limits(&self) -> &Limits {
         &self.limits
+    }
+
+    /// Runs the requests of clients.
+    pub fn requests(&self) -> &Requests {
+        &self.requests
     }
 
     /// Notified when a leader's stream to this member has ended.
@@ -323,6 +332,7 @@ impl Member {
 
     /// Ends the streams between members.
     pub fn drain(&self) {
+        self.requests.memory().close();
         self.draining.cancel();
     }
 }
@@ -346,6 +356,8 @@ pub struct MemberIdentity {
 /// How much a member takes on at once: what is beyond it is refused with RESOURCE_EXHAUSTED, never queued without end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
+    /// Bytes of memory for all requests together.
+    pub request_memory: usize,
     /// Writes that are proposed and not yet answered.
     pub max_concurrent_writes: usize,
     /// Writes that wait for one of those places; the next one is refused.
@@ -366,9 +378,17 @@ pub struct Limits {
     pub max_deadline: Duration,
 }
 
+impl Limits {
+    /// Bytes of the large messages that are received or processed at once: from one to five of the largest.
+    pub fn message_bytes(&self) -> usize {
+        (self.request_memory / 5).clamp(MAX_CLIENT_MESSAGE_BYTES, 5 * MAX_CLIENT_MESSAGE_BYTES)
+    }
+}
+
 impl Default for Limits {
     fn default() -> Self {
         Self {
+            request_memory: 4 << 30,
             max_concurrent_writes: 256,
             max_queued_writes: 1024,
             max_concurrent_reads: 64,

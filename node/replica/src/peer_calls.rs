@@ -1,4 +1,4 @@
-//! Calls to one peer about keys, and when a member stops. Each has a limit in time.
+//! Calls to one peer, other than those of Raft. Each has a limit in time.
 
 use std::future::Future;
 use std::time::Duration;
@@ -110,6 +110,18 @@ impl PeerCall {
     pub async fn await_applied(&mut self, index: u64) -> Result<(), PeerCallError> {
         let request = self.route.request(pb::AwaitAppliedRequest { index });
         within(self.limit, self.stub.await_applied(request)).await.map(drop)
+    }
+
+    /// Has the peer, which should lead, run a client's command.
+    ///
+    /// # Errors
+    /// There was no answer: it may or may not have run it.
+    pub async fn forward(
+        &mut self,
+        request: pb::ForwardRequest,
+    ) -> Result<pb::ForwardResponse, PeerCallError> {
+        let request = self.route.request(request);
+        within(self.limit, self.stub.forward(request)).await
     }
 
     /// Has the peer do a piece of key work.

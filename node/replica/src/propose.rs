@@ -23,6 +23,7 @@ use crate::error::{LeaderHint, ServiceError, Uncertainty};
 use crate::member::Serving;
 use crate::proposal_queue::Queued;
 use crate::refusal::{Refusal, RefusalKind};
+use crate::requests::refusal;
 use crate::time::{Deadline, now_ms};
 use crate::validation_warnings::warned;
 
@@ -51,6 +52,16 @@ impl Begun {
     /// `error`, as it is true now.
     pub fn adjust(&self, error: ServiceError) -> ServiceError {
         if self.0.load(Ordering::Relaxed) { error.after_effect() } else { error }
+    }
+
+    /// As [`Begun::adjust`], for an error of the whole call that says nothing of earlier parts.
+    pub fn interrupt(&self, error: ServiceError) -> ServiceError {
+        match error {
+            ServiceError::Refused(refusal) if self.0.load(Ordering::Relaxed) => {
+                refusal.within("after a part of the write took effect").into()
+            }
+            error => self.adjust(error),
+        }
     }
 
     fn set(&self) {
@@ -168,6 +179,10 @@ impl Proposer {
         let Self { serving, deadline, .. } = self;
         if deadline.is_over() {
             return Err(ServiceError::OutcomeUnknown(Uncertainty::Deadline));
+        }
+        // A statement may have failed only for lack of memory. A retry would give it a number, and shift the later ones.
+        if let Some(shortage) = coffer_memory::shortage() {
+            return Err(refusal(shortage, deadline));
         }
         let action = Command { now_ms: self.now_ms, seed: self.seed, chained, ..self.command(action)? };
         // No member could send it to another, and nothing behind it would ever be committed.

@@ -55,7 +55,7 @@ use form::Ordered;
 use peers::Peers;
 use unseal::{Unseal, Unsealed, adopt_cached};
 
-use crate::config::Config;
+use crate::config::{Config, Size};
 
 pub(crate) use data_dir::DataDir;
 pub use error::BootError;
@@ -85,7 +85,8 @@ pub(crate) async fn bring_up(
 ) -> Result<Running, BootError> {
     let keys = &rotator.keys;
     let ids = keys.member.identity();
-    let options = storage_options(config, data_dir);
+    let memory = rotator.keys.member.requests().memory().clone();
+    let options = StorageOptions { memory, ..storage_options(config, data_dir) };
     let keyring = match ordered {
         Some(ordered) => {
             form::carry_out(rotator, &config.health.policy(), &options, keyring, ordered).await?
@@ -278,7 +279,7 @@ async fn open_plain(keys: &Arc<Keys>, config: &Config, known: bool) -> Result<Ke
 pub(crate) fn storage_options(config: &Config, data_dir: &DataDir) -> StorageOptions {
     let storage = &config.storage;
     let mut options = StorageOptions::new(data_dir.path());
-    options.block_cache_bytes = storage.block_cache.as_usize();
+    options.block_cache_bytes = Size(config.memory().block_cache).as_usize();
     options.write_buffer_bytes = storage.write_buffers.as_usize();
     options.max_log_bytes = storage.max_log_size.0;
     options.max_replay_bytes = storage.max_replay_size.0;

@@ -4,11 +4,14 @@ use coffer_replica::{Limits, Span};
 use serde::{Deserialize, Serialize};
 
 use super::problems::Problems;
+use super::size::AutoSize;
 
 /// How much this member takes on at once; what is beyond it is refused with RESOURCE_EXHAUSTED.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct LimitsSection {
+    /// The budget of this member: caches, buffers and all requests together.
+    pub memory: AutoSize,
     /// Writes that are in Raft's hands and not yet answered.
     pub max_concurrent_writes: usize,
     /// Writes that wait for such a place.
@@ -32,6 +35,7 @@ pub struct LimitsSection {
 impl Default for LimitsSection {
     fn default() -> Self {
         let Limits {
+            request_memory: _,
             max_concurrent_writes,
             max_queued_writes,
             max_concurrent_reads,
@@ -43,6 +47,7 @@ impl Default for LimitsSection {
             max_deadline,
         } = Limits::default();
         Self {
+            memory: AutoSize::Auto,
             max_concurrent_writes,
             max_queued_writes,
             max_concurrent_reads,
@@ -85,20 +90,20 @@ impl LimitsSection {
             "must not be shorter than limits.default_deadline",
         );
     }
-}
 
-impl From<&LimitsSection> for Limits {
-    fn from(section: &LimitsSection) -> Self {
-        Self {
-            max_concurrent_writes: section.max_concurrent_writes,
-            max_queued_writes: section.max_queued_writes,
-            max_concurrent_reads: section.max_concurrent_reads,
-            max_queued_reads: section.max_queued_reads,
-            max_open_cursors: section.max_open_cursors,
-            max_client_cursors: section.max_client_cursors,
-            cursor_timeout: section.cursor_timeout.0,
-            default_deadline: section.default_deadline.0,
-            max_deadline: section.max_deadline.0,
+    /// These limits, with `request_memory` bytes for requests.
+    pub(super) fn with_memory(&self, request_memory: usize) -> Limits {
+        Limits {
+            request_memory,
+            max_concurrent_writes: self.max_concurrent_writes,
+            max_queued_writes: self.max_queued_writes,
+            max_concurrent_reads: self.max_concurrent_reads,
+            max_queued_reads: self.max_queued_reads,
+            max_open_cursors: self.max_open_cursors,
+            max_client_cursors: self.max_client_cursors,
+            cursor_timeout: self.cursor_timeout.0,
+            default_deadline: self.default_deadline.0,
+            max_deadline: self.max_deadline.0,
         }
     }
 }

@@ -18,6 +18,7 @@ mod layers;
 mod limits;
 mod listen;
 mod log;
+mod memory;
 mod metrics;
 mod problems;
 mod raft;
@@ -33,6 +34,7 @@ use coffer_access::{AccessSettings, IdentityMode};
 use coffer_commands::SetNames;
 use coffer_keys::settings::KeySettings;
 use coffer_proto::v1;
+use coffer_replica::Limits;
 use coffer_tls::{MemberTls, TlsError};
 use serde::{Deserialize, Serialize};
 
@@ -47,11 +49,12 @@ pub use health::HealthSection;
 pub use limits::LimitsSection;
 pub use listen::{Horizon, ListenSection, resolve};
 pub use log::{LogFormat, LogLevel, LogSection};
+pub use memory::MemoryPlan;
 pub use metrics::MetricsSection;
 pub use problems::Problems;
 pub use raft::RaftSection;
 pub use rotation::RotationSection;
-pub use size::{Size, SizeError};
+pub use size::{AutoSize, Size, SizeError};
 pub use stop::StopSection;
 pub use storage::StorageSection;
 
@@ -155,6 +158,7 @@ impl Config {
         self.backup.check(&mut problems);
         self.raft.check(&mut problems);
         self.limits.check(&mut problems);
+        self.check_memory(&mut problems);
         self.stop.check(&mut problems);
         self.metrics.check(&listen, &mut problems);
         if problems.is_empty() { Ok(()) } else { Err(ConfigError::Invalid(problems)) }
@@ -206,6 +210,11 @@ impl Config {
             consoles: self.identity.consoles.clone(),
             ..AccessSettings::default()
         })
+    }
+
+    /// How much this member takes on at once.
+    pub fn member_limits(&self) -> Limits {
+        self.limits.with_memory(Size(self.memory().requests).as_usize())
     }
 
     /// The names that MongoDB clients are given.

@@ -58,6 +58,37 @@ impl From<Size> for String {
     }
 }
 
+/// A size, or `auto` for one that follows from the machine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
+pub enum AutoSize {
+    /// `auto`.
+    Auto,
+    /// This size.
+    Fixed(Size),
+}
+
+impl AutoSize {
+    /// Its bytes; `automatic` for `auto`.
+    pub fn or(self, automatic: u64) -> u64 {
+        if let Self::Fixed(size) = self { size.0 } else { automatic }
+    }
+}
+
+impl TryFrom<String> for AutoSize {
+    type Error = SizeError;
+
+    fn try_from(text: String) -> Result<Self, Self::Error> {
+        if text == "auto" { Ok(Self::Auto) } else { text.try_into().map(Self::Fixed) }
+    }
+}
+
+impl From<AutoSize> for String {
+    fn from(size: AutoSize) -> Self {
+        if let AutoSize::Fixed(size) = size { size.into() } else { "auto".to_owned() }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

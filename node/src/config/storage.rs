@@ -6,7 +6,7 @@ use coffer_replica::Span;
 use serde::{Deserialize, Serialize};
 
 use super::problems::Problems;
-use super::size::Size;
+use super::size::{AutoSize, Size};
 
 /// Where the data is, and what it may take.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -15,7 +15,7 @@ pub struct StorageSection {
     /// The data directory, used by this member only; created if missing.
     pub data_dir: PathBuf,
     /// Memory for blocks read, shared by all databases.
-    pub block_cache: Size,
+    pub block_cache: AutoSize,
     /// Memory for what is not in database files yet, shared by all databases.
     pub write_buffers: Size,
     /// The Raft log is bounded to this; a member that is further behind gets a snapshot.
@@ -38,7 +38,7 @@ impl Default for StorageSection {
     fn default() -> Self {
         Self {
             data_dir: PathBuf::new(),
-            block_cache: Size::mib(64),
+            block_cache: AutoSize::Auto,
             write_buffers: Size::mib(64),
             max_log_size: Size::mib(1024),
             max_replay_size: Size::mib(128),
@@ -73,7 +73,9 @@ impl StorageSection {
             problems.unless(size >= least, key, format_args!("{size} is too small: the minimum is {least}"));
         };
         // The least of each lets one entry of the largest size (one 16 MiB document and its frame) pass.
-        at_least(self.block_cache, Size::mib(1), "storage.block_cache", problems);
+        if let AutoSize::Fixed(size) = self.block_cache {
+            at_least(size, Size::mib(1), "storage.block_cache", problems);
+        }
         at_least(self.write_buffers, Size::mib(8), "storage.write_buffers", problems);
         at_least(self.read_memory, Size::mib(1), "storage.read_memory", problems);
         at_least(self.max_log_size, Size::mib(32), "storage.max_log_size", problems);

@@ -13,7 +13,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 use openraft::{Instant as _, ServerState};
 
 /// Every gauge and what it says.
-pub(super) const GAUGES: [(&str, &str); 32] = [
+pub(super) const GAUGES: [(&str, &str); 35] = [
     ("coffer_build_info", "Always 1; the version is a label"),
     ("coffer_uptime_seconds", "Seconds since the process started"),
     ("coffer_member_state", "1 for the current state of the member, 0 for the others"),
@@ -44,6 +44,9 @@ pub(super) const GAUGES: [(&str, &str); 32] = [
     ("coffer_raft_log_bytes", "Bytes of the log"),
     ("coffer_checkpoint_index", "Index up to which all entries are in database files"),
     ("coffer_raft_quorum_age_seconds", "On a leader: seconds since a majority answered"),
+    ("coffer_request_memory_bytes", "Memory that requests and idle cursors hold"),
+    ("coffer_request_memory_limit_bytes", "Their part of the memory budget"),
+    ("coffer_request_memory_waiting", "Requests that wait for memory"),
     (coffer_front::mongo::CONNECTIONS, "Open connections of MongoDB clients"),
     ("coffer_open_cursors", "Open cursors; each keeps a snapshot of a database"),
     ("coffer_raft_peer_lag_entries", "On a leader: entries that a member is missing; label member"),
@@ -83,6 +86,10 @@ pub(super) fn take(keys: &Keys) {
     }
     gauge!("coffer_incarnation").set(number(member.incarnation()));
     gauge!("coffer_warnings").set(number(member.warnings().len() as u64));
+    let (memory, usage) = (member.requests().memory(), member.requests().memory().usage());
+    gauge!("coffer_request_memory_bytes").set(number(usage.bytes as u64));
+    gauge!("coffer_request_memory_limit_bytes").set(number(memory.limit() as u64));
+    gauge!("coffer_request_memory_waiting").set(number(usage.waiting as u64));
     take_alerts(keys);
     take_kms(keys);
     if let Some(log) = member.log() {

@@ -8,7 +8,7 @@ use toml::Table;
 
 /// The folders of the crates, from the ground up; those on one floor do not know each other.
 const FLOORS: [&[&str]; 11] = [
-    &["proto", "wire", "tls", "disk"],
+    &["proto", "wire", "tls", "disk", "memory"],
     &["storage/document", "testkit"],
     &["keyring"],
     &["storage", "archive", "client"],

@@ -74,6 +74,7 @@ pub struct ReplicaSet {
 /// Limits that no test reaches that is not about them.
 pub fn limits() -> Limits {
     Limits {
+        request_memory: 4 << 30,
         max_concurrent_writes: 64,
         max_queued_writes: 64,
         max_concurrent_reads: 16,

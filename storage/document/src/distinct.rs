@@ -69,8 +69,9 @@ impl DistinctValues {
         found.into_iter().try_for_each(|value| self.insert(value))
     }
 
-    /// The values in the order in which they were found.
-    pub fn into_values(self) -> Vec<Bson> {
+    /// The values in ascending order.
+    pub fn into_values(mut self) -> Vec<Bson> {
+        self.values.sort_by(|a, b| self.collation.compare(a, b));
         self.values
     }
 
@@ -175,7 +176,7 @@ mod tests {
         let cases = [
             ("a", vec![doc! {"a": 1}, doc! {"a": 1.0}, doc! {"a": 1_i64}, doc! {"b": 2}], bson!([1])),
             ("a", vec![doc! {"a": Bson::Null}, doc! {}, doc! {"a": []}], bson!([Bson::Null])),
-            ("a", vec![doc! {"a": [1, [1], 1]}, doc! {"a": [[1.0], "1"]}], bson!([1, [1], "1"])),
+            ("a", vec![doc! {"a": [1, [1], 1]}, doc! {"a": [[1.0], "1"]}], bson!([1, "1", [1]])),
             ("a.b", vec![doc! {"a": {"b": [1, 2]}}, doc! {"a": [{"b": 3}, 4, {"c": 5}]}], bson!([1, 2, 3])),
             ("a.b", vec![doc! {"a": [[{"b": 1}], {"b": [[2]]}]}], bson!([[2]])),
             (

@@ -6,7 +6,7 @@
 
 use std::{borrow::Cow, fmt};
 
-/// MongoDB's error codes (`src/mongo/base/error_codes.yml`).
+/// The codes that a MongoDB server answers with; see "Error Codes" in its manual.
 pub mod code {
     /// An invalid argument.
     pub const BAD_VALUE: i32 = 2;

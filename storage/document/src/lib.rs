@@ -47,6 +47,7 @@ mod index;
 mod insert;
 mod key_encoding;
 mod limits;
+mod memory;
 mod names;
 mod number;
 mod path;

@@ -21,7 +21,7 @@ pub const MAX_DATABASE_NAME_BYTES: usize = 63;
 /// Longest `database.collection` in bytes: MongoDB's "Namespace Length".
 pub const MAX_NAMESPACE_BYTES: usize = 255;
 
-/// How far past the end of an array an update may set an index: MongoDB's `mutablebson::kMaxPaddingAllowed`.
+/// How far past the end of an array an update may set an index. MongoDB refuses one more.
 pub const MAX_ARRAY_PADDING: usize = 1_500_000;
 
 /// Most fields in a sort: MongoDB's limit on fields of a compound index, which its sort shares.
@@ -89,7 +89,7 @@ pub const MAX_FILTER_PATTERNS: usize = 200;
 /// many places.
 pub const MAX_EXPLANATION_BYTES: usize = 64 * 1024;
 
-/// Longest regular expression in bytes: MongoDB's `RegexMatchExpression::MaxPatternSize`.
+/// Longest regular expression in bytes. MongoDB refuses one more.
 pub const MAX_PATTERN_BYTES: usize = 32_764;
 
 /// Memory limit of one compiled regular expression, in bytes. Counted repetitions multiply, and a filter can have many.

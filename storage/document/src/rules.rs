@@ -4,9 +4,16 @@
 //! and when an old entry is replayed. So each entry's feature version selects the rules for its evaluation; reads use
 //! the newest.
 //!
-//! Changes to the results of a filter, an update or an expression must check the rules ([`crate::Variables::rules`]).
+//! Changes to the results of a filter, an update or an expression must check the rules: [`crate::Variables::rules`], or
+//! those that [`Rules::enforce`] has set.
 //! The content of indexes must not depend on rules: keys, and the filters of partial indexes, are written once and read
 //! forever.
+
+use std::cell::Cell;
+
+thread_local! {
+    static IN_FORCE: Cell<Rules> = const { Cell::new(Rules::Feature6) };
+}
 
 /// The rules of a feature version, in ascending order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -14,20 +21,42 @@ pub enum Rules {
     /// Those of version 4 and earlier.
     Feature4,
     /// Those of version 5.
-    #[default]
     Feature5,
+    /// Those of version 6.
+    #[default]
+    Feature6,
 }
 
 impl Rules {
+    /// All of them, in ascending order.
+    pub const ALL: [Self; 3] = [Self::Feature4, Self::Feature5, Self::Feature6];
+
     /// The rules for an entry's feature version.
     pub fn of_feature(feature: u32) -> Self {
-        if feature < 5 { Self::Feature4 } else { Self::Feature5 }
+        match feature {
+            ..5 => Self::Feature4,
+            5 => Self::Feature5,
+            6.. => Self::Feature6,
+        }
+    }
+
+    /// Evaluates something under these rules. Its variables must have the same.
+    pub fn enforce<T>(self, evaluate: impl FnOnce() -> T) -> T {
+        let outer = IN_FORCE.replace(self);
+        let result = evaluate();
+        IN_FORCE.set(outer);
+        result
+    }
+
+    /// Whether this thread evaluates by these rules or newer ones: for code that has no variables.
+    pub(crate) fn apply(self) -> bool {
+        IN_FORCE.get() >= self
     }
 
     /// The version of the collation data for new indexes, and for commands that specify a collation.
     pub fn collation_version(self) -> u32 {
         match self {
-            Self::Feature4 | Self::Feature5 => 1,
+            Self::Feature4 | Self::Feature5 | Self::Feature6 => 1,
         }
     }
 }

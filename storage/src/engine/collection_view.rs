@@ -52,14 +52,14 @@ impl<'a> CollectionView<'a> {
     /// Whether reading may continue.
     ///
     /// # Errors
-    /// The read was cancelled, or the database was dropped.
+    /// The read was cancelled or has no more memory, or the database was dropped.
     pub fn check(&self) -> Result<(), StorageError> {
         if self.instance.is_closed() {
             return Err(StorageError::DatabaseNotFound(self.instance.id()));
         }
         match self.cancel {
             Some(cancel) if cancel.is_cancelled() => Err(StorageError::Cancelled),
-            _ => Ok(()),
+            _ => Ok(coffer_memory::check()?),
         }
     }
 
@@ -147,6 +147,10 @@ impl<'a> CollectionView<'a> {
 
     /// Counts an operation for each index that `plan` uses.
     pub fn count_usage(&self, plan: &Plan) {
+        if plan.scans().iter().any(|scan| scan.source == Source::Collection) {
+            let usage = self.instance.usage().of(self.collection);
+            if plan.reads_all() { usage.scans.count() } else { usage.by_id.count() }
+        }
         for (place, index) in self.indexes.iter().enumerate() {
             if plan.scans().iter().any(|scan| scan.source == Source::Index(place)) {
                 index.usage.count();
@@ -295,7 +299,12 @@ impl<T> Entries<'_, T> {
                 continue;
             };
             view.count_bytes(key, value);
-            let seen = see(Key::rest_of(key), value)?;
+            // RocksDB holds a block of at least this size for the iterator.
+            coffer_memory::adopt(value.len().cast_signed());
+            let seen =
+                coffer_memory::check().map_err(Into::into).and_then(|()| see(Key::rest_of(key), value));
+            coffer_memory::adopt(-value.len().cast_signed());
+            let seen = seen?;
             match self.direction {
                 Direction::Forward => iterator.next(),
                 Direction::Backward => iterator.prev(),

@@ -234,7 +234,8 @@ impl Engine {
             if !self.databases().holds(slot) {
                 return Ok(None);
             }
-            let woken = slot.wake(|| self.open_again(slot.id()));
+            // Others wait for it, and its failure stops the member: a request's memory must not decide.
+            let woken = slot.wake(|| coffer_memory::exempt(|| self.open_again(slot.id())));
             if let Err(error) = &woken
                 && !matches!(error, StorageError::DatabaseNotFound(_))
                 && !self.is_closed()

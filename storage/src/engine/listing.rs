@@ -166,5 +166,6 @@ fn uuid(database: DatabaseId, collection: CollectionId) -> Uuid {
     // The log will not reach 2^48 entries; the version and the variant are between the two ids.
     bytes[..6].copy_from_slice(&database.0.to_be_bytes()[2..]);
     bytes[12..].copy_from_slice(&collection.0.to_be_bytes());
-    uuid::Builder::from_custom_bytes(bytes).into_uuid()
+    // MongoDB's tools only accept version 4.
+    uuid::Builder::from_random_bytes(bytes).into_uuid()
 }

@@ -35,7 +35,8 @@ pub use index_upkeep::TtlIndex;
 pub use listing::{BuildProgress, CollectionSummary, DatabaseSummary, IndexSummary};
 pub use log_archive::LogHold;
 pub use read::{
-    AggregateQuery, CollectionStats, Cursor, DatabaseStats, FindQuery, IndexStats, Operation, Verbosity,
+    AggregateQuery, CollectionStats, Cursor, DatabaseStats, FindQuery, IndexStats, Observer, Operation,
+    Verbosity,
 };
 pub use recovery::{catalog_entry, read_catalog, stored_membership};
 pub use rest::{TEMPORARY_PREFIX, note_of};

@@ -15,7 +15,7 @@ use std::{
 };
 
 use bson::Document;
-use coffer_document::decode_stored;
+use coffer_document::{code, decode_stored};
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::{AppliedRecord, CollectionRecord, RetryRecord};
 use prost::Message;
@@ -25,7 +25,7 @@ use rocksdb::{
 
 use super::{
     Catalog, CollectionId, Key, OpenDb, Pinned, Remains, live::end_manual_compactions, opener::instance_name,
-    recent_sessions::RecentSessions,
+    recent_sessions::RecentSessions, usage::Usage,
 };
 use crate::{
     error::StorageError,
@@ -44,6 +44,7 @@ pub struct DatabaseInstance {
     /// Replaced under the lock that protects its records.
     catalog: RwLock<Arc<Catalog>>,
     sessions: Mutex<RecentSessions>,
+    usage: Usage,
     /// One more than the index of the last entry written here; 0 for none.
     writes_end: AtomicU64,
     /// The same, as far as known to be flushed.
@@ -63,6 +64,7 @@ impl DatabaseInstance {
             closed: AtomicBool::new(false),
             catalog: RwLock::default(),
             sessions: Mutex::default(),
+            usage: Usage::default(),
             writes_end: AtomicU64::new(0),
             flushed_end: AtomicU64::new(0),
         };
@@ -218,7 +220,10 @@ impl DatabaseInstance {
     /// # Errors
     /// It is corrupted: an error of this member, not of a request.
     pub fn decode_document(&self, bytes: &[u8]) -> Result<Document, StorageError> {
-        decode_stored(bytes).map_err(|error| self.record(wire::WireError::refused("document", &error)))
+        decode_stored(bytes).map_err(|error| match error.code {
+            code::INVALID_BSON => self.record(wire::WireError::refused("document", &error)),
+            _ => error.into(),
+        })
     }
 
     /// The result of a session's last write, if stored.
@@ -270,6 +275,11 @@ impl DatabaseInstance {
     pub fn view(&self) -> Result<DatabaseState, StorageError> {
         let catalog = self.catalog.read().unwrap_or_else(PoisonError::into_inner);
         Ok(DatabaseState { data: Arc::new(self.pin()?), catalog: catalog.clone() })
+    }
+
+    /// How its collections were searched.
+    pub fn usage(&self) -> &Usage {
+        &self.usage
     }
 
     /// The catalog of the current state.

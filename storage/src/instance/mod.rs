@@ -10,6 +10,7 @@ pub mod opener;
 mod pinned;
 mod recent_sessions;
 pub mod rewrite;
+mod usage;
 
 pub use catalog::{Catalog, CollectionCatalog, Index, VALIDATION_FAILURE, Validator};
 pub use database::{DatabaseInstance, DatabaseState};

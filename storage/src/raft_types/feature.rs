@@ -9,13 +9,14 @@ use coffer_proto::internal::v1::command::Action;
 /// 1: databases, collections and documents. 2: system records. 3: indexes, collection options, and the current filters
 /// and updates. 4: renames that specify what they replace, and drops that record sessions. 5: other
 /// [rules](coffer_document::Rules) of evaluation, collations, users, backups, and filters and updates above 16 MiB.
-pub const FEATURE: u32 = 5;
+/// 6: other rules of evaluation.
+pub const FEATURE: u32 = 6;
 
 /// The version of the oldest programs that can be in a replica set with this one, during a rolling upgrade. They don't
 /// report their version.
 pub const OLDEST_FEATURE: u32 = 4;
 
-/// The highest feature version that a snapshot requires: the last one that added to the stored state.
+/// The highest feature version that a snapshot or a backup requires: the last one that added to the stored state.
 pub const STATE_FEATURE: u32 = 5;
 
 /// The first feature version with users.

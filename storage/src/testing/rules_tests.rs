@@ -56,3 +56,16 @@ fn so_are_the_constants_of_a_validator() {
         assert_eq!(result.inserted, inserted, "by feature version {feature}");
     }
 }
+
+#[test]
+fn version_6_changes_what_pull_removes() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut node = TestNode::open(dir.path(), 1);
+    node.append(openraft::EntryPayload::Blank);
+    let db = node.run(create_database("shop")).database_id;
+    node.run(insert(db, "c", &[doc! {"_id": 1, "a": [1, 5]}]));
+    for (feature, modified) in [(5, 0), (6, 1)] {
+        let pull = update(db, "c", doc! {}, doc! {"$pull": {"a": {"$not": {"$gt": 4}}}});
+        assert_eq!(run(&mut node, feature, Action::Update(pull)).modified, modified, "by version {feature}");
+    }
+}

@@ -4,7 +4,7 @@ use coffer_archive::{ArchiveError, Chain, Manifest, ManifestHead, SnapshotWriter
 use coffer_proto::internal::v1::{BackupRecord, JobRecord};
 use coffer_proto::v1::BackupInfo;
 use coffer_replica::now_ms;
-use coffer_storage::{FEATURE, PinnedView, SnapshotSource, StorageError, ViewedDatabase};
+use coffer_storage::{PinnedView, STATE_FEATURE, SnapshotSource, StorageError, ViewedDatabase};
 
 use super::pace::{Pace, in_background};
 use crate::error::{BackupError, Result};
@@ -23,7 +23,7 @@ pub(super) async fn take(mut pace: Pace, record: BackupRecord, job: JobRecord) -
         time_ms,
         whole_index: last.index,
         whole_ms: time_ms,
-        feature: FEATURE,
+        feature: STATE_FEATURE,
         kept_until_ms: job.kept_until_ms,
         on_demand: job.on_demand,
         description: job.description.clone(),

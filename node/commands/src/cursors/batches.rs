@@ -60,6 +60,11 @@ impl Batches {
         self.ahead.as_ref().map_or(0, Bytes::len) + self.rows.held_bytes()
     }
 
+    /// Bytes of the parsed query, which stay in memory.
+    pub fn query_bytes(&self) -> usize {
+        self.rows.query_bytes()
+    }
+
     /// Whether the database is gone, so that nothing more can be read.
     pub fn is_gone(&self) -> bool {
         self.rows.is_gone()

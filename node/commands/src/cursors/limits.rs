@@ -20,7 +20,9 @@ pub struct CursorLimits {
     pub max_open: usize,
     /// Cursors that one session or connection leaves open for `getMore`.
     pub max_of_owner: usize,
-    /// Bytes of results in memory.
+    /// Bytes in memory from which results go to disk.
+    pub spill_bytes: usize,
+    /// Bytes in memory, with their parsed queries, from which cursors are closed.
     pub max_bytes: usize,
     /// Who has waited for less is at work.
     pub at_work: Duration,
@@ -32,7 +34,9 @@ impl From<&Limits> for CursorLimits {
             max_idle: limits.cursor_timeout,
             max_open: limits.max_open_cursors,
             max_of_owner: limits.max_client_cursors,
-            max_bytes: MAX_HELD_BYTES,
+            spill_bytes: MAX_HELD_BYTES,
+            // Half of what requests share.
+            max_bytes: (limits.request_memory / 8).max(MAX_HELD_BYTES),
             at_work: AT_WORK,
         }
     }

@@ -20,6 +20,11 @@ pub trait Rows: Send {
     /// Bytes of documents that are in memory.
     fn held_bytes(&self) -> usize;
 
+    /// Bytes of the parsed query, which stay in memory.
+    fn query_bytes(&self) -> usize {
+        0
+    }
+
     /// Whether the database is gone, so that nothing more can be read.
     fn is_gone(&self) -> bool {
         false
@@ -49,6 +54,10 @@ impl Rows for Cursor {
 
     fn held_bytes(&self) -> usize {
         Self::held_bytes(self)
+    }
+
+    fn query_bytes(&self) -> usize {
+        Self::query_bytes(self)
     }
 
     fn is_gone(&self) -> bool {

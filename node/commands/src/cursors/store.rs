@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use coffer_access::Right;
+use coffer_memory::{Account, Budget};
 use coffer_replica::{GivenUp, Refusal, RefusalKind, ServiceError};
 use coffer_storage::Engine;
 use tokio::time::{Instant, sleep};
@@ -23,13 +24,12 @@ const LOOK_BOUNDS: (Duration, Duration) = (Duration::from_millis(10), Duration::
 /// How long a cursor may be idle whose opener wants it not to end for that (`noCursorTimeout`): as long as MongoDB's sessions.
 const LONG_IDLE: Duration = Duration::from_secs(30 * 60);
 
-/// What a command takes in memory once it is parsed, for each of its bytes.
-const PARSED: usize = 4;
-
 /// The open cursors of this member.
 pub struct Cursors {
     open: Mutex<Open>,
     limits: CursorLimits,
+    /// What the idle ones hold.
+    memory: Account,
 }
 
 /// What a cursor holds besides what is left to be read.
@@ -44,16 +44,14 @@ pub struct Opened {
     pub applied_index: u64,
     /// Whether it may be idle for longer than others.
     pub is_patient: bool,
-    /// Bytes of the command that has opened it.
-    pub command_bytes: usize,
     /// Ends what it reads when it is dropped.
     pub given_up: GivenUp,
 }
 
 impl Cursors {
-    /// A room for cursors within `limits`.
-    pub fn new(limits: CursorLimits) -> Self {
-        Self { open: Mutex::default(), limits }
+    /// A room for cursors within `limits`, whose memory counts in `budget`.
+    pub fn new(limits: CursorLimits, budget: &Budget) -> Self {
+        Self { open: Mutex::default(), limits, memory: budget.hold(0) }
     }
 
     /// Closes cursors that were idle for too long, and all of them with `draining`. Ends with the room itself.
@@ -113,7 +111,7 @@ impl Cursors {
     /// Makes a cursor ready to wait: where the results of all cursors would take too much memory, its own go to disk. Blocks.
     pub fn prepare(&self, batches: &mut Batches, engine: &Engine) {
         let held = batches.held_bytes();
-        if held > LARGE_BYTES && self.change(|open| open.held_bytes) + held > self.limits.max_bytes {
+        if held > LARGE_BYTES && self.change(|open| open.held_bytes) + held > self.limits.spill_bytes {
             batches.set_aside(engine);
         }
     }
@@ -197,8 +195,8 @@ impl Cursors {
         self.change(|open| open.remove(id));
     }
 
-    pub(super) fn stream_waits(&self, id: i64) {
-        self.change(|open| open.wait(id, 0, &self.limits));
+    pub(super) fn stream_waits(&self, id: i64, held_bytes: usize) {
+        self.change(|open| open.wait(id, held_bytes, &self.limits));
     }
 
     pub(super) fn stream_goes_on(&self, id: i64) {
@@ -210,7 +208,7 @@ impl Cursors {
         let Some(Kind::Command { idle, .. }) = open.by_id.get_mut(&id).map(|slot| &mut slot.kind) else {
             return;
         };
-        let held_bytes = batches.held_bytes() + PARSED * cursor.command_bytes;
+        let held_bytes = batches.held_bytes() + batches.query_bytes();
         let until = self.until(cursor.is_patient);
         *idle = Some(Idle { cursor, batches, until });
         open.wait(id, held_bytes, &self.limits);
@@ -258,7 +256,9 @@ impl Cursors {
 
     fn locked<T>(&self, work: impl FnOnce(&mut Open) -> T) -> (T, Vec<Slot>) {
         let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
-        (work(&mut open), std::mem::take(&mut open.gone))
+        let result = work(&mut open);
+        self.memory.set(open.held_bytes);
+        (result, std::mem::take(&mut open.gone))
     }
 }
 
@@ -292,13 +292,14 @@ mod tests {
             max_idle,
             max_open: 5,
             max_of_owner: 2,
+            spill_bytes: 1 << 20,
             max_bytes: 1 << 20,
             at_work: Duration::ZERO,
         })
     }
 
     fn cursors_within(limits: CursorLimits) -> Arc<Cursors> {
-        Arc::new(Cursors::new(limits))
+        Arc::new(Cursors::new(limits, &Budget::unlimited()))
     }
 
     fn open(cursors: &Cursors, port: u16) -> Result<i64, ServiceError> {
@@ -312,7 +313,6 @@ mod tests {
             client,
             applied_index: 1,
             is_patient: false,
-            command_bytes: 0,
             given_up: GivenUp::default(),
         };
         cursors.keep(opened, Batches::new(Listed::from(vec![vec![0; bytes].into()])))
@@ -405,7 +405,7 @@ mod tests {
         let cursors = cursors_within(limits);
         let place = cursors.enter(client(1)).unwrap();
         assert!(matches!(open(&cursors, 1), Err(ServiceError::Overloaded { .. })), "it is being read");
-        place.wait();
+        place.wait(0);
         let id = open(&cursors, 1).unwrap();
         let told = place.lost().await.to_string();
         assert!(told.contains("max_open_cursors"), "{told}");

@@ -19,9 +19,9 @@ impl StreamPlace {
         Self { cursors, id, ended }
     }
 
-    /// Notes that it waits for its client.
-    pub fn wait(&self) {
-        self.cursors.stream_waits(self.id);
+    /// Notes that it waits for its client, with so much in memory.
+    pub fn wait(&self, held_bytes: usize) {
+        self.cursors.stream_waits(self.id, held_bytes);
     }
 
     /// Notes that it is read.

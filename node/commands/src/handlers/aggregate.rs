@@ -50,7 +50,10 @@ pub fn read(call: &Call, mut arguments: Arguments<'_>) -> Result<Aggregation, Se
     let bypass_validation = arguments.flag("bypassDocumentValidation")?;
     let first = First::optional(&mut arguments)?;
     arguments.finish()?;
-    let new = AggregateQuery::new(NOT_YET_KNOWN, "", pipeline);
+    let new = AggregateQuery {
+        observer: call.context.observer(),
+        ..AggregateQuery::new(NOT_YET_KNOWN, "", pipeline)
+    };
     let query = AggregateQuery { collection, hint, variables, definitions, collation, allow_disk_use, ..new };
     Ok(Aggregation { query, first, explain, bypass_validation })
 }
@@ -106,6 +109,7 @@ pub async fn run(call: &Call, arguments: Arguments<'_>) -> Result<Reply, Service
         context: call.context.clone(),
         deadline: call.deadline,
         variables,
+        memory: call.context.member.requests().memory().hold(0),
         _given_up: given_up,
     };
     let written = call.write(0, move |mut write| async move {

@@ -15,6 +15,7 @@ use crate::call::{Call, hint};
 use crate::first_batch::First;
 use crate::query::write_collation;
 use crate::reply::{Messages, Reply, count, position};
+use crate::timestamps::EmptyTimestamps;
 use crate::write::{Done, Outcome, Statement, run_in_databases};
 
 /// What the reply calls its list of results.
@@ -25,6 +26,7 @@ struct Shared {
     collections: Vec<Collection>,
     definitions: Bytes,
     bypass_validation: bool,
+    timestamps: EmptyTimestamps,
 }
 
 /// An entry of `nsInfo`.
@@ -51,6 +53,7 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
     let (databases, collections) = read_namespaces(&namespaces)?;
     let shared = Shared {
         collections,
+        timestamps: call.timestamps,
         definitions: arguments.document("let")?.unwrap_or_default(),
         bypass_validation: arguments.flag("bypassDocumentValidation")?,
     };
@@ -140,7 +143,7 @@ impl Shared {
                 let document = fields.document("document")?;
                 let document = fields.required("document", document)?;
                 fields.finish()?;
-                Statement::Insert(collection, document)
+                Statement::Insert(collection, self.timestamps.fill(document))
             }
             Kind::Update => {
                 let filter = fields.document("filter")?;
@@ -151,7 +154,11 @@ impl Shared {
                     bypass_validation: self.bypass_validation,
                     ..UpdateDocuments::default()
                 };
-                Statement::Update(Box::new(read_rest(action, fields, "updateMods", "constants")?))
+                let action = read_rest(action, fields, "updateMods", "constants")?;
+                Statement::Update(Box::new(UpdateDocuments {
+                    update: self.timestamps.fill(action.update),
+                    ..action
+                }))
             }
             Kind::Delete => {
                 let filter = fields.document("filter")?;

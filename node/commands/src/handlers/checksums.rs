@@ -1,10 +1,9 @@
-//! `dbHash` and `dataSize`, which read whole collections so that copies can be compared.
+//! `dbHash`, `dataSize` and `filemd5`, which read whole collections or files so that copies can be compared.
 
 use std::time::Instant;
 
 use bson::{Bson, Document, doc};
-use coffer_document::DocumentError;
-use coffer_keyring::DatabaseId;
+use coffer_document::{DocumentError, compare, decode_fields};
 use coffer_replica::{GivenUp, ServiceError};
 use coffer_storage::{Cancel, Engine, FindQuery, StorageError};
 use md5::{Digest, Md5};
@@ -12,7 +11,7 @@ use md5::{Digest, Md5};
 use crate::arguments::Arguments;
 use crate::call::Call;
 use crate::read::{in_database, validate_names};
-use crate::reply::{Reply, long};
+use crate::reply::{Reply, count, long};
 
 /// How much of a collection is in memory at a time: documents and bytes.
 const BATCH: (usize, usize) = (10_000, 1 << 20);
@@ -32,8 +31,9 @@ pub async fn db_hash(call: &Call, arguments: Arguments<'_>) -> Result<Reply, Ser
             for collection in serving.engine.list_collections(database)? {
                 if wanted.is_empty() || wanted.iter().any(|name| name.as_str() == Some(&collection.name)) {
                     let mut hash = Md5::new();
-                    scan(&serving.engine, database, &collection.name, &cancel, |document| {
-                        hash.update(document)
+                    scan(&serving.engine, FindQuery::new(database, &collection.name), &cancel, |document| {
+                        hash.update(document);
+                        Ok(())
                     })?;
                     let hash = hex::encode(hash.finalize());
                     of_all.update(&hash);
@@ -70,9 +70,10 @@ pub async fn data_size(call: &Call, mut arguments: Arguments<'_>) -> Result<Repl
     let measured = call.read("the collection was measured", move |serving| {
         let (mut bytes, mut documents) = (0, 0_i64);
         in_database(serving, &database, "measure a collection", |database| {
-            scan(&serving.engine, database, &collection, &cancel, |document| {
+            scan(&serving.engine, FindQuery::new(database, collection), &cancel, |document| {
                 bytes += long(document.len());
                 documents += 1;
+                Ok(())
             })
         })?;
         Ok((bytes, documents))
@@ -82,17 +83,58 @@ pub async fn data_size(call: &Call, mut arguments: Arguments<'_>) -> Result<Repl
     Reply::new(doc! { "size": bytes, "numObjects": documents, "estimate": false, "millis": millis }, 0)
 }
 
+/// `filemd5`: the MD5 of a GridFS file, which older drivers ask for after each upload.
+pub async fn file_md5(call: &Call, arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
+    let mut arguments = arguments.rest()?;
+    let collection = match arguments.get("root") {
+        None => "fs.chunks".to_owned(),
+        Some(Bson::String(root)) => format!("{}.chunks", if root.is_empty() { "fs" } else { root }),
+        Some(_) => {
+            return Err(
+                DocumentError::invalid_namespace("'root' must be the name of a bucket, such as fs").into()
+            );
+        }
+    };
+    validate_names(&call.database, Some(&collection))?;
+    let filter = doc! { "files_id": { "$eq": arguments.remove("filemd5") }, "n": { "$gte": 0 } };
+    let (database, given_up) = (call.database.clone(), GivenUp::default());
+    let cancel = given_up.flag();
+    let hashed = call.read("the file was hashed", move |serving| {
+        let (mut hash, mut chunks) = (Md5::new(), 0);
+        in_database(serving, &database, "hash a file", |database| {
+            let query =
+                FindQuery { filter, sort: Some(doc! { "n": 1 }), ..FindQuery::new(database, collection) };
+            scan(&serving.engine, query, &cancel, |chunk| {
+                let chunk = decode_fields(chunk, |name| matches!(name, "n" | "data"))?;
+                match (chunk.get("n"), chunk.get("data")) {
+                    (Some(n), Some(Bson::Binary(data))) if compare(n, &count(chunks)).is_eq() => {
+                        hash.update(&data.bytes)
+                    }
+                    _ => {
+                        return Err(DocumentError::location(
+                            10040,
+                            format!("chunk {chunks} of the file is missing or has no data"),
+                        ));
+                    }
+                }
+                chunks += 1;
+                Ok(())
+            })
+        })?;
+        Ok(doc! { "numChunks": count(chunks), "md5": hex::encode(hash.finalize()) })
+    });
+    Reply::new(hashed.await?, 0)
+}
+
 fn scan(
     engine: &Engine,
-    database: DatabaseId,
-    collection: &str,
+    query: FindQuery,
     cancel: &Cancel,
-    mut visit: impl FnMut(&[u8]),
+    mut visit: impl FnMut(&[u8]) -> Result<(), DocumentError>,
 ) -> Result<(), StorageError> {
-    let mut cursor =
-        engine.find(FindQuery { cancel: cancel.clone(), ..FindQuery::new(database, collection) })?;
+    let mut cursor = engine.find(FindQuery { cancel: cancel.clone(), ..query })?;
     while !cursor.is_done() {
-        cursor.next_batch(BATCH.0, BATCH.1)?.iter().for_each(|document| visit(document));
+        cursor.next_batch(BATCH.0, BATCH.1)?.iter().try_for_each(|document| visit(document))?;
     }
     Ok(())
 }

@@ -83,6 +83,9 @@ fn parse(specification: &[u8]) -> Result<IndexSpec, DocumentError> {
     if !matches!(specification.get("ns"), None | Some(Bson::String(_))) {
         return Err(DocumentError::type_mismatch("The field 'ns' must be a string"));
     }
+    if let Ok(collation) = specification.get_document("collation") {
+        coffer_document::Collation::parse_requested(collation)?;
+    }
     IndexSpec::parse(&specification)
 }
 

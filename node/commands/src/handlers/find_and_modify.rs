@@ -3,7 +3,8 @@
 //! It is one entry of the log where the document is found within one window, and its result is kept with the retry token: a retry
 //! answers with the same document.
 
-use bson::{Bson, Document, doc};
+use bson::raw::{RawBsonRef, cstr};
+use bson::{Document, RawDocument, RawDocumentBuf, doc, rawdoc};
 use coffer_document::{DocumentError, Projection, decode_document};
 use coffer_proto::internal::v1::command::Action;
 use coffer_proto::internal::v1::{CommandResult, DeleteDocuments, ReturnDocument, UpdateDocuments};
@@ -51,11 +52,16 @@ pub async fn run(call: &Call, arguments: Arguments<'_>) -> Result<Reply, Service
 }
 
 fn reply(last: Document, result: &CommandResult) -> Result<Reply, ServiceError> {
+    // Not decoded, since it can be large.
+    let fault = |error| ServiceError::internal("write a reply", &error);
     let value = match result.document.is_empty() {
-        true => Bson::Null,
-        false => decode_document(&result.document)?.into(),
+        true => RawBsonRef::Null,
+        false => RawDocument::from_bytes(&result.document).map_err(fault)?.into(),
     };
-    Reply::new(doc! { "lastErrorObject": last, "value": value }, result.applied_index)
+    let mut reply = rawdoc! { "lastErrorObject": RawDocumentBuf::try_from(&last).map_err(fault)? };
+    reply.append(cstr!("value"), value);
+    reply.append(cstr!("ok"), 1.0);
+    Ok(Reply { bytes: reply.into_bytes().into(), applied_index: result.applied_index })
 }
 
 /// Reads the arguments: an update or a deletion of one document.
@@ -107,7 +113,7 @@ pub fn read(call: &Call, mut arguments: Arguments<'_>) -> Result<Action, Refusal
     Ok(Action::Update(UpdateDocuments {
         collection,
         filter,
-        update,
+        update: call.timestamps.fill(update),
         upsert,
         generated_id: vec![0; 12].into(),
         is_pipeline,

@@ -31,6 +31,7 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
     let applied_index = lease.applied_index();
     // The snapshot is as fresh as it was when the cursor was opened.
     let (batches, documents) = blocking("the next documents were found", place, &call.deadline, move || {
+        coffer_memory::adopt((batches.query_bytes() + batches.held_bytes()).cast_signed());
         let documents = batches.next(documents)?;
         cursors.prepare(&mut batches, &serving.engine);
         Ok((batches, documents))

@@ -51,7 +51,11 @@ pub fn one_explained() -> Refusal {
 /// Changes documents.
 pub async fn run(call: &Call, arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
     let (shared, updates, ordered) = read_all(call, arguments)?;
-    let statement = move |update: &Bytes| read(&shared, update);
+    let timestamps = call.timestamps;
+    let statement = move |update: &Bytes| {
+        read(&shared, update)
+            .map(|action| UpdateDocuments { update: timestamps.fill(action.update), ..action })
+    };
     for update in &updates {
         statement(update)?;
     }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use coffer_document::Variables;
+use coffer_memory::Account;
 use coffer_proto::wire::ENTRY_TARGET_BYTES;
 use coffer_replica::{Deadline, GivenUp, ServiceError, blocking};
 use coffer_storage::Cursor;
@@ -24,6 +25,8 @@ pub struct OutputRows {
     pub deadline: Deadline,
     /// Those of the pipeline, for a `$merge` that uses them.
     pub variables: Arc<Variables>,
+    /// What its stages hold between batches.
+    pub memory: Account,
     /// Ends the pipeline with this.
     pub _given_up: GivenUp,
 }
@@ -37,11 +40,14 @@ impl OutputRows {
         let Some(mut cursor) = self.cursor.take() else { return Ok(Vec::new()) };
         // Earlier rows may be written, so it is too late to refuse the call as one that did nothing.
         let place = self.context.reads.reenter(&self.deadline).await?;
+        self.memory.set(0);
         let (cursor, rows) = blocking("the next rows were computed", place, &self.deadline, move || {
+            coffer_memory::adopt(cursor.held_bytes().cast_signed());
             let rows = Rows::next_batch(&mut cursor, MAX_ROWS, ENTRY_TARGET_BYTES)?;
             Ok((cursor, rows))
         })
         .await?;
+        self.memory.set(cursor.held_bytes());
         self.cursor = Some(cursor).filter(|cursor| !cursor.is_done());
         Ok(rows)
     }

@@ -18,7 +18,7 @@ use coffer_proto::wire::MAX_COMMAND_BYTES;
 use coffer_replica::{Refusal, ServiceError, check, database_is_gone, shared_feature};
 use coffer_storage::{FEATURE, check_delete, check_update, check_update_and_insert};
 
-use super::{Write, delete, in_collection, insert, update};
+use super::{InsertBatch, Write, delete, in_collection, insert, update};
 
 /// One write of a batch.
 pub enum Statement {
@@ -232,7 +232,7 @@ async fn run_range(
                     documents.push(document);
                 }
                 let length = documents.len();
-                let batch = insert::prepare(documents, next, write.insert_ids(), ordered).await?;
+                let batch = InsertBatch::prepare(documents, next, &write.insert_ids(), ordered);
                 let inserted =
                     insert::run(write, database, &collection, &batch, ordered, bypass_validation).await?;
                 applied_index = inserted.applied_index.max(applied_index);
@@ -276,6 +276,9 @@ async fn run_at_once(
     outcomes: &mut Vec<Outcome>,
     applied_index: &mut u64,
 ) -> Result<(), ServiceError> {
+    if rest.len() < 2 {
+        return Ok(());
+    }
     let first = rest.start;
     let mut actions = Vec::new();
     for index in rest.take(AT_ONCE) {

@@ -2,17 +2,12 @@
 
 use std::ops::Range;
 
-use bytes::Bytes;
 use coffer_proto::internal::v1::command::Action;
 use coffer_proto::internal::v1::{CommandResult, InsertDocuments};
 use coffer_replica::{Refusal, ServiceError, check, database_is_gone};
 
-use super::insert_batch::{IdSource, InsertBatch};
+use super::insert_batch::InsertBatch;
 use super::{MAX_LOOKUPS, Write};
-
-/// Batches of more bytes are checked off the threads that serve connections: decoding takes about a millisecond for
-/// this many.
-const CHECK_ASIDE_BYTES: usize = 256 * 1024;
 
 /// What became of the documents of an insert.
 #[derive(Debug, Default)]
@@ -25,24 +20,6 @@ pub struct Inserted {
     pub applied_index: u64,
     /// Documents inserted by an earlier attempt, by their positions in the batch, and the time of its generated `_id`s.
     pub earlier: Vec<(Range<usize>, i64)>,
-}
-
-/// Checks documents and gives `_id`s to those that have none. `first` is the position of the first of them in its call.
-///
-/// # Errors
-/// A fault of this member.
-pub async fn prepare(
-    documents: Vec<Bytes>,
-    first: usize,
-    ids: IdSource,
-    ordered: bool,
-) -> Result<InsertBatch, ServiceError> {
-    if documents.iter().map(Bytes::len).sum::<usize>() <= CHECK_ASIDE_BYTES {
-        return Ok(InsertBatch::prepare(documents, first, &ids, ordered));
-    }
-    tokio::task::spawn_blocking(move || InsertBatch::prepare(documents, first, &ids, ordered))
-        .await
-        .map_err(|failed| ServiceError::internal("check documents", &failed))
 }
 
 /// Inserts the documents of a batch, over as many entries as it takes, and adds what was refused of it before.

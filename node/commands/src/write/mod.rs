@@ -10,8 +10,8 @@ use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::command::Action;
 use coffer_proto::internal::v1::{CommandResult, CreateDatabase};
 use coffer_replica::{
-    Deadline, Proposer, Refusal, RetryToken, ServiceError, Serving, check, database_is_gone, detached,
-    linearize, refuse_unless_leader, shared_feature,
+    Deadline, Proposer, Refusal, RetryToken, ServiceError, Serving, Weight, check, database_is_gone,
+    detached, linearize, refuse_unless_leader, shared_feature,
 };
 use openraft::async_runtime::watch::WatchReceiver;
 use tokio::sync::Mutex;
@@ -29,7 +29,7 @@ mod update;
 pub use batch::{AT_ONCE, Done, Outcome, Statement, run as run_batch, run_in_databases};
 pub use databases::{DroppedDatabase, run as run_drop_database};
 pub use delete::run as run_delete;
-pub use insert::{Inserted, prepare as prepare_insert, run as run_insert};
+pub use insert::{Inserted, run as run_insert};
 pub use insert_batch::{IdSource, InsertBatch, check_size as check_insert_size};
 pub use update::run as run_update;
 
@@ -117,6 +117,12 @@ where
 {
     let serving = context.member.serving()?;
     refuse_unless_leader(&serving.raft)?;
+    if let Some((request, _)) = coffer_memory::current() {
+        request.shortage().map_or(Ok(()), |shortage| Err(DocumentError::from(shortage)))?;
+        // Whatever the write does, its reply must get through.
+        request.exempt();
+    }
+    let (requests, weight) = (context.member.requests().clone(), Weight::current());
     let place = context.writes.enter(bytes, &deadline).await?;
     let commands = Proposer::new(serving.clone(), deadline, token.clone());
     // If a member with an earlier version becomes the leader, it returns `_id`s without a time for a retry.
@@ -126,7 +132,8 @@ where
     let write = Box::pin(run(Write { serving, commands, deadline, token, ids_ms, new_databases }));
     detached(async move {
         let _place = place;
-        write.await.map_err(|error| begun.adjust(error))
+        let result = requests.run_write(weight, &deadline, write).await;
+        result.map_err(|error| begun.interrupt(error))?.map_err(|error| begun.adjust(error))
     })
     .await
 }

@@ -8,13 +8,15 @@ use coffer_commands::{Caller, Command, Context, Reply};
 use coffer_proto::v1;
 use coffer_proto::v1::documents_server::Documents;
 use coffer_proto::wire::CLUSTER_ID_METADATA;
-use coffer_replica::{RetryToken, ServiceError};
+use coffer_replica::{RetryToken, ServiceError, Weight};
+use futures::future::BoxFuture;
 use tonic::metadata::MetadataMap;
 use tonic::{Request, Response, Status};
 
 use super::call::{concern, deadline, name_leader, observed};
 use super::guard::caller;
 use super::stream::FindStream;
+use super::weight::Weighed as _;
 use super::{reads, writes};
 
 /// Answers applications.
@@ -95,6 +97,20 @@ async fn authorize(
     context.access.authorize(who, call, right, database).await
 }
 
+/// Runs a typed call within the memory and on the threads that its weight asks for. Boxed, since it has kilobytes.
+fn limited<'a, T: Send + 'a>(
+    context: &'a Context,
+    metadata: &'a MetadataMap,
+    (weight, bytes): (Weight, usize),
+    call: impl Future<Output = Result<T, ServiceError>> + Send + 'a,
+) -> impl Future<Output = Result<T, ServiceError>> + 'a {
+    let call: BoxFuture<'a, _> = Box::pin(call);
+    async move {
+        let deadline = deadline(metadata, context.member.limits())?;
+        context.member.requests().run(weight, bytes, &deadline, call).await
+    }
+}
+
 /// Makes a retry token that of its user. An invalid one is left to be refused.
 fn own_token(who: &Identity, token: &mut Option<v1::RetryToken>) {
     if let Some(token) = token.as_mut().filter(|_| who.login.is_some())
@@ -122,7 +138,7 @@ macro_rules! answer_read {
     ($self:ident, $method:literal, $request:ident, $run:path) => {
         answer!($self, $method, $request, |metadata, who, message| {
             authorize(&$self.context, who, concat!("Documents/", $method), &message.database).await?;
-            $run(&$self.context, metadata, message)
+            limited(&$self.context, metadata, message.weigh(), $run(&$self.context, metadata, message))
         })
     };
 }
@@ -132,7 +148,13 @@ macro_rules! answer_stream {
     ($self:ident, $method:literal, $request:ident, $run:path) => {
         answer!($self, $method, $request, |metadata, who, message| {
             authorize(&$self.context, who, concat!("Documents/", $method), &message.database).await?;
-            $run(&$self.context, metadata, Client::of(who, None), message)
+            let client = Client::of(who, None);
+            limited(
+                &$self.context,
+                metadata,
+                message.weigh(),
+                $run(&$self.context, metadata, client, message),
+            )
         })
     };
 }
@@ -143,7 +165,7 @@ macro_rules! answer_write {
         answer!($self, $method, $request, |metadata, who, mut message| {
             authorize(&$self.context, who, concat!("Documents/", $method), &message.database).await?;
             own_token(who, &mut message.retry_token);
-            $run(&$self.context, metadata, message)
+            limited(&$self.context, metadata, message.weigh(), $run(&$self.context, metadata, message))
         })
     };
 }

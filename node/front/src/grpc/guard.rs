@@ -105,7 +105,10 @@ async fn admit(access: &Arc<Access>, request: &mut Parts) -> Result<Admitted, Se
     }
     if matches!(right, Right::Join | Right::Peer | Right::UnsealedPeer) {
         let claimed = request.headers.get(FROM_METADATA).and_then(|id| id.to_str().ok()?.parse().ok());
-        return access.authorize_peer(&remote.identity(), call, right, claimed).map(|()| Admitted::Known);
+        let peer = remote.identity();
+        access.authorize_peer(&peer, call, right, claimed)?;
+        request.extensions.insert(peer);
+        return Ok(Admitted::Known);
     }
     // The leader compares the members' data by this call.
     if call == "Admin/StateHash" && remote.member().is_some() {

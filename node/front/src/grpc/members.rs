@@ -1,8 +1,8 @@
-//! Answers the other members about keys.
+//! Answers the other members, apart from Raft.
 
 use std::sync::Arc;
 
-use coffer_access::Access;
+use coffer_commands::Context;
 use coffer_keys::rotation::Rotator;
 use coffer_keys::settings::check_kms;
 use coffer_keys::{cmk, rotation};
@@ -13,11 +13,15 @@ use coffer_replica::{Deadline, Member, NotServing, wait_applied};
 use tokio::sync::Semaphore;
 use tonic::{Request, Response, Status};
 
+use super::guard::caller;
+use super::status::to_status;
+use crate::mongo::answer_forwarded;
+
 /// The service `coffer.internal.v1.Members` of a member. Each call is a function of the module that it belongs to.
 pub struct MembersService {
     member: Arc<Member>,
     rotator: Arc<Rotator>,
-    access: Arc<Access>,
+    context: Context,
     checks: Semaphore,
 }
 
@@ -26,8 +30,8 @@ const MAX_CHECKS: usize = 2;
 
 impl MembersService {
     /// The service of a member.
-    pub fn new(rotator: Arc<Rotator>, access: Arc<Access>) -> Self {
-        Self { member: rotator.keys.member.clone(), rotator, access, checks: Semaphore::new(MAX_CHECKS) }
+    pub fn new(rotator: Arc<Rotator>, context: Context) -> Self {
+        Self { member: rotator.keys.member.clone(), rotator, context, checks: Semaphore::new(MAX_CHECKS) }
     }
 }
 
@@ -88,7 +92,7 @@ impl Members for MembersService {
         request: Request<pb::Introduction>,
     ) -> Result<Response<pb::Introduction>, Status> {
         let from = admit(&self.member, &request)?;
-        self.access.answer_introduction(from, request.get_ref()).await.map(Response::new)
+        self.context.access.answer_introduction(from, request.get_ref()).await.map(Response::new)
     }
 
     async fn await_applied(
@@ -103,6 +107,15 @@ impl Members for MembersService {
             Some(Ok(())) => Ok(Response::new(pb::AwaitAppliedResponse {})),
             Some(Err(_)) | None => Err(Status::unavailable("this member has not applied the entry")),
         }
+    }
+
+    async fn forward(
+        &self,
+        request: Request<pb::ForwardRequest>,
+    ) -> Result<Response<pb::ForwardResponse>, Status> {
+        admit(&self.member, &request)?;
+        let peer = caller(request.extensions()).map_err(to_status)?.clone();
+        Ok(Response::new(answer_forwarded(&self.context, &peer, request.into_inner()).await))
     }
 
     async fn tell_stopping(

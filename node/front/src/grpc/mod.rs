@@ -11,10 +11,12 @@ mod documents;
 mod guard;
 mod key_admin;
 mod members;
+mod messages;
 mod reads;
 mod refusal_details;
 mod status;
 mod stream;
+mod weight;
 mod writes;
 
 pub use admin::AdminService;
@@ -24,6 +26,7 @@ pub use documents::DocumentsService;
 pub(crate) use guard::guard;
 pub use key_admin::KeyAdminService;
 pub use members::MembersService;
+pub use messages::Counted;
 pub use status::to_status;
 
 use std::sync::Arc;
@@ -36,12 +39,15 @@ use coffer_proto::v1::admin_server::AdminServer;
 use coffer_proto::v1::documents_server::DocumentsServer;
 use coffer_proto::wire::MAX_CLIENT_MESSAGE_BYTES;
 use coffer_replica::MAX_MESSAGE_BYTES;
+use tokio::sync::Semaphore;
 
-/// The service that answers applications, with its limits.
-pub fn documents(context: Context) -> DocumentsServer<DocumentsService> {
-    DocumentsServer::new(DocumentsService::new(context))
+/// The service that answers applications, with its limits. Its large messages take `room`.
+pub fn documents(context: Context, room: Arc<Semaphore>) -> Counted<DocumentsServer<DocumentsService>> {
+    let memory = context.member.requests().memory().clone();
+    let inner = DocumentsServer::new(DocumentsService::new(context))
         .max_decoding_message_size(MAX_CLIENT_MESSAGE_BYTES)
-        .max_encoding_message_size(MAX_CLIENT_MESSAGE_BYTES)
+        .max_encoding_message_size(MAX_CLIENT_MESSAGE_BYTES);
+    Counted { inner, room, memory }
 }
 
 /// The service that answers operators.
@@ -49,9 +55,9 @@ pub fn admin(rotator: Arc<Rotator>, access: Arc<Access>) -> AdminServer<AdminSer
     AdminServer::new(AdminService::new(rotator, access))
 }
 
-/// The service that answers the other members about keys, with its limits.
-pub fn members(rotator: Arc<Rotator>, access: Arc<Access>) -> MembersServer<MembersService> {
-    MembersServer::new(MembersService::new(rotator, access))
+/// The service that answers the other members, with its limits.
+pub fn members(rotator: Arc<Rotator>, context: Context) -> MembersServer<MembersService> {
+    MembersServer::new(MembersService::new(rotator, context))
         .max_decoding_message_size(MAX_MESSAGE_BYTES)
         .max_encoding_message_size(MAX_MESSAGE_BYTES)
 }

@@ -91,6 +91,7 @@ pub async fn aggregate(
         variables: variables(&r#let)?,
         definitions: r#let,
         allow_disk_use: !in_memory,
+        observer: context.observer(),
         ..AggregateQuery::new(NOT_YET_KNOWN, "", stages)
     };
     stream(context, metadata, client, database, batch_size, read_concern, Query::Aggregate(query.into()))

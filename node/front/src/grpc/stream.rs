@@ -13,7 +13,9 @@ use std::time::Duration;
 
 use coffer_commands::cursors::{Rows, StreamPlace};
 use coffer_proto::v1::FindResponse;
-use coffer_replica::{Deadline, Gate, GivenUp, Member, MemberState, NotServing, ServiceError, blocking};
+use coffer_replica::{
+    Deadline, Gate, GivenUp, Member, MemberState, NotServing, Requests, ServiceError, Weight, blocking,
+};
 use coffer_storage::Cursor;
 use futures::Stream;
 use tokio::sync::mpsc;
@@ -101,6 +103,7 @@ impl CursorTask {
                 batch_documents: self.batch_documents,
                 batch_bytes: self.batch_bytes,
                 reads: self.reads.clone(),
+                requests: member.requests().clone(),
             };
             let deadline = self.deadline.map(|deadline| deadline.at());
             let stopped = member.draining().cancelled();
@@ -129,6 +132,7 @@ struct Reading {
     batch_documents: usize,
     batch_bytes: usize,
     reads: Gate,
+    requests: Requests,
 }
 
 async fn read_on(
@@ -137,18 +141,19 @@ async fn read_on(
     reading: &Reading,
     place: &StreamPlace,
 ) -> Result<(), ServiceError> {
-    let Reading { applied_index, batch_documents, batch_bytes, ref reads } = *reading;
+    let Reading { applied_index, batch_documents, batch_bytes, ref reads, ref requests } = *reading;
     loop {
-        let Some(room) = room(sender, PATIENCE, place).await? else { return Ok(()) };
+        let held = cursor.query_bytes() + cursor.held_bytes();
+        let Some(room) = room(sender, PATIENCE, place, held).await? else { return Ok(()) };
         let mut documents = Vec::new();
         if !cursor.is_done() {
             let deadline = Deadline::after(BATCH_LIMIT);
             let entered = reads.enter(0, &deadline).await?;
-            (cursor, documents) = blocking("the next documents were found", entered, &deadline, move || {
+            let read = blocking("the next documents were found", entered, &deadline, move || {
                 let documents = Rows::next_batch(&mut cursor, batch_documents, batch_bytes)?;
                 Ok((cursor, documents))
-            })
-            .await?;
+            });
+            (cursor, documents) = requests.run(Weight::Light, held, &deadline, read).await?;
         }
         // The end is seen late where nothing more matches.
         if documents.is_empty() {
@@ -164,8 +169,9 @@ async fn room<'a>(
     sender: &'a mpsc::Sender<Item>,
     patience: Duration,
     place: &StreamPlace,
+    held_bytes: usize,
 ) -> Result<Option<mpsc::Permit<'a, Item>>, ServiceError> {
-    place.wait();
+    place.wait(held_bytes);
     let room = timeout(patience, sender.reserve()).await;
     place.go_on();
     match room {
@@ -270,17 +276,19 @@ mod tests {
             max_idle: PATIENCE,
             max_open: 1,
             max_of_owner: 1,
+            spill_bytes: 0,
             max_bytes: 0,
             at_work: Duration::ZERO,
         };
-        let place = Arc::new(Cursors::new(limits)).enter(Client::default()).unwrap();
+        let cursors = Cursors::new(limits, &coffer_memory::Budget::unlimited());
+        let place = Arc::new(cursors).enter(Client::default()).unwrap();
         let patience = Duration::from_millis(50);
         for _ in 0..QUEUE {
-            room(&sender, patience, &place).await.unwrap().unwrap().send(Item::End);
+            room(&sender, patience, &place, 0).await.unwrap().unwrap().send(Item::End);
         }
-        assert!(matches!(room(&sender, patience, &place).await, Err(ServiceError::Deadline(_))));
+        assert!(matches!(room(&sender, patience, &place, 0).await, Err(ServiceError::Deadline(_))));
         drop(answer);
-        assert!(room(&sender, patience, &place).await.unwrap().is_none());
+        assert!(room(&sender, patience, &place, 0).await.unwrap().is_none());
     }
 
     #[test]

@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use coffer_commands::Context;
 use coffer_commands::write::{
-    DroppedDatabase, InsertBatch, check_insert_size, prepare_insert, run_delete, run_drop_database,
-    run_insert, run_update, stages_to_bytes,
+    DroppedDatabase, InsertBatch, check_insert_size, run_delete, run_drop_database, run_insert, run_update,
+    stages_to_bytes,
 };
 use coffer_document::{DocumentError, validate_database_name, validate_namespace};
 use coffer_proto::internal::v1::command::Action;
@@ -34,7 +34,7 @@ pub async fn insert(
     write(context, metadata, retry_token, bytes, move |mut write| async move {
         check_insert_size(&documents)?;
         let sent = documents.len();
-        let mut batch = prepare_insert(documents, 0, write.insert_ids(), !unordered).await?;
+        let mut batch = InsertBatch::prepare(documents, 0, &write.insert_ids(), !unordered);
         // Nothing is inserted of an ordered call with a document that may not be stored.
         if !unordered && let Some((position, refusal)) = batch.refused.pop() {
             return Err(refusal.within(format_args!("document {position}")).into());

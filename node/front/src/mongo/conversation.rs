@@ -19,7 +19,8 @@ use coffer_wire::{Compressor, ErrorKind, Refusal, Request, Responder};
 use tokio::time::{sleep, timeout};
 
 use super::errors::error_reply;
-use super::execute::{argument, execute};
+use super::execute::argument;
+use super::forward::execute_or_forward;
 use super::socket::{INLINE_BYTES, Socket};
 
 /// The shortest heartbeat interval of drivers. Without it, one request could cause replies without a pause.
@@ -95,7 +96,7 @@ impl<'a> Conversation<'a> {
 
     async fn answer(&mut self, mut request: Request) -> io::Result<()> {
         let Some(mut responder) = request.responder.take() else {
-            return match execute(self.context, &self.caller, &request).await {
+            return match execute_or_forward(self.context, &self.caller, &request).await {
                 // Without a reply, only a closed connection makes the driver look for the primary.
                 Err(ServiceError::NotLeader(_) | ServiceError::NotServing(_)) => {
                     Err(io::Error::other("an unacknowledged write was not sent to the primary"))
@@ -106,13 +107,15 @@ impl<'a> Conversation<'a> {
         loop {
             let result = tokio::select! {
                 biased;
-                result = execute(self.context, &self.caller, &request) => result,
+                result = execute_or_forward(self.context, &self.caller, &request) => result,
                 error = self.socket.closed(), if !is_write(request.name()) => return Err(error),
             };
             let Reply { bytes, applied_index } =
                 result.unwrap_or_else(|error| error_reply(self.context, &request, error));
             if !is_hello(&request) {
                 let times = self.times(applied_index);
+                drop(request);
+                self.socket.release();
                 return self.reply(responder, bytes, times).await;
             }
             let Some(next) = self.next_hello(&request, &bytes) else {
@@ -134,7 +137,10 @@ impl<'a> Conversation<'a> {
             io::Result::Ok(out)
         };
         let out = if blocks { tokio::task::spawn_blocking(encode).await? } else { encode() };
-        self.socket.send(&out?).await
+        let out = out?;
+        let _held =
+            (out.len() > INLINE_BYTES).then(|| self.context.member.requests().memory().hold(out.len()));
+        self.socket.send(&out).await
     }
 
     /// For a client that streams `hello`: the request that waits for the change after `reply`.

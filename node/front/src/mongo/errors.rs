@@ -32,6 +32,15 @@ struct Attempt {
 
 /// The reply to a request that failed.
 pub fn error_reply(context: &Context, request: &Request, error: ServiceError) -> Reply {
+    reply(context, request, error, true)
+}
+
+/// As [`error_reply`], for a client of another member, which must not take this member's topology for that one's.
+pub fn plain_error_reply(context: &Context, request: &Request, error: ServiceError) -> Reply {
+    reply(context, request, error, false)
+}
+
+fn reply(context: &Context, request: &Request, error: ServiceError, with_topology: bool) -> Reply {
     let error = match (error, context.serving()) {
         // A member that stops has closed its cursors, which is not the reason to report.
         (ServiceError::Overloaded { .. }, Err(not_serving)) => not_serving.into(),
@@ -55,7 +64,8 @@ pub fn error_reply(context: &Context, request: &Request, error: ServiceError) ->
     if !labels.is_empty() {
         reply.append(cstr!("errorLabels"), labels.iter().copied().collect::<RawArrayBuf>());
     }
-    if STATE_CHANGES.contains(&code)
+    if with_topology
+        && STATE_CHANGES.contains(&code)
         && let Ok(version) = RawDocumentBuf::try_from(&context.topology.version(&view))
     {
         reply.append(cstr!("topologyVersion"), version);

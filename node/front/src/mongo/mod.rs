@@ -1,11 +1,13 @@
 //! MongoDB's wire protocol: a thin layer over [`coffer_commands::run`].
 //!
 //! `socket` reads and writes messages within limits, `conversation` answers the requests of a connection in their order,
-//! `execute` runs a command across changes of leadership, and `errors` contains the only mapping to MongoDB's errors.
+//! `execute` runs a command across changes of leadership, `forward` passes `$out` and `$merge` on to the leader, and
+//! `errors` contains the only mapping to MongoDB's errors.
 
 mod conversation;
 mod errors;
 mod execute;
+mod forward;
 mod socket;
 
 use std::sync::Arc;
@@ -17,7 +19,8 @@ use metrics::gauge;
 use tokio::sync::Semaphore;
 
 use self::conversation::Conversation;
-use self::socket::{LARGE_MESSAGES_BYTES, Socket};
+pub(crate) use self::forward::answer_forwarded;
+use self::socket::Socket;
 use crate::incoming::Connection;
 
 /// Open connections of MongoDB clients.
@@ -34,10 +37,10 @@ pub(crate) struct MongoService {
 }
 
 impl MongoService {
-    /// The service on a port with `max_connections` for all protocols.
-    pub fn new(context: Context, max_connections: usize) -> Self {
+    /// The service on a port with `max_connections` and `memory` for the large messages of all protocols.
+    pub fn new(context: Context, max_connections: usize, memory: Arc<Semaphore>) -> Self {
         context.activity.traffic.limit.store(max_connections - max_connections / RESERVED_SHARE, Relaxed);
-        Self { context, memory: Arc::new(Semaphore::new(LARGE_MESSAGES_BYTES)) }
+        Self { context, memory }
     }
 
     /// Answers a connection until it ends or the member drains.

@@ -17,18 +17,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::incoming::{Connection, FIRST_MESSAGE_LIMIT};
-
-/// Four of the largest messages: less than the write queue takes, so that bulk loads wait instead of being refused.
-pub const LARGE_MESSAGES_BYTES: usize = 4 * MAX_BATCH_BYTES;
-
-/// A message counts as large when this much of it has arrived: a claimed length alone reserves nothing.
-const LARGE_BYTES: usize = 512 << 10;
-
-/// The longest pause within a request of a trusted client, whose event loop may be busy or whose packets may be lost.
-const RECEIVE_PAUSE: Duration = Duration::from_secs(10);
-
-/// The slowest such client, in bytes per second.
-const MIN_RATE: f64 = 32_768.0;
+use crate::large_messages::{LARGE_BYTES, RECEIVE_PAUSE, extend};
 
 /// How long a client may leave a reply unread.
 const SEND_PAUSE: Duration = Duration::from_secs(60);
@@ -56,7 +45,7 @@ impl<'a> Socket<'a> {
     /// # Errors
     /// The client has disconnected, or is too slow.
     pub async fn receive(&mut self, trusted: bool) -> io::Result<Result<Request, Refusal>> {
-        self.reserved = None;
+        self.release();
         let limit = if trusted { MAX_BATCH_BYTES } else { MAX_BYTES_BEFORE_LOGIN };
         let message = match self.next_message(trusted, limit).await? {
             Ok(message) => message,
@@ -64,7 +53,11 @@ impl<'a> Socket<'a> {
         };
         self.traffic.requests.fetch_add(1, Relaxed);
         self.traffic.bytes_in.fetch_add(message.size() as u64, Relaxed);
-        if message.is_compressed() && message.size() > INLINE_BYTES {
+        let size = message.decoded_size().min(limit);
+        if size >= LARGE_BYTES && self.reserved.is_none() {
+            self.reserve(size).await?;
+        }
+        if message.is_compressed() && size.max(message.size()) > INLINE_BYTES {
             return Ok(tokio::task::spawn_blocking(move || Request::decode(message, limit)).await?);
         }
         Ok(Request::decode(message, limit))
@@ -78,17 +71,26 @@ impl<'a> Socket<'a> {
                 return Ok(message);
             }
             if received >= LARGE_BYTES && self.reserved.is_none() {
-                let length = u32::try_from(received + self.input.missing()).map_err(io::Error::other)?;
-                self.reserved = self.memory.clone().acquire_many_owned(length).await.ok();
+                self.reserve(self.input.claimed_size().min(limit)).await?;
                 deadline = Instant::now() + RECEIVE_PAUSE;
             }
             let bytes = timeout_at(deadline, self.read()).await??;
             received += bytes;
             if trusted {
-                let earned = Duration::from_secs_f64(bytes as f64 / MIN_RATE);
-                deadline = (deadline + earned).min(Instant::now() + RECEIVE_PAUSE);
+                deadline = extend(deadline, bytes);
             }
         }
+    }
+
+    async fn reserve(&mut self, bytes: usize) -> io::Result<()> {
+        let bytes = u32::try_from(bytes).map_err(io::Error::other)?;
+        self.reserved = self.memory.clone().acquire_many_owned(bytes).await.ok();
+        Ok(())
+    }
+
+    /// Gives back the room of the last request, so that a client that doesn't read its reply can't keep it.
+    pub fn release(&mut self) {
+        self.reserved = None;
     }
 
     async fn read(&mut self) -> io::Result<usize> {

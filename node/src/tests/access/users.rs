@@ -158,3 +158,24 @@ async fn a_user_administrator_neither_becomes_nor_takes_over_an_owner() {
     assert!(!shown.contains("storedKey"), "{shown}");
     secured.set.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_follower_has_the_leader_write_results_with_the_rights_of_its_client() {
+    let secured = Secured::start(3).await;
+    secured.user("ada", &["readWrite"]).await.ok(write()).await;
+    secured.user("bob", &["read"]).await;
+    secured.set.applied_everywhere(secured.set.leader().await.last_index()).await;
+    let follower = secured.set.follower().await;
+    let (mut ada, mut bob) = (secured.login(follower, "ada").await, secured.login(follower, "bob").await);
+    let preference = doc! { "mode": "secondaryPreferred" };
+    for (stage, target) in [("$out", "copied"), ("$merge", "merged")] {
+        let pipeline = [doc! { stage: target }];
+        let copy = doc! { "aggregate": "rows", "pipeline": pipeline.to_vec(), "cursor": {}, "$readPreference": &preference };
+        let count = doc! { "count": target, "$readPreference": &preference };
+        assert_eq!(bob.code(copy.clone()).await, 13);
+        assert_eq!(ada.ok(count.clone()).await.get_i32("n").unwrap(), 0);
+        ada.ok(copy).await;
+        assert_eq!(ada.ok(count).await.get_i32("n").unwrap(), 2);
+    }
+    secured.set.stop().await;
+}

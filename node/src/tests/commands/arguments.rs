@@ -81,9 +81,7 @@ impl Takes {
             LooseFlag => wrong(&[text, array, doc! {}.into()], 14),
             Number => wrong(&[text, array, true.into()], 14),
             CountLimit => wrong(&[text, array, true.into(), Bson::Null], 2),
-            Count => {
-                [Number.refuses(), wrong(&[(-1).into(), i64::MIN.into(), (-1e300).into()], 51024)].concat()
-            }
+            Count => [Number.refuses(), wrong(&[(-1).into(), i64::MIN.into(), (-1e300).into()], 2)].concat(),
             Index => wrong(&[number, array], 9),
             Fields => {
                 [wrong(&[number, text, array], 14), documents(vec![(doc! { "extra": 1 }, 40415)])].concat()
@@ -401,6 +399,7 @@ fn commands() -> Vec<(Document, Vec<(&'static str, Takes)>)> {
         (doc! { "currentOp": 1 }, vec![("$all", LooseFlag)]),
         (doc! { "dataSize": "shop.rows" }, vec![("dataSize", Text), ("estimate", LooseFlag)]),
         (doc! { "dbHash": 1 }, vec![("collections", Documents)]),
+        (doc! { "filemd5": 1 }, vec![]),
         (doc! { "getLog": "global" }, vec![("getLog", Text)]),
         (doc! { "killOp": 1, "op": 0 }, vec![("op", Number)]),
         (doc! { "usersInfo": 1 }, vec![("showPrivileges", LooseFlag)]),

@@ -125,7 +125,7 @@ fn wrong() -> Vec<(Document, i32)> {
         ),
         // find, count, distinct
         (doc! { "find": "rows", "filter": 1 }, 14),
-        (doc! { "find": "rows", "limit": -1 }, 51024),
+        (doc! { "find": "rows", "limit": -1 }, 2),
         (doc! { "find": "rows", "tailable": true }, 2),
         (doc! { "find": "rows", "sort": { "a": 2 } }, 15975),
         (doc! { "find": "rows", "projection": { "a": 1, "b": 0 } }, 31254),
@@ -199,7 +199,7 @@ fn wrong() -> Vec<(Document, i32)> {
         (doc! { "explain": { "nope": 1 } }, 59),
         (doc! { "explain": { "find": "rows" }, "verbosity": "all" }, 2),
         (doc! { "explain": { "find": "rows", "extra": 1 } }, 40415),
-        (doc! { "collStats": "rows", "scale": 0 }, 51024),
+        (doc! { "collStats": "rows", "scale": 0 }, 2),
         (doc! { "validate": "none" }, 26),
         (doc! { "getMore": 1, "collection": "rows" }, 14),
         (doc! { "getMore": 1_i64 }, 40414),

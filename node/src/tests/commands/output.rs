@@ -77,6 +77,7 @@ async fn run_with(leader: &TestMember, target: &str, meanwhile: impl AsyncFnOnce
         context: context.clone(),
         deadline: Deadline::after(PATIENCE),
         variables: variables.clone(),
+        memory: context.member.requests().memory().hold(0),
         _given_up: GivenUp::default(),
     };
     let output = Pipeline::parse(&[doc! { "$out": target }], &variables).unwrap().output().unwrap().clone();

@@ -120,7 +120,7 @@ impl Accumulator {
         self.count.is_some()
     }
 
-    /// Converts a result for a window: a deviation is null if one of the values isn't numeric (MongoDB's manual,
+    /// Converts a result for a sliding window: a deviation is null if one of the values isn't numeric (MongoDB's manual,
     /// "$stdDevPop", "Window Values").
     pub(crate) fn in_window(&self, value: Bson) -> Bson {
         let is_deviation = matches!(self.definition.name, "$stdDevPop" | "$stdDevSamp");

@@ -83,14 +83,14 @@ impl Unit {
             Length::Days(length) => {
                 let civil = zone.civil(date);
                 let days = civil.days.checked_add(amount.checked_mul(length)?)?;
-                zone.date(Civil { days, ..civil })
+                zone.moved(date, Civil { days, ..civil })
             }
             Length::Months(length) => {
                 let civil = zone.civil(date);
                 let (_, _, day) = civil.date();
                 let first = month(months(civil).checked_add(amount.checked_mul(length)?)?)?;
                 let next = month(months(first) + 1)?;
-                zone.date(Civil { days: (first.days + day).min(next.days) - 1, ..civil })
+                zone.moved(date, Civil { days: (first.days + day).min(next.days) - 1, ..civil })
             }
         }
     }

@@ -91,6 +91,14 @@ impl Zone {
         let is_after = self.offset(earlier) != before && self.offset(later) == after;
         Some(if is_after { later } else { earlier })
     }
+
+    /// As [`Zone::date`], for a time that was computed from `start`. If it occurs twice, it keeps the offset of `start`.
+    pub(crate) fn moved(&self, start: i64, civil: Civil) -> Option<i64> {
+        let offset = self.offset(start);
+        let same = civil.to_millis()?.checked_sub(offset * 1000);
+        same.filter(|date| crate::Rules::Feature6.apply() && self.offset(*date) == offset)
+            .or_else(|| self.date(civil))
+    }
 }
 
 /// Seconds of `+hh`, `+hhmm` or `+hh:mm`.

@@ -1,12 +1,15 @@
 //! Sets of keys.
 
+use std::sync::Arc;
+
 use super::edge::Edge;
 use crate::compare::TypeClass;
 
 /// The keys between pairs of edges: ascending, separate, none empty.
 #[derive(Clone, PartialEq, Eq, Default)]
 pub(crate) struct Intervals {
-    ranges: Vec<(Edge, Edge)>,
+    /// Shared, since an `$in` can be long and there can be many indexes.
+    ranges: Arc<Vec<(Edge, Edge)>>,
 }
 
 impl Intervals {
@@ -32,25 +35,29 @@ impl Intervals {
 
     /// The keys between two edges; none if they are not in order.
     pub(crate) fn between(lower: Edge, upper: Edge) -> Self {
-        Self { ranges: if lower < upper { vec![(lower, upper)] } else { Vec::new() } }
+        Self { ranges: Arc::new(if lower < upper { vec![(lower, upper)] } else { Vec::new() }) }
+    }
+
+    /// These keys.
+    pub(crate) fn of_points(keys: impl Iterator<Item = Vec<u8>>) -> Self {
+        Self::merged(keys.map(|key| (Edge::before(key.clone()), Edge::after(key))).collect())
     }
 
     /// The union of the sets.
     pub(crate) fn union(sets: impl IntoIterator<Item = Self>) -> Self {
-        let mut all: Vec<(Edge, Edge)> = sets.into_iter().flat_map(|set| set.ranges).collect();
-        all.sort_unstable();
-        let mut ranges: Vec<(Edge, Edge)> = Vec::with_capacity(all.len());
-        for (lower, upper) in all {
-            match ranges.last_mut() {
-                Some((_, last)) if lower <= *last => {
-                    if upper > *last {
-                        *last = upper;
-                    }
-                }
-                _ => ranges.push((lower, upper)),
+        Self::merged(sets.into_iter().flat_map(|set| Arc::unwrap_or_clone(set.ranges)).collect())
+    }
+
+    fn merged(mut ranges: Vec<(Edge, Edge)>) -> Self {
+        ranges.sort_unstable();
+        ranges.dedup_by(|(lower, upper), (_, last)| {
+            let overlaps = lower <= last;
+            if overlaps && upper > last {
+                std::mem::swap(last, upper);
             }
-        }
-        Self { ranges }
+            overlaps
+        });
+        Self { ranges: Arc::new(ranges) }
     }
 
     /// The keys in both.
@@ -68,14 +75,14 @@ impl Intervals {
                 b.next();
             }
         }
-        Self { ranges }
+        Self { ranges: Arc::new(ranges) }
     }
 
     /// The complement.
     pub(crate) fn complement(&self) -> Self {
         let mut lower = Edge::start_of(TypeClass::MinKey);
         let mut ranges = Vec::with_capacity(self.ranges.len() + 1);
-        for (start, end) in &self.ranges {
+        for (start, end) in self.iter() {
             if lower < *start {
                 ranges.push((lower, start.clone()));
             }
@@ -85,7 +92,7 @@ impl Intervals {
         if lower < end {
             ranges.push((lower, end));
         }
-        Self { ranges }
+        Self { ranges: Arc::new(ranges) }
     }
 
     pub(crate) fn is_empty(&self) -> bool {

@@ -23,9 +23,7 @@ impl KeyRange {
 
     /// The keys that start with `parts`, one or more whole parts of a key.
     pub(crate) fn starting_with(parts: Vec<u8>) -> Self {
-        let mut upper = parts.clone();
-        upper.push(AFTER);
-        Self { lower: parts, upper }
+        Self { upper: [&parts[..], &[AFTER]].concat(), lower: parts }
     }
 
     /// Whether `key` is in it.

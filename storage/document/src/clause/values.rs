@@ -1,7 +1,5 @@
 //! The values that satisfy a condition on a field, and their keys in an index.
 
-use std::sync::Arc;
-
 use bson::Bson;
 
 use super::intervals::{Intervals, point};
@@ -23,8 +21,8 @@ pub(crate) struct Values {
 /// The keys that a document can have in an index if it satisfies a condition: at least one of its keys is among them.
 #[derive(Clone)]
 pub(crate) struct FieldKeys {
-    /// Shared, since an `$in` can be long and there can be many indexes.
-    pub(crate) intervals: Arc<Intervals>,
+    /// The keys.
+    pub(crate) intervals: Intervals,
     /// Whether every document with one of them satisfies it.
     pub(crate) exact: bool,
     /// Whether they are a list of single keys.
@@ -39,7 +37,7 @@ impl FieldKeys {
     pub(crate) fn new(intervals: Intervals, exact: bool) -> Self {
         let is_points = intervals.iter().all(|range| point(range).is_some());
         let (share, bytes) = (intervals.share(), intervals.bytes());
-        Self { intervals: Arc::new(intervals), exact, is_points, share, bytes }
+        Self { intervals, exact, is_points, share, bytes }
     }
 
     /// Whether it is one key.

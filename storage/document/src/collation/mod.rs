@@ -68,6 +68,19 @@ impl Collation {
         }
     }
 
+    /// As [`Collation::parse`], for a new request: also refuses options that have no effect at its strength. One with a
+    /// `version` comes from a list of indexes or collections, and stays valid.
+    ///
+    /// # Errors
+    ///
+    /// As [`Collation::parse`].
+    pub fn parse_requested(collation: &Document) -> Result<Self, DocumentError> {
+        if let Some(options) = Options::parse(collation)?.filter(|_| !collation.contains_key("version")) {
+            options.check_effect(collation)?;
+        }
+        Self::parse(collation)
+    }
+
     fn new(options: Options, version: u32) -> Result<Self, DocumentError> {
         let data = match version {
             0 => Data::Version0,

@@ -86,6 +86,21 @@ impl Options {
         }))
     }
 
+    /// Refuses options of `given` that these ignore.
+    pub(super) fn check_effect(self, given: &Document) -> Result<(), DocumentError> {
+        let message = if matches!(given.get_str("caseFirst"), Ok("upper" | "lower"))
+            && self.strength < 3
+            && !self.case_level
+        {
+            "'collation.caseFirst' needs a strength of 3 or more, or caseLevel"
+        } else if matches!(given.get_bool("backwards"), Ok(true)) && self.strength < 2 {
+            "'collation.backwards' needs a strength of 2 or more"
+        } else {
+            return Ok(());
+        };
+        Err(DocumentError::bad_value(message))
+    }
+
     /// Without `normalization`: switching it off only permits a shortcut, which ICU4X never takes.
     pub(super) fn effective(self) -> Self {
         Self { normalization: true, ..self }

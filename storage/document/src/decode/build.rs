@@ -3,7 +3,7 @@
 
 use bson::{Bson, Document, JavaScriptCodeWithScope, RawArray, RawBsonRef, RawDocument};
 
-use crate::{DocumentError, limits::MAX_NESTING};
+use crate::{DocumentError, limits::MAX_NESTING, memory};
 
 /// Decodes the top-level fields that `is_wanted` accepts.
 ///
@@ -32,13 +32,22 @@ fn inner_document(raw: &RawDocument, level: usize) -> Result<Document, DocumentE
 }
 
 fn array(raw: &RawArray, level: usize) -> Result<Vec<Bson>, DocumentError> {
-    raw.into_iter().map(|element| value(element.map_err(malformed)?, level)).collect()
+    // Counted first: a growing vector would leave up to half of its memory unused.
+    let length = raw.iter_elements().count();
+    memory::reserve::<Bson>(length)?;
+    let mut elements = Vec::with_capacity(length);
+    for element in raw {
+        elements.push(value(element.map_err(malformed)?, level)?);
+    }
+    Ok(elements)
 }
 
-fn value(raw: RawBsonRef<'_>, level: usize) -> Result<Bson, DocumentError> {
+/// Decodes a value that lies `level` levels deep.
+pub(crate) fn value(raw: RawBsonRef<'_>, level: usize) -> Result<Bson, DocumentError> {
     if level > MAX_NESTING {
         return Err(malformed(()));
     }
+    memory::check()?;
     Ok(match raw {
         RawBsonRef::Document(inner) => Bson::Document(inner_document(inner, level + 1)?),
         RawBsonRef::Array(inner) => Bson::Array(array(inner, level + 1)?),
@@ -61,6 +70,6 @@ fn value(raw: RawBsonRef<'_>, level: usize) -> Result<Bson, DocumentError> {
     })
 }
 
-fn malformed<E>(_: E) -> DocumentError {
+pub(crate) fn malformed<E>(_: E) -> DocumentError {
     DocumentError::invalid_bson("invalid BSON document")
 }

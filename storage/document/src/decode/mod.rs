@@ -14,12 +14,13 @@ mod storable;
 
 use bson::{Document, RawDocument};
 
+pub(crate) use build::{malformed, value as decode_value};
 pub use field_reader::FieldReader;
 pub(crate) use measure::{check_nesting, measure, value_length};
 pub(crate) use storable::check_storable;
 
 use crate::{
-    DocumentError,
+    DocumentError, code,
     limits::{MAX_DOCUMENT_BYTES, MAX_NESTING},
 };
 
@@ -86,7 +87,10 @@ pub fn decode_fields(bytes: &[u8], is_wanted: impl Fn(&str) -> bool) -> Result<D
 ///
 /// `InvalidBSON` for other bytes.
 pub(crate) fn decode_own(bytes: &[u8]) -> Result<Document, DocumentError> {
-    decode_stored(bytes).or_else(|error| Document::from_reader(bytes).map_err(|_| error))
+    match decode_stored(bytes) {
+        Err(error) if error.code == code::INVALID_BSON => Document::from_reader(bytes).map_err(|_| error),
+        decoded => decoded,
+    }
 }
 
 /// Decodes `bytes` and checks that the document can be stored unchanged.

@@ -12,6 +12,7 @@ use super::Value;
 use crate::{
     Collation, DocumentError, Rules, Variables,
     limits::{MAX_EXPRESSION_BYTES, MAX_EXPRESSION_STEPS, MAX_NESTING},
+    memory,
     pattern::{Pattern, RecentPatterns},
     work,
 };
@@ -86,7 +87,7 @@ impl Meter {
                  it processes too many values"
             )));
         }
-        Ok(())
+        memory::check()
     }
 
     /// Compiles a regular expression; its cost counts unless it is cached.
@@ -130,10 +131,10 @@ impl Meter {
 
     /// Converts `value` to an owned one, to be stored in another value: a copy is counted before it is made.
     pub(super) fn own(&self, value: Cow<'_, Bson>) -> Result<Bson, DocumentError> {
-        if let Cow::Borrowed(value) = value {
-            self.hold(size(value, MAX_NESTING)?)?;
+        match value {
+            Cow::Borrowed(value) => self.hold(size(value, MAX_NESTING)?).and_then(|()| memory::copy(value)),
+            Cow::Owned(value) => Ok(value),
         }
-        Ok(value.into_owned())
     }
 
     /// Fails if there is no memory for `count` more values, without counting them.
@@ -144,7 +145,7 @@ impl Meter {
                 "the values of the expression would exceed {MAX_EXPRESSION_BYTES} bytes for one document"
             )));
         }
-        Ok(())
+        memory::reserve::<Bson>(count)
     }
 
     fn hold(&self, bytes: usize) -> Result<(), DocumentError> {

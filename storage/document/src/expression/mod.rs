@@ -38,7 +38,7 @@ use bson::{Bson, Document};
 pub(crate) use comparisons::FieldComparison;
 pub use variables::Variables;
 
-use crate::{DocumentError, work};
+use crate::{DocumentError, memory, work};
 use environment::Environment;
 use meter::Meter;
 use node::Node;
@@ -95,7 +95,11 @@ impl Expression {
         document: &Document,
         variables: &Variables,
     ) -> Result<Option<Bson>, DocumentError> {
-        Ok(self.value(document, variables)?.map(Cow::into_owned))
+        let own = |value: Cow<'_, Bson>| match value {
+            Cow::Borrowed(value) => memory::copy(value),
+            Cow::Owned(value) => Ok(value),
+        };
+        self.value(document, variables)?.map(own).transpose()
     }
 
     /// As [`Expression::evaluate`], but borrows values of the document.

@@ -52,7 +52,7 @@ impl Filter {
 
     /// The required conditions whose paths `takes` accepts; None if there are none.
     pub(crate) fn part(&self, takes: impl Fn(&[&FieldPath]) -> bool) -> Option<Self> {
-        let all = match &self.root {
+        let all = match &*self.root {
             Condition::And(parts) => parts.as_slice(),
             only => std::slice::from_ref(only),
         };
@@ -248,19 +248,19 @@ fn compared(comparison: Comparison, operand: &Bson, collation: &Collation) -> Va
 }
 
 fn members(set: &ValueSet, collation: &Collation) -> Values {
-    let mut points = Vec::new();
-    let mut exact = true;
-    for member in set.iter() {
-        points.push(match collation.stored_key(member) {
-            Ok(key) => Intervals::point(key),
-            Err(_) => {
-                exact = false;
-                Intervals::of_class(TypeClass::of(member))
-            }
-        });
+    let mut too_long = Vec::new();
+    let keys = set.iter().filter_map(|member| {
+        // If the memory is refused, so is the request at its next check.
+        crate::memory::check().ok()?;
+        collation.stored_key(member).inspect_err(|_| too_long.push(TypeClass::of(member))).ok()
+    });
+    let mut keys = Intervals::of_points(keys);
+    let exact = too_long.is_empty();
+    if !exact {
+        keys = Intervals::union(too_long.into_iter().map(Intervals::of_class).chain([keys]));
     }
     let missing = set.contains(&Bson::Null);
-    Values { keys: Intervals::union(points), missing, exact, exact_but_symbols: exact }
+    Values { keys, missing, exact, exact_but_symbols: exact }
 }
 
 /// The strings with the pattern's prefix, and an equal stored regular expression.

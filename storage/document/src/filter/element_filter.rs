@@ -11,7 +11,7 @@ use super::{
     condition::Condition,
     parse::{Parser, Scope},
 };
-use crate::{Collation, DocumentError, Variables, path::Origin};
+use crate::{Collation, DocumentError, Rules, Variables, path::Origin};
 
 /// A filter on array elements, which it refers to by an identifier: `{"grade.score": {$gt: 5}}` or `{grade: {$gt: 5}}`.
 ///
@@ -56,10 +56,7 @@ impl ElementFilter {
     }
 
     fn read(filter: &Document, collation: &Collation, patterns: &Cell<usize>) -> Result<Self, DocumentError> {
-        crate::decode::measure(filter)?;
-        let variables = Variables::default().with_collation(collation.clone());
-        let root = Parser::new(&variables, Scope::ArrayFilter, patterns).parse(filter)?;
-        check_conditions(&root)?;
+        let (root, variables) = parse_root(filter, collation, patterns)?;
         let Some(identifier) = identifier(&root, None)? else {
             return Err(DocumentError::failed_to_parse(
                 "Cannot use an expression without a top-level field name in arrayFilters",
@@ -87,7 +84,13 @@ impl ElementFilter {
         collation: &Collation,
         patterns: &Cell<usize>,
     ) -> Result<Self, DocumentError> {
-        Self::read(&doc! {"x": condition.clone()}, collation, patterns)
+        let filter = doc! {"x": condition.clone()};
+        if !Rules::Feature6.apply() {
+            return Self::read(&filter, collation, patterns);
+        }
+        // It may have no path left, as `{$all: []}`.
+        let (root, variables) = parse_root(&filter, collation, patterns)?;
+        Ok(Self { identifier: String::new(), root, variables })
     }
 
     /// The maximum number of conditions tested per element.
@@ -114,6 +117,18 @@ impl fmt::Debug for ElementFilter {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("ElementFilter").finish_non_exhaustive()
     }
+}
+
+fn parse_root(
+    filter: &Document,
+    collation: &Collation,
+    patterns: &Cell<usize>,
+) -> Result<(Condition, Variables), DocumentError> {
+    crate::decode::measure(filter)?;
+    let variables = Variables::default().with_collation(collation.clone());
+    let root = Parser::new(&variables, Scope::ArrayFilter, patterns).parse(filter)?;
+    check_conditions(&root)?;
+    Ok((root, variables))
 }
 
 /// The first name of all paths; `found` is that of the previous paths.

@@ -1,138 +1,124 @@
-//! The array element that `$` refers to in updates and projections: the one that made a document match.
+//! The array element that `$` refers to in updates and projections, if several conditions traverse arrays.
 //!
-//! Each condition that traverses an array to its value records the index, and the last condition to do so determines
-//! the element. MongoDB's manual doesn't define the order; it follows from `normalizeMatchExpression` in its
-//! `expression_optimizer.cpp` and from results that users report. Required conditions are tested by operator, then by
-//! path, then as written: in `[1, 2, 3]`, the conditions `{$gt: 1}` and `{$lt: 5}` select the 2 in either order, and
-//! `{$all: [3, 1]}` selects the 1. An `$or` of equalities on one path is an `$in`, which the first element with one of
-//! the values determines. All other `$or`s, negations and `$expr` record nothing.
+//! MongoDB's manual leaves that open. Its answers are in `cluster-tests/compare/cases/positional.jsonl`: of two
+//! conditions, the one whose operator stands later in [`PRECEDENCE`] decides, then the one with the greater path, then the
+//! one written later. An `$or` of equalities on one path behaves like an `$in`. Other `$or`s, negations and `$expr` select
+//! no element.
+//!
+//! [`Condition::matches`] keeps the element of the last condition that finds one, so a filter is put into that order.
+
+use bson::Bson;
 
 use super::{comparison::Comparison, condition::Condition, predicate::Predicate};
 
-/// `condition` in the order in which [`Condition::matches`] records the right element.
+/// The operators in the order of their influence on `$`. Those without one only matter within an `$elemMatch`.
+const PRECEDENCE: [&str; 21] = [
+    "$and",
+    "$or",
+    "$elemMatch with fields",
+    "$elemMatch with operators",
+    "$size",
+    "$eq",
+    "$lte",
+    "$lt",
+    "$gt",
+    "$gte",
+    "$regex",
+    "$mod",
+    "$exists",
+    "$in",
+    "$bitsAllSet",
+    "$bitsAllClear",
+    "$bitsAnySet",
+    "$bitsAnyClear",
+    "$not",
+    "$type",
+    "$expr",
+];
+
+/// An equivalent of `condition` in which the deciding condition comes last.
 pub(super) fn in_order(condition: &Condition) -> Condition {
+    let ordered = |inner: &Condition| Box::new(in_order(inner));
     match condition {
-        Condition::And(parts) => {
-            let (mut clauses, mut inner) = (Vec::with_capacity(parts.len()), Vec::new());
-            for part in parts {
-                match in_order(part) {
-                    Condition::And(parts) => inner.extend(parts),
-                    clause => clauses.push(clause),
-                }
-            }
-            clauses.append(&mut inner);
-            clauses.sort_by_cached_key(ConditionRank::of);
-            Condition::all(clauses)
+        Condition::And(parts) => conjunction(parts.iter().map(in_order)),
+        Condition::Or(branches) => disjunction(branches.iter().map(in_order)),
+        Condition::Field { path, predicate: Predicate::ElementWith(inner) } => {
+            Condition::Field { path: path.clone(), predicate: Predicate::ElementWith(ordered(inner)) }
         }
-        Condition::Or(branches) => either(branches),
-        Condition::Field { path, predicate } => {
-            let predicate = match predicate {
-                Predicate::ElementWith(inner) => Predicate::ElementWith(Box::new(in_order(inner))),
-                Predicate::ElementThat(inner) => Predicate::ElementThat(Box::new(in_order(inner))),
-                _ => predicate.clone(),
-            };
-            Condition::Field { path: path.clone(), predicate }
+        Condition::Field { path, predicate: Predicate::ElementThat(inner) } => {
+            Condition::Field { path: path.clone(), predicate: Predicate::ElementThat(ordered(inner)) }
         }
-        Condition::Not(_) | Condition::Computed(_) | Condition::Schema(_) => condition.clone(),
+        other => other.clone(),
     }
 }
 
-fn either(branches: &[Condition]) -> Condition {
-    let mut alternatives = Vec::with_capacity(branches.len());
-    for branch in branches {
-        match in_order(branch) {
-            // An empty one matches nothing.
-            Condition::Or(inner) => alternatives.extend(inner),
-            Condition::Field { predicate: Predicate::In(values), .. } if values.iter().next().is_none() => {}
-            Condition::And(parts) if parts.is_empty() => return Condition::And(parts),
-            alternative => alternatives.push(alternative),
-        }
-    }
-    if alternatives.len() == 1 {
-        return alternatives.remove(0);
-    }
-    as_set(&alternatives).unwrap_or(Condition::Or(alternatives))
+/// The parts of a nested `$and` count as written after the others.
+fn conjunction(parts: impl Iterator<Item = Condition>) -> Condition {
+    let (nested, direct): (Vec<_>, Vec<_>) = parts.partition(|part| matches!(part, Condition::And(_)));
+    let unpack = |part| if let Condition::And(parts) = part { parts } else { vec![part] };
+    let mut all: Vec<Condition> = direct.into_iter().chain(nested.into_iter().flat_map(unpack)).collect();
+    all.sort_by_cached_key(Influence::of);
+    Condition::all(all)
 }
 
-/// The `$in` equivalent to `alternatives`, if they all are equalities or regular expressions on one path.
-fn as_set(alternatives: &[Condition]) -> Option<Condition> {
-    let mut common = None;
-    let mut predicates = Vec::with_capacity(alternatives.len());
-    for alternative in alternatives {
-        let Condition::Field { path, predicate } = alternative else { return None };
-        let is_member = match predicate {
-            // In an `$in` it would be a pattern.
-            Predicate::Compare(Comparison::Equal, value) => {
-                !matches!(value, bson::Bson::RegularExpression(_))
-            }
-            Predicate::Regex(_) => true,
-            _ => false,
-        };
-        if !is_member || *common.get_or_insert(path) != path {
-            return None;
-        }
-        predicates.push(predicate.clone());
+/// An `$or` selects an element only if one condition is left of it.
+fn disjunction(branches: impl Iterator<Item = Condition>) -> Condition {
+    let unpack = |branch| if let Condition::Or(branches) = branch { branches } else { vec![branch] };
+    let is_impossible = |branch: &Condition| matches!(branch, Condition::Field { predicate: Predicate::In(values), .. } if values.iter().next().is_none());
+    let mut possible: Vec<Condition> =
+        branches.flat_map(unpack).filter(|branch| !is_impossible(branch)).collect();
+    if possible.iter().any(|branch| matches!(branch, Condition::And(parts) if parts.is_empty())) {
+        return Condition::And(Vec::new());
     }
-    Some(Condition::Field { path: common?.clone(), predicate: Predicate::Any(predicates) })
+    if possible.len() == 1 {
+        return possible.remove(0);
+    }
+    as_in(&possible).unwrap_or(Condition::Or(possible))
 }
 
-/// The sort key of a condition.
+/// The `$in` that lists the same values of one path, if there is one.
+fn as_in(branches: &[Condition]) -> Option<Condition> {
+    let Condition::Field { path, .. } = branches.first()? else { return None };
+    let member = |branch: &Condition| match branch {
+        // In an `$in`, it would be a pattern.
+        Condition::Field { predicate: Predicate::Compare(_, Bson::RegularExpression(_)), .. } => None,
+        Condition::Field {
+            path: own,
+            predicate: listed @ (Predicate::Compare(Comparison::Equal, _) | Predicate::Regex(_)),
+        } => (own == path).then(|| listed.clone()),
+        _ => None,
+    };
+    let members = branches.iter().map(member).collect::<Option<_>>()?;
+    Some(Condition::Field { path: path.clone(), predicate: Predicate::Any(members) })
+}
+
+/// Of two conditions, the greater one decides.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct ConditionRank {
-    operator: u8,
+struct Influence {
+    operator: Option<usize>,
     path: String,
-    within: Vec<ConditionRank>,
+    inner: Vec<Influence>,
 }
 
-impl ConditionRank {
+impl Influence {
     fn of(condition: &Condition) -> Self {
-        let (operator, path, within) = match condition {
-            Condition::And(parts) => (0, "", places(parts)),
-            Condition::Or(parts) => (1, "", places(parts)),
-            Condition::Not(part) => (18, "", vec![Self::of(part)]),
-            Condition::Field { path, predicate } => {
-                let within = match predicate {
-                    Predicate::ElementWith(inner) => vec![Self::of(inner)],
-                    Predicate::ElementThat(inner) => match &**inner {
-                        Condition::And(parts) => places(parts),
-                        only => vec![Self::of(only)],
-                    },
-                    _ => Vec::new(),
-                };
-                (operator(predicate), path.text(), within)
+        use std::slice::from_ref;
+        let (name, inner): (_, &[Condition]) = match condition {
+            Condition::And(parts) => ("$and", parts),
+            Condition::Or(parts) => ("$or", parts),
+            Condition::Not(part) => ("$not", from_ref(part)),
+            Condition::Computed(_) | Condition::Schema(_) => ("$expr", &[]),
+            Condition::Field { predicate: Predicate::ElementWith(inner), .. } => {
+                ("$elemMatch with fields", from_ref(inner))
             }
-            Condition::Computed(_) | Condition::Schema(_) => (20, "", Vec::new()),
+            Condition::Field { predicate: Predicate::ElementThat(inner), .. } => (
+                "$elemMatch with operators",
+                if let Condition::And(parts) = &**inner { parts } else { from_ref(inner) },
+            ),
+            Condition::Field { predicate, .. } => (predicate.name(), &[]),
         };
-        Self { operator, path: path.to_owned(), within }
-    }
-}
-
-fn places(conditions: &[Condition]) -> Vec<ConditionRank> {
-    conditions.iter().map(ConditionRank::of).collect()
-}
-
-fn operator(predicate: &Predicate) -> u8 {
-    match predicate {
-        Predicate::ElementWith(_) => 2,
-        Predicate::ElementThat(_) => 3,
-        Predicate::Size(_) => 4,
-        Predicate::Compare(comparison, _) => match comparison {
-            Comparison::Equal => 5,
-            Comparison::LessOrEqual => 6,
-            Comparison::Less => 7,
-            Comparison::Greater => 8,
-            Comparison::GreaterOrEqual => 9,
-        },
-        Predicate::Regex(_) => 10,
-        Predicate::Modulus(_) => 11,
-        Predicate::Exists => 12,
-        Predicate::In(_) | Predicate::Any(_) => 13,
-        Predicate::Bits(test) => match test.name() {
-            "$bitsAllSet" => 14,
-            "$bitsAllClear" => 15,
-            "$bitsAnySet" => 16,
-            _ => 17,
-        },
-        Predicate::Type(_) => 19,
+        let path = if let Condition::Field { path, .. } = condition { path.text() } else { "" };
+        let operator = PRECEDENCE.iter().position(|known| *known == name);
+        Self { operator, path: path.to_owned(), inner: inner.iter().map(Self::of).collect() }
     }
 }

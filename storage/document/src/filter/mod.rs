@@ -12,6 +12,7 @@
 //! | `comparison`, `value_set`, `type_set`, `regex_test`, `modulus`, `bit_test` | the predicates |
 //! | `schema/` | `$jsonSchema` |
 //! | `id_range`, `equality`, `matched_element`, `explain` | derived from a tree: ranges of `_id`, fields of upserts, the element of `$`, reasons for a mismatch |
+//! | `encoded` | large documents, which are tested without decoding them |
 //! | `element_filter` | the array filters of updates |
 
 mod bit_test;
@@ -19,6 +20,7 @@ mod clauses;
 mod comparison;
 mod condition;
 mod element_filter;
+mod encoded;
 mod equality;
 mod explain;
 mod id_range;
@@ -64,7 +66,7 @@ use parse::{Parser, Scope};
 /// ```
 #[derive(Clone)]
 pub struct Filter {
-    root: Condition,
+    root: Arc<Condition>,
     variables: Arc<Variables>,
     /// `root` as `matched_element` orders it, created on first use.
     ordered: OnceLock<Box<Condition>>,
@@ -104,7 +106,7 @@ impl Filter {
     }
 
     fn new(root: Condition, variables: Arc<Variables>) -> Self {
-        Self { root, variables, ordered: OnceLock::new() }
+        Self { root: Arc::new(root), variables, ordered: OnceLock::new() }
     }
 
     fn read(
@@ -125,8 +127,12 @@ impl Filter {
     ///
     /// `BadValue` if they have more than [`MAX_FILTER_CONDITIONS`] together.
     pub(crate) fn and(&self, other: &Self) -> Result<Self, DocumentError> {
-        let parts = [self, other].into_iter().filter(|filter| !filter.is_empty());
-        let root = Condition::all(parts.map(|filter| filter.root.clone()).collect());
+        match (self.is_empty(), other.is_empty()) {
+            (_, true) => return Ok(self.clone()),
+            (true, false) => return Ok(other.with_variables(&self.variables)),
+            (false, false) => {}
+        }
+        let root = Condition::And([self, other].map(|filter| Condition::clone(&filter.root)).into());
         check_conditions(&root)?;
         Ok(Self::new(root, self.variables.clone()))
     }
@@ -134,7 +140,7 @@ impl Filter {
     /// The same filter with other values for its variables.
     #[must_use]
     pub fn with_variables(&self, variables: &Arc<Variables>) -> Self {
-        Self::new(self.root.clone(), variables.clone())
+        Self { root: self.root.clone(), variables: variables.clone(), ordered: OnceLock::new() }
     }
 
     /// How it compares strings.
@@ -149,7 +155,7 @@ impl Filter {
 
     /// Whether the filter has no conditions: it matches every document.
     pub fn is_empty(&self) -> bool {
-        matches!(&self.root, Condition::And(parts) if parts.is_empty())
+        matches!(&*self.root, Condition::And(parts) if parts.is_empty())
     }
 
     /// Whether `document` matches.
@@ -183,7 +189,7 @@ impl Filter {
     /// As [`Filter::matches`].
     pub fn array_position(&self, document: &Document) -> Result<Option<usize>, DocumentError> {
         let condition = if self.variables.rules() < Rules::Feature5 {
-            &self.root
+            &*self.root
         } else {
             self.ordered.get_or_init(|| Box::new(matched_element::in_order(&self.root)))
         };

@@ -13,7 +13,7 @@ use super::{
     value_set::ValueSet,
     whole_number,
 };
-use crate::{DocumentError, compare::type_name, path::FieldPath, truth::is_true};
+use crate::{DocumentError, compare::type_name, memory, path::FieldPath, truth::is_true};
 
 /// Whether a document as the value of a field contains operators instead of being the value to compare with: its first
 /// name starts with `$`, and it is not a DBRef.
@@ -95,7 +95,7 @@ impl Parser<'_> {
         if *value == Bson::Undefined {
             return Err(DocumentError::bad_value("cannot compare to undefined"));
         }
-        Ok(field(path, Predicate::Compare(comparison, value.clone())))
+        Ok(field(path, Predicate::Compare(comparison, memory::copy(value)?)))
     }
 
     fn range(self, path: &FieldPath, order: Comparison, value: &Bson) -> Result<Condition, DocumentError> {
@@ -113,6 +113,7 @@ impl Parser<'_> {
         let Bson::Array(members) = value else {
             return Err(DocumentError::bad_value(format!("{operator} needs an array")));
         };
+        memory::reserve::<Bson>(members.len())?;
         let mut values = Vec::with_capacity(members.len());
         let mut patterns = Vec::new();
         for member in members {
@@ -124,13 +125,13 @@ impl Parser<'_> {
                     patterns.push(self.regex(regex.pattern.as_str(), regex.options.as_str())?);
                 }
                 Bson::Undefined => return Err(DocumentError::bad_value("cannot compare to undefined")),
-                _ => values.push(member.clone()),
+                _ => values.push(memory::copy(member)?),
             }
         }
         let mut predicates = match values.as_slice() {
             [] if !patterns.is_empty() => Vec::new(),
             // Simplified as in MongoDB, which is visible in upserts: they use the value.
-            [only] => vec![Predicate::Compare(Comparison::Equal, only.clone())],
+            [only] => vec![Predicate::Compare(Comparison::Equal, memory::copy(only)?)],
             _ => vec![Predicate::In(ValueSet::new(values, self.variables.collation()))],
         };
         predicates.append(&mut patterns);

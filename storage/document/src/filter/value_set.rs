@@ -1,27 +1,37 @@
 //! The values of an `$in`.
 
+use std::sync::Arc;
+
 use bson::Bson;
 
-use crate::Collation;
+use crate::{Collation, compare::TypeClass};
 
 /// A set of values, with the equality of a collation.
 ///
 /// Invariant: ascending and distinct, so that a large `$in` uses binary search.
 #[derive(Clone)]
 pub(crate) struct ValueSet {
-    ascending: Vec<Bson>,
+    /// Shared, since filters are cloned and an `$in` can be long.
+    ascending: Arc<Vec<Bson>>,
     collation: Collation,
 }
 
 impl ValueSet {
     pub(crate) fn new(mut values: Vec<Bson>, collation: &Collation) -> Self {
-        values.sort_by(|a, b| collation.compare(a, b));
+        if !values.is_sorted_by(|a, b| collation.compare(a, b).is_le()) {
+            values.sort_by(|a, b| collation.compare(a, b));
+        }
         values.dedup_by(|a, b| collation.compare(a, b).is_eq());
-        Self { ascending: values, collation: collation.clone() }
+        Self { ascending: Arc::new(values), collation: collation.clone() }
     }
 
     pub(crate) fn contains(&self, value: &Bson) -> bool {
         self.ascending.binary_search_by(|member| self.collation.compare(member, value)).is_ok()
+    }
+
+    pub(super) fn has_arrays(&self) -> bool {
+        let first = self.ascending.partition_point(|member| TypeClass::of(member) < TypeClass::Array);
+        matches!(self.ascending.get(first), Some(Bson::Array(_)))
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = &Bson> {

@@ -19,6 +19,7 @@ static ID_INDEX: LazyLock<IndexSpec> = LazyLock::new(|| {
         name: NAME.to_owned(),
         key_pattern: doc! {"_id": 1},
         fields: vec![IndexField { path, kind: FieldKind::Ascending }],
+        background: None,
         unique: false,
         sparse: false,
         hidden: false,

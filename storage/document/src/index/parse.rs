@@ -1,6 +1,4 @@
 //! Parses index specifications.
-//!
-//! Error codes and their order are those of MongoDB's `index_key_validate`.
 
 use bson::{Bson, Document};
 
@@ -65,6 +63,7 @@ pub(super) fn read(spec: &Document, default: &Collation) -> Result<IndexSpec, Do
         name: default_name(key_pattern),
         key_pattern: key_pattern.clone(),
         fields,
+        background: None,
         unique: false,
         sparse: false,
         hidden: false,
@@ -103,7 +102,8 @@ fn parse_option(spec: &mut IndexSpec, option: &str, value: &Bson) -> Result<(), 
         "v" => check_version(value)?,
         "unique" => spec.unique = flag(option, value)?,
         "sparse" => spec.sparse = flag(option, value)?,
-        "background" | "dropDups" => {
+        "background" => spec.background = Some(flag(option, value)?),
+        "dropDups" => {
             flag(option, value)?;
         }
         "hidden" => match value {

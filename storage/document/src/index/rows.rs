@@ -1,6 +1,6 @@
 //! The combinations of a document's values for the fields of an index.
 //!
-//! Source: the behaviour of MongoDB's `BtreeKeyGenerator`, as "Multikey Indexes" in its manual shows it:
+//! As "Multikey Indexes" in MongoDB's manual shows it:
 //! - An array produces one row per element; fields that traverse the same array take their values from the same
 //!   element. Arrays within an array are values. An empty array is undefined at the end of a path and null in the
 //!   middle.

@@ -5,7 +5,7 @@ use std::fmt;
 use bson::{Document, doc};
 
 use super::{field::IndexField, parse, partial::PartialFilter};
-use crate::{Collation, DocumentError, Filter};
+use crate::{Collation, DocumentError, Filter, Rules};
 
 /// An index as `createIndexes` takes it in its `indexes` and `listIndexes` returns it.
 ///
@@ -24,6 +24,8 @@ pub struct IndexSpec {
     /// The fields as specified, for lists of indexes.
     pub(super) key_pattern: Document,
     pub(super) fields: Vec<IndexField>,
+    /// Only shown: libraries compare it with what they have asked for.
+    pub(super) background: Option<bool>,
     pub(super) unique: bool,
     pub(super) sparse: bool,
     pub(super) hidden: bool,
@@ -37,7 +39,8 @@ pub struct IndexSpec {
 impl IndexSpec {
     /// Parses a specification: `key`, and the options `name`, `unique`, `sparse`, `partialFilterExpression`,
     /// `expireAfterSeconds`, `hidden`, `v` (1 or 2, without a difference) and `collation`. The default
-    /// `name` is derived from the fields. `background`, `dropDups` and `ns`, sent by older clients, have no effect.
+    /// `name` is derived from the fields. `background`, `dropDups` and `ns`, sent by older clients, have no effect; the first
+    /// is kept.
     ///
     /// # Errors
     ///
@@ -56,7 +59,8 @@ impl IndexSpec {
     /// As [`IndexSpec::parse`].
     pub fn parse_in(spec: &Document, default: &Collation) -> Result<Self, DocumentError> {
         let spec = parse::parse(spec, default)?;
-        Ok(Self { shows_collation: !spec.collation.is_simple() || !default.is_simple(), ..spec })
+        let background = spec.background.filter(|_| Rules::Feature6.apply());
+        Ok(Self { shows_collation: !spec.collation.is_simple() || !default.is_simple(), background, ..spec })
     }
 
     /// A specification without unknown options, for `ignoreUnknownIndexOptions`.
@@ -96,6 +100,9 @@ impl IndexSpec {
     /// The specification in the format of `listIndexes`, which [`IndexSpec::parse_stored`] can parse.
     pub fn to_document(&self) -> Document {
         let mut shown = doc! {"v": 2, "key": self.key_pattern.clone(), "name": self.name.clone()};
+        if let Some(background) = self.background {
+            shown.insert("background", background);
+        }
         for (option, set) in [("unique", self.unique), ("sparse", self.sparse), ("hidden", self.hidden)] {
             // The index of `_id` is unique without the option.
             if set && !self.is_id_index() {

@@ -84,10 +84,12 @@ impl Covariance {
         let [a, b] = pair.map(Number::to_double);
         self.count += 1;
         let count = self.count as f64;
-        let distance = a - self.means[0];
-        self.means[0] += distance / count;
-        self.means[1] += (b - self.means[1]) / count;
-        self.products += distance * (b - self.means[1]);
+        let distances = [a - self.means[0], b - self.means[1]];
+        self.means[0] += distances[0] / count;
+        self.means[1] += distances[1] / count;
+        // A mean that has overflowed would give the wrong sign.
+        self.products +=
+            distances[0] * if self.means[1].is_finite() { b - self.means[1] } else { distances[1] };
         self.deviations[0].add_finite(a);
         self.deviations[1].add_finite(b);
     }

@@ -132,7 +132,9 @@ impl Sum {
     }
 
     fn double_total(&self) -> f64 {
-        self.specials.total().unwrap_or(self.doubles.value())
+        let (sum, rest) = self.doubles.parts();
+        // The rest is all that is left if large numbers have cancelled each other.
+        self.specials.total().unwrap_or(if Rules::Feature6.apply() { sum + rest } else { sum })
     }
 
     fn decimal_total(&self) -> Decimal {
@@ -146,7 +148,12 @@ impl Sum {
             Decimal::nearest(self.integers < 0, integers, 0, false)
         } else {
             let (sum, rest) = self.doubles.parts();
-            Decimal::from_double_34_digits(sum).add(Decimal::from_double_34_digits(rest))
+            let convert = if Rules::Feature6.apply() {
+                Decimal::from_double_exactly
+            } else {
+                Decimal::from_double_34_digits
+            };
+            convert(sum).add(convert(rest))
         };
         let mut total = self.decimals;
         total.add(others);

@@ -6,7 +6,7 @@ mod visit;
 use std::{cmp::Ordering, sync::Arc};
 
 pub(crate) use used_fields::UsedFields;
-pub(crate) use visit::{FinalArray, Origin, visit};
+pub(crate) use visit::{FinalArray, Origin, visit, visit_from};
 
 use crate::{
     DocumentError,

@@ -1,6 +1,6 @@
 //! The values that a path reaches, as a filter sees them.
 //!
-//! Source: the behaviour of MongoDB's `ElementPath` iteration, as its query documentation shows it:
+//! As MongoDB's manual and `make compare` show it:
 //! - An array in the middle of the path is traversed: the path continues in each document in it; other values that no
 //!   index selects are skipped, including nested arrays.
 //! - A name that is an index also selects that element of an array, in addition to the field of that name in its
@@ -67,6 +67,16 @@ pub(crate) fn visit<'a>(
         Some((first, rest)) => in_value(origin.field(first), rest, end, None, seen),
         None => ControlFlow::Continue(()),
     }
+}
+
+/// As [`visit`], from a value that the first names of a path have reached.
+pub(crate) fn visit_from<'a>(
+    value: Option<&'a Bson>,
+    rest: &[Component],
+    end: FinalArray,
+    seen: &mut impl FnMut(Reached<'a>) -> ControlFlow<()>,
+) -> ControlFlow<()> {
+    in_value(value, rest, end, None, seen)
 }
 
 /// Continues from `value` with the rest of the path, if any.

@@ -19,17 +19,21 @@ pub(super) enum FinalNewline {
 
 impl FinalNewline {
     /// Whether `text`, which is `line` and a newline, matches; None if that requires backtracking.
-    pub(super) fn decide(self, linear: &regex::Regex, text: &str, line: &str) -> Option<bool> {
-        if self == Self::Exact {
-            return None;
-        }
-        if linear.is_match(line) {
-            return Some(true);
-        }
-        if !linear.is_match(text) {
-            return Some(false);
-        }
-        // It needs the newline to match, possibly because of a `^` after it.
-        (self != Self::EndsAndLines).then_some(true)
+    pub(super) fn decide<E>(
+        self,
+        is_match: impl Fn(&str) -> Result<bool, E>,
+        text: &str,
+        line: &str,
+    ) -> Result<Option<bool>, E> {
+        Ok(if self == Self::Exact {
+            None
+        } else if is_match(line)? {
+            Some(true)
+        } else if !is_match(text)? {
+            Some(false)
+        } else {
+            // It needs the newline to match, possibly because of a `^` after it.
+            (self != Self::EndsAndLines).then_some(true)
+        })
     }
 }

@@ -19,7 +19,9 @@ pub(crate) struct Matches<'p, 't> {
 
 impl<'p, 't> Matches<'p, 't> {
     pub(super) fn new(pattern: &'p Pattern, text: &'t str) -> Self {
-        let is_long = text.len() > SHORT && pattern.linear_in(text).is_some();
+        let is_long = text.len() > SHORT
+            && pattern.linear_in(text).is_some()
+            && pattern.sequence_for_find(text).is_none();
         let reach = if is_long { Reach::new(pattern, text) } else { None };
         Self { pattern, text, from: Some(0), reach }
     }
@@ -29,8 +31,9 @@ impl<'p, 't> Matches<'p, 't> {
         let Some(from) = self.from.take() else { return Ok(None) };
         match &mut self.reach {
             Some(reach) => reach.pay(self.text, from, spend)?,
-            // Backtracking reports its own cost.
+            // Backtracking and sequences report their own cost.
             None if self.pattern.linear_in(self.text).is_none() => {}
+            None if self.pattern.sequence_for_find(self.text).is_some() => {}
             None => spend(1 + self.pattern.worst(self.text.len() - from))?,
         }
         let found = self.pattern.find_paid(self.text, from, spend)?;

@@ -16,6 +16,7 @@
 //! | `prefix` | the common prefix of all matching texts |
 //! | `recent` | a cache of compiled patterns |
 //! | `matches` | all matches in a text |
+//! | `sequence` | long patterns without choices |
 //! | `reach` | the cost of searches: how much text they read, and in how many states |
 
 mod class;
@@ -28,6 +29,7 @@ mod prefix;
 mod reach;
 mod recent;
 mod scanner;
+mod sequence;
 mod sets;
 mod translate;
 
@@ -38,7 +40,7 @@ pub(crate) use recent::RecentPatterns;
 pub use recent::count_patterns_anew;
 
 use crate::{
-    DocumentError,
+    DocumentError, Rules,
     limits::{
         MAX_BACKTRACKED_BYTES, MAX_BACKTRACKS, MAX_COMPILED_PATTERN_BYTES, MAX_PATTERN_BYTES,
         MAX_PATTERN_STEPS,
@@ -50,6 +52,7 @@ use matches::Matches;
 use options::Options;
 use reach::Reach;
 use regex_automata::hybrid::dfa::DFA;
+use sequence::Sequence;
 use translate::{Dialect, translate};
 
 /// Backtracking steps per attempt. The first suffices for most texts, so the limit of the successful attempt estimates
@@ -65,6 +68,9 @@ const STATE_COST: usize = 10;
 
 /// Visits of a byte in a state that cost one evaluation step.
 const VISITS_IN_STEP: usize = 128;
+
+/// The same if they really happen, because no automaton summarizes the states.
+const SLOW_VISITS_IN_STEP: usize = 4;
 
 /// Searches up to this cost are charged their worst case, since measuring would take longer.
 const TAKEN_AS_IT_IS: usize = 10_000;
@@ -91,6 +97,8 @@ pub struct Pattern {
     backtracking: Box<[OnceLock<Result<fancy_regex::Regex, DocumentError>>; ATTEMPTS.len()]>,
     /// See `reach`; created for the first long text.
     automaton: OnceLock<Option<Box<DFA>>>,
+    /// Created for the first long text.
+    sequence: OnceLock<Option<Box<Sequence>>>,
     final_newline: FinalNewline,
     prefix: Option<String>,
     /// The approximate number of automaton states.
@@ -137,6 +145,7 @@ impl Pattern {
             linear,
             backtracking: Default::default(),
             automaton: OnceLock::new(),
+            sequence: OnceLock::new(),
             final_newline: translation.final_newline,
             prefix: translation.prefix,
             states: translation.size,
@@ -171,14 +180,21 @@ impl Pattern {
     /// As [`Pattern::is_match`], with the cost reported to `spend`.
     pub(crate) fn is_match_within(&self, text: &str, spend: Spend<'_>) -> Result<bool, DocumentError> {
         if let Some(linear) = &self.linear {
-            self.pay(text, 0, spend)?;
+            let sequence = self.sequence(text);
+            if sequence.is_none() {
+                self.pay(text, 0, spend)?;
+            }
+            let is_match = |text: &str| match sequence {
+                Some(sequence) => Ok(sequence.find(text, 0, spend)?.is_some()),
+                None => Ok(linear.is_match(text)),
+            };
             match text.strip_suffix('\n') {
                 Some(line) if self.final_newline != FinalNewline::Ignored => {
-                    if let Some(answer) = self.final_newline.decide(linear, text, line) {
+                    if let Some(answer) = self.final_newline.decide(is_match, text, line)? {
                         return Ok(answer);
                     }
                 }
-                _ => return Ok(linear.is_match(text)),
+                _ => return is_match(text),
             }
         }
         self.backtrack(text, spend, |regex| regex.is_match(text))
@@ -210,7 +226,10 @@ impl Pattern {
         from: usize,
         spend: Spend<'_>,
     ) -> Result<Option<Found<'t>>, DocumentError> {
-        if self.linear_in(text).is_some() && text.is_char_boundary(from) {
+        if self.linear_in(text).is_some()
+            && text.is_char_boundary(from)
+            && self.sequence_for_find(text).is_none()
+        {
             self.pay(text, from, spend)?;
         }
         self.find_paid(text, from, spend)
@@ -226,6 +245,10 @@ impl Pattern {
         if !text.is_char_boundary(from) {
             return Ok(None);
         }
+        if let Some(sequence) = self.sequence_for_find(text) {
+            let found = sequence.find(text, from, spend)?;
+            return Ok(found.and_then(|found| Found::new([Some((found.start, &text[found]))].into_iter())));
+        }
         match self.linear_in(text) {
             Some(linear) => {
                 let Some(found) = linear.find_at(text, from) else { return Ok(None) };
@@ -233,7 +256,7 @@ impl Pattern {
                     return Ok(Found::new([Some((found.start(), found.as_str()))].into_iter()));
                 }
                 // Captures require another search, which can't use the automaton.
-                spend(self.worst(found.len()))?;
+                spend(self.slowly(found.len()))?;
                 Ok(linear.captures_at(text, found.start()).and_then(|captures| {
                     let groups = (0..captures.len())
                         .map(|group| captures.get(group).map(|found| (found.start(), found.as_str())));
@@ -265,15 +288,41 @@ impl Pattern {
         self.states.saturating_mul(bytes) / VISITS_IN_STEP
     }
 
+    /// As [`Pattern::worst`], where that is what happens.
+    fn slowly(&self, bytes: usize) -> usize {
+        match Rules::Feature6.apply() {
+            true => self.states.saturating_mul(bytes) / SLOW_VISITS_IN_STEP,
+            false => self.worst(bytes),
+        }
+    }
+
+    /// The pattern as a sequence, if it is a long one and `text` can take long.
+    fn sequence(&self, text: &str) -> Option<&Sequence> {
+        if self.states < sequence::MIN_STATES || text.len() < sequence::MIN_STATES || !Rules::Feature6.apply()
+        {
+            return None;
+        }
+        let make = || {
+            Sequence::parse(&translate(&self.source, self.options, Dialect::Linear).ok()?.text).map(Box::new)
+        };
+        self.sequence.get_or_init(make).as_deref()
+    }
+
+    /// The same if it can tell all of a match, which has no captures.
+    fn sequence_for_find(&self, text: &str) -> Option<&Sequence> {
+        self.linear_in(text).filter(|linear| linear.captures_len() == 1).and_then(|_| self.sequence(text))
+    }
+
     /// Charges the cost of one search without backtracking in `text` from byte `from`.
     fn pay(&self, text: &str, from: usize, spend: Spend<'_>) -> Result<(), DocumentError> {
         let worst = self.worst(text.len() - from);
-        if worst > TAKEN_AS_IT_IS
-            && let Some(mut reach) = Reach::new(self, text)
-        {
-            return reach.pay(text, from, spend);
+        if worst <= TAKEN_AS_IT_IS {
+            return spend(1 + worst);
         }
-        spend(1 + worst)
+        match Reach::new(self, text) {
+            Some(mut reach) => reach.pay(text, from, spend),
+            None => spend(1 + self.slowly(text.len() - from)),
+        }
     }
 
     /// Finds matches without backtracking, if possible.

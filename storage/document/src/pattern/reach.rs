@@ -79,7 +79,7 @@ impl<'p> Reach<'p> {
             let built_bytes = self.newly_built();
             spend(1 + read_bytes / BYTES_IN_STEP + built_bytes / BUILT_IN_STEP)?;
             if self.clears >= MOST_CLEARS && built_bytes > read_bytes {
-                return spend(self.pattern.worst(text.len() - from));
+                return spend(self.pattern.slowly(text.len() - from));
             }
             if read.is_some() {
                 break;

@@ -92,6 +92,7 @@ impl<H: Host> Chain<H> {
     ) -> Result<Option<Document>, H::Error> {
         let mut row = row;
         while let Some(operator) = self.operators.get_mut(at) {
+            crate::memory::check()?;
             let next = operator.push(row, context)?;
             if operator.is_done() {
                 self.operators.drain(..at);

@@ -1,7 +1,8 @@
 //! Accounts for the memory of the stages of an execution.
 //!
 //! Invariant: a stage must spill when all stages together exceed the limit and it uses at least its equal share. So
-//! some stage spills whenever the limit is exceeded, and the total never exceeds twice the limit plus one record.
+//! some stage spills whenever the limit is exceeded, and the total never exceeds twice the limit plus one record. Stages
+//! that may spill do so earlier when the member's memory is scarce.
 
 use std::sync::{
     Arc,
@@ -10,6 +11,9 @@ use std::sync::{
 
 use super::ExecutionOptions;
 use crate::DocumentError;
+
+/// The smallest run that a stage writes because the member's memory is scarce: smaller ones would mostly add merges.
+const MIN_EARLY_SPILL: usize = 2 << 20;
 
 /// The memory accounting of an execution. Clones share it.
 #[derive(Clone)]
@@ -84,7 +88,7 @@ impl Reservation {
     /// `QueryExceededMemoryLimitNoDiskUseAllowed` if it must but is not allowed to.
     pub(super) fn must_spill(&self, stage: &str) -> Result<bool, DocumentError> {
         if self.memory.held.load(Ordering::Relaxed) <= self.memory.limit || self.bytes < self.memory.share {
-            return Ok(false);
+            return Ok(self.memory.spills && self.bytes >= MIN_EARLY_SPILL && coffer_memory::is_scarce());
         }
         if self.memory.spills {
             return Ok(true);

@@ -13,6 +13,7 @@ use crate::{
     DocumentError, Variables,
     decode::measure,
     limits::{MAX_PIPELINE_DEPTH, MAX_PIPELINE_STAGES},
+    memory,
 };
 
 /// A stage with its specification, which is needed for reordering.
@@ -86,7 +87,7 @@ pub(super) fn parse(
 impl Written {
     pub(super) fn parse(name: &str, argument: &Bson, scope: &Scope<'_>) -> Result<Self, DocumentError> {
         let stage = Stage::parse(name, argument, scope)?;
-        Ok(Self { name: name.to_owned(), argument: argument.clone(), stage })
+        Ok(Self { name: name.to_owned(), argument: memory::copy(argument)?, stage })
     }
 }
 

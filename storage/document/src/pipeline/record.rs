@@ -75,7 +75,7 @@ impl Record {
     ///
     /// `InvalidBSON` if the bytes are not a record.
     pub(super) fn document(&self) -> Result<Document, DocumentError> {
-        decode_own(&self.bytes[self.key_end..]).map_err(|_| damaged())
+        decode_own(&self.bytes[self.key_end..])
     }
 
     /// Its memory in bytes.

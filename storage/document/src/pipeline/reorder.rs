@@ -74,13 +74,13 @@ fn move_match(
     variables: &Arc<Variables>,
     moves: &mut usize,
 ) -> Result<bool, DocumentError> {
-    let Some(filter) = stages[index].argument.as_document().cloned() else { return Ok(false) };
+    let Some(filter) = stages[index].argument.as_document() else { return Ok(false) };
     let (mut going, mut staying) = (Document::new(), Document::new());
     for (name, condition) in filter {
         let mut part = Document::new();
-        part.insert(name.clone(), condition.clone());
+        part.insert(name.clone(), crate::memory::copy(condition)?);
         let goes = passes(&stages[index - 1], &UsedFields::of_filter(&part));
-        if goes { &mut going } else { &mut staying }.insert(name, condition);
+        if goes { &mut going } else { &mut staying }.extend(part);
     }
     if going.is_empty() || *moves == 0 {
         return Ok(false);

@@ -121,7 +121,7 @@ pub(super) fn stages(name: &str, value: &Bson) -> Result<Vec<Document>, Document
         DocumentError::type_mismatch(format!("{name} must be an array of pipeline stages, which are objects"))
     };
     let Bson::Array(stages) = value else { return Err(wrong()) };
-    stages.iter().map(|stage| stage.as_document().cloned().ok_or_else(wrong)).collect()
+    stages.iter().map(|stage| crate::memory::copy_document(stage.as_document().ok_or_else(wrong)?)).collect()
 }
 
 /// The argument of `$limit` and `$skip`.

@@ -97,7 +97,7 @@ impl Plan {
             multikey_paths.insert(path, arrays);
             let reversed = field.is_descending() != (bounds.direction == Direction::Backward);
             let full = Intervals::full();
-            let keys = bounds.fields.get(position).map_or(&full, |keys| keys.as_ref());
+            let keys = bounds.fields.get(position).unwrap_or(&full);
             if !self.ranged {
                 index_bounds.insert(path, intervals(keys, reversed, spec.collation()));
             }

@@ -4,7 +4,7 @@
 //! the first scan with one of them, at the first of them. So correctness needs no memory of earlier documents; that
 //! only saves work.
 
-use std::{borrow::Cow, collections::BTreeSet, fmt};
+use std::{collections::BTreeSet, fmt};
 
 use bson::Document;
 
@@ -251,11 +251,13 @@ impl<'v, V: View> Matches<'v, V> {
             }
         }
         if self.plan.filters {
-            let tested = match &self.tested {
-                Some(fields) => document.fields(fields)?,
-                None => Cow::Borrowed(document.document()?),
+            let large = document.encoded().filter(|bytes| bytes.len() >= Filter::LARGE_DOCUMENT_BYTES);
+            let is_match = match (&self.tested, large) {
+                (Some(_), Some(bytes)) => self.filter.matches_encoded(bytes)?,
+                (Some(fields), None) => self.filter.matches(&*document.fields(fields)?)?,
+                (None, _) => self.filter.matches(document.document()?)?,
             };
-            if !self.filter.matches(&tested)? {
+            if !is_match {
                 return Ok(None);
             }
         }

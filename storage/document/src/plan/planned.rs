@@ -31,7 +31,7 @@ pub struct Plan {
 pub(super) struct Bounds {
     pub(super) source: Source,
     pub(super) direction: Direction,
-    pub(super) fields: Vec<Arc<Intervals>>,
+    pub(super) fields: Vec<Intervals>,
 }
 
 impl Plan {

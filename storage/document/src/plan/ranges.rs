@@ -31,7 +31,15 @@ fn ranges_after(start: Vec<u8>, bounds: &[Bound<'_>], fields: &[IndexField]) -> 
         return vec![if start.is_empty() { KeyRange::full() } else { KeyRange::starting_with(start) }];
     };
     let last = parts(last, &fields[points.len()]);
-    let starts = extend(vec![start], points, fields);
+    let mut starts = extend(vec![start], points, fields);
+    // The most common long list, an `$in` on the first field, is not copied.
+    if starts.pop_if(|start| start.is_empty()).is_some() {
+        let range = |Part { lower, upper, is_point }| match is_point {
+            true => KeyRange::starting_with(lower),
+            false => KeyRange { lower, upper },
+        };
+        return last.into_iter().map(range).collect();
+    }
     let ranges = starts.iter().flat_map(|start| {
         last.iter().map(|part| {
             let lower = [start.as_slice(), &part.lower].concat();

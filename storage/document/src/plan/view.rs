@@ -27,6 +27,11 @@ pub trait Stored: From<Document> {
     fn fields(&mut self, _fields: &BTreeSet<String>) -> Result<Cow<'_, Document>, DocumentError> {
         self.document().map(Cow::Borrowed)
     }
+
+    /// Its BSON, if it has not been decoded.
+    fn encoded(&self) -> Option<&[u8]> {
+        None
+    }
 }
 
 impl Stored for Document {

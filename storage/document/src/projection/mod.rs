@@ -78,8 +78,8 @@ impl Projection {
         Ok(Self { shape: parse::parse(projection, Language::Find(variables))?, variables: variables.clone() })
     }
 
-    /// Checks the filter of a command whose projection contains `a.$`: in MongoDB it must not contain `$expr` or
-    /// `$jsonSchema` (`parseInclusion` in its `projection_parser.cpp`).
+    /// Checks the filter of a command whose projection contains `a.$`: it must not contain `$expr` or `$jsonSchema`,
+    /// which select no element.
     ///
     /// # Errors
     ///
@@ -130,7 +130,7 @@ impl Projection {
         let Some(path) = &self.shape.positional else { return self.shape.apply(document, &self.variables) };
         let searched = if self.variables.rules() < Rules::Feature5 { document } else { found };
         let position = filter.array_position(searched)?;
-        let mut cut = document.clone();
+        let mut cut = crate::memory::copy_document(document)?;
         positional::cut(&mut cut, path, position)?;
         self.shape.apply(&cut, &self.variables)
     }

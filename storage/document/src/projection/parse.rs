@@ -201,7 +201,7 @@ impl<'v> Parser<'v> {
                 format!("Cannot use the expression {name} for '{text}' in an exclusion projection"),
             ));
         }
-        self.expression(text, &Bson::Document(operator.clone())).map_err(|error| {
+        self.expression(text, &Bson::Document(crate::memory::copy_document(operator)?)).map_err(|error| {
             // Only for the outermost operator, which is in the message, projections have a different code.
             let unknown =
                 error.code == code::INVALID_PIPELINE_OPERATOR && error.message.contains(&format!("'{name}'"));

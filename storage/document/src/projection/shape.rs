@@ -3,7 +3,7 @@
 use bson::Document;
 
 use super::{evaluation::Evaluation, tree::Tree};
-use crate::{DocumentError, Variables, path::FieldPath};
+use crate::{DocumentError, Variables, memory, path::FieldPath};
 
 /// The operations of a projection or a stage on a document.
 #[derive(Clone)]
@@ -24,7 +24,7 @@ impl Shape {
         variables: &Variables,
     ) -> Result<Document, DocumentError> {
         if self.tree.is_empty() && !self.including {
-            return Ok(document.clone());
+            return memory::copy_document(document);
         }
         self.tree.apply(document, &mut Evaluation::new(document, variables, self.including))
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bson::{Bson, Document};
 
 use super::{computed::Computed, evaluation::Evaluation, slice::Slice};
-use crate::{DocumentError, path::Component};
+use crate::{DocumentError, memory, path::Component};
 
 /// The names of a projection at one level of a document; only the root can be empty.
 #[derive(Clone, Default)]
@@ -110,13 +110,14 @@ impl Tree {
         document: &Document,
         evaluation: &mut Evaluation<'_>,
     ) -> Result<Document, DocumentError> {
+        memory::check()?;
         let including = evaluation.including;
         let mut shown = Document::new();
         for (name, value) in document {
             let value = match self.names.get(name) {
                 None if including => None,
-                None => Some(value.clone()),
-                Some(Node::Whole) => including.then(|| value.clone()),
+                None => Some(memory::copy(value)?),
+                Some(Node::Whole) => including.then(|| memory::copy(value)).transpose()?,
                 Some(Node::Sliced(slice)) => Some(slice.apply(value)),
                 // In an inclusion, a computed field is a new one.
                 Some(Node::Computed(_)) if including => None,

@@ -10,7 +10,7 @@ use std::cmp::Ordering;
 use bson::{Bson, Document};
 
 use super::SortField;
-use crate::{Collation, path::Component};
+use crate::{Collation, Rules, path::Component};
 
 /// The sort values of `document`, in the order of `fields`.
 pub(super) fn values<'a>(
@@ -81,6 +81,10 @@ impl<'a, 'p> Cursor<'a, 'p> {
                 (Bson::Document(document), Some((first, _))) => document.get(&first.name),
                 (Bson::Array(elements), Some((first, _))) => {
                     match first.index.and_then(|index| elements.get(index)) {
+                        // An array that the last name selects by its position counts as a whole.
+                        Some(whole @ Bson::Array(inner)) if path.len() == 1 && Rules::Feature6.apply() => {
+                            return Reached::Value(if inner.is_empty() { &Bson::Undefined } else { whole });
+                        }
                         Some(element) => Some(element),
                         None => return Reached::Array(elements, path),
                     }

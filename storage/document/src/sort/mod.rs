@@ -120,6 +120,16 @@ impl Sort {
     pub fn is_empty(&self) -> bool {
         self.fields.is_empty()
     }
+
+    /// The key in a `$sort` stage. If that only sorts by `_id`, an array from an earlier stage counts as a whole.
+    pub(crate) fn stage_key(&self, row: &Document) -> SortKey {
+        match (self.fields.as_slice(), row.get("_id")) {
+            ([field], Some(id @ Bson::Array(_))) if field.path.text() == "_id" => {
+                SortKey::new(&self.collation, [(id, field.ascending)].into_iter())
+            }
+            _ => self.key(row),
+        }
+    }
 }
 
 /// The sort value of an array element, null if it is missing: an array counts as a whole, and the path enters arrays

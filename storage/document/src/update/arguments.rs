@@ -55,8 +55,8 @@ pub(super) fn change(
 ) -> Result<Change, DocumentError> {
     let modifier = match operator {
         "$unset" => return Ok(Change::Unset),
-        "$setOnInsert" => return Ok(Change::SetOnInsert(argument.clone())),
-        "$set" => Modifier::Set(argument.clone()),
+        "$setOnInsert" => return Ok(Change::SetOnInsert(crate::memory::copy(argument)?)),
+        "$set" => Modifier::Set(crate::memory::copy(argument)?),
         "$inc" => Modifier::Arithmetic(Arithmetic::add(path, argument)?),
         "$mul" => Modifier::Arithmetic(Arithmetic::multiply(path, argument)?),
         "$min" => Modifier::Least(argument.clone(), variables.collation().clone()),

@@ -185,19 +185,24 @@ impl Update {
     }
 
     fn apply_to(&self, document: &Document, filter: &Filter) -> Result<Updated, DocumentError> {
-        let updated = match &self.kind {
-            Kind::Replacement(replacement) => replace(document, replacement.clone())?,
-            Kind::Pipeline(pipeline) => replace(document, pipeline.apply(document)?)?,
+        // MongoDB compares a replacement before it puts the `_id` first.
+        let replaced = |new: Document| {
+            let counts = !identical_documents(document, &new);
+            replace(document, new).map(|new| (new, counts))
+        };
+        let (updated, counts) = match &self.kind {
+            Kind::Replacement(replacement) => replaced(replacement.clone())?,
+            Kind::Pipeline(pipeline) => replaced(pipeline.apply(document)?)?,
             Kind::Operators(operators) => {
                 let position =
                     if operators.is_positional() { filter.array_position(document)? } else { None };
-                let mut updated = document.clone();
-                operators.apply(&mut updated, position, false)?;
+                let mut updated = crate::memory::copy_document(document)?;
+                let counts = operators.apply(&mut updated, position, false)?;
                 check_id_kept(operators, document, &updated)?;
-                updated
+                (updated, counts)
             }
         };
-        if identical_documents(document, &updated) {
+        if !(counts && self.rules >= Rules::Feature6) && identical_documents(document, &updated) {
             return Ok(Updated::Unchanged);
         }
         // As in MongoDB, only a pipeline can write a top-level name with `$`; operators can leave one as it is.

@@ -6,7 +6,11 @@ use super::{
     add_to_set::AddToSet, arithmetic::Arithmetic, bits::Bits, budget::Budget, current_path::CurrentPath,
     pull::Pull, push::Push,
 };
-use crate::{Collation, DocumentError, compare::type_name};
+use crate::{
+    Collation, DocumentError, Rules,
+    compare::{compare, type_name},
+    number::Number,
+};
 
 /// An operator with its argument.
 #[derive(Clone)]
@@ -54,13 +58,14 @@ impl Modifier {
         }
     }
 
-    /// Changes the value at `place`.
+    /// Changes the value at `place`. Returns whether it counts as a modification even if the value stays the same.
     pub(super) fn modify(
         &self,
         value: &mut Bson,
         place: &CurrentPath<'_>,
         budget: &mut Budget,
-    ) -> Result<(), DocumentError> {
+    ) -> Result<bool, DocumentError> {
+        let mut counts = false;
         match (self, value) {
             (Self::Set(new), value) => *value = new.clone(),
             (Self::Least(new, collation), value) => {
@@ -73,7 +78,16 @@ impl Modifier {
                     *value = new.clone();
                 }
             }
-            (Self::Arithmetic(arithmetic), value) => *value = arithmetic.apply(value, place)?,
+            (Self::Arithmetic(arithmetic), value) => {
+                let result = arithmetic.apply(value, place)?;
+                counts = Number::of(&result).is_some_and(Number::is_nan);
+                // An equal number keeps its sign and its digits.
+                let is_equal =
+                    result.element_type() == value.element_type() && compare(&result, value).is_eq();
+                if !(is_equal && Rules::Feature6.apply()) {
+                    *value = result;
+                }
+            }
             (Self::Bits(bits), value) => {
                 *value = bits.apply(value).ok_or_else(|| {
                     DocumentError::bad_value(format!(
@@ -83,7 +97,10 @@ impl Modifier {
                     ))
                 })?;
             }
-            (Self::Push(push), Bson::Array(elements)) => push.apply(elements),
+            (Self::Push(push), Bson::Array(elements)) => {
+                counts = push.touches(elements);
+                push.apply(elements);
+            }
             (Self::AddToSet(values), Bson::Array(elements)) => values.apply(elements),
             (Self::Pull(pull), Bson::Array(elements)) => pull.apply(elements, budget)?,
             (Self::PopFirst, Bson::Array(elements)) => {
@@ -96,7 +113,7 @@ impl Modifier {
             }
             (operator, other) => return Err(operator.needs_array(other, place)),
         }
-        Ok(())
+        Ok(counts)
     }
 
     /// The error of an array operator on another value.

@@ -84,7 +84,8 @@ impl Operators {
     }
 
     /// Applies all operators to `document`; `position` is that of `$`, and `inserting` whether it is the new document
-    /// of an upsert. After an error the document may be partly changed.
+    /// of an upsert. After an error the document may be partly changed. Returns whether it counts as modified even if it
+    /// stays the same.
     ///
     /// # Errors
     ///
@@ -94,11 +95,12 @@ impl Operators {
         document: &mut Document,
         position: Option<usize>,
         inserting: bool,
-    ) -> Result<(), DocumentError> {
+    ) -> Result<bool, DocumentError> {
         let matched = position.map(Component::element);
         let renamed =
             self.renames.iter().map(|rename| rename.value(document)).collect::<Result<Vec<_>, _>>()?;
         let mut walk = Walk::new(&self.filters, matched.as_ref(), renamed, inserting);
-        walk.document(document, &[&self.root])
+        walk.document(document, &[&self.root])?;
+        Ok(walk.counts)
     }
 }

@@ -42,5 +42,5 @@ pub(super) fn replacement(update: &Document) -> Result<Document, DocumentError> 
             "The dollar ($) prefixed field '{name}' is not allowed in the context of an update's replacement document"
         )));
     }
-    Ok(update.clone())
+    crate::memory::copy_document(update)
 }

@@ -45,7 +45,7 @@ impl UpdatePipeline {
     ///
     /// Those of the stages.
     pub(super) fn apply(&self, document: &Document) -> Result<Document, DocumentError> {
-        let mut document = document.clone();
+        let mut document = crate::memory::copy_document(document)?;
         for stage in &self.stages {
             document = match stage {
                 UpdateStage::AddFields(stage) => stage.apply(&document, &self.variables)?,

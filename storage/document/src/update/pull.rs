@@ -6,7 +6,7 @@ use bson::Bson;
 
 use super::budget::Budget;
 use crate::{
-    Collation, DocumentError, ElementFilter, Filter,
+    Collation, DocumentError, ElementFilter, Filter, Rules,
     compare::type_name,
     filter::{ValueSet, asks_elements_themselves},
 };
@@ -38,6 +38,13 @@ impl Pull {
             Bson::Document(filter) if !asks_elements_themselves(filter) => {
                 Filter::parse_for_elements(filter, collation, patterns)
                     .map(|filter| Self::Documents(Box::new(filter)))
+            }
+            Bson::Document(filter)
+                if Rules::Feature6.apply() && filter.keys().next().is_some_and(|name| name == "$not") =>
+            {
+                Err(DocumentError::bad_value(
+                    "a $pull can't start with $not: use the opposite operator, such as $ne or $nin",
+                ))
             }
             Bson::Document(_) | Bson::RegularExpression(_) => {
                 ElementFilter::of_condition(argument, collation, patterns)

@@ -76,6 +76,11 @@ impl Push {
             Some(slice) => elements.truncate(distance(slice)),
         }
     }
+
+    /// Whether it adds to `elements` or sorts them, whatever is left afterwards.
+    pub(super) fn touches(&self, elements: &[Bson]) -> bool {
+        !self.values.is_empty() || (self.sort.is_some() && !elements.is_empty())
+    }
 }
 
 fn integer(clause: &str, argument: &Bson) -> Result<i64, DocumentError> {

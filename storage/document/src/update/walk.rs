@@ -27,6 +27,8 @@ pub(super) struct Walk<'a> {
     inserting: bool,
     place: CurrentPath<'a>,
     budget: Budget,
+    /// Whether the document counts as modified even if it stays the same.
+    pub(super) counts: bool,
 }
 
 impl<'a> Walk<'a> {
@@ -36,7 +38,15 @@ impl<'a> Walk<'a> {
         renamed: Vec<Option<Bson>>,
         inserting: bool,
     ) -> Self {
-        Self { filters, matched, renamed, inserting, place: CurrentPath::root(), budget: Budget::new() }
+        Self {
+            filters,
+            matched,
+            renamed,
+            inserting,
+            place: CurrentPath::root(),
+            budget: Budget::new(),
+            counts: false,
+        }
     }
 
     /// Changes the fields of `document`.
@@ -208,7 +218,7 @@ impl<'a> Walk<'a> {
             }
             Change::Modify { modifier, growth } => {
                 self.budget.grow(*growth)?;
-                modifier.modify(value, &self.place, &mut self.budget)?;
+                self.counts |= modifier.modify(value, &self.place, &mut self.budget)?;
             }
         }
         Ok(true)

@@ -1,5 +1,6 @@
 //! A committed entry with its command decoded.
 
+use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::{Command, command::Action};
 use openraft::EntryPayload;
 
@@ -37,7 +38,14 @@ impl Committed {
 
     /// Whether it inserts documents.
     pub fn is_insert(&self) -> bool {
-        matches!(&self.content, Ok(Content::Command(command)) if matches!(command.action, Some(Action::Insert(_))))
+        self.inserts_into().is_some()
+    }
+
+    /// The database, if it inserts documents.
+    pub fn inserts_into(&self) -> Option<DatabaseId> {
+        let Ok(Content::Command(command)) = &self.content else { return None };
+        let Some(Action::Insert(action)) = &command.action else { return None };
+        Some(DatabaseId(action.database_id))
     }
 }
 

@@ -59,6 +59,10 @@ impl CommandExecution {
 
     /// Carries out an action within the database.
     pub(super) fn run(&mut self, log_id: &LogId, action: &Action) -> Result<CommandResult, StorageError> {
+        self.variables.rules().enforce(|| self.run_action(log_id, action))
+    }
+
+    fn run_action(&mut self, log_id: &LogId, action: &Action) -> Result<CommandResult, StorageError> {
         match action {
             Action::CreateCollection(action) => self.create_collection(action),
             Action::DropCollection(action) => self.drop_collection(action),
@@ -218,6 +222,7 @@ impl CommandExecution {
         for index in &self.instance.catalog().collection(id).indexes {
             self.remove_index(id, index.id);
         }
+        self.instance.usage().forget(id);
         let documents = Key::documents(id);
         self.batch.delete_range(documents.clone(), Key::after_prefix(&documents));
         self.batch.delete(Key::options(id));

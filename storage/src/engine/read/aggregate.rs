@@ -35,7 +35,8 @@ impl Engine {
             execute(&pipeline, &query, host, self.execution_options(query.allow_disk_use))?,
             None,
         );
-        Ok(Cursor::new(applied_index, Rows::Pipeline(Box::new(rows))).with_output(output))
+        drop((pipeline, query));
+        Ok(Cursor::new(applied_index, Rows::Pipeline(Box::new(rows))).with_output(output).opened())
     }
 
     /// The memory limit of a read, and whether it may use disk.
@@ -51,6 +52,7 @@ impl Engine {
             first: Arc::new(Mutex::new(Some(FirstScan { hint: query.hint.clone(), reader: reader.clone() }))),
             spill: Arc::new(Spill::new(&self.spill)),
             name: self.database_name(query.database).unwrap_or_default().into(),
+            observer: query.observer.clone(),
             demand: Arc::default(),
         }
     }

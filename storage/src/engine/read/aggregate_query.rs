@@ -7,6 +7,7 @@ use bytes::Bytes;
 use coffer_document::{Collation, Hint, Variables};
 use coffer_keyring::DatabaseId;
 
+use super::Observer;
 use crate::engine::Cancel;
 
 /// An aggregation as the caller sent it.
@@ -29,6 +30,8 @@ pub struct AggregateQuery {
     pub collation: Option<Collation>,
     /// Whether stages may spill to disk; otherwise they fail with error 292 at the memory limit.
     pub allow_disk_use: bool,
+    /// For `$collStats` and `$indexStats`.
+    pub observer: Option<Arc<dyn Observer>>,
     /// Cancels the aggregation.
     pub cancel: Cancel,
 }
@@ -45,6 +48,7 @@ impl AggregateQuery {
             definitions: Bytes::new(),
             collation: None,
             allow_disk_use: true,
+            observer: None,
             cancel: Cancel::default(),
         }
     }

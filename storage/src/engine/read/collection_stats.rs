@@ -24,6 +24,8 @@ pub struct CollectionStats {
     pub size: u64,
     /// Approximate storage size in files and memory.
     pub storage_size: u64,
+    /// The scans of all its documents on this member.
+    pub scans: u64,
     /// Its indexes, starting with that of `_id`.
     pub indexes: Vec<IndexStats>,
 }
@@ -40,8 +42,8 @@ pub struct IndexStats {
     pub size: u64,
     /// Whether it is still being built.
     pub is_building: bool,
-    /// The number of operations that used it on this member, and the start of counting; `None` for that of `_id`.
-    pub usage: Option<(u64, DateTime)>,
+    /// The number of operations that used it on this member, and the start of counting.
+    pub usage: (u64, DateTime),
 }
 
 impl CollectionStats {
@@ -109,12 +111,13 @@ pub(super) fn collection_stats(
         approximate_size(database.instance.db(), prefix, &Key::after_prefix(prefix))
             .map_err(|error| StorageError::io(format!("measure {}", database.instance.name()), error))
     };
+    let usage = database.instance.usage().of(id);
     let id_index = IndexStats {
         name: IndexSpec::id_index().name().to_owned(),
         specification: IndexSpec::id_index().to_document(),
         size: 0,
         is_building: false,
-        usage: None,
+        usage: (usage.by_id.operations(), usage.by_id.since()),
     };
     let catalog = database.view.catalog.collection(id);
     let stored_id_index = catalog.indexes.iter().find(|index| index.spec.is_id_index());
@@ -125,13 +128,14 @@ pub(super) fn collection_stats(
             specification: index.spec.to_document(),
             size: size_of(&Key::entries(index.id))?,
             is_building: !index.is_ready(),
-            usage: Some((index.usage.operations(), index.usage.since())),
+            usage: (index.usage.operations(), index.usage.since()),
         });
     }
     Ok(CollectionStats {
         documents: record.documents,
         size: documents_size(database, record, cancel)?,
         storage_size: size_of(&Key::documents(id))?,
+        scans: usage.scans.operations(),
         indexes,
     })
 }

@@ -14,6 +14,7 @@ use crate::error::StorageError;
 /// memory limit are in encrypted files, which are deleted with the cursor.
 pub struct Cursor {
     applied_index: u64,
+    query_bytes: usize,
     output: Option<(Output, Arc<Variables>)>,
     /// Come before `rows`.
     pub(super) aside: SetAside,
@@ -33,7 +34,7 @@ pub(super) enum Rows {
 
 impl Cursor {
     pub(super) fn new(applied_index: u64, rows: Rows) -> Self {
-        Self { applied_index, output: None, aside: SetAside::default(), aside_of: None, rows }
+        Self { applied_index, query_bytes: 0, output: None, aside: SetAside::default(), aside_of: None, rows }
     }
 
     /// A cursor without documents.
@@ -43,6 +44,16 @@ impl Cursor {
 
     pub(super) fn with_output(self, output: Option<(Output, Arc<Variables>)>) -> Self {
         Self { output, ..self }
+    }
+
+    /// Notes what the request holds now, before the first row, as the memory of the query.
+    pub(super) fn opened(self) -> Self {
+        Self { query_bytes: coffer_memory::held(), ..self }
+    }
+
+    /// Bytes of its parsed query and its plan, which stay in memory until its end.
+    pub fn query_bytes(&self) -> usize {
+        self.query_bytes
     }
 
     /// Its state includes at least this log index.
@@ -98,6 +109,8 @@ impl Cursor {
             Rows::Find(rows) => rows.fill(&mut batch)?,
             Rows::Pipeline(rows) => rows.fill(&mut batch)?,
         }
+        // For its copy in the reply.
+        coffer_memory::reserve(batch.bytes)?;
         Ok(batch.documents)
     }
 }

@@ -61,6 +61,9 @@ pub fn scan_documents<'a>(
         }
         for block in blocks {
             let block: Block = block?;
+            // It is freed here, which would otherwise count against what this thread allocates.
+            let allocated = block.bytes.capacity() + block.lengths.capacity() * size_of::<(usize, usize)>();
+            coffer_memory::adopt(allocated.cast_signed());
             let mut bytes = block.bytes.as_slice();
             for (key_length, length) in block.lengths {
                 own.check()?;

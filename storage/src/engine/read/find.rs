@@ -90,7 +90,9 @@ impl Engine {
         let database = query.start(self)?;
         let reader = Reader { cancel: query.cancel.clone(), ..Reader::default() };
         let rows = self.find_rows(&database, &query, &reader)?;
-        Ok(rows.map_or_else(|| Cursor::empty(applied_index), |rows| Cursor::new(applied_index, rows)))
+        drop(query);
+        Ok(rows
+            .map_or_else(|| Cursor::empty(applied_index), |rows| Cursor::new(applied_index, rows).opened()))
     }
 
     /// Finds one document by its `_id` if this needs no disk access; `None` for all other finds. Never blocks.
@@ -106,7 +108,10 @@ impl Engine {
         let applied_index = *self.applied_index().borrow();
         let slot = self.databases().get(database)?;
         let Some(instance) = slot.used_instance() else { return Ok(None) };
-        let found = find_by_id(&instance, query, &id, |key| instance.get_in_memory(key))?;
+        // A large document takes long to project, and may have to wait for memory.
+        let is_quick = |bytes: &Vec<u8>| bytes.len() < Filter::LARGE_DOCUMENT_BYTES;
+        let get = |key: &[u8]| Ok(instance.get_in_memory(key)?.filter(|found| found.iter().all(is_quick)));
+        let found = find_by_id(&instance, query, &id, get)?;
         Ok(found.map(|found| Cursor::new(applied_index, Rows::Ready(found.into_iter().collect()))))
     }
 
@@ -133,8 +138,11 @@ impl Engine {
             first: Arc::new(Mutex::new(Some(FirstScan { hint: parsed.hint, reader: reader.clone() }))),
             spill: Arc::new(Spill::new(&self.spill)),
             name: Arc::from(""),
+            observer: None,
             demand: Arc::default(),
         };
+        // The pipeline makes its own.
+        drop((search, parsed.filter));
         let options = self.execution_options(query.allow_disk_use);
         let execution = Pipeline::parse(&sorting_stages(query), &query.variables)?.execute(
             host,
@@ -242,10 +250,12 @@ fn find_by_id(
             return Ok(None);
         }
         if is_missing {
+            instance.usage().of(CollectionId(collection)).by_id.count();
             return Ok(Some(None));
         }
         let Some(bytes) = get(&Key::document(CollectionId(collection), id))? else { return Ok(None) };
         if let Some(bytes) = bytes {
+            instance.usage().of(CollectionId(collection)).by_id.count();
             break bytes;
         }
         // A single entry can move another collection to this name and delete this one's documents, also between the two

@@ -38,3 +38,4 @@ pub use cursor::Cursor;
 pub use database_stats::DatabaseStats;
 pub use explain::{Executed, Operation, Verbosity};
 pub use find_query::FindQuery;
+pub use statistics::Observer;

@@ -10,7 +10,7 @@ use super::{
     demand::Demand,
     host_rows::HostRows,
     search::{Reader, Search, SearchRequest},
-    statistics::Statistics,
+    statistics::{Observer, Statistics},
 };
 use crate::{
     engine::spill::{Spill, SpilledRecords},
@@ -30,6 +30,8 @@ pub struct ReadHost {
     pub spill: Arc<Spill>,
     /// The name of the database.
     pub name: Arc<str>,
+    /// For statistics.
+    pub observer: Option<Arc<dyn Observer>>,
     /// The pipeline's current demand.
     pub demand: Arc<Demand>,
 }
@@ -103,9 +105,9 @@ impl Host for ReadHost {
         stage: &str,
         specification: &Document,
     ) -> Result<HostRows, StorageError> {
-        let (database, cancel) = (&self.database, &self.reader.cancel);
-        let rows =
-            Statistics { database, name: &self.name, collection, cancel }.rows(stage, specification)?;
+        let (database, cancel, observer) = (&self.database, &self.reader.cancel, self.observer.as_deref());
+        let rows = Statistics { database, name: &self.name, collection, observer, cancel }
+            .rows(stage, specification)?;
         Ok(HostRows::Ready(rows.into_iter()))
     }
 
@@ -117,7 +119,7 @@ impl Host for ReadHost {
         self.database.check_open()?;
         match self.reader.cancel.is_cancelled() {
             true => Err(StorageError::Cancelled),
-            false => Ok(()),
+            false => Ok(coffer_memory::check()?),
         }
     }
 }

@@ -189,9 +189,12 @@ impl Search {
         let progress = self.progress.first().unwrap_or(&Progress::Beginning);
         let examine = |bytes: &[u8]| {
             examined += 1;
-            let is_match = !filters
-                || (tested.read(bytes).and_then(|fields| self.filter.matches(fields)))
-                    .map_err(|error| self.damaged(error.into()))?;
+            let is_match = match filters {
+                false => Ok(true),
+                true if bytes.len() >= Filter::LARGE_DOCUMENT_BYTES => self.filter.matches_encoded(bytes),
+                true => tested.read(bytes).and_then(|fields| self.filter.matches(fields)),
+            };
+            let is_match = is_match.map_err(|error| self.damaged(error.into()))?;
             Ok(!is_match || take(StoredDocument::new(bytes))?)
         };
         let paused = scan_documents(|| self.view(), scan, progress, examine);

@@ -9,6 +9,15 @@ use super::{
 };
 use crate::{engine::Cancel, error::StorageError};
 
+/// What only the member around the engine knows.
+pub trait Observer: Send + Sync {
+    /// Its address.
+    fn host(&self) -> &str;
+
+    /// `latencyStats` of `database.collection`.
+    fn latencies(&self, namespace: &str, with_histograms: bool) -> Document;
+}
+
 /// Statistics that a pipeline can query instead of documents.
 pub struct Statistics<'a> {
     /// The state.
@@ -17,6 +26,8 @@ pub struct Statistics<'a> {
     pub name: &'a str,
     /// The name of the collection.
     pub collection: &'a str,
+    /// Without one, the rows lack what it knows.
+    pub observer: Option<&'a dyn Observer>,
     /// Ends the read.
     pub cancel: &'a Cancel,
 }
@@ -32,10 +43,18 @@ impl Statistics<'_> {
         match stage {
             "$indexStats" => {
                 check_fields(stage, specification, &[])?;
-                Ok(stats.iter().flat_map(|stats| &stats.indexes).map(index_row).collect())
+                Ok(stats
+                    .iter()
+                    .flat_map(|stats| &stats.indexes)
+                    .map(|index| index_row(index, self.host()))
+                    .collect())
             }
             _ => self.of_collection(specification, stats).map(|row| vec![row]),
         }
+    }
+
+    fn host(&self) -> &str {
+        self.observer.map_or("", Observer::host)
     }
 
     fn of_collection(
@@ -43,9 +62,18 @@ impl Statistics<'_> {
         specification: &Document,
         stats: Option<CollectionStats>,
     ) -> Result<Document, StorageError> {
-        check_fields("$collStats", specification, &["count", "storageStats"])?;
+        check_fields(
+            "$collStats",
+            specification,
+            &["count", "latencyStats", "queryExecStats", "storageStats"],
+        )?;
         let namespace = format!("{}.{}", self.name, self.collection);
-        let mut row = doc! {"ns": namespace, "localTime": DateTime::now()};
+        let mut row = doc! {"ns": &namespace, "host": self.host(), "localTime": DateTime::now()};
+        if let Some(options) = specification.get("latencyStats") {
+            let with_histograms = wants_histograms(options)?;
+            let latencies = self.observer.map(|observer| observer.latencies(&namespace, with_histograms));
+            row.insert("latencyStats", latencies.unwrap_or_default());
+        }
         if let Some(storage) = specification.get("storageStats") {
             let scale = match storage.as_document().and_then(|storage| storage.get("scale")) {
                 None => 1,
@@ -54,29 +82,42 @@ impl Statistics<'_> {
             let none = CollectionStats::default();
             row.insert("storageStats", stats.as_ref().unwrap_or(&none).to_document(scale));
         }
+        let existing = || {
+            let message = "$collStats has no counts of a collection that does not exist";
+            stats.as_ref().ok_or_else(|| DocumentError::namespace_not_found(message))
+        };
         if specification.contains_key("count") {
-            let stats = stats.ok_or_else(|| {
-                DocumentError::namespace_not_found(
-                    "Unable to retrieve count in $collStats stage: the collection does not exist",
-                )
-            })?;
-            row.insert("count", i64::try_from(stats.documents).unwrap_or(i64::MAX));
+            row.insert("count", i64::try_from(existing()?.documents).unwrap_or(i64::MAX));
+        }
+        if specification.contains_key("queryExecStats") {
+            let scans = existing()?.scans.cast_signed();
+            row.insert("queryExecStats", doc! {"collectionScans": {"total": scans, "nonTailable": scans}});
         }
         Ok(row)
     }
 }
 
 /// The row of `$indexStats` for an index.
-fn index_row(index: &IndexStats) -> Document {
-    let key = index.specification.get("key").cloned().unwrap_or(Bson::Null);
-    let mut row = doc! {"name": index.name.clone(), "key": key, "spec": index.specification.clone()};
-    if let Some((operations, since)) = index.usage {
-        row.insert("accesses", doc! {"ops": operations.cast_signed(), "since": since});
-    }
+fn index_row(index: &IndexStats, host: &str) -> Document {
+    let (operations, since) = index.usage;
+    let mut row = doc! {
+        "name": &index.name,
+        "key": index.specification.get("key"),
+        "host": host,
+        "accesses": {"ops": operations.cast_signed(), "since": since},
+        "spec": &index.specification,
+    };
     if index.is_building {
         row.insert("building", true);
     }
     row
+}
+
+fn wants_histograms(options: &Bson) -> Result<bool, DocumentError> {
+    let wrong = || DocumentError::type_mismatch("'$collStats.latencyStats' must be {} or {histograms: true}");
+    let options = options.as_document().ok_or_else(wrong)?;
+    check_fields("$collStats.latencyStats", options, &["histograms"])?;
+    options.get("histograms").map_or(Ok(false), |flag| flag.as_bool().ok_or_else(wrong))
 }
 
 fn scale_of(scale: &Bson) -> Result<u64, DocumentError> {

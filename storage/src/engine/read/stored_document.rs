@@ -85,4 +85,8 @@ impl Stored for StoredDocument<'_> {
             _ => self.document().map(Cow::Borrowed),
         }
     }
+
+    fn encoded(&self) -> Option<&[u8]> {
+        self.bytes.as_deref().filter(|_| self.decoded.is_none())
+    }
 }

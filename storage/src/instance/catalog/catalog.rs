@@ -2,7 +2,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::Arc,
+    sync::{Arc, OnceLock},
 };
 
 use coffer_document::Collation;
@@ -19,6 +19,8 @@ pub struct Catalog {
     collections: BTreeMap<CollectionId, Arc<CollectionCatalog>>,
     /// The default collations other than `simple`.
     collations: BTreeMap<CollectionId, Collation>,
+    /// See [`Catalog::insert_cost`].
+    insert_cost: OnceLock<Option<usize>>,
 }
 
 impl Catalog {
@@ -43,6 +45,7 @@ impl Catalog {
     /// # Errors
     /// As [`Catalog::read`].
     pub fn refresh(&mut self, instance: &DatabaseInstance, id: CollectionId) -> Result<(), StorageError> {
+        self.insert_cost.take();
         let before = self.collections.get(&id).map(|collection| &**collection);
         match CollectionCatalog::read(instance, id, before)? {
             Some(collection) => self.collections.insert(id, Arc::new(collection)),
@@ -72,6 +75,20 @@ impl Catalog {
             return Ok(Collation::default());
         }
         Ok(id()?.and_then(|id| self.collations.get(&CollectionId(id))).cloned().unwrap_or_default())
+    }
+
+    /// How many times longer an insert can take than one into a collection without indexes; `None` if that has no
+    /// limit, because a collection evaluates conditions.
+    pub fn insert_cost(&self) -> Option<usize> {
+        let of_collection = |collection: &Arc<CollectionCatalog>| {
+            let is_partial = collection.indexes.iter().any(|index| index.spec.is_partial());
+            (collection.validator.is_none() && !is_partial).then_some(1 + collection.indexes.len())
+        };
+        *self.insert_cost.get_or_init(|| {
+            self.collections
+                .values()
+                .try_fold(1, |most, collection| Some(of_collection(collection)?.max(most)))
+        })
     }
 
     /// The collections with options or indexes, sorted by id.

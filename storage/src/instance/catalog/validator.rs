@@ -13,9 +13,8 @@ pub const VALIDATION_FAILURE: i32 = 121;
 
 /// A filter that written documents must match.
 pub struct Validator {
-    filter: Filter,
-    /// For log entries that follow older rules: constants in a filter are computed when it is parsed.
-    older: Filter,
+    /// One for each of [`Rules::ALL`]: constants in a filter are computed when it is parsed.
+    filters: Vec<Filter>,
     /// An already invalid document may stay so.
     moderate: bool,
     /// Invalid documents are stored anyway.
@@ -44,18 +43,16 @@ impl Validator {
             return Ok(None);
         }
         let validator = decode_document(&options.validator)?;
-        let (filter, older) = match (
-            read(&validator, Rules::default(), collation),
-            read(&validator, Rules::Feature4, collation),
-        ) {
-            (Ok(filter), Ok(older)) => (filter, older),
-            (Ok(only), Err(_)) | (Err(_), Ok(only)) => (only.clone(), only),
-            (Err(error), Err(_)) => return Err(error),
+        let parsed = Rules::ALL.map(|rules| read(&validator, rules, collation));
+        // Under rules that refuse it, it is read by the nearest that don't, preferring older ones.
+        let nearest = |own: usize| {
+            let valid = (0..parsed.len()).filter(|other| parsed[*other].is_ok());
+            parsed[valid.min_by_key(|other| own.abs_diff(*other)).unwrap_or(own)].clone()
         };
-        let is_off = options.validation_level() == ValidationLevel::Off || filter.is_empty();
+        let filters = (0..parsed.len()).map(nearest).collect::<Result<Vec<_>, _>>()?;
+        let is_off = options.validation_level() == ValidationLevel::Off || filters[0].is_empty();
         Ok((!is_off).then(|| Self {
-            filter,
-            older,
+            filters,
             moderate: options.validation_level() == ValidationLevel::Moderate,
             warn: options.validation_action() == ValidationAction::Warn,
         }))
@@ -100,7 +97,7 @@ impl Validator {
 
     /// A validator uses the collation of its collection, whatever that of the command is.
     fn collated<'v>(&self, variables: &'v Variables) -> Cow<'v, Variables> {
-        match self.filter.collation() {
+        match self.filter(variables).collation() {
             own if own == variables.collation() => Cow::Borrowed(variables),
             own => Cow::Owned(variables.clone().with_collation(own.clone())),
         }
@@ -108,15 +105,13 @@ impl Validator {
 
     /// The filter under the rules of an entry.
     fn filter(&self, variables: &Variables) -> &Filter {
-        if variables.rules() == Rules::default() { &self.filter } else { &self.older }
+        &self.filters[variables.rules() as usize]
     }
 }
 
 fn read(validator: &Document, rules: Rules, collation: &Collation) -> Result<Filter, DocumentError> {
-    Filter::parse_with(
-        validator,
-        Arc::new(Variables::default().with_rules(rules).with_collation(collation.clone())),
-    )
+    let variables = Variables::default().with_rules(rules).with_collation(collation.clone());
+    rules.enforce(|| Filter::parse_with(validator, Arc::new(variables)))
 }
 
 #[cfg(test)]

@@ -64,6 +64,7 @@ fn member() -> Arc<Member> {
         cursor_timeout: Duration::from_secs(600),
         default_deadline: Duration::from_secs(1),
         max_deadline: Duration::from_secs(1),
+        ..Limits::default()
     };
     Member::new(identity, limits)
 }

@@ -18,7 +18,7 @@ use super::{
     operators::{self, Arguments},
 };
 use crate::{
-    DocumentError,
+    DocumentError, Rules, memory,
     path::{check_expression_path, check_field_name},
 };
 
@@ -34,6 +34,7 @@ pub(super) fn parse(expression: &Bson, variables: &Variables) -> Result<(Node, b
 
 /// Parses an expression within another, with its scope.
 pub(super) fn node(expression: &Bson, scope: &Scope<'_>) -> Result<Node, DocumentError> {
+    memory::check()?;
     match expression {
         Bson::String(text) => match text.strip_prefix('$') {
             Some(path) => field(path, scope),
@@ -147,7 +148,7 @@ fn operator(
         ));
     }
     if matches!(name, "$literal" | "$const") {
-        return Ok(Node::Constant(Some(argument.clone())));
+        return Ok(Node::Constant(Some(memory::copy(argument)?)));
     }
     if let Some(parse) = lazy::find(name) {
         return parse(name, argument, scope);
@@ -173,5 +174,11 @@ fn operator(
             )));
         }
     };
-    Ok(scope.fold(node))
+    // MongoDB ignores a `startOfWeek` for other units, except for a null that is written next to a variable date.
+    let lacks_weeks = matches!(name, "$dateDiff" | "$dateTrunc")
+        && argument.as_document().is_some_and(|parts| parts.get("startOfWeek") == Some(&Bson::Null));
+    Ok(match scope.fold(node) {
+        Node::Call(_) if lacks_weeks && Rules::Feature6.apply() => Node::Constant(Some(Bson::Null)),
+        node => node,
+    })
 }

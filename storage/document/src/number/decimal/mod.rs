@@ -101,8 +101,8 @@ impl Decimal {
         Self::Finite { negative: value < 0, coefficient: u128::from(value.unsigned_abs()), exponent: 0 }
     }
 
-    /// The nearest decimal with 15 significant digits, which MongoDB uses for a double in arithmetic with a decimal
-    /// (`Decimal128::kRoundTo15Digits`): 0.1 becomes 0.1 and not the 55 digits of the double.
+    /// The nearest decimal with 15 significant digits, for a double in arithmetic with a decimal:
+    /// 0.1 becomes 0.1 and not the 55 digits of the double.
     pub(crate) fn from_double_15_digits(value: f64) -> Self {
         Self::from_double(value, 15)
     }
@@ -111,6 +111,18 @@ impl Decimal {
     /// a decimal can be.
     pub(crate) fn from_double_34_digits(value: f64) -> Self {
         Self::from_double(value, PRECISION as usize)
+    }
+
+    /// As [`Decimal::from_double_34_digits`], but without zeros at the end of a fraction that is exact: 2.5 stays 2.5.
+    pub(crate) fn from_double_exactly(value: f64) -> Self {
+        let nearest = Self::from_double_34_digits(value);
+        let Self::Finite { negative, mut coefficient, mut exponent } = nearest else { return nearest };
+        // A binary fraction has as many decimal places as binary ones.
+        let places = (0..=-exponent).find(|places| (value * 2_f64.powi(*places)).fract() == 0.0);
+        while places.is_some_and(|places| -exponent > places) {
+            (coefficient, exponent) = (coefficient / 10, exponent + 1);
+        }
+        Self::Finite { negative, coefficient, exponent }
     }
 
     fn from_double(value: f64, digits: usize) -> Self {

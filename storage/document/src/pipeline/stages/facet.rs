@@ -9,6 +9,7 @@ use crate::{
     DocumentError,
     accumulator::Packed,
     limits::MAX_COMPUTED_BYTES,
+    memory::copy_document,
     path::check_field_name,
     pipeline::{
         Host, Pipeline, chain::Chain, context::Context, operator::Operator, operator::check_row,
@@ -116,7 +117,7 @@ impl<H: Host> Operator<H> for Faceting<H> {
     fn push(&mut self, row: Document, context: &Context<H>) -> Result<Option<Document>, H::Error> {
         for branch in &mut self.branches {
             if branch.chain.is_open() {
-                let first = branch.chain.push(row.clone(), context)?;
+                let first = branch.chain.push(copy_document(&row)?, context)?;
                 branch.gather(first, &mut self.bytes, context)?;
             }
         }

@@ -103,7 +103,7 @@ fn with_decisions(variables: &Variables) -> Variables {
 
 impl Transform for Redact {
     fn apply(&self, row: Document, variables: &Variables) -> Result<Option<Document>, DocumentError> {
-        let root = self.with_root.as_ref().map(|_| row.clone());
+        let root = self.with_root.as_ref().map(|_| crate::memory::copy_document(&row)).transpose()?;
         self.redact(row, root.as_ref(), &with_decisions(variables))
     }
 }

@@ -107,7 +107,7 @@ impl<H: Host> Operator<H> for Sorting<H> {
     fn push(&mut self, row: Document, context: &Context<H>) -> Result<Option<Document>, H::Error> {
         if let SortPhase::Taking(sorter) = &mut self.state {
             match &mut self.order {
-                Order::Sort(sort, _) => sorter.push(sort.key(&row).as_bytes(), &row, context)?,
+                Order::Sort(sort, _) => sorter.push(sort.stage_key(&row).as_bytes(), &row, context)?,
                 Order::Chance(random) => sorter.push(&random.next().to_be_bytes(), &row, context)?,
             }
         }

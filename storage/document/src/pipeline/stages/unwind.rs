@@ -150,6 +150,9 @@ impl<H: Host> Operator<H> for Unwinding {
     }
 
     fn next(&mut self, _: &Context<H>) -> Result<Option<Document>, H::Error> {
+        if let Some((row, ..)) = &self.present {
+            crate::memory::reserve_copy(row)?;
+        }
         Ok(self.advance())
     }
 }

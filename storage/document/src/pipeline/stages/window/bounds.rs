@@ -85,7 +85,7 @@ impl Bounds {
                 check_order(&lower, &upper, |bound| compare(bound, &Bson::Int32(0)) as i64, compare)?;
                 if !sort_by.is_single_ascending() {
                     return Err(DocumentError::location(
-                        5339902,
+                        if sort_by.is_single() { 8947401 } else { 5339902 },
                         "Range-based bounds require sortBy a single ascending field",
                     ));
                 }

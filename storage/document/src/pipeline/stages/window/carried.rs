@@ -32,9 +32,8 @@ impl Carried {
 
 impl AccumulatorState for Carried {
     fn add(&mut self, input: Option<Bson>) -> Result<(), DocumentError> {
-        let input = input.unwrap_or(Bson::Null);
-        if self.nulls || !matches!(input, Bson::Null | Bson::Undefined) {
-            self.value = Some(input);
+        if self.nulls || !matches!(input, None | Some(Bson::Null | Bson::Undefined)) {
+            self.value = input;
         }
         Ok(())
     }

@@ -132,7 +132,8 @@ impl<H: Host> Frame<H> {
             return Ok(value.clone());
         }
         self.held.set(self.held());
-        let value = gather.shown(self.gathered.value()?);
+        let value = self.gathered.value()?;
+        let value = if matches!(self.gathered, Gathered::Growing(_)) { value } else { gather.shown(value) };
         self.value = Some(value.clone());
         Ok(value)
     }

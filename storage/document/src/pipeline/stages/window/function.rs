@@ -38,7 +38,7 @@ pub(super) enum Function {
 pub(super) enum Gather {
     /// An accumulator of `$group`.
     Accumulator(Accumulator),
-    /// `$shift`, whose window is one row: an expression, and the default if that row doesn't exist.
+    /// `$shift`, whose window is one row: an expression, and the default if that row or its value doesn't exist.
     Shift(Expression, Bson),
     /// `$derivative`, with the milliseconds of its unit.
     Slope(Expression, Option<i64>),
@@ -85,7 +85,7 @@ impl Gather {
         })
     }
 
-    /// Converts the accumulated value to the returned one.
+    /// Converts the accumulated value of a sliding window to the returned one.
     pub(super) fn shown(&self, value: Bson) -> Bson {
         match self {
             Self::Accumulator(accumulator) => accumulator.in_window(value),

@@ -1,0 +1,25 @@
+//! The memory budget of a member's requests.
+//!
+//! Memory is measured, not estimated: [`CountingAllocator`] counts what each thread allocates, and [`Account::measure`]
+//! books that to the request that the thread works for. Code that builds values calls [`check`] as it goes, which waits
+//! or fails if the [`Budget`] has no room.
+//!
+//! Invariants:
+//! - Small requests never wait, and are never refused.
+//! - Larger ones share a quarter of the budget. Beyond that, one at a time has the *turn*, and may take the rest. It never
+//!   waits for those that wait for it, so they can't deadlock.
+//! - A [`Shortage`] is final: every later check fails, and the account keeps it. A caller that asks the account therefore
+//!   can't mistake a swallowed error for a result.
+//! - Outside of [`Mode::Limit`], nothing waits or fails. Log entries are applied there, so that members agree.
+//!
+//! Not counted: what RocksDB allocates, which has its own limits.
+
+mod account;
+mod allocator;
+mod budget;
+mod scope;
+
+pub use account::{Account, Mode, Shortage};
+pub use allocator::CountingAllocator;
+pub use budget::{Budget, Usage};
+pub use scope::{adopt, check, current, exempt, held, is_large, is_scarce, reserve, shortage};

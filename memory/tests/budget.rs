@@ -1,0 +1,148 @@
+//! The budget with real allocations and threads.
+
+use std::alloc::System;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use coffer_memory::{Account, Budget, CountingAllocator, Mode, Shortage, check, exempt, is_scarce, reserve};
+
+#[global_allocator]
+static ALLOCATOR: CountingAllocator<System> = CountingAllocator(System);
+
+const MIB: usize = 1 << 20;
+
+/// A quarter is shared, and one request may have 96 MiB.
+const LIMIT: usize = 128 * MIB;
+
+const MINUTE: Duration = Duration::from_secs(60);
+
+fn account(budget: &Budget) -> Account {
+    budget.account(Instant::now() + MINUTE, MINUTE)
+}
+
+fn allocate(mebibytes: usize) -> Result<Vec<Vec<u8>>, Shortage> {
+    (0..mebibytes).map(|_| Vec::with_capacity(MIB)).map(|block| check().map(|()| block)).collect()
+}
+
+fn take(account: &Account, mebibytes: usize) -> Result<Vec<Vec<u8>>, Shortage> {
+    account.measure(Mode::Limit, || allocate(mebibytes))
+}
+
+fn until_waiting(budget: &Budget, requests: usize) {
+    let deadline = Instant::now() + MINUTE;
+    while budget.usage().waiting != requests {
+        assert!(Instant::now() < deadline, "{:?}", budget.usage());
+        thread::yield_now();
+    }
+}
+
+#[test]
+fn an_account_holds_what_its_work_keeps_until_it_is_dropped() {
+    let budget = Budget::new(LIMIT, 4);
+    let request = account(&budget);
+    let _kept = request.measure(Mode::Limit, || {
+        drop(allocate(20));
+        (allocate(5), exempt(|| allocate(200).unwrap()))
+    });
+    assert_eq!((request.held() / MIB, budget.usage().bytes / MIB), (5, 5));
+    drop(request);
+    assert_eq!(budget.usage().bytes, 0);
+}
+
+#[test]
+fn a_request_that_is_too_large_stays_refused_after_it_has_freed_all() {
+    let request = account(&Budget::new(LIMIT, 4));
+    assert_eq!(take(&request, 97).unwrap_err(), Shortage::TooLarge(96 * MIB));
+    assert_eq!(request.measure(Mode::Limit, check), Err(Shortage::TooLarge(96 * MIB)));
+    assert_eq!(request.shortage(), Some(Shortage::TooLarge(96 * MIB)));
+    let unallocated = account(&Budget::new(LIMIT, 4)).measure(Mode::Limit, || reserve(97 * MIB));
+    assert_eq!(unallocated, Err(Shortage::TooLarge(96 * MIB)));
+}
+
+#[test]
+fn counted_work_is_never_refused_and_makes_others_give_way() {
+    let budget = Budget::new(LIMIT, 0);
+    let entry = budget.hold(0);
+    let _kept = entry.measure(Mode::Count, || allocate(200)).unwrap();
+    assert!(account(&budget).measure(Mode::Limit, is_scarce));
+    assert_eq!(take(&account(&budget), 10).unwrap_err(), Shortage::Busy);
+    assert_eq!(account(&budget).measure(Mode::Limit, || reserve(300 << 10)), Ok(()));
+}
+
+#[test]
+fn large_requests_take_turns_within_the_limit() {
+    let (budget, peak) = (Budget::new(LIMIT, 8), AtomicUsize::new(0));
+    thread::scope(|scope| {
+        for _ in 0..8 {
+            scope.spawn(|| {
+                for _ in 0..20 {
+                    let request = account(&budget);
+                    match take(&request, 90) {
+                        Ok(_) => _ = peak.fetch_max(budget.usage().bytes, Ordering::Relaxed),
+                        Err(shortage) => assert_eq!(shortage, Shortage::Busy),
+                    }
+                }
+            });
+        }
+    });
+    // Each can be a small request's memory and one block past its share.
+    assert!((90 * MIB..=LIMIT + 8 * 3 * MIB).contains(&peak.into_inner()));
+    assert_eq!(budget.usage().bytes, 0);
+}
+
+#[test]
+fn a_request_waits_for_the_turn_while_small_ones_pass_and_the_line_is_limited() {
+    let budget = Budget::new(LIMIT, 1);
+    let first = account(&budget);
+    let kept = take(&first, 90).unwrap();
+    thread::scope(|scope| {
+        let second = scope.spawn(|| take(&account(&budget), 90).map(drop));
+        until_waiting(&budget, 1);
+        assert!(take(&account(&budget), 1).is_ok());
+        assert_eq!(take(&account(&budget), 10).unwrap_err(), Shortage::Busy);
+        first.measure(Mode::Limit, || drop(kept));
+        assert_eq!(second.join().unwrap(), Ok(()));
+    });
+}
+
+#[test]
+fn waiting_ends_with_the_deadline_the_caller_or_the_budget() {
+    let budget = Budget::new(LIMIT, 4);
+    let first = account(&budget);
+    let _kept = take(&first, 90).unwrap();
+    for (left, patience) in [(Duration::ZERO, MINUTE), (MINUTE, Duration::ZERO)] {
+        assert_eq!(take(&budget.account(Instant::now() + left, patience), 50).unwrap_err(), Shortage::Busy);
+    }
+    let ends: [&dyn Fn(&Account); 2] = [&Account::abandon, &|_| budget.close()];
+    for end in ends {
+        let request = account(&budget);
+        thread::scope(|scope| {
+            let waiting = scope.spawn(|| take(&request, 50).map(drop));
+            until_waiting(&budget, 1);
+            end(&request);
+            assert_eq!(waiting.join().unwrap(), Err(Shortage::Busy));
+        });
+    }
+}
+
+#[test]
+fn an_exempt_request_passes_its_turn_on_and_is_not_refused() {
+    let budget = Budget::new(LIMIT, 0);
+    let first = account(&budget);
+    let _kept = take(&first, 40).unwrap();
+    first.exempt();
+    assert!(take(&account(&budget), 80).is_ok());
+    assert!(take(&first, 100).is_ok());
+}
+
+#[test]
+fn freed_memory_is_returned_before_it_exceeds_the_budget() {
+    static PURGES: AtomicUsize = AtomicUsize::new(0);
+    let budget = Budget::new(LIMIT, 0);
+    budget.set_purge(|| _ = PURGES.fetch_add(1, Ordering::Relaxed));
+    take(&account(&budget), 90).unwrap();
+    assert_eq!(PURGES.load(Ordering::Relaxed), 0);
+    take(&account(&budget), 90).unwrap();
+    assert_eq!(PURGES.load(Ordering::Relaxed), 1);
+}

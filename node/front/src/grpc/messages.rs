@@ -1,0 +1,136 @@
+//! Counts the large messages of `coffer.v1.Documents` while they are received and sent.
+//!
+//! A request without room is refused. It can't wait as MongoDB's do: its unread bytes would fill the window of its
+//! connection, and stall the calls that have room.
+
+use std::convert::Infallible;
+use std::pin::Pin;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::task::{Context, Poll, ready};
+
+use bytes::Bytes;
+use coffer_memory::{Account, Budget};
+use coffer_replica::{ServiceError, overloaded};
+use futures::FutureExt as _;
+use futures::future::BoxFuture;
+use http::{Request, Response};
+use http_body::{Frame, SizeHint};
+use http_body_util::BodyExt as _;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::{Sleep, sleep};
+use tonic::Status;
+use tonic::body::Body;
+use tonic::server::NamedService;
+use tower::Service;
+
+use super::status::to_status;
+use crate::large_messages::{LARGE_BYTES, RECEIVE_PAUSE, extend};
+
+/// A service whose messages are counted.
+#[derive(Clone)]
+pub struct Counted<S> {
+    pub(super) inner: S,
+    pub(super) room: Arc<Semaphore>,
+    pub(super) memory: Budget,
+}
+
+impl<S: NamedService> NamedService for Counted<S> {
+    const NAME: &'static str = S::NAME;
+}
+
+impl<S> Service<Request<Body>> for Counted<S>
+where
+    S: Service<Request<Body>, Response = Response<Body>, Error = Infallible, Future: Send + 'static>,
+{
+    type Response = Response<Body>;
+    type Error = Infallible;
+    type Future = BoxFuture<'static, Result<Response<Body>, Infallible>>;
+
+    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        self.inner.poll_ready(context)
+    }
+
+    fn call(&mut self, request: Request<Body>) -> Self::Future {
+        let (room, memory) = (self.room.clone(), self.memory.clone());
+        let taken = Arc::new(Mutex::new(None));
+        let request = request
+            .map(|body| Body::new(Receiving { body, room, taken: taken.clone(), received: 0, pause: None }));
+        let count = move |bytes: Bytes| match bytes.len() < LARGE_BYTES {
+            true => bytes,
+            false => Bytes::from_owner(Sending { _memory: memory.hold(bytes.len()), bytes }),
+        };
+        Box::pin(self.inner.call(request).map(move |response| {
+            drop(taken);
+            Ok(response?.map(|body| Body::new(body.map_frame(move |frame| frame.map_data(&count)))))
+        }))
+    }
+}
+
+/// The body of a request.
+struct Receiving {
+    body: Body,
+    room: Arc<Semaphore>,
+    /// Shared with the call, which keeps the message after the body has ended.
+    taken: Arc<Mutex<Option<OwnedSemaphorePermit>>>,
+    received: usize,
+    /// Ends a large message that stalls, since it has room that others need.
+    pause: Option<Pin<Box<Sleep>>>,
+}
+
+impl Receiving {
+    fn take_room(&mut self, bytes: usize) -> Result<(), ServiceError> {
+        let permits = u32::try_from(bytes).unwrap_or(u32::MAX);
+        let more =
+            self.room.clone().try_acquire_many_owned(permits).map_err(|_| overloaded("large_requests"))?;
+        match &mut *self.taken.lock().unwrap_or_else(PoisonError::into_inner) {
+            Some(taken) => taken.merge(more),
+            none => *none = Some(more),
+        }
+        let pause = self.pause.get_or_insert_with(|| Box::pin(sleep(RECEIVE_PAUSE)));
+        let deadline = extend(pause.deadline(), bytes);
+        pause.as_mut().reset(deadline);
+        Ok(())
+    }
+}
+
+impl http_body::Body for Receiving {
+    type Data = Bytes;
+    type Error = Status;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+        let Poll::Ready(frame) = Pin::new(&mut self.body).poll_frame(context) else {
+            ready!(self.pause.as_mut().map_or(Poll::Pending, |pause| pause.as_mut().poll(context)));
+            return Poll::Ready(Some(Err(to_status(ServiceError::Deadline("the request was received")))));
+        };
+        if let Some(data) = frame.as_ref().and_then(|frame| frame.as_ref().ok()?.data_ref()) {
+            self.received += data.len();
+            if self.received > LARGE_BYTES {
+                self.take_room(data.len()).map_err(to_status)?;
+            }
+        }
+        Poll::Ready(frame)
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.body.size_hint()
+    }
+}
+
+/// A part of a response, until its client has read it.
+struct Sending {
+    bytes: Bytes,
+    _memory: Account,
+}
+
+impl AsRef<[u8]> for Sending {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}

@@ -1,0 +1,27 @@
+//! The room for large messages, which both protocols share, and how fast they must arrive.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use coffer_replica::Limits;
+use tokio::sync::Semaphore;
+use tokio::time::Instant;
+
+/// A message counts as large when this much of it has arrived: a claimed length alone reserves nothing.
+pub const LARGE_BYTES: usize = 512 << 10;
+
+/// The longest pause within a request of a trusted client, whose event loop may be busy or whose packets may be lost.
+pub const RECEIVE_PAUSE: Duration = Duration::from_secs(10);
+
+/// The slowest such client, in bytes per second.
+const MIN_RATE: f64 = 32_768.0;
+
+/// One permit for each byte.
+pub fn room(limits: &Limits) -> Arc<Semaphore> {
+    Arc::new(Semaphore::new(limits.message_bytes()))
+}
+
+/// The deadline for more of a message, after `bytes` have arrived before `deadline`.
+pub fn extend(deadline: Instant, bytes: usize) -> Instant {
+    (deadline + Duration::from_secs_f64(bytes as f64 / MIN_RATE)).min(Instant::now() + RECEIVE_PAUSE)
+}

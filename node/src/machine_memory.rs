@@ -1,0 +1,78 @@
+//! How much memory this process may use, and returning what it has freed.
+
+use std::fs;
+use std::path::Path;
+
+/// The bytes of the machine.
+pub fn physical() -> u64 {
+    let system = rustix::system::sysinfo();
+    system.totalram.saturating_mul(system.mem_unit.into())
+}
+
+/// The lowest limit of this process's control group and those above it, if there is one.
+pub fn of_cgroup() -> Option<u64> {
+    lowest_limit(&fs::read_to_string("/proc/self/cgroup").ok()?, Path::new("/sys/fs/cgroup"))
+}
+
+/// `groups` has the lines of cgroups(7): `id:controllers:path`, without controllers for version 2.
+fn lowest_limit(groups: &str, root: &Path) -> Option<u64> {
+    let mut files = Vec::new();
+    for line in groups.lines() {
+        let Some((controllers, path)) = line.split_once(':').and_then(|(_, rest)| rest.split_once(':'))
+        else {
+            continue;
+        };
+        let (root, names): (_, &[&str]) = match controllers {
+            "" => (root.to_owned(), &["memory.max", "memory.high"]),
+            _ if controllers.split(',').any(|name| name == "memory") => {
+                (root.join("memory"), &["memory.limit_in_bytes"])
+            }
+            _ => continue,
+        };
+        // A container may only see the last of them, as its root.
+        for group in Path::new(path.trim_start_matches('/')).ancestors() {
+            files.extend(names.iter().map(|name| root.join(group).join(name)));
+        }
+    }
+    files.iter().filter_map(|file| fs::read_to_string(file).ok()?.trim().parse().ok()).min()
+}
+
+/// Returns the free pages of all of jemalloc's arenas, which would otherwise keep them for ten seconds.
+#[expect(unsafe_code, reason = "jemalloc has only a C interface")]
+pub fn purge() {
+    use std::ptr::null_mut;
+    // 4096 is `MALLCTL_ARENAS_ALL`. SAFETY: the name is a C string, and this control neither reads nor writes a value.
+    unsafe {
+        tikv_jemalloc_sys::mallctl(c"arena.4096.purge".as_ptr(), null_mut(), null_mut(), null_mut(), 0)
+    };
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_lowest_limit_on_the_way_to_the_root_counts() {
+        let root = tempfile::tempdir().unwrap();
+        for (file, text) in [
+            ("memory.max", "9000\n"),
+            ("system.slice/memory.max", "5000\n"),
+            ("system.slice/cofferd.service/memory.max", "max\n"),
+            ("other.slice/memory.high", "1000\n"),
+            ("memory/memory.limit_in_bytes", "7000\n"),
+        ] {
+            let path = root.path().join(file);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, text).unwrap();
+        }
+        for (groups, limit) in [
+            ("0::/system.slice/cofferd.service\n", Some(5000)),
+            ("0::/other.slice\n", Some(1000)),
+            ("0::/\n", Some(9000)),
+            ("3:cpu:/\n4:memory:/docker/abc\n", Some(7000)),
+            ("3:cpu:/\n", None),
+        ] {
+            assert_eq!(lowest_limit(groups, root.path()), limit, "{groups}");
+        }
+    }
+}
