@@ -320,11 +320,22 @@ impl Member {
     /// # Errors
     /// If it doesn't run.
     pub fn resident_bytes(&mut self) -> anyhow::Result<u64> {
+        self.status_bytes("VmRSS:")
+    }
+
+    /// The most memory that its process has had resident.
+    ///
+    /// # Errors
+    /// If it isn't running.
+    pub fn peak_resident_bytes(&mut self) -> anyhow::Result<u64> {
+        self.status_bytes("VmHWM:")
+    }
+
+    fn status_bytes(&mut self, label: &str) -> anyhow::Result<u64> {
         let path = format!("/proc/{}/status", self.process()?.id());
         let text = fs::read_to_string(&path).with_context(|| format!("reading {path}"))?;
-        let kib = text
-            .lines()
-            .find_map(|line| line.strip_prefix("VmRSS:")?.trim().strip_suffix(" kB")?.parse().ok());
+        let kib =
+            text.lines().find_map(|line| line.strip_prefix(label)?.trim().strip_suffix(" kB")?.parse().ok());
         kib.map(|kib: u64| kib * 1024).with_context(|| format!("{path} does not contain the resident memory"))
     }
 

@@ -4,7 +4,7 @@
 //! It shares no code with the members' codec, so that a mistake there isn't repeated here.
 
 use anyhow::{Context as _, ensure};
-use bson::{Document, doc};
+use bson::{Document, RawDocument, RawDocumentBuf, doc};
 use coffer_tls::Stream;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpStream;
@@ -69,22 +69,38 @@ impl<S: Stream> MongoConnection<S> {
         sequence: Option<Sequence<'_>>,
     ) -> anyhow::Result<Document> {
         self.last_id = self.last_id.wrapping_add(1);
-        self.stream.write_all(&message(self.last_id, command, sequence)?).await?;
+        let reply = self.exchange(&message(self.last_id, command, sequence)?).await?;
+        ensure!(reply.get_f64("ok")? == 1.0 && !reply.contains_key("writeErrors"), "refused: {reply}");
+        Ok(reply)
+    }
+
+    /// Sends an encoded message, and returns its reply, which may be a refusal.
+    ///
+    /// # Errors
+    /// If the connection fails.
+    pub async fn exchange(&mut self, message: &[u8]) -> anyhow::Result<Document> {
+        Ok(Document::try_from(&*self.exchange_raw(message).await?)?)
+    }
+
+    /// As [`MongoConnection::exchange`], without decoding the reply.
+    ///
+    /// # Errors
+    /// If the connection fails.
+    pub async fn exchange_raw(&mut self, message: &[u8]) -> anyhow::Result<RawDocumentBuf> {
+        let id = i32::from_le_bytes(*message.as_chunks().0.get(1).context("a message without a header")?);
+        self.stream.write_all(message).await?;
 
         let mut prefix = [0; PREFIX_BYTES];
         self.stream.read_exact(&mut prefix).await.context("waiting for a reply")?;
         let field = |index: usize| i32::from_le_bytes(prefix.as_chunks().0[index]);
         let (length, response_to, op_code) = (usize::try_from(field(0))?, field(2), field(3));
         ensure!(
-            (PREFIX_BYTES..=MAX_MESSAGE_BYTES).contains(&length)
-                && (response_to, op_code) == (self.last_id, OP_MSG),
+            (PREFIX_BYTES..=MAX_MESSAGE_BYTES).contains(&length) && (response_to, op_code) == (id, OP_MSG),
             "unexpected start of a reply: {prefix:02x?}"
         );
         let mut body = vec![0; length - PREFIX_BYTES];
         self.stream.read_exact(&mut body).await?;
-        let reply = Document::try_from(bson::RawDocument::from_bytes(&body)?)?;
-        ensure!(reply.get_f64("ok")? == 1.0 && !reply.contains_key("writeErrors"), "refused: {reply}");
-        Ok(reply)
+        Ok(RawDocumentBuf::from_bytes(body)?)
     }
 }
 
@@ -93,10 +109,7 @@ impl<S: Stream> MongoConnection<S> {
 /// # Errors
 /// If a document can't be encoded, or the message exceeds 2 GiB.
 pub fn message(id: i32, command: &Document, sequence: Option<Sequence<'_>>) -> anyhow::Result<Vec<u8>> {
-    let (length, response_to, flags) = (0, 0, 0);
-    let mut bytes = [length, id, response_to, OP_MSG, flags].map(i32::to_le_bytes).concat();
-    bytes.push(0);
-    command.to_writer(&mut bytes)?;
+    let mut bytes = raw_message(id, &RawDocumentBuf::try_from(command)?)?;
     if let Some((name, documents)) = sequence {
         bytes.push(1);
         let start = bytes.len();
@@ -107,6 +120,19 @@ pub fn message(id: i32, command: &Document, sequence: Option<Sequence<'_>>) -> a
         }
         set_length(&mut bytes[start..])?;
     }
+    set_length(&mut bytes)?;
+    Ok(bytes)
+}
+
+/// As [`message`], for a command that is encoded already.
+///
+/// # Errors
+/// If the message exceeds 2 GiB.
+pub fn raw_message(id: i32, command: &RawDocument) -> anyhow::Result<Vec<u8>> {
+    let (length, response_to, flags) = (0, 0, 0);
+    let mut bytes = [length, id, response_to, OP_MSG, flags].map(i32::to_le_bytes).concat();
+    bytes.push(0);
+    bytes.extend(command.as_bytes());
     set_length(&mut bytes)?;
     Ok(bytes)
 }

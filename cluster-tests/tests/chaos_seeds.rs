@@ -7,6 +7,7 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use coffer_cluster_tests::chaos::{RunOptions, run};
 use coffer_cluster_tests::checkers::Verdict;
+use coffer_cluster_tests::faults::heavy_faults;
 use coffer_cluster_tests::history::EventKind;
 use coffer_cluster_tests::report;
 use coffer_testkit::seeds;
@@ -20,8 +21,10 @@ async fn holds(seed: u64, members: u64, at_once: usize) -> anyhow::Result<()> {
     let seed = seeds::given().unwrap_or(seed);
     // Next to the members' directory, which is kept after a violation.
     let out = std::env::temp_dir().join(format!("coffer-chaos-seed-{seed}-{members}"));
-    let options =
+    let mut options =
         RunOptions { members, at_once, chaos_build: true, ..RunOptions::new(seed, LENGTH, out.clone()) };
+    // These would take most of a short run. `heavy_clients` and `make soak` have them.
+    options.faults.retain(|name| heavy_faults().iter().all(|heavy| heavy.name() != name));
     eprintln!("repeat with: {}", options.command());
     let done = run(&options).await?;
     eprintln!("{}", report::summary(&done.report));

@@ -22,7 +22,7 @@ mod roll_out;
 mod settings;
 
 pub use battlefield::{Battlefield, NetworkPart};
-pub use clients::client_faults;
+pub use clients::{client_faults, heavy_faults};
 pub use clock_jump::{ClockJump, clock_faults};
 pub use directories::directory_faults;
 pub use disk::disk_faults;

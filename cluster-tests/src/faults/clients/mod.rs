@@ -1,9 +1,10 @@
-//! Misbehaving clients: they die, stop reading, flood, abandon calls, and leave everything open.
+//! Misbehaving clients: they die, stop reading, flood, ask for too much, abandon calls, and leave everything open.
 //!
 //! No member is reserved for these: other clients must not be affected. Workloads check this during the fault, and
 //! [`crate::chaos::serves_again`] afterwards, since leftovers can last for long.
 
 mod flood;
+mod heavy;
 mod line;
 mod sessions;
 mod silent;
@@ -11,6 +12,7 @@ mod stalled;
 mod vanished;
 
 pub use flood::ClientFlood;
+pub use heavy::{ClientHeavy, Heavy};
 pub use line::Line;
 pub use sessions::ClientSessions;
 pub use silent::ClientSilent;
@@ -44,6 +46,11 @@ pub fn client_faults() -> Vec<Box<dyn Fault>> {
         Box::new(ClientSessions),
         Box::new(ClientSilent::default()),
     ]
+}
+
+/// A fresh one of each fault that takes both cores of a small machine for seconds.
+pub fn heavy_faults() -> Vec<Box<dyn Fault>> {
+    Heavy::ALL.map(|request| Box::new(ClientHeavy::new(request)) as Box<dyn Fault>).into()
 }
 
 /// A driver with a single address.
