@@ -39,6 +39,15 @@ MEMBERS ?= 3
 SEED ?=
 OUT ?= soak
 
+# `make compare`: MongoDB's server, and what is sent to it.
+MONGOD ?= mongod
+COMMANDS ?= 100000
+SEEDS ?= 1 2 3
+COMPARE := cluster-tests/compare
+
+# Where ruff and mypy are installed.
+LINTERS := $(CARGO_TARGET_DIR)/linters/bin
+
 # The destination of `make install`.
 RELEASE := $(CARGO_TARGET_DIR)/release
 PREFIX ?= $(HOME)/.local
@@ -47,7 +56,7 @@ NEXTEST := $(shell command -v cargo-nextest 2>/dev/null)
 # Arguments for criterion in `make microbench`: --test, --quick, --save-baseline NAME, --baseline NAME, or a part of a name.
 ARGS ?=
 
-.PHONY: help build chaos clients soak demo demo-stop test verify fix clean env needs-build idle bench microbench release install package
+.PHONY: help build chaos clients compare soak demo demo-stop test verify fix clean env needs-build idle bench microbench release install package
 
 help: ## List the targets
 	@echo "Coffer: a replicated document database with encryption at rest."
@@ -96,6 +105,11 @@ clients: ## Install MongoDB's drivers, API clients and Chromium for the tests
 soak: chaos ## Run a long chaos test: MINUTES=60 MEMBERS=3 SEED=random OUT=soak
 	bin/chaos/coffer-chaos run --minutes "$(MINUTES)" --members "$(MEMBERS)" --out "$(OUT)" $(if $(SEED),--seed "$(SEED)")
 
+compare: build ## Send the same commands to MongoDB and Coffer: MONGOD=mongod COMMANDS=100000 SEEDS='1 2 3'
+	@scripts/need.sh python
+	@scripts/venv.sh cluster-tests/clients/python/requirements.txt "$(COFFER_CLIENTS_DIR)/python/bin/python"
+	"$(COFFER_CLIENTS_DIR)/python/bin/python" $(COMPARE)/compare.py --mongod "$(MONGOD)" --commands "$(COMMANDS)" --seeds $(SEEDS)
+
 demo: build ## Start three members, kill the leader, revoke the key, restore a backup (KEEP=1 leaves them running)
 	@scripts/need.sh iso-codes curl
 	@KEEP="$(KEEP)" scripts/demo.sh
@@ -122,6 +136,11 @@ verify: needs-build ## Check format, lints, documentation and licences, without 
 	$(CARGO) clippy --locked --workspace --all-targets --features "$(BENCH_FEATURES)" --keep-going -- -D warnings
 	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --locked --workspace --no-deps --keep-going
 	scripts/licences.sh
+	@scripts/need.sh python
+	@scripts/venv.sh $(COMPARE)/linters.txt "$(LINTERS)/python"
+	"$(LINTERS)/ruff" format --no-cache --check $(COMPARE)
+	"$(LINTERS)/ruff" check --no-cache $(COMPARE)
+	"$(LINTERS)/mypy" --strict --cache-dir "$(LINTERS)/../mypy" $(COMPARE)
 
 fix: needs-build ## Format, and apply clippy's automatic fixes
 	$(CARGO) clippy --workspace --all-targets --fix --allow-dirty --allow-staged
@@ -147,5 +166,5 @@ microbench: needs-build ## Run the microbenchmarks: ARGS=--test runs each once, 
 clean: ## Remove ./bin, ./.demo, ./.venv and the workspace's build results (keeps RocksDB)
 	@scripts/demo.sh stop >/dev/null 2>&1 || true
 	rm -rf bin .demo .venv
-	@$(CARGO) clean --locked -p coffer-proto -p coffer-disk -p coffer-testkit -p coffer-keyring -p coffer-document -p coffer-storage -p coffer-archive -p coffer-backup -p coffer-wire -p coffer-tls -p coffer-access -p coffer-replica -p coffer-commands -p coffer-keys -p coffer-front -p coffer-node -p coffer-client -p coffer-admin -p coffer-cluster-tests
+	@$(CARGO) clean --locked -p coffer-proto -p coffer-disk -p coffer-memory -p coffer-testkit -p coffer-keyring -p coffer-document -p coffer-storage -p coffer-archive -p coffer-backup -p coffer-wire -p coffer-tls -p coffer-access -p coffer-replica -p coffer-commands -p coffer-keys -p coffer-front -p coffer-node -p coffer-client -p coffer-admin -p coffer-cluster-tests
 	@echo "kept the compiled dependencies in $(CARGO_TARGET_DIR); delete that directory for a clean build"

@@ -16,6 +16,8 @@ use crate::wait::wait_for;
 
 const SOURCES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/clients");
 
+const REPLAY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/compare/replay.py");
+
 /// Programs need seconds on an idle machine. This ends one that hangs before the test runner does, to show its output.
 const DEADLINE: Duration = Duration::from_secs(300);
 
@@ -36,6 +38,8 @@ pub enum Program {
     Node(&'static str),
     /// A script for mongosh in `clients/node`.
     Mongosh(&'static str),
+    /// `compare/replay.py`, with all recorded cases.
+    RecordedCases,
     /// The crate in `clients/rust`.
     Rust,
 }
@@ -94,6 +98,9 @@ impl StockClient {
                 fs::create_dir_all(&settings)?;
                 fs::write(settings.join("config"), MONGOSH_SETTINGS)?;
                 (file, modules.join(".bin/mongosh"), vec![uri.clone(), format!("{SOURCES}/node/{file}")])
+            }
+            Program::RecordedCases => {
+                ("replay", installed.join("python/bin/python"), vec![REPLAY.to_owned()])
             }
             Program::Rust => ("rust", installed.join("rust/debug/coffer-stock-rust-driver"), Vec::new()),
         };

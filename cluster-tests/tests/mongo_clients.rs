@@ -64,3 +64,8 @@ async fn rarely_used_options_work_or_are_refused_with_the_expected_code() -> any
 async fn a_dump_is_restored_byte_for_byte() -> anyhow::Result<()> {
     passes(Program::Python("dump_restore.py")).await
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn answers_equal_those_recorded_from_mongodb() -> anyhow::Result<()> {
+    passes(Program::RecordedCases).await
+}

@@ -45,6 +45,25 @@ class Administration(Case):
         self.assertEqual(config["_id"], status["set"])
         self.assertCountEqual([member["host"] for member in config["members"]], HOSTS)
 
+    def test_statistics_of_use(self) -> None:
+        self.collection.insert_many([{"_id": 1, "a": 1}, {"_id": 2, "a": 2}])
+        self.collection.create_index("a", background=True)
+        for query in ({"_id": 1}, {"_id": 2}, {"a": 1}, {"b": 1}):
+            self.collection.find_one(query)
+        uses = {
+            row["name"]: row["accesses"]["ops"] for row in self.collection.aggregate([{"$indexStats": {}}])
+        }
+        self.assertEqual(uses, {"_id_": 2, "a_1": 1})
+        asked = {"latencyStats": {"histograms": True}, "queryExecStats": {}}
+        stats = self.collection.aggregate([{"$collStats": asked}]).next()
+        reads = stats["latencyStats"]["reads"]
+        self.assertGreaterEqual(reads["ops"], 4)
+        self.assertEqual(sum(bucket["count"] for bucket in reads["histogram"]), reads["ops"])
+        self.assertGreaterEqual(stats["queryExecStats"]["collectionScans"]["total"], 1)
+        self.assertIs(self.collection.index_information()["a_1"]["background"], True)
+        listed = self.db.list_collections(filter={"name": self.collection.name}).next()
+        self.assertEqual(bytes(listed["info"]["uuid"])[6] >> 4, 4)
+
     def test_server_status(self) -> None:
         before = self.admin.command("serverStatus")
         self.assertEqual(before["version"], self.client.server_info()["version"])

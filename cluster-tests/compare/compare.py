@@ -1,0 +1,126 @@
+"""Sends the same generated commands to MongoDB and to Coffer, and shrinks each difference."""
+
+import argparse
+import shutil
+import sys
+import tempfile
+from collections import Counter
+from contextlib import ExitStack
+from dataclasses import replace
+from pathlib import Path
+from random import Random
+
+import servers
+from case import Case, Document, Server, text
+from generate.commands import Commands
+from known import Difference, explain
+from shrink import shrink
+
+# Commands on the same documents and indexes.
+ROUND = 200
+
+
+class Comparison:
+    def __init__(self, mongodb: Server, coffer: Server, found: Path) -> None:
+        self.mongodb, self.coffer, self.found = mongodb, coffer, found
+        self.sent = self.refused = self.unexplained = 0
+        self.known: Counter[str] = Counter()
+
+    def run_round(self, name: str, count: int) -> None:
+        commands = Commands(Random(name))
+        setup, is_fresh = commands.setup(), False
+        for _ in range(count):
+            if not is_fresh:
+                self.mongodb.set_up(setup)
+                self.coffer.set_up(setup)
+            case = replace(commands.case(), setup=setup, name=name)
+            expected = self.mongodb.answer(case)
+            difference = self._difference(case, expected, self.coffer.answer(case))
+            self.sent += 1
+            self.refused += "code" in expected or "writeErrors" in expected
+            is_fresh = difference is None or self._report(difference)
+            if (
+                is_fresh
+                and case.writes
+                and (difference or text(expected["afterwards"]) != text(setup[0]["documents"]))
+            ):
+                for server in (self.mongodb, self.coffer):
+                    server.send({"delete": setup[0]["insert"], "deletes": [{"q": {}, "limit": 0}]})
+                    server.send(setup[0])
+
+    def _difference(self, case: Case, expected: Document, got: Document) -> Difference | None:
+        if text(expected) == text(got):
+            return None
+        return Difference(replace(case, expected=expected), got, self.mongodb.message, self.coffer.message)
+
+    def _run(self, case: Case) -> Difference | None:
+        return self._difference(case, self.mongodb.run(case), self.coffer.run(case))
+
+    def _report(self, difference: Difference) -> bool:
+        """Returns whether the servers still have the data of the round."""
+        if kind := explain(difference):
+            self.known[kind] += 1
+            return True
+        smallest, outcomes = difference, difference.outcomes()
+
+        def still_differs(case: Case) -> bool:
+            nonlocal smallest
+            found = self._run(case)
+            if found is None or found.outcomes() != outcomes:
+                return False
+            smallest = found
+            return True
+
+        shrink(difference.case, still_differs)
+        if kind := explain(smallest):
+            self.known[kind] += 1
+            return False
+        self.unexplained += 1
+        print(smallest, flush=True)
+        with self.found.open("a", encoding="utf-8") as file:
+            file.write(smallest.case.line())
+        return False
+
+
+def parse_arguments() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--commands", type=int, default=100_000, help="from all seeds together")
+    parser.add_argument("--seeds", nargs="+", default=["1", "2", "3"])
+    parser.add_argument("--mongod", default="mongod", help="the program, or the URI of a running server")
+    parser.add_argument("--coffer", default="bin", help="the directory of the programs, or a URI")
+    parser.add_argument("--out", type=Path, default=Path("compare-found.jsonl"), help="gets the new cases")
+    parser.add_argument("--max-found", type=int, default=20, help="stop after this many differences")
+    arguments = parser.parse_args()
+    if "://" not in arguments.mongod and not shutil.which(arguments.mongod):
+        parser.error(
+            f"{arguments.mongod} is missing: install MongoDB 8.3, as cluster-tests/compare/README.md says"
+        )
+    return arguments
+
+
+def main() -> int:
+    arguments = parse_arguments()
+    with ExitStack() as stack:
+        directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="coffer-compare-")))
+        mongodb, coffer = arguments.mongod, arguments.coffer
+        if "://" not in mongodb:
+            mongodb = stack.enter_context(servers.mongodb(mongodb, directory))
+        if "://" not in coffer:
+            coffer = stack.enter_context(servers.coffer(Path(coffer), directory))
+        run = Comparison(Server(mongodb), Server(coffer), arguments.out)
+        for number, start in enumerate(range(0, arguments.commands, ROUND)):
+            turn, seed = divmod(number, len(arguments.seeds))
+            run.run_round(
+                f"seed {arguments.seeds[seed]}, round {turn}", min(ROUND, arguments.commands - start)
+            )
+            if run.unexplained >= arguments.max_found:
+                break
+    print(f"{run.sent} commands, of which MongoDB refused {run.refused}")
+    for kind, count in run.known.most_common():
+        print(f"{count:6} documented: {kind}")
+    print(f"{run.unexplained:6} not documented" + (f": see {arguments.out}" if run.unexplained else ""))
+    return 1 if run.unexplained else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,174 @@
+"""Recognizes the differences that docs/mongodb-differences.md explains."""
+
+import json
+import math
+import re
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from decimal import Decimal
+from typing import TypeGuard
+
+from bson import Decimal128, ObjectId
+
+from case import Case, Document, text
+
+Number = int | float | Decimal128
+
+
+@dataclass(frozen=True)
+class Difference:
+    # With MongoDB's answer.
+    case: Case
+    got: Document
+    mongodb_message: str
+    coffer_message: str
+
+    def outcomes(self) -> tuple[int, int]:
+        """The error codes of MongoDB and of Coffer; 0 for success."""
+        return _code(self.case.expected), _code(self.got)
+
+    def __str__(self) -> str:
+        return (
+            f"{self.case.name}\n  setup   {text(self.case.setup)}\n  command {text(self.case.command)}\n"
+            f"  MongoDB {text(self.case.expected)} {self.mongodb_message}\n"
+            f"  Coffer  {text(self.got)} {self.coffer_message}"
+        )
+
+
+def _code(answer: Document) -> int:
+    return int(answer.get("code") or next(iter(answer.get("writeErrors", [])), 0))
+
+
+def _mentions(difference: Difference, *parts: str) -> bool:
+    command = text(difference.case.command)
+    return any(part in command for part in parts)
+
+
+def _alike(one: object, other: object, same: Callable[[Number, Number], bool]) -> bool:
+    """Whether two values are equal if their numbers are compared with `same`."""
+    if isinstance(one, dict) and isinstance(other, dict):
+        return list(one) == list(other) and all(_alike(one[name], other[name], same) for name in one)
+    if isinstance(one, list) and isinstance(other, list):
+        return len(one) == len(other) and all(_alike(*pair, same) for pair in zip(one, other, strict=True))
+    if text(one) == text(other):
+        return True
+    return _is_number(one) and _is_number(other) and same(one, other)
+
+
+def _is_number(value: object) -> TypeGuard[Number]:
+    return isinstance(value, Number) and not isinstance(value, bool)
+
+
+def _exact(number: Number) -> Decimal:
+    return number.to_decimal() if isinstance(number, Decimal128) else Decimal(number)
+
+
+def _rounding(difference: Difference) -> bool:
+    def close(one: Number, other: Number) -> bool:
+        is_inexact = type(one) is type(other) and not isinstance(one, int)
+        return is_inexact and math.isclose(_exact(one), _exact(other), rel_tol=1e-14, abs_tol=1e-14)
+
+    adds = _mentions(difference, '"$sum"', '"$avg"', '"$stdDev')
+    return adds and _alike(difference.case.expected, difference.got, close)
+
+
+def _equal_numbers(difference: Difference) -> bool:
+    picks = _mentions(difference, '"$setWindowFields"', '"$addToSet"', '"distinct"', '"$max": [', '"$min": [')
+    reads = picks and not difference.case.writes
+    return reads and _alike(difference.case.expected, difference.got, lambda a, b: _exact(a) == _exact(b))
+
+
+def _is_of_evaluation(difference: Difference) -> bool:
+    return "xecutor error" in difference.mongodb_message or difference.coffer_message.startswith("$")
+
+
+def _expression_codes(difference: Difference) -> bool:
+    return all(difference.outcomes()) and difference.case.verb != "update" and _is_of_evaluation(difference)
+
+
+def _two_faults(difference: Difference) -> bool:
+    # A conflict of paths, a path that an upsert's filter has twice, and `$expr` there.
+    return all(difference.outcomes()) and bool({40, 54, 224} & {*difference.outcomes()})
+
+
+def _numbers(value: object) -> Iterator[Decimal]:
+    if _is_number(value):
+        yield _exact(value)
+    elif isinstance(value, dict | list):
+        for inner in value.values() if isinstance(value, dict) else value:
+            yield from _numbers(inner)
+
+
+def _sliding_sum(difference: Difference) -> bool:
+    largest = max((abs(n) for n in _numbers(difference.case.setup) if n.is_finite()), default=Decimal(0))
+
+    def close(one: Number, other: Number) -> bool:
+        return math.isclose(_exact(one), _exact(other), abs_tol=float(largest) * 1e-14)
+
+    adds = _mentions(difference, '"$setWindowFields"') and _mentions(difference, '"$sum"', '"$avg"')
+    return adds and _alike(difference.case.expected, difference.got, close)
+
+
+def _document_as_string(difference: Difference) -> bool:
+    converts = _mentions(difference, '"to": "string"', '"$toString"')
+    return converts and bool(re.search(r'": "[\[{]', text(difference.case.expected)))
+
+
+def _unused_constant(difference: Difference) -> bool:
+    mongodb, coffer = difference.outcomes()
+    is_early = "Failed to optimize" in difference.mongodb_message or not difference.case.setup
+    return bool(mongodb) and not coffer and is_early and "$" in difference.mongodb_message
+
+
+def _overwritten_field(difference: Difference) -> bool:
+    def by_name(answer: Document) -> str:
+        return json.dumps(json.loads(text(answer)), sort_keys=True)
+
+    overwrites = difference.case.verb == "aggregate" and _mentions(difference, '"$addFields"', '"$set"')
+    return overwrites and by_name(difference.case.expected) == by_name(difference.got)
+
+
+def _distinct_with_index(difference: Difference) -> bool:
+    values = difference.case.expected.get("values", [])
+    is_indexed = any("createIndexes" in command for command in difference.case.setup)
+    return (
+        is_indexed
+        and None in values
+        and text([v for v in values if v is not None]) == text(difference.got.get("values"))
+    )
+
+
+def _upsert_that_cannot_match(difference: Difference) -> bool:
+    new_ids = [document["_id"] for document in difference.case.expected.get("afterwards", [])]
+    is_void = _mentions(difference, '"$all": []', '"$in": []', '"$nor"')
+    return is_void and any(isinstance(new_id, ObjectId) for new_id in new_ids)
+
+
+def _sort_by_position_before_projection(difference: Difference) -> bool:
+    def unordered(answer: Document) -> list[str]:
+        return sorted(map(text, answer.get("documents", [])))
+
+    stages = difference.case.command.get("pipeline", [])
+    sorts = any(re.search(r"\.\d", path) for stage in stages for path in stage.get("$sort", {}))
+    projects = _mentions(difference, '"$unset"', '"$project"', '"$replaceRoot"', '"$replaceWith"')
+    return sorts and projects and unordered(difference.case.expected) == unordered(difference.got)
+
+
+# By the first column of their row.
+KNOWN: dict[str, Callable[[Difference], bool]] = {
+    "last digits of sums, averages and deviations": _rounding,
+    "equal numbers of different types": _equal_numbers,
+    "codes of errors in expressions": _expression_codes,
+    "an update with two faults": _two_faults,
+    "a sliding sum after a huge number has left": _sliding_sum,
+    "`$convert`": _document_as_string,
+    "an invalid constant expression": _unused_constant,
+    "place of a field that `$set` overwrites": _overwritten_field,
+    "`distinct` of a field that some documents lack": _distinct_with_index,
+    "an upsert whose filter can never match": _upsert_that_cannot_match,
+    "`$sort` by an array position, before a projection": _sort_by_position_before_projection,
+}
+
+
+def explain(difference: Difference) -> str | None:
+    return next((kind for kind, applies in KNOWN.items() if applies(difference)), None)

@@ -1,0 +1,78 @@
+"""Starts a MongoDB server and a Coffer member in a temporary directory, on loopback."""
+
+import os
+import socket
+import subprocess
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+from pymongo import MongoClient
+
+from case import Document
+
+
+def _free_port() -> int:
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        return int(listener.getsockname()[1])
+
+
+def _environment() -> dict[str, str]:
+    """Without the settings of the user's own members."""
+    return {name: value for name, value in os.environ.items() if not name.startswith("COFFER_")}
+
+
+@contextmanager
+def _serving(command: list[str], port: int, log: Path) -> Iterator[str]:
+    uri = f"mongodb://127.0.0.1:{port}/?directConnection=true"
+    with (
+        log.open("w") as output,
+        subprocess.Popen(command, stdout=output, stderr=output, env=_environment()) as server,
+    ):
+        try:
+            client: MongoClient[Document] = MongoClient(uri, serverSelectionTimeoutMS=60_000)
+            with client:
+                client.list_database_names()
+            yield uri
+        finally:
+            server.kill()
+
+
+@contextmanager
+def mongodb(program: str, directory: Path) -> Iterator[str]:
+    port, data = _free_port(), directory / "mongodb"
+    data.mkdir()
+    place = ["--bind_ip", "127.0.0.1", "--port", str(port), "--nounixsocket", "--dbpath", str(data)]
+    with _serving([program, *place, "--wiredTigerCacheSizeGB", "0.5"], port, directory / "mongod.log") as uri:
+        yield uri
+
+
+@contextmanager
+def coffer(programs: Path, directory: Path) -> Iterator[str]:
+    def output(*command: object) -> str:
+        return subprocess.check_output([str(part) for part in command], env=_environment(), text=True)
+
+    port, kms, cofferd = _free_port(), directory / "kms", programs / "cofferd"
+    created = output(programs / "coffer", "dev-kms", "--dir", kms, "create", "--region", "eu-central-1")
+    key = next(word for word in created.split() if word.startswith("arn:"))
+    output(
+        cofferd,
+        "init-config",
+        "--members",
+        f"1=127.0.0.1:{port}",
+        "--out",
+        directory,
+        "--cmk",
+        key,
+        "--kms-dir",
+        kms,
+    )
+    command = [
+        str(cofferd),
+        "--config",
+        str(directory / "member-1.toml"),
+        "--data-dir",
+        str(directory / "coffer"),
+    ]
+    with _serving([*command, "--set", "metrics.address="], port, directory / "cofferd.log") as uri:
+        yield uri
