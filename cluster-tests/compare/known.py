@@ -73,13 +73,15 @@ def _rounding(difference: Difference) -> bool:
 
 
 def _equal_numbers(difference: Difference) -> bool:
-    picks = _mentions(difference, '"$setWindowFields"', '"$addToSet"', '"distinct"', '"$max": [', '"$min": [')
+    picks = _mentions(difference, '"$setWindowFields"', '"$addToSet"', '"distinct"', '"$max', '"$min')
     reads = picks and not difference.case.writes
     return reads and _alike(difference.case.expected, difference.got, lambda a, b: _exact(a) == _exact(b))
 
 
 def _is_of_evaluation(difference: Difference) -> bool:
-    return "xecutor error" in difference.mongodb_message or difference.coffer_message.startswith("$")
+    return "xecutor error" in difference.mongodb_message or bool(
+        re.match(r"(input to )?\$", difference.coffer_message)
+    )
 
 
 def _expression_codes(difference: Difference) -> bool:
@@ -111,7 +113,25 @@ def _sliding_sum(difference: Difference) -> bool:
 
 def _document_as_string(difference: Difference) -> bool:
     converts = _mentions(difference, '"to": "string"', '"$toString"')
-    return converts and bool(re.search(r'": "[\[{]', text(difference.case.expected)))
+    is_refused = bool(re.search("from (array|object) to string", difference.coffer_message))
+    return is_refused or (converts and bool(re.search(r'"[\[{]', text(difference.case.expected))))
+
+
+def _is_shrunk(difference: Difference, documents: int) -> bool:
+    """For kinds that a larger case could show by chance, beside another fault."""
+    return sum(len(command.get("documents", [])) for command in difference.case.setup) <= documents
+
+
+def _null_before_error(difference: Difference) -> bool:
+    mongodb, coffer = difference.outcomes()
+    fails_alone = not mongodb and bool(coffer) and _is_of_evaluation(difference)
+    return fails_alone and _is_shrunk(difference, 1) and "null" in text(difference.case.expected)
+
+
+def _null_at_position(difference: Difference) -> bool:
+    indexes = text([command for command in difference.case.setup if "createIndexes" in command])
+    paths = re.findall(r'"\w+\.\d\.\w+"', indexes)
+    return _is_shrunk(difference, 6) and _mentions(difference, *paths) and _mentions(difference, "null")
 
 
 def _unused_constant(difference: Difference) -> bool:
@@ -120,12 +140,27 @@ def _unused_constant(difference: Difference) -> bool:
     return bool(mongodb) and not coffer and is_early and "$" in difference.mongodb_message
 
 
-def _overwritten_field(difference: Difference) -> bool:
+def _only_order_of_fields(difference: Difference) -> bool:
     def by_name(answer: Document) -> str:
         return json.dumps(json.loads(text(answer)), sort_keys=True)
 
+    return by_name(difference.case.expected) == by_name(difference.got)
+
+
+def _overwritten_field(difference: Difference) -> bool:
     overwrites = difference.case.verb == "aggregate" and _mentions(difference, '"$addFields"', '"$set"')
-    return overwrites and by_name(difference.case.expected) == by_name(difference.got)
+    return overwrites and _only_order_of_fields(difference)
+
+
+def _fields_of_upsert(difference: Difference) -> bool:
+    return '"upserted"' in text(difference.case.expected) and _only_order_of_fields(difference)
+
+
+def _decimal_power(difference: Difference) -> bool:
+    def equal(one: Number, other: Number) -> bool:
+        return isinstance(one, Decimal128) and isinstance(other, Decimal128) and _exact(one) == _exact(other)
+
+    return _mentions(difference, '"$pow"') and _alike(difference.case.expected, difference.got, equal)
 
 
 def _distinct_with_index(difference: Difference) -> bool:
@@ -140,18 +175,32 @@ def _distinct_with_index(difference: Difference) -> bool:
 
 def _upsert_that_cannot_match(difference: Difference) -> bool:
     new_ids = [document["_id"] for document in difference.case.expected.get("afterwards", [])]
-    is_void = _mentions(difference, '"$all": []', '"$in": []', '"$nor"')
+    is_void = _mentions(difference, '"$all": []', '"$in": []', '"$nin": []', '"$nor"')
     return is_void and any(isinstance(new_id, ObjectId) for new_id in new_ids)
 
 
 def _sort_by_position_before_projection(difference: Difference) -> bool:
-    def unordered(answer: Document) -> list[str]:
-        return sorted(map(text, answer.get("documents", [])))
+    command = difference.case.command
+    stages = command.get("pipeline", [{"$sort": command.get("sort", {})}])
+    sorts = [n for n, stage in enumerate(stages) if re.search(r"\.\d", text(list(stage.get("$sort", {}))))]
+    projections = {"projection", "$unset", "$project", "$replaceRoot", "$replaceWith", "$group"}
+    projects = bool(sorts) and any(projections & set(part) for part in [command, *stages[sorts[0] :]])
+    return projects and _is_shrunk(difference, 6) and not any(difference.outcomes())
 
-    stages = difference.case.command.get("pipeline", [])
-    sorts = any(re.search(r"\.\d", path) for stage in stages for path in stage.get("$sort", {}))
-    projects = _mentions(difference, '"$unset"', '"$project"', '"$replaceRoot"', '"$replaceWith"')
-    return sorts and projects and unordered(difference.case.expected) == unordered(difference.got)
+
+def _partly_updated(difference: Difference) -> bool:
+    mongodb, coffer = difference.outcomes()
+    is_indexed = any("createIndexes" in command for command in difference.case.setup)
+    return bool(mongodb) and mongodb == coffer and is_indexed and _mentions(difference, '"multi": true')
+
+
+def _error_in_unused_value(difference: Difference) -> bool:
+    mongodb, coffer = difference.outcomes()
+    stages = [name for stage in difference.case.command.get("pipeline", []) for name in stage]
+    drops = any(name in {"$match", "$project", "$group", "$count", "$limit"} for name in stages[2:])
+    return (
+        not mongodb and bool(coffer) and drops and _is_shrunk(difference, 2) and _is_of_evaluation(difference)
+    )
 
 
 # By the first column of their row.
@@ -162,11 +211,17 @@ KNOWN: dict[str, Callable[[Difference], bool]] = {
     "an update with two faults": _two_faults,
     "a sliding sum after a huge number has left": _sliding_sum,
     "`$convert`": _document_as_string,
+    "a null argument beside an invalid one": _null_before_error,
+    "null at a path with a position, such as `items.0.qty`": _null_at_position,
     "an invalid constant expression": _unused_constant,
     "place of a field that `$set` overwrites": _overwritten_field,
+    "order of the fields that an upsert takes from its filter": _fields_of_upsert,
+    "trailing zeros of a decimal `$pow`": _decimal_power,
     "`distinct` of a field that some documents lack": _distinct_with_index,
     "an upsert whose filter can never match": _upsert_that_cannot_match,
-    "`$sort` by an array position, before a projection": _sort_by_position_before_projection,
+    "an `updateMany` that fails part way": _partly_updated,
+    "an error in a value that a later stage drops": _error_in_unused_value,
+    "a sort by an array position, before a projection": _sort_by_position_before_projection,
 }
 
 
