@@ -28,7 +28,9 @@ async fn small_requests(address: &str, slowest: &mut Duration) -> anyhow::Result
         pace.tick().await;
         let start = Instant::now();
         connection.run(&doc! { "update": "things", "updates": [&update], "$db": "shop" }, None).await?;
-        connection.run(&doc! { "find": "things", "filter": { "n": { "$gt": 0 } }, "$db": "shop" }, None).await?;
+        connection
+            .run(&doc! { "find": "things", "filter": { "n": { "$gt": 0 } }, "$db": "shop" }, None)
+            .await?;
         *slowest = start.elapsed().max(*slowest);
     }
 }
@@ -56,10 +58,13 @@ async fn heavy_requests_stay_within_the_budget_and_cause_no_election() -> anyhow
         };
         fault.lift(&mut field).await?;
 
-        let codes: Vec<_> = refusals.iter().map(|refusal| refusal.get_i32("code")).collect::<Result<_, _>>()?;
+        let codes: Vec<_> =
+            refusals.iter().map(|refusal| refusal.get_i32("code")).collect::<Result<_, _>>()?;
         let peak = field.cluster.member_mut(leader).peak_resident_bytes()?;
         let (mib, elapsed) = (peak >> 20, start.elapsed());
-        eprintln!("{request:?}: {elapsed:.1?}, {mib} MiB so far, small requests within {slowest:.1?}, {codes:?}");
+        eprintln!(
+            "{request:?}: {elapsed:.1?}, {mib} MiB so far, small requests within {slowest:.1?}, {codes:?}"
+        );
         ensure!(codes.iter().all(|code| CLEAR_REFUSALS.contains(code)), "{request:?}: {refusals:?}");
         ensure!(peak < MOST_BYTES, "{request:?} took {mib} MiB");
         ensure!(field.cluster.member(leader).status().await?.term == term, "{request:?} caused an election");

@@ -17,6 +17,7 @@ mod command_line;
 mod disk_faults;
 mod encryption_switch;
 mod first_steps;
+mod heavy_clients;
 mod idle_databases;
 mod key_denied;
 mod key_outage;

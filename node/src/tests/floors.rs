@@ -7,8 +7,9 @@ use std::path::Path;
 use toml::Table;
 
 /// The folders of the crates, from the ground up; those on one floor do not know each other.
-const FLOORS: [&[&str]; 11] = [
-    &["proto", "wire", "tls", "disk", "memory"],
+const FLOORS: [&[&str]; 12] = [
+    &["memory"],
+    &["proto", "wire", "tls", "disk"],
     &["storage/document", "testkit"],
     &["keyring"],
     &["storage", "archive", "client"],
@@ -36,7 +37,8 @@ fn every_crate_uses_only_the_floors_below_it() {
     }
     for (name, (floor, folder)) in &floors {
         let manifest = manifest(folder);
-        for (used, how) in manifest["dependencies"].as_table().unwrap() {
+        for (used, how) in manifest.get("dependencies").into_iter().flat_map(|used| used.as_table().unwrap())
+        {
             if !used.starts_with("coffer-") {
                 continue;
             }

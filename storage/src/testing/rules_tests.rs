@@ -58,14 +58,14 @@ fn so_are_the_constants_of_a_validator() {
 }
 
 #[test]
-fn version_6_changes_what_pull_removes() {
+fn version_6_refuses_a_pull_that_starts_with_not() {
     let dir = tempfile::tempdir().unwrap();
     let mut node = TestNode::open(dir.path(), 1);
     node.append(openraft::EntryPayload::Blank);
     let db = node.run(create_database("shop")).database_id;
     node.run(insert(db, "c", &[doc! {"_id": 1, "a": [1, 5]}]));
-    for (feature, modified) in [(5, 0), (6, 1)] {
+    for (feature, expected) in [(5, 0), (6, 2)] {
         let pull = update(db, "c", doc! {}, doc! {"$pull": {"a": {"$not": {"$gt": 4}}}});
-        assert_eq!(run(&mut node, feature, Action::Update(pull)).modified, modified, "by version {feature}");
+        assert_eq!(code(&run(&mut node, feature, Action::Update(pull))), expected, "by version {feature}");
     }
 }

@@ -18,7 +18,7 @@ use crate::mongo_connection::{MongoConnection, raw_message};
 const AT_ONCE: usize = 30;
 
 /// The `maxTimeMS` of each request.
-const DEADLINE_MS: i32 = 20_000;
+const DEADLINE_MS: i32 = 10_000;
 
 /// How long storing the data may take. Other faults can be active.
 const FILLING: Duration = Duration::from_secs(60);

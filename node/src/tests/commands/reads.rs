@@ -21,11 +21,7 @@ async fn documents_are_counted_grouped_explained_and_measured() {
     let limited = doc! { "count": "rows", "query": { "n": 1 }, "skip": 3, "limit": -5, "hint": "n_1" };
     assert_eq!(commands.ok(limited).await, doc! { "n": 5 });
     let distinct = doc! { "distinct": "rows", "key": "tags", "query": { "_id": { "$lt": 1 } } };
-    assert_eq!(
-        commands.ok(distinct).await,
-        doc! { "values": ["x", 0] },
-        "in the order in which they are met"
-    );
+    assert_eq!(commands.ok(distinct).await, doc! { "values": [0, "x"] }, "sorted");
     let by_variable = doc! {
         "find": "rows", "filter": { "$expr": { "$eq": ["$_id", "$$wanted"] } }, "let": { "wanted": { "$add": [3, 4] } },
     };

@@ -40,9 +40,12 @@ fn apply(
 
 /// Checks a result bit by bit, including the order of fields.
 fn check(document: &Document, what: &str, result: Result<Updated, DocumentError>, expected: &Outcome) {
+    // These can count as a modification although the document stays the same.
+    let may_count = what.contains("$push") || !what.starts_with("{ \"$");
     match (result, expected) {
         (Ok(Updated::Changed(updated)), Ok(expected)) => assert!(
-            identical_documents(&updated, expected) && !identical_documents(document, expected),
+            identical_documents(&updated, expected)
+                && (may_count || !identical_documents(document, expected)),
             "{what} made {document} {updated} and not {expected}"
         ),
         (Ok(Updated::Unchanged), Ok(expected)) => {

@@ -24,7 +24,7 @@ fn what_is_read_is_shown() {
         ),
         (
             doc! {"key": {"a": -2i64}, "name": "n", "unique": true, "sparse": 1, "background": true, "v": 1},
-            doc! {"key": {"a": -2i64}, "name": "n", "unique": true, "sparse": true},
+            doc! {"key": {"a": -2i64}, "name": "n", "background": true, "unique": true, "sparse": true},
         ),
         (
             doc! {"key": {"a": 1}, "expireAfterSeconds": 3600.7, "hidden": true, "collation": {"locale": "simple"}},

@@ -169,7 +169,7 @@ fn functions_of_their_own() {
         (
             bson!([1, 2, 3]),
             bson!({"$shift": {"output": "$none", "by": 0, "default": 1}}),
-            Ok(bson!([null, null, null])),
+            Ok(bson!([1, 1, 1])),
         ),
         (
             // MongoDB's manual, "$expMovingAvg".

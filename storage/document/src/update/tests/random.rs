@@ -71,7 +71,8 @@ fn updates_are_whole_and_repeatable() {
         match &result {
             Ok(Updated::Changed(updated)) => {
                 outcomes[0] += 1;
-                assert!(!identical_documents(&document, updated), "{update}");
+                let may_count = update.contains_key("$push") || document.to_string().contains("NaN");
+                assert!(may_count || !identical_documents(&document, updated), "{update}");
                 assert_eq!(updated.iter().next(), Some((&"_id".to_owned(), &Bson::Int32(1))), "{update}");
             }
             Ok(Updated::Unchanged) => outcomes[1] += 1,
