@@ -84,8 +84,23 @@ def _is_of_evaluation(difference: Difference) -> bool:
     )
 
 
+def _same_data(difference: Difference) -> bool:
+    return text(difference.case.expected.get("afterwards")) == text(difference.got.get("afterwards"))
+
+
 def _expression_codes(difference: Difference) -> bool:
-    return all(difference.outcomes()) and difference.case.verb != "update" and _is_of_evaluation(difference)
+    return all(difference.outcomes()) and _same_data(difference) and _is_of_evaluation(difference)
+
+
+def _unset_null(difference: Difference) -> bool:
+    is_null = "null" in text(difference.case.setup) and _is_shrunk(difference, 1)
+    succeeds = difference.case.writes and not any(difference.outcomes())
+    return is_null and succeeds and _mentions(difference, '"$unset"') and _same_data(difference)
+
+
+def _upsert_with_repeated_value(difference: Difference) -> bool:
+    repeats = re.search(r'"\$in": \[(.+), \1\]', text(difference.case.command))
+    return bool(repeats) and not difference.case.setup and _mentions(difference, '"upsert": true')
 
 
 def _two_faults(difference: Difference) -> bool:
@@ -179,10 +194,10 @@ def _upsert_that_cannot_match(difference: Difference) -> bool:
     return is_void and any(isinstance(new_id, ObjectId) for new_id in new_ids)
 
 
-def _sort_by_position_before_projection(difference: Difference) -> bool:
+def _sort_before_projection(difference: Difference) -> bool:
     command = difference.case.command
     stages = command.get("pipeline", [{"$sort": command.get("sort", {})}])
-    sorts = [n for n, stage in enumerate(stages) if re.search(r"\.\d", text(list(stage.get("$sort", {}))))]
+    sorts = [n for n, stage in enumerate(stages) if re.search(r"\.\d|items\.", text(stage.get("$sort")))]
     projections = {"projection", "$unset", "$project", "$replaceRoot", "$replaceWith", "$group"}
     projects = bool(sorts) and any(projections & set(part) for part in [command, *stages[sorts[0] :]])
     return projects and _is_shrunk(difference, 6) and not any(difference.outcomes())
@@ -221,7 +236,9 @@ KNOWN: dict[str, Callable[[Difference], bool]] = {
     "an upsert whose filter can never match": _upsert_that_cannot_match,
     "an `updateMany` that fails part way": _partly_updated,
     "an error in a value that a later stage drops": _error_in_unused_value,
-    "a sort by an array position, before a projection": _sort_by_position_before_projection,
+    "`$unset` of an array element that is null": _unset_null,
+    "an upsert with `$in` of one value, repeated": _upsert_with_repeated_value,
+    "a sort by a path into an array, before a projection": _sort_before_projection,
 }
 
 
