@@ -92,6 +92,13 @@ def _expression_codes(difference: Difference) -> bool:
     return all(difference.outcomes()) and _same_data(difference) and _is_of_evaluation(difference)
 
 
+def _failed_projection(difference: Difference) -> bool:
+    stored = [document for command in difference.case.setup for document in command.get("documents", [])]
+    is_unchanged = text(difference.got.get("afterwards")) == text(stored)
+    projects = difference.case.verb == "findAndModify" and "fields" in difference.case.command
+    return projects and is_unchanged and all(difference.outcomes()) and _is_of_evaluation(difference)
+
+
 def _unset_null(difference: Difference) -> bool:
     is_null = "null" in text(difference.case.setup) and _is_shrunk(difference, 1)
     succeeds = difference.case.writes and not any(difference.outcomes())
@@ -234,6 +241,7 @@ KNOWN: dict[str, Callable[[Difference], bool]] = {
     "trailing zeros of a decimal `$pow`": _decimal_power,
     "`distinct` of a field that some documents lack": _distinct_with_index,
     "an upsert whose filter can never match": _upsert_that_cannot_match,
+    "a `findAndModify` whose projection fails": _failed_projection,
     "an `updateMany` that fails part way": _partly_updated,
     "an error in a value that a later stage drops": _error_in_unused_value,
     "`$unset` of an array element that is null": _unset_null,
