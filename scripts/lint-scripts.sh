@@ -1,0 +1,142 @@
+#!/usr/bin/env bash
+# Lints Python, JavaScript and shell files, and checks the types of Python that is not a test:
+# lint-scripts.sh TOOLS_DIRECTORY
+#
+# Checks every file that git tracks or would add, except those in lint/exempt.txt. That is a list, so that a shallow
+# clone gives the same result. The linters are pinned and configured in lint/, and are installed into TOOLS_DIRECTORY.
+set -euo pipefail
+
+if [ $# != 1 ]; then
+    echo "usage: lint-scripts.sh TOOLS_DIRECTORY" >&2
+    exit 2
+fi
+mkdir -p "$1"
+tools=$(cd "$1" && pwd)
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
+config=scripts/lint
+status=0
+
+# Sets `language` to that of the file $1, by its extension or its first line.
+detect_language() {
+    local first='' shebang='^#!.*[/ ](python|node|sh|bash|dash|ksh)[0-9.]*([[:space:]]|$)'
+    language=other
+    case $1 in
+    *.py | *.pyi) language=python ;;
+    *.js | *.cjs | *.mjs | *.jsx) language=node ;;
+    *.sh | *.bash) language=shell ;;
+    *)
+        LC_ALL=C read -r -n 128 first <"$1" || true
+        if [[ $first =~ $shebang ]]; then language=${BASH_REMATCH[1]/*sh/shell}; fi
+        ;;
+    esac
+}
+
+is_test() {
+    case /$1 in
+    */tests/* | /cluster-tests/clients/* | */conftest.py) return 0 ;;
+    esac
+    case ${1##*/} in
+    test_*.py | *_test.py) return 0 ;;
+    esac
+    return 1
+}
+
+# The directory from which the Python file $1 is imported: the nearest one that is not a package.
+import_root() {
+    local directory
+    directory=$(dirname "$1")
+    while [ "$directory" != . ] && [ -e "$directory/__init__.py" ]; do directory=$(dirname "$directory"); done
+    echo "$directory"
+}
+
+# One run for each import root, because modules of different programs may have the same name.
+check_types() {
+    local file root remaining=("$@") together others
+    while [ ${#remaining[@]} != 0 ]; do
+        root=$(import_root "${remaining[0]}") together=() others=()
+        for file in "${remaining[@]}"; do
+            if [ "$(import_root "$file")" = "$root" ]; then together+=("$file"); else others+=("$file"); fi
+        done
+        "$tools/python/bin/mypy" --config-file $config/mypy.ini --cache-dir "$tools/mypy" --no-error-summary \
+            "${together[@]}" || status=1
+        remaining=(${others[@]+"${others[@]}"})
+    done
+}
+
+install_oxlint() {
+    scripts/need.sh node
+    if cmp -s $config/package-lock.json "$tools/node/made-from"; then return; fi
+    echo "installing the linter for JavaScript in $tools/node"
+    mkdir -p "$tools/node"
+    rm -f "$tools/node/made-from"
+    cp $config/package{,-lock}.json "$tools/node"
+    (cd "$tools/node" && npm ci --ignore-scripts --no-audit --no-fund --no-update-notifier --loglevel=error)
+    cp $config/package-lock.json "$tools/node/made-from"
+}
+
+check_javascript() {
+    local file copy named=()
+    rm -rf "$tools/copies"
+    for file in "$@"; do
+        case $file in
+        *.js | *.cjs | *.mjs | *.jsx) named+=("$file") ;;
+        *)
+            # oxlint skips files with other names.
+            copy=$tools/copies/${file#./}.js
+            mkdir -p "$(dirname "$copy")"
+            cp "$file" "$copy"
+            named+=("$copy")
+            ;;
+        esac
+    done
+    "$tools/node/node_modules/.bin/oxlint" --config $config/oxlint.json --deny-warnings "${named[@]}" || status=1
+}
+
+exempt=$'\n'
+while IFS= read -r file || [ -n "$file" ]; do
+    case $file in '' | '#'*) continue ;; esac
+    exempt+=$file$'\n'
+    if [ ! -f "$file" ]; then
+        echo "$config/exempt.txt lists $file, which does not exist: remove the line" >&2
+        status=1
+    fi
+done <$config/exempt.txt
+
+# Through a file, so that a failure of git ends the script instead of leaving nothing to check.
+listing=$(mktemp)
+trap 'rm -f "$listing"' EXIT
+git ls-files -z --cached --others --exclude-standard >"$listing"
+
+python=() typed=() javascript=() shell=()
+while IFS= read -r -d '' file; do
+    if [ ! -f "$file" ] || [ -L "$file" ] || [[ $exempt == *$'\n'"$file"$'\n'* ]]; then continue; fi
+    detect_language "$file"
+    case $language in
+    python)
+        python+=("./$file")
+        is_test "$file" || typed+=("./$file")
+        ;;
+    node) javascript+=("./$file") ;;
+    shell) shell+=("./$file") ;;
+    esac
+done <"$listing"
+
+scripts/need.sh python
+scripts/venv.sh $config/requirements.txt "$tools/python/bin/python"
+
+if [ ${#python[@]} != 0 ]; then
+    "$tools/python/bin/ruff" format --config $config/ruff.toml --no-cache --quiet --diff "${python[@]}" || status=1
+    "$tools/python/bin/ruff" check --config $config/ruff.toml --no-cache --quiet "${python[@]}" || status=1
+fi
+if [ ${#typed[@]} != 0 ]; then check_types "${typed[@]}"; fi
+if [ ${#shell[@]} != 0 ]; then
+    "$tools/python/bin/shellcheck" --norc --external-sources --source-path=SCRIPTDIR "${shell[@]}" || status=1
+fi
+if [ ${#javascript[@]} != 0 ]; then
+    install_oxlint
+    check_javascript "${javascript[@]}"
+fi
+
+if [ $status = 0 ]; then result=passed; else result=FAILED; fi
+echo "$result: ${#python[@]} Python (${#typed[@]} with types), ${#javascript[@]} JavaScript and ${#shell[@]} shell files"
+exit $status
