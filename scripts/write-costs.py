@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Draws where the processor time of a write goes: write-costs.py EARLIER_PROGRAMS PROGRAMS OUT.svg
+"""Draws where the processor time of a write goes: write-costs.py PROGRAMS OUT.svg
 
 Runs `coffer-bench` with 64 clients under `perf`, which needs root or kernel.perf_event_paranoid = 0, and sorts the samples of
 the whole machine by thread and function. Prints the same as a table.
@@ -85,10 +85,9 @@ def draw(bars: dict[str, dict[str, float]], etcd: float) -> str:
                 shapes.append(f'<text x="{x + cost * scale / 2:.1f}" y="{y + 19}" text-anchor="middle">{cost:.0f}</text>')
             x += cost * scale
         shapes.append(f'<text x="{x + 6:.1f}" y="{y + 19}">{sum(bar.values()):.0f} µs</text>')
-    for name, cost in (("twice etcd's throughput", etcd / 2), ("etcd", etcd)):
-        x = left + cost * scale
-        shapes.append(f'<path d="M{x:.1f} 22V{bottom}" stroke="#000" stroke-dasharray="4 3"/>')
-        shapes.append(f'<text x="{x:.1f}" y="16" text-anchor="middle">{name}: {cost:.0f} µs</text>')
+    x = left + etcd * scale
+    shapes.append(f'<path d="M{x:.1f} 22V{bottom}" stroke="#000" stroke-dasharray="4 3"/>')
+    shapes.append(f'<text x="{x:.1f}" y="16" text-anchor="middle">etcd: {etcd:.0f} µs</text>')
     for number, (part, (colour, _)) in enumerate(PARTS.items()):
         x, y = 16 + number % 4 * 200, bottom + 12 + number // 4 * 22
         shapes.append(f'<rect x="{x}" y="{y}" width="12" height="12" fill="{colour}"/>')
@@ -99,11 +98,11 @@ def draw(bars: dict[str, dict[str, float]], etcd: float) -> str:
 
 
 def main() -> None:
-    if len(sys.argv) != 4:
+    if len(sys.argv) != 3:
         sys.exit(__doc__)
-    earlier, now, out = (Path(argument).resolve() for argument in sys.argv[1:])
-    systems = {"before": (earlier, "sealed"), "now": (now, "sealed"), "gRPC echo": (now, "echo"), "etcd": (now, "etcd")}
-    turns = [{name: measure(now / "coffer-bench", *system) for name, system in systems.items()} for _ in range(ROUNDS)]
+    programs, out = (Path(argument).resolve() for argument in sys.argv[1:])
+    systems = {"Coffer": "sealed", "gRPC echo": "echo", "etcd": "etcd"}
+    turns = [{name: measure(programs / "coffer-bench", programs, system) for name, system in systems.items()} for _ in range(ROUNDS)]
     bars = {name: {part: statistics.mean(turn[name][part] for turn in turns) for part in PARTS} for name in systems}
     etcd = sum(bars.pop("etcd").values())
     out.write_text(draw(bars, etcd), encoding="utf-8")
