@@ -20,8 +20,9 @@ export ROCKSDB_STATIC ?= 1
 EMULATOR_REQUIREMENTS := keyring/tests/emulator/requirements.txt
 export COFFER_EMULATOR_PYTHON ?= $(CURDIR)/.venv/bin/python
 
-# Where the process tests look for cofferd and coffer.
-export COFFER_BIN_DIR ?= $(CURDIR)/bin
+# Where the process tests look for the programs. They run the chaos build, so that each crate is compiled once for all tests.
+export COFFER_BIN_DIR ?= $(CURDIR)/bin/chaos
+bench compare: export COFFER_BIN_DIR = $(CURDIR)/bin
 
 # Where MongoDB's drivers and mongosh are installed for the process tests.
 export COFFER_CLIENTS_DIR ?= $(CARGO_TARGET_DIR)/clients
@@ -45,8 +46,12 @@ COMMANDS ?= 100000
 SEEDS ?= 1 2 3
 COMPARE := cluster-tests/compare
 
-# Where ruff and mypy are installed.
-LINTERS := $(CARGO_TARGET_DIR)/linters/bin
+# `make test`: a filter of nextest, such as 'test(kill::)'.
+ONLY ?=
+TESTS := --locked --workspace --features $(CHAOS_FEATURES)
+
+# The programs that users run.
+PROGRAMS := -p coffer-node -p coffer-client -p coffer-admin --bins
 
 # The destination of `make install`.
 RELEASE := $(CARGO_TARGET_DIR)/release
@@ -73,12 +78,12 @@ env: needs-build ## Print the settings for cargo without make: eval "$(make -s e
 	@echo 'export COFFER_CLIENTS_DIR="$(COFFER_CLIENTS_DIR)"'
 
 build: needs-build ## Build the programs into ./bin
-	$(CARGO) build --locked --workspace --bins
-	@scripts/install-programs.sh "$(CARGO_TARGET_DIR)/debug" bin cofferd coffer coffer-admin coffer-chaos
-	@echo "built bin/cofferd, bin/coffer, bin/coffer-admin and bin/coffer-chaos"
+	$(CARGO) build --locked $(PROGRAMS)
+	@scripts/install-programs.sh "$(CARGO_TARGET_DIR)/debug" bin cofferd coffer coffer-admin
+	@echo "built bin/cofferd, bin/coffer and bin/coffer-admin"
 
 release: needs-build ## Build optimized programs for `install` and `package`
-	$(CARGO) build --locked --release -p coffer-node -p coffer-client -p coffer-admin --bins
+	$(CARGO) build --locked --release $(PROGRAMS)
 	@scripts/release-files.sh "$(RELEASE)" share coffer "cofferd coffer" coffer-node coffer-client
 	@scripts/release-files.sh "$(RELEASE)" admin/share coffer-admin coffer-admin coffer-admin
 
@@ -91,18 +96,18 @@ package: release ## Build the Debian packages in ./bin
 	"$(CARGO_TARGET_DIR)/tools/bin/cargo-deb" --no-build --locked -p coffer-node --output "$(CURDIR)/bin/"
 	"$(CARGO_TARGET_DIR)/tools/bin/cargo-deb" --no-build --locked -p coffer-admin --output "$(CURDIR)/bin/"
 
-# Building a test too gives dependencies the features that tests need, so that they are not compiled again for
-# `make test`. Only our own crates are, with the feature chaos.
+# Building a test too gives dependencies the features that tests need, so that nothing is compiled again for
+# `make test`.
 chaos: needs-build ## Build the programs with fault injection into ./bin/chaos
-	$(CARGO) build --locked --workspace --bin cofferd --bin coffer --bin coffer-chaos --test released_data \
-		--features "$(CHAOS_FEATURES)"
-	@scripts/install-programs.sh "$(CARGO_TARGET_DIR)/debug" bin/chaos cofferd coffer coffer-chaos
+	$(CARGO) build $(TESTS) --bins --test released_data
+	@scripts/install-programs.sh "$(CARGO_TARGET_DIR)/debug" bin/chaos cofferd coffer coffer-admin coffer-chaos
 
 clients: ## Install MongoDB's drivers, API clients and Chromium for the tests
 	@scripts/need.sh rust python node openssl curl chromium
 	@scripts/stock-clients.sh "$(COFFER_CLIENTS_DIR)"
 
-soak: chaos ## Run a long chaos test: MINUTES=60 MEMBERS=3 SEED=random OUT=soak
+soak: chaos ## Run the simulations and a long chaos test with random seeds: MINUTES=60 MEMBERS=3 SEED=random OUT=soak
+	COFFER_RANDOM_SEEDS=1 $(CARGO) test $(TESTS) --lib simulation
 	bin/chaos/coffer-chaos run --minutes "$(MINUTES)" --members "$(MEMBERS)" --out "$(OUT)" $(if $(SEED),--seed "$(SEED)")
 
 compare: build ## Send the same commands to MongoDB and Coffer: MONGOD=mongod COMMANDS=100000 SEEDS='1 2 3'
@@ -117,18 +122,19 @@ demo: build ## Start three members, kill the leader, revoke the key, restore a b
 demo-stop: ## Stop the members that `make demo KEEP=1` left running
 	@scripts/demo.sh stop
 
-# Programs and tests are built together, because features that only tests need would otherwise build dependencies twice.
-test: chaos clients ## Run all tests
+test: needs-build clients ## Run all tests, or ONLY='test(name)'
 	@scripts/need.sh python
 	@scripts/venv.sh "$(EMULATOR_REQUIREMENTS)" "$(COFFER_EMULATOR_PYTHON)"
-	$(CARGO) build --locked --workspace --bins --tests
-	@scripts/install-programs.sh "$(CARGO_TARGET_DIR)/debug" bin cofferd coffer coffer-admin coffer-chaos
-ifneq ($(NEXTEST),)
-	$(CARGO) nextest run --locked --workspace --no-fail-fast
+	$(CARGO) build $(TESTS) --bins --tests
+	@scripts/install-programs.sh "$(CARGO_TARGET_DIR)/debug" bin/chaos cofferd coffer coffer-admin coffer-chaos
+ifneq ($(ONLY),)
+	$(CARGO) nextest run $(TESTS) --no-fail-fast -E '$(ONLY)'
+else ifneq ($(NEXTEST),)
+	$(CARGO) nextest run $(TESTS) --no-fail-fast
+	$(CARGO) test $(TESTS) --doc --no-fail-fast
 else
-	$(CARGO) test --locked --workspace --lib --bins --tests --no-fail-fast
+	$(CARGO) test $(TESTS) --no-fail-fast
 endif
-	$(CARGO) test --locked --workspace --doc --no-fail-fast
 
 verify: needs-build ## Check format, lints, documentation and licences, without changes
 	$(CARGO) fmt --all --check
@@ -136,11 +142,7 @@ verify: needs-build ## Check format, lints, documentation and licences, without 
 	$(CARGO) clippy --locked --workspace --all-targets --features "$(BENCH_FEATURES)" --keep-going -- -D warnings
 	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --locked --workspace --no-deps --keep-going
 	scripts/licences.sh
-	@scripts/need.sh python
-	@scripts/venv.sh $(COMPARE)/linters.txt "$(LINTERS)/python"
-	"$(LINTERS)/ruff" format --no-cache --check $(COMPARE)
-	"$(LINTERS)/ruff" check --no-cache $(COMPARE)
-	"$(LINTERS)/mypy" --strict --cache-dir "$(LINTERS)/../mypy" $(COMPARE)
+	scripts/lint-scripts.sh "$(CARGO_TARGET_DIR)/linters"
 
 fix: needs-build ## Format, and apply clippy's automatic fixes
 	$(CARGO) clippy --workspace --all-targets --fix --allow-dirty --allow-staged

@@ -109,7 +109,7 @@ impl Cluster {
             settings.remove_section("health");
         }
         settings.merge(&self.settings);
-        let program = self.binaries.daemon(self.chaos)?.to_owned();
+        let program = self.binaries.cofferd.clone();
         let mut member = Member::new(id, address, folder, program, settings)?;
         if self.chaos {
             member.take_chaos_commands();

@@ -47,7 +47,8 @@ impl ClusterBuilder {
             chaos: false,
             network: None,
             clocks: false,
-            lock: true,
+            // nextest has its own limits.
+            lock: std::env::var_os("NEXTEST").is_none(),
             own_clocks: false,
             programs: None,
         }
@@ -122,7 +123,11 @@ impl ClusterBuilder {
     /// If the programs are missing or the directory can't be written.
     pub async fn prepare(self) -> anyhow::Result<Cluster> {
         let binaries = self.programs.map_or_else(Binaries::find, Ok)?;
-        binaries.daemon(self.chaos)?;
+        anyhow::ensure!(
+            !self.chaos || binaries.is_chaos_build(),
+            "{} is not a chaos build: run `make chaos`, and use the programs in bin/chaos",
+            binaries.cofferd.display()
+        );
         let lock = match self.lock {
             true => Some(
                 tokio::task::spawn_blocking(MachineLock::take).await.context("waiting for the machine")??,

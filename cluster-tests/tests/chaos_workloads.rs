@@ -27,6 +27,7 @@ fn functions(workload: &str) -> BTreeMap<&'static str, bool> {
         "scan" => &[("bump", false), ("scan", false)],
         "retries" => &[("increment", false), ("read", false)],
         "session" => &[("write", false), ("read", false)],
+        "causal" => &[("insert", false), ("read", false)],
         other => panic!("{other}: what are its functions?"),
     };
     functions.iter().copied().collect()
@@ -97,7 +98,9 @@ async fn every_workload_does_what_it_says() -> anyhow::Result<()> {
         assert!(operations.len() as u64 > STEPS / 2, "{name}: {} operations", operations.len());
 
         let known = functions(name);
-        let seen: BTreeSet<_> = history.events.iter().map(|event| event.function.as_str()).collect();
+        let mut seen: BTreeSet<_> = history.events.iter().map(|event| event.function.as_str()).collect();
+        // Only in long runs.
+        seen.remove("drop");
         assert_eq!(seen, known.keys().copied().collect(), "{name}");
         for (function, refused) in known {
             assert!(count(&history, function, EventKind::Ok) > 5, "{name}: {function} is never acknowledged");

@@ -5,7 +5,6 @@
 //! and its output is read. `coffer_testkit::planted` lists the bugs and their locations.
 
 use std::collections::BTreeSet;
-use std::fs;
 use std::ops::Range;
 use std::path::PathBuf;
 use std::process::{Command, Output};
@@ -53,6 +52,8 @@ const TABLE: &[Planted] = &[
     planted("snapshot-label-newer", STORAGE, 60, DIFFERS),
     planted("lost-dedupe", STORAGE, 40, DIFFERS),
     planted("own-upsert-id", STORAGE, 40, DIFFERS),
+    planted("skipped-proposal", STORAGE, 40, DIFFERS),
+    planted("overlay-survives-term", STORAGE, 60, DIFFERS),
     planted(
         "keystore-rename-unsynced",
         Simulated("keystore"),
@@ -63,6 +64,7 @@ const TABLE: &[Planted] = &[
     planted("old-directory-accepted", Simulated("recall"), 100, &["is let in"]),
     // With real members.
     planted("stale-read", ISOLATED, 3, &["VIOLATED register linearizable-register"]),
+    planted("early-publication", CAUSAL, 3, &["VIOLATED causal causal-counts"]),
     planted("document-in-log", QUIET, 1, &["VIOLATED cluster no-marker"]),
 ];
 
@@ -78,6 +80,7 @@ const DIFFERS: &[&str] = &[
     // Only an index, or the options of a collection, reveal it.
     "the members differ in",
     "it lacks",
+    "it differs from the one that the leader has changed",
     "that no document asks for",
 ];
 
@@ -103,29 +106,20 @@ const ISOLATED: Sought = Run(&[
     "network-isolate-leader",
 ]);
 
+/// Counts during bulk inserts.
+const CAUSAL: Sought = Run(&["--minutes", "0.05", "--workload", "causal", "--faults", "none"]);
+
 /// Without faults.
 const QUIET: Sought = Run(&["--minutes", "0.05", "--workload", "set", "--faults", "none"]);
-
-/// The time limit for a control run.
-fn controls() -> Vec<(Sought, u64)> {
-    let ways: BTreeSet<Sought> = TABLE.iter().map(|row| row.sought).collect();
-    ways.into_iter()
-        .map(|way| {
-            let rows = TABLE.iter().filter(|row| row.sought == way);
-            (way, rows.map(|row| row.seeds).max().unwrap_or(1))
-        })
-        .collect()
-}
 
 /// Seeds per call, which run in parallel.
 const SLICE: usize = 8;
 
-/// A program of the chaos build, or of the regular one.
-fn program(chaos: bool, name: &str) -> anyhow::Result<PathBuf> {
+fn harness() -> anyhow::Result<Command> {
     let dir = PathBuf::from(std::env::var_os("COFFER_BIN_DIR").context("COFFER_BIN_DIR is not set")?);
-    let path = if chaos { dir.join("chaos").join(name) } else { dir.join(name) };
-    ensure!(path.is_file(), "{} is not there: run `make build chaos` first", path.display());
-    Ok(path)
+    let path = dir.join("coffer-chaos");
+    ensure!(path.is_file(), "{} is not there: run `make chaos` first", path.display());
+    Ok(Command::new(path))
 }
 
 fn text(output: &Output) -> String {
@@ -153,7 +147,7 @@ fn slices(first: u64, seeds: u64) -> impl Iterator<Item = Range<u64>> {
 }
 
 fn simulate(name: &str, bug: Option<&str>, seeds: Range<u64>) -> anyhow::Result<Option<String>> {
-    let mut command = Command::new(program(true, "coffer-chaos")?);
+    let mut command = harness()?;
     command.args(["simulate", name, "--seeds", &format!("{}..{}", seeds.start, seeds.end)]);
     command.envs(bug.map(|bug| ("COFFER_PLANTED_BUG", bug)));
     found(&command.output()?)
@@ -161,7 +155,7 @@ fn simulate(name: &str, bug: Option<&str>, seeds: Range<u64>) -> anyhow::Result<
 
 fn run_once(options: &[&str], bug: Option<&str>, seed: u64) -> anyhow::Result<Option<String>> {
     let out = tempfile::tempdir()?;
-    let mut command = Command::new(program(true, "coffer-chaos")?);
+    let mut command = harness()?;
     command.arg("run").args(options).args(["--seed", &seed.to_string(), "--out"]).arg(out.path());
     command.envs(bug.map(|bug| ("COFFER_PLANTED_BUG", bug)));
     found(&command.output()?)
@@ -225,7 +219,9 @@ fn a_transfer_that_took_effect_twice_is_found() {
 #[test]
 fn nothing_is_reported_where_nothing_is_planted() {
     let first = first_seed();
-    for (sought, seeds) in controls() {
+    for sought in TABLE.iter().map(|row| row.sought).collect::<BTreeSet<_>>() {
+        // The simulations' own tests run more.
+        let seeds = if matches!(sought, Simulated(_)) { 4 } else { 1 };
         let reported = seek(sought, None, first, seeds).unwrap();
         assert_eq!(reported, None, "seeds from {first} on");
     }
@@ -234,7 +230,7 @@ fn nothing_is_reported_where_nothing_is_planted() {
 /// An unknown bug name would count as never found, and a bug missing in the table would never be tested.
 #[test]
 fn the_table_names_every_planted_bug() {
-    let mut command = Command::new(program(true, "coffer-chaos").unwrap());
+    let mut command = harness().unwrap();
     let refused = command.arg("list").env("COFFER_PLANTED_BUG", "no-such-bug").output().unwrap();
     assert_eq!(refused.status.code(), Some(2));
     let refusal = text(&refused);
@@ -245,16 +241,17 @@ fn the_table_names_every_planted_bug() {
     assert!(sought.len() >= 10 && sought.len() == TABLE.len());
 }
 
+/// The bugs and the failing disks are in `coffer-testkit`.
 #[test]
 fn programs_that_keep_data_have_no_planted_bugs() {
-    let holds = |chaos: bool| {
-        let bytes = fs::read(program(chaos, "cofferd").unwrap()).unwrap();
-        let has = |text: &str| bytes.windows(text.len()).any(|window| window == text.as_bytes());
-        has("COFFER_PLANTED_BUG") || TABLE.iter().any(|row| has(row.bug))
+    let links_testkit = |features: &str| {
+        let mut tree = Command::new(env!("CARGO"));
+        tree.args(
+            "tree --locked --offline -e normal -p coffer-node -p coffer-client -p coffer-admin".split(' '),
+        );
+        let output = tree.args(["--features", features]).output().unwrap();
+        assert!(output.status.success(), "{}", text(&output));
+        text(&output).contains("coffer-testkit")
     };
-    assert!(holds(true), "the chaos build names its bugs: the search finds what is there");
-    assert!(!holds(false), "cofferd was built with planted bugs");
-    let version = |chaos| Command::new(program(chaos, "cofferd").unwrap()).arg("--version").output().unwrap();
-    assert!(text(&version(true)).contains("chaos"));
-    assert!(!text(&version(false)).contains("chaos"));
+    assert!(links_testkit("coffer-node/chaos") && !links_testkit(""));
 }

@@ -74,6 +74,9 @@ pub fn abort_on_panic() {
     panic::set_hook(Box::new(|info| {
         let place = info.location().map(ToString::to_string).unwrap_or_default();
         let message = info.payload().downcast_ref::<&'static str>().copied().unwrap_or("(not shown)");
+        if coffer_storage::panic_is_contained() {
+            return tracing::error!(place, message, "a panic: this is a bug of cofferd; one write fails");
+        }
         tracing::error!(place, message, "a panic: this is a bug of cofferd; the process ends");
         std::process::abort();
     }));

@@ -25,6 +25,9 @@ pub enum StorageError {
     /// The caller has gone.
     #[error("the call was cancelled")]
     Cancelled,
+    /// A bug, which has changed nothing: see [`contain_panic`](crate::contain_panic).
+    #[error("the evaluation of a write panicked")]
+    Panicked,
     /// The instance is being closed.
     #[error("the store is closing")]
     Closed,

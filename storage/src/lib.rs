@@ -1,7 +1,7 @@
 //! Storage of a member: its encrypted log and databases.
 //!
 //! ```text
-//! raft ──────► log (RocksDB with a WAL)            durable before it is acknowledged
+//! raft ──────► log (sealed segments)               durable before it is acknowledged
 //!   │ committed and on this member's stable storage
 //!   ▼
 //! engine ────► one RocksDB per database, no WAL    replayed from the log after a crash
@@ -23,6 +23,7 @@ mod error;
 mod instance;
 mod log;
 mod options;
+mod panics;
 mod raft_types;
 mod rotation;
 pub mod sealed_fs;
@@ -48,6 +49,7 @@ pub mod raft {
 
 pub use blocking::blocking;
 pub use checkpoint::{Checkpointer, CheckpointerHandle};
+pub use engine::sequencer;
 pub use engine::{
     ADMIN, AggregateQuery, BuildProgress, Cancel, CollectionHash, CollectionStats, CollectionSummary, Cursor,
     DatabaseLoader, DatabaseStats, DatabaseSummary, Engine, FindQuery, IndexStats, IndexSummary, LogHold,
@@ -57,8 +59,10 @@ pub use engine::{
 pub use error::StorageError;
 pub use log::{LogStore, PeerMemory, went_back};
 pub use options::StorageOptions;
+pub use panics::{contain_panic, panic_is_contained};
 pub use raft_types::{
-    BACKUP_FEATURE, FEATURE, PRIVATE_NETWORK_FEATURE, STATE_FEATURE, USERS_FEATURE, required_feature,
+    BACKUP_FEATURE, EFFECTS_FEATURE, FEATURE, PRIVATE_NETWORK_FEATURE, STATE_FEATURE, USERS_FEATURE,
+    required_feature,
 };
 pub use rotation::{DatabaseKeyProgress, DropState, rebuild_form, remove_clear_copies};
 pub use snapshot::{PinnedView, SnapshotReceiver, SnapshotSource, ViewedDatabase};

@@ -21,7 +21,7 @@ use openraft::{
 
 use crate::{
     blocking::blocking,
-    engine::{Committed, Engine},
+    engine::{Committed, Engine, SHORT_BYTES, cost_of_byte},
     error::StorageError,
     raft_types::{LogId, SnapshotMeta, StoredMembership, TypeConfig},
     snapshot::{PinnedView, Snapshot, SnapshotSource},
@@ -33,9 +33,6 @@ pub type Raft = openraft::Raft<TypeConfig, StateMachine>;
 
 /// Entries taken from openraft at a time.
 const MOST_AT_ONCE: usize = 100;
-
-/// Bytes of inserts, times their cost, that are applied without a blocking thread: about a millisecond.
-const SHORT_BYTES: usize = 128 << 10;
 
 /// An entry, and on its leader the way to its caller.
 type Ready = (Committed, Option<ApplyResponder<TypeConfig>>);
@@ -78,12 +75,9 @@ impl StateMachine {
         applied
     }
 
-    /// Whether all entries are inserts of a few documents, for which no user has defined costly work.
+    /// Whether the entries can be applied without a blocking thread.
     fn is_short(&self, entries: &[Ready]) -> bool {
-        let cost = |(entry, _): &Ready| {
-            let instance = self.engine.databases().get(entry.inserts_into()?).ok()?.used_instance()?;
-            Some(entry.bytes * instance.catalog().insert_cost()?)
-        };
+        let cost = |(entry, _): &Ready| Some(entry.bytes * cost_of_byte(&self.engine, entry.command()?)?);
         entries.iter().map(cost).sum::<Option<usize>>().is_some_and(|cost| cost <= SHORT_BYTES)
     }
 

@@ -29,12 +29,18 @@ pub enum Bug {
     /// `storage/src/snapshot/source.rs`: a snapshot is labelled with the last applied entry when it is sent, not when
     /// it was pinned.
     SnapshotLabelNewer,
-    /// `storage/src/engine/apply/mod.rs`: the result of a write is not stored, so that a retry takes effect again.
+    /// `storage/src/engine/evaluate/retry.rs`: the result of a write is not stored, so that a retry takes effect again.
     LostDedupe,
-    /// `storage/src/engine/apply/update.rs`: each member generates the `_id` of an upserted document itself.
+    /// `storage/src/engine/evaluate/update.rs`: each member generates the `_id` of an upserted document itself.
     OwnUpsertId,
-    /// `storage/src/engine/apply/insert.rs`: the log contains a document.
+    /// `storage/src/engine/evaluate/insert.rs`: the log contains a document.
     DocumentInLog,
+    /// `storage/src/raft_types/chain.rs`: a proposal is appended although the one that it builds on was refused.
+    SkippedProposal,
+    /// `storage/src/engine/sequencer/mod.rs`: writes are evaluated on the pending effects of an earlier term.
+    OverlaySurvivesTerm,
+    /// `storage/src/engine/engine.rs`: data is readable before its index is published.
+    EarlyPublication,
     /// `node/replica/src/leadership.rs`: a member that believes to be the leader answers reads without confirmation by
     /// a majority.
     StaleRead,
@@ -62,6 +68,9 @@ const NAMES: &[(&str, Bug)] = &[
     ("lost-dedupe", Bug::LostDedupe),
     ("own-upsert-id", Bug::OwnUpsertId),
     ("document-in-log", Bug::DocumentInLog),
+    ("skipped-proposal", Bug::SkippedProposal),
+    ("overlay-survives-term", Bug::OverlaySurvivesTerm),
+    ("early-publication", Bug::EarlyPublication),
     ("stale-read", Bug::StaleRead),
     ("old-directory-accepted", Bug::OldDirectoryAccepted),
     ("keystore-rename-unsynced", Bug::KeystoreRenameUnsynced),

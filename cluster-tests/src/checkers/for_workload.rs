@@ -1,13 +1,13 @@
 //! Assigns checkers to workloads.
 
 use super::{
-    AppendLists, Checker, ConstantTotal, ExactlyOnce, LinearizableAccounts, LinearizableRegister,
-    LostOrPhantom, MonotonicSession, NoNegative, OneWinner, SnapshotScan,
+    AppendLists, CausalCounts, Checker, ConstantTotal, ExactlyOnce, LinearizableAccounts,
+    LinearizableRegister, LostOrPhantom, MonotonicSession, NoNegative, OneWinner, SnapshotScan,
 };
 
 /// The names of all workloads that have checkers.
-pub const WORKLOADS: [&str; 8] =
-    ["register", "append", "transfers", "set", "insert-race", "scan", "retries", "session"];
+pub const WORKLOADS: [&str; 9] =
+    ["register", "append", "transfers", "set", "insert-race", "scan", "retries", "session", "causal"];
 
 /// The checkers of the workload `name`; none if it doesn't exist.
 pub fn for_workload(name: &str) -> Vec<Box<dyn Checker>> {
@@ -22,6 +22,7 @@ pub fn for_workload(name: &str) -> Vec<Box<dyn Checker>> {
         "scan" => vec![Box::new(SnapshotScan)],
         "retries" => vec![Box::new(ExactlyOnce)],
         "session" => vec![Box::new(MonotonicSession)],
+        "causal" => vec![Box::new(CausalCounts)],
         _ => Vec::new(),
     }
 }

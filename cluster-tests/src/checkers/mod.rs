@@ -6,6 +6,7 @@
 mod accounts;
 mod append_lists;
 mod catalogue;
+mod causal_counts;
 mod checker;
 mod constant_total;
 mod exactly_once;
@@ -29,6 +30,7 @@ mod verdict;
 
 pub use append_lists::AppendLists;
 pub use catalogue::{Invariant, catalogue, catalogue_markdown};
+pub use causal_counts::CausalCounts;
 pub use checker::Checker;
 pub use constant_total::ConstantTotal;
 pub use exactly_once::ExactlyOnce;

@@ -26,6 +26,9 @@
 //! | | `read` | `[k nil]` | `[k [total [token …]]]`, `[k [0 []]]` if absent | linearizable read |
 //! | `session` | `write` | `[k v]` | `[k v index]` | sets the version of `k`, initially 0: one writer, ascending; `Fail` "mismatch" if it is already higher |
 //! | | `read` | `[k nil member]` | `[k v member index]`, `v` is `nil` if absent | local read of one member, with the log index that it reports |
+//! | `causal` | `insert` | `[k n]` | `[k n index]` | inserts `n` documents into collection `k`, in several concurrent calls; `index` is that of the last |
+//! | | `read` | `[k member]` | `[k count index]` | local count of one member, with the log index that it reports |
+//! | | `drop` | `[k]` | `[k]` | drops a collection that is no longer used |
 //!
 //! `txn` of `append` and the tuples are compatible with Elle and `jepsen.independent`; `transfers` is Jepsen's bank,
 //! `set` its set.
@@ -41,12 +44,14 @@
 //!   key is read at the end of the run.
 //! - `scan`: document `i` is updated to `v` only after document `i-1`, so the versions in a scan never ascend, and the
 //!   last is at most one below the first (`v0 ≥ v1 ≥ … ≥ v0-1`). A bump acknowledged before the scan was invoked is in it.
-//! - `session`: a read that reports `index` includes every entry up to it, and possibly later ones. So a read at or above
+//! - `session`: a read that reports `index` includes every entry up to it. So a read at or above
 //!   the index of an acknowledged write returns at least that version, on any member at any time, and never one whose
 //!   write was invoked after the read completed. A restarted member can temporarily report a lower index, so the indexes
 //!   of one member need not increase.
+//! - `causal`: until its collection is dropped, a count is a function of its index, which never decreases.
 
 pub mod append;
+pub mod causal;
 mod clients;
 pub mod insert_race;
 mod keys;
@@ -60,6 +65,7 @@ pub mod transfers;
 mod workload;
 
 pub use append::Append;
+pub use causal::Causal;
 pub use clients::{Clients, ClientsOptions};
 pub use insert_race::InsertRace;
 pub use members::{MemberClients, Members};
@@ -82,6 +88,7 @@ pub fn all() -> Vec<Box<dyn Workload>> {
         Box::new(Scan::default()),
         Box::new(Retries::default()),
         Box::new(Session::default()),
+        Box::new(Causal::default()),
     ]
 }
 

@@ -7,7 +7,7 @@ use bson::raw::RawBsonRef;
 use bytes::Bytes;
 use coffer_document::{DocumentError, MAX_NAMESPACE_BYTES};
 use coffer_proto::wire::MAX_BATCH_BYTES;
-use coffer_replica::{Deadline, Refusal, ServiceError};
+use coffer_replica::{Boxed, Deadline, Refusal, ServiceError};
 use metrics::{counter, histogram};
 use tokio::sync::Notify;
 
@@ -41,7 +41,17 @@ const FRAME_BYTES: usize = 4 * 1024 * 1024;
 ///
 /// # Errors
 /// It was rejected, or its outcome is unknown.
-pub async fn run(
+pub fn run(
+    context: &Context,
+    caller: Caller,
+    deadline: Deadline,
+    command: Command,
+    sequences: Vec<Sequence>,
+) -> Boxed<'_, Result<Reply, ServiceError>> {
+    Box::pin(run_command(context, caller, deadline, command, sequences))
+}
+
+async fn run_command(
     context: &Context,
     caller: Caller,
     deadline: Deadline,

@@ -52,6 +52,7 @@ pub fn of_storage(error: &StorageError) -> Option<HelpCode> {
         StorageError::Feature { .. } => HelpCode::NewerVersion,
         StorageError::Document(_)
         | StorageError::DatabaseNotFound(_)
+        | StorageError::Panicked
         | StorageError::Cancelled
         | StorageError::Closed
         | StorageError::Busy(_)

@@ -25,9 +25,11 @@ mod proposal_queue;
 mod propose;
 mod refusal;
 mod requests;
+mod sequencers;
 mod set_up;
 mod span;
 pub mod state_hash;
+mod submission;
 pub mod system_records;
 mod time;
 mod transfer;
@@ -55,3 +57,6 @@ pub use time::{Deadline, now_ms};
 pub use transfer::{HandOverError, Unfit, answers, hand_over, transfer};
 pub use trust::{Claim, KnownKeys, PeerTrust};
 pub use validation_warnings::VALIDATION_WARNINGS;
+
+/// A large future that another crate awaits. That of an `async fn` is checked and compiled again wherever it is awaited.
+pub type Boxed<'a, T> = std::pin::Pin<Box<dyn Future<Output = T> + Send + 'a>>;

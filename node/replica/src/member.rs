@@ -26,6 +26,7 @@ use crate::freshness::Freshness;
 use crate::log_clock::LogClock;
 use crate::proposal_queue::ProposalQueue;
 use crate::requests::Requests;
+use crate::sequencers::Sequencers;
 use crate::trust::{PeerTrust, Showing};
 
 /// A member: shared by the boot, the services and the health loop.
@@ -418,6 +419,7 @@ pub struct Serving {
     /// The start of Raft.
     pub since: Instant,
     pub(crate) proposals: ProposalQueue,
+    pub(crate) sequencers: Arc<Sequencers>,
 }
 
 impl Serving {
@@ -430,7 +432,8 @@ impl Serving {
         log_clock: LogClock,
     ) -> Self {
         let proposals = ProposalQueue::start(raft.clone());
-        Self { raft, engine, log, keyring, log_clock, since: Instant::now(), proposals }
+        let sequencers = Sequencers::new(raft.clone(), engine.clone(), proposals.clone());
+        Self { raft, engine, log, keyring, log_clock, since: Instant::now(), proposals, sequencers }
     }
 }
 

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use coffer_storage::raft::{Proposal, Raft, TypeConfig, WriteResponder};
+use coffer_storage::raft::{Proposal, Raft, TypeConfig, WriteAnswer, WriteResponder};
 use openraft::raft::ClientWriteResult;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
@@ -22,7 +22,11 @@ pub(crate) struct Queued {
     pub(crate) term: Option<u64>,
 }
 
+/// The pending result of a command in Raft.
+pub(crate) type Answer = WriteAnswer<ClientWriteResult<TypeConfig>>;
+
 /// Writes that wait for Raft, in order.
+#[derive(Clone)]
 pub struct ProposalQueue(mpsc::Sender<Queued>);
 
 /// More than the calls that a member admits by default; further ones wait.
@@ -36,9 +40,9 @@ impl ProposalQueue {
         Self(sender)
     }
 
-    /// Adds a command; `None` if Raft has stopped.
-    pub(crate) async fn push(&self, command: Queued) -> Option<()> {
-        self.0.send(command).await.ok()
+    /// Adds a command. If Raft has stopped, its answer says so.
+    pub(crate) async fn push(&self, command: Queued) {
+        drop(self.0.send(command).await);
     }
 }
 

@@ -7,36 +7,36 @@ use std::time::Duration;
 
 use coffer_document::DocumentError;
 use coffer_proto::internal::v1::command::Action;
-use coffer_proto::internal::v1::{Command, CommandResult, RetryId};
+use coffer_proto::internal::v1::{Command, CommandResult, PutSystemRecord, RetryId};
 use coffer_proto::v1;
 use coffer_proto::wire::MAX_COMMAND_BYTES;
 use coffer_storage::raft::wire::FORMAT;
-use coffer_storage::raft::{Proposal, Raft, TypeConfig, WriteAnswer};
-use coffer_storage::{StorageError, required_feature};
+use coffer_storage::raft::{Proposal, Raft};
+use coffer_storage::sequencer::{Grouping, Request};
+use coffer_storage::{EFFECTS_FEATURE, StorageError, required_feature};
 use openraft::async_runtime::watch::WatchReceiver;
-use openraft::errors::{ClientWriteError, RaftError};
-use openraft::raft::ClientWriteResult;
+use openraft::errors::RaftError;
 use prost::Message as _;
-use tokio::time::timeout_at;
 
 use crate::error::{LeaderHint, ServiceError, Uncertainty};
+use crate::log_clock::term_that_has_begun;
 use crate::member::Serving;
-use crate::proposal_queue::Queued;
 use crate::refusal::{Refusal, RefusalKind};
 use crate::requests::refusal;
+use crate::submission::{Submission, applied, in_time, interrupted, queue, submit, write_error};
 use crate::time::{Deadline, now_ms};
 use crate::validation_warnings::warned;
 
 /// MongoDB's code for a statement that is older than the session's last.
 const TRANSACTION_TOO_OLD: i32 = 225;
 
-/// The commands of one call: they share a deadline, a retry token, their time and their chance, and are numbered.
+/// The commands of one call: they share a deadline, a retry token, their timestamp and random seed, and are numbered.
 pub struct Proposer {
     serving: Arc<Serving>,
     deadline: Deadline,
     token: Option<RetryToken>,
     part: u32,
-    /// What evaluation takes for the time and for chance.
+    /// The timestamp and the random seed of evaluations.
     now_ms: i64,
     seed: u64,
     /// The term outside of which nothing is proposed.
@@ -92,7 +92,8 @@ impl Proposer {
     /// is proposed again for the database that now has the name.
     ///
     /// # Errors
-    /// As `propose`; the error of a command that was applied and failed is in the result.
+    /// `NotLeader` if nothing was done; `OutcomeUnknown` if that isn't certain. The error of a command that was applied
+    /// and failed is in the result.
     pub async fn next_part(&mut self, action: Action) -> Result<CommandResult, ServiceError> {
         let result = self.propose_part(action).await.map_err(|error| self.after_begin(error))?;
         warned(&result);
@@ -107,7 +108,7 @@ impl Proposer {
     /// takes effect only if the previous one has: otherwise its result says that it did not run.
     ///
     /// # Errors
-    /// As `propose`. Parts without a result may have taken effect.
+    /// As [`Proposer::next_part`]. Parts without a result may have taken effect.
     pub async fn next_parts(
         &mut self,
         actions: Vec<Action>,
@@ -115,19 +116,56 @@ impl Proposer {
     ) -> Result<Vec<CommandResult>, ServiceError> {
         let mut answers = Vec::with_capacity(actions.len());
         for (place, action) in actions.into_iter().enumerate() {
-            let submitted = self.submit(action, ordered && place > 0).await;
+            let submitted = self.submit(vec![action], Grouping::Pipelined, ordered && place > 0).await;
             answers.push(submitted.map_err(|error| self.after_begin(error))?);
             self.part += 1;
             self.begun.set();
         }
         let mut results = Vec::with_capacity(answers.len());
         for answer in answers {
-            let result = propose(wait(answer), &self.deadline).await;
+            let result = answer.result(&self.serving, &self.deadline).await;
             let result = result.map_err(|error| self.after_begin(error))?;
             warned(&result);
             results.push(result);
         }
         Ok(results)
+    }
+
+    /// Whether [`Proposer::share_entries`] can be used: all members know effects.
+    pub fn can_share_entries(&self) -> bool {
+        shared_feature(&self.serving) >= EFFECTS_FEATURE
+    }
+
+    /// Proposes the next parts of the call's write, all for one database, in as few entries as possible. Returns the
+    /// results of the first ones: it stops before one that needs entries of its own or whose database is gone, and in an
+    /// `ordered` batch after one that fails.
+    ///
+    /// # Errors
+    /// As [`Proposer::next_parts`].
+    pub async fn share_entries(
+        &mut self,
+        actions: &[Action],
+        ordered: bool,
+    ) -> Result<Vec<CommandResult>, ServiceError> {
+        let mut all: Vec<CommandResult> = Vec::with_capacity(actions.len());
+        while all.len() < actions.len() && !(ordered && all.last().is_some_and(|last| last.error.is_some())) {
+            let shared = async {
+                let submitted =
+                    self.submit(actions[all.len()..].to_vec(), Grouping::Shared { ordered }, false).await?;
+                submitted.results(&self.serving, &self.deadline).await
+            };
+            let results = shared.await.map_err(|error| self.after_begin(error))?;
+            if results.first().is_none_or(database_is_gone) {
+                break;
+            }
+            for result in results {
+                warned(&result);
+                all.push(result);
+                self.part += 1;
+            }
+            self.begun.set();
+        }
+        Ok(all)
     }
 
     /// Takes back the numbers of the last parts, which have not run.
@@ -171,12 +209,17 @@ impl Proposer {
     }
 
     async fn propose_part(&self, action: Action) -> Result<CommandResult, ServiceError> {
-        let answer = self.submit(action, false).await?;
-        propose(wait(answer), &self.deadline).await
+        self.submit(vec![action], Grouping::Alone, false).await?.result(&self.serving, &self.deadline).await
     }
 
-    async fn submit(&self, action: Action, chained: bool) -> Result<Option<Answer>, ServiceError> {
-        let Self { serving, deadline, .. } = self;
+    /// Submits the next parts as one request.
+    async fn submit(
+        &self,
+        actions: Vec<Action>,
+        grouping: Grouping,
+        chained: bool,
+    ) -> Result<Submission, ServiceError> {
+        let Self { serving, deadline, now_ms, seed, .. } = self;
         if deadline.is_over() {
             return Err(ServiceError::OutcomeUnknown(Uncertainty::Deadline));
         }
@@ -184,48 +227,56 @@ impl Proposer {
         if let Some(shortage) = coffer_memory::shortage() {
             return Err(refusal(shortage, deadline));
         }
-        let action = Command { now_ms: self.now_ms, seed: self.seed, chained, ..self.command(action)? };
-        // No member could send it to another, and nothing behind it would ever be committed.
-        if action.encoded_len() > MAX_COMMAND_BYTES {
-            let message = "the request exceeds the size limit of a log entry";
-            return Err(DocumentError::bson_object_too_large(message).into());
+        let (feature, mut commands) = (shared_feature(serving), Vec::with_capacity(actions.len()));
+        for action in actions {
+            let command =
+                Command { now_ms: *now_ms, seed: *seed, chained, ..agreed_command(action, feature)? };
+            // No member could send it to another, and nothing behind it would ever be committed.
+            if command.encoded_len() > MAX_COMMAND_BYTES {
+                let message = "the request exceeds the size limit of a log entry";
+                return Err(DocumentError::bson_object_too_large(message).into());
+            }
+            commands.push(command);
         }
-        let Some(token) = &self.token else {
-            return Ok(submit(serving, &action, self.term).await);
+        let term = match &self.token {
+            None => term_that_has_begun(&serving.raft, deadline).await?,
+            Some(token) => {
+                let stamp = serving.log_clock.stamp(&serving.raft, &serving.engine, deadline).await?;
+                // After the stamp: this member has applied the drop of whatever had the name before the database that the command is for.
+                self.refuse_dropped()?;
+                for (part, command) in (self.part..).zip(&mut commands) {
+                    (command.time_ms, command.retry) = (stamp.time_ms, Some(token.part(part)));
+                }
+                stamp.term
+            }
         };
-        let stamp = serving.log_clock.stamp(&serving.raft, &serving.engine, deadline).await?;
-        // After the stamp: this member has applied the drop of whatever had the name before the database that the command is for.
-        self.refuse_dropped()?;
-        let retry = Some(token.part(self.part));
-        let command = Command { time_ms: stamp.time_ms, retry, ..action };
-        Ok(submit(serving, &command, Some(stamp.term)).await)
+        if self.term.is_some_and(|only| only != term) {
+            return Err(ServiceError::NotLeader(LeaderHint::default()));
+        }
+        submit(serving, Request { term, commands, grouping }, true).await
     }
 
     /// Proposes an idempotent command, such as creating something that may exist, only in `term`. `turn` is held until
     /// the outcome is known, even if this call times out earlier.
     ///
     /// # Errors
-    /// As `propose`, and the error of a command that was applied and failed.
-    pub async fn harmless<T: Send + 'static>(
+    /// As [`Proposer::next_part`], and the error of a command that was applied and failed.
+    pub async fn propose_idempotent<T: Send + 'static>(
         &mut self,
         action: Action,
         term: u64,
         turn: T,
     ) -> Result<CommandResult, ServiceError> {
-        let answer = submit(&self.serving, &self.command(action)?, Some(term)).await;
+        let command = agreed_command(action, shared_feature(&self.serving))?;
+        let answer = queue(&self.serving, &command, term, Some(self.serving.log.trace_write())).await;
         let answered = tokio::spawn(async move {
-            let answer = wait(answer).await;
+            let answer = applied(answer).await;
             drop(turn);
             answer
         });
-        let result = propose(async { answered.await.ok().flatten() }, &self.deadline).await;
+        let answer = async { answered.await.unwrap_or_else(|_| Err(interrupted(LeaderHint::default()))) };
+        let result = in_time(&self.deadline, answer).await;
         check(result.map_err(|error| self.after_begin(error))?)
-    }
-
-    /// A command by the newest rules that all members know.
-    fn command(&self, action: Action) -> Result<Command, Refusal> {
-        let command = command(action);
-        Ok(Command { feature: agreed(command.feature, shared_feature(&self.serving))?, ..command })
     }
 
     /// "Nothing was done" is no longer true after the first part.
@@ -246,17 +297,46 @@ fn command(action: Action) -> Command {
     Command { format: FORMAT, feature, now_ms: now_ms(), action: Some(action), ..Command::default() }
 }
 
-/// Proposes a command of the leader itself: a record of the replica set, or background work.
+/// A command by the newest rules that all members know, which is version `shared`.
+fn agreed_command(action: Action, shared: u32) -> Result<Command, Refusal> {
+    let command = command(action);
+    Ok(Command { feature: agreed(command.feature, shared)?, ..command })
+}
+
+/// Proposes a command of the leader's background work. Each window of a search is a command of its own.
 ///
 /// # Errors
-/// As `propose`; a command that was applied and rejected reports it in the result.
+/// As [`Proposer::next_part`].
 pub async fn propose_system(
-    raft: &Raft,
+    serving: &Serving,
     action: Action,
     limit: Duration,
 ) -> Result<CommandResult, ServiceError> {
-    let command = command(action);
-    propose(write_record(raft, &command), &Deadline::after(limit)).await
+    let (deadline, command) = (Deadline::after(limit), command(action));
+    let commands = vec![Command { feature: command.feature.max(shared_feature(serving)), ..command }];
+    let term = term_that_has_begun(&serving.raft, &deadline).await?;
+    let submitted = submit(serving, Request { term, commands, grouping: Grouping::Pipelined }, false).await?;
+    submitted.result(serving, &deadline).await
+}
+
+/// Proposes a record of the replica set.
+///
+/// # Errors
+/// As [`Proposer::next_part`].
+pub(crate) async fn propose_record(
+    raft: &Raft,
+    record: PutSystemRecord,
+    limit: Duration,
+) -> Result<CommandResult, ServiceError> {
+    let proposal = Proposal::new(&command(Action::PutSystemRecord(record)));
+    let write = async {
+        match raft.client_write(proposal).await {
+            Ok(response) => Ok(response.data.0),
+            Err(RaftError::APIError(error)) => Err(write_error(error)),
+            Err(RaftError::Fatal(_)) => Err(interrupted(LeaderHint::default())),
+        }
+    };
+    in_time(&Deadline::after(limit), write).await
 }
 
 /// The feature version that all members know, as far as this one has heard: no command that needs more may be proposed.
@@ -296,66 +376,6 @@ pub fn check(mut result: CommandResult) -> Result<CommandResult, ServiceError> {
         Some(error) if error.code == TRANSACTION_TOO_OLD => Err(ServiceError::StaleRetryToken),
         Some(error) => Err(Refusal::from_command(error).into()),
     }
-}
-
-/// Proposes one command by `write` and waits until it is applied on this member.
-///
-/// # Errors
-/// `NotLeader` if nothing was done; `OutcomeUnknown` if that isn't certain: only a member that doesn't lead can reject
-/// a command before it is in its log.
-async fn propose(
-    write: impl Future<Output = Option<ClientWriteResult<TypeConfig>>>,
-    deadline: &Deadline,
-) -> Result<CommandResult, ServiceError> {
-    if deadline.is_over() {
-        return Err(ServiceError::OutcomeUnknown(Uncertainty::Deadline));
-    }
-    match timeout_at(deadline.at(), write).await {
-        Err(_) => Err(ServiceError::OutcomeUnknown(Uncertainty::Deadline)),
-        Ok(Some(Ok(response))) => Ok(response.data.0),
-        Ok(Some(Err(error))) => Err(write_error(error)),
-        Ok(None) => Err(interrupted(LeaderHint::default())),
-    }
-}
-
-/// The pending result of a client's command in Raft.
-type Answer = WriteAnswer<ClientWriteResult<TypeConfig>>;
-
-/// Passes a client's command to Raft, in order; `None` if it has stopped. With a term, only in that term. Its latency
-/// is measured.
-async fn submit(serving: &Serving, command: &Command, term: Option<u64>) -> Option<Answer> {
-    let proposal = Proposal::new(command);
-    let trace = serving.log.trace_write();
-    let (responder, answer) = WriteAnswer::new(trace.clone());
-    serving.proposals.push(Queued { proposal: proposal.traced(trace), responder, term }).await?;
-    Some(answer)
-}
-
-async fn wait(answer: Option<Answer>) -> Option<ClientWriteResult<TypeConfig>> {
-    answer?.wait().await
-}
-
-/// The same for the replica set's own records, without measurement.
-async fn write_record(raft: &Raft, command: &Command) -> Option<ClientWriteResult<TypeConfig>> {
-    match raft.client_write(Proposal::new(command)).await {
-        Ok(response) => Some(Ok(response)),
-        Err(RaftError::APIError(error)) => Some(Err(error)),
-        Err(RaftError::Fatal(_)) => None,
-    }
-}
-
-/// What an error of a proposal says of its outcome.
-pub fn write_error(error: ClientWriteError<TypeConfig>) -> ServiceError {
-    match error {
-        ClientWriteError::ForwardToLeader(forward) => ServiceError::NotLeader(forward.into()),
-        ClientWriteError::LogEntryDiscarded(forward) => interrupted(forward.into()),
-        ClientWriteError::ChangeMembershipError(error) => ServiceError::Membership(error.to_string()),
-        ClientWriteError::PreconditionFailed(error) => ServiceError::Membership(error.to_string()),
-    }
-}
-
-fn interrupted(hint: LeaderHint) -> ServiceError {
-    ServiceError::OutcomeUnknown(Uncertainty::Interrupted(hint))
 }
 
 /// Runs a write to its end even if its client disconnects, because nothing else would complete a partial one.
@@ -423,6 +443,7 @@ impl RetryToken {
 #[cfg(test)]
 mod tests {
     use coffer_proto::internal::v1::CommandError;
+    use openraft::errors::ClientWriteError;
     use openraft::errors::{ForwardReason, ForwardToLeader};
 
     use super::*;

@@ -3,11 +3,10 @@
 use std::time::Duration;
 
 use coffer_proto::internal::v1::PutSystemRecord;
-use coffer_proto::internal::v1::command::Action;
 use coffer_storage::raft::Raft;
 
 use crate::error::{LeaderHint, ServiceError, Uncertainty};
-use crate::propose::propose_system;
+use crate::propose::propose_record;
 use crate::refusal::Refusal;
 
 /// The required revision of a record that is replaced.
@@ -95,7 +94,7 @@ fn under(expect: Expect) -> PutSystemRecord {
 /// # Errors
 /// It was not executed, or the outcome is unknown.
 pub async fn send(raft: &Raft, record: PutSystemRecord, limit: Duration) -> Result<u64, PutError> {
-    let result = propose_system(raft, Action::PutSystemRecord(record), limit).await;
+    let result = propose_record(raft, record, limit).await;
     let result = result.map_err(|error| match error {
         ServiceError::NotLeader(hint) => PutError::NotLeader(hint),
         other => PutError::Unknown(other.to_string()),

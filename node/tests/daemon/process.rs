@@ -137,8 +137,7 @@ pub fn chaos_cofferd() -> Command {
     if cfg!(feature = "chaos") {
         return cofferd();
     }
-    let beside = || Path::new(env!("CARGO_MANIFEST_DIR")).join("../bin");
-    let path = std::env::var_os("COFFER_BIN_DIR").map_or_else(beside, PathBuf::from).join("chaos/cofferd");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../bin/chaos/cofferd");
     assert!(path.is_file(), "{} is not there: run `make chaos` first", path.display());
     program(&path)
 }

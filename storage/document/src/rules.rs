@@ -1,8 +1,8 @@
 //! Versioned evaluation rules.
 //!
-//! Each member applies log entries on its own and must get the same result as the others, also during a rolling upgrade
-//! and when an old entry is replayed. So each entry's feature version selects the rules for its evaluation; reads use
-//! the newest.
+//! Each member evaluates the commands in the log on its own and must get the same result as the others, also during a
+//! rolling upgrade and when an old entry is replayed. So each command's feature version selects the rules for its
+//! evaluation; reads use the newest.
 //!
 //! Changes to the results of a filter, an update or an expression must check the rules: [`crate::Variables::rules`], or
 //! those that [`Rules::enforce`] has set.
@@ -42,10 +42,15 @@ impl Rules {
 
     /// Evaluates something under these rules. Its variables must have the same.
     pub fn enforce<T>(self, evaluate: impl FnOnce() -> T) -> T {
-        let outer = IN_FORCE.replace(self);
-        let result = evaluate();
-        IN_FORCE.set(outer);
-        result
+        /// Also after a panic, which the thread survives.
+        struct Restore(Rules);
+        impl Drop for Restore {
+            fn drop(&mut self) {
+                IN_FORCE.set(self.0);
+            }
+        }
+        let _outer = Restore(IN_FORCE.replace(self));
+        evaluate()
     }
 
     /// Whether this thread evaluates by these rules or newer ones: for code that has no variables.

@@ -3,11 +3,8 @@
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::CollectionForm;
 
-use super::Engine;
-use crate::{
-    error::StorageError,
-    instance::{CollectionId, DatabaseInstance},
-};
+use super::{Engine, state::State};
+use crate::{error::StorageError, instance::CollectionId};
 
 impl Engine {
     /// The current options and indexes of a collection, or that it does not exist, for a command that expects them.
@@ -16,7 +13,7 @@ impl Engine {
     /// # Errors
     /// The database does not exist, or the disk fails.
     pub fn collection_form(&self, database: DatabaseId, name: &str) -> Result<CollectionForm, StorageError> {
-        collection_form(&*self.instance(database)?, name)
+        collection_form(&self.state(database)?, name)
     }
 }
 
@@ -24,12 +21,9 @@ impl Engine {
 ///
 /// # Errors
 /// The record is unreadable.
-pub(super) fn collection_form(
-    instance: &DatabaseInstance,
-    name: &str,
-) -> Result<CollectionForm, StorageError> {
-    let Some(record) = instance.collection(name)? else { return Ok(CollectionForm::default()) };
-    let catalog = instance.catalog().collection(CollectionId(record.id));
+pub(super) fn collection_form(state: &State, name: &str) -> Result<CollectionForm, StorageError> {
+    let Some(record) = state.collection(name)? else { return Ok(CollectionForm::default()) };
+    let catalog = state.catalog().collection(CollectionId(record.id));
     Ok(CollectionForm {
         exists: true,
         options: Some(catalog.options.clone()),

@@ -134,7 +134,7 @@ impl DatabaseSlot {
         let mut state = self.write();
         let is_free = state.instance.as_ref().is_some_and(|instance| {
             Arc::strong_count(instance) == 1
-                && !instance.is_viewed()
+                && !instance.is_pinned()
                 && !instance.is_dirty()
                 && instance.writes_end() == note.writes_end
         });

@@ -1,7 +1,7 @@
 //! Manages the databases.
 //!
-//! Invariants: one caller applies entries in order; the applied id is published only after the whole effect of an entry
-//! is readable; the set of databases, and whether one is closed, change only under `structure`.
+//! Invariants: one caller applies entries in order; the applied id and the versions that contain its effects are published
+//! in one step; the set of databases, and whether one is closed, change only under `structure`.
 
 use std::path::{Path, PathBuf};
 use std::sync::{
@@ -9,15 +9,18 @@ use std::sync::{
     atomic::{AtomicBool, AtomicU64, Ordering},
 };
 
-use coffer_keyring::{DatabaseId, KeyOwner, Keyring};
+use coffer_keyring::{DatabaseId, KeyOwner, Keyring, planted};
 use tokio::sync::watch;
 
-use super::{DatabaseSlot, Databases, LogHold, Sending, StagingPlace, databases::ADMIN, spill::SpillFolder};
+use super::{
+    DatabaseSlot, Databases, LogHold, Sending, StagingPlace, databases::ADMIN, spill::SpillFolder,
+    state::State,
+};
 use crate::{
     LogStore, StorageOptions,
     blocking::blocking,
     error::StorageError,
-    instance::{DatabaseInstance, OpenKind, Opener, RingKeys, live::end_manual_compactions},
+    instance::{DatabaseInstance, OpenKind, Opener, Remains, RingKeys, live::end_manual_compactions},
     raft_types::{LogId, StoredMembership},
 };
 
@@ -30,6 +33,8 @@ pub struct Engine {
     databases: RwLock<Databases>,
     applied: Mutex<Applied>,
     applied_index: watch::Sender<u64>,
+    /// The last entry that has begun to create or drop databases.
+    pub(crate) names_index: AtomicU64,
     checkpoint: AtomicU64,
     /// The number of changes to the replica set's own records since the start.
     pub(super) system_changes: watch::Sender<u64>,
@@ -71,6 +76,7 @@ impl Engine {
             databases: RwLock::new(Databases::default()),
             applied: Mutex::new(Applied::default()),
             applied_index: watch::Sender::new(0),
+            names_index: AtomicU64::new(0),
             checkpoint: AtomicU64::new(0),
             system_changes: watch::Sender::new(0),
             closed: AtomicBool::new(false),
@@ -91,9 +97,20 @@ impl Engine {
         self.applied_state().log_id
     }
 
+    /// An index that is not behind anything that a request has seen, including that a database exists or doesn't: this
+    /// shows before its entry is published.
+    pub fn visible_index(&self) -> u64 {
+        self.names_index.load(Ordering::Acquire).max(*self.applied_index.borrow())
+    }
+
     /// The member's data directory.
     pub fn data_dir(&self) -> &Path {
         &self.options.data_dir
+    }
+
+    /// The memory budget of the member's requests.
+    pub fn memory(&self) -> &coffer_memory::Budget {
+        &self.options.memory
     }
 
     /// The directory for temporary files, which each start deletes.
@@ -255,15 +272,55 @@ impl Engine {
         self.instance(ADMIN)
     }
 
-    pub(crate) fn set_applied(&self, log_id: Option<LogId>, membership: Option<StoredMembership>) {
-        {
-            let mut applied = self.applied.lock().unwrap_or_else(PoisonError::into_inner);
-            applied.log_id = log_id;
-            if let Some(membership) = membership {
-                applied.membership = membership;
-            }
+    /// The published state of a database, which is opened if necessary.
+    ///
+    /// # Errors
+    /// As [`Engine::instance`].
+    pub(crate) fn state(&self, id: DatabaseId) -> Result<State, StorageError> {
+        Ok(self.published(self.instance(id)?))
+    }
+
+    /// The published state of an open database.
+    pub(crate) fn published(&self, instance: Arc<DatabaseInstance>) -> State {
+        let applied = self.applied.lock().unwrap_or_else(PoisonError::into_inner);
+        let (version, index) = (instance.published(), applied.log_id.map_or(0, |id| id.index));
+        drop(applied);
+        // Planted: data is readable as soon as it is written.
+        if planted!(EarlyPublication) {
+            let mut state = State::written(instance);
+            state.index = index;
+            return state;
         }
+        State::new(instance, version, index)
+    }
+
+    /// Makes `log_id` the applied id, and all writes to `written` readable, in one step.
+    pub(crate) fn publish(
+        &self,
+        log_id: Option<LogId>,
+        membership: Option<StoredMembership>,
+        written: &[Arc<DatabaseInstance>],
+    ) {
+        let mut applied = self.applied.lock().unwrap_or_else(PoisonError::into_inner);
+        let _replaced: Vec<_> = written.iter().map(|instance| instance.publish()).collect();
+        applied.log_id = log_id;
+        if let Some(membership) = membership {
+            applied.membership = membership;
+        }
+        // Under the lock, so that no reader of the new versions finds an older index here.
         self.applied_index.send_replace(log_id.map_or(0, |id| id.index));
+        drop(applied);
+    }
+
+    /// Destroys the rest of a database that the admin database no longer has.
+    pub(super) fn end_database(&self, id: DatabaseId, log_id: &LogId) -> Result<(), StorageError> {
+        let slot = self.databases_mut().remove(id);
+        let remains = Remains::new(self.opener.disk().clone(), self.database_dir(id));
+        if let Some(slot) = slot {
+            slot.end(&remains);
+        }
+        self.keyring.drop_database(id, log_id.index)?;
+        remains.remove()
     }
 
     /// Opens a closed database.

@@ -5,13 +5,14 @@
 //! their lengths in the same format. Members that applied the same entries have the same hashes, whatever their files
 //! look like.
 
+use coffer_document::Direction;
 use coffer_keyring::DatabaseId;
 use sha2::{Digest, Sha256};
 
-use super::{Cancel, Engine};
+use super::{Cancel, Engine, state::State};
 use crate::{
     error::StorageError,
-    instance::{CollectionId, DatabaseInstance, Key, Pinned},
+    instance::{CollectionId, Key},
 };
 
 /// The hashes of a database's collections in one view.
@@ -19,7 +20,7 @@ use crate::{
 pub struct StateHash {
     /// The last entry that changed the database: members with the same value have the same hashes.
     pub database_index: u64,
-    /// The view includes at least this log index.
+    /// The index of the state.
     pub applied_index: u64,
     /// Sorted by name.
     pub collections: Vec<CollectionHash>,
@@ -47,46 +48,27 @@ impl Engine {
         collection: Option<&str>,
         cancel: &Cancel,
     ) -> Result<StateHash, StorageError> {
-        let applied_index = *self.applied_index().borrow();
-        let instance = self.instance(database)?;
-        let view = instance.pin()?;
-        let database_index = view
-            .get(Key::APPLIED)
-            .map_err(|error| instance.engine(error))?
-            .map(|bytes| instance.decode_applied(&bytes))
-            .transpose()?
-            .flatten()
-            .map_or(0, |id| id.index);
-        let hashing = Hashing { instance: &instance, view: &view, cancel };
+        let state = self.state(database)?;
+        let last_write = state.get(Key::APPLIED)?.map(|bytes| state.instance.decode_applied(&bytes));
+        let database_index = last_write.transpose()?.flatten().map_or(0, |id| id.index);
+        let hashing = Hashing { state: &state, cancel };
         let mut collections = Vec::new();
-        for (name, id) in hashing.records()? {
-            if collection.is_none_or(|wanted| wanted == name) {
-                collections.push(hashing.hash(name, id)?);
+        for record in state.collections()? {
+            if collection.is_none_or(|wanted| wanted == record.name) {
+                collections.push(hashing.hash(record.name, CollectionId(record.id))?);
             }
         }
-        Ok(StateHash { database_index, applied_index, collections })
+        Ok(StateHash { database_index, applied_index: state.index, collections })
     }
 }
 
 /// The snapshot to hash.
 struct Hashing<'a> {
-    instance: &'a DatabaseInstance,
-    view: &'a Pinned,
+    state: &'a State,
     cancel: &'a Cancel,
 }
 
 impl Hashing<'_> {
-    fn records(&self) -> Result<Vec<(String, CollectionId)>, StorageError> {
-        let mut records = Vec::new();
-        let mut damaged = Ok(());
-        self.for_all(Key::COLLECTIONS, |_, value| match self.instance.decode_collection(value) {
-            Ok(record) => records.push((record.name, CollectionId(record.id))),
-            Err(error) => damaged = Err(error),
-        })?;
-        damaged?;
-        Ok(records)
-    }
-
     fn hash(&self, name: String, collection: CollectionId) -> Result<CollectionHash, StorageError> {
         let mut hasher = Sha256::new();
         let documents = self.hash_all(&Key::documents(collection), &mut hasher)?;
@@ -116,19 +98,15 @@ impl Hashing<'_> {
     }
 
     fn for_all(&self, prefix: &[u8], mut visit: impl FnMut(&[u8], &[u8])) -> Result<(), StorageError> {
-        let Self { instance, view, cancel } = self;
-        let mut iterator = view.iterate(Some(prefix.to_vec()), Some(Key::after_prefix(prefix)), true);
-        iterator.seek_to_first();
-        while let Some((key, value)) = iterator.item() {
-            if instance.is_closed() {
-                return Err(StorageError::DatabaseNotFound(instance.id()));
-            }
-            if cancel.is_cancelled() {
+        let mut keys = self.state.scan(prefix.to_vec()..Key::after_prefix(prefix), Direction::Forward, true);
+        while let Some((key, value)) = keys.item()? {
+            self.state.instance.check_open()?;
+            if self.cancel.is_cancelled() {
                 return Err(StorageError::Cancelled);
             }
             visit(key, value);
-            iterator.next();
+            keys.advance();
         }
-        iterator.status().map_err(|error| instance.engine(error))
+        Ok(())
     }
 }

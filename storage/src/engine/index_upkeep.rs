@@ -5,10 +5,7 @@ use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::BuildIndex;
 
 use super::Engine;
-use crate::{
-    error::StorageError,
-    instance::{CollectionId, Key},
-};
+use crate::{error::StorageError, instance::CollectionId};
 
 /// A TTL index.
 pub struct TtlIndex {
@@ -68,7 +65,8 @@ impl Engine {
         let mut found = Vec::new();
         // Nothing expires in a closed database.
         for instance in self.open_instances() {
-            let catalog = instance.catalog();
+            let state = self.published(instance);
+            let catalog = state.catalog();
             let expire = |id| {
                 let ready = catalog.collection(id);
                 let indexes = ready.indexes.iter().filter(|index| index.is_ready());
@@ -81,11 +79,10 @@ impl Engine {
             if catalog.iter().all(|(id, _)| Vec::is_empty(&expire(id))) {
                 continue;
             }
-            for item in instance.with_prefix(Key::COLLECTIONS) {
-                let record = instance.decode_collection(&item?.1)?;
+            for record in state.collections()? {
                 let specs: Vec<IndexSpec> = expire(CollectionId(record.id));
                 found.extend(specs.into_iter().map(|spec| TtlIndex {
-                    database: instance.id(),
+                    database: state.instance.id(),
                     collection: record.name.clone(),
                     spec,
                 }));

@@ -2,13 +2,13 @@
 
 use bson::Document;
 use coffer_keyring::DatabaseId;
-use coffer_proto::internal::v1::{CollectionOptions, DatabaseAtRest};
+use coffer_proto::internal::v1::{CollectionOptions, CollectionRecord, DatabaseAtRest};
 use uuid::Uuid;
 
-use super::Engine;
+use super::{Engine, state::State};
 use crate::{
     error::StorageError,
-    instance::{CollectionId, DatabaseInstance, Key},
+    instance::{CollectionId, DatabaseInstance},
 };
 
 /// A database in a list.
@@ -73,7 +73,7 @@ impl Engine {
             let told = match slot.instance() {
                 // Don't open hundreds of databases for a list.
                 None => slot.note().at_rest.unwrap_or_default(),
-                Some(instance) => summary(&instance, &collections_of(&instance)?),
+                Some(instance) => summary(&instance, &collections_of(&self.published(instance.clone()))?),
             };
             databases.push(DatabaseSummary {
                 id,
@@ -93,7 +93,7 @@ impl Engine {
     /// # Errors
     /// The database does not exist, or the disk fails.
     pub fn list_collections(&self, database: DatabaseId) -> Result<Vec<CollectionSummary>, StorageError> {
-        collections_of(&*self.instance(database)?)
+        collections_of(&self.state(database)?)
     }
 
     /// The indexes of a collection, `_id` first; `None` if the collection does not exist. Blocks.
@@ -105,9 +105,9 @@ impl Engine {
         database: DatabaseId,
         collection: &str,
     ) -> Result<Option<Vec<IndexSummary>>, StorageError> {
-        let instance = self.instance(database)?;
-        let Some(record) = instance.collection(collection)? else { return Ok(None) };
-        let catalog = instance.catalog().collection(CollectionId(record.id));
+        let state = self.state(database)?;
+        let Some(record) = state.collection(collection)? else { return Ok(None) };
+        let catalog = state.catalog().collection(CollectionId(record.id));
         let of_id = IndexSummary { specification: catalog.id_index().to_document(), progress: None };
         let others = catalog.secondary_indexes().map(|index| IndexSummary {
             specification: index.spec.to_document(),
@@ -125,7 +125,7 @@ impl Engine {
     /// # Errors
     /// The database does not exist, or the disk fails.
     pub fn has_collection(&self, database: DatabaseId, name: &str) -> Result<bool, StorageError> {
-        Ok(self.instance(database)?.collection(name)?.is_some())
+        Ok(self.state(database)?.collection(name)?.is_some())
     }
 }
 
@@ -143,21 +143,17 @@ pub fn summary(instance: &DatabaseInstance, collections: &[CollectionSummary]) -
 ///
 /// # Errors
 /// A record cannot be read.
-pub fn collections_of(instance: &DatabaseInstance) -> Result<Vec<CollectionSummary>, StorageError> {
-    let catalog = instance.catalog();
-    instance
-        .with_prefix(Key::COLLECTIONS)
-        .map(|item| {
-            let record = instance.decode_collection(&item?.1)?;
-            let id = CollectionId(record.id);
-            Ok(CollectionSummary {
-                name: record.name,
-                documents: record.documents,
-                uuid: uuid(instance.id(), id),
-                options: catalog.collection(id).options.clone(),
-            })
-        })
-        .collect()
+pub fn collections_of(state: &State) -> Result<Vec<CollectionSummary>, StorageError> {
+    let summary = |record: CollectionRecord| {
+        let id = CollectionId(record.id);
+        CollectionSummary {
+            name: record.name,
+            documents: record.documents,
+            uuid: uuid(state.instance.id(), id),
+            options: state.catalog().collection(id).options.clone(),
+        }
+    };
+    Ok(state.collections()?.into_iter().map(summary).collect())
 }
 
 /// Derived from the two ids, which are never reused: it is the same on every member and need not be stored.

@@ -2,10 +2,13 @@
 
 use std::sync::PoisonError;
 
-use coffer_proto::internal::v1::{ArchivedEntry, Command, DroppedDatabase, EntryKind, command::Action};
+use coffer_proto::internal::v1::{ArchivedEntry, Command, DroppedDatabase, command::Action};
 use openraft::EntryPayload;
 
-use super::{ADMIN, Engine, apply::database_of};
+use super::{
+    ADMIN, Engine,
+    apply::{databases_of, kind_of},
+};
 use crate::{
     error::StorageError,
     raft_types::{Entry, wire},
@@ -68,26 +71,19 @@ fn archived(entry: &Entry) -> ArchivedEntry {
         EntryPayload::Normal(proposal) => proposal.decode().unwrap_or_default(),
         EntryPayload::Blank | EntryPayload::Membership(_) => Command::default(),
     };
-    let (kind, dropped) = match &command.action {
-        None | Some(Action::PutSystemRecord(_)) => (EntryKind::Internal, None),
-        Some(Action::Insert(_)) => (EntryKind::Insert, None),
-        Some(Action::Update(_)) => (EntryKind::Update, None),
-        Some(Action::Delete(_)) => (EntryKind::Delete, None),
-        Some(Action::CreateDatabase(_)) => (EntryKind::CreateDatabase, None),
-        Some(Action::DropDatabase(drop)) => {
-            let dropped = DroppedDatabase { id: drop.database_id, name: drop.name.clone() };
-            (EntryKind::DropDatabase, Some(dropped).filter(|dropped| dropped.id != ADMIN.0))
+    let dropped = match &command.action {
+        Some(Action::DropDatabase(drop)) if drop.database_id != ADMIN.0 => {
+            Some(DroppedDatabase { id: drop.database_id, name: drop.name.clone() })
         }
-        Some(Action::DropCollection(_)) => (EntryKind::DropCollection, None),
-        Some(_) => (EntryKind::Catalog, None),
+        _ => None,
     };
     ArchivedEntry {
         term: *entry.log_id.leader_id,
-        database_id: database_of(&command).unwrap_or(ADMIN).0,
+        database_id: databases_of(&command).first().unwrap_or(&ADMIN).0,
         time_ms: command.now_ms,
         // The seed is random for each call.
         fingerprint: crc32fast::hash(&command.seed.to_be_bytes()),
-        kind: kind.into(),
+        kind: kind_of(&command).into(),
         length: 0,
         entry: wire::encode_entry(entry).into(),
         dropped,

@@ -2,7 +2,7 @@
 
 use rocksdb::{DB, IteratorMode, ReadOptions};
 
-use super::{Engine, apply::last_drop};
+use super::{ADMIN, Engine, evaluate::last_drop};
 use crate::{
     error::StorageError,
     instance::{DatabaseInstance, Key},
@@ -42,7 +42,7 @@ impl Engine {
             }
         }
         // Closed databases can't be read, which doesn't mean that they have no records.
-        let dropped = last_drop(&*self.admin()?)?.map(|last| last.time_ms).filter(|time_ms| *time_ms > 0);
+        let dropped = last_drop(&self.state(ADMIN)?)?.map(|last| last.time_ms).filter(|time_ms| *time_ms > 0);
         let others = at_rest.max(dropped);
         let Some((minute, instances)) = newest else { return Ok(others) };
         let mut time_ms = minute.saturating_mul(60_000);
@@ -98,7 +98,7 @@ fn newest_within(instance: &DatabaseInstance, minute: i64, left: &mut usize) -> 
 }
 
 /// The sessions starting at `from`, the newest first.
-pub(super) fn by_time(db: &DB, from: Vec<u8>) -> impl Iterator<Item = Result<Pair, rocksdb::Error>> + '_ {
+fn by_time(db: &DB, from: Vec<u8>) -> impl Iterator<Item = Result<Pair, rocksdb::Error>> + '_ {
     let mut options = ReadOptions::default();
     options.set_iterate_lower_bound(from);
     options.set_iterate_upper_bound(Key::after_prefix(Key::SESSIONS_BY_TIME));

@@ -14,7 +14,7 @@ use coffer_proto::internal::v1::{CheckpointRecord, DatabaseRecord, RecordStoredM
 use openraft::EntryPayload;
 use rocksdb::{Direction, IteratorMode};
 
-use super::{ADMIN, Committed, DatabaseSlot, Engine, apply::database_of, database_dir};
+use super::{ADMIN, Committed, DatabaseSlot, Engine, apply::databases_of, database_dir};
 use crate::{
     LogStore, StorageOptions,
     error::StorageError,
@@ -53,7 +53,7 @@ impl Engine {
         log.use_checkpoint(&checkpoint);
         log.forget_checkpoints_except(generation)?;
         let membership = stored_membership(&*engine.admin()?)?;
-        engine.set_applied(through, Some(membership));
+        engine.publish(through, Some(membership), &[]);
         engine.replay(through)?;
         Ok(engine)
     }
@@ -128,12 +128,11 @@ impl Engine {
             for entry in &entries {
                 let EntryPayload::Normal(proposal) = &entry.payload else { continue };
                 // Unreadable entries are reported when they are applied.
-                let Some(database) = proposal.decode().ok().and_then(|command| database_of(&command)) else {
-                    continue;
-                };
-                match self.instance(database) {
-                    Ok(_) | Err(StorageError::DatabaseNotFound(_)) => {}
-                    Err(error) => return Err(error),
+                for database in databases_of(&proposal.decode().unwrap_or_default()) {
+                    match self.instance(database) {
+                        Ok(_) | Err(StorageError::DatabaseNotFound(_)) => {}
+                        Err(error) => return Err(error),
+                    }
                 }
             }
             next += entries.len() as u64;
@@ -183,7 +182,7 @@ impl Engine {
             let entries = self.log.read_entries(next, end, REPLAY_BUDGET)?;
             // Planted: entries committed before the start count as applied.
             match planted!(ApplySkippedAfterRestart) {
-                true => self.set_applied(entries.last().map(|entry| entry.log_id), None),
+                true => self.publish(entries.last().map(|entry| entry.log_id), None, &[]),
                 false => {
                     self.apply_all(entries.iter().map(|entry| (Committed::new(entry), ())), |(), _| ())?
                 }

@@ -1,5 +1,7 @@
 //! Closes idle databases, and notes the information that is still needed: see [`DatabaseSlot`](super::DatabaseSlot).
 
+use std::sync::Arc;
+
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::{CheckpointDatabase, DatabaseAtRest};
 
@@ -7,6 +9,7 @@ use super::{
     ADMIN, Engine,
     listing::{collections_of, summary},
     log_time::newest_time_of,
+    state::State,
 };
 use crate::{error::StorageError, instance::DatabaseInstance};
 
@@ -49,12 +52,12 @@ impl Engine {
 ///
 /// # Errors
 /// The disk fails, or a record can't be read.
-pub fn note_of(instance: &DatabaseInstance) -> Result<CheckpointDatabase, StorageError> {
+pub fn note_of(instance: &Arc<DatabaseInstance>) -> Result<CheckpointDatabase, StorageError> {
     // Read first: what is read below is of this moment or later.
     let writes_end = instance.writes_end();
-    let collections = collections_of(instance)?;
-    let catalog = instance.catalog();
-    let mut indexes = catalog.iter().flat_map(|(_, collection)| &collection.indexes);
+    let state = State::written(instance.clone());
+    let collections = collections_of(&state)?;
+    let mut indexes = state.catalog().iter().flat_map(|(_, collection)| &collection.indexes);
     let has_work = indexes.any(|index| !index.is_ready() || index.spec.expire_after_seconds().is_some())
         || collections.iter().any(|collection| collection.name.starts_with(TEMPORARY_PREFIX));
     let at_rest = match has_work || instance.id() == ADMIN {

@@ -75,7 +75,7 @@ impl Restoration {
 
     /// Moves to a log id without applying anything: that of the backup, or of an entry that is not needed.
     pub fn skip_to(&self, term: u64, index: u64) {
-        self.engine.set_applied(Some(log_id(term, index)), None);
+        self.engine.publish(Some(log_id(term, index)), None, &[]);
     }
 
     /// Applies the next entry of the log.
@@ -110,11 +110,9 @@ impl Restoration {
         collection: &str,
         mut take: impl FnMut(Bytes) -> Result<(), E>,
     ) -> Result<(), E> {
-        let instance = self.engine.instance(database)?;
-        let Some(record) = instance.collection(collection)? else { return Ok(()) };
-        instance
-            .with_prefix(&Key::documents(CollectionId(record.id)))
-            .try_for_each(|item| take(item?.1.into()))
+        let state = self.engine.state(database)?;
+        let Some(record) = state.collection(collection)? else { return Ok(()) };
+        state.with_prefix(&Key::documents(CollectionId(record.id))).try_for_each(|item| take(item?.1.into()))
     }
 
     /// Makes the directory that of a member of a new replica set, by one more entry in a term of its own. It sets
@@ -150,14 +148,14 @@ impl Restoration {
             engine.database_name(*database).iter().for_each(|name| batch.delete(Key::database(name)));
             engine.end_database(*database, &id)?;
         }
-        admin.write(batch, &id)?;
+        admin.write(batch, &id, &BTreeSet::new())?;
         engine.log.reset(id)?;
         engine.log.save_membership(&membership)?;
         // Without a vote, the first election would be in a term before that of the log.
         let vote = wire::vote_from_pb(&pb::RecordVote { term, member_id: 0, committed: false });
         futures::executor::block_on(engine.log.clone().save_vote(&vote))
             .map_err(|error| StorageError::io("save the vote", error))?;
-        engine.set_applied(Some(id), Some(membership));
+        engine.publish(Some(id), Some(membership), &[admin]);
         engine.checkpoint()?;
         // From now on a missing log is a loss, not a first start.
         engine.keyring.next_incarnation()?;

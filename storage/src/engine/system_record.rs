@@ -6,7 +6,7 @@ use bytes::Bytes;
 use coffer_proto::internal::v1;
 use tokio::sync::watch;
 
-use super::{Engine, SystemKind};
+use super::{ADMIN, Engine, SystemKind};
 use crate::{
     error::StorageError,
     instance::{DatabaseInstance, Key},
@@ -34,8 +34,8 @@ impl Engine {
     /// # Errors
     /// The engine is closing, or the disk fails.
     pub fn system_record(&self, kind: SystemKind, id: &str) -> Result<Option<SystemRecord>, StorageError> {
-        let admin = self.admin()?;
-        admin.get(&Key::system(kind.number(), id))?.map(|bytes| decode(&admin, &bytes)).transpose()
+        let admin = self.state(ADMIN)?;
+        admin.get(&Key::system(kind.number(), id))?.map(|bytes| decode(&admin.instance, &bytes)).transpose()
     }
 
     /// All records of a kind with their ids, sorted by id.
@@ -43,13 +43,13 @@ impl Engine {
     /// # Errors
     /// As [`Engine::system_record`].
     pub fn system_records(&self, kind: SystemKind) -> Result<Vec<(String, SystemRecord)>, StorageError> {
-        let admin = self.admin()?;
+        let admin = self.state(ADMIN)?;
         let prefix = Key::system(kind.number(), "");
         let mut records = Vec::new();
         for item in admin.with_prefix(&prefix) {
             let (key, value) = item?;
             let id = String::from_utf8_lossy(key.get(prefix.len()..).unwrap_or_default()).into_owned();
-            records.push((id, decode(&admin, &value)?));
+            records.push((id, decode(&admin.instance, &value)?));
         }
         Ok(records)
     }

@@ -1,14 +1,14 @@
 //! One database of this member.
 //!
 //! Invariants: every write batch contains the applied record, so the data on disk is exactly the effect of all entries
-//! up to it. The applied record only increases. Nothing is written after `close`. The catalog in memory changes
-//! atomically with its records, so a [`DatabaseState`] has both from one state.
+//! up to it. The applied record only increases. Nothing is written after `close`. One thread writes; requests
+//! read only the [`Version`] that it has published.
 
 use std::{
     collections::BTreeSet,
     path::Path,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError, RwLock,
+        Arc, Mutex, MutexGuard, PoisonError,
         atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::Duration,
@@ -19,13 +19,11 @@ use coffer_document::{code, decode_stored};
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::{AppliedRecord, CollectionRecord, RetryRecord};
 use prost::Message;
-use rocksdb::{
-    DB, ErrorKind, FlushOptions, IteratorMode, ReadOptions, ReadTier, WriteBatch, WriteOptions, properties,
-};
+use rocksdb::{DB, FlushOptions, IteratorMode, ReadOptions, WriteBatch, WriteOptions, properties};
 
 use super::{
     Catalog, CollectionId, Key, OpenDb, Pinned, Remains, live::end_manual_compactions, opener::instance_name,
-    recent_sessions::RecentSessions, usage::Usage,
+    usage::Usage,
 };
 use crate::{
     error::StorageError,
@@ -41,14 +39,27 @@ pub struct DatabaseInstance {
     name: String,
     db: Arc<OpenDb>,
     closed: AtomicBool,
-    /// Replaced under the lock that protects its records.
-    catalog: RwLock<Arc<Catalog>>,
-    sessions: Mutex<RecentSessions>,
+    versions: Mutex<Versions>,
     usage: Usage,
     /// One more than the index of the last entry written here; 0 for none.
     writes_end: AtomicU64,
     /// The same, as far as known to be flushed.
     flushed_end: AtomicU64,
+}
+
+/// The data after an entry, with its catalog. Indexes that are ready in the catalog are complete in the data.
+pub struct Version {
+    /// The data.
+    pub data: Pinned,
+    /// The metadata of the collections.
+    pub catalog: Arc<Catalog>,
+    /// One more than the index of the last entry that changed it; 0 for none.
+    pub writes_end: u64,
+}
+
+struct Versions {
+    written: Arc<Version>,
+    published: Arc<Version>,
 }
 
 impl DatabaseInstance {
@@ -57,13 +68,15 @@ impl DatabaseInstance {
     /// # Errors
     /// A record is unreadable.
     pub fn new(id: DatabaseId, dir: &Path, db: DB) -> Result<Self, StorageError> {
+        let db = Arc::new(OpenDb::from(db));
+        let unread =
+            Arc::new(Version { data: Pinned::new(db.clone()), catalog: Arc::default(), writes_end: 0 });
         let instance = Self {
             id,
             name: instance_name(dir),
-            db: Arc::new(db.into()),
+            db,
             closed: AtomicBool::new(false),
-            catalog: RwLock::default(),
-            sessions: Mutex::default(),
+            versions: Mutex::new(Versions { written: unread.clone(), published: unread }),
             usage: Usage::default(),
             writes_end: AtomicU64::new(0),
             flushed_end: AtomicU64::new(0),
@@ -72,8 +85,9 @@ impl DatabaseInstance {
         instance.writes_end.store(applied, Ordering::Release);
         // After opening, everything is in files, since there is no WAL to replay.
         instance.flushed_end.store(applied, Ordering::Release);
-        let catalog = Arc::new(Catalog::read(&instance)?);
-        Ok(Self { catalog: RwLock::new(catalog), ..instance })
+        instance.pin_written(Arc::new(Catalog::read(&instance)?), applied);
+        instance.publish();
+        Ok(instance)
     }
 
     /// Its id.
@@ -109,9 +123,9 @@ impl DatabaseInstance {
         })
     }
 
-    /// Whether a view of it still exists, even if its creator has gone.
-    pub fn is_viewed(&self) -> bool {
-        Arc::strong_count(&self.db) > 1
+    /// Whether a snapshot of it exists besides its own version.
+    pub fn is_pinned(&self) -> bool {
+        Arc::strong_count(&self.db) > 2
     }
 
     /// Whether it already includes the effect of the entry `index`.
@@ -162,49 +176,12 @@ impl DatabaseInstance {
         self.db.get(key).map_err(|e| self.engine(e))
     }
 
-    /// Reads a key of the current state if this needs no disk access; else `None`.
-    ///
-    /// # Errors
-    /// As [`DatabaseInstance::get`].
-    pub fn get_in_memory(&self, key: &[u8]) -> Result<Option<Option<Vec<u8>>>, StorageError> {
-        self.check_open()?;
-        let mut options = ReadOptions::default();
-        options.set_read_tier(ReadTier::BlockCache);
-        match self.db.get_opt(key, &options) {
-            Ok(value) => Ok(Some(value)),
-            Err(error) if error.kind() == ErrorKind::Incomplete => Ok(None),
-            Err(error) => Err(self.engine(error)),
-        }
-    }
-
     /// The keys with this `prefix` and their values, in order, from the current state.
     pub fn with_prefix(&self, prefix: &[u8]) -> impl Iterator<Item = Result<KeyAndValue, StorageError>> + '_ {
         let mut options = ReadOptions::default();
         options.set_iterate_lower_bound(prefix);
         options.set_iterate_upper_bound(Key::after_prefix(prefix));
         self.db.iterator_opt(IteratorMode::Start, options).map(|item| item.map_err(|e| self.engine(e)))
-    }
-
-    /// Whether one quick search shows that the current state has no key from `first` to `last`.
-    pub fn has_surely_none(&self, first: Vec<u8>, mut last: Vec<u8>) -> bool {
-        /// Deleted keys to pass before the search gives up.
-        const MAX_SKIPPED: u64 = 1000;
-        last.push(0);
-        let mut options = ReadOptions::default();
-        options.set_iterate_range(first..last);
-        options.set_max_skippable_internal_keys(MAX_SKIPPED);
-        let mut iterator = self.db.raw_iterator_opt(options);
-        iterator.seek_to_first();
-        !iterator.valid() && iterator.status().is_ok()
-    }
-
-    /// Reads a collection's record.
-    ///
-    /// # Errors
-    /// The record is unreadable.
-    pub fn collection(&self, name: &str) -> Result<Option<CollectionRecord>, StorageError> {
-        let Some(bytes) = self.get(&Key::collection(name))? else { return Ok(None) };
-        self.decode_collection(&bytes).map(Some)
     }
 
     /// Decodes a collection record of this instance.
@@ -231,15 +208,7 @@ impl DatabaseInstance {
     /// # Errors
     /// The record is unreadable.
     pub fn retry_record(&self, session: &[u8]) -> Result<Option<RetryRecord>, StorageError> {
-        if let Some(record) = self.recent_session(session) {
-            return Ok(Some(record));
-        }
         self.get(&Key::session(session))?.map(|bytes| self.decode_session(&bytes)).transpose()
-    }
-
-    /// The same if it is cached.
-    pub fn recent_session(&self, session: &[u8]) -> Option<RetryRecord> {
-        self.sessions().get(session)
     }
 
     /// Decodes a retry record of this instance.
@@ -248,15 +217,6 @@ impl DatabaseInstance {
     /// The record is unreadable.
     pub fn decode_session(&self, bytes: &[u8]) -> Result<RetryRecord, StorageError> {
         wire::decode("retry record", bytes, |r: &RetryRecord| r.format).map_err(|error| self.record(error))
-    }
-
-    /// Updates the cached record of a session; `None` if it was deleted.
-    pub fn wrote_session(&self, session: Vec<u8>, record: Option<RetryRecord>) {
-        self.sessions().wrote(session, record);
-    }
-
-    fn sessions(&self) -> MutexGuard<'_, RecentSessions> {
-        self.sessions.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// A snapshot of the current data.
@@ -268,13 +228,29 @@ impl DatabaseInstance {
         Ok(Pinned::new(self.db.clone()))
     }
 
-    /// As [`DatabaseInstance::pin`], with the catalog of the same state.
-    ///
-    /// # Errors
-    /// The instance is closed.
-    pub fn view(&self) -> Result<DatabaseState, StorageError> {
-        let catalog = self.catalog.read().unwrap_or_else(PoisonError::into_inner);
-        Ok(DatabaseState { data: Arc::new(self.pin()?), catalog: catalog.clone() })
+    /// The version after the last write, which may not be published yet.
+    pub fn written(&self) -> Arc<Version> {
+        self.versions().written.clone()
+    }
+
+    /// The version for requests.
+    pub fn published(&self) -> Arc<Version> {
+        self.versions().published.clone()
+    }
+
+    /// Lets requests read all writes. Returns the replaced version, whose release takes a lock of RocksDB.
+    pub fn publish(&self) -> Arc<Version> {
+        let Versions { written, published } = &mut *self.versions();
+        std::mem::replace(published, written.clone())
+    }
+
+    fn pin_written(&self, catalog: Arc<Catalog>, writes_end: u64) {
+        let version = Arc::new(Version { data: Pinned::new(self.db.clone()), catalog, writes_end });
+        let _replaced = std::mem::replace(&mut self.versions().written, version);
+    }
+
+    fn versions(&self) -> MutexGuard<'_, Versions> {
+        self.versions.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// How its collections were searched.
@@ -282,41 +258,32 @@ impl DatabaseInstance {
         &self.usage
     }
 
-    /// The catalog of the current state.
+    /// The catalog of the published version.
     pub fn catalog(&self) -> Arc<Catalog> {
-        self.catalog.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.versions().published.catalog.clone()
     }
 
-    /// As [`DatabaseInstance::write`], for a batch that changes options or indexes of `collections`.
+    /// Writes the effects of the entries up to `log_id`, with the applied record, as one batch and without a WAL. It
+    /// changes the options or indexes of `collections`.
     ///
     /// # Errors
-    /// As [`DatabaseInstance::write`], and a record that cannot be read.
-    pub fn write_catalog(
+    /// RocksDB's, or a record can't be read: the member must then stop, since its data would diverge from the others'.
+    pub fn write(
         &self,
-        batch: WriteBatch,
+        mut batch: WriteBatch,
         log_id: &LogId,
         collections: &BTreeSet<CollectionId>,
     ) -> Result<(), StorageError> {
-        // No view can be taken between the write and the update of the catalog.
-        let mut catalog = self.catalog.write().unwrap_or_else(PoisonError::into_inner);
-        self.write(batch, log_id)?;
-        let mut changed = Catalog::clone(&catalog);
-        collections.iter().try_for_each(|id| changed.refresh(self, *id))?;
-        *catalog = Arc::new(changed);
-        Ok(())
-    }
-
-    /// Writes the effects of the entry `log_id`, with its applied record, as one batch and without a WAL.
-    ///
-    /// # Errors
-    /// RocksDB's: the member must then stop, since its data would diverge from the others'.
-    pub fn write(&self, mut batch: WriteBatch, log_id: &LogId) -> Result<(), StorageError> {
         self.check_open()?;
         let record = AppliedRecord { format: wire::FORMAT, log_id: Some(wire::log_id_to_pb(log_id)) };
         batch.put(Key::APPLIED, record.encode_to_vec());
         let mut options = WriteOptions::default();
         options.disable_wal(true);
         self.db.write_opt(batch, &options).map_err(|e| self.engine(e))?;
+        let mut catalog = self.written().catalog.clone();
+        collections.iter().try_for_each(|id| Arc::make_mut(&mut catalog).refresh(self, *id))?;
+        // First, so that the written version is never older than `writes_end` says.
+        self.pin_written(catalog, log_id.index + 1);
         self.writes_end.store(log_id.index + 1, Ordering::Release);
         Ok(())
     }
@@ -384,18 +351,14 @@ impl DatabaseInstance {
         StorageError::Record { instance: self.name.clone(), source }
     }
 
-    fn check_open(&self) -> Result<(), StorageError> {
+    /// Whether it may still be read.
+    ///
+    /// # Errors
+    /// The database was dropped, or replaced by a snapshot.
+    pub fn check_open(&self) -> Result<(), StorageError> {
         if self.is_closed() {
             return Err(StorageError::DatabaseNotFound(self.id));
         }
         Ok(())
     }
-}
-
-/// A pinned state with its catalog. Indexes that are ready in this catalog are complete in this state.
-pub struct DatabaseState {
-    /// The data.
-    pub data: Arc<Pinned>,
-    /// The metadata of the collections.
-    pub catalog: Arc<Catalog>,
 }

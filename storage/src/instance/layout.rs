@@ -47,6 +47,12 @@ impl Key {
     pub const LAST_DROP: &'static [u8] = b"L";
     /// Prefix of the sessions that wrote to databases which were dropped.
     pub const DROPPED_SESSIONS: &'static [u8] = b"R";
+    /// Prefix of the sessions' retry records.
+    pub const SESSIONS: &'static [u8] = b"r";
+    /// Prefix of the results of later parts.
+    pub const PARTS: &'static [u8] = b"p";
+    /// Prefix of all documents.
+    pub const DOCUMENTS: &'static [u8] = b"d";
     /// Prefix of the sessions by time.
     pub const SESSIONS_BY_TIME: &'static [u8] = b"s";
     /// Prefix of all collections' options.
@@ -123,12 +129,12 @@ impl Key {
 
     /// A session's retry record.
     pub fn session(session: &[u8]) -> Vec<u8> {
-        [b"r".as_slice(), session].concat()
+        [Self::SESSIONS, session].concat()
     }
 
     /// The result of a later part of a session's last write.
     pub fn part(session: &[u8], part: u32) -> Vec<u8> {
-        [b"p".as_slice(), session, &part.to_be_bytes()].concat()
+        [Self::PARTS, session, &part.to_be_bytes()].concat()
     }
 
     /// The remaining record of a session's writes to dropped databases.

@@ -8,12 +8,11 @@ pub mod live;
 mod open_db;
 pub mod opener;
 mod pinned;
-mod recent_sessions;
 pub mod rewrite;
 mod usage;
 
 pub use catalog::{Catalog, CollectionCatalog, Index, VALIDATION_FAILURE, Validator};
-pub use database::{DatabaseInstance, DatabaseState};
+pub use database::{DatabaseInstance, Version};
 pub use keys::{FixedKey, NoKeys, RingKeys};
 pub use layout::{CollectionId, IndexId, Key};
 pub use open_db::{OpenDb, Remains};

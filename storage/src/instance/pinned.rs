@@ -1,9 +1,9 @@
 //! A RocksDB snapshot that owns its instance, so that it can be stored and sent between threads.
 #![allow(unsafe_code)]
 
-use std::sync::Arc;
+use std::{ops::Range, sync::Arc};
 
-use rocksdb::{DBRawIterator, ReadOptions, Snapshot};
+use rocksdb::{DBRawIterator, ReadOptions, ReadTier, Snapshot};
 
 use super::OpenDb;
 
@@ -33,6 +33,28 @@ impl Pinned {
     /// RocksDB's.
     pub fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, rocksdb::Error> {
         self.snapshot.get(key)
+    }
+
+    /// As [`Pinned::get`], without reading from the disk.
+    ///
+    /// # Errors
+    /// RocksDB's; `Incomplete` if it would have to.
+    pub fn get_in_memory(&self, key: &[u8]) -> Result<Option<Vec<u8>>, rocksdb::Error> {
+        let mut options = ReadOptions::default();
+        options.set_read_tier(ReadTier::BlockCache);
+        self.snapshot.get_opt(key, options)
+    }
+
+    /// Whether one quick search shows that there is no key in `range`.
+    pub fn has_surely_none(&self, range: Range<Vec<u8>>) -> bool {
+        /// Deleted keys to pass before the search gives up.
+        const MAX_SKIPPED: u64 = 1000;
+        let mut options = ReadOptions::default();
+        options.set_iterate_range(range);
+        options.set_max_skippable_internal_keys(MAX_SKIPPED);
+        let mut iterator = self.snapshot.raw_iterator_opt(options);
+        iterator.seek_to_first();
+        !iterator.valid() && iterator.status().is_ok()
     }
 
     /// Iterates over the view within `lower..upper`, if specified.

@@ -87,7 +87,12 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let (mut count, mut bytes, mut traces) = (0, 0, Vec::new());
         {
             let state = &mut *self.inner.writable()?;
-            for entry in entries {
+            for mut entry in entries {
+                if let EntryPayload::Normal(proposal) = &mut entry.payload
+                    && !proposal.admit(entry.log_id.index)
+                {
+                    entry.payload = EntryPayload::Blank;
+                }
                 if state.last == state.purged {
                     state.first = entry.log_id.index;
                 }

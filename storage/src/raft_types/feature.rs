@@ -9,8 +9,11 @@ use coffer_proto::internal::v1::command::Action;
 /// 1: databases, collections and documents. 2: system records. 3: indexes, collection options, and the current filters
 /// and updates. 4: renames that specify what they replace, and drops that record sessions. 5: other
 /// [rules](coffer_document::Rules) of evaluation, collations, users, backups, and filters and updates above 16 MiB.
-/// 6: other rules of evaluation.
-pub const FEATURE: u32 = 6;
+/// 6: other rules of evaluation. 7: effects.
+pub const FEATURE: u32 = 7;
+
+/// The first feature version in which the leader evaluates commands, and the log contains their effects.
+pub const EFFECTS_FEATURE: u32 = 7;
 
 /// The version of the oldest programs that can be in a replica set with this one, during a rolling upgrade. They don't
 /// report their version.
@@ -39,6 +42,7 @@ pub(crate) const USER_RECORDS: u32 = 6;
 /// higher, and thereby select newer rules.
 pub fn required_feature(action: &Action) -> u32 {
     match action {
+        Action::Effects(_) => EFFECTS_FEATURE,
         _ if needs_collations(action) => 5,
         Action::PutSystemRecord(action) if action.kind == USER_RECORDS => USERS_FEATURE,
         Action::PutSystemRecord(action) if action.kind == BACKUP_RECORDS => BACKUP_FEATURE,

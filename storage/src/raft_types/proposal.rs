@@ -6,6 +6,7 @@ use bytes::Bytes;
 use coffer_proto::internal::v1::{Command, CommandResult};
 use prost::Message;
 
+use super::Link;
 use crate::write_stages::WriteTrace;
 
 /// An encoded [`Command`]. The leader encodes it once, and the same bytes are sent and stored.
@@ -14,6 +15,8 @@ pub struct Proposal {
     bytes: Bytes,
     /// On the leader that proposes it, until its log has the entry: it is neither sent nor stored.
     trace: Option<Arc<WriteTrace>>,
+    /// Likewise: what it depends on.
+    link: Option<Arc<Link>>,
 }
 
 impl Proposal {
@@ -24,7 +27,7 @@ impl Proposal {
 
     /// Wraps the bytes of a log entry.
     pub fn from_bytes(bytes: Bytes) -> Self {
-        Self { bytes, trace: None }
+        Self { bytes, trace: None, link: None }
     }
 
     /// The encoded command.
@@ -35,6 +38,16 @@ impl Proposal {
     /// The same, with measured latency.
     pub fn traced(self, trace: Arc<WriteTrace>) -> Self {
         Self { trace: Some(trace), ..self }
+    }
+
+    /// The same, as a part of a chain.
+    pub(crate) fn linked(self, link: Link) -> Self {
+        Self { link: Some(Arc::new(link)), ..self }
+    }
+
+    /// Whether it may be the log's entry at `index`: see [`Link::admit`].
+    pub(crate) fn admit(&mut self, index: u64) -> bool {
+        self.link.take().is_none_or(|link| link.admit(index))
     }
 
     /// The latency measurement, if enabled.
@@ -76,6 +89,13 @@ impl fmt::Display for Proposal {
 /// The result of a command; empty for entries without one.
 #[derive(Clone, PartialEq, Default)]
 pub struct Outcome(pub CommandResult);
+
+impl Outcome {
+    /// Whether the entry had no command. For a proposal: it followed one that Raft refused, and did nothing.
+    pub fn is_blank(&self) -> bool {
+        self.0.format == 0
+    }
+}
 
 /// Only the index: results can contain `_id`s, and openraft logs responses.
 impl fmt::Debug for Outcome {

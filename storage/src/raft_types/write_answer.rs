@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Instant};
 
 use openraft::{OptionalSend, raft::responder::Responder};
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 
 use super::{LogId, TypeConfig};
 use crate::write_stages::WriteTrace;
@@ -16,24 +16,29 @@ pub(super) struct Answered<T> {
 
 /// The pending response to a write.
 pub struct WriteAnswer<T> {
-    trace: Arc<WriteTrace>,
+    trace: Option<Arc<WriteTrace>>,
     answer: oneshot::Receiver<Answered<T>>,
 }
 
 impl<T> WriteAnswer<T> {
-    /// Both ends of a channel for the response to the write of `trace`.
-    pub fn new(trace: Arc<WriteTrace>) -> (WriteResponder<T>, Self) {
+    /// Both ends of a channel for the response to a write, whose latency `trace` measures.
+    pub fn new(trace: Option<Arc<WriteTrace>>) -> (WriteResponder<T>, Self) {
         let (sender, receiver) = oneshot::channel();
-        let responder =
-            WriteResponder { trace: trace.clone(), committed: None, answer: sender, decided: None };
+        let responder = WriteResponder {
+            trace: trace.clone(),
+            committed: None,
+            answer: sender,
+            decided: None,
+            _in_flight: None,
+        };
         (responder, Self { trace, answer: receiver })
     }
 
     /// Waits for the result. `None` if Raft has stopped and there will be none.
     pub async fn wait(self) -> Option<T> {
         let Answered { result, applied } = self.answer.await.ok()?;
-        if let Some(applied) = applied {
-            self.trace.answered(applied, Instant::now());
+        if let Some((applied, trace)) = applied.zip(self.trace) {
+            trace.answered(applied, Instant::now());
         }
         Some(result)
     }
@@ -42,14 +47,21 @@ impl<T> WriteAnswer<T> {
 /// Responds to a write, and records when it was committed and applied. It travels with the entry from Raft's task to
 /// the state machine.
 pub struct WriteResponder<T> {
-    pub(super) trace: Arc<WriteTrace>,
+    pub(super) trace: Option<Arc<WriteTrace>>,
     pub(super) committed: Option<Instant>,
     pub(super) answer: oneshot::Sender<Answered<T>>,
     /// Dropped when the entry is committed, refused or discarded.
     decided: Option<oneshot::Sender<()>>,
+    /// Dropped when the entry is applied, refused or discarded.
+    _in_flight: Option<watch::Receiver<()>>,
 }
 
 impl<T> WriteResponder<T> {
+    /// Keeps `in_flight` open until the write is applied, refused or discarded.
+    pub fn counted_in(self, in_flight: &watch::Sender<()>) -> Self {
+        Self { _in_flight: Some(in_flight.subscribe()), ..self }
+    }
+
     /// Completes when the entry is committed, or when it is known that this leader won't commit it.
     pub fn decided(&mut self) -> impl Future<Output = ()> + use<T> {
         let (sender, receiver) = oneshot::channel();
@@ -61,7 +73,7 @@ impl<T> WriteResponder<T> {
 impl<T: OptionalSend + 'static> Responder<TypeConfig, T> for WriteResponder<T> {
     fn on_commit(&mut self, _log_id: LogId) {
         let now = Instant::now();
-        self.trace.committed(now);
+        self.trace.iter().for_each(|trace| trace.committed(now));
         self.committed = Some(now);
         self.decided = None;
     }
@@ -70,7 +82,7 @@ impl<T: OptionalSend + 'static> Responder<TypeConfig, T> for WriteResponder<T> {
         // Committed writes complete only by being applied; rejected or discarded ones never were.
         let applied = self.committed.map(|committed| {
             let now = Instant::now();
-            self.trace.applied(committed, now);
+            self.trace.iter().for_each(|trace| trace.applied(committed, now));
             now
         });
         // A caller that has disconnected needs no response.

@@ -14,6 +14,7 @@ use super::{
     stop::Step,
     workload::plain,
 };
+use crate::raft_types::Proposal;
 
 /// Who leads in the run.
 const LEADER: u64 = 1;
@@ -127,7 +128,7 @@ fn write(set: &mut ReplicaSet, to: &[u64], commands: &[Command]) -> Step {
     // Each has its own append, and so its own sync.
     for command in commands {
         let Some(term) = set.leader.as_ref().map(|leader| leader.term) else { return Ok(()) };
-        set.propose(LEADER, term, std::slice::from_ref(command))?;
+        set.propose(LEADER, term, vec![Proposal::new(command)])?;
         for id in to {
             set.send_to(*id)?;
         }

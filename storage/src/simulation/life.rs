@@ -1,8 +1,8 @@
 //! A member's storage between a start and a crash.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
-use coffer_keyring::Keyring;
+use coffer_keyring::{DatabaseId, Keyring};
 use coffer_testkit::SimDisk;
 
 use super::member_keys::{DATA_DIR, open_keyring};
@@ -10,6 +10,7 @@ use crate::{
     LogStore, StateMachine, StorageError, StorageOptions,
     engine::Engine,
     raft_types::{Entry, LogId},
+    sequencer::Sequencer,
 };
 
 /// What runs on one disk.
@@ -18,6 +19,7 @@ pub struct Life {
     pub log: LogStore,
     pub engine: Arc<Engine>,
     pub machine: StateMachine,
+    pub sequencers: BTreeMap<DatabaseId, Sequencer>,
 }
 
 impl Life {
@@ -34,7 +36,7 @@ impl Life {
         let engine =
             Engine::recover(&options, &keyring, &log).map_err(|error| format!("recover: {error}"))?;
         let machine = StateMachine::new(engine.clone());
-        Ok(Self { keyring, log, engine, machine })
+        Ok(Self { keyring, log, engine, machine, sequencers: BTreeMap::new() })
     }
 
     /// The id of the entry at `index`, if the log contains it or it is the last purged one.

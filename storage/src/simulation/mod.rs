@@ -22,6 +22,7 @@ pub(crate) mod member_keys;
 mod model;
 mod replica_set;
 mod replicate;
+mod sequencing;
 mod stop;
 mod tail;
 #[cfg(test)]

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use coffer_keyring::DatabaseId;
-use coffer_proto::internal::v1::{BuildIndex, Command, command::Action};
+use coffer_proto::internal::v1::{BuildIndex, command::Action};
 use coffer_testkit::SimDisk;
 use coffer_testkit::simulation::{Failure, Stats, Trace};
 use openraft::{BasicNode, EntryPayload};
@@ -47,6 +47,7 @@ pub(super) fn replica_set_on(seed: u64, indexes: bool, prepare: impl Fn(&SimDisk
         Err(what) => return Err(failed(what, Trace::default())),
     };
     set.workload.indexes = indexes;
+    set.has_effects = indexes && !seed.is_multiple_of(4);
     set.members.values().for_each(|member| prepare(&member.disk));
     let ended = set.run().and_then(|()| set.converge()).and_then(|()| set.lose_all_power());
     match ended {
@@ -63,6 +64,8 @@ pub(super) struct ReplicaSet {
     pub truth: Truth,
     pub stats: Stats,
     workload: Workload,
+    /// Whether leaders evaluate commands; else all members do, as in older versions.
+    has_effects: bool,
     round: u64,
     pub trace: Trace,
 }
@@ -77,6 +80,7 @@ impl ReplicaSet {
             truth: Truth::default(),
             stats: Stats::default(),
             workload: Workload::default(),
+            has_effects: false,
             round: 0,
             trace: Trace::default(),
         })
@@ -184,7 +188,11 @@ impl ReplicaSet {
             let max_documents = self.rng.random_range(1..6);
             commands.push(plain(Action::BuildIndex(BuildIndex { max_documents, ..stretch })));
         }
-        self.propose(leader, term, &commands)?;
+        let proposals = match self.has_effects {
+            true => self.sequence(leader, term, commands)?,
+            false => commands.iter().map(Proposal::new).collect(),
+        };
+        self.propose(leader, term, proposals)?;
         for id in 1..=self.members.len() as u64 {
             if id != leader && self.rng.random_bool(0.6) {
                 let sent = self.send_to(id);
@@ -195,12 +203,12 @@ impl ReplicaSet {
         if self.rng.random_bool(0.7) { self.apply(leader) } else { Ok(()) }
     }
 
-    /// The leader appends commands to its log.
-    pub(super) fn propose(&mut self, leader: u64, term: u64, commands: &[Command]) -> Step {
+    /// The leader appends to its log.
+    pub(super) fn propose(&mut self, leader: u64, term: u64, proposals: Vec<Proposal>) -> Step {
         let start = self.members[&leader].life()?.log_end();
         let entries = (start..)
-            .zip(commands)
-            .map(|(index, command)| entry(term, index, EntryPayload::Normal(Proposal::new(command))));
+            .zip(proposals)
+            .map(|(index, proposal)| entry(term, index, EntryPayload::Normal(proposal)));
         let entries: Vec<_> = entries.collect();
         self.note(format!("{leader} proposes {} from {start} in term {term}", entries.len()));
         self.stats.add("entries proposed", entries.len() as u64);

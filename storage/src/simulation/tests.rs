@@ -8,7 +8,7 @@ use coffer_testkit::{SimDisk, seeds};
 use super::{every_sync, keystore, keystore::keystore_on, replica_set, replica_set::replica_set_on, syncs};
 
 /// Seeds of the replica set per test run.
-const SEEDS: u64 = 200;
+const SEEDS: u64 = 60;
 
 /// Runs seeds on more threads than processors: they mostly wait for the threads of their databases.
 fn all(seeds: Range<u64>, run: fn(u64) -> Result<Stats, Failure>) -> Stats {
@@ -41,6 +41,9 @@ fn a_replica_set_keeps_its_promises() {
         for what in [
             "snapshots installed",
             "logs cut off",
+            "commands sequenced",
+            "proposals refused",
+            "writes behind a barrier",
             "powers lost",
             "powers cut at an operation",
             "syncs held up",

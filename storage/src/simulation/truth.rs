@@ -1,5 +1,6 @@
 //! The committed entries: all members must agree with them.
 
+use coffer_proto::internal::v1::{Command, command::Action};
 use openraft::EntryPayload;
 
 use super::model::Model;
@@ -11,6 +12,8 @@ pub struct Truth {
     entries: Vec<Entry>,
     models: Vec<Model>,
     empty: Model,
+    /// By their seeds: the commands that a leader may have replaced by their effects.
+    evaluated: Vec<Command>,
 }
 
 impl Truth {
@@ -46,6 +49,12 @@ impl Truth {
             .ok_or_else(|| format!("{applied} is applied and has no model"))
     }
 
+    /// Gives a command the seed by which the entry with its effects is recognized.
+    pub fn note_evaluated(&mut self, command: &mut Command) {
+        command.seed = self.evaluated.len() as u64;
+        self.evaluated.push(command.clone());
+    }
+
     /// Commits the entry at the next index, or confirms a committed one.
     pub fn commit(&mut self, entry: &Entry) -> Result<(), String> {
         let index = entry.log_id.index;
@@ -65,7 +74,10 @@ impl Truth {
         let mut model = self.latest().clone();
         if let EntryPayload::Normal(proposal) = &entry.payload {
             let command = proposal.decode().map_err(|error| format!("entry {index}: {error}"))?;
-            model.apply(index, &command);
+            match command.action {
+                Some(Action::Effects(_)) => model.apply(index, &self.evaluated[command.seed as usize]),
+                _ => model.apply(index, &command),
+            }
         }
         self.entries.push(entry.clone());
         self.models.push(model);

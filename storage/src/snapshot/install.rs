@@ -1,5 +1,7 @@
 //! Switches to a received generation.
 
+use std::sync::atomic::Ordering;
+
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::CheckpointRecord;
 
@@ -54,6 +56,7 @@ impl Engine {
         }
         let admin = databases.get(ADMIN)?.instance().ok_or(StorageError::DatabaseNotFound(ADMIN))?;
         databases.enter_all(read_catalog(&admin)?);
+        self.names_index.store(last.index, Ordering::Release);
         let replaced = std::mem::replace(&mut *self.databases_mut(), databases);
         let remains = Remains::new(self.opener.disk().clone(), self.options.generation_dir(old));
         for slot in replaced.slots() {
@@ -65,7 +68,7 @@ impl Engine {
         self.log.save_membership(&meta.last_membership)?;
         self.log.forget_checkpoints_except(staged.generation.0)?;
         remains.remove()?;
-        self.set_applied(Some(last), Some(meta.last_membership.clone()));
+        self.publish(Some(last), Some(meta.last_membership.clone()), &[]);
         self.note_system_change();
         drop(generation_turn);
         Ok(())

@@ -156,7 +156,7 @@ impl SnapshotReceiver {
         let id = DatabaseId(open.digest.database());
         open.db.flush().map_err(|source| StorageError::Engine { instance: database_dir(id), source })?;
         open.db.cancel_all_background_work(true);
-        let instance = DatabaseInstance::new(id, &self.staged.dir.join(database_dir(id)), open.db)?;
+        let instance = Arc::new(DatabaseInstance::new(id, &self.staged.dir.join(database_dir(id)), open.db)?);
         let label_end = self.meta.last_log_id.map_or(0, |id| id.index + 1);
         if instance.writes_end() > label_end {
             return Err(StorageError::Snapshot(

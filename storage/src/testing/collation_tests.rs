@@ -55,7 +55,8 @@ fn node(collation_version: u32) -> (tempfile::TempDir, TestNode, u64) {
             IndexRecord { collation_version, ..index.record.clone() }.encode_to_vec(),
         );
     }
-    instance.write_catalog(batch, &node.append(EntryPayload::Blank).log_id, &[id].into()).unwrap();
+    instance.write(batch, &node.append(EntryPayload::Blank).log_id, &[id].into()).unwrap();
+    instance.publish();
     instance.flush().unwrap();
     (dir, node, db)
 }

@@ -19,7 +19,7 @@ use crate::{
 };
 
 /// Two databases whose collections have no index, an index that becomes multikey, and a unique one.
-fn prepare(node: &mut TestNode) -> [u64; 2] {
+pub fn prepare(node: &mut TestNode) -> [u64; 2] {
     ["one", "two"].map(|name| {
         let db = node.run(create_database(name)).database_id;
         node.run(create_indexes(db, "indexed", &[doc! {"key": {"n": 1}, "name": "n"}]));
@@ -30,7 +30,7 @@ fn prepare(node: &mut TestNode) -> [u64; 2] {
 }
 
 /// Few ids, keys and sessions, so that commands meet: duplicates, retries, chained parts, and sessions that expire.
-fn command(rng: &mut ChaCha8Rng, databases: [u64; 2], step: u64) -> Command {
+pub fn command(rng: &mut ChaCha8Rng, databases: [u64; 2], step: u64) -> Command {
     let db = databases[usize::from(rng.random_ratio(1, 10))];
     let collection = ["plain", "plain", "indexed", "unique"][rng.random_range(0..4)];
     let (id, n) = (step as i64 / 8 + rng.random_range(0..3), step as i64 / 8 + rng.random_range(0..3));
@@ -38,7 +38,7 @@ fn command(rng: &mut ChaCha8Rng, databases: [u64; 2], step: u64) -> Command {
         0 => Action::Update(update(db, collection, doc! {"_id": id}, doc! {"$inc": {"m": 1}})),
         1 => insert(db, collection, &[doc! {"_id": id, "n": [n, -n - 1]}]),
         2 => insert(db, collection, &[doc! {"_id": id, "n": n, "large": "x".repeat(40_000)}]),
-        // A result that is too large for the cache of sessions.
+        // A large result.
         3..6 => insert(db, collection, &vec![doc! {"_id": "x".repeat(1500), "n": n}; 2]),
         _ => insert(db, collection, &[doc! {"_id": id, "n": n}]),
     };
@@ -57,7 +57,7 @@ fn command(rng: &mut ChaCha8Rng, databases: [u64; 2], step: u64) -> Command {
 }
 
 /// The keys of a database that start with `prefix`, and their values.
-fn stored(node: &TestNode, db: u64, prefix: &[u8]) -> Vec<impl PartialEq + use<>> {
+pub fn stored(node: &TestNode, db: u64, prefix: &[u8]) -> Vec<impl PartialEq + use<>> {
     let instance = node.engine.instance(DatabaseId(db)).unwrap();
     let all = instance.db().iterator(rocksdb::IteratorMode::Start).map(Result::unwrap);
     all.filter(|(key, _)| key.starts_with(prefix)).collect()

@@ -211,7 +211,8 @@ fn a_missing_entry_shows_in_the_hash() {
     let (entry, _) = instance.with_prefix(b"i").next().unwrap().unwrap();
     let mut batch = rocksdb::WriteBatch::default();
     batch.delete(entry);
-    instance.write(batch, &node.next_id()).unwrap();
+    instance.write(batch, &node.next_id(), &[].into()).unwrap();
+    instance.publish();
     assert_ne!(hashes(&node, db), before);
     assert!(compare_indexes(&node.engine).is_err());
 }

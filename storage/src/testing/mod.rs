@@ -23,6 +23,7 @@ mod rest_tests;
 mod rotation_tests;
 mod rules_tests;
 mod seen_metrics;
+mod sequencer_tests;
 mod system_record_tests;
 mod taking_tests;
 mod validation_tests;

@@ -14,6 +14,7 @@ use crate::{
     LogStore, StorageError, StorageOptions,
     engine::Engine,
     raft_types::{Entry, FEATURE, LogId, Proposal, wire},
+    sequencer::{Grouping, Request, Sequencer, Step, database_of},
 };
 
 /// One member's storage.
@@ -44,6 +45,12 @@ pub fn plain_keyring(dir: &Path, id: u64) -> Keyring {
     }
 }
 
+/// The proposal of a step that has one, and its results.
+pub fn proposed(step: Step) -> (Proposal, Vec<CommandResult>) {
+    let Step::Propose(proposal, results) = step else { panic!("the request gets no entry") };
+    (proposal, results)
+}
+
 impl TestNode {
     /// Opens member `id` under `dir`, with recovery.
     pub fn open(dir: &Path, id: u64) -> Self {
@@ -65,10 +72,10 @@ impl TestNode {
 
     /// Appends an entry without applying it, and syncs it.
     pub fn append(&mut self, payload: EntryPayload<Proposal, u64, openraft::BasicNode>) -> Entry {
-        let entry = Entry { log_id: self.next_id(), payload };
-        self.append_entry(entry.clone());
+        let log_id = self.next_id();
+        self.append_entry(Entry { log_id, payload });
         self.log.sync().unwrap();
-        entry
+        self.log.read_entries(log_id.index, log_id.index + 1, u64::MAX).unwrap().remove(0)
     }
 
     /// Appends a given entry, unsynced.
@@ -89,8 +96,28 @@ impl TestNode {
 
     /// As `run`, with the whole command.
     pub fn run_command(&mut self, command: Command) -> CommandResult {
-        let entry = self.append(EntryPayload::Normal(Proposal::new(&command)));
-        self.engine.apply(&entry).unwrap().0
+        let (proposal, mut evaluated) = match database_of(&command) {
+            None => (Proposal::new(&command), Vec::new()),
+            Some(database) => {
+                let request =
+                    Request { term: self.term, commands: vec![command], grouping: Grouping::Pipelined };
+                proposed(self.sequence(&mut Sequencer::new(database), &request))
+            }
+        };
+        let entry = self.append(EntryPayload::Normal(proposal));
+        let applied = self.engine.apply(&entry).unwrap().0;
+        match evaluated.pop() {
+            Some(result) if result.applied_index == 0 => {
+                CommandResult { applied_index: applied.applied_index, ..result }
+            }
+            result => result.unwrap_or(applied),
+        }
+    }
+
+    /// Evaluates a request that needn't wait.
+    pub fn sequence(&self, sequencer: &mut Sequencer, request: &Request) -> Step {
+        assert!(!sequencer.is_blocked(&self.engine, request));
+        sequencer.sequence(&self.engine, request).unwrap()
     }
 
     /// The id of the next entry.

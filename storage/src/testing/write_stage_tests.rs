@@ -119,7 +119,7 @@ async fn write(
     let waiting = tokio::spawn(async move {
         let begun = Instant::now();
         let trace = log.trace_write();
-        let (responder, answer) = WriteAnswer::new(trace.clone());
+        let (responder, answer) = WriteAnswer::new(Some(trace.clone()));
         raft.write(proposal.traced(trace)).responder(responder).await.ok()?;
         answer.wait().await?.ok()?;
         Some(begun.elapsed())

@@ -2,7 +2,7 @@
 
 use bson::{RawDocumentBuf, raw::CString};
 use coffer_wire::{Compressor, MessageBuffer, Request};
-use proptest::prelude::*;
+use proptest::{prelude::*, test_runner::RngSeed};
 
 use crate::{LIMIT, decode, message, replies::compressed, take};
 
@@ -85,7 +85,7 @@ impl Sent {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(200) })]
+    #![proptest_config(ProptestConfig { failure_persistence: None, rng_seed: RngSeed::Fixed(coffer_testkit::seeds::seed()), ..ProptestConfig::with_cases(200) })]
 
     #[test]
     fn commands_are_decoded_as_sent(sent in prop::collection::vec(sent(), 1..5), piece in 1..3000_usize) {

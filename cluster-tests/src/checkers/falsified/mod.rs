@@ -14,7 +14,7 @@ use coffer_testkit::seeded;
 use mistake::{MISTAKES, Mistake};
 use rand_chacha::ChaCha8Rng;
 use simulation::simulate;
-use stores::{Accounts, Counters, Elements, Lists, Prizes, Registers, Stairs, Store, Versions};
+use stores::{Accounts, Counters, Counts, Elements, Lists, Prizes, Registers, Stairs, Store, Versions};
 
 use super::{Verdict, WORKLOADS, for_workload};
 use crate::history::History;
@@ -36,6 +36,8 @@ const UNSEEN: &[(&str, Mistake, &str)] = &[
     ("session", Mistake::UnknownDoneTwice, "the same"),
     ("session", Mistake::StaleRead, "a local read may be stale, and says so by its index"),
     ("session", Mistake::EmptyRead, "the same"),
+    ("causal", Mistake::StaleRead, "the same"),
+    ("causal", Mistake::EmptyRead, "the same"),
     ("insert-race", Mistake::DoneTwice, "an _id is taken once"),
     ("insert-race", Mistake::DoneAgainLater, "the same"),
     ("insert-race", Mistake::UnknownDoneTwice, "the same"),
@@ -66,6 +68,7 @@ fn history_of(workload: &str, mistake: Option<Mistake>, rng: &mut ChaCha8Rng) ->
         "scan" => run::<Stairs>(workload, mistake, rng),
         "retries" => run::<Counters>(workload, mistake, rng),
         "session" => run::<Versions>(workload, mistake, rng),
+        "causal" => run::<Counts>(workload, mistake, rng),
         other => panic!("{other}: what does its database do?"),
     }
 }

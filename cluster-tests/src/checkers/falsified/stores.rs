@@ -454,3 +454,44 @@ impl Store for Versions {
         Some(Value::List(new))
     }
 }
+
+/// The log index and the number of documents in each collection.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(super) struct Counts {
+    index: i64,
+    counts: BTreeMap<i64, i64>,
+}
+
+impl Store for Counts {
+    fn ask(&self, number: i64, rng: &mut ChaCha8Rng) -> (&'static str, Value) {
+        let key = rng.random_range(0..KEYS);
+        if rng.random_range(0..3) == 0 {
+            ("insert", list(&[key, number + 1]))
+        } else {
+            ("read", list(&[key, 1]))
+        }
+    }
+
+    fn act(&mut self, function: &str, argument: &Value) -> Result<Value, &'static str> {
+        let (key, documents) = parts(argument);
+        let count = self.counts.entry(key).or_default();
+        if function == "read" {
+            return Ok(list(&[key, *count, self.index]));
+        }
+        *count += documents.as_int().unwrap();
+        self.index += 1;
+        Ok(self.acknowledgement(argument))
+    }
+
+    fn last_reads(&self) -> Vec<(&'static str, Value)> {
+        (0..KEYS).map(|key| ("read", list(&[key, 1]))).collect()
+    }
+
+    fn acknowledgement(&self, argument: &Value) -> Value {
+        Value::list(argument.as_list().unwrap().iter().cloned().chain([int(self.index)]))
+    }
+
+    fn torn(old: &Value, new: &Value) -> Option<Value> {
+        Versions::torn(old, new)
+    }
+}

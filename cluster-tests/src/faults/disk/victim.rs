@@ -9,7 +9,6 @@ use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 
 use super::super::{Battlefield, Injection};
-use crate::binaries::HOW_TO_BUILD_CHAOS;
 use crate::cluster::Cluster;
 
 /// The exit statuses for disk failures: the Raft log or a database failed; a boot file could not be read or written
@@ -22,7 +21,7 @@ const ENDING: Duration = Duration::from_secs(20);
 /// Why no fault is possible now, if so.
 pub(super) fn obstacle(field: &mut Battlefield) -> Option<Injection> {
     let why = if !field.cluster.is_chaos_build() {
-        format!("cofferd is not a chaos build: {HOW_TO_BUILD_CHAOS}")
+        "cofferd is not a chaos build: run `make chaos`, and use the programs in bin/chaos".to_owned()
     } else if !field.may_start() {
         "the member could not be unsealed after a restart: its key is unavailable".to_owned()
     } else if !field.is_whole() {

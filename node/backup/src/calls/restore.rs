@@ -123,7 +123,7 @@ impl Restore {
                 // Where that fails too, the next leader finds it.
                 drop(
                     propose_system(
-                        &self.serving.raft,
+                        &self.serving,
                         Action::DropCollection(DropCollection { database_id, name }),
                         RAFT_LIMIT,
                     )

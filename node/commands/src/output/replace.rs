@@ -35,7 +35,7 @@ pub(super) async fn run(
     if filled.is_err() {
         let drop = DropCollection { database_id: database.0, name: temporary };
         // Where that fails too, the next leader finds it.
-        let _ = propose_system(&write.serving().raft, Action::DropCollection(drop), DROP_LIMIT).await;
+        let _ = propose_system(write.serving(), Action::DropCollection(drop), DROP_LIMIT).await;
     }
     filled
 }

@@ -29,7 +29,7 @@ pub(super) async fn build_indexes(context: &Context) -> Infallible {
             })
         {
             let began = Instant::now();
-            match propose_system(&serving.raft, Action::BuildIndex(stretch), ENTRY_LIMIT).await {
+            match propose_system(&serving, Action::BuildIndex(stretch), ENTRY_LIMIT).await {
                 Ok(result) => context.index_builds.note(result),
                 Err(error) => {
                     tracing::debug!(%error, "an index build step failed and will be retried");
@@ -116,7 +116,7 @@ impl Build {
 
     /// Whether the indexes of a finished build exist.
     fn check(&self, context: &Context) -> Result<(), ServiceError> {
-        if let Some(error) = context.index_builds.failure(self.id) {
+        if let Some(error) = context.index_builds.failure(self.database.0, self.id) {
             return Err(Refusal::from_command(error).into());
         }
         let indexes = self.indexes(context)?;

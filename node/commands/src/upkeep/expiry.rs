@@ -61,7 +61,7 @@ async fn delete_by(
     loop {
         let Some(serving) = leading(member) else { return Ok(()) };
         let began = Instant::now();
-        let result = propose_system(&serving.raft, Action::Delete(action.clone()), ENTRY_LIMIT).await?;
+        let result = propose_system(&serving, Action::Delete(action.clone()), ENTRY_LIMIT).await?;
         drop(serving);
         counter!(EXPIRED).increment(result.deleted);
         // The index may be gone by now, or the collection.

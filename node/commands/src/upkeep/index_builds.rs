@@ -14,8 +14,8 @@ const MAX_FAILED: usize = 256;
 pub struct IndexBuilds {
     wanted: Notify,
     steps: watch::Sender<u64>,
-    /// By the ids of the builds, which are log indexes and so are never used twice; the newest last.
-    failed: Mutex<VecDeque<(u64, CommandError)>>,
+    /// By the ids of database and build; the newest last.
+    failed: Mutex<VecDeque<((u64, u64), CommandError)>>,
 }
 
 impl Default for IndexBuilds {
@@ -47,15 +47,15 @@ impl IndexBuilds {
             if failed.len() == MAX_FAILED {
                 failed.pop_front();
             }
-            failed.push_back((indexes.build, error));
+            failed.push_back(((result.database_id, indexes.build), error));
         }
         self.steps.send_modify(|steps| *steps += 1);
     }
 
     /// Why a build has failed, where this member has seen it.
-    pub(super) fn failure(&self, build: u64) -> Option<CommandError> {
+    pub(super) fn failure(&self, database: u64, build: u64) -> Option<CommandError> {
         let failed = self.failed.lock().unwrap_or_else(PoisonError::into_inner);
-        failed.iter().find(|(id, _)| *id == build).map(|(_, error)| error.clone())
+        failed.iter().find(|(id, _)| *id == (database, build)).map(|(_, error)| error.clone())
     }
 }
 
@@ -77,9 +77,9 @@ mod tests {
         for build in 2..=MAX_FAILED as u64 + 2 {
             builds.note(stretch(build, Some(11000)));
         }
-        assert_eq!(builds.failure(1), None, "it did not fail");
-        assert_eq!(builds.failure(2), None, "it is forgotten");
-        assert_eq!(builds.failure(3).map(|error| error.code), Some(11000));
+        assert_eq!(builds.failure(0, 1), None, "it did not fail");
+        assert_eq!(builds.failure(0, 2), None, "it is forgotten");
+        assert_eq!(builds.failure(0, 3).map(|error| error.code), Some(11000));
         assert_eq!(*builds.steps().borrow(), MAX_FAILED as u64 + 2);
     }
 }

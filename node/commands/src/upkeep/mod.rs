@@ -34,12 +34,14 @@ const MAX_PAUSE: Duration = Duration::from_millis(200);
 const LOOK: Duration = Duration::from_secs(1);
 
 /// Works while this member leads, until it is dropped. Documents that have expired are looked for every `expiry_interval`.
-pub async fn work(context: &Context, expiry_interval: Duration) -> Infallible {
-    tokio::select! {
-        never = builds::build_indexes(context) => never,
-        never = expiry::delete_expired(&context.member, expiry_interval) => never,
-        never = temporary::drop_left_behind(&context.member) => never,
-    }
+pub fn work(context: &Context, expiry_interval: Duration) -> coffer_replica::Boxed<'_, Infallible> {
+    Box::pin(async move {
+        tokio::select! {
+            never = builds::build_indexes(context) => never,
+            never = expiry::delete_expired(&context.member, expiry_interval) => never,
+            never = temporary::drop_left_behind(&context.member) => never,
+        }
+    })
 }
 
 /// What this member serves with, if it leads.

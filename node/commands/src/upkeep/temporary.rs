@@ -44,7 +44,7 @@ async fn drop_all(serving: Arc<Serving>, term: u64) -> bool {
     let engine = serving.engine.clone();
     let Ok(found) = spawn_blocking(move || left_behind(&engine, term)).await else { return false };
     for action in found {
-        if propose_system(&serving.raft, Action::DropCollection(action), ENTRY_LIMIT).await.is_err() {
+        if propose_system(&serving, Action::DropCollection(action), ENTRY_LIMIT).await.is_err() {
             return false;
         }
     }

@@ -2,8 +2,8 @@
 //!
 //! Invariants:
 //! - The result lists the outcome of each statement; a rejected statement changes nothing, and ends an ordered batch.
-//! - Statements that change a single document by its `_id` are pipelined. Whether a statement is one of these depends
-//!   only on the request.
+//! - Updates and deletions that end within their first window share entries. Until all members know effects, only those
+//!   of a single document by its `_id` are pipelined. Either way, each is a part of its own.
 //! - A retry proposes the same parts in the same order. So if a later statement creates the database, it is created
 //!   before the first one, which would otherwise find it only in the retry. If no statement creates it, it is looked up
 //!   once for all. Parts are numbered per database.
@@ -18,6 +18,7 @@ use coffer_proto::wire::MAX_COMMAND_BYTES;
 use coffer_replica::{Refusal, ServiceError, check, database_is_gone, shared_feature};
 use coffer_storage::{FEATURE, check_delete, check_update, check_update_and_insert};
 
+use super::update::partly;
 use super::{InsertBatch, Write, delete, in_collection, insert, update};
 
 /// One write of a batch.
@@ -52,6 +53,9 @@ pub struct Outcome {
 /// Statements that are proposed without waiting for each other, at most: enough to share the syncs of the log.
 pub const AT_ONCE: usize = 64;
 
+/// Statements that are offered to share entries, at most: several entries' worth.
+const MOST_SHARED: usize = 512;
+
 type CheckUpdate = fn(&UpdateDocuments) -> Result<(), DocumentError>;
 
 /// How an update is checked before it gets the number of a part; `is_followed`: statements run after it even if it fails.
@@ -63,32 +67,14 @@ fn check_of(write: &Write, is_followed: bool) -> CheckUpdate {
 }
 
 impl Statement {
-    /// The command of a statement that ends in one entry, whatever the data: it is for the one document with an `_id`, and not so large that it
-    /// is refused.
-    fn into_single_entry(self, check_update: CheckUpdate) -> Option<Action> {
-        let (is_single, filter, action) = match self {
-            Self::Update(action) => {
-                let is_single = !action.multi
-                    && action.hint.is_none()
-                    && action.sort.is_empty()
-                    && action.collation.is_empty();
-                (is_single && check_update(&action).is_ok(), action.filter.clone(), Action::Update(*action))
-            }
-            Self::Delete(action) => {
-                let is_single = !action.multi
-                    && action.hint.is_none()
-                    && action.sort.is_empty()
-                    && action.collation.is_empty();
-                (is_single && check_delete(&action).is_ok(), action.filter.clone(), Action::Delete(*action))
-            }
-            Self::Insert(..) => return None,
+    /// The command of a valid update or deletion that is not so large that it is refused.
+    fn into_action(self, check_update: CheckUpdate) -> Option<Action> {
+        let action = match self {
+            Self::Update(action) => check_update(&action).is_ok().then(|| Action::Update(*action)),
+            Self::Delete(action) => check_delete(&action).is_ok().then(|| Action::Delete(*action)),
+            Self::Insert(..) => None,
         };
-        let is_by_id = || {
-            let filter = decode_document(&filter).and_then(|filter| Filter::parse(&filter)).ok()?;
-            Some(filter.id_range().points?.len() == 1)
-        };
-        let has_room = || action.encoded_len() <= MAX_COMMAND_BYTES / 2;
-        (is_single && has_room() && is_by_id() == Some(true)).then_some(action)
+        action.filter(|action| action.encoded_len() <= MAX_COMMAND_BYTES / 2)
     }
 
     fn inserts(&self) -> bool {
@@ -98,6 +84,25 @@ impl Statement {
             Self::Delete(_) => false,
         }
     }
+}
+
+/// Whether a command ends in one entry whatever the data: it is for the one document with an `_id`.
+fn is_by_id(action: &Action) -> bool {
+    let (multi, hint, sort, collation, filter) = match action {
+        Action::Update(action) => {
+            (action.multi, &action.hint, &action.sort, &action.collation, &action.filter)
+        }
+        Action::Delete(action) => {
+            (action.multi, &action.hint, &action.sort, &action.collation, &action.filter)
+        }
+        _ => return false,
+    };
+    let points = || decode_document(filter).and_then(|filter| Filter::parse(&filter)).ok()?.id_range().points;
+    !multi
+        && hint.is_none()
+        && sort.is_empty()
+        && collation.is_empty()
+        && points().is_some_and(|ids| ids.len() == 1)
 }
 
 /// Runs `count` statements on `database`, which `statement` creates one at a time, so that a batch isn't stored twice.
@@ -209,18 +214,21 @@ async fn run_range(
 ) -> Result<u64, ServiceError> {
     let Target { name: database, is_there, .. } = *target;
     let (mut next, count) = (range.start, range.end);
-    let mut applied_index = 0;
+    let (mut applied_index, mut offered) = (0, MOST_SHARED);
     while next < count {
         let before = outcomes.len();
-        if is_there && (!ordered || write.commands.can_be_retried()) {
-            run_at_once(write, database, next..count, ordered, statement, outcomes, &mut applied_index)
-                .await?;
-            next += outcomes.len() - before;
+        if is_there {
+            let rest = next..count.min(next + offered);
+            run_together(write, database, rest, ordered, statement, outcomes, &mut applied_index).await?;
+            let ran = outcomes.len() - before;
+            next += ran;
+            // Statements that need entries of their own must not cause all later ones to be checked again and again.
+            offered = (4 * ran).clamp(2, MOST_SHARED);
             if ordered && outcomes[before..].iter().any(|outcome| outcome.result.is_err()) {
                 break;
             }
-            if next == count {
-                break;
+            if ran > 0 {
+                continue;
             }
         }
         match statement(next)? {
@@ -265,9 +273,9 @@ async fn run_range(
     Ok(applied_index)
 }
 
-/// Runs the first statements of `rest` while each needs only one entry. Those that did not run, because their database
-/// was dropped concurrently, are left to the other method.
-async fn run_at_once(
+/// Runs the first statements of `rest` while none needs several entries. The others, and those whose database was
+/// dropped concurrently, are left to the caller.
+async fn run_together(
     write: &mut Write,
     database: &str,
     rest: Range<usize>,
@@ -276,13 +284,15 @@ async fn run_at_once(
     outcomes: &mut Vec<Outcome>,
     applied_index: &mut u64,
 ) -> Result<(), ServiceError> {
-    if rest.len() < 2 {
+    let shares = write.commands.can_share_entries();
+    if rest.len() < 2 || (!shares && ordered && !write.commands.can_be_retried()) {
         return Ok(());
     }
     let first = rest.start;
     let mut actions = Vec::new();
-    for index in rest.take(AT_ONCE) {
-        match statement(index)?.into_single_entry(check_of(write, !ordered)) {
+    for index in rest.take(if shares { MOST_SHARED } else { AT_ONCE }) {
+        let action = statement(index)?.into_action(check_of(write, !ordered));
+        match action.filter(|action| shares || is_by_id(action)) {
             Some(action) => actions.push(action),
             None => break,
         }
@@ -301,15 +311,22 @@ async fn run_at_once(
             _ => {}
         }
     }
-    let results = write.put_all(actions, ordered).await?;
+    let results = match shares {
+        true => write.commands.share_entries(&actions, ordered).await?,
+        false => write.put_all(actions, ordered).await?,
+    };
     let length = results.len();
     for (place, result) in results.into_iter().enumerate() {
         if result.not_run || database_is_gone(&result) {
             write.commands.take_back(length - place);
             return Ok(());
         }
+        let (modified, deleted) = (result.modified, result.deleted);
         let result = check(result).and_then(check_complete).map_err(|error| match statement(first + place) {
-            Ok(Statement::Update(action)) => in_collection(error, database, &action.collection),
+            Ok(Statement::Update(action)) => {
+                partly(in_collection(error, database, &action.collection), modified, "changed")
+            }
+            Ok(Statement::Delete(_)) => partly(error, deleted, "deleted"),
             _ => error,
         });
         outcomes.push(outcome(first + place, result, applied_index)?);

@@ -198,7 +198,7 @@ impl Write {
             return Err(Refusal::named(13297, "DatabaseDifferCase", message).into());
         }
         let action = Action::CreateDatabase(CreateDatabase { name: name.to_owned() });
-        let result = self.commands.harmless(action, term, turn).await?;
+        let result = self.commands.propose_idempotent(action, term, turn).await?;
         Ok(DatabaseId(result.database_id))
     }
 

@@ -12,7 +12,6 @@ use bson::raw::{RawBinaryRef, RawBsonRef, cstr};
 use bson::spec::BinarySubtype;
 use bson::{RawArrayBuf, RawDocument, RawDocumentBuf, rawdoc};
 use bytes::Bytes;
-use coffer_commands::read::applied_index;
 use coffer_commands::{Caller, Context, Reply, cluster_time, is_write};
 use coffer_replica::ServiceError;
 use coffer_wire::{Compressor, ErrorKind, Refusal, Request, Responder};
@@ -168,7 +167,7 @@ impl<'a> Conversation<'a> {
     /// `operationTime` and `$clusterTime`: no earlier than anything that the command has read or written. The signature
     /// is empty, because members take no time from clients.
     fn times(&self, of_reply: u64) -> RawDocumentBuf {
-        let applied = self.context.serving().map_or(0, |serving| applied_index(&serving));
+        let applied = self.context.serving().map_or(0, |serving| serving.engine.visible_index());
         let time = cluster_time::of_index(applied.max(of_reply));
         let mut signature = rawdoc! {};
         signature.append(cstr!("hash"), RawBinaryRef { subtype: BinarySubtype::Generic, bytes: &[0; 20] });

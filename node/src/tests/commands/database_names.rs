@@ -108,7 +108,7 @@ async fn a_pair_that_an_older_version_has_made_goes_on_working() {
     let commands = Commands::of(leader);
     for name in ["shop", "SHOP"] {
         let create = Action::CreateDatabase(CreateDatabase { name: name.to_owned() });
-        let made = propose_system(&leader.raft(), create, Duration::from_secs(20)).await.unwrap();
+        let made = propose_system(&leader.serving(), create, Duration::from_secs(20)).await.unwrap();
         assert!(made.error.is_none());
     }
     for name in ["shop", "SHOP"] {

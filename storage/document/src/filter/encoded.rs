@@ -9,7 +9,7 @@ use bson::{Bson, RawArray, RawBsonRef, RawDocument};
 
 use super::{Filter, condition::Condition, predicate::Predicate};
 use crate::{
-    DocumentError, Variables,
+    DocumentError, FieldReader, Variables,
     decode::{decode_stored, decode_value, malformed},
     path::{Component, FinalArray, visit_from},
     work,
@@ -18,6 +18,18 @@ use crate::{
 impl Filter {
     /// From this size on, [`Filter::matches_encoded`] is better than decoding the tested fields.
     pub const LARGE_DOCUMENT_BYTES: usize = 64 << 10;
+
+    /// As [`Filter::matches_encoded`], the quickest way for the document's size. `fields` is [`Filter::field_reader`].
+    ///
+    /// # Errors
+    ///
+    /// The same.
+    pub fn matches_stored(&self, bytes: &[u8], fields: &mut FieldReader) -> Result<bool, DocumentError> {
+        match bytes.len() >= Self::LARGE_DOCUMENT_BYTES {
+            true => self.matches_encoded(bytes),
+            false => self.matches(fields.read(bytes)?),
+        }
+    }
 
     /// Whether a stored document matches.
     ///

@@ -1,10 +1,11 @@
 //! A committed entry with its command decoded.
 
 use coffer_keyring::DatabaseId;
-use coffer_proto::internal::v1::{Command, command::Action};
+use coffer_proto::internal::v1::{Command, EntryKind, command::Action};
 use openraft::EntryPayload;
 
 use crate::{
+    engine::ADMIN,
     error::StorageError,
     raft_types::{Entry, FEATURE, LogId, Membership, wire},
 };
@@ -36,16 +37,55 @@ impl Committed {
         Self { log_id: entry.log_id, bytes, content }
     }
 
-    /// Whether it inserts documents.
-    pub fn is_insert(&self) -> bool {
-        self.inserts_into().is_some()
+    /// Its command, if it has a readable one.
+    pub fn command(&self) -> Option<&Command> {
+        match &self.content {
+            Ok(Content::Command(command)) => Some(command),
+            _ => None,
+        }
     }
 
-    /// The database, if it inserts documents.
-    pub fn inserts_into(&self) -> Option<DatabaseId> {
-        let Ok(Content::Command(command)) = &self.content else { return None };
-        let Some(Action::Insert(action)) = &command.action else { return None };
-        Some(DatabaseId(action.database_id))
+    /// Whether it needs no search, so that its neighbours can wait for it.
+    pub(super) fn can_join(&self) -> bool {
+        let action = self.command().and_then(|command| command.action.as_ref());
+        matches!(action, Some(Action::Insert(_) | Action::Effects(_)))
+    }
+}
+
+/// The databases that a command changes. Creating or dropping a database changes the admin database.
+pub fn databases_of(command: &Command) -> Vec<DatabaseId> {
+    let Some(action) = &command.action else { return Vec::new() };
+    let id = match action {
+        Action::Effects(effects) => {
+            return effects.sections.iter().map(|section| DatabaseId(section.database_id)).collect();
+        }
+        Action::CreateDatabase(_) | Action::DropDatabase(_) | Action::PutSystemRecord(_) => ADMIN.0,
+        Action::CreateCollection(action) => action.database_id,
+        Action::DropCollection(action) => action.database_id,
+        Action::ModifyCollection(action) => action.database_id,
+        Action::RenameCollection(action) => action.database_id,
+        Action::CreateIndexes(action) => action.database_id,
+        Action::BuildIndex(action) => action.database_id,
+        Action::DropIndexes(action) => action.database_id,
+        Action::Insert(action) => action.database_id,
+        Action::Update(action) => action.database_id,
+        Action::Delete(action) => action.database_id,
+    };
+    vec![DatabaseId(id)]
+}
+
+/// What backups say of a command.
+pub fn kind_of(command: &Command) -> EntryKind {
+    match &command.action {
+        None | Some(Action::PutSystemRecord(_)) => EntryKind::Internal,
+        Some(Action::Effects(effects)) => EntryKind::try_from(effects.kind).unwrap_or(EntryKind::Catalog),
+        Some(Action::Insert(_)) => EntryKind::Insert,
+        Some(Action::Update(_)) => EntryKind::Update,
+        Some(Action::Delete(_)) => EntryKind::Delete,
+        Some(Action::CreateDatabase(_)) => EntryKind::CreateDatabase,
+        Some(Action::DropDatabase(_)) => EntryKind::DropDatabase,
+        Some(Action::DropCollection(_)) => EntryKind::DropCollection,
+        Some(_) => EntryKind::Catalog,
     }
 }
 

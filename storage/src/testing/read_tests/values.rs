@@ -217,7 +217,8 @@ fn a_damaged_index_is_reported() {
     batch.put(&extra, b"");
     let (document, _) = instance.with_prefix(b"d").last().unwrap().unwrap();
     batch.put(&document, b"no BSON");
-    instance.write(batch, &reads.node.next_id()).unwrap();
+    instance.write(batch, &reads.node.next_id(), &[].into()).unwrap();
+    instance.publish();
     let (valid, lists, report) = validate();
     // The entries of the unreadable document are surplus too, in each index.
     assert!(!valid && lists == (4, 1, 4, 1), "{report}");

@@ -26,7 +26,7 @@ pub fn run(args: &Run) -> anyhow::Result<Found> {
     options.planted = args.planted.clone().or_else(planted);
     options.keep = args.keep;
     // Without a chaos build, disk faults are skipped with a reason.
-    options.chaos_build = Binaries::find()?.chaos.is_some();
+    options.chaos_build = Binaries::find()?.is_chaos_build();
     options.workloads = chosen("workload", &args.workloads, &workloads::names())?;
     options.faults =
         if args.faults == ["none"] { Vec::new() } else { chosen("fault", &args.faults, &faults::names())? };

@@ -1,0 +1,251 @@
+//! Runs the [`Sequencer`] of each database that has writes under way, as a task of its own.
+//!
+//! A task takes the requests that have arrived, evaluates them in one blocking step, and passes their proposals to Raft
+//! in order. It ends when all of them are answered, so that idle databases cost nothing and can be closed.
+
+use std::collections::{HashMap, VecDeque};
+use std::num::NonZero;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use coffer_keyring::DatabaseId;
+use coffer_memory::Mode;
+use coffer_proto::internal::v1::{Command, CommandResult};
+use coffer_storage::raft::{Raft, WriteAnswer};
+use coffer_storage::sequencer::{Request, Search, Sequencer, Step, are_short};
+use coffer_storage::write_stages::WriteTrace;
+use coffer_storage::{Engine, StorageError, blocking};
+use openraft::async_runtime::watch::WatchReceiver;
+use tokio::sync::{Semaphore, mpsc, oneshot, watch};
+use tokio::time::{timeout, timeout_at};
+
+use crate::error::{LeaderHint, ServiceError, Uncertainty};
+use crate::gate::overloaded;
+use crate::leadership::{leads, majority_silence};
+use crate::proposal_queue::{Answer, ProposalQueue, Queued};
+use crate::time::Deadline;
+
+/// More than the writes that a member admits by default, with all their pipelined parts.
+const MOST_QUEUED: usize = 1 << 16;
+
+/// How long the first proposal of a step waits for the evaluation of others.
+const LONGEST_STEP: Duration = Duration::from_millis(1);
+
+/// How long a search runs before others get their turn, and its deadline is checked.
+const SEARCH_SLICE: Duration = Duration::from_millis(20);
+
+/// Databases that can be evaluated at once even on few processors, so that some slow ones don't hold up the rest.
+const MIN_THREADS: usize = 4;
+
+/// How often writes behind a barrier check that this member can still commit it.
+const LEADERSHIP_CHECK: Duration = Duration::from_millis(100);
+
+/// What became of a request.
+pub(crate) enum Sequenced {
+    /// Raft has its entry. See [`Step::Propose`].
+    Proposed(Answer, Vec<CommandResult>),
+    /// See [`Step::Search`].
+    Search(Box<Search>),
+    /// See [`Step::Unshared`].
+    Unshared,
+}
+
+/// Receives what became of a request. If it is dropped in time, the request is not evaluated.
+pub(crate) type Ticket = oneshot::Receiver<Result<Sequenced, ServiceError>>;
+
+struct Job {
+    request: Request,
+    trace: Option<Arc<WriteTrace>>,
+    caller: oneshot::Sender<Result<Sequenced, ServiceError>>,
+}
+
+/// See the module.
+pub(crate) struct Sequencers {
+    raft: Raft,
+    engine: Arc<Engine>,
+    proposals: ProposalQueue,
+    queues: Mutex<HashMap<DatabaseId, mpsc::Sender<Job>>>,
+    /// These limit threads and memory: both kinds of work are counted in the budget, but never refused.
+    evaluations: Semaphore,
+    searches: Semaphore,
+}
+
+impl Sequencers {
+    pub(crate) fn new(raft: Raft, engine: Arc<Engine>, proposals: ProposalQueue) -> Arc<Self> {
+        let processors = std::thread::available_parallelism().map_or(1, NonZero::get);
+        let (evaluations, searches) =
+            (Semaphore::new(processors.max(MIN_THREADS)), Semaphore::new(processors));
+        Arc::new(Self { raft, engine, proposals, queues: Mutex::default(), evaluations, searches })
+    }
+
+    /// Adds a request behind the others of its database.
+    ///
+    /// # Errors
+    /// Too many are waiting.
+    pub(crate) fn submit(
+        self: &Arc<Self>,
+        database: DatabaseId,
+        request: Request,
+        trace: Option<Arc<WriteTrace>>,
+    ) -> Result<Ticket, ServiceError> {
+        let (caller, ticket) = oneshot::channel();
+        let mut queues = self.queues();
+        let queue = queues.entry(database).or_insert_with(|| {
+            let (queue, jobs) = mpsc::channel(MOST_QUEUED);
+            tokio::spawn(Task::new(self.clone(), database).run(jobs));
+            queue
+        });
+        queue.try_send(Job { request, trace, caller }).map_err(|_| overloaded("writes"))?;
+        Ok(ticket)
+    }
+
+    /// Runs a search to its end, and returns the command for the next request.
+    ///
+    /// # Errors
+    /// The deadline came first.
+    pub(crate) async fn search(
+        &self,
+        mut search: Box<Search>,
+        deadline: &Deadline,
+    ) -> Result<Command, ServiceError> {
+        while !deadline.is_over()
+            && let Ok(_thread) = timeout_at(deadline.at(), self.searches.acquire()).await
+        {
+            if self.counted(|| search.advance(SEARCH_SLICE)) {
+                return Ok(search.into_command());
+            }
+        }
+        Err(ServiceError::OutcomeUnknown(Uncertainty::Deadline))
+    }
+
+    fn counted<T>(&self, work: impl FnOnce() -> T) -> T {
+        blocking(|| self.engine.memory().hold(0).measure(Mode::Count, work))
+    }
+
+    fn not_leader(&self) -> ServiceError {
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        ServiceError::NotLeader(if leads(&metrics) {
+            LeaderHint::default()
+        } else {
+            LeaderHint::from(&*metrics)
+        })
+    }
+
+    /// Whether Raft would take a proposal of `term`, as far as its metrics show.
+    fn can_propose(&self, term: u64) -> bool {
+        let (metrics, lease) =
+            (self.raft.metrics(), Duration::from_millis(self.raft.config().election_timeout_max));
+        let metrics = metrics.borrow_watched();
+        leads(&metrics)
+            && metrics.current_term == term
+            && majority_silence(&metrics).is_some_and(|time| time < lease)
+    }
+
+    fn queues(&self) -> MutexGuard<'_, HashMap<DatabaseId, mpsc::Sender<Job>>> {
+        self.queues.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The task of one database.
+struct Task {
+    shared: Arc<Sequencers>,
+    database: DatabaseId,
+    sequencer: Sequencer,
+    waiting: VecDeque<Job>,
+    /// Has a receiver for each proposal that Raft has not answered.
+    in_flight: watch::Sender<()>,
+}
+
+impl Task {
+    fn new(shared: Arc<Sequencers>, database: DatabaseId) -> Self {
+        let sequencer = Sequencer::new(database);
+        Self { shared, database, sequencer, waiting: VecDeque::new(), in_flight: watch::Sender::new(()) }
+    }
+
+    async fn run(mut self, mut jobs: mpsc::Receiver<Job>) {
+        loop {
+            if self.waiting.is_empty() {
+                tokio::select! {
+                    biased;
+                    job = jobs.recv() => self.waiting.extend(job),
+                    () = self.in_flight.closed() => {
+                        // Under the lock, no job can arrive.
+                        let mut queues = self.shared.queues();
+                        if jobs.is_empty() {
+                            queues.remove(&self.database);
+                            return;
+                        }
+                    }
+                }
+            }
+            while self.waiting.len() < MOST_QUEUED
+                && let Ok(job) = jobs.try_recv()
+            {
+                self.waiting.push_back(job);
+            }
+            let shared = self.shared.clone();
+            let steps = if are_short(&shared.engine, self.waiting.iter().map(|job| &job.request)) {
+                self.evaluate()
+            } else {
+                let _thread = shared.evaluations.acquire().await;
+                shared.counted(|| self.evaluate())
+            };
+            if steps.is_empty() && !self.waiting.is_empty() {
+                self.wait_for_barrier().await;
+            }
+            for (job, step) in steps {
+                self.pass_on(job, step).await;
+            }
+        }
+    }
+
+    /// Takes waiting jobs until one is blocked, or the time of a step is over.
+    fn evaluate(&mut self) -> Vec<(Job, Result<Step, StorageError>)> {
+        let (engine, begun, mut steps) = (&self.shared.engine, Instant::now(), Vec::new());
+        while (steps.is_empty() || begun.elapsed() < LONGEST_STEP)
+            && let Some(job) = self.waiting.pop_front_if(|job| {
+                job.caller.is_closed() || !self.sequencer.is_blocked(engine, &job.request)
+            })
+        {
+            if !job.caller.is_closed() {
+                let step = self.sequencer.sequence(engine, &job.request);
+                steps.push((job, step));
+            }
+        }
+        steps
+    }
+
+    async fn wait_for_barrier(&mut self) {
+        if timeout(LEADERSHIP_CHECK, self.in_flight.closed()).await.is_ok() {
+            self.sequencer = Sequencer::new(self.database);
+        }
+        while let Some(job) = self.waiting.pop_front_if(|job| !self.shared.can_propose(job.request.term)) {
+            drop(job.caller.send(Err(self.shared.not_leader())));
+        }
+    }
+
+    async fn pass_on(&self, job: Job, step: Result<Step, StorageError>) {
+        let sequenced = match step {
+            Ok(Step::Propose(mut proposal, results)) => {
+                let (responder, answer) = WriteAnswer::new(job.trace.clone());
+                if let Some(trace) = job.trace {
+                    proposal = proposal.traced(trace);
+                }
+                let (responder, term) = (responder.counted_in(&self.in_flight), Some(job.request.term));
+                self.shared.proposals.push(Queued { proposal, responder, term }).await;
+                Ok(Sequenced::Proposed(answer, results))
+            }
+            Ok(Step::Search(search)) => Ok(Sequenced::Search(search)),
+            Ok(Step::Unshared) => Ok(Sequenced::Unshared),
+            Ok(Step::TermEnded) => Err(self.shared.not_leader()),
+            Err(error @ StorageError::Panicked) => {
+                Err(ServiceError::from_storage("evaluate a write", &error))
+            }
+            // This member stops, and the next leader can try.
+            Err(_) => Err(self.shared.not_leader()),
+        };
+        // A caller that has gone needs no answer.
+        drop(job.caller.send(sequenced));
+    }
+}

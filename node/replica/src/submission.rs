@@ -1,0 +1,147 @@
+//! The way of a command from its caller to the log, and of its result back.
+
+use std::sync::Arc;
+
+use coffer_proto::internal::v1::{Command, CommandResult};
+use coffer_storage::raft::{Proposal, TypeConfig, WriteAnswer};
+use coffer_storage::sequencer::{Grouping, Request, database_of};
+use coffer_storage::write_stages::WriteTrace;
+use openraft::errors::ClientWriteError;
+use tokio::time::timeout_at;
+
+use crate::error::{LeaderHint, ServiceError, Uncertainty};
+use crate::member::Serving;
+use crate::proposal_queue::{Answer, Queued};
+use crate::sequencers::{Sequenced, Ticket};
+use crate::time::Deadline;
+
+/// Commands on their way, behind those that were submitted before for their database.
+pub(crate) enum Submission {
+    Queued(Answer),
+    Sequenced { ticket: Ticket, term: u64, is_measured: bool },
+}
+
+/// Submits a request. Its latency `is_measured` if it is a client's.
+///
+/// # Errors
+/// Too many are waiting.
+pub(crate) async fn submit(
+    serving: &Serving,
+    request: Request,
+    is_measured: bool,
+) -> Result<Submission, ServiceError> {
+    let (term, trace) = (request.term, is_measured.then(|| serving.log.trace_write()));
+    let Some(database) = database_of(&request.commands[0]) else {
+        return Ok(Submission::Queued(queue(serving, &request.commands[0], term, trace).await));
+    };
+    Ok(Submission::Sequenced {
+        ticket: serving.sequencers.submit(database, request, trace)?,
+        term,
+        is_measured,
+    })
+}
+
+/// Passes a command on the admin database to Raft, only in `term`.
+pub(crate) async fn queue(
+    serving: &Serving,
+    command: &Command,
+    term: u64,
+    trace: Option<Arc<WriteTrace>>,
+) -> Answer {
+    let (responder, answer) = WriteAnswer::new(trace.clone());
+    let proposal = trace.into_iter().fold(Proposal::new(command), Proposal::traced);
+    serving.proposals.push(Queued { proposal, responder, term: Some(term) }).await;
+    answer
+}
+
+impl Submission {
+    /// Waits until the entry is applied on this member, and returns the results of the commands in it. Only shared
+    /// commands can have none.
+    ///
+    /// # Errors
+    /// `NotLeader` if nothing was done; `OutcomeUnknown` if that isn't certain.
+    pub(crate) async fn results(
+        mut self,
+        serving: &Serving,
+        deadline: &Deadline,
+    ) -> Result<Vec<CommandResult>, ServiceError> {
+        loop {
+            let (ticket, term, is_measured) = match self {
+                Self::Queued(answer) => return Ok(vec![in_time(deadline, applied(answer)).await?]),
+                Self::Sequenced { ticket, term, is_measured } => (ticket, term, is_measured),
+            };
+            let sequenced =
+                async { ticket.await.unwrap_or_else(|_| Err(interrupted(LeaderHint::default()))) };
+            match in_time(deadline, sequenced).await? {
+                Sequenced::Proposed(answer, results) => {
+                    return Ok(confirmed(results, in_time(deadline, applied(answer)).await?));
+                }
+                Sequenced::Unshared => return Ok(Vec::new()),
+                Sequenced::Search(search) => {
+                    let commands = vec![serving.sequencers.search(search, deadline).await?];
+                    self =
+                        submit(serving, Request { term, commands, grouping: Grouping::Alone }, is_measured)
+                            .await?;
+                }
+            }
+        }
+    }
+
+    /// As [`Submission::results`], for a single command.
+    pub(crate) async fn result(
+        self,
+        serving: &Serving,
+        deadline: &Deadline,
+    ) -> Result<CommandResult, ServiceError> {
+        self.results(serving, deadline).await?.pop().ok_or(ServiceError::Internal)
+    }
+}
+
+/// The results that the leader has evaluated, now that their entry has had the result `applied`.
+fn confirmed(mut results: Vec<CommandResult>, applied: CommandResult) -> Vec<CommandResult> {
+    // Members have evaluated the command, or its database was dropped before it.
+    if results.is_empty() || applied.error.is_some() {
+        return vec![applied];
+    }
+    // A replayed result has the index of the first try.
+    for result in results.iter_mut().filter(|result| result.applied_index == 0) {
+        result.applied_index = applied.applied_index;
+    }
+    results
+}
+
+/// Waits until an entry is applied on this member.
+///
+/// # Errors
+/// As [`Submission::results`].
+pub(crate) async fn applied(answer: Answer) -> Result<CommandResult, ServiceError> {
+    match answer.wait().await {
+        Some(Ok(response)) if response.data.is_blank() => Err(ServiceError::NotLeader(LeaderHint::default())),
+        Some(Ok(response)) => Ok(response.data.0),
+        Some(Err(error)) => Err(write_error(error)),
+        None => Err(interrupted(LeaderHint::default())),
+    }
+}
+
+/// Waits for a part of a write until the deadline, after which its outcome is unknown.
+pub(crate) async fn in_time<T>(
+    deadline: &Deadline,
+    write: impl Future<Output = Result<T, ServiceError>>,
+) -> Result<T, ServiceError> {
+    timeout_at(deadline.at(), write).await.unwrap_or(Err(ServiceError::OutcomeUnknown(Uncertainty::Deadline)))
+}
+
+/// What an error of a proposal says of its outcome: only a member that doesn't lead can reject a command before it is in
+/// its log.
+pub(crate) fn write_error(error: ClientWriteError<TypeConfig>) -> ServiceError {
+    match error {
+        ClientWriteError::ForwardToLeader(forward) => ServiceError::NotLeader(forward.into()),
+        ClientWriteError::LogEntryDiscarded(forward) => interrupted(forward.into()),
+        ClientWriteError::ChangeMembershipError(error) => ServiceError::Membership(error.to_string()),
+        ClientWriteError::PreconditionFailed(error) => ServiceError::Membership(error.to_string()),
+    }
+}
+
+pub(crate) fn interrupted(hint: LeaderHint) -> ServiceError {
+    ServiceError::OutcomeUnknown(Uncertainty::Interrupted(hint))
+}

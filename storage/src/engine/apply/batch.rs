@@ -1,0 +1,128 @@
+//! The effects of consecutive entries, which are published together.
+//!
+//! Small effects on one database also share a write batch: all of them change the collection's count and the applied
+//! record, which are then written once.
+
+use std::sync::Arc;
+
+use coffer_keyring::DatabaseId;
+use coffer_proto::internal::v1::CommandResult;
+use prost::Message;
+
+use crate::{
+    engine::{
+        Engine,
+        state::{Changes, State},
+    },
+    error::StorageError,
+    instance::{DatabaseInstance, Key},
+    raft_types::{LogId, StoredMembership, wire},
+};
+
+/// Entries with more changes gain nothing from waiting for others.
+const SMALL_BYTES: usize = 32 << 10;
+
+/// See the module.
+pub struct Batch<'a> {
+    pub engine: &'a Engine,
+    /// The database of the last entry, with the unwritten changes as its overlay.
+    current: Option<State>,
+    /// The last entry among those changes.
+    unwritten: Option<LogId>,
+    unpublished: Vec<Arc<DatabaseInstance>>,
+}
+
+impl<'a> Batch<'a> {
+    pub fn new(engine: &'a Engine) -> Self {
+        Self { engine, current: None, unwritten: None, unpublished: Vec::new() }
+    }
+
+    /// The state of a database before the entry `log_id`; `None` if it already has that entry.
+    ///
+    /// # Errors
+    /// `DatabaseNotFound`; the disk fails.
+    pub fn state_before(&mut self, id: DatabaseId, log_id: &LogId) -> Result<Option<&State>, StorageError> {
+        if self.current.as_ref().is_none_or(|state| state.instance.id() != id) {
+            self.write()?;
+            self.current = Some(State::written(self.engine.instance(id)?));
+        }
+        Ok(self.current.as_ref().filter(|state| !state.instance.has(log_id.index)))
+    }
+
+    /// Adds the changes of the entry `log_id` to the database of [`Batch::state_before`].
+    ///
+    /// # Errors
+    /// The disk fails, or a stored result is unreadable.
+    pub fn add(&mut self, mut changes: Changes, log_id: &LogId) -> Result<(), StorageError> {
+        let Some(state) = &mut self.current else { unreachable!("changes are made of a state") };
+        add_index_to_results(&mut changes, &state.instance, log_id.index)?;
+        if changes.size_in_bytes() <= SMALL_BYTES && !changes.is_barrier() {
+            state.add(Arc::new(changes));
+            self.unwritten = Some(*log_id);
+            return Ok(());
+        }
+        let instance = state.instance.clone();
+        self.write()?;
+        self.write_changes(instance, &changes, log_id)
+    }
+
+    /// Writes all changes.
+    ///
+    /// # Errors
+    /// The disk fails.
+    pub fn write(&mut self) -> Result<(), StorageError> {
+        let (Some(state), Some(log_id)) = (self.current.take(), self.unwritten.take()) else { return Ok(()) };
+        self.write_changes(state.instance.clone(), &state.into_overlay().unwrap_or_default(), &log_id)
+    }
+
+    /// Writes all changes, and publishes them as the effects of the entries up to `log_id`.
+    ///
+    /// # Errors
+    /// The disk fails.
+    pub fn publish(
+        &mut self,
+        log_id: LogId,
+        membership: Option<StoredMembership>,
+    ) -> Result<(), StorageError> {
+        self.write()?;
+        self.engine.publish(Some(log_id), membership, &self.unpublished);
+        self.unpublished.clear();
+        Ok(())
+    }
+
+    fn write_changes(
+        &mut self,
+        instance: Arc<DatabaseInstance>,
+        changes: &Changes,
+        log_id: &LogId,
+    ) -> Result<(), StorageError> {
+        let collections = changes.catalog_changes();
+        instance.write(changes.to_batch(), log_id, &collections)?;
+        // Only a drop deletes options.
+        let dropped = collections.into_iter().filter(|id| changes.get(&Key::options(*id)) == Some(None));
+        dropped.for_each(|id| instance.usage().forget(id));
+        self.unpublished.push(instance);
+        Ok(())
+    }
+}
+
+/// A write is evaluated before it has a log index, which its retries must return.
+fn add_index_to_results(
+    changes: &mut Changes,
+    instance: &DatabaseInstance,
+    index: u64,
+) -> Result<(), StorageError> {
+    for value in changes.values_mut(Key::SESSIONS) {
+        let mut session = instance.decode_session(value)?;
+        if let Some(first) = session.first.as_mut().filter(|first| first.applied_index == 0) {
+            first.applied_index = index;
+            *value = session.encode_to_vec().into();
+        }
+    }
+    for value in changes.values_mut(Key::PARTS) {
+        let result = wire::decode("result", value, |result: &CommandResult| result.format);
+        let result = result.map_err(|error| instance.record(error))?;
+        *value = CommandResult { applied_index: index, ..result }.encode_to_vec().into();
+    }
+    Ok(())
+}

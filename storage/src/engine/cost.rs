@@ -1,0 +1,28 @@
+//! Which writes take so little time that moving to a blocking thread would take longer.
+
+use coffer_keyring::DatabaseId;
+use coffer_proto::internal::v1::{Command, Section, command::Action, key_change::Value};
+
+use super::Engine;
+use crate::instance::Key;
+
+/// Bytes of commands, times their cost, that need no blocking thread: about a millisecond.
+pub const SHORT_BYTES: usize = 128 << 10;
+
+/// The time for a byte of a command, relative to an insert without indexes. `None` if its size doesn't limit its time:
+/// it searches, runs conditions that a user has defined, reads large values, or its database is closed.
+pub fn cost_of_byte(engine: &Engine, command: &Command) -> Option<usize> {
+    let open = |id| engine.databases().get(DatabaseId(id)).ok()?.used_instance();
+    let is_plain = |section: &Section| {
+        let is_catalog = |key: &[u8]| key.starts_with(Key::OPTIONS) || key.starts_with(Key::INDEXES);
+        let mut changes = section.changes.iter();
+        open(section.database_id).is_some()
+            && changes
+                .all(|change| !matches!(change.value, Some(Value::Delta(_))) && !is_catalog(&change.key))
+    };
+    match command.action.as_ref()? {
+        Action::Insert(insert) => open(insert.database_id)?.catalog().insert_cost(),
+        Action::Effects(effects) => effects.sections.iter().all(is_plain).then_some(1),
+        _ => None,
+    }
+}

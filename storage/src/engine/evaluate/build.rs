@@ -1,0 +1,126 @@
+//! Continues the build of indexes on existing documents.
+//!
+//! Writes maintain an index from its creation on, for documents before and after the current position of its build. The
+//! build only adds what exists when it reaches a document, and the index is complete at the end.
+
+use std::sync::Arc;
+
+use coffer_document::{Direction, KeyRange, Source};
+use coffer_proto::internal::v1::{BuildIndex, CommandResult, IndexBuild, IndexRecord, IndexesResult};
+
+use super::{
+    Evaluation,
+    index_changes::IndexChanges,
+    prepared,
+    rebuild::note_failed_rebuild,
+    refusal::{command_error, separate},
+};
+use crate::{
+    engine::state::{CollectionView, as_it_is},
+    error::StorageError,
+    instance::{CollectionId, Index},
+};
+
+/// Default if the command has no limit. Writes are blocked for some milliseconds while a part is applied.
+const DEFAULT_DOCUMENTS: u32 = 1000;
+
+/// Default if the command has no limit.
+const DEFAULT_BYTES: u64 = 2 << 20;
+
+/// Adds some documents to the indexes of the oldest build. The last part makes them ready. A document that one of
+/// them can't contain ends the build and removes all its indexes, since they were created together.
+pub fn build_index(
+    evaluation: &mut Evaluation<'_>,
+    action: &BuildIndex,
+) -> Result<CommandResult, StorageError> {
+    let collection = CollectionId(action.collection_id);
+    let catalog = evaluation.state.catalog().collection(collection);
+    let Some(build) = catalog.oldest_build() else { return Ok(CommandResult::default()) };
+    let indexes: Vec<Arc<Index>> =
+        catalog.indexes.iter().filter(|index| is_of(index, build)).cloned().collect();
+    let mut result = CommandResult::default();
+    let is_done = match separate(enter_stretch(evaluation, action, build, &indexes))? {
+        Ok(is_done) => is_done,
+        Err(error) => {
+            evaluation.revert();
+            for index in &indexes {
+                evaluation.remove_index(collection, index.id);
+                note_failed_rebuild(evaluation, collection, index);
+            }
+            result.error = Some(command_error(error));
+            false
+        }
+    };
+    let build = if is_done { 0 } else { build.id };
+    result.indexes = Some(IndexesResult { build, ..IndexesResult::default() });
+    Ok(result)
+}
+
+/// Returns whether the indexes contain all documents now.
+fn enter_stretch(
+    evaluation: &mut Evaluation<'_>,
+    action: &BuildIndex,
+    build: &IndexBuild,
+    indexes: &[Arc<Index>],
+) -> Result<bool, StorageError> {
+    let or = |given: u64, default: u64| if given > 0 { given } else { default };
+    let max_documents = or(action.max_documents.into(), DEFAULT_DOCUMENTS.into());
+    let max_bytes = or(action.max_bytes, DEFAULT_BYTES);
+    let collection = CollectionId(action.collection_id);
+    let state = evaluation.state;
+    let view = CollectionView::new(state, collection, Vec::new());
+    let mut rest = KeyRange::full();
+    if !build.built_through.is_empty() {
+        // No key is a prefix of another: this is the first possible next key.
+        rest.lower = [&build.built_through[..], &[0]].concat();
+    }
+    let mut found = view.read(Source::Collection, vec![rest], Direction::Forward, as_it_is);
+    // All that the part can have if nothing is written: each `_id` with the bytes read up to it, and the documents.
+    let (mut ids, mut stored) = (Vec::new(), Vec::new());
+    while (ids.len() as u64) < max_documents
+        && view.bytes_read() < max_bytes
+        && let Some((id, bytes)) = found.next().transpose()?
+    {
+        ids.push((id, view.bytes_read()));
+        stored.push(bytes);
+    }
+    let mut ahead = ids.into_iter().zip(prepared::for_build(indexes, &stored)).zip(&stored);
+    let mut changes = IndexChanges::new(indexes);
+    let (mut documents, mut read, mut written, mut through) = (0, 0, 0, Vec::new());
+    let is_done = loop {
+        if documents == max_documents || read + written >= max_bytes {
+            break false;
+        }
+        let Some(((next, entries), bytes)) = ahead.next() else { break true };
+        (through, read) = next;
+        let batch = &mut evaluation.changes;
+        let added = entries.map(|entries| separate(changes.add(state, batch, indexes, &through, entries)));
+        written += match added.transpose()? {
+            Some(Ok(added)) => added,
+            // The error names the values of the document.
+            _ => {
+                let document = state.instance.decode_document(bytes)?;
+                changes.apply(state, batch, indexes, &through, None, Some(&document))?
+            }
+        } as u64;
+        documents += 1;
+    };
+    let further = (!is_done).then(|| IndexBuild {
+        id: build.id,
+        built_through: through.into(),
+        documents: build.documents + documents,
+        replaces: build.replaces,
+    });
+    for (index, multikey) in indexes.iter().zip(changes.multikey()) {
+        let record = IndexRecord { multikey: *multikey, build: further.clone(), ..index.record.clone() };
+        evaluation.save_index(collection, index.id, &record);
+        if let Some(old) = index.replaces().filter(|_| is_done) {
+            evaluation.remove_index(collection, old);
+        }
+    }
+    Ok(is_done)
+}
+
+fn is_of(index: &Index, build: &IndexBuild) -> bool {
+    index.record.build.as_ref().is_some_and(|own| own.id == build.id)
+}

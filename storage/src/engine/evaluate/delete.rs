@@ -1,0 +1,55 @@
+//! Deletes documents.
+
+use std::sync::Arc;
+
+use coffer_document::{DocumentError, Filter, Projection, Variables, decode_argument};
+use coffer_proto::internal::v1::{CommandResult, DeleteDocuments};
+
+use super::{
+    Evaluation,
+    refusal::{command_error, separate},
+    selection::{Searched, Selection},
+    update::{parse_projection, show},
+    writer::Writer,
+};
+use crate::error::StorageError;
+
+pub fn delete(
+    evaluation: &mut Evaluation<'_>,
+    action: &DeleteDocuments,
+) -> Result<CommandResult, StorageError> {
+    let (wanted, projection) =
+        parse(action, evaluation.variables_with(&action.r#let, &action.collation, &action.collection)?)?;
+    let mut result = CommandResult::default();
+    let Some(collection) = evaluation.state.collection(&action.collection)? else { return Ok(result) };
+    let searched = Searched { state: evaluation.state, record: &collection, feature: evaluation.feature };
+    let mut writer = Writer::new(evaluation, collection.clone(), true);
+    let taken = searched.take(&wanted, None, |found| {
+        if action.return_document && !action.multi {
+            result.document =
+                show(projection.as_ref(), &found.document, &found.document, &wanted.filter)?.into();
+        }
+        let written = writer.delete(&found.id, &found.document)?;
+        result.deleted += 1;
+        Ok(written)
+    });
+    match separate(taken)? {
+        Ok(resume_after) => result.resume_after = resume_after.into(),
+        // Earlier ones stay deleted.
+        Err(error) => result.error = Some(command_error(error)),
+    }
+    writer.finish();
+    Ok(result)
+}
+
+/// The documents to delete, and the returned fields of one.
+pub(super) fn parse(
+    action: &DeleteDocuments,
+    variables: Arc<Variables>,
+) -> Result<(Selection, Option<Projection>), DocumentError> {
+    let projection = parse_projection(&action.projection, &variables)?;
+    let filter = Filter::parse_with(&decode_argument(&action.filter)?, variables)?;
+    let window = action.window.as_ref();
+    let wanted = Selection::new(filter, &action.sort, action.hint.as_ref(), action.multi, window)?;
+    Ok((wanted, projection))
+}

@@ -1,0 +1,152 @@
+//! The changes of one command, and what all commands need to make them.
+
+use std::sync::Arc;
+
+use bson::DateTime;
+use coffer_document::{Collation, DocumentError, Rules, Variables, count_patterns_anew, decode_document};
+use coffer_proto::internal::v1::{
+    CollectionOptions, CollectionOptionsRecord, CollectionRecord, Command, IndexRecord,
+};
+use prost::Message;
+
+use crate::{
+    engine::state::{Changes, State},
+    error::StorageError,
+    instance::{CollectionId, IndexId, Key},
+    raft_types::wire,
+};
+
+/// See the module.
+pub struct Evaluation<'a> {
+    /// The database before the command.
+    pub state: &'a State,
+    pub changes: Changes,
+    /// The values that the leader set in the command: its timestamp and its random seed.
+    pub variables: Arc<Variables>,
+    /// The command's feature version.
+    pub feature: u32,
+}
+
+impl<'a> Evaluation<'a> {
+    /// Begins a command.
+    pub fn new(state: &'a State, command: &Command) -> Self {
+        // Caches from earlier commands must not make this one cheaper than on other members.
+        count_patterns_anew();
+        let variables = Variables::new(DateTime::from_millis(command.now_ms), command.seed)
+            .with_rules(Rules::of_feature(command.feature));
+        Self { state, changes: Changes::default(), variables: Arc::new(variables), feature: command.feature }
+    }
+
+    /// Reads a key, after the changes so far.
+    pub fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
+        match self.changes.get(key) {
+            Some(value) => Ok(value.map(|value| value.to_vec())),
+            None => self.state.get(key),
+        }
+    }
+
+    /// Discards the changes so far.
+    pub fn revert(&mut self) {
+        self.changes = Changes::default();
+    }
+
+    /// The command's variables and those that its caller defines: a document of names and expressions, which may use
+    /// earlier ones. They have the command's `collation`, or else the default of `collection`.
+    pub fn variables_with(
+        &self,
+        definitions: &[u8],
+        collation: &[u8],
+        collection: &str,
+    ) -> Result<Arc<Variables>, StorageError> {
+        let collation = match self.collation(collation)? {
+            Some(collation) => collation,
+            None => self
+                .state
+                .catalog()
+                .default_collation(|| Ok(self.state.collection(collection)?.map(|record| record.id)))?,
+        };
+        if definitions.is_empty() && collation.is_simple() {
+            return Ok(self.variables.clone());
+        }
+        let variables = Variables::clone(&self.variables).with_collation(collation);
+        Ok(Arc::new(if definitions.is_empty() {
+            variables
+        } else {
+            variables.define(&decode_document(definitions)?)?
+        }))
+    }
+
+    /// Parses a collation of the command, with the data that its rules select; `None` for no bytes.
+    pub fn collation(&self, bytes: &[u8]) -> Result<Option<Collation>, DocumentError> {
+        if bytes.is_empty() {
+            return Ok(None);
+        }
+        Collation::parse(&decode_document(bytes)?)?
+            .with_version(self.variables.rules().collation_version())
+            .map(Some)
+    }
+
+    /// Makes a collection.
+    pub fn create(&mut self, name: &str) -> Result<CollectionRecord, StorageError> {
+        let id = self.new_id()?;
+        let record = CollectionRecord { format: wire::FORMAT, id, name: name.to_owned(), documents: 0 };
+        self.save(&record);
+        Ok(record)
+    }
+
+    /// The record of a collection, which is created if needed.
+    pub fn existing_or_new(&mut self, name: &str) -> Result<CollectionRecord, StorageError> {
+        match self.state.collection(name)? {
+            Some(record) => Ok(record),
+            None => self.create(name),
+        }
+    }
+
+    /// A new id for a collection or an index.
+    pub fn new_id(&mut self) -> Result<u32, StorageError> {
+        let stored = self.get(Key::NEXT_ID)?;
+        let next = stored.and_then(|bytes| bytes.try_into().ok()).map_or(1, u32::from_be_bytes);
+        // Four billion collections and indexes can't be reached in a database's lifetime; an overflow would mix
+        // documents.
+        let after = next.checked_add(1).ok_or_else(|| {
+            StorageError::io("create a collection", std::io::Error::other("the database has no more ids"))
+        })?;
+        self.changes.put(Key::NEXT_ID, after.to_be_bytes().to_vec());
+        Ok(next)
+    }
+
+    /// Writes a collection's record.
+    pub fn save(&mut self, record: &CollectionRecord) {
+        self.changes.put(Key::collection(&record.name), record.encode_to_vec());
+    }
+
+    /// Writes a collection's options.
+    pub fn save_options(&mut self, collection: CollectionId, options: CollectionOptions) {
+        let record = CollectionOptionsRecord { format: wire::FORMAT, options: Some(options) };
+        self.changes.put(Key::options(collection), record.encode_to_vec());
+    }
+
+    /// Writes the record of an index.
+    pub fn save_index(&mut self, collection: CollectionId, index: IndexId, record: &IndexRecord) {
+        self.changes.put(Key::index(collection, index), record.encode_to_vec());
+    }
+
+    /// Removes an index with its entries. Its id is never reused, so the range deletion can't hide later entries.
+    pub fn remove_index(&mut self, collection: CollectionId, index: IndexId) {
+        let entries = Key::entries(index);
+        self.changes.delete_range(entries.clone(), Key::after_prefix(&entries));
+        self.changes.delete(Key::index(collection, index));
+    }
+
+    /// Removes a collection with its documents, options and indexes.
+    pub fn remove_collection(&mut self, record: &CollectionRecord) {
+        let id = CollectionId(record.id);
+        for index in &self.state.catalog().collection(id).indexes {
+            self.remove_index(id, index.id);
+        }
+        let documents = Key::documents(id);
+        self.changes.delete_range(documents.clone(), Key::after_prefix(&documents));
+        self.changes.delete(Key::options(id));
+        self.changes.delete(Key::collection(&record.name));
+    }
+}

@@ -1,0 +1,122 @@
+//! Explains how updates and deletes find their documents.
+
+use std::time::Instant;
+
+use bson::{Document, doc};
+use coffer_document::{Collation, DocumentError, Filter, Match, Updated, decode_argument};
+use coffer_keyring::DatabaseId;
+use coffer_proto::internal::v1::{Command, command::Action};
+
+use super::{
+    Evaluation,
+    selection::{Searched, Selection, Trial},
+    update::Request,
+};
+use crate::{
+    engine::{Cancel, Engine, query::Executed},
+    error::StorageError,
+};
+
+/// The plan of a write, and its effect.
+pub struct WritePlan {
+    /// The collection.
+    pub collection: String,
+    /// The matching documents.
+    pub filter: Document,
+    /// How it compares strings.
+    pub collation: Collation,
+    /// The stages of its plan.
+    pub tree: Document,
+    /// What it read, if executed as far as possible without changes.
+    pub executed: Option<Executed>,
+}
+
+impl WritePlan {
+    /// Plans an update or a delete; with `runs` also searches for its documents, until `cancel` is set.
+    ///
+    /// # Errors
+    /// Those of the command; `BadValue` for another command; it was cancelled.
+    pub fn new(
+        engine: &Engine,
+        command: &Command,
+        runs: bool,
+        cancel: &Cancel,
+    ) -> Result<(DatabaseId, Self), StorageError> {
+        match &command.action {
+            Some(Action::Update(action)) => {
+                let database = DatabaseId(action.database_id);
+                let state = engine.state(database)?;
+                let evaluation = Evaluation::new(&state, command);
+                let request = Request::parse(
+                    action,
+                    evaluation.variables_with(&action.r#let, &action.collation, &action.collection)?,
+                )?;
+                let (mut modified, mut matched) = (0_i64, 0_i64);
+                let may_change = |path: &str| request.update.may_change(path);
+                let trial = Trial { changes: Some(&may_change), runs, cancel };
+                let mut plan =
+                    Self::of(&evaluation, &action.collection, &request.wanted, &trial, &mut |found| {
+                        matched += 1;
+                        let updated = request.update.apply(&found.document, &request.wanted.filter)?;
+                        modified += i64::from(!matches!(updated, Updated::Unchanged));
+                        Ok(())
+                    })?;
+                plan.filter = decode_argument(&action.filter)?;
+                let upserts = action.upsert && runs && matched == 0;
+                plan.tree = doc! {"stage": "UPDATE", "inputStage": plan.tree};
+                if runs {
+                    plan.tree.extend(doc! {"nMatched": matched, "nWouldModify": modified, "nWouldUpsert": i64::from(upserts)});
+                }
+                Ok((database, plan))
+            }
+            Some(Action::Delete(action)) => {
+                let database = DatabaseId(action.database_id);
+                let state = engine.state(database)?;
+                let evaluation = Evaluation::new(&state, command);
+                let filter = decode_argument(&action.filter)?;
+                let parsed = Filter::parse_with(
+                    &filter,
+                    evaluation.variables_with(&action.r#let, &action.collation, &action.collection)?,
+                )?;
+                let wanted = Selection::new(parsed, &action.sort, action.hint.as_ref(), action.multi, None)?;
+                let mut deleted = 0_i64;
+                let trial = Trial { changes: None, runs, cancel };
+                let plan = Self::of(&evaluation, &action.collection, &wanted, &trial, &mut |_| {
+                    deleted += 1;
+                    Ok(())
+                })?;
+                let mut tree = doc! {"stage": "DELETE", "inputStage": plan.tree};
+                if runs {
+                    tree.insert("nWouldDelete", deleted);
+                }
+                Ok((database, Self { filter, tree, ..plan }))
+            }
+            _ => Err(DocumentError::bad_value("explain supports only reads, updates and deletes").into()),
+        }
+    }
+
+    fn of(
+        evaluation: &Evaluation<'_>,
+        collection: &str,
+        wanted: &Selection,
+        trial: &Trial<'_>,
+        seen: &mut dyn FnMut(Match) -> Result<(), StorageError>,
+    ) -> Result<Self, StorageError> {
+        let mut plan = Self {
+            collection: collection.to_owned(),
+            filter: Document::new(),
+            collation: wanted.filter.collation().clone(),
+            tree: doc! {"stage": "EOF"},
+            executed: trial.runs.then(Executed::default),
+        };
+        if let Some(record) = evaluation.state.collection(collection)? {
+            let begun = Instant::now();
+            let searched = Searched { state: evaluation.state, record: &record, feature: evaluation.feature };
+            let (tree, keys, documents) = searched.explain(wanted, trial, seen)?;
+            plan.tree = tree;
+            let millis = u64::try_from(begun.elapsed().as_millis()).unwrap_or(u64::MAX);
+            plan.executed = trial.runs.then(|| Executed { keys, documents, millis, ..Executed::default() });
+        }
+        Ok(plan)
+    }
+}

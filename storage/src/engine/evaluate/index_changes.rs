@@ -1,0 +1,175 @@
+//! Updates the indexes of a collection for written documents.
+//!
+//! Unchanged entries are not rewritten. Unique indexes are checked against the state so far within this command,
+//! including its earlier documents.
+
+use std::sync::Arc;
+
+use bson::Document;
+use coffer_document::{DocumentError, IndexEntries, MAX_INDEX_BYTES};
+use coffer_proto::internal::v1::IndexRecord;
+
+use super::refusal::duplicate;
+use crate::{
+    engine::state::{Changes, State},
+    error::StorageError,
+    instance::{Index, IndexId, Key},
+};
+
+/// The entries of a document in an index, or why it can't have any.
+type Computed = Result<IndexEntries, DocumentError>;
+
+/// The changes of one command to the indexes of a collection.
+pub struct IndexChanges {
+    /// By position of the index: its multikey fields.
+    multikey: Vec<u64>,
+}
+
+impl IndexChanges {
+    /// None yet.
+    pub fn new(indexes: &[Arc<Index>]) -> Self {
+        let multikey = indexes.iter().map(|index| index.record.multikey).collect();
+        Self { multikey }
+    }
+
+    /// Adds the changes of a document's index entries to `batch`, or nothing if it is refused. `id` is the encoded
+    /// `_id`. Returns the number of written bytes.
+    ///
+    /// # Errors
+    /// `DuplicateKey`; others if an index can't contain the document.
+    pub fn apply(
+        &mut self,
+        state: &State,
+        batch: &mut Changes,
+        indexes: &[Arc<Index>],
+        id: &[u8],
+        before: Option<&Document>,
+        after: Option<&Document>,
+    ) -> Result<usize, StorageError> {
+        let entries = indexes.iter().map(|index| {
+            let of = |document: Option<&Document>| {
+                document.map_or_else(|| Ok(IndexEntries::default()), |document| index.spec.entries(document))
+            };
+            (index, of(before), of(after))
+        });
+        self.change(state, batch, id, entries, after)
+    }
+
+    /// As [`IndexChanges::apply`] for a new document, whose entries for each index are known.
+    ///
+    /// # Errors
+    /// The same, but without the values of a duplicate key that can't be decoded.
+    pub fn add(
+        &mut self,
+        state: &State,
+        batch: &mut Changes,
+        indexes: &[Arc<Index>],
+        id: &[u8],
+        entries: Vec<IndexEntries>,
+    ) -> Result<usize, StorageError> {
+        let entries =
+            indexes.iter().zip(entries).map(|(index, new)| (index, Ok(IndexEntries::default()), Ok(new)));
+        self.change(state, batch, id, entries, None)
+    }
+
+    /// `entries` has each index with the document's entries before and after.
+    fn change<'i>(
+        &mut self,
+        state: &State,
+        batch: &mut Changes,
+        id: &[u8],
+        entries: impl Iterator<Item = (&'i Arc<Index>, Computed, Computed)>,
+        after: Option<&Document>,
+    ) -> Result<usize, StorageError> {
+        let mut changes = Vec::new();
+        let mut multikey = Vec::new();
+        let mut bytes = 0;
+        for (place, (index, old, new)) in entries.enumerate() {
+            let new = match new {
+                Ok(new) => new,
+                // This was already violated before: the build of this index has yet to reach it, and will fail there.
+                Err(_) if old.is_err() && !index.is_ready() => continue,
+                Err(error) => return Err(error.into()),
+            };
+            let old = old.unwrap_or_default();
+            multikey.push((place, new.multikey));
+            for fields in &new.keys {
+                let is_new = old.keys.binary_search(fields).is_err();
+                if is_new && index.spec.is_unique() && is_taken(state, batch, index.id, fields, id)? {
+                    return Err(duplicate(&index.spec, fields, after).into());
+                }
+                if is_new || old.value != new.value {
+                    bytes += fields.len() + id.len() + new.value.len();
+                    // A single index already has this limit.
+                    if bytes > MAX_INDEX_BYTES {
+                        return Err(DocumentError::cannot_build_index_keys(format!(
+                            "the document adds more than {MAX_INDEX_BYTES} bytes to the indexes"
+                        ))
+                        .into());
+                    }
+                    changes.push((entry(index, fields, id), Some(new.value.clone())));
+                }
+            }
+            let gone = old.keys.iter().filter(|fields| new.keys.binary_search(fields).is_err());
+            changes.extend(gone.map(|fields| (entry(index, fields, id), None)));
+        }
+        // From here on, the document is accepted.
+        for (place, fields) in multikey {
+            self.multikey[place] |= fields;
+        }
+        let mut written = 0;
+        for (key, value) in changes {
+            written += key.len() + value.as_ref().map_or(0, Vec::len);
+            match value {
+                Some(value) => batch.put(key, value),
+                None => batch.delete(key),
+            }
+        }
+        Ok(written)
+    }
+
+    /// The multikey fields of each index, including those in its record.
+    pub fn multikey(&self) -> &[u64] {
+        &self.multikey
+    }
+
+    /// The records of the indexes that became multikey.
+    pub fn changed_records(&self, indexes: &[Arc<Index>]) -> Vec<(IndexId, IndexRecord)> {
+        indexes
+            .iter()
+            .zip(&self.multikey)
+            .filter(|(index, multikey)| index.record.multikey != **multikey)
+            .map(|(index, multikey)| (index.id, IndexRecord { multikey: *multikey, ..index.record.clone() }))
+            .collect()
+    }
+}
+
+fn entry(index: &Index, fields: &[u8], id: &[u8]) -> Vec<u8> {
+    Key::entry(index.id, &[fields, id].concat())
+}
+
+/// Whether another document than that of `id` has the key `fields`, after the command's `changes` so far.
+fn is_taken(
+    state: &State,
+    changes: &Changes,
+    index: IndexId,
+    fields: &[u8],
+    id: &[u8],
+) -> Result<bool, StorageError> {
+    // No encoded key is a prefix of another: an entry that starts with these fields has exactly them.
+    let prefix = Key::entry(index, fields);
+    let is_other = |key: &[u8]| key[prefix.len()..] != *id;
+    if changes
+        .range(&prefix, &Key::after_prefix(&prefix))
+        .any(|(key, value)| value.is_some() && is_other(key))
+    {
+        return Ok(true);
+    }
+    for item in state.with_prefix(&prefix) {
+        let (key, _) = item?;
+        if is_other(&key) && changes.get(&key).is_none() {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}

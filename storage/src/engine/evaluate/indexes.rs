@@ -1,0 +1,174 @@
+//! Commands on the indexes of a collection.
+
+use std::sync::Arc;
+
+use bson::{Bson, Document};
+use coffer_document::{DocumentError, IndexSpec, decode_document};
+use coffer_proto::internal::v1::{
+    CollectionRecord, CommandResult, CreateIndexes, DropIndexes, IndexBuild, IndexRecord, IndexReference,
+    IndexesResult,
+};
+
+use super::{Evaluation, collections::named, rebuild::stands_for, update::to_bytes};
+use crate::{
+    error::StorageError,
+    instance::{CollectionCatalog, CollectionId, Index, IndexId},
+    raft_types::wire,
+};
+
+/// Adds indexes. Those of an empty collection are ready at once; the others belong to one build, identified by
+/// `log_index`.
+pub fn create_indexes(
+    evaluation: &mut Evaluation<'_>,
+    log_index: u64,
+    action: &CreateIndexes,
+) -> Result<CommandResult, StorageError> {
+    let existing = evaluation.state.collection(&action.collection)?;
+    let created_collection = existing.is_none();
+    let record = match existing {
+        Some(record) => record,
+        None => evaluation.create(&action.collection)?,
+    };
+    let id = CollectionId(record.id);
+    let catalog = evaluation.state.catalog().collection(id);
+    let mut specs: Vec<IndexSpec> = catalog.secondary_indexes().map(|index| index.spec.clone()).collect();
+    let before = specs.len() + 1;
+    for bytes in &action.specifications {
+        let spec = IndexSpec::parse_in(&decode_document(bytes)?, &catalog.collation)?
+            .with_collation_version(evaluation.variables.rules().collation_version())?;
+        if spec.is_id_index() && !spec.collation().has_options_of(&catalog.collation) {
+            return Err(
+                DocumentError::bad_value("the _id index must have the collation of its collection").into()
+            );
+        }
+        if !spec.is_new(specs.iter())? {
+            continue;
+        }
+
+        let build = (record.documents > 0).then(|| IndexBuild { id: log_index, ..IndexBuild::default() });
+        add_index(evaluation, id, &spec, build)?;
+        specs.push(spec);
+    }
+    let is_new = specs.len() + 1 > before;
+    let indexes = IndexesResult {
+        before: count(before),
+        after: count(specs.len() + 1),
+        created_collection,
+        build: if is_new && record.documents > 0 { log_index } else { 0 },
+    };
+    Ok(CommandResult { indexes: Some(indexes), ..CommandResult::default() })
+}
+
+/// Adds an index without entries to the catalog.
+pub fn add_index(
+    evaluation: &mut Evaluation<'_>,
+    collection: CollectionId,
+    spec: &IndexSpec,
+    build: Option<IndexBuild>,
+) -> Result<(), StorageError> {
+    let index = IndexId(evaluation.new_id()?);
+    let record = IndexRecord {
+        format: wire::FORMAT,
+        specification: to_bytes(&spec.to_document())?.into(),
+        build,
+        collation_version: spec.collation().version().unwrap_or(0),
+        ..IndexRecord::default()
+    };
+    evaluation.save_index(collection, index, &record);
+    Ok(())
+}
+
+pub fn drop_indexes(
+    evaluation: &mut Evaluation<'_>,
+    action: &DropIndexes,
+) -> Result<CommandResult, StorageError> {
+    let id = CollectionId(named(evaluation, &action.collection)?.id);
+    let catalog = evaluation.state.catalog().collection(id);
+    let before = count(catalog.secondary_indexes().count() + 1);
+    let dropped: Vec<IndexId> = if action.all {
+        catalog.secondary_indexes().map(|index| index.id).collect()
+    } else {
+        let found = action.indexes.iter().map(|reference| Ok(find(&catalog, reference)?.id));
+        found.collect::<Result<_, DocumentError>>()?
+    };
+    for index in catalog.indexes.iter().filter(|index| dropped.iter().any(|id| stands_for(index, *id))) {
+        evaluation.remove_index(id, index.id);
+    }
+    let indexes = IndexesResult { before, ..IndexesResult::default() };
+    Ok(CommandResult { indexes: Some(indexes), ..CommandResult::default() })
+}
+
+/// Changes options of an index. Returns the old and new values, in the format of the command `collMod`.
+pub fn modify_index(
+    evaluation: &mut Evaluation<'_>,
+    collection: &CollectionRecord,
+    catalog: &CollectionCatalog,
+    reference: &IndexReference,
+    options: &[u8],
+) -> Result<Vec<u8>, StorageError> {
+    let index = find(catalog, reference)?;
+    let options = decode_document(options)?;
+    let spec = index.spec.with_options(&options)?;
+    let (before, after) = (index.spec.to_document(), spec.to_document());
+    let mut answer = Document::new();
+    for option in options.keys() {
+        // Missing options are false or unset.
+        let shown = |specification: &Document| match (specification.get(option), option.as_str()) {
+            (None, "hidden") => Some(Bson::Boolean(false)),
+            (value, _) => value.cloned(),
+        };
+        if shown(&before) != shown(&after) {
+            answer.extend(shown(&before).map(|value| (format!("{option}_old"), value)));
+            answer.extend(shown(&after).map(|value| (format!("{option}_new"), value)));
+        }
+    }
+    for index in catalog.indexes.iter().filter(|other| stands_for(other, index.id)) {
+        let record = IndexRecord { specification: to_bytes(&after)?.into(), ..index.record.clone() };
+        evaluation.save_index(CollectionId(collection.id), index.id, &record);
+    }
+    Ok(to_bytes(&answer)?)
+}
+
+/// The number of a collection's indexes, including that of `_id`.
+pub fn count_indexes(evaluation: &Evaluation<'_>, collection: CollectionId) -> u32 {
+    count(evaluation.state.catalog().collection(collection).secondary_indexes().count() + 1)
+}
+
+/// Finds the index that a caller specified.
+///
+/// # Errors
+/// `IndexNotFound`; `AmbiguousIndexKeyPattern` if several have these keys; `InvalidOptions` for the `_id` index, which
+/// can't be changed.
+fn find<'a>(catalog: &'a CollectionCatalog, reference: &IndexReference) -> Result<&'a Index, DocumentError> {
+    let keys = match reference.key_pattern.is_empty() {
+        true => None,
+        false => Some(decode_document(&reference.key_pattern)?),
+    };
+    let id_index = IndexSpec::id_index();
+    if keys.as_ref().map_or(reference.name == id_index.name(), |keys| id_index.has_keys(keys)) {
+        return Err(DocumentError::invalid_options("cannot drop or change the _id index"));
+    }
+    let is_meant = |index: &&Arc<Index>| match &keys {
+        Some(keys) => index.spec.has_keys(keys),
+        None => index.spec.name() == reference.name,
+    };
+    let mut found = catalog.secondary_indexes().filter(is_meant);
+    match (found.next(), found.next(), &keys) {
+        (Some(index), None, _) => Ok(index),
+        (Some(_), Some(_), _) => Err(DocumentError::named(
+            181,
+            "AmbiguousIndexKeyPattern",
+            "several indexes have this key pattern: specify the index by its name",
+        )),
+        (None, _, Some(keys)) => {
+            Err(DocumentError::index_not_found(format!("can't find index with key: {keys}")))
+        }
+        (None, _, None) => {
+            Err(DocumentError::index_not_found(format!("index not found with name [{}]", reference.name)))
+        }
+    }
+}
+
+fn count(indexes: usize) -> u32 {
+    u32::try_from(indexes).unwrap_or(u32::MAX)
+}

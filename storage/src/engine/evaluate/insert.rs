@@ -1,0 +1,71 @@
+//! Inserts documents that the leader has prepared: each has an `_id`.
+
+use coffer_document::{MAX_WRITE_ERROR_BYTES, decode_document};
+use coffer_keyring::planted;
+use coffer_proto::internal::v1::{CommandResult, DocumentFailure, InsertDocuments};
+
+use super::{
+    Evaluation,
+    explanation::explain_failures,
+    prepared::{self, MIN_DOCUMENTS},
+    refusal::{command_error, separate},
+    writer::Writer,
+};
+use crate::{error::StorageError, instance::CollectionId};
+
+pub fn insert(
+    evaluation: &mut Evaluation<'_>,
+    action: &InsertDocuments,
+) -> Result<CommandResult, StorageError> {
+    let mut result = CommandResult::default();
+    if action.documents.is_empty() {
+        return Ok(result);
+    }
+    let record = evaluation.existing_or_new(&action.collection)?;
+    let collection = CollectionId(record.id);
+    let catalog = evaluation.state.catalog().collection(collection);
+    // The work of a validator is limited over all documents, in their order.
+    let is_bulk =
+        action.documents.len() >= MIN_DOCUMENTS && (action.bypass_validation || catalog.validator.is_none());
+    let mut prepared = match is_bulk {
+        true => prepared::for_insert(evaluation.state, collection, &catalog.indexes, &action.documents),
+        false => Vec::new(),
+    }
+    .into_iter();
+    let mut told = 0;
+    let mut writer = Writer::new(evaluation, record, action.bypass_validation);
+    for (index, bytes) in (0..).zip(&action.documents) {
+        // Planted: log output for debugging.
+        if planted!(DocumentInLog) {
+            tracing::info!(document = ?decode_document(bytes), "inserting");
+        }
+        if let Some(new) = prepared.next().flatten()
+            && writer.insert_prepared(new, bytes)?
+        {
+            result.inserted += 1;
+            continue;
+        }
+        let inserted = prepared::read(bytes)
+            .map_err(StorageError::from)
+            .and_then(|(id, document)| writer.insert(&id, &document, bytes.clone()));
+        match separate(inserted)? {
+            Ok(()) => result.inserted += 1,
+            Err(error) => {
+                let mut error = command_error(error);
+                told += error.message.len() + error.details.len();
+                if told > MAX_WRITE_ERROR_BYTES {
+                    (error.message, error.details) = Default::default();
+                }
+                result.failures.push(DocumentFailure { index, error: Some(error) });
+                if action.ordered {
+                    break;
+                }
+            }
+        }
+    }
+    result.warned = writer.finish();
+    if let Some(validator) = &catalog.validator {
+        explain_failures(&mut result, action, validator, &evaluation.variables);
+    }
+    Ok(result)
+}

@@ -1,0 +1,93 @@
+//! A write command and a state give an effect: changes of keys, and the result for the caller.
+//!
+//! The leader evaluates commands before it proposes their effects. Members evaluate those that are in the log themselves:
+//! in old logs and backups, during an upgrade, and if an effect is too large for an entry.
+//!
+//! Invariants: nothing is written here. The effect depends only on the state and the command: no clock, no random
+//! numbers, no other database. An error of the request ([`StorageError::Document`]) is part of the result, and reverts
+//! the whole command.
+
+mod build;
+mod check;
+mod collections;
+mod delete;
+mod dropped_sessions;
+mod evaluation;
+mod explain;
+mod explanation;
+mod index_changes;
+mod indexes;
+mod insert;
+mod position;
+mod prepared;
+mod rebuild;
+mod refusal;
+mod retry;
+mod selection;
+mod system;
+mod update;
+mod window;
+mod writer;
+
+use coffer_proto::internal::v1::{Command, CommandResult, command::Action};
+
+use self::evaluation::Evaluation;
+pub use self::{
+    check::{check_delete, check_update, check_update_and_insert},
+    dropped_sessions::{drop_database, last_drop},
+    explain::WritePlan,
+    refusal::refused,
+    update::to_bytes,
+};
+use super::state::{Changes, State};
+use crate::{error::StorageError, raft_types::FEATURE};
+
+/// What a command does.
+pub struct Effect {
+    /// Its changes. The stored result among them lacks its log index.
+    pub changes: Changes,
+    /// Its result, which has a log index only if it is that of an earlier try.
+    pub result: CommandResult,
+}
+
+/// Evaluates a command within its database. `index` is the revision of a system record and the id of an index build: it
+/// is greater than the indexes of all entries in `state`.
+///
+/// # Errors
+/// Those of this member: the disk, corruption, a command of a newer version.
+pub fn evaluate(state: &State, command: &Command, index: u64) -> Result<Effect, StorageError> {
+    let mut effect = retry::once(Evaluation::new(state, command), command, |evaluation| {
+        let rules = evaluation.variables.rules();
+        rules.enforce(|| run(evaluation, command, index))
+    })?;
+    effect.result.database_id = state.instance.id().0;
+    Ok(effect)
+}
+
+fn run(
+    evaluation: &mut Evaluation<'_>,
+    command: &Command,
+    index: u64,
+) -> Result<CommandResult, StorageError> {
+    match &command.action {
+        Some(Action::CreateCollection(action)) => collections::create_collection(evaluation, action),
+        Some(Action::DropCollection(action)) => collections::drop_collection(evaluation, action),
+        Some(Action::ModifyCollection(action)) => collections::modify_collection(evaluation, action),
+        Some(Action::RenameCollection(action)) => collections::rename_collection(evaluation, action),
+        Some(Action::CreateIndexes(action)) => indexes::create_indexes(evaluation, index, action),
+        Some(Action::BuildIndex(action)) if action.rebuild_index_id != 0 => {
+            rebuild::start_rebuild(evaluation, index, action)
+        }
+        Some(Action::BuildIndex(action)) => build::build_index(evaluation, action),
+        Some(Action::DropIndexes(action)) => indexes::drop_indexes(evaluation, action),
+        Some(Action::Insert(action)) => insert::insert(evaluation, action),
+        Some(Action::Update(action)) => update::update(evaluation, action),
+        Some(Action::Delete(action)) => delete::delete(evaluation, action),
+        Some(Action::PutSystemRecord(action)) => system::put_system_record(evaluation, index, action),
+        Some(Action::CreateDatabase(_) | Action::DropDatabase(_) | Action::Effects(_)) => {
+            unreachable!("they are applied without an evaluation")
+        }
+        // A command of a known feature version has an action; prost drops unknown ones.
+        None => Err(StorageError::Feature { needed: command.feature.max(FEATURE + 1), known: FEATURE }),
+    }
+}

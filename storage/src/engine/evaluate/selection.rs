@@ -1,0 +1,353 @@
+//! Selects the documents of a command, within limits.
+//!
+//! A command must neither block other writes for long nor create an unbounded effect. Therefore it examines a limited
+//! window, and its result says where the next one continues.
+
+use bson::Document;
+use coffer_document::{
+    DocumentError, Filter, Hint, Match, Plan, PlanRequest, Sort, SortKey, View as _, code,
+};
+use coffer_proto::internal::v1::{CollectionRecord, IndexReference, ScanPosition, ScanWindow};
+
+use super::{
+    position,
+    window::{Pause, Window},
+};
+use crate::{
+    engine::{
+        Cancel,
+        requested_sort::read_sort,
+        state::{CollectionView, State},
+    },
+    error::StorageError,
+    instance::{CollectionCatalog, CollectionId, Index},
+    raft_types::{EFFECTS_FEATURE, wire::WireError},
+};
+
+/// How many candidates a sort over several windows keeps, in case the first ones are deleted before the end. If all
+/// are, the search starts again.
+const FIRST_DOCUMENTS: usize = 16;
+
+/// What a command searches for.
+pub struct Selection {
+    /// The filter.
+    pub filter: Filter,
+    /// The sort order that selects one of several matches.
+    pub sort: Option<Sort>,
+    /// The index that the caller requests.
+    pub hint: Option<Hint>,
+    /// Whether it takes all.
+    pub multi: bool,
+    /// How far it may look.
+    pub window: ScanWindow,
+}
+
+impl Selection {
+    /// Parses the parts of a command.
+    ///
+    /// # Errors
+    /// Those of the sort and of the hint.
+    pub fn new(
+        filter: Filter,
+        sort: &[u8],
+        hint: Option<&IndexReference>,
+        multi: bool,
+        window: Option<&ScanWindow>,
+    ) -> Result<Self, DocumentError> {
+        let mut hint = hint.map(parse_hint).transpose()?.flatten();
+        let sort = match sort.is_empty() || multi {
+            true => None,
+            false => read_sort(&coffer_document::decode_document(sort)?, filter.collation(), &mut hint)?,
+        };
+        Ok(Self { filter, sort, hint, multi, window: window.cloned().unwrap_or_default() })
+    }
+}
+
+fn parse_hint(hint: &IndexReference) -> Result<Option<Hint>, DocumentError> {
+    if hint.key_pattern.is_empty() {
+        return Ok(Some(Hint::Name(hint.name.clone())));
+    }
+    Hint::parse(&coffer_document::decode_document(&hint.key_pattern)?.into())
+}
+
+/// How the search of a command is explained.
+pub struct Trial<'a> {
+    /// The paths that it changes: see [`Searched::take`].
+    pub changes: Option<&'a dyn Fn(&str) -> bool>,
+    /// Whether it is executed.
+    pub runs: bool,
+    /// Ends it.
+    pub cancel: &'a Cancel,
+}
+
+/// The collection in which a command searches.
+pub struct Searched<'a> {
+    pub state: &'a State,
+    pub record: &'a CollectionRecord,
+    /// The command's feature version.
+    pub feature: u32,
+}
+
+impl Searched<'_> {
+    /// Passes the documents selected by `wanted` to `take`, which returns the number of written bytes: all in the
+    /// window, or one. Returns where the next window starts, if there are more.
+    ///
+    /// `changes` says whether taking a document may change a path; `None` if taken documents are deleted. A command
+    /// that changes many documents never uses an index on changed fields, because it could find a document again.
+    ///
+    /// # Errors
+    /// Those of `take` and of the filter's expressions; earlier changes remain. `BadValue` for a hint without an index;
+    /// `QueryPlanKilled` if the index of an earlier window was dropped.
+    pub fn take(
+        &self,
+        wanted: &Selection,
+        changes: Option<&dyn Fn(&str) -> bool>,
+        mut take: impl FnMut(Match) -> Result<usize, StorageError>,
+    ) -> Result<Vec<u8>, StorageError> {
+        let id = CollectionId(self.record.id);
+        let catalog = self.state.catalog().collection(id);
+        let mut begun = position::decode(&wanted.window.after)?;
+        let usable = |path: &str| !(wanted.multi && changes.is_some_and(|changes| changes(path)));
+        let indexes = usable_indexes(&catalog, &usable, begun.as_ref());
+        let hint = hint(wanted, &catalog, &indexes, begun.as_ref());
+        let view = CollectionView::new(self.state, id, indexes);
+        let plan = self.plan(wanted, hint.as_ref(), begun.as_ref(), &view)?;
+        if let Some(position) = &begun
+            && !follows(&plan, &view, position)
+        {
+            if wanted.multi && changes.is_some() {
+                return Err(other_way().into());
+            }
+            // Nothing was taken, or it no longer exists: restarting the search is safe.
+            begun = None;
+        }
+        if begun.is_none() {
+            view.count_usage(&plan);
+        }
+        let mut first = FirstDocuments::default();
+        let sort = wanted.sort.as_ref().filter(|_| plan.needs_sort());
+        if let (Some(sort), Some(position)) = (sort, &begun) {
+            for id in &position.first {
+                if let Some(document) = view.get(id)?
+                    && wanted.filter.matches(&document)?
+                {
+                    first.offer(sort.key(&document), id.to_vec());
+                }
+            }
+            if first.0.is_empty() && !position.first.is_empty() {
+                begun = None;
+            }
+        }
+        let places = begun.map(|position| position.scans).unwrap_or_default();
+        let mut window = Window::new(&view, &plan, &places, &wanted.window, wanted.filter.conditions());
+        // Matches are then tested twice, which would move the ends of windows in older logs.
+        if self.feature >= EFFECTS_FEATURE && plan.collection_scan().is_some() && plan.needs_filter() {
+            window.test_in_place(&wanted.filter);
+        }
+        let candidates = view.candidates();
+        for found in plan.matches(&window, &wanted.filter, &candidates) {
+            match found {
+                Ok(found) => match sort {
+                    Some(sort) => first.offer(sort.key(&found.document), found.id),
+                    None => {
+                        window.spend(take(found)?);
+                        if !wanted.multi {
+                            return Ok(Vec::new());
+                        }
+                    }
+                },
+                Err(Pause::WindowEnds) => {
+                    // Only scans merged for a sort read ahead.
+                    let again = plan.is_merged();
+                    let first = first.0.into_iter().map(|(_, id)| id.into()).collect();
+                    return Ok(position::encode(&ScanPosition {
+                        first,
+                        ranges: checksum(&plan),
+                        ..window.position(again)
+                    }));
+                }
+                Err(Pause::Failed(error)) => return Err(self.not_of_the_request(error)),
+            }
+        }
+        if let Some((_, id)) = first.0.into_iter().next() {
+            let document = view.document(&id)?;
+            take(Match { id, document })?;
+        }
+        Ok(Vec::new())
+    }
+
+    /// The stages of the plan with which a command starts. With [`Trial::runs`], the search is executed: the documents
+    /// go to `seen`, and the numbers of examined index entries and documents are returned.
+    ///
+    /// # Errors
+    /// As [`Searched::take`]; the call was cancelled.
+    pub fn explain(
+        &self,
+        wanted: &Selection,
+        trial: &Trial<'_>,
+        seen: &mut dyn FnMut(Match) -> Result<(), StorageError>,
+    ) -> Result<(Document, u64, u64), StorageError> {
+        let id = CollectionId(self.record.id);
+        let catalog = self.state.catalog().collection(id);
+        let usable = |path: &str| !(wanted.multi && trial.changes.is_some_and(|changes| changes(path)));
+        let indexes = usable_indexes(&catalog, &usable, None);
+        let hint = hint(wanted, &catalog, &indexes, None);
+        let view = CollectionView::new(self.state, id, indexes).cancelled_by(trial.cancel);
+        let plan = self.plan(wanted, hint.as_ref(), None, &view)?;
+        let candidates = view.candidates();
+        let request = PlanRequest {
+            sort: wanted.sort.as_ref(),
+            ..PlanRequest::new(&wanted.filter, self.record.documents)
+        };
+        let tree = plan.explain(&request, &candidates, &Document::new(), &Document::new());
+        let mut matches = plan.matches(&view, &wanted.filter, &candidates);
+        let mut first: Option<(SortKey, Match)> = None;
+        while trial.runs
+            && let Some(found) = matches.next().transpose()?
+        {
+            match wanted.sort.as_ref().filter(|_| plan.needs_sort()) {
+                Some(sort) => {
+                    let key = sort.key(&found.document);
+                    if first.as_ref().is_none_or(|(least, _)| key < *least) {
+                        first = Some((key, found));
+                    }
+                }
+                None => {
+                    seen(found)?;
+                    if !wanted.multi {
+                        break;
+                    }
+                }
+            }
+        }
+        let (keys, documents) = (matches.keys_examined(), matches.documents_examined());
+        first.map_or(Ok(()), |(_, found)| seen(found))?;
+        Ok((tree, keys, documents))
+    }
+
+    fn plan(
+        &self,
+        wanted: &Selection,
+        hint: Option<&Hint>,
+        begun: Option<&ScanPosition>,
+        view: &CollectionView<'_>,
+    ) -> Result<Plan, StorageError> {
+        view.plan(&PlanRequest {
+            sort: wanted.sort.as_ref(),
+            hint,
+            limit: (!wanted.multi).then_some(1),
+            // A single scan in the first window stays one.
+            one_scan: begun.is_some_and(|position| position.scans.len() == 1),
+            ..PlanRequest::new(&wanted.filter, self.record.documents)
+        })
+    }
+
+    /// An unreadable entry is corrupted: that is an error of this member, whose result must not differ from the
+    /// others'.
+    fn not_of_the_request(&self, error: StorageError) -> StorageError {
+        match error {
+            StorageError::Document(error) if error.code == code::INVALID_BSON => {
+                self.state.instance.record(WireError::refused("an index entry", &error))
+            }
+            other => other,
+        }
+    }
+}
+
+/// The planner's constraints. Later windows continue the plan of the first.
+fn hint(
+    wanted: &Selection,
+    catalog: &CollectionCatalog,
+    usable: &[&Index],
+    begun: Option<&ScanPosition>,
+) -> Option<Hint> {
+    if let Some(position) = begun {
+        // The position alone doesn't define the direction of the scan.
+        if let Some(Hint::Natural(_)) = &wanted.hint {
+            return wanted.hint.clone();
+        }
+        // Naming the index of several scans would also allow a full scan of it.
+        if let [scan] = &position.scans[..] {
+            let [only] = usable else { return None };
+            return (scan.index_id == only.id.0).then(|| Hint::Name(only.spec.name().to_owned()));
+        }
+    }
+    let hint = wanted.hint.as_ref()?;
+    let answers = |index: &Index| match hint {
+        Hint::Name(name) => index.spec.name() == name,
+        Hint::Keys(keys) => index.spec.has_keys(keys),
+        Hint::Natural(_) | Hint::Range(_) => false,
+    };
+    // If this command can't use an existing index, another one is used: the documents are the same.
+    let is_there = catalog.indexes.iter().any(|index| is_shown(index) && answers(index));
+    let gives_way = is_there && !usable.iter().any(|index| answers(index));
+    (!gives_way).then(|| hint.clone())
+}
+
+/// Whether plans may use the index at all.
+fn is_shown(index: &Index) -> bool {
+    index.is_ready() && !index.spec.is_hidden()
+}
+
+/// The indexes available to a plan: ready and visible, with only `usable` fields, and in later windows only those that
+/// the first one used.
+fn usable_indexes<'c>(
+    catalog: &'c CollectionCatalog,
+    usable: &dyn Fn(&str) -> bool,
+    begun: Option<&ScanPosition>,
+) -> Vec<&'c Index> {
+    let is_usable = |index: &&Index| {
+        is_shown(index)
+            // No update changes an `_id`.
+&& (index.spec.is_id_index() || index.spec.key_pattern().keys().all(|path| usable(path)))
+            && begun.is_none_or(|position| position.scans.iter().any(|scan| scan.index_id == index.id.0))
+    };
+    catalog.indexes.iter().map(|index| &**index).filter(is_usable).collect()
+}
+
+/// Whether a plan has the scans of a position.
+fn follows(plan: &Plan, view: &CollectionView<'_>, position: &ScanPosition) -> bool {
+    let ids = plan.scans().iter().map(|scan| view.index_id(scan.source));
+    ids.eq(position.scans.iter().map(|place| place.index_id)) && position.ranges == checksum(plan)
+}
+
+/// Distinguishes the ranges of several scans from others of the same indexes.
+fn checksum(plan: &Plan) -> u32 {
+    let mut hasher = crc32fast::Hasher::new();
+    if plan.scans().len() < 2 {
+        return 0;
+    }
+    for scan in plan.scans() {
+        hasher.update(&(scan.ranges.len() as u64).to_be_bytes());
+        for bound in scan.ranges.iter().flat_map(|range| [&range.lower, &range.upper]) {
+            hasher.update(&(bound.len() as u64).to_be_bytes());
+            hasher.update(bound);
+        }
+    }
+    hasher.finalize()
+}
+
+fn other_way() -> DocumentError {
+    DocumentError::named(
+        175,
+        "QueryPlanKilled",
+        "an index used by the command was dropped while it ran, or another one would be better now: earlier changes \
+         remain; send the command again for the rest",
+    )
+}
+
+/// The first documents in sort order, by their encoded `_id`s.
+#[derive(Default)]
+struct FirstDocuments(Vec<(SortKey, Vec<u8>)>);
+
+impl FirstDocuments {
+    fn offer(&mut self, key: SortKey, id: Vec<u8>) {
+        if self.0.iter().any(|(_, known)| *known == id) {
+            return;
+        }
+        // Equal ones keep the order in which they were found.
+        let place = self.0.partition_point(|(known, _)| *known <= key);
+        self.0.insert(place, (key, id));
+        self.0.truncate(FIRST_DOCUMENTS);
+    }
+}

@@ -1,0 +1,85 @@
+//! Commands on the replica set's own records in the admin database: compare the revision, store the bytes.
+
+use coffer_document::DocumentError;
+use coffer_proto::internal::v1::{CommandResult, PutSystemRecord, SystemRecord};
+use prost::Message;
+
+use super::{Evaluation, refusal::refused};
+use crate::{
+    engine::{SystemKind, system_record},
+    error::StorageError,
+    instance::Key,
+    raft_types::wire,
+};
+
+/// Limit on a record's value in bytes: settings and reports of a replica set have a few KiB. It must be the same on all
+/// members, as the limits below, since they would otherwise diverge.
+pub const MAX_VALUE_BYTES: usize = 64 << 10;
+
+/// Limit on a record's id in bytes.
+pub const MAX_ID_BYTES: usize = 256;
+
+/// Maximum number of system records; together with the value limit, this bounds their size.
+pub const MAX_RECORDS: usize = 4096;
+
+/// MongoDB's code for a write conflict.
+const WRITE_CONFLICT: i32 = 112;
+
+pub fn put_system_record(
+    evaluation: &mut Evaluation<'_>,
+    log_index: u64,
+    action: &PutSystemRecord,
+) -> Result<CommandResult, StorageError> {
+    if let Some(error) = malformed(action) {
+        return Ok(refused(error));
+    }
+    let key = Key::system(action.kind, &action.id);
+    let bytes = evaluation.state.get(&key)?;
+    let present = bytes.map(|bytes| system_record::decode(&evaluation.state.instance, &bytes)).transpose()?;
+    let revision = present.map_or(0, |record| record.revision);
+    if !action.unconditional && action.expected_revision != revision {
+        let message = format!(
+            "the record has revision {revision} instead of {}: read it again",
+            action.expected_revision
+        );
+        let error = DocumentError::named(WRITE_CONFLICT, "RevisionConflict", message);
+        return Ok(CommandResult { revision, ..refused(error) });
+    }
+    if action.remove {
+        evaluation.changes.delete(key);
+        return Ok(CommandResult::default());
+    }
+    if revision == 0 && system_records_reach(evaluation, MAX_RECORDS)? {
+        return Ok(refused(DocumentError::illegal_operation(format!(
+            "the limit of {MAX_RECORDS} system records has been reached: delete old ones first"
+        ))));
+    }
+    let record = SystemRecord { format: wire::FORMAT, revision: log_index, value: action.value.clone() };
+    evaluation.changes.put(key, record.encode_to_vec());
+    Ok(CommandResult { revision: log_index, ..CommandResult::default() })
+}
+
+/// Whether there are `limit` records. They are counted each time, since new records are rare.
+fn system_records_reach(evaluation: &Evaluation<'_>, limit: usize) -> Result<bool, StorageError> {
+    let mut count = 0;
+    for item in evaluation.state.with_prefix(Key::SYSTEM_RECORDS).take(limit) {
+        item?;
+        count += 1;
+    }
+    Ok(count == limit)
+}
+
+fn malformed(action: &PutSystemRecord) -> Option<DocumentError> {
+    let why = if SystemKind::from_number(action.kind).is_none() {
+        format!("unknown kind {} of system records", action.kind)
+    } else if action.id.len() > MAX_ID_BYTES {
+        format!("the record's id has {} bytes, the limit is {MAX_ID_BYTES}", action.id.len())
+    } else if action.value.len() > MAX_VALUE_BYTES {
+        format!("the record has {} bytes, the limit is {MAX_VALUE_BYTES}", action.value.len())
+    } else if action.remove && !action.value.is_empty() {
+        "a record can't be deleted with a value".to_owned()
+    } else {
+        return None;
+    };
+    Some(DocumentError::bad_value(why))
+}

@@ -1,0 +1,204 @@
+//! Changes documents: by operators, by replacement or by a pipeline.
+
+use std::sync::Arc;
+
+use bson::{Bson, Document, oid::ObjectId};
+use coffer_document::{
+    DocumentError, Filter, Match, Projection, Update, Updated, Variables, decode_argument, decode_document,
+    encode_key,
+};
+use coffer_keyring::planted;
+use coffer_proto::internal::v1::{CommandResult, ReturnDocument, UpdateDocuments};
+
+use super::{
+    Evaluation,
+    refusal::{command_error, separate},
+    selection::{Searched, Selection},
+    writer::Writer,
+};
+use crate::error::StorageError;
+
+/// A parsed command.
+pub(super) struct Request {
+    pub(super) wanted: Selection,
+    pub(super) update: Update,
+    shown: ReturnDocument,
+    projection: Option<Projection>,
+}
+
+pub fn update(
+    evaluation: &mut Evaluation<'_>,
+    action: &UpdateDocuments,
+) -> Result<CommandResult, StorageError> {
+    let request = Request::parse(
+        action,
+        evaluation.variables_with(&action.r#let, &action.collation, &action.collection)?,
+    )?;
+    let mut result = CommandResult::default();
+    let mut failure = None;
+    if let Some(collection) = evaluation.state.collection(&action.collection)? {
+        let searched = Searched { state: evaluation.state, record: &collection, feature: evaluation.feature };
+        let mut writer = Writer::new(evaluation, collection.clone(), action.bypass_validation);
+        let may_change = |path: &str| request.update.may_change(path);
+        let taken = searched.take(&request.wanted, Some(&may_change), |found| {
+            request.change(&mut writer, &found, &mut result)
+        });
+        match separate(taken)? {
+            Ok(resume_after) => result.resume_after = resume_after.into(),
+            Err(error) if !action.multi => return Err(error.into()),
+            // Earlier ones stay changed, as in MongoDB.
+            Err(error) => failure = Some(error),
+        }
+        result.warned = writer.finish();
+    }
+    if failure.is_none() && action.upsert && result.matched == 0 && result.resume_after.is_empty() {
+        // This is the only write of the command: an error reverts all of it.
+        upsert(evaluation, action, &request, &mut result)?;
+    }
+    result.error = failure.map(command_error);
+    Ok(result)
+}
+
+fn upsert(
+    evaluation: &mut Evaluation<'_>,
+    action: &UpdateDocuments,
+    request: &Request,
+    result: &mut CommandResult,
+) -> Result<(), StorageError> {
+    let document = new_document(action, request)?;
+    let id = document.get("_id").cloned().unwrap_or(Bson::Null);
+    let record = evaluation.existing_or_new(&action.collection)?;
+    let mut writer = Writer::new(evaluation, record, action.bypass_validation);
+    let inserted = writer.insert(&encode_key(&id)?, &document, to_bytes(&document)?.into());
+    inserted.map_err(|error| writer.explained(error, &document))?;
+    result.warned += writer.finish();
+    result.inserted = 1;
+    result.upserted_id = to_bytes(&bson::doc! {"_id": id})?.into();
+    if request.shown == ReturnDocument::After {
+        result.document = request.show(&document, &document)?.into();
+    }
+    Ok(())
+}
+
+impl Request {
+    pub(super) fn parse(action: &UpdateDocuments, variables: Arc<Variables>) -> Result<Self, DocumentError> {
+        let filter = Filter::parse_with(&decode_argument(&action.filter)?, variables.clone())?;
+        if action.upsert {
+            filter.check_upsert()?;
+        }
+        let window = action.window.as_ref();
+        let wanted = Selection::new(filter, &action.sort, action.hint.as_ref(), action.multi, window)?;
+        let array_filters = action.array_filters.iter().map(|bytes| decode_document(bytes));
+        let array_filters = array_filters.collect::<Result<Vec<_>, _>>()?;
+        let update = decode_argument(&action.update)?;
+        let update = match action.is_pipeline {
+            true => Update::parse_with(&stages(update)?, &array_filters, &variables)?,
+            false => Update::parse_with(&update, &array_filters, &variables)?,
+        };
+        if action.multi {
+            update.check_multi()?;
+        }
+        Ok(Self {
+            wanted,
+            update,
+            shown: action.return_document(),
+            projection: parse_projection(&action.projection, &variables)?,
+        })
+    }
+
+    /// The document that an upsert inserts, with this `_id` unless it specifies one.
+    pub(super) fn new_document(&self, generated_id: ObjectId) -> Result<Document, DocumentError> {
+        self.update.upsert(&self.wanted.filter, generated_id)
+    }
+
+    /// The returned fields of the document `found`.
+    fn show(&self, document: &Document, found: &Document) -> Result<Vec<u8>, DocumentError> {
+        show(self.projection.as_ref(), document, found, &self.wanted.filter)
+    }
+
+    /// Updates a matching document. Returns the number of bytes written.
+    fn change(
+        &self,
+        writer: &mut Writer<'_, '_>,
+        found: &Match,
+        result: &mut CommandResult,
+    ) -> Result<usize, StorageError> {
+        let before = &found.document;
+        // Counted even if it fails, as in MongoDB.
+        result.matched += 1;
+        let (after, written) = match self.update.apply(before, &self.wanted.filter)? {
+            Updated::Unchanged => (None, 0),
+            Updated::Changed(after) => {
+                let written = writer.replace(&found.id, before, &after, to_bytes(&after)?.into());
+                let written = written.map_err(|error| writer.explained(error, &after))?;
+                result.modified += 1;
+                (Some(after), written)
+            }
+        };
+        let shown = match self.shown {
+            ReturnDocument::None => return Ok(written),
+            ReturnDocument::Before => before,
+            ReturnDocument::After => after.as_ref().unwrap_or(before),
+        };
+        result.document = self.show(shown, before)?.into();
+        Ok(written)
+    }
+}
+
+/// The stages of a pipeline, from the document that encodes the array.
+fn stages(array: Document) -> Result<Vec<Document>, DocumentError> {
+    array
+        .into_iter()
+        .map(|(_, stage)| match stage {
+            Bson::Document(stage) => Ok(stage),
+            _ => Err(DocumentError::type_mismatch("Each element of the 'pipeline' array must be an object")),
+        })
+        .collect()
+}
+
+fn new_document(action: &UpdateDocuments, request: &Request) -> Result<Document, DocumentError> {
+    let generated: [u8; 12] = action
+        .generated_id
+        .as_ref()
+        .try_into()
+        .map_err(|_| DocumentError::bad_value("an upsert requires a generated _id of 12 bytes"))?;
+    // Planted: members create different ids for the same document.
+    let generated = if planted!(OwnUpsertId) { ObjectId::new().bytes() } else { generated };
+    request.new_document(ObjectId::from_bytes(generated))
+}
+
+/// Parses the projection of a command; empty for none.
+pub fn parse_projection(
+    bytes: &[u8],
+    variables: &Arc<Variables>,
+) -> Result<Option<Projection>, DocumentError> {
+    if bytes.is_empty() {
+        return Ok(None);
+    }
+    Projection::parse_with(&decode_document(bytes)?, variables).map(Some)
+}
+
+/// The returned fields of a document that `filter` matched, as `found`.
+pub fn show(
+    projection: Option<&Projection>,
+    document: &Document,
+    found: &Document,
+    filter: &Filter,
+) -> Result<Vec<u8>, DocumentError> {
+    match projection {
+        Some(projection) => {
+            let shown = to_bytes(&projection.apply_updated(document, found, filter)?)?;
+            // The caller would reject it, and it is still possible to fail.
+            decode_document(&shown)?;
+            Ok(shown)
+        }
+        None => to_bytes(document),
+    }
+}
+
+/// Encodes a document created here.
+pub fn to_bytes(document: &Document) -> Result<Vec<u8>, DocumentError> {
+    document
+        .to_vec()
+        .map_err(|_| DocumentError::bad_value("the resulting document cannot be encoded as BSON"))
+}

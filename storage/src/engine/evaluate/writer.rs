@@ -1,0 +1,185 @@
+//! Writes documents of one collection with everything that depends on them: the validator, index entries, the count.
+//!
+//! Invariant: a rejected document leaves nothing in the batch.
+
+use std::sync::Arc;
+
+use bson::Document;
+use bytes::Bytes;
+use coffer_document::{DocumentError, IndexSpec, MAX_EXPRESSION_STEPS, MAX_INDEX_BYTES, steps_taken};
+use coffer_proto::internal::v1::CollectionRecord;
+
+use super::{
+    Evaluation,
+    explanation::explained,
+    index_changes::IndexChanges,
+    prepared::NewDocument,
+    refusal::{duplicate, separate},
+};
+use crate::{
+    error::StorageError,
+    instance::{CollectionCatalog, CollectionId, Key},
+};
+
+/// The changes of one command to the documents of a collection.
+pub struct Writer<'a, 's> {
+    evaluation: &'a mut Evaluation<'s>,
+    record: CollectionRecord,
+    /// The count at the start of the command.
+    documents_before: u64,
+    catalog: Arc<CollectionCatalog>,
+    validates: bool,
+    indexes: IndexChanges,
+    /// Invalid documents that were accepted because the validation action is "warn".
+    warned: u64,
+    /// The cost of the validator so far, in evaluation steps.
+    validation: u64,
+}
+
+impl<'a, 's> Writer<'a, 's> {
+    /// Starts writing to a collection. `bypass_validation` skips the validator.
+    pub fn new(
+        evaluation: &'a mut Evaluation<'s>,
+        record: CollectionRecord,
+        bypass_validation: bool,
+    ) -> Self {
+        let catalog = evaluation.state.catalog().collection(CollectionId(record.id));
+        Self {
+            indexes: IndexChanges::new(&catalog.indexes),
+            validates: !bypass_validation && catalog.validator.is_some(),
+            documents_before: record.documents,
+            warned: 0,
+            validation: 0,
+            evaluation,
+            record,
+            catalog,
+        }
+    }
+
+    /// Inserts a document; `id` is its encoded `_id`.
+    ///
+    /// # Errors
+    /// `DocumentValidationFailure`; `DuplicateKey` for an existing `_id` or unique index key; others if an index can't
+    /// contain the document, or the entry's limits are exhausted.
+    pub fn insert(&mut self, id: &[u8], document: &Document, bytes: Bytes) -> Result<(), StorageError> {
+        if self.evaluation.changes.size_in_bytes() > MAX_INDEX_BYTES {
+            return Err(DocumentError::cannot_build_index_keys(format!(
+                "the documents before this one take more than {MAX_INDEX_BYTES} bytes with their index \
+                 keys: send smaller batches"
+            ))
+            .into());
+        }
+        let warned = self.validate(None, document)?;
+        let key = self.key(id);
+        if self.evaluation.get(&key)?.is_some() {
+            return Err(duplicate(&IndexSpec::id_index(), id, Some(document)).into());
+        }
+        self.change_indexes(id, None, Some(document))?;
+        self.put_new(key, bytes);
+        self.warned += warned;
+        Ok(())
+    }
+
+    /// Inserts a document that needs no validation. False if it is refused: [`Writer::insert`] says why.
+    ///
+    /// # Errors
+    /// The disk fails.
+    pub fn insert_prepared(&mut self, new: NewDocument, bytes: &Bytes) -> Result<bool, StorageError> {
+        let key = self.key(&new.id);
+        let Evaluation { state, changes: batch, .. } = &mut *self.evaluation;
+        let is_accepted = batch.size_in_bytes() <= MAX_INDEX_BYTES
+            && batch.get(&key).is_none()
+            && separate(self.indexes.add(state, batch, &self.catalog.indexes, &new.id, new.entries))?.is_ok();
+        if is_accepted {
+            self.put_new(key, bytes.clone());
+        }
+        Ok(is_accepted)
+    }
+
+    fn put_new(&mut self, key: Vec<u8>, bytes: Bytes) {
+        self.evaluation.changes.put(key, bytes);
+        self.record.documents += 1;
+    }
+
+    /// Replaces `before` with `after`. Returns the number of bytes written.
+    ///
+    /// # Errors
+    /// As [`Writer::insert`].
+    pub fn replace(
+        &mut self,
+        id: &[u8],
+        before: &Document,
+        after: &Document,
+        bytes: Bytes,
+    ) -> Result<usize, StorageError> {
+        let warned = self.validate(Some(before), after)?;
+        let written = self.change_indexes(id, Some(before), Some(after))? + bytes.len();
+        self.evaluation.changes.put(self.key(id), bytes);
+        self.warned += warned;
+        Ok(written)
+    }
+
+    /// Deletes a document. Returns the number of bytes written.
+    ///
+    /// # Errors
+    /// The disk fails.
+    pub fn delete(&mut self, id: &[u8], before: &Document) -> Result<usize, StorageError> {
+        let written = self.change_indexes(id, Some(before), None)?;
+        let key = self.key(id);
+        let written = written + key.len();
+        self.evaluation.changes.delete(key);
+        self.record.documents = self.record.documents.saturating_sub(1);
+        Ok(written)
+    }
+
+    /// The error for a refused `document`, with an explanation if the validator refused it. Must be called last in a
+    /// command.
+    pub fn explained(&self, error: StorageError, document: &Document) -> StorageError {
+        explained(error, self.catalog.validator.as_ref(), document, &self.evaluation.variables)
+    }
+
+    /// Saves the resulting changes of the collection. Returns the number of documents with a validation warning.
+    pub fn finish(self) -> u64 {
+        let collection = CollectionId(self.record.id);
+        for (index, record) in self.indexes.changed_records(&self.catalog.indexes) {
+            self.evaluation.save_index(collection, index, &record);
+        }
+        if self.record.documents != self.documents_before {
+            self.evaluation.save(&self.record);
+        }
+        self.warned
+    }
+
+    fn key(&self, id: &[u8]) -> Vec<u8> {
+        Key::document(CollectionId(self.record.id), id)
+    }
+
+    /// Returns 1 for a document that fails a validator with the action `warn`.
+    fn validate(&mut self, before: Option<&Document>, after: &Document) -> Result<u64, StorageError> {
+        let Some(validator) = self.catalog.validator.as_ref().filter(|_| self.validates) else {
+            return Ok(0);
+        };
+        // One command can insert many documents, and blocks other writes meanwhile.
+        if self.validation > MAX_EXPRESSION_STEPS as u64 {
+            return Err(DocumentError::max_time_ms_expired(format!(
+                "the validator needed more than {MAX_EXPRESSION_STEPS} steps for the documents before this \
+                 one: send smaller batches"
+            ))
+            .into());
+        }
+        let begin = steps_taken();
+        let passed = validator.check(before, after, &self.evaluation.variables);
+        self.validation += steps_taken() - begin;
+        Ok(u64::from(!passed?))
+    }
+
+    fn change_indexes(
+        &mut self,
+        id: &[u8],
+        before: Option<&Document>,
+        after: Option<&Document>,
+    ) -> Result<usize, StorageError> {
+        let Evaluation { state, changes: batch, .. } = &mut *self.evaluation;
+        self.indexes.apply(state, batch, &self.catalog.indexes, id, before, after)
+    }
+}

@@ -1,0 +1,84 @@
+//! Aggregations.
+
+use std::sync::{Arc, Mutex};
+
+use coffer_document::{DocumentError, Execution, ExecutionOptions, Pipeline};
+
+use super::{
+    AggregateQuery,
+    cursor::{Cursor, Rows},
+    pipeline_rows::PipelineRows,
+    read_host::{FirstScan, ReadHost},
+    search::Reader,
+};
+use crate::engine::state::State;
+use crate::{
+    engine::{Engine, spill::Spill},
+    error::StorageError,
+};
+
+impl Engine {
+    /// Runs a pipeline on the current state. The caller handles a final `$out` or `$merge`: see [`Cursor::output`].
+    /// Blocks.
+    ///
+    /// # Errors
+    /// The request is invalid, the database does not exist, or the disk fails. Most errors of stages occur with the
+    /// batch that causes them.
+    pub fn aggregate(&self, mut query: AggregateQuery) -> Result<Cursor, StorageError> {
+        let reader = Reader { cancel: query.cancel.clone(), ..Reader::default() };
+        let database = query.start(self)?;
+        let (pipeline, applied_index) = (parse(&query)?, database.index);
+        let host = self.host(database, &query, &reader);
+        let output = pipeline.output().map(|output| (output.clone(), query.variables.clone()));
+        let rows = PipelineRows::new(
+            execute(&pipeline, &query, host, self.execution_options(query.allow_disk_use))?,
+            None,
+        );
+        drop((pipeline, query));
+        Ok(Cursor::new(applied_index, Rows::Pipeline(Box::new(rows))).with_output(output).opened())
+    }
+
+    /// The memory limit of a read, and whether it may use disk.
+    pub(super) fn execution_options(&self, allow_disk_use: bool) -> ExecutionOptions {
+        ExecutionOptions { memory_bytes: self.options.read_memory_bytes, allow_disk_use }
+    }
+
+    /// The input of a query's pipeline. `reader` counts its own documents, but not those of other collections.
+    pub(super) fn host(&self, database: State, query: &AggregateQuery, reader: &Reader) -> ReadHost {
+        ReadHost {
+            database,
+            reader: Reader { cancel: reader.cancel.clone(), ..Reader::default() },
+            first: Arc::new(Mutex::new(Some(FirstScan { hint: query.hint.clone(), reader: reader.clone() }))),
+            spill: Arc::new(Spill::new(&self.spill)),
+            name: self.database_name(query.database).unwrap_or_default().into(),
+            observer: query.observer.clone(),
+            demand: Arc::default(),
+        }
+    }
+}
+
+/// Parses the pipeline of a query.
+///
+/// # Errors
+/// Those of the stages; `InvalidNamespace` if it lacks a collection, or has one that it must not have.
+pub(super) fn parse(query: &AggregateQuery) -> Result<Pipeline, DocumentError> {
+    let pipeline = Pipeline::parse(&query.pipeline, &query.variables)?;
+    let message = match (query.collection.is_some(), pipeline.is_self_contained()) {
+        (true, false) | (false, true) => return Ok(pipeline),
+        (true, true) => "'$documents' can only be run with {aggregate: 1}",
+        (false, false) => {
+            "{aggregate: 1} is not valid for this pipeline: specify a collection, or start with $documents"
+        }
+    };
+    Err(DocumentError::invalid_namespace(message))
+}
+
+/// Starts a pipeline.
+pub(super) fn execute(
+    pipeline: &Pipeline,
+    query: &AggregateQuery,
+    host: ReadHost,
+    options: ExecutionOptions,
+) -> Result<Execution<ReadHost>, StorageError> {
+    pipeline.execute(host, query.collection.as_deref().unwrap_or_default(), &query.variables, options)
+}

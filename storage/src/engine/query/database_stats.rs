@@ -1,0 +1,51 @@
+//! The size of a database.
+
+use coffer_keyring::DatabaseId;
+
+use super::collection_stats::collection_stats;
+use crate::{
+    engine::{Cancel, Engine},
+    error::StorageError,
+};
+
+/// The statistics of a database on this member.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct DatabaseStats {
+    /// The number of collections.
+    pub collections: u64,
+    /// The number of documents in all collections.
+    pub documents: u64,
+    /// Total BSON size of the documents, as far as known: see [`super::CollectionStats::size`].
+    pub data_size: u64,
+    /// Approximate storage size of the documents in files and memory.
+    pub storage_size: u64,
+    /// The number of indexes, including those of `_id`.
+    pub indexes: u64,
+    /// Approximate storage size of the indexes in files and memory.
+    pub index_size: u64,
+}
+
+impl Engine {
+    /// The size of a database. Blocks.
+    ///
+    /// # Errors
+    /// The read was cancelled, the database does not exist, or the disk fails.
+    pub fn database_stats(
+        &self,
+        database: DatabaseId,
+        cancel: &Cancel,
+    ) -> Result<DatabaseStats, StorageError> {
+        let database = self.state(database)?;
+        let mut all = DatabaseStats::default();
+        for record in database.collections()? {
+            let stats = collection_stats(&database, &record, cancel)?;
+            all.collections += 1;
+            all.documents += stats.documents;
+            all.data_size += stats.size;
+            all.storage_size += stats.storage_size;
+            all.indexes += stats.indexes.len() as u64;
+            all.index_size += stats.index_size();
+        }
+        Ok(all)
+    }
+}

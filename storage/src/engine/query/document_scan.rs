@@ -1,0 +1,126 @@
+//! Lends the documents of a collection scan to a reader. Once a scan proves long, a second thread reads ahead, because
+//! reading takes about as long as filtering, sorting or grouping.
+//!
+//! Invariant: the reader sees the same documents and errors in the same order either way.
+
+use std::{
+    mem,
+    ops::ControlFlow,
+    sync::mpsc::{SyncSender, sync_channel},
+    thread,
+};
+
+use coffer_document::{KeyRange, Scan, Source};
+
+use crate::{
+    engine::{
+        state::Progress,
+        state::{CollectionView, as_it_is},
+    },
+    error::StorageError,
+};
+
+/// Documents before a thread is started: more than a batch of a cursor takes.
+const LONG: usize = if cfg!(test) { 40 } else { 16_384 };
+
+/// The size of a handover between the threads, of which three exist at most.
+const BLOCK_BYTES: usize = if cfg!(test) { 1 << 10 } else { 256 << 10 };
+
+/// Keys and documents, one after the other.
+#[derive(Default)]
+struct Block {
+    bytes: Vec<u8>,
+    /// Of each key and its document.
+    lengths: Vec<(usize, usize)>,
+}
+
+/// Passes the documents of `scan` after `progress` to `take` until it returns false. Returns where to continue; `None`
+/// at the end. `view` returns views of one state.
+///
+/// # Errors
+/// Those of `take`; the read was cancelled, the database was dropped, or the disk fails.
+pub fn scan_documents<'a>(
+    view: impl Fn() -> CollectionView<'a> + Sync,
+    scan: &Scan,
+    progress: &Progress,
+    mut take: impl FnMut(&[u8]) -> Result<bool, StorageError>,
+) -> Result<Option<Progress>, StorageError> {
+    let (own, rest) = (view(), |progress: &Progress| progress.rest_of(&scan.ranges, scan.direction));
+    let (mut read, mut pauses) = (0, false);
+    let last = each(&own, scan, rest(progress), |_, document| {
+        (read, pauses) = (read + 1, !take(document)?);
+        Ok(!pauses && read < LONG)
+    })?;
+    let Some(progress) = last.as_ref().filter(|_| !pauses) else { return Ok(last) };
+    thread::scope(|scope| {
+        let (sender, blocks) = sync_channel(1);
+        let (view, ranges) = (&view, rest(progress));
+        let reader = move || read_ahead(&view(), scan, ranges, &sender);
+        if thread::Builder::new().name("read-ahead".to_owned()).spawn_scoped(scope, reader).is_err() {
+            return each(&own, scan, rest(progress), |_, document| take(document));
+        }
+        for block in blocks {
+            let block: Block = block?;
+            // It is freed here, which would otherwise count against what this thread allocates.
+            let allocated = block.bytes.capacity() + block.lengths.capacity() * size_of::<(usize, usize)>();
+            coffer_memory::adopt(allocated.cast_signed());
+            let mut bytes = block.bytes.as_slice();
+            for (key_length, length) in block.lengths {
+                own.check()?;
+                let (key, document) = bytes[..key_length + length].split_at(key_length);
+                bytes = &bytes[key_length + length..];
+                if !take(document)? {
+                    return Ok(Some(Progress::Behind(key.to_vec())));
+                }
+            }
+        }
+        Ok(None)
+    })
+}
+
+/// Sends the documents in `ranges`, until nobody receives them.
+fn read_ahead(
+    view: &CollectionView<'_>,
+    scan: &Scan,
+    ranges: Vec<KeyRange>,
+    sender: &SyncSender<Result<Block, StorageError>>,
+) {
+    let mut block = Block::default();
+    let ended = each(view, scan, ranges, |key, document| {
+        if block.bytes.len() + key.len() + document.len() > block.bytes.capacity() {
+            let bytes = Vec::with_capacity(BLOCK_BYTES.max(key.len() + document.len()));
+            let next = Block { bytes, lengths: Vec::with_capacity(block.lengths.len()) };
+            if sender.send(Ok(mem::replace(&mut block, next))).is_err() {
+                return Ok(false);
+            }
+        }
+        block.bytes.extend_from_slice(key);
+        block.bytes.extend_from_slice(document);
+        block.lengths.push((key.len(), document.len()));
+        Ok(true)
+    });
+    // The receiver may have all that it wants.
+    let _ = sender.send(Ok(block));
+    if let Err(error) = ended {
+        let _ = sender.send(Err(error));
+    }
+}
+
+/// As [`scan_documents`] on this thread, with the keys.
+fn each(
+    view: &CollectionView<'_>,
+    scan: &Scan,
+    ranges: Vec<KeyRange>,
+    mut take: impl FnMut(&[u8], &[u8]) -> Result<bool, StorageError>,
+) -> Result<Option<Progress>, StorageError> {
+    let mut documents = view.read(Source::Collection, ranges, scan.direction, as_it_is);
+    let mut lend = |key: &[u8], document: &[u8]| {
+        Ok(if take(key, document)? { ControlFlow::Continue(()) } else { ControlFlow::Break(key.to_vec()) })
+    };
+    while let Some(flow) = documents.next_with(&mut lend)? {
+        if let ControlFlow::Break(key) = flow {
+            return Ok(Some(Progress::Behind(key)));
+        }
+    }
+    Ok(None)
+}

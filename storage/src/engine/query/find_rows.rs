@@ -1,0 +1,62 @@
+//! The results of a find.
+
+use coffer_document::Stored as _;
+
+use super::{cursor::Batch, find_shape::FindShape, search::Search};
+use crate::engine::state::State;
+use crate::{engine::evaluate::to_bytes, error::StorageError};
+
+/// A search with a projection.
+pub struct FindRows {
+    search: Search,
+    shape: Option<FindShape>,
+    skip: u64,
+    /// `None` for no limit.
+    left: Option<u64>,
+}
+
+impl FindRows {
+    /// Returns the matches of `search` after the first `skip`, at most this many; 0 for all.
+    pub fn new(search: Search, shape: Option<FindShape>, skip: u64, limit: u64) -> Self {
+        Self { search, shape, skip, left: (limit > 0).then_some(limit) }
+    }
+
+    /// What is read.
+    pub fn database(&self) -> &State {
+        self.search.database()
+    }
+
+    /// Whether nothing is left.
+    pub fn is_done(&self) -> bool {
+        self.search.is_done() || self.left == Some(0)
+    }
+
+    /// Fills a batch.
+    ///
+    /// # Errors
+    /// Those of the search and of the projection.
+    pub fn fill(&mut self, batch: &mut Batch) -> Result<(), StorageError> {
+        if self.is_done() {
+            return Ok(());
+        }
+        let Self { search, shape, skip, left } = self;
+
+        search.run(|mut found| {
+            if *skip > 0 {
+                *skip -= 1;
+                return Ok(true);
+            }
+            // Without a projection, the stored bytes are returned unchanged.
+            let shown = match shape {
+                Some(shape) => to_bytes(&shape.apply(found.document()?)?)?.into(),
+                None => found.into_bytes()?,
+            };
+            let wants_more = batch.push(shown);
+            if let Some(left) = left {
+                *left -= 1;
+                return Ok(wants_more && *left > 0);
+            }
+            Ok(wants_more)
+        })
+    }
+}

@@ -1,0 +1,40 @@
+//! Reads of the databases. Each uses one snapshot and never blocks a write.
+//!
+//! ```text
+//! FindQuery ──────┐                  ┌─ by _id: one get
+//!                 ├─ Snapshot ─ plan ┼─ Search ─────────────────────┐
+//! AggregateQuery ─┘                  └─ ReadHost ─ pipeline ─ spill ┴─ Cursor
+//! ```
+
+mod aggregate;
+mod aggregate_query;
+mod collated;
+mod collection_stats;
+mod cursor;
+mod database_stats;
+mod demand;
+mod distinct;
+mod document_scan;
+mod examined;
+mod explain;
+mod find;
+mod find_query;
+mod find_rows;
+mod find_shape;
+mod host_rows;
+mod pipeline_rows;
+mod read_host;
+mod resumed_view;
+mod search;
+mod set_aside;
+mod statistics;
+mod stored_document;
+mod validate;
+
+pub use aggregate_query::AggregateQuery;
+pub use collection_stats::{CollectionStats, IndexStats};
+pub use cursor::Cursor;
+pub use database_stats::DatabaseStats;
+pub use explain::{Executed, Operation, Verbosity};
+pub use find_query::FindQuery;
+pub use statistics::Observer;

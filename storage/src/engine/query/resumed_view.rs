@@ -1,0 +1,118 @@
+//! A collection for a plan that continues: its scans start where they ended.
+//!
+//! An idle read therefore holds no iterators, which would keep memory and files in use; the snapshot alone does not.
+
+use std::{
+    cell::{Cell, RefCell},
+    iter,
+};
+
+use coffer_document::{Direction, KeyRange, Plan, Source, Stream, View};
+
+use super::stored_document::StoredDocument;
+use crate::{
+    engine::{
+        state::Progress,
+        state::{CollectionView, as_it_is},
+    },
+    error::StorageError,
+    instance::DatabaseInstance,
+};
+
+/// See the module.
+pub struct ResumedView<'a> {
+    view: &'a CollectionView<'a>,
+    begun: &'a [Progress],
+    /// For each scan of the plan.
+    scans: Vec<ScanState>,
+    /// The next scan: a plan opens them in order.
+    next_scan: Cell<usize>,
+}
+
+/// How far one scan is.
+#[derive(Default)]
+struct ScanState {
+    last: RefCell<Vec<u8>>,
+    is_done: Cell<bool>,
+    /// Whether nothing could be read after the last entry, which was already returned.
+    has_failed: Cell<bool>,
+}
+
+impl<'a> ResumedView<'a> {
+    /// A view for `plan`, whose scans continue at `begun`; empty if none has started.
+    pub fn new(view: &'a CollectionView<'a>, plan: &Plan, begun: &'a [Progress]) -> Self {
+        let scans = plan.scans().iter().map(|_| ScanState::default()).collect();
+        Self { view, begun, scans, next_scan: Cell::new(0) }
+    }
+
+    /// The positions of the scans after the plan returned a match.
+    pub fn progress(&self, plan: &Plan) -> Vec<Progress> {
+        let of_scan = |(number, scan): (usize, &ScanState)| {
+            let last = scan.last.borrow();
+            match (scan.is_done.get(), last.is_empty()) {
+                (true, _) => Progress::End,
+                (false, true) => self.begun.get(number).cloned().unwrap_or_default(),
+                // Each merged scan has one entry waiting to be compared with those of the others.
+                (false, false) if plan.is_merged() && !scan.has_failed.get() => Progress::With(last.clone()),
+                (false, false) => Progress::Behind(last.clone()),
+            }
+        };
+        self.scans.iter().enumerate().map(of_scan).collect()
+    }
+
+    fn open<'v, T: 'v>(
+        &'v self,
+        source: Source,
+        ranges: &[KeyRange],
+        direction: Direction,
+        decode: fn(&DatabaseInstance, &[u8]) -> Result<T, StorageError>,
+    ) -> Stream<'v, T, StorageError> {
+        let number = self.next_scan.replace(self.next_scan.get() + 1);
+        let rest = match self.begun.get(number) {
+            Some(progress) => progress.rest_of(ranges, direction),
+            None => ranges.to_vec(),
+        };
+        let scan = &self.scans[number];
+        let mut entries = self.view.read(source, rest, direction, decode);
+        Box::new(iter::from_fn(move || {
+            let next = entries.next();
+            match &next {
+                Some(Ok((key, _))) => {
+                    let mut last = scan.last.borrow_mut();
+                    last.clear();
+                    last.extend_from_slice(key);
+                }
+                Some(Err(_)) => scan.has_failed.set(true),
+                None => scan.is_done.set(true),
+            }
+            next
+        }))
+    }
+}
+
+impl View for ResumedView<'_> {
+    type Error = StorageError;
+    type Document = StoredDocument<'static>;
+
+    fn entries<'v>(
+        &'v self,
+        index: usize,
+        ranges: &'v [KeyRange],
+        direction: Direction,
+    ) -> Stream<'v, Vec<u8>, StorageError> {
+        self.open(Source::Index(index), ranges, direction, as_it_is)
+    }
+
+    fn documents<'v>(
+        &'v self,
+        ranges: &'v [KeyRange],
+        direction: Direction,
+    ) -> Stream<'v, Self::Document, StorageError> {
+        self.open(Source::Collection, ranges, direction, StoredDocument::copied)
+    }
+
+    fn document(&self, id: &[u8]) -> Result<Self::Document, StorageError> {
+        let value = self.view.value(id)?.ok_or_else(|| self.view.without_document())?;
+        Ok(StoredDocument::new(value))
+    }
+}

@@ -1,0 +1,92 @@
+//! A document between the store and its reader.
+
+use std::{borrow::Cow, collections::BTreeSet};
+
+use bson::Document;
+use bytes::Bytes;
+use coffer_document::{DocumentError, FieldReader, Lent, Stored, decode_fields, decode_stored};
+
+use crate::{engine::evaluate::to_bytes, error::StorageError, instance::DatabaseInstance};
+
+/// An encoded document that is decoded on demand, or one from a covered index.
+#[derive(Default)]
+pub struct StoredDocument<'a> {
+    bytes: Option<Cow<'a, [u8]>>,
+    decoded: Option<Document>,
+}
+
+impl StoredDocument<'static> {
+    /// Copies the current value of an iterator.
+    ///
+    /// # Errors
+    /// None; the type is that of all such readers.
+    pub fn copied(_: &DatabaseInstance, bytes: &[u8]) -> Result<Self, StorageError> {
+        Ok(Self::new(bytes.to_vec()))
+    }
+}
+
+impl<'a> StoredDocument<'a> {
+    /// Wraps a stored value.
+    pub fn new(bytes: impl Into<Cow<'a, [u8]>>) -> Self {
+        Self { bytes: Some(bytes.into()), decoded: None }
+    }
+
+    /// The document in the form that it has.
+    pub fn lent(&self) -> Lent<'_> {
+        match &self.decoded {
+            Some(document) => Lent::Decoded(document),
+            None => Lent::Encoded(self.bytes.as_deref().unwrap_or_default()),
+        }
+    }
+
+    /// Its stored length; 0 if it comes from an index.
+    pub fn len(&self) -> usize {
+        self.bytes.as_ref().map_or(0, |bytes| bytes.len())
+    }
+
+    /// The document as BSON.
+    ///
+    /// # Errors
+    /// None for documents that come from the store.
+    pub fn into_bytes(self) -> Result<Bytes, DocumentError> {
+        match self.bytes {
+            Some(bytes) => Ok(bytes.into_owned().into()),
+            None => to_bytes(&self.decoded.unwrap_or_default()).map(Bytes::from),
+        }
+    }
+
+    /// The document, with at least the fields of `reader`.
+    ///
+    /// # Errors
+    /// As [`Stored::document`].
+    pub fn into_document(self, reader: &FieldReader) -> Result<Document, DocumentError> {
+        self.decoded.map_or_else(|| reader.decode(self.bytes.as_deref().unwrap_or_default()), Ok)
+    }
+}
+
+impl From<Document> for StoredDocument<'_> {
+    fn from(document: Document) -> Self {
+        Self { bytes: None, decoded: Some(document) }
+    }
+}
+
+impl Stored for StoredDocument<'_> {
+    fn document(&mut self) -> Result<&Document, DocumentError> {
+        let Self { bytes, decoded } = self;
+        match decoded {
+            Some(document) => Ok(document),
+            None => Ok(decoded.insert(decode_stored(bytes.as_deref().unwrap_or_default())?)),
+        }
+    }
+
+    fn fields(&mut self, fields: &BTreeSet<String>) -> Result<Cow<'_, Document>, DocumentError> {
+        match (&self.bytes, &self.decoded) {
+            (Some(bytes), None) => decode_fields(bytes, |name| fields.contains(name)).map(Cow::Owned),
+            _ => self.document().map(Cow::Borrowed),
+        }
+    }
+
+    fn encoded(&self) -> Option<&[u8]> {
+        self.bytes.as_deref().filter(|_| self.decoded.is_none())
+    }
+}

@@ -1,0 +1,326 @@
+//! A snapshot of a collection and its indexes, for query plans.
+//!
+//! Invariant: long scans check regularly whether the database was dropped or the caller has gone.
+
+use std::{
+    cell::{Cell, RefCell},
+    vec,
+};
+
+use bson::Document;
+use coffer_document::{Direction, IndexCandidate, KeyRange, Plan, PlanRequest, Source, Stream, View, plan};
+
+use super::{KeyScan, State};
+use crate::{
+    engine::Cancel,
+    error::StorageError,
+    instance::{CollectionId, DatabaseInstance, Index, Key},
+    raft_types::wire::WireError,
+};
+
+/// Keys between two of these checks, which take longer than a key.
+const KEYS_A_LOOK: u32 = 1024;
+
+/// See the module.
+pub struct CollectionView<'a> {
+    state: &'a State,
+    collection: CollectionId,
+    indexes: Vec<&'a Index>,
+    bytes_read: Cell<u64>,
+    /// `None` while a write is evaluated: its window limits it.
+    cancel: Option<&'a Cancel>,
+}
+
+impl<'a> CollectionView<'a> {
+    /// A collection of `state`, with the indexes available to plans: ready ones, from the catalog of the same state.
+    pub fn new(state: &'a State, collection: CollectionId, indexes: Vec<&'a Index>) -> Self {
+        Self { state, collection, indexes, bytes_read: Cell::new(0), cancel: None }
+    }
+
+    /// For a read that `cancel` can end.
+    #[must_use]
+    pub fn cancelled_by(self, cancel: &'a Cancel) -> Self {
+        Self { cancel: Some(cancel), ..self }
+    }
+
+    /// Whether reading may continue.
+    ///
+    /// # Errors
+    /// The read was cancelled or has no more memory, or the database was dropped.
+    pub fn check(&self) -> Result<(), StorageError> {
+        self.state.instance.check_open()?;
+        match self.cancel {
+            Some(cancel) if cancel.is_cancelled() => Err(StorageError::Cancelled),
+            _ => Ok(coffer_memory::check()?),
+        }
+    }
+
+    /// The indexes in the planner's format.
+    pub fn candidates(&self) -> Vec<IndexCandidate<'a>> {
+        let candidate =
+            |index: &&'a Index| IndexCandidate { spec: &index.spec, multikey: index.record.multikey };
+        self.indexes.iter().map(candidate).collect()
+    }
+
+    /// The id of the index that a scan reads; 0 for the documents.
+    pub fn index_id(&self, source: Source) -> u32 {
+        match source {
+            Source::Collection => 0,
+            Source::Index(place) => self.indexes[place].id.0,
+        }
+    }
+
+    /// Bytes of keys and values read so far.
+    pub fn bytes_read(&self) -> u64 {
+        self.bytes_read.get()
+    }
+
+    /// The number of keys in `range`, at most `limit`.
+    ///
+    /// # Errors
+    /// The read was cancelled, the database was dropped, or the disk fails.
+    pub fn count_keys(&self, source: Source, range: &KeyRange, limit: usize) -> Result<usize, StorageError> {
+        let mut count = 0;
+        self.each_key(source, range, &mut || {
+            count += usize::from(count < limit);
+            Ok(count < limit)
+        })?;
+        Ok(count)
+    }
+
+    /// Calls `seen` for each key in `range` until it returns false.
+    ///
+    /// # Errors
+    /// Those of `seen`; the read was cancelled, the database was dropped, or the disk fails.
+    pub fn each_key(
+        &self,
+        source: Source,
+        range: &KeyRange,
+        seen: &mut dyn FnMut() -> Result<bool, StorageError>,
+    ) -> Result<(), StorageError> {
+        self.check()?;
+        let mut keys = self.open(source, range, Direction::Forward);
+        let mut until_look = KEYS_A_LOOK;
+        while keys.item()?.is_some() {
+            if !seen()? {
+                return Ok(());
+            }
+            keys.advance();
+            until_look -= 1;
+            if until_look == 0 {
+                self.check()?;
+                until_look = KEYS_A_LOOK;
+            }
+        }
+        Ok(())
+    }
+
+    /// Plans `request`. The planner may read the indexes: all members that must get the same plan have the same state.
+    ///
+    /// # Errors
+    /// Those of the request, and the disk fails.
+    pub fn plan(&self, request: &PlanRequest<'_>) -> Result<Plan, StorageError> {
+        let failed = RefCell::new(None);
+        let count_keys = |source, range: &KeyRange, limit| {
+            self.count_keys(source, range, limit).unwrap_or_else(|error| {
+                failed.borrow_mut().get_or_insert(error);
+                limit
+            })
+        };
+        let plan =
+            plan(&PlanRequest { count_keys: Some(&count_keys), ..request.clone() }, &self.candidates())?;
+        // After a read error, this member's plan could differ from that of the others.
+        match failed.into_inner() {
+            Some(error) => Err(error),
+            None => Ok(plan),
+        }
+    }
+
+    /// Counts an operation for each index that `plan` uses.
+    pub fn count_usage(&self, plan: &Plan) {
+        if plan.scans().iter().any(|scan| scan.source == Source::Collection) {
+            let usage = self.state.instance.usage().of(self.collection);
+            if plan.reads_all() { usage.scans.count() } else { usage.by_id.count() }
+        }
+        for (place, index) in self.indexes.iter().enumerate() {
+            if plan.scans().iter().any(|scan| scan.source == Source::Index(place)) {
+                index.usage.count();
+            }
+        }
+    }
+
+    /// Iterates over `ranges`, which are sorted; backward, starting with the last. `decode` converts the values.
+    pub fn read<T>(
+        &self,
+        source: Source,
+        mut ranges: Vec<KeyRange>,
+        direction: Direction,
+        decode: fn(&DatabaseInstance, &[u8]) -> Result<T, StorageError>,
+    ) -> Entries<'_, T> {
+        if direction == Direction::Backward {
+            ranges.reverse();
+        }
+        Entries { view: self, source, ranges: ranges.into_iter(), direction, iterator: None, decode }
+    }
+
+    fn key(&self, source: Source, rest: &[u8]) -> Vec<u8> {
+        match source {
+            Source::Collection => Key::document(self.collection, rest),
+            Source::Index(place) => Key::entry(self.indexes[place].id, rest),
+        }
+    }
+
+    fn open(&self, source: Source, range: &KeyRange, direction: Direction) -> KeyScan<'_> {
+        // Index ranges are usually short, and likely to be read again.
+        let is_long = source == Source::Collection;
+        self.state.scan(self.key(source, &range.lower)..self.key(source, &range.upper), direction, is_long)
+    }
+
+    fn count_bytes(&self, key: &[u8], value: &[u8]) {
+        self.bytes_read.set(self.bytes_read.get() + (key.len() + value.len()) as u64);
+    }
+}
+
+impl View for CollectionView<'_> {
+    type Error = StorageError;
+    type Document = Document;
+
+    fn entries<'v>(
+        &'v self,
+        index: usize,
+        ranges: &'v [KeyRange],
+        direction: Direction,
+    ) -> Stream<'v, Vec<u8>, StorageError> {
+        Box::new(self.read(Source::Index(index), ranges.to_vec(), direction, as_it_is))
+    }
+
+    fn documents<'v>(
+        &'v self,
+        ranges: &'v [KeyRange],
+        direction: Direction,
+    ) -> Stream<'v, Document, StorageError> {
+        Box::new(self.read(Source::Collection, ranges.to_vec(), direction, DatabaseInstance::decode_document))
+    }
+
+    fn document(&self, id: &[u8]) -> Result<Document, StorageError> {
+        self.get(id)?.ok_or_else(|| self.without_document())
+    }
+}
+
+impl CollectionView<'_> {
+    /// The document with this encoded `_id`, if it exists.
+    ///
+    /// # Errors
+    /// The disk fails, or the document is corrupted.
+    pub fn get(&self, id: &[u8]) -> Result<Option<Document>, StorageError> {
+        self.value(id)?.map(|value| self.state.instance.decode_document(&value)).transpose()
+    }
+
+    /// The bytes of the document with this encoded `_id`, if it exists.
+    ///
+    /// # Errors
+    /// The disk fails.
+    pub fn value(&self, id: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
+        let key = Key::document(self.collection, id);
+        let value = self.state.get(&key)?;
+        if let Some(value) = &value {
+            self.count_bytes(&key, value);
+        }
+        Ok(value)
+    }
+
+    /// The error for an index entry without a document.
+    pub fn without_document(&self) -> StorageError {
+        let why = "its document is not there".to_owned();
+        self.state.instance.record(WireError::Inconsistent { what: "an index entry", why })
+    }
+}
+
+/// The value of an index entry.
+pub fn as_it_is(_: &DatabaseInstance, value: &[u8]) -> Result<Vec<u8>, StorageError> {
+    Ok(value.to_vec())
+}
+
+/// Keys, without their number prefix, and values, one range after the other.
+pub struct Entries<'v, T> {
+    view: &'v CollectionView<'v>,
+    source: Source,
+    ranges: vec::IntoIter<KeyRange>,
+    direction: Direction,
+    iterator: Option<KeyScan<'v>>,
+    decode: fn(&DatabaseInstance, &[u8]) -> Result<T, StorageError>,
+}
+
+impl<T> Entries<'_, T> {
+    /// Skips all keys in the current range that start with `start`; forward only.
+    pub fn pass(&mut self, start: &[u8]) {
+        if let Some(iterator) = &mut self.iterator {
+            iterator.seek(&Key::after_prefix(&self.view.key(self.source, start)));
+        }
+    }
+
+    /// Skips the keys of the current range while `skips` accepts their values. Returns the last one.
+    ///
+    /// # Errors
+    /// The disk fails.
+    pub fn pass_while(
+        &mut self,
+        mut skips: impl FnMut(&[u8]) -> bool,
+    ) -> Result<Option<Vec<u8>>, StorageError> {
+        let (Some(iterator), mut last) = (&mut self.iterator, None::<Vec<u8>>) else { return Ok(None) };
+        while let Some((key, value)) = iterator.item()?
+            && skips(value)
+        {
+            self.view.count_bytes(key, value);
+            Key::rest_of(key).clone_into(last.get_or_insert_default());
+            iterator.advance();
+        }
+        Ok(last)
+    }
+
+    /// Lends the next key and its value to `see`.
+    ///
+    /// # Errors
+    /// Those of `see`; the read was cancelled, the database was dropped, or the disk fails.
+    pub fn next_with<R>(
+        &mut self,
+        see: impl FnOnce(&[u8], &[u8]) -> Result<R, StorageError>,
+    ) -> Result<Option<R>, StorageError> {
+        let view = self.view;
+        loop {
+            view.check()?;
+            let Some(iterator) = &mut self.iterator else {
+                let Some(range) = self.ranges.next() else { return Ok(None) };
+                // A single document is read by a get, which uses the files' filters.
+                if let (Source::Collection, Some(id)) = (self.source, range.common_start()) {
+                    let Some(value) = view.value(id)? else { continue };
+                    return see(id, &value).map(Some);
+                }
+                self.iterator = Some(view.open(self.source, &range, self.direction));
+                continue;
+            };
+            let Some((key, value)) = iterator.item()? else {
+                self.iterator = None;
+                continue;
+            };
+            view.count_bytes(key, value);
+            // RocksDB holds a block of at least this size for the iterator.
+            coffer_memory::adopt(value.len().cast_signed());
+            let seen =
+                coffer_memory::check().map_err(Into::into).and_then(|()| see(Key::rest_of(key), value));
+            coffer_memory::adopt(-value.len().cast_signed());
+            let seen = seen?;
+            iterator.advance();
+            return Ok(Some(seen));
+        }
+    }
+}
+
+impl<T> Iterator for Entries<'_, T> {
+    type Item = Result<(Vec<u8>, T), StorageError>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        let (instance, decode) = (&self.view.state.instance, self.decode);
+        self.next_with(|key, value| Ok((key.to_vec(), decode(instance, value)?))).transpose()
+    }
+}

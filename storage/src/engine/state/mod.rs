@@ -1,0 +1,146 @@
+//! The one thing that reads and evaluations see of a database: an immutable version, and over it the changes that it
+//! doesn't contain yet.
+//!
+//! Invariant: a published state has exactly the effects of the entries up to its index, so no reader sees data ahead of
+//! the index that it reports.
+
+mod changes;
+mod collection;
+mod progress;
+mod scan;
+
+use std::{ops::Range, sync::Arc};
+
+use bytes::Bytes;
+use coffer_document::Direction;
+use coffer_proto::internal::v1::{CollectionRecord, RetryRecord};
+use rocksdb::ErrorKind;
+
+pub use self::{
+    changes::Changes,
+    collection::{CollectionView, Entries, as_it_is},
+    progress::Progress,
+    scan::KeyScan,
+};
+use crate::{
+    error::StorageError,
+    instance::{Catalog, DatabaseInstance, Key, Version},
+};
+
+/// See the module. Cheap to clone.
+#[derive(Clone)]
+pub struct State {
+    /// The instance, for its errors and statistics, and to check whether it is still open.
+    pub instance: Arc<DatabaseInstance>,
+    /// The version contains all entries up to this one.
+    pub index: u64,
+    version: Arc<Version>,
+    /// Never contains a [barrier](Changes::is_barrier). The version may contain some of its changes already.
+    overlay: Option<Arc<Changes>>,
+}
+
+impl State {
+    /// A version that contains all entries up to `applied`, and maybe later ones.
+    pub(super) fn new(instance: Arc<DatabaseInstance>, version: Arc<Version>, applied: u64) -> Self {
+        Self { instance, index: applied.max(version.writes_end.saturating_sub(1)), version, overlay: None }
+    }
+
+    /// Everything that was written to `instance`, published or not: not for requests.
+    pub(crate) fn written(instance: Arc<DatabaseInstance>) -> Self {
+        let version = instance.written();
+        Self::new(instance, version, 0)
+    }
+
+    /// The same with the changes that [`State::into_overlay`] has returned.
+    pub(super) fn with_overlay(self, overlay: Option<Arc<Changes>>) -> Self {
+        Self { overlay, ..self }
+    }
+
+    /// The changes over its version.
+    pub(super) fn into_overlay(self) -> Option<Arc<Changes>> {
+        self.overlay
+    }
+
+    /// Adds changes that are no [barrier](Changes::is_barrier). Clones don't see them.
+    pub(super) fn add(&mut self, changes: Arc<Changes>) {
+        Changes::merge(&mut self.overlay, changes);
+    }
+
+    /// The options and indexes of the collections.
+    pub fn catalog(&self) -> &Catalog {
+        &self.version.catalog
+    }
+
+    /// Reads a key.
+    ///
+    /// # Errors
+    /// The database was dropped, or the disk fails.
+    pub fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
+        self.instance.check_open()?;
+        match self.changed(key) {
+            Some(value) => Ok(value.map(|value| value.to_vec())),
+            None => self.version.data.get(key).map_err(|error| self.instance.engine(error)),
+        }
+    }
+
+    /// As [`State::get`] if this needs no disk access; else `None`.
+    ///
+    /// # Errors
+    /// As [`State::get`].
+    pub fn get_in_memory(&self, key: &[u8]) -> Result<Option<Option<Vec<u8>>>, StorageError> {
+        self.instance.check_open()?;
+        if self.changed(key).is_some() {
+            return self.get(key).map(Some);
+        }
+        match self.version.data.get_in_memory(key) {
+            Ok(value) => Ok(Some(value)),
+            Err(error) if error.kind() == ErrorKind::Incomplete => Ok(None),
+            Err(error) => Err(self.instance.engine(error)),
+        }
+    }
+
+    /// The keys in `range`. A scan that `is_long` bypasses the block cache.
+    pub fn scan(&self, range: Range<Vec<u8>>, direction: Direction, is_long: bool) -> KeyScan<'_> {
+        KeyScan::new(&self.instance, &self.version.data, self.overlay.as_deref(), range, direction, is_long)
+    }
+
+    /// The keys with this `prefix`, in order.
+    pub fn with_prefix(&self, prefix: &[u8]) -> KeyScan<'_> {
+        self.scan(prefix.to_vec()..Key::after_prefix(prefix), Direction::Forward, false)
+    }
+
+    /// Whether one quick search shows that there is no key from `first` to `last`.
+    pub fn has_surely_none(&self, first: Vec<u8>, mut last: Vec<u8>) -> bool {
+        last.push(0);
+        self.overlay.as_ref().is_none_or(|overlay| overlay.range(&first, &last).next().is_none())
+            && self.version.data.has_surely_none(first..last)
+    }
+
+    /// The record of a collection, if it exists.
+    ///
+    /// # Errors
+    /// As [`State::get`], or the record is unreadable.
+    pub fn collection(&self, name: &str) -> Result<Option<CollectionRecord>, StorageError> {
+        self.get(&Key::collection(name))?.map(|bytes| self.instance.decode_collection(&bytes)).transpose()
+    }
+
+    /// The records of all collections, sorted by name.
+    ///
+    /// # Errors
+    /// As [`State::collection`].
+    pub fn collections(&self) -> Result<Vec<CollectionRecord>, StorageError> {
+        self.with_prefix(Key::COLLECTIONS).map(|item| self.instance.decode_collection(&item?.1)).collect()
+    }
+
+    /// The record of a session's last write, if it is stored.
+    ///
+    /// # Errors
+    /// As [`State::collection`].
+    pub fn session(&self, id: &[u8]) -> Result<Option<RetryRecord>, StorageError> {
+        self.get(&Key::session(id))?.map(|bytes| self.instance.decode_session(&bytes)).transpose()
+    }
+
+    fn changed(&self, key: &[u8]) -> Option<Option<&Bytes>> {
+        self.overlay.as_ref()?.get(key)
+    }
+}

@@ -1,0 +1,132 @@
+//! Iterates over the keys of a version and its overlay, as one sequence.
+
+use std::{cmp::Ordering, ops::Range};
+
+use bytes::Bytes;
+use coffer_document::Direction;
+use rocksdb::DBRawIterator;
+
+use super::changes::{ChangedKeys, Changes};
+use crate::{
+    error::StorageError,
+    instance::{DatabaseInstance, Pinned},
+};
+
+/// A key and its value.
+type Item<'a> = (&'a [u8], &'a [u8]);
+
+/// See the module.
+///
+/// # Invariant
+/// Between calls, the next change is a value if it is not behind the next stored key.
+pub struct KeyScan<'a> {
+    instance: &'a DatabaseInstance,
+    direction: Direction,
+    stored: DBRawIterator<'a>,
+    changes: ChangedKeys<'a>,
+    next_change: Option<(&'a Bytes, &'a Option<Bytes>)>,
+}
+
+impl<'a> KeyScan<'a> {
+    pub(super) fn new(
+        instance: &'a DatabaseInstance,
+        data: &'a Pinned,
+        overlay: Option<&'a Changes>,
+        range: Range<Vec<u8>>,
+        direction: Direction,
+        is_long: bool,
+    ) -> Self {
+        let changes = overlay.map(|overlay| overlay.range(&range.start, &range.end)).unwrap_or_default();
+        let mut stored = data.iterate(Some(range.start), Some(range.end), is_long);
+        match direction {
+            Direction::Forward => stored.seek_to_first(),
+            Direction::Backward => stored.seek_to_last(),
+        }
+        let mut scan = Self { instance, direction, stored, changes, next_change: None };
+        scan.advance_changes();
+        scan.pass_hidden();
+        scan
+    }
+
+    /// The current key and value; `None` at the end.
+    ///
+    /// # Errors
+    /// The disk fails.
+    #[inline]
+    pub fn item(&self) -> Result<Option<Item<'_>>, StorageError> {
+        let stored = self.stored.item();
+        if stored.is_none() {
+            self.stored.status().map_err(|error| self.instance.engine(error))?;
+        }
+        Ok(match self.next_change {
+            Some((key, Some(value))) if self.compare(key).is_lt() => Some((key, value)),
+            _ => stored,
+        })
+    }
+
+    /// Moves past the current key.
+    #[inline]
+    pub fn advance(&mut self) {
+        match self.next_change {
+            Some((key, _)) if self.compare(key).is_lt() => self.advance_changes(),
+            _ => self.advance_stored(),
+        }
+        self.pass_hidden();
+    }
+
+    /// Moves forward to the first key from `key` on, which is not before the current one.
+    pub fn seek(&mut self, key: &[u8]) {
+        self.stored.seek(key);
+        while self.next_change.is_some_and(|(changed, _)| **changed < *key) {
+            self.advance_changes();
+        }
+        self.pass_hidden();
+    }
+
+    /// Passes deletions, and stored keys that have a change.
+    #[inline]
+    fn pass_hidden(&mut self) {
+        while let Some((key, value)) = self.next_change {
+            match self.compare(key) {
+                Ordering::Equal => self.advance_stored(),
+                Ordering::Less if value.is_none() => self.advance_changes(),
+                Ordering::Less | Ordering::Greater => return,
+            }
+        }
+    }
+
+    /// Whether a changed key comes before or after the next stored one.
+    fn compare(&self, changed: &[u8]) -> Ordering {
+        match (self.stored.key(), self.direction) {
+            (None, _) => Ordering::Less,
+            (Some(stored), Direction::Forward) => changed.cmp(stored),
+            (Some(stored), Direction::Backward) => stored.cmp(changed),
+        }
+    }
+
+    fn advance_stored(&mut self) {
+        match self.direction {
+            Direction::Forward => self.stored.next(),
+            Direction::Backward => self.stored.prev(),
+        }
+    }
+
+    fn advance_changes(&mut self) {
+        self.next_change = match self.direction {
+            Direction::Forward => self.changes.next(),
+            Direction::Backward => self.changes.next_back(),
+        };
+    }
+}
+
+impl Iterator for KeyScan<'_> {
+    type Item = Result<(Vec<u8>, Vec<u8>), StorageError>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        let item = self.item().transpose()?.map(|(key, value)| (key.to_vec(), value.to_vec()));
+        if item.is_ok() {
+            self.advance();
+        }
+        Some(item)
+    }
+}
