@@ -216,7 +216,7 @@ impl Collection {
         Ok(Count { count: answer.count, applied_index: answer.applied_index })
     }
 
-    /// Updates the first matching document, in the order of `_id`, with operators or a pipeline.
+    /// Updates the first matching document with operators or a pipeline.
     ///
     /// # Errors
     /// See [`Error`].
@@ -298,7 +298,7 @@ impl Collection {
         answer.try_into()
     }
 
-    /// Deletes the first matching document, in the order of `_id`.
+    /// Deletes the first matching document.
     ///
     /// # Errors
     /// See [`Error`].

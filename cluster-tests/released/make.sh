@@ -56,6 +56,14 @@ wait "$member" || true
 start
 coffer update shop.orders '{"customer": "c05"}' '{"$set": {"note": "late"}, "$push": {"tags": {"$each": ["new"], "$slice": -2}}}' --many
 coffer delete shop.orders '{"customer": "c06"}' --many
+# Several indexes could serve these, each with another first match: a replay must take the documents that were taken.
+coffer update shop.orders '{"customer": {"$gte": "c10"}, "tags": "t2"}' '{"$set": {"taken": 1}}'
+coffer update shop.orders '{"customer": "c01", "total": {"$gt": 30}}' '{"$set": {"taken": 2}}'
+coffer update shop.orders '{"_id": {"$gt": 20}, "total": {"$lt": 150}, "tags": {"$in": ["t4", "t1"]}}' '{"$set": {"taken": 3}}'
+coffer update shop.orders '{"$or": [{"customer": "c16"}, {"tags": "t3"}]}' '{"$set": {"taken": 4}}'
+coffer delete shop.orders '{"customer": {"$in": ["c02", "c09"]}, "tags": {"$gte": "t1"}}'
+coffer delete shop.orders '{"customer": "c07", "total": {"$gte": 8}, "made": {"$exists": true}}'
+coffer run-command shop '{"findAndModify": "orders", "query": {"tags": "t0", "total": {"$gt": 100}}, "sort": {"made": 1}, "remove": true}'
 coffer insert late.documents '{"_id": 1, "made": "after the checkpoint"}'
 
 # The data must open without its store.

@@ -44,6 +44,7 @@ fn insert(database: DatabaseId, collection: &str, numbers: std::ops::Range<u32>)
         ordered: true,
         bypass_validation: false,
         ids_ms: 0,
+        ids_number: 0,
     })
 }
 

@@ -278,6 +278,6 @@ async fn so_is_that_of_inserted_documents() {
         crate::tests::batches(documents.find(find("rows")).await.unwrap().into_inner()).await.unwrap();
     let stored: Vec<_> =
         found[0].documents.iter().map(|row| document(row).get("_id").cloned().unwrap()).collect();
-    assert_eq!(stored, [told(1), told(0), told(2)], "numbers come before ObjectIds");
+    assert_eq!(stored, [told(0), told(1), told(2)]);
     set.stop().await;
 }

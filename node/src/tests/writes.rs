@@ -43,7 +43,7 @@ async fn a_write_is_read_linearizably_on_the_leader_and_locally_on_all() {
     let inserted = documents.insert(request).await.unwrap().into_inner();
     assert_eq!((inserted.inserted, inserted.ids.len(), inserted.errors.len()), (3, 3, 0));
     let generated = document(&inserted.ids[1]).get_object_id("_id").unwrap();
-    let expected = [doc! { "_id": 1, "c": 1 }, doc! { "_id": 2, "a": 1 }, doc! { "_id": generated, "b": 1 }];
+    let expected = [doc! { "_id": 2, "a": 1 }, doc! { "_id": generated, "b": 1 }, doc! { "_id": 1, "c": 1 }];
 
     let found = batches(documents.find(find("articles")).await.unwrap().into_inner()).await.unwrap();
     let read: Vec<Document> = found.iter().flat_map(|batch| &batch.documents).map(document).collect();

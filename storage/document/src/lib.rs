@@ -55,6 +55,7 @@ mod pattern;
 mod pipeline;
 mod plan;
 mod projection;
+mod record_key;
 mod rules;
 mod sort;
 #[cfg(test)]
@@ -97,6 +98,7 @@ pub use plan::{
     Stored, Stream, View, plan,
 };
 pub use projection::{AddFields, ProjectStage, Projection, ReplaceRoot};
+pub use record_key::{sequence_key, split_record_key};
 pub use rules::Rules;
 pub use sort::{Sort, SortKey};
 pub use update::{Update, UpdateSpec, Updated};

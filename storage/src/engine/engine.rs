@@ -307,6 +307,10 @@ impl Engine {
         if let Some(membership) = membership {
             applied.membership = membership;
         }
+        // Before the index: who waits for an entry must find that its system record has changed.
+        if written.iter().any(|instance| instance.id() == ADMIN) {
+            self.note_system_change();
+        }
         // Under the lock, so that no reader of the new versions finds an older index here.
         self.applied_index.send_replace(log_id.map_or(0, |id| id.index));
         drop(applied);

@@ -5,11 +5,15 @@
 //! their lengths in the same format. Members that applied the same entries have the same hashes, whatever their files
 //! look like.
 
-use coffer_document::Direction;
+use coffer_document::{Direction, KeyRange, Source};
 use coffer_keyring::DatabaseId;
+use coffer_proto::internal::v1::CollectionRecord;
 use sha2::{Digest, Sha256};
 
-use super::{Cancel, Engine, state::State};
+use super::{
+    Cancel, Engine,
+    state::{CollectionView, State, as_it_is},
+};
 use crate::{
     error::StorageError,
     instance::{CollectionId, Key},
@@ -55,7 +59,7 @@ impl Engine {
         let mut collections = Vec::new();
         for record in state.collections()? {
             if collection.is_none_or(|wanted| wanted == record.name) {
-                collections.push(hashing.hash(record.name, CollectionId(record.id))?);
+                collections.push(hashing.hash(record)?);
             }
         }
         Ok(StateHash { database_index, applied_index: state.index, collections })
@@ -69,9 +73,17 @@ struct Hashing<'a> {
 }
 
 impl Hashing<'_> {
-    fn hash(&self, name: String, collection: CollectionId) -> Result<CollectionHash, StorageError> {
-        let mut hasher = Sha256::new();
-        let documents = self.hash_all(&Key::documents(collection), &mut hasher)?;
+    fn hash(&self, record: CollectionRecord) -> Result<CollectionHash, StorageError> {
+        let (collection, mut hasher, mut documents) = (CollectionId(record.id), Sha256::new(), 0);
+        let view = CollectionView::new(self.state, &record, Vec::new()).cancelled_by(self.cancel);
+        let mut by_id = view.read(Source::Collection, vec![KeyRange::full()], Direction::Forward, as_it_is);
+        let mut add_document = |id: &[u8], document: &[u8]| {
+            add(&mut hasher, id, document);
+            Ok(())
+        };
+        while by_id.next_with(&mut add_document)?.is_some() {
+            documents += 1;
+        }
         self.hash_all(&Key::options(collection), &mut hasher)?;
         let mut indexes = Vec::new();
         self.for_all(&Key::indexes(collection), |key, _| indexes.extend(Key::index_of(key)))?;
@@ -79,22 +91,12 @@ impl Hashing<'_> {
             self.hash_all(&Key::index(collection, index), &mut hasher)?;
             self.hash_all(&Key::entries(index), &mut hasher)?;
         }
-        Ok(CollectionHash { name, documents, hash: hasher.finalize().into() })
+        Ok(CollectionHash { name: record.name, documents, hash: hasher.finalize().into() })
     }
 
-    /// Hashes everything whose key starts with `prefix`: the key after its first number, and the value. Returns the
-    /// number of entries.
-    fn hash_all(&self, prefix: &[u8], hasher: &mut Sha256) -> Result<u64, StorageError> {
-        let mut count = 0;
-        self.for_all(prefix, |key, value| {
-            for part in [Key::rest_of(key), value] {
-                // Documents and keys are far smaller than 4 GiB.
-                hasher.update((part.len() as u32).to_be_bytes());
-                hasher.update(part);
-            }
-            count += 1;
-        })?;
-        Ok(count)
+    /// Hashes everything whose key starts with `prefix`: the key after its first number, and the value.
+    fn hash_all(&self, prefix: &[u8], hasher: &mut Sha256) -> Result<(), StorageError> {
+        self.for_all(prefix, |key, value| add(hasher, Key::rest_of(key), value))
     }
 
     fn for_all(&self, prefix: &[u8], mut visit: impl FnMut(&[u8], &[u8])) -> Result<(), StorageError> {
@@ -108,5 +110,13 @@ impl Hashing<'_> {
             keys.advance();
         }
         Ok(())
+    }
+}
+
+fn add(hasher: &mut Sha256, key: &[u8], value: &[u8]) {
+    for part in [key, value] {
+        // Documents and keys are far smaller than 4 GiB.
+        hasher.update((part.len() as u32).to_be_bytes());
+        hasher.update(part);
     }
 }

@@ -100,7 +100,7 @@ impl Restoration {
         Ok(())
     }
 
-    /// Passes the documents of a collection to `take`, in the order of their `_id`s.
+    /// Passes the documents of a collection to `take`, in their natural order.
     ///
     /// # Errors
     /// Those of `take`; the disk fails.

@@ -54,7 +54,7 @@ impl Engine {
         Ok(records)
     }
 
-    /// Changes whenever a system record may have changed: after each write, and after installing a snapshot.
+    /// Changes whenever a system record may have changed: after each write to the admin database, and after installing a snapshot.
     pub fn system_changes(&self) -> watch::Receiver<u64> {
         self.system_changes.subscribe()
     }

@@ -189,7 +189,9 @@ impl DatabaseInstance {
     /// # Errors
     /// The record is unreadable.
     pub fn decode_collection(&self, bytes: &[u8]) -> Result<CollectionRecord, StorageError> {
-        wire::decode("collection record", bytes, |r: &CollectionRecord| r.format).map_err(|e| self.record(e))
+        let format =
+            |r: &CollectionRecord| if r.format == wire::SEQUENCED_FORMAT { wire::FORMAT } else { r.format };
+        wire::decode("collection record", bytes, format).map_err(|e| self.record(e))
     }
 
     /// Decodes a document of this instance.

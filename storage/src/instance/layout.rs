@@ -4,9 +4,10 @@
 //! ```text
 //! 'a'                                   AppliedRecord: the last entry that changed this instance
 //! 'c' name                              CollectionRecord
-//! 'd' collection id (4, BE) key         a document; key is the encoded _id
-//! 'i' index id (4, BE) keys _id         an index entry, encoded as `_id` in 'd'; its value is usually empty, or has
-//!                                       additional data for covered queries
+//! 'd' collection id (4, BE) key         a document; key is its record key: see `coffer_document::split_record_key`
+//! 'i' index id (4, BE) keys key         an index entry; its value is usually empty, or has additional data for
+//!                                       covered queries
+//! 'k' collection id (4, BE) _id         the start of the document's record key, if that has a sequence number
 //! 'm'                                   RecordStoredMembership        (admin database only)
 //! 'n'                                   next id (4, BE) of a collection or an index
 //! 'o' collection id (4, BE)             CollectionOptionsRecord
@@ -20,6 +21,8 @@
 //! 'R' session (16)                      DroppedSession                (admin database only)
 //! 'S' kind (4, BE) id                   SystemRecord                  (admin database only)
 //! ```
+
+use coffer_proto::internal::v1::CollectionRecord;
 
 /// Number of a collection within its database; never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -118,11 +121,21 @@ impl Key {
     }
 
     /// A document.
-    pub fn document(collection: CollectionId, id: &[u8]) -> Vec<u8> {
-        numbered(b'd', collection.0, id)
+    pub fn document(collection: CollectionId, record_key: &[u8]) -> Vec<u8> {
+        numbered(b'd', collection.0, record_key)
     }
 
-    /// The key of a document or an index entry without its number prefix: the encoded `_id`, or keys and `_id`.
+    /// The sequence number of the document with this encoded `_id`; the prefix of all if it is empty.
+    pub fn sequence(collection: CollectionId, id: &[u8]) -> Vec<u8> {
+        numbered(b'k', collection.0, id)
+    }
+
+    /// The key that exists if the collection has a document with this encoded `_id`.
+    pub fn by_id(collection: &CollectionRecord, id: &[u8]) -> Vec<u8> {
+        numbered(if collection.next_sequence > 0 { b'k' } else { b'd' }, collection.id, id)
+    }
+
+    /// The key of a document or an index entry without its number prefix: the record key, or keys and record key.
     pub fn rest_of(key: &[u8]) -> &[u8] {
         key.get(5..).unwrap_or_default()
     }

@@ -9,7 +9,7 @@ use coffer_proto::internal::v1::command::Action;
 /// 1: databases, collections and documents. 2: system records. 3: indexes, collection options, and the current filters
 /// and updates. 4: renames that specify what they replace, and drops that record sessions. 5: other
 /// [rules](coffer_document::Rules) of evaluation, collations, users, backups, and filters and updates above 16 MiB.
-/// 6: other rules of evaluation. 7: effects.
+/// 6: other rules of evaluation. 7: effects, and collections in insertion order.
 pub const FEATURE: u32 = 7;
 
 /// The first feature version in which the leader evaluates commands, and the log contains their effects.
@@ -20,7 +20,10 @@ pub const EFFECTS_FEATURE: u32 = 7;
 pub const OLDEST_FEATURE: u32 = 4;
 
 /// The highest feature version that a snapshot or a backup requires: the last one that added to the stored state.
-pub const STATE_FEATURE: u32 = 5;
+pub const STATE_FEATURE: u32 = 7;
+
+/// The first feature version whose new collections keep the order of insertion.
+pub const INSERTION_ORDER_FEATURE: u32 = 7;
 
 /// The first feature version with users.
 pub const USERS_FEATURE: u32 = 5;

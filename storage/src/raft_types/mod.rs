@@ -14,8 +14,8 @@ mod write_answer;
 
 pub(crate) use chain::{Chain, Link};
 pub use feature::{
-    BACKUP_FEATURE, EFFECTS_FEATURE, FEATURE, OLDEST_FEATURE, PRIVATE_NETWORK_FEATURE, STATE_FEATURE,
-    USERS_FEATURE, required_feature,
+    BACKUP_FEATURE, EFFECTS_FEATURE, FEATURE, INSERTION_ORDER_FEATURE, OLDEST_FEATURE,
+    PRIVATE_NETWORK_FEATURE, STATE_FEATURE, USERS_FEATURE, required_feature,
 };
 pub(crate) use feature::{BACKUP_RECORDS, USER_RECORDS};
 pub use proposal::{Outcome, Proposal};

@@ -17,6 +17,9 @@ const _: () = assert!(coffer_document::MAX_DOCUMENT_BYTES == coffer_proto::wire:
 /// The format version in every written record.
 pub const FORMAT: u32 = 1;
 
+/// That of the record of a collection with sequence numbers, which older programs must refuse.
+pub const SEQUENCED_FORMAT: u32 = 2;
+
 /// Bytes that are not the expected record.
 #[derive(Debug, thiserror::Error)]
 pub enum WireError {

@@ -29,6 +29,7 @@ pub fn insert(database_id: u64, collection: &str, documents: &[Document]) -> Act
         ordered: true,
         bypass_validation: false,
         ids_ms: 0,
+        ids_number: 0,
     })
 }
 

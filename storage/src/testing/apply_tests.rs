@@ -29,8 +29,9 @@ fn numbered(range: std::ops::Range<i32>) -> Vec<Document> {
 }
 
 #[test]
-fn documents_come_back_in_the_order_of_their_ids() {
+fn documents_of_older_collections_come_back_in_the_order_of_their_ids() {
     let (_dir, mut node, db) = node();
+    node.feature = crate::INSERTION_ORDER_FEATURE - 1;
     let mut documents = numbered(0..10);
     documents.reverse();
     let result = node.run(insert(db, "things", &documents));

@@ -83,7 +83,10 @@ fn records_of_version_one_are_still_read_and_written() {
     let stored = RecordStoredMembership { format: 1, log_id: log_id(), membership: Some(membership()) };
     check("stored_membership", &stored);
     check("database", &DatabaseRecord { format: 1, id: 5, name: "shop".to_owned() });
-    check("collection", &CollectionRecord { format: 1, id: 2, name: "orders".to_owned(), documents: 77 });
+    check(
+        "collection",
+        &CollectionRecord { format: 1, id: 2, name: "orders".to_owned(), documents: 77, next_sequence: 0 },
+    );
     let peer = PeerRecord {
         format: 1,
         member_id: 2,
@@ -143,6 +146,7 @@ fn entries_and_commands_of_version_one_are_still_read_and_written() {
         ordered: true,
         bypass_validation: false,
         ids_ms: 0,
+        ids_number: 0,
     };
     check("insert", &command(Action::Insert(insert)));
     let empty: prost::bytes::Bytes = vec![5, 0, 0, 0, 0].into();
@@ -288,6 +292,7 @@ fn commands_of_feature_version_three_are_still_read_and_written() {
         ordered: true,
         bypass_validation: true,
         ids_ms: 0,
+        ids_number: 0,
     };
     check("insert_3", Action::Insert(insert));
     let update = UpdateDocuments {

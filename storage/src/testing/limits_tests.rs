@@ -46,7 +46,11 @@ fn a_filter_with_many_conditions_gets_a_shorter_window() {
     part.window = window(&[], 40);
     let result = node.run(Action::Delete(part));
     let last = coffer_document::encode_key(&bson::Bson::Int32(3)).unwrap();
-    assert_eq!(result.resume_after, last, "160 conditions count as ten documents of 16");
+    assert_eq!(
+        coffer_document::split_record_key(&result.resume_after).1,
+        last,
+        "160 conditions count as ten documents of 16"
+    );
 }
 
 /// A member does nothing else while it applies an entry.

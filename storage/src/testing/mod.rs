@@ -10,6 +10,7 @@ mod golden_tests;
 mod grouping_tests;
 mod index_tests;
 mod indexed_state_tests;
+mod insertion_order_tests;
 mod limits_tests;
 mod log_time_tests;
 mod node;

@@ -23,6 +23,8 @@ pub struct TestNode {
     pub log: LogStore,
     pub engine: Arc<Engine>,
     pub term: u64,
+    /// That of the commands of `run`.
+    pub feature: u32,
 }
 
 const CLUSTER: &str = "6a4d2f0e-5b1c-4e7a-9f3d-2c8b7a6e5d4c";
@@ -67,7 +69,7 @@ impl TestNode {
     pub fn try_open_with(options: StorageOptions, keyring: Keyring) -> Result<Self, StorageError> {
         let log = LogStore::open(&options, &keyring)?;
         let engine = Engine::recover(&options, &keyring, &log)?;
-        Ok(Self { keyring, log, engine, term: 1 })
+        Ok(Self { keyring, log, engine, term: 1, feature: FEATURE })
     }
 
     /// Appends an entry without applying it, and syncs it.
@@ -84,11 +86,11 @@ impl TestNode {
         futures::executor::block_on(self.log.append([entry], callback)).unwrap();
     }
 
-    /// Proposes a command to a replica set of one member with this version's features.
+    /// Proposes a command to a replica set of one member.
     pub fn run(&mut self, action: Action) -> CommandResult {
         self.run_command(Command {
             format: wire::FORMAT,
-            feature: FEATURE,
+            feature: self.feature,
             action: Some(action),
             ..Command::default()
         })

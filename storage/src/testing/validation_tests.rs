@@ -69,6 +69,7 @@ fn every_write_is_checked_unless_it_is_told_not_to() {
         ordered: true,
         bypass_validation: true,
         ids_ms: 0,
+        ids_number: 0,
     };
     assert_eq!(refusal(&mut node, Action::Insert(bypassing)), 0);
 }

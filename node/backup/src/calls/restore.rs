@@ -222,6 +222,7 @@ impl Restore {
             ordered: true,
             bypass_validation: true,
             ids_ms: 0,
+            ids_number: 0,
         };
         self.put(Action::Insert(insert)).await
     }

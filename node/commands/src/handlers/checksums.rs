@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use bson::{Bson, Document, doc};
-use coffer_document::{DocumentError, compare, decode_fields};
+use coffer_document::{DocumentError, Hint, compare, decode_fields};
 use coffer_replica::{GivenUp, ServiceError};
 use coffer_storage::{Cancel, Engine, FindQuery, StorageError};
 use md5::{Digest, Md5};
@@ -31,10 +31,16 @@ pub async fn db_hash(call: &Call, arguments: Arguments<'_>) -> Result<Reply, Ser
             for collection in serving.engine.list_collections(database)? {
                 if wanted.is_empty() || wanted.iter().any(|name| name.as_str() == Some(&collection.name)) {
                     let mut hash = Md5::new();
-                    scan(&serving.engine, FindQuery::new(database, &collection.name), &cancel, |document| {
-                        hash.update(document);
-                        Ok(())
-                    })?;
+                    let hint = Some(Hint::Keys(doc! { "_id": 1 }));
+                    scan(
+                        &serving.engine,
+                        FindQuery { hint, ..FindQuery::new(database, &collection.name) },
+                        &cancel,
+                        |document| {
+                            hash.update(document);
+                            Ok(())
+                        },
+                    )?;
                     let hash = hex::encode(hash.finalize());
                     of_all.update(&hash);
                     hashes.insert(collection.name, hash);

@@ -15,7 +15,7 @@ use crate::reply::Reply;
 use crate::validation::Validation;
 
 /// What other kinds of collections are refused with.
-const PLAIN_ONLY: &str = "all collections are clustered by _id, and have no further storage options";
+const PLAIN_ONLY: &str = "only plain collections are supported";
 
 /// Creates a collection, and its database if missing. As in MongoDB since 7.0, this succeeds if the collection exists
 /// with the same options.

@@ -74,6 +74,7 @@ pub(super) async fn run(
                 ordered: false,
                 bypass_validation,
                 ids_ms: 0,
+                ids_number: 0,
             };
             let result = write.put(Action::Insert(action)).await?;
             applied_index = result.applied_index;

@@ -77,6 +77,7 @@ async fn fill(
             ordered: true,
             bypass_validation,
             ids_ms: 0,
+            ids_number: 0,
         };
         let result = write.put(Action::Insert(action)).await?;
         if let Some(failure) = result.failures.into_iter().next() {

@@ -6,11 +6,11 @@ use coffer_proto::internal::v1::command::Action;
 use coffer_proto::internal::v1::{CommandResult, InsertDocuments};
 use coffer_replica::{Refusal, ServiceError, check, database_is_gone};
 
-use super::insert_batch::InsertBatch;
+use super::insert_batch::{IdSource, InsertBatch};
 use super::{MAX_LOOKUPS, Write};
 
 /// What became of the documents of an insert.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub struct Inserted {
     /// The current number.
     pub inserted: u64,
@@ -18,8 +18,8 @@ pub struct Inserted {
     pub errors: Vec<(usize, Refusal)>,
     /// The log index of the last change.
     pub applied_index: u64,
-    /// Documents inserted by an earlier attempt, by their positions in the batch, and the time of its generated `_id`s.
-    pub earlier: Vec<(Range<usize>, i64)>,
+    /// Documents inserted by an earlier attempt, by their positions in the batch, and its generated `_id`s.
+    pub earlier: Vec<(Range<usize>, IdSource)>,
 }
 
 /// Inserts the documents of a batch, over as many entries as it takes, and adds what was refused of it before.
@@ -50,6 +50,7 @@ pub async fn run(
             ordered,
             bypass_validation,
             ids_ms: write.ids_ms,
+            ids_number: write.ids_number,
         };
         let result = write.next_part(Action::Insert(action)).await?;
         if database_is_gone(&result) && lookups < MAX_LOOKUPS {
@@ -58,7 +59,7 @@ pub async fn run(
             continue;
         }
         if result.replayed {
-            inserted.earlier.push((run.clone(), result.ids_ms));
+            inserted.earlier.push((run.clone(), write.ids_of(result.ids_ms, result.ids_number)));
         }
         let known = inserted.errors.len();
         let refused = add(&mut inserted, check(result)?, &batch.positions[run]);

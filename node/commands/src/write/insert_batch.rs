@@ -1,5 +1,8 @@
 //! The documents of an insert: checked, completed, and split into entries.
 
+use std::sync::LazyLock;
+use std::sync::atomic::{AtomicU64, Ordering};
+
 use bson::oid::ObjectId;
 use bson::{Bson, Document, doc};
 use bytes::Bytes;
@@ -134,6 +137,7 @@ fn encode(document: &Document) -> Result<Bytes, DocumentError> {
 const DOMAIN: &[u8] = b"coffer generated _id v1";
 
 /// Makes `_id`s for the documents of one call.
+#[derive(Clone, Copy)]
 pub enum IdSource {
     /// ObjectIds as MongoDB's drivers make them: time, a number of this process, a counter.
     Fresh,
@@ -142,7 +146,7 @@ pub enum IdSource {
     Repeatable {
         /// Seconds since 1970.
         second: u32,
-        /// A hash of session and sequence, to which the position of the document is added.
+        /// A counter or a hash of the token, to which the position of the document is added.
         first: u64,
     },
     /// The same without a time, as they were before version 5 of the features.
@@ -150,6 +154,20 @@ pub enum IdSource {
 }
 
 impl IdSource {
+    /// `_id`s that are greater than all that this process has made before, unless its clock goes back. A retry learns
+    /// their number from the first try's result.
+    pub fn ascending(now_ms: i64) -> Self {
+        // Random, as members may lead in the same second. From there, it lasts for 2^45 calls.
+        static NEXT: LazyLock<AtomicU64> = LazyLock::new(|| AtomicU64::new(rand::random_range(1..1 << 62)));
+        Self::numbered(now_ms, NEXT.fetch_add(MAX_BATCH_DOCUMENTS as u64, Ordering::Relaxed))
+    }
+
+    /// `_id`s of this time, from the number `first` on.
+    pub fn numbered(now_ms: i64, first: u64) -> Self {
+        let second = u32::try_from(now_ms.div_euclid(1000).max(0)).unwrap_or(u32::MAX);
+        Self::Repeatable { second, first }
+    }
+
     /// The source for a call with this token whose time is `now_ms`; 0: without a time.
     pub fn new(token: Option<&RetryToken>, now_ms: i64) -> Self {
         let Some(token) = token else {
@@ -160,8 +178,7 @@ impl IdSource {
         }
         // Without the highest bit it does not run over within a call, whose documents keep their order.
         let first = hash(token).first_chunk().map_or(0, |bytes| u64::from_be_bytes(*bytes)) >> 1;
-        let second = u32::try_from(now_ms.div_euclid(1000).max(0)).unwrap_or(u32::MAX);
-        Self::Repeatable { second, first }
+        Self::numbered(now_ms, first)
     }
 
     /// The `_id` for the document at `position` (below 2^24: a batch has at most 100,000).
@@ -312,6 +329,12 @@ mod tests {
         let id = IdSource::new(Some(&token(1, 1)), 0).id(0x0001_0203);
         assert_eq!(id.bytes()[9..], [1, 2, 3]);
         assert_eq!(id.bytes()[..9], hash(&token(1, 1))[..9]);
+    }
+
+    #[test]
+    fn ids_of_later_calls_are_greater() {
+        let calls = [(); 20].map(|()| IdSource::ascending(NOW_MS));
+        assert!(calls.iter().flat_map(|ids| [ids.id(0), ids.id(99_999)]).is_sorted_by(|a, b| a < b));
     }
 
     #[test]

@@ -13,6 +13,7 @@ use coffer_replica::{
     Deadline, Proposer, Refusal, RetryToken, ServiceError, Serving, Weight, check, database_is_gone,
     detached, linearize, refuse_unless_leader, shared_feature,
 };
+use coffer_storage::INSERTION_ORDER_FEATURE;
 use openraft::async_runtime::watch::WatchReceiver;
 use tokio::sync::Mutex;
 use tokio::time::timeout_at;
@@ -44,23 +45,27 @@ pub struct Write {
     token: Option<RetryToken>,
     /// See `InsertDocuments::ids_ms`.
     ids_ms: i64,
+    ids_number: u64,
     new_databases: Arc<Mutex<()>>,
 }
 
 impl Write {
     /// Generates the `_id`s that upserts may need. The result contains the one that was used, also for a retry.
     pub fn upsert_ids(&self) -> IdSource {
-        self.ids_of(self.commands.now_ms())
+        IdSource::ascending(self.commands.now_ms())
     }
 
     /// Makes the `_id`s of inserted documents that have none.
     pub fn insert_ids(&self) -> IdSource {
-        self.ids_of(self.ids_ms)
+        self.ids_of(self.ids_ms, self.ids_number)
     }
 
-    /// The `_id`s of a try of this call that gave them this time; see `InsertDocuments::ids_ms`.
-    pub fn ids_of(&self, ids_ms: i64) -> IdSource {
-        IdSource::new(self.token.as_ref(), ids_ms)
+    /// The `_id`s of a try of this call: see `InsertDocuments::ids_ms` and `ids_number`.
+    pub fn ids_of(&self, ids_ms: i64, ids_number: u64) -> IdSource {
+        match ids_number {
+            0 => IdSource::new(self.token.as_ref(), ids_ms),
+            first => IdSource::numbered(ids_ms, first),
+        }
     }
 
     /// What this member serves with.
@@ -126,10 +131,16 @@ where
     let place = context.writes.enter(bytes, &deadline).await?;
     let commands = Proposer::new(serving.clone(), deadline, token.clone());
     // If a member with an earlier version becomes the leader, it returns `_id`s without a time for a retry.
-    let ids_ms = if shared_feature(&serving) >= TIMED_IDS { commands.now_ms() } else { 0 };
+    let feature = shared_feature(&serving);
+    let ids_ms = if feature >= TIMED_IDS { commands.now_ms() } else { 0 };
+    let ids_number = match IdSource::ascending(ids_ms) {
+        IdSource::Repeatable { first, .. } if feature >= INSERTION_ORDER_FEATURE => first,
+        _ => 0,
+    };
     let (new_databases, begun) = (context.new_databases.clone(), commands.begun());
     // Boxed, as it would be copied once more for its task.
-    let write = Box::pin(run(Write { serving, commands, deadline, token, ids_ms, new_databases }));
+    let write =
+        Box::pin(run(Write { serving, commands, deadline, token, ids_ms, ids_number, new_databases }));
     detached(async move {
         let _place = place;
         let result = requests.run_write(weight, &deadline, write).await;

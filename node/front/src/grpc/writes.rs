@@ -40,8 +40,8 @@ pub async fn insert(
             return Err(refusal.within(format_args!("document {position}")).into());
         }
         let inserted = run_insert(&mut write, &database, &collection, &batch, !unordered, false).await?;
-        for (places, ids_ms) in &inserted.earlier {
-            batch.replace_ids(places.clone(), &write.insert_ids(), &write.ids_of(*ids_ms))?;
+        for (places, earlier) in &inserted.earlier {
+            batch.replace_ids(places.clone(), &write.insert_ids(), earlier)?;
         }
         let errors = inserted.errors.into_iter().map(|(index, refusal)| WriteError {
             index: u32::try_from(index).unwrap_or(u32::MAX),

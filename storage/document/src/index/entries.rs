@@ -15,8 +15,8 @@ use crate::{
     limits::{MAX_INDEX_BYTES, MAX_INDEX_KEYS, MAX_KEY_BYTES, MAX_NESTING},
 };
 
-/// The entries of a document in an index. The key of an entry is one of `keys` followed by the key of the document's
-/// `_id`, its value is `value`.
+/// The entries of a document in an index. The key of an entry is one of `keys` followed by the document's record
+/// key, its value is `value`.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct IndexEntries {
     /// Ascending and distinct; empty if the document is not in the index. In a unique index no other document may have

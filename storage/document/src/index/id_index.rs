@@ -1,4 +1,4 @@
-//! The index of `_id`, which every collection has: its documents are stored in that order.
+//! The index of `_id`, which every collection has. The store keeps it by the bytes of `_id`s, without a record.
 
 use std::sync::LazyLock;
 
@@ -42,7 +42,7 @@ impl IndexSpec {
     }
 
     /// The index of `_id` in a collection with this default collation. Unless that is `simple`, it is a unique index
-    /// with entries, because documents are stored by the bytes of their `_id`.
+    /// with entries, because the store finds documents by the bytes of their `_id`.
     pub fn id_index_with(collation: Collation) -> Self {
         let has_entries = !collation.is_simple();
         Self { collation, unique: has_entries, shows_collation: has_entries, ..Self::id_index() }

@@ -11,7 +11,7 @@ use super::{
     multikey,
     spec::IndexSpec,
 };
-use crate::{DocumentError, compare::identical, key_encoding::KeyReader, path::Component};
+use crate::{DocumentError, compare::identical, key_encoding::KeyReader, path::Component, split_record_key};
 
 impl IndexSpec {
     /// The value stored with the keys of `document`: empty if `entry`, one of them followed by the key of `_id`,
@@ -42,7 +42,7 @@ impl IndexSpec {
         Document::from_reader(value).ok()
     }
 
-    /// The `_id` part of an entry's key. None if the bytes are not an entry.
+    /// The record key at the end of an entry's key. None if the bytes are not an entry.
     pub fn id_of_entry<'k>(&self, key: &'k [u8]) -> Option<&'k [u8]> {
         let mut reader = KeyReader::new(key);
         for field in &self.fields {
@@ -80,7 +80,7 @@ impl IndexSpec {
             }
         }
         let mut document = Document::new();
-        document.insert("_id", reader.read(false)?);
+        document.insert("_id", KeyReader::new(split_record_key(reader.rest()).1).read(false)?);
         for (position, field) in self.shown_fields(multikey) {
             let value = std::mem::replace(&mut values[position], Bson::Null);
             // The key of a missing value, which is more common than null.

@@ -69,7 +69,8 @@ impl Choice<'_> {
                 None => access.rows(documents),
             };
             rows += found;
-            cost += found * if access.index.source == Source::Collection { PASS } else { 1.0 + fetch };
+            let is_in_place = access.index.source == Source::Collection && !request.has_insertion_order;
+            cost += found * if is_in_place { PASS } else { 1.0 + fetch };
         }
         let matches = (conjunction.share() * documents).min(rows).max(1.0);
         let sorts = request.sort.is_some_and(|sort| !sort.is_empty()) && !self.is_ordered();

@@ -4,7 +4,7 @@
 //! Otherwise the cheapest index is used, the first among equals.
 
 use super::{
-    Clause, Direction, Hint, IndexCandidate, Plan, PlanRequest, Source,
+    Clause, Direction, Hint, IndexCandidate, KeyRange, Plan, PlanRequest, Source,
     access::Access,
     choice::Choice,
     conjunction::Conjunction,
@@ -28,7 +28,7 @@ pub fn plan(request: &PlanRequest<'_>, candidates: &[IndexCandidate<'_>]) -> Res
     let asked = request.filter.collation();
     let partials: Vec<Option<Clause>> =
         candidates.iter().map(|candidate| partial_clause(candidate.spec, asked)).collect();
-    let sources = sources(request.hint, candidates, &partials, asked)?;
+    let sources = sources(request.hint, request, candidates, &partials)?;
     if let Some(Hint::Range(range)) = request.hint {
         // A hint leaves a single source.
         return range.plan(request, sources[0]);
@@ -40,9 +40,15 @@ pub fn plan(request: &PlanRequest<'_>, candidates: &[IndexCandidate<'_>]) -> Res
     if conjunction.is_impossible() {
         return Ok(Plan::nothing());
     }
+    if request.has_insertion_order && matches!(request.hint, Some(Hint::Natural(_))) {
+        return Ok(planner.in_insertion_order());
+    }
     let Some(choices) = planner.choices(&conjunction) else { return Ok(Plan::nothing()) };
-    let choice = cheapest(choices, request, &conjunction).unwrap_or_else(|| planner.whole(&conjunction));
-    Ok(Plan::new(choice, request))
+    Ok(match cheapest(choices, request, &conjunction) {
+        Some(choice) => Plan::new(choice, request),
+        None if request.has_insertion_order => planner.in_insertion_order(),
+        None => Plan::new(planner.whole(&conjunction), request),
+    })
 }
 
 /// The condition of a partial index, as far as it is known in the collation of the request.
@@ -74,16 +80,18 @@ fn cheapest<'c>(
 /// The available sources, the collection first.
 fn sources<'c>(
     hint: Option<&Hint>,
+    request: &PlanRequest<'c>,
     candidates: &[IndexCandidate<'c>],
     partials: &'c [Option<Clause>],
-    asked: &'c Collation,
 ) -> Result<Vec<Indexed<'c>>, DocumentError> {
+    let (asked, has_insertion_order) = (request.filter.collation(), request.has_insertion_order);
     let collection = Indexed {
         source: Source::Collection,
         spec: IndexSpec::shared_id_index(),
         multikey: 0,
         partial: None,
         asked,
+        has_insertion_order,
     };
     let indexes = candidates.iter().zip(partials).enumerate().map(|(place, (candidate, partial))| Indexed {
         source: Source::Index(place),
@@ -91,12 +99,13 @@ fn sources<'c>(
         multikey: candidate.multikey,
         partial: partial.as_ref(),
         asked,
+        has_insertion_order,
     });
     let indexes = indexes.filter(|index| !index.spec.is_hidden());
     let all = std::iter::once(collection).chain(indexes);
     let named: Vec<Indexed<'c>> = match hint {
         None => return Ok(all.collect()),
-        Some(Hint::Range(range)) => return sources(Some(&range.index), candidates, partials, asked),
+        Some(Hint::Range(range)) => return sources(Some(&range.index), request, candidates, partials),
         Some(Hint::Natural(_)) => return Ok(vec![collection]),
         Some(Hint::Name(name)) => all.filter(|index| index.spec.name() == name).collect(),
         Some(Hint::Keys(keys)) => all.filter(|index| index.spec.has_keys(keys)).collect(),
@@ -150,6 +159,16 @@ impl<'c> Planner<'_, 'c> {
         let access = Access::new(conjunction, self.sources[0]);
         let order = self.order(&access, conjunction, true);
         Choice { accesses: vec![(access, order)] }
+    }
+
+    /// The scan of all documents by their sequence numbers, which no condition narrows.
+    fn in_insertion_order(&self) -> Plan {
+        let access =
+            Access { index: self.sources[0], bounds: Vec::new(), exact: self.request.filter.is_empty() };
+        let mut plan = Plan::new(Choice { accesses: vec![(access, None)] }, self.request);
+        // An access without bounds is a single scan.
+        plan.scans[0].ranges = vec![KeyRange::insertion_order()];
+        plan
     }
 
     /// The order of an access, if it is available and matches the sort. Without a sort, any order is accepted.

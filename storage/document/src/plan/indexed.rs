@@ -17,6 +17,8 @@ pub(super) struct Indexed<'c> {
     pub(super) partial: Option<&'c Clause>,
     /// The collation of the request.
     pub(super) asked: &'c Collation,
+    /// Whether equal keys are in the order of insertion; else in that of `_id`.
+    pub(super) has_insertion_order: bool,
 }
 
 impl<'c> Indexed<'c> {

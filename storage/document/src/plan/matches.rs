@@ -9,7 +9,7 @@ use std::{collections::BTreeSet, fmt};
 use bson::Document;
 
 use super::{Direction, IndexCandidate, KeyRange, Match, Plan, Scan, Source, Stored, View, view::Stream};
-use crate::{DocumentError, Filter, encode_key};
+use crate::{DocumentError, Filter, encode_key, split_record_key};
 
 /// Memory for the `_id`s of documents already found. An array has an entry for each element, each of which would read
 /// the document again.
@@ -210,7 +210,7 @@ impl<'v, V: View> Matches<'v, V> {
         mut key: Vec<u8>,
         content: Content<V::Document>,
     ) -> Result<Option<Match<V::Document>>, V::Error> {
-        // The key of `_id` is the end of the key, or all of it.
+        // The record key is the end of the key, or all of it.
         let (id_start, mut document) = match (content, self.plan.scans[scan].source) {
             (Content::Value(value), Source::Index(index)) => {
                 self.keys_examined += 1;
@@ -240,7 +240,10 @@ impl<'v, V: View> Matches<'v, V> {
             (Content::Value(_), Source::Collection) => return Ok(None),
         };
         if self.plan.repeats {
-            let is_first = self.is_first(scan, &key, document.document()?)?;
+            // The document doesn't know its sequence number.
+            let (fields, record_key) = key.split_at(id_start);
+            let own = [fields, split_record_key(record_key).1].concat();
+            let is_first = self.is_first(scan, &own, document.document()?)?;
             // Merged scans can reach a document before the key at which it counts.
             if (is_first || !self.plan.merged) && self.met_bytes < MAX_MET_BYTES {
                 self.met_bytes += key.len() - id_start;

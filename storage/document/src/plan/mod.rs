@@ -1,8 +1,8 @@
 //! The query planner: selects an index, and the ranges of its keys to scan.
 //!
 //! Invariants:
-//! - A plan is a pure function of the request and the catalog: every member finds the documents of an update in the
-//!   same way.
+//! - A plan is a pure function of the request and the catalog: members that evaluate a command from the log find
+//!   the same documents. For collections without sequence numbers, old logs and backups depend on today's choices.
 //! - Its ranges can include more than the matches, never less; the filter is then evaluated again.
 //! - Each match is returned once, however many keys it has, without storing earlier ones.
 //!

@@ -61,11 +61,14 @@ pub(super) fn order(
             _ => return None,
         }
     }
-    // Entries with equal keys are in the order of the bytes of `_id`.
+    // Entries with equal keys are in the order of their record keys.
     match rest.next() {
         None => order,
         Some((path, ascending))
-            if path.text() == "_id" && index.source != Source::Collection && index.asked.is_simple() =>
+            if path.text() == "_id"
+                && index.source != Source::Collection
+                && index.asked.is_simple()
+                && !index.has_insertion_order =>
         {
             goes_on(order, *ascending, fixed)
         }

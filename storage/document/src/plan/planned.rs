@@ -121,7 +121,8 @@ impl Plan {
 
     /// Whether a whole collection or index is scanned: no key supports the filter.
     pub fn reads_all(&self) -> bool {
-        self.scans.iter().any(|scan| scan.ranges.contains(&KeyRange::full()))
+        let is_whole = |range: &KeyRange| *range == KeyRange::full() || *range == KeyRange::insertion_order();
+        self.scans.iter().any(|scan| matches!(&scan.ranges[..], [range] if is_whole(range)))
     }
 
     /// Whether the filter must still be evaluated for the results of the scans.

@@ -26,6 +26,8 @@ pub struct PlanRequest<'a> {
     pub one_scan: bool,
     /// The number of documents in the collection.
     pub documents: u64,
+    /// Whether its record keys have sequence numbers.
+    pub has_insertion_order: bool,
     /// Lets the planner count the keys in a range. Only allowed if all members that must create the same plan see the
     /// same state.
     pub count_keys: Option<&'a CountKeys<'a>>,
@@ -42,6 +44,7 @@ impl<'a> PlanRequest<'a> {
             limit: None,
             one_scan: false,
             documents,
+            has_insertion_order: false,
             count_keys: None,
         }
     }

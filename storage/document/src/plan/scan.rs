@@ -8,7 +8,7 @@ use crate::Filter;
 /// Where keys are read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Source {
-    /// The documents themselves, by the key of their `_id`.
+    /// The documents themselves: by the key of their `_id`, or in [`KeyRange::insertion_order`].
     Collection,
     /// The index at this position among the candidates.
     Index(usize),

@@ -50,7 +50,7 @@ pub trait View {
     type Document: Stored;
 
     /// The entries of an index, identified by its position among the candidates, in each of `ranges` in order, or
-    /// backward from the last: the key, which is the fields' keys followed by that of `_id`, and the value.
+    /// backward from the last: the key, which is the fields' keys followed by the record key, and the value.
     fn entries<'v>(
         &'v self,
         index: usize,
@@ -59,13 +59,14 @@ pub trait View {
     ) -> Stream<'v, Vec<u8>, Self::Error>;
 
     /// The documents whose `_id` has a key in one of `ranges`, in order, or backward from the last, with that key.
+    /// For a part of [`KeyRange::insertion_order`], the same with record keys.
     fn documents<'v>(
         &'v self,
         ranges: &'v [KeyRange],
         direction: Direction,
     ) -> Stream<'v, Self::Document, Self::Error>;
 
-    /// The document of an entry, by the key of its `_id`.
+    /// The document of an entry, by its record key.
     ///
     /// # Errors
     ///
@@ -76,7 +77,7 @@ pub trait View {
 /// A match.
 #[derive(Clone)]
 pub struct Match<D = Document> {
-    /// The key of its `_id`.
+    /// Its record key; only the key of its `_id` if it was found by that.
     pub id: Vec<u8>,
     /// The document; for a covered plan its `_id` and the fields that the request requires, possibly with others.
     pub document: D,

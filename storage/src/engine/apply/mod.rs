@@ -58,24 +58,18 @@ impl Engine {
         let mut entries = entries.into_iter().peekable();
         while let Some((entry, caller)) = entries.next() {
             let joins_next = entry.can_join() && entries.peek().is_some_and(|(next, _)| next.can_join());
-            let (log_id, mut membership, mut is_system) = (entry.log_id, None, false);
+            let (log_id, mut membership) = (entry.log_id, None);
             let result = match entry.content? {
                 Content::Blank => CommandResult::default(),
                 Content::Membership(new) => {
                     membership = Some(apply_membership(&mut batch, &log_id, new)?);
                     CommandResult::default()
                 }
-                Content::Command(command) => {
-                    is_system = matches!(command.action, Some(Action::PutSystemRecord(_)));
-                    apply_command(&mut batch, &log_id, &command)?
-                }
+                Content::Command(command) => apply_command(&mut batch, &log_id, &command)?,
             };
             waiting.push((caller, Outcome(result)));
             if !joins_next {
                 batch.publish(log_id, membership)?;
-                if is_system {
-                    self.note_system_change();
-                }
                 waiting.drain(..).for_each(|(caller, outcome)| done(caller, outcome));
             }
         }

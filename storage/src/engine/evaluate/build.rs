@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use coffer_document::{Direction, KeyRange, Source};
+use coffer_document::{Direction, Source};
 use coffer_proto::internal::v1::{BuildIndex, CommandResult, IndexBuild, IndexRecord, IndexesResult};
 
 use super::{
@@ -68,8 +68,10 @@ fn enter_stretch(
     let max_bytes = or(action.max_bytes, DEFAULT_BYTES);
     let collection = CollectionId(action.collection_id);
     let state = evaluation.state;
-    let view = CollectionView::new(state, collection, Vec::new());
-    let mut rest = KeyRange::full();
+    // The command has only the id, and a database has far fewer collections than a part has documents.
+    let record = state.collections()?.into_iter().find(|record| record.id == collection.0);
+    let view = CollectionView::new(state, &record.unwrap_or_default(), Vec::new());
+    let mut rest = view.records();
     if !build.built_through.is_empty() {
         // No key is a prefix of another: this is the first possible next key.
         rest.lower = [&build.built_through[..], &[0]].concat();

@@ -13,7 +13,7 @@ use crate::{
     engine::state::{Changes, State},
     error::StorageError,
     instance::{CollectionId, IndexId, Key},
-    raft_types::wire,
+    raft_types::{INSERTION_ORDER_FEATURE, wire},
 };
 
 /// See the module.
@@ -89,7 +89,12 @@ impl<'a> Evaluation<'a> {
     /// Makes a collection.
     pub fn create(&mut self, name: &str) -> Result<CollectionRecord, StorageError> {
         let id = self.new_id()?;
-        let record = CollectionRecord { format: wire::FORMAT, id, name: name.to_owned(), documents: 0 };
+        let (format, next_sequence) = if self.feature >= INSERTION_ORDER_FEATURE {
+            (wire::SEQUENCED_FORMAT, 1)
+        } else {
+            (wire::FORMAT, 0)
+        };
+        let record = CollectionRecord { format, id, name: name.to_owned(), documents: 0, next_sequence };
         self.save(&record);
         Ok(record)
     }
@@ -146,6 +151,10 @@ impl<'a> Evaluation<'a> {
         }
         let documents = Key::documents(id);
         self.changes.delete_range(documents.clone(), Key::after_prefix(&documents));
+        if record.next_sequence > 0 {
+            let sequences = Key::sequence(id, &[]);
+            self.changes.delete_range(sequences.clone(), Key::after_prefix(&sequences));
+        }
         self.changes.delete(Key::options(id));
         self.changes.delete(Key::collection(&record.name));
     }

@@ -32,8 +32,8 @@ impl IndexChanges {
         Self { multikey }
     }
 
-    /// Adds the changes of a document's index entries to `batch`, or nothing if it is refused. `id` is the encoded
-    /// `_id`. Returns the number of written bytes.
+    /// Adds the changes of a document's index entries to `batch`, or nothing if it is refused. `id` is its
+    /// record key. Returns the number of written bytes.
     ///
     /// # Errors
     /// `DuplicateKey`; others if an index can't contain the document.

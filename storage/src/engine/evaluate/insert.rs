@@ -28,7 +28,7 @@ pub fn insert(
     let is_bulk =
         action.documents.len() >= MIN_DOCUMENTS && (action.bypass_validation || catalog.validator.is_none());
     let mut prepared = match is_bulk {
-        true => prepared::for_insert(evaluation.state, collection, &catalog.indexes, &action.documents),
+        true => prepared::for_insert(evaluation.state, &record, &catalog.indexes, &action.documents),
         false => Vec::new(),
     }
     .into_iter();

@@ -12,11 +12,12 @@ use std::{
 use bson::{Bson, Document};
 use bytes::Bytes;
 use coffer_document::{DocumentError, IndexEntries, decode_document, decode_stored, encode_key};
+use coffer_proto::internal::v1::CollectionRecord;
 
 use crate::{
     contain_panic,
     engine::state::State,
-    instance::{CollectionId, Index, Key},
+    instance::{Index, Key},
 };
 
 /// The fewest documents that are worth a thread, or one search for all their `_id`s.
@@ -48,7 +49,7 @@ pub fn read(bytes: &[u8]) -> Result<(Vec<u8>, Document), DocumentError> {
 /// Prepares each of `documents` for an insert.
 pub fn for_insert(
     state: &State,
-    collection: CollectionId,
+    collection: &CollectionRecord,
     indexes: &[Arc<Index>],
     documents: &[Bytes],
 ) -> Vec<Option<NewDocument>> {
@@ -59,11 +60,11 @@ pub fn for_insert(
             Some(NewDocument { id, entries: entries(indexes, &document, &mut room)? })
         };
         let mut new: Vec<_> = part.iter().map_while(|bytes| prepare(bytes).map(Some)).collect();
-        let key = |document: &NewDocument| Key::document(collection, &document.id);
+        let key = |document: &NewDocument| Key::by_id(collection, &document.id);
         let ids = || new.iter().flatten().map(|document| &document.id);
         // Most `_id`s ascend, so nothing is stored among them.
         let are_free = ids().min().zip(ids().max()).is_some_and(|(first, last)| {
-            state.has_surely_none(Key::document(collection, first), Key::document(collection, last))
+            state.has_surely_none(Key::by_id(collection, first), Key::by_id(collection, last))
         });
         if !are_free {
             for slot in &mut new {

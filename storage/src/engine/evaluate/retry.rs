@@ -54,7 +54,7 @@ pub fn once(
             });
             result.format = wire::FORMAT;
             if let Some(Action::Insert(action)) = &command.action {
-                result.ids_ms = action.ids_ms;
+                (result.ids_ms, result.ids_number) = (action.ids_ms, action.ids_number);
             }
             // Planted: a retry takes effect again.
             if let Some(id) = retry.filter(|_| !planted!(LostDedupe)) {

@@ -110,7 +110,7 @@ impl Searched<'_> {
         let usable = |path: &str| !(wanted.multi && changes.is_some_and(|changes| changes(path)));
         let indexes = usable_indexes(&catalog, &usable, begun.as_ref());
         let hint = hint(wanted, &catalog, &indexes, begun.as_ref());
-        let view = CollectionView::new(self.state, id, indexes);
+        let view = CollectionView::new(self.state, self.record, indexes);
         let plan = self.plan(wanted, hint.as_ref(), begun.as_ref(), &view)?;
         if let Some(position) = &begun
             && !follows(&plan, &view, position)
@@ -192,7 +192,7 @@ impl Searched<'_> {
         let usable = |path: &str| !(wanted.multi && trial.changes.is_some_and(|changes| changes(path)));
         let indexes = usable_indexes(&catalog, &usable, None);
         let hint = hint(wanted, &catalog, &indexes, None);
-        let view = CollectionView::new(self.state, id, indexes).cancelled_by(trial.cancel);
+        let view = CollectionView::new(self.state, self.record, indexes).cancelled_by(trial.cancel);
         let plan = self.plan(wanted, hint.as_ref(), None, &view)?;
         let candidates = view.candidates();
         let request = PlanRequest {

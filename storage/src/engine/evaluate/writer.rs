@@ -6,7 +6,10 @@ use std::sync::Arc;
 
 use bson::Document;
 use bytes::Bytes;
-use coffer_document::{DocumentError, IndexSpec, MAX_EXPRESSION_STEPS, MAX_INDEX_BYTES, steps_taken};
+use coffer_document::{
+    DocumentError, IndexSpec, MAX_EXPRESSION_STEPS, MAX_INDEX_BYTES, sequence_key, split_record_key,
+    steps_taken,
+};
 use coffer_proto::internal::v1::CollectionRecord;
 
 use super::{
@@ -70,12 +73,12 @@ impl<'a, 's> Writer<'a, 's> {
             .into());
         }
         let warned = self.validate(None, document)?;
-        let key = self.key(id);
-        if self.evaluation.get(&key)?.is_some() {
+        if self.evaluation.get(&Key::by_id(&self.record, id))?.is_some() {
             return Err(duplicate(&IndexSpec::id_index(), id, Some(document)).into());
         }
-        self.change_indexes(id, None, Some(document))?;
-        self.put_new(key, bytes);
+        let record_key = self.new_record_key(id);
+        self.change_indexes(&record_key, None, Some(document))?;
+        self.put_new(&record_key, bytes);
         self.warned += warned;
         Ok(())
     }
@@ -85,19 +88,41 @@ impl<'a, 's> Writer<'a, 's> {
     /// # Errors
     /// The disk fails.
     pub fn insert_prepared(&mut self, new: NewDocument, bytes: &Bytes) -> Result<bool, StorageError> {
-        let key = self.key(&new.id);
+        let (key, record_key) = (Key::by_id(&self.record, &new.id), self.new_record_key(&new.id));
         let Evaluation { state, changes: batch, .. } = &mut *self.evaluation;
         let is_accepted = batch.size_in_bytes() <= MAX_INDEX_BYTES
             && batch.get(&key).is_none()
-            && separate(self.indexes.add(state, batch, &self.catalog.indexes, &new.id, new.entries))?.is_ok();
+            && separate(self.indexes.add(state, batch, &self.catalog.indexes, &record_key, new.entries))?
+                .is_ok();
         if is_accepted {
-            self.put_new(key, bytes.clone());
+            self.put_new(&record_key, bytes.clone());
         }
         Ok(is_accepted)
     }
 
-    fn put_new(&mut self, key: Vec<u8>, bytes: Bytes) {
-        self.evaluation.changes.put(key, bytes);
+    fn new_record_key(&self, id: &[u8]) -> Vec<u8> {
+        match self.record.next_sequence {
+            0 => id.to_vec(),
+            sequence => [&sequence_key(sequence), id].concat(),
+        }
+    }
+
+    /// The record key of a match, which may have been found by its `_id`.
+    fn record_key(&self, found: &[u8]) -> Result<Vec<u8>, StorageError> {
+        if self.record.next_sequence == 0 || !split_record_key(found).0.is_empty() {
+            return Ok(found.to_vec());
+        }
+        let sequence = self.evaluation.state.get(&Key::by_id(&self.record, found))?;
+        Ok([&sequence.expect("the match is in this state"), found].concat())
+    }
+
+    fn put_new(&mut self, record_key: &[u8], bytes: Bytes) {
+        self.evaluation.changes.put(self.key(record_key), bytes);
+        if self.record.next_sequence > 0 {
+            let (sequence, id) = split_record_key(record_key);
+            self.evaluation.changes.put(Key::by_id(&self.record, id), sequence.to_vec());
+            self.record.next_sequence += 1;
+        }
         self.record.documents += 1;
     }
 
@@ -113,6 +138,7 @@ impl<'a, 's> Writer<'a, 's> {
         bytes: Bytes,
     ) -> Result<usize, StorageError> {
         let warned = self.validate(Some(before), after)?;
+        let id = &self.record_key(id)?;
         let written = self.change_indexes(id, Some(before), Some(after))? + bytes.len();
         self.evaluation.changes.put(self.key(id), bytes);
         self.warned += warned;
@@ -124,7 +150,11 @@ impl<'a, 's> Writer<'a, 's> {
     /// # Errors
     /// The disk fails.
     pub fn delete(&mut self, id: &[u8], before: &Document) -> Result<usize, StorageError> {
+        let id = &self.record_key(id)?;
         let written = self.change_indexes(id, Some(before), None)?;
+        if self.record.next_sequence > 0 {
+            self.evaluation.changes.delete(Key::by_id(&self.record, split_record_key(id).1));
+        }
         let key = self.key(id);
         let written = written + key.len();
         self.evaluation.changes.delete(key);

@@ -1,7 +1,7 @@
 //! The size of a collection and its indexes.
 
 use bson::{DateTime, Document, doc};
-use coffer_document::{Direction, IndexSpec, KeyRange, Source, int_or_long};
+use coffer_document::{Direction, IndexSpec, Source, int_or_long};
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::CollectionRecord;
 
@@ -37,8 +37,8 @@ pub struct IndexStats {
     pub name: String,
     /// What it is.
     pub specification: Document,
-    /// Approximate storage size in files and memory. 0 for the index of `_id`: the documents themselves are in its
-    /// order.
+    /// Approximate storage size in files and memory. 0 for the index of `_id` if the documents themselves are in
+    /// its order.
     pub size: u64,
     /// Whether it is still being built.
     pub is_building: bool,
@@ -115,7 +115,7 @@ pub(super) fn collection_stats(
     let id_index = IndexStats {
         name: IndexSpec::id_index().name().to_owned(),
         specification: IndexSpec::id_index().to_document(),
-        size: 0,
+        size: size_of(&Key::sequence(id, &[]))?,
         is_building: false,
         usage: (usage.by_id.operations(), usage.by_id.since()),
     };
@@ -141,10 +141,9 @@ pub(super) fn collection_stats(
 }
 
 fn documents_size(database: &State, record: &CollectionRecord, cancel: &Cancel) -> Result<u64, StorageError> {
-    let id = CollectionId(record.id);
-    let view = CollectionView::new(database, id, Vec::new());
+    let view = CollectionView::new(database, record, Vec::new());
     let view = view.cancelled_by(cancel);
-    let all = vec![KeyRange::full()];
+    let all = vec![view.records()];
     let (mut documents, mut bytes) = (0, 0);
     for length in view.read(Source::Collection, all, Direction::Forward, |_, value| Ok(value.len() as u64)) {
         bytes += length?.1;

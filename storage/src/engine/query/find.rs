@@ -230,8 +230,15 @@ fn find_by_id(
     let parsed = query.projection.as_ref().map(|_| ParsedFind::new(query)).transpose()?;
     let Some(record) = get(&Key::collection(&query.collection))? else { return Ok(None) };
     let Some(record) = record else { return Ok(Some(Cursor::empty(state.index))) };
-    let collection = state.instance.decode_collection(&record)?.id;
-    let Some(bytes) = get(&Key::document(CollectionId(collection), id))? else { return Ok(None) };
+    let record = state.instance.decode_collection(&record)?;
+    let collection = record.id;
+    let found = match get(&Key::by_id(&record, id))? {
+        Some(Some(sequence)) if record.next_sequence > 0 => {
+            get(&Key::document(CollectionId(collection), &[&sequence, id].concat()))?
+        }
+        found => found,
+    };
+    let Some(bytes) = found else { return Ok(None) };
     // A document with exactly this `_id` is the only match in the default collation too.
     if (parsed.is_some() || (bytes.is_none() && matches!(query.filter.get("_id"), Some(Bson::String(_)))))
         && !state.catalog().default_collation(|| Ok(Some(collection)))?.is_simple()

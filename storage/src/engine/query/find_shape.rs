@@ -48,7 +48,7 @@ impl FindShape {
             }
         };
         if self.show_record_id {
-            // Documents have no other address than the key of their `_id`.
+            // The part of the record key that a sort or a projection preserves.
             let bytes = encode_key(document.get("_id").unwrap_or(&Bson::Null))?;
             shown.insert("$recordId", Binary { subtype: BinarySubtype::Generic, bytes });
         }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use bson::Document;
 use coffer_document::{FieldReader, Filter, Hint, Plan, PlanRequest, Scan, Sort, Source, code};
+use coffer_proto::internal::v1::CollectionRecord;
 
 use super::{
     document_scan::scan_documents, examined::Examined, resumed_view::ResumedView,
@@ -65,8 +66,7 @@ pub struct Reader {
 /// See the module.
 pub struct Search {
     database: State,
-    collection: CollectionId,
-    documents: u64,
+    collection: CollectionRecord,
     indexes: Vec<Arc<Index>>,
     filter: Arc<Filter>,
     plan: Plan,
@@ -87,17 +87,15 @@ impl Search {
         reader: &Reader,
     ) -> Result<Option<Self>, StorageError> {
         let Some(record) = database.collection(collection)? else { return Ok(None) };
-        let id = CollectionId(record.id);
-        let catalog = database.catalog().collection(id);
+        let catalog = database.catalog().collection(CollectionId(record.id));
         let indexes: Vec<Arc<Index>> =
             catalog.indexes.iter().filter(|index| index.is_ready()).cloned().collect();
-        let view = view(database, id, &indexes, reader);
+        let view = view(database, &record, &indexes, reader);
         let plan = view.plan(&wanted.request(&wanted.filter, record.documents))?;
         Ok(Some(Self {
             is_done: plan.scans().is_empty(),
             database: database.clone(),
-            collection: id,
-            documents: record.documents,
+            collection: record,
             indexes,
             filter: Arc::new(wanted.filter),
             plan,
@@ -118,7 +116,7 @@ impl Search {
 
     /// The collection with the indexes used by the plan.
     pub fn view(&self) -> CollectionView<'_> {
-        view(&self.database, self.collection, &self.indexes, &self.reader)
+        view(&self.database, &self.collection, &self.indexes, &self.reader)
     }
 
     /// The searched state.
@@ -261,14 +259,15 @@ impl Search {
         filter: &Document,
         projection: &Document,
     ) -> Document {
-        let request = PlanRequest { sort, limit, ..PlanRequest::new(&self.filter, self.documents) };
+        let request =
+            PlanRequest { sort, limit, ..PlanRequest::new(&self.filter, self.collection.documents) };
         self.plan.explain(&request, &self.view().candidates(), filter, projection)
     }
 }
 
 fn view<'a>(
     database: &'a State,
-    collection: CollectionId,
+    collection: &CollectionRecord,
     indexes: &'a [Arc<Index>],
     reader: &'a Reader,
 ) -> CollectionView<'a> {

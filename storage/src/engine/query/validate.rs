@@ -5,6 +5,7 @@
 use bson::{Bson, DateTime, Document, doc};
 use coffer_document::{
     Direction, DocumentError, KeyRange, Source, Variables, decode_document, decode_key, encode_key,
+    split_record_key,
 };
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::CollectionRecord;
@@ -21,6 +22,8 @@ use crate::{
 
 /// Limit on the listed entries and documents of each kind; all are counted.
 const NAMED: usize = 100;
+
+const WRONG_IDS: &str = "the index '_id_' is inconsistent with the documents: replace this member under a new id with an empty directory";
 
 impl Engine {
     /// Checks that the documents and all indexes of a collection are consistent, as MongoDB's `validate`. `None` if the
@@ -44,7 +47,7 @@ impl Engine {
 struct Validation<'a> {
     database: &'a State,
     cancel: &'a Cancel,
-    collection: CollectionId,
+    collection: &'a CollectionRecord,
     view: CollectionView<'a>,
     indexes: Vec<CheckedIndex<'a>>,
     validator: Option<&'a Validator>,
@@ -70,18 +73,17 @@ struct CheckedIndex<'a> {
 impl<'a> Validation<'a> {
     fn run(
         database: &'a State,
-        record: &CollectionRecord,
+        record: &'a CollectionRecord,
         cancel: &'a Cancel,
     ) -> Result<Document, StorageError> {
-        let id = CollectionId(record.id);
-        let catalog = database.catalog().collection(id);
+        let catalog = database.catalog().collection(CollectionId(record.id));
         let (ready, building): (Vec<&Index>, Vec<&Index>) =
             catalog.indexes.iter().map(|index| &**index).partition(|index| index.is_ready());
         let mut validation = Validation {
             database,
             cancel,
-            collection: id,
-            view: view(database, id, ready.clone(), cancel),
+            collection: record,
+            view: view(database, record, ready.clone(), cancel),
             indexes: ready
                 .into_iter()
                 .map(|index| CheckedIndex { index, found: 0, entries: 0, errors: Vec::new() })
@@ -118,16 +120,27 @@ impl<'a> Validation<'a> {
 
     fn read_documents(&mut self) -> Result<(), StorageError> {
         let view = view(self.database, self.collection, Vec::new(), self.cancel);
-        for item in view.read(Source::Collection, vec![KeyRange::full()], Direction::Forward, as_it_is) {
-            let (id, bytes) = item?;
+        for item in view.read(Source::Collection, vec![view.records()], Direction::Forward, as_it_is) {
+            let (record_key, bytes) = item?;
+            let (sequence, id) = split_record_key(&record_key);
             self.documents += 1;
             let id_matches = |document: &Document| {
                 document.get("_id").and_then(|own| encode_key(own).ok()).is_some_and(|own| own == id)
             };
             match decode_document(&bytes) {
-                Ok(document) if id_matches(&document) => self.check_document(&id, &document)?,
-                _ => name(&mut self.corrupt, || decode_key(&id).unwrap_or(Bson::Null)),
+                Ok(document) if id_matches(&document) => self.check_document(&record_key, &document)?,
+                _ => name(&mut self.corrupt, || decode_key(id).unwrap_or(Bson::Null)),
             }
+            if !sequence.is_empty()
+                && self.database.get(&Key::by_id(self.collection, id))?.as_deref() != Some(sequence)
+            {
+                name(&mut self.errors, || WRONG_IDS.to_owned());
+            }
+        }
+        if self.collection.next_sequence > 0
+            && view.count_keys(Source::Collection, &KeyRange::full(), usize::MAX)? as i64 != self.documents
+        {
+            name(&mut self.errors, || WRONG_IDS.to_owned());
         }
         Ok(())
     }
@@ -188,7 +201,7 @@ impl<'a> Validation<'a> {
             let wanted = document.and_then(|document| spec.entries(&document).ok()).unwrap_or_default();
             let fields = &key[..key.len() - id.len()];
             if !wanted.keys.iter().any(|wanted| wanted == fields) {
-                let id = decode_key(id).unwrap_or(Bson::Null);
+                let id = decode_key(split_record_key(id).1).unwrap_or(Bson::Null);
                 name(&mut extra, || doc! {"indexName": spec.name(), "idKey": {"_id": id}}.into());
             }
         }
@@ -245,7 +258,7 @@ impl<'a> Validation<'a> {
 
 fn view<'a>(
     database: &'a State,
-    collection: CollectionId,
+    collection: &CollectionRecord,
     indexes: Vec<&'a Index>,
     cancel: &'a Cancel,
 ) -> CollectionView<'a> {

@@ -8,9 +8,12 @@ use std::{
 };
 
 use bson::Document;
-use coffer_document::{Direction, IndexCandidate, KeyRange, Plan, PlanRequest, Source, Stream, View, plan};
+use coffer_document::{
+    Direction, IndexCandidate, KeyRange, Plan, PlanRequest, Source, Stream, View, plan, split_record_key,
+};
+use coffer_proto::internal::v1::CollectionRecord;
 
-use super::{KeyScan, State};
+use super::{KeyScan, State, lookup::Lookup};
 use crate::{
     engine::Cancel,
     error::StorageError,
@@ -25,6 +28,8 @@ const KEYS_A_LOOK: u32 = 1024;
 pub struct CollectionView<'a> {
     state: &'a State,
     collection: CollectionId,
+    /// Whether its record keys have sequence numbers.
+    is_sequenced: bool,
     indexes: Vec<&'a Index>,
     bytes_read: Cell<u64>,
     /// `None` while a write is evaluated: its window limits it.
@@ -33,8 +38,9 @@ pub struct CollectionView<'a> {
 
 impl<'a> CollectionView<'a> {
     /// A collection of `state`, with the indexes available to plans: ready ones, from the catalog of the same state.
-    pub fn new(state: &'a State, collection: CollectionId, indexes: Vec<&'a Index>) -> Self {
-        Self { state, collection, indexes, bytes_read: Cell::new(0), cancel: None }
+    pub fn new(state: &'a State, record: &CollectionRecord, indexes: Vec<&'a Index>) -> Self {
+        let (collection, is_sequenced) = (CollectionId(record.id), record.next_sequence > 0);
+        Self { state, collection, is_sequenced, indexes, bytes_read: Cell::new(0), cancel: None }
     }
 
     /// For a read that `cancel` can end.
@@ -53,6 +59,11 @@ impl<'a> CollectionView<'a> {
             Some(cancel) if cancel.is_cancelled() => Err(StorageError::Cancelled),
             _ => Ok(coffer_memory::check()?),
         }
+    }
+
+    /// The range of all record keys, in which documents are read where they are stored.
+    pub fn records(&self) -> KeyRange {
+        if self.is_sequenced { KeyRange::insertion_order() } else { KeyRange::full() }
     }
 
     /// The indexes in the planner's format.
@@ -127,8 +138,12 @@ impl<'a> CollectionView<'a> {
                 limit
             })
         };
-        let plan =
-            plan(&PlanRequest { count_keys: Some(&count_keys), ..request.clone() }, &self.candidates())?;
+        let request = PlanRequest {
+            count_keys: Some(&count_keys),
+            has_insertion_order: self.is_sequenced,
+            ..request.clone()
+        };
+        let plan = plan(&request, &self.candidates())?;
         // After a read error, this member's plan could differ from that of the others.
         match failed.into_inner() {
             Some(error) => Err(error),
@@ -160,11 +175,25 @@ impl<'a> CollectionView<'a> {
         if direction == Direction::Backward {
             ranges.reverse();
         }
-        Entries { view: self, source, ranges: ranges.into_iter(), direction, iterator: None, decode }
+        Entries {
+            view: self,
+            source,
+            ranges: ranges.into_iter(),
+            direction,
+            iterator: None,
+            lookup: None,
+            decode,
+        }
     }
 
-    fn key(&self, source: Source, rest: &[u8]) -> Vec<u8> {
+    /// Whether `range` is one of `_id`s, which only lead to the documents.
+    fn is_indirect(&self, source: Source, range: &KeyRange) -> bool {
+        self.is_sequenced && source == Source::Collection && !range.is_in_insertion_order()
+    }
+
+    fn key(&self, source: Source, is_indirect: bool, rest: &[u8]) -> Vec<u8> {
         match source {
+            Source::Collection if is_indirect => Key::sequence(self.collection, rest),
             Source::Collection => Key::document(self.collection, rest),
             Source::Index(place) => Key::entry(self.indexes[place].id, rest),
         }
@@ -172,8 +201,10 @@ impl<'a> CollectionView<'a> {
 
     fn open(&self, source: Source, range: &KeyRange, direction: Direction) -> KeyScan<'_> {
         // Index ranges are usually short, and likely to be read again.
-        let is_long = source == Source::Collection;
-        self.state.scan(self.key(source, &range.lower)..self.key(source, &range.upper), direction, is_long)
+        let is_indirect = self.is_indirect(source, range);
+        let is_long = source == Source::Collection && !is_indirect;
+        let key = |rest| self.key(source, is_indirect, rest);
+        self.state.scan(key(&range.lower)..key(&range.upper), direction, is_long)
     }
 
     fn count_bytes(&self, key: &[u8], value: &[u8]) {
@@ -208,7 +239,7 @@ impl View for CollectionView<'_> {
 }
 
 impl CollectionView<'_> {
-    /// The document with this encoded `_id`, if it exists.
+    /// The document with this record key or encoded `_id`, if it exists.
     ///
     /// # Errors
     /// The disk fails, or the document is corrupted.
@@ -216,12 +247,18 @@ impl CollectionView<'_> {
         self.value(id)?.map(|value| self.state.instance.decode_document(&value)).transpose()
     }
 
-    /// The bytes of the document with this encoded `_id`, if it exists.
+    /// The bytes of the document with this record key or encoded `_id`, if it exists.
     ///
     /// # Errors
     /// The disk fails.
     pub fn value(&self, id: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
-        let key = Key::document(self.collection, id);
+        let mut key = Key::document(self.collection, id);
+        if self.is_sequenced && split_record_key(id).0.is_empty() {
+            let Some(sequence) = self.state.get(&Key::sequence(self.collection, id))? else {
+                return Ok(None);
+            };
+            key = Key::document(self.collection, &[&sequence, id].concat());
+        }
         let value = self.state.get(&key)?;
         if let Some(value) = &value {
             self.count_bytes(&key, value);
@@ -248,6 +285,8 @@ pub struct Entries<'v, T> {
     ranges: vec::IntoIter<KeyRange>,
     direction: Direction,
     iterator: Option<KeyScan<'v>>,
+    /// If the iterator's values are sequence numbers.
+    lookup: Option<Lookup<'v>>,
     decode: fn(&DatabaseInstance, &[u8]) -> Result<T, StorageError>,
 }
 
@@ -255,7 +294,7 @@ impl<T> Entries<'_, T> {
     /// Skips all keys in the current range that start with `start`; forward only.
     pub fn pass(&mut self, start: &[u8]) {
         if let Some(iterator) = &mut self.iterator {
-            iterator.seek(&Key::after_prefix(&self.view.key(self.source, start)));
+            iterator.seek(&Key::after_prefix(&self.view.key(self.source, self.lookup.is_some(), start)));
         }
     }
 
@@ -267,7 +306,8 @@ impl<T> Entries<'_, T> {
         &mut self,
         mut skips: impl FnMut(&[u8]) -> bool,
     ) -> Result<Option<Vec<u8>>, StorageError> {
-        let (Some(iterator), mut last) = (&mut self.iterator, None::<Vec<u8>>) else { return Ok(None) };
+        let (Some(iterator), None) = (&mut self.iterator, &self.lookup) else { return Ok(None) };
+        let mut last = None::<Vec<u8>>;
         while let Some((key, value)) = iterator.item()?
             && skips(value)
         {
@@ -297,11 +337,19 @@ impl<T> Entries<'_, T> {
                     return see(id, &value).map(Some);
                 }
                 self.iterator = Some(view.open(self.source, &range, self.direction));
+                self.lookup =
+                    view.is_indirect(self.source, &range).then(|| Lookup::new(view.state, view.collection));
                 continue;
             };
             let Some((key, value)) = iterator.item()? else {
                 self.iterator = None;
                 continue;
+            };
+            let value = match &mut self.lookup {
+                Some(lookup) => {
+                    lookup.document(value, Key::rest_of(key))?.ok_or_else(|| view.without_document())?
+                }
+                None => value,
             };
             view.count_bytes(key, value);
             // RocksDB holds a block of at least this size for the iterator.

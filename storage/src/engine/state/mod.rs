@@ -6,6 +6,7 @@
 
 mod changes;
 mod collection;
+mod lookup;
 mod progress;
 mod scan;
 

@@ -10,7 +10,7 @@ use rand_chacha::ChaCha8Rng;
 
 use super::Reads;
 use crate::{
-    FindQuery,
+    FindQuery, INSERTION_ORDER_FEATURE,
     snapshot::{PinnedView, SnapshotSource},
     testing::{
         TestNode,
@@ -19,7 +19,7 @@ use crate::{
     },
 };
 
-const CASES: usize = 2500;
+const CASES: usize = 1500;
 const FIELDS: [&str; 6] = ["a", "b", "u", "b.c", "d.e", "_id"];
 
 fn scalar(rng: &mut ChaCha8Rng) -> Bson {
@@ -218,8 +218,18 @@ fn compare_pipelines(reads: &Reads, rng: &mut ChaCha8Rng) {
 
 #[test]
 fn reads_answer_the_same_with_and_without_indexes() {
+    agree(INSERTION_ORDER_FEATURE);
+}
+
+#[test]
+fn so_do_reads_of_collections_in_the_order_of_their_ids() {
+    agree(INSERTION_ORDER_FEATURE - 1);
+}
+
+fn agree(feature: u32) {
     let rng = &mut seeded();
     let mut reads = Reads::new();
+    reads.node.feature = feature;
     let indexes = [
         doc! {"a": 1},
         doc! {"a": -1, "u": 1},
@@ -233,7 +243,9 @@ fn reads_answer_the_same_with_and_without_indexes() {
     // Half of the indexes are built, and half are maintained by the writes.
     reads.index("indexed", &indexes[..4]);
     for id in 0..200 {
-        let document = [document(rng, id)];
+        // Runs of ascending and descending `_id`s, in no order.
+        let document =
+            [document(rng, id / 10 * 7 % 20 * 10 + if id % 20 < 10 { id % 10 } else { 9 - id % 10 })];
         // An index rejects arrays in two of its fields.
         if reads.node.run(insert(reads.db, "indexed", &document)).failures.is_empty() {
             reads.insert("plain", &document);
