@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use coffer_access::Access;
 use coffer_backup::Backups;
-use coffer_commands::{Context, upkeep};
+use coffer_commands::{Context, maintenance};
 use coffer_front::server;
 use coffer_keys::alerts::AlertKind;
 use coffer_keys::cmk::{KeyAccess, Unsealing};
@@ -237,7 +237,7 @@ async fn serve(
         never = tell_leadership(&raft) => match never {},
         never = rotation::coordinate(rotator) => match never {},
         never = compare::compare(keys, config.storage.compare_interval.0) => match never {},
-        never = upkeep::work(&backups.commands, config.storage.expiry_interval.0) => match never {},
+        never = maintenance::work(&backups.commands, config.storage.expiry_interval.0) => match never {},
         never = coffer_backup::work(backups) => match never {},
         () = stopped(stop) => End::Asked,
         () = rotator.restart_asked() => End::Restart,

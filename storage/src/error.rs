@@ -66,7 +66,7 @@ pub enum StorageError {
         "{what}. This member's data was rolled back: parts of it are missing or outdated. Do not start it \
          again: remove the member from the replica set, and add it under a new id with an empty directory"
     )]
-    PutBack {
+    RolledBack {
         /// The inconsistent part, and the evidence.
         what: String,
     },

@@ -65,5 +65,5 @@ pub use raft_types::{
     STATE_FEATURE, USERS_FEATURE, required_feature,
 };
 pub use rotation::{DatabaseKeyProgress, DropState, rebuild_form, remove_clear_copies};
-pub use snapshot::{PinnedView, SnapshotReceiver, SnapshotSource, ViewedDatabase};
+pub use snapshot::{PinnedDatabase, PinnedDatabases, SnapshotReceiver, SnapshotSource};
 pub use state_machine::StateMachine;

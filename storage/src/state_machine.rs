@@ -24,7 +24,7 @@ use crate::{
     engine::{Committed, Engine, SHORT_BYTES, cost_of_byte},
     error::StorageError,
     raft_types::{LogId, SnapshotMeta, StoredMembership, TypeConfig},
-    snapshot::{PinnedView, Snapshot, SnapshotSource},
+    snapshot::{PinnedDatabases, Snapshot, SnapshotSource},
     write_stages::Stage,
 };
 
@@ -83,14 +83,14 @@ impl StateMachine {
 
     /// A view of the current state, labelled with its log id.
     fn view(&self) -> io::Result<Snapshot> {
-        let view = blocking(|| PinnedView::new(&self.engine))?;
-        Ok(Snapshot { meta: view.meta().clone(), snapshot: SnapshotSource::View(Arc::new(view)) })
+        let view = blocking(|| PinnedDatabases::new(&self.engine))?;
+        Ok(Snapshot { meta: view.meta().clone(), snapshot: SnapshotSource::Pinned(Arc::new(view)) })
     }
 }
 
 impl RaftStateMachine<TypeConfig> for StateMachine {
     type SnapshotData = SnapshotSource;
-    type SnapshotBuilder = ViewBuilder;
+    type SnapshotBuilder = SnapshotBuilder;
 
     async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), io::Error> {
         let state = self.engine.applied_state();
@@ -136,11 +136,11 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
 
     async fn try_create_snapshot_builder(&mut self, _force: bool) -> Option<Self::SnapshotBuilder> {
         // Pinned here, between two applies, because the builder runs later.
-        Some(ViewBuilder(Some(self.view())))
+        Some(SnapshotBuilder(Some(self.view())))
     }
 
     async fn get_snapshot_builder(&mut self) -> Self::SnapshotBuilder {
-        ViewBuilder(Some(self.view()))
+        SnapshotBuilder(Some(self.view()))
     }
 
     async fn install_snapshot(
@@ -150,7 +150,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     ) -> Result<(), io::Error> {
         let result = match snapshot {
             // openraft returns our own view at a start; it is the current state.
-            SnapshotSource::View(_) => Ok(()),
+            SnapshotSource::Pinned(_) => Ok(()),
             SnapshotSource::Staged(staged) => blocking(|| self.engine.install(meta, &staged)),
         };
         result.map_err(|error| {
@@ -166,9 +166,9 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
 }
 
 /// Returns the view that was pinned at its creation.
-pub struct ViewBuilder(Option<io::Result<Snapshot>>);
+pub struct SnapshotBuilder(Option<io::Result<Snapshot>>);
 
-impl RaftSnapshotBuilder<TypeConfig> for ViewBuilder {
+impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
     type SnapshotData = SnapshotSource;
 
     async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {

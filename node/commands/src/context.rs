@@ -9,8 +9,8 @@ use tokio::sync::Mutex;
 
 use crate::activity::Activity;
 use crate::cursors::{CursorLimits, Cursors};
+use crate::maintenance::IndexBuilds;
 use crate::topology::{SetNames, Topology};
-use crate::upkeep::IndexBuilds;
 
 /// Bytes that writes may have beyond the large messages, so that bulk loads wait for room instead of being refused.
 const SMALL_WRITES_BYTES: usize = 64 << 20;

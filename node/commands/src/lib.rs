@@ -2,7 +2,7 @@
 //!
 //! [`run()`] executes a command from any source. `handlers` has a file for each command, `fields` every argument with
 //! its type. The work is done by [`read`] and [`mod@write`], which typed calls use too; [`cursors`] contains open cursors,
-//! `output` writes the results of pipelines, and [`upkeep`] contains the leader's background work.
+//! `output` writes the results of pipelines, and [`maintenance`] contains the leader's background work.
 //!
 //! Invariants:
 //! - Arguments that are not in `fields`, or have another type, are rejected first; a rejected command has changed
@@ -26,6 +26,7 @@ mod first_batch;
 mod handlers;
 mod kinds;
 mod latency;
+pub mod maintenance;
 mod nested;
 pub mod output;
 mod query;
@@ -35,7 +36,6 @@ mod run;
 mod stable_api;
 mod timestamps;
 mod topology;
-pub mod upkeep;
 mod validation;
 mod weight;
 pub mod write;

@@ -45,7 +45,7 @@ pub struct Gate {
 
 /// A place; given back when it is dropped.
 #[derive(Debug)]
-pub struct Place {
+pub struct Permit {
     _place: OwnedSemaphorePermit,
     _line: Option<OwnedSemaphorePermit>,
     _bytes: Option<OwnedSemaphorePermit>,
@@ -76,7 +76,7 @@ impl Gate {
     ///
     /// # Errors
     /// The line is full, the bytes are used up, or no place came free before the deadline.
-    pub async fn enter(&self, bytes: usize, deadline: &Deadline) -> Result<Place, ServiceError> {
+    pub async fn enter(&self, bytes: usize, deadline: &Deadline) -> Result<Permit, ServiceError> {
         let line = self.line.clone().try_acquire_owned().map_err(|_| self.refuse())?;
         let bytes = match &self.bytes {
             None => None,
@@ -87,10 +87,10 @@ impl Gate {
         };
         // No timer if a place is free. It overtakes nobody: tokio gives free places to those who wait.
         if let Ok(place) = self.places.clone().try_acquire_owned() {
-            return Ok(Place { _place: place, _line: Some(line), _bytes: bytes });
+            return Ok(Permit { _place: place, _line: Some(line), _bytes: bytes });
         }
         match timeout_at(deadline.at(), self.places.clone().acquire_owned()).await {
-            Ok(Ok(place)) => Ok(Place { _place: place, _line: Some(line), _bytes: bytes }),
+            Ok(Ok(place)) => Ok(Permit { _place: place, _line: Some(line), _bytes: bytes }),
             Ok(Err(_)) | Err(_) => Err(self.refuse()),
         }
     }
@@ -100,9 +100,9 @@ impl Gate {
     ///
     /// # Errors
     /// The deadline passed.
-    pub async fn reenter(&self, deadline: &Deadline) -> Result<Place, ServiceError> {
+    pub async fn reenter(&self, deadline: &Deadline) -> Result<Permit, ServiceError> {
         match timeout_at(deadline.at(), self.places.clone().acquire_owned()).await {
-            Ok(Ok(place)) => Ok(Place { _place: place, _line: None, _bytes: None }),
+            Ok(Ok(place)) => Ok(Permit { _place: place, _line: None, _bytes: None }),
             Ok(Err(_)) | Err(_) => Err(ServiceError::Deadline("this member had room to continue")),
         }
     }
@@ -111,10 +111,10 @@ impl Gate {
     ///
     /// # Errors
     /// None is free.
-    pub fn try_enter(&self) -> Result<Place, ServiceError> {
+    pub fn try_enter(&self) -> Result<Permit, ServiceError> {
         let line = self.line.clone().try_acquire_owned().map_err(|_| self.refuse())?;
         let place = self.places.clone().try_acquire_owned().map_err(|_| self.refuse())?;
-        Ok(Place { _place: place, _line: Some(line), _bytes: None })
+        Ok(Permit { _place: place, _line: Some(line), _bytes: None })
     }
 
     /// How many calls have a place.
@@ -139,7 +139,7 @@ impl Gate {
 /// Those of the work; the deadline passed before `what`; or the work panicked.
 pub async fn blocking<T: Send + 'static>(
     what: &'static str,
-    place: Place,
+    place: Permit,
     deadline: &Deadline,
     work: impl FnOnce() -> Result<T, ServiceError> + Send + 'static,
 ) -> Result<T, ServiceError> {

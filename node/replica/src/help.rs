@@ -48,7 +48,7 @@ pub fn of_storage(error: &StorageError) -> Option<HelpCode> {
         }
         StorageError::SealedFs(error) => of_sealed_fs(error),
         StorageError::Keystore(error) => return of_keystore(error),
-        StorageError::PutBack { .. } => HelpCode::WentBack,
+        StorageError::RolledBack { .. } => HelpCode::WentBack,
         StorageError::Feature { .. } => HelpCode::NewerVersion,
         StorageError::Document(_)
         | StorageError::DatabaseNotFound(_)
@@ -119,7 +119,7 @@ mod tests {
         assert_eq!(of_storage(&StorageError::Keystore(damaged)), Some(HelpCode::KeystoreUnusable));
         let io = FileError::Io { what: "read", path, source: std::io::Error::other("x") };
         assert_eq!(of_keystore(&io.into()), Some(HelpCode::DiskFailure));
-        assert_eq!(of_storage(&StorageError::PutBack { what: "w".to_owned() }), Some(HelpCode::WentBack));
+        assert_eq!(of_storage(&StorageError::RolledBack { what: "w".to_owned() }), Some(HelpCode::WentBack));
         assert_eq!(of_storage(&StorageError::Cancelled), None);
         assert_eq!(hint(Some(HelpCode::WentBack)), "CK0051, explained by `coffer explain CK0051`");
     }

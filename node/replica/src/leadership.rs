@@ -42,34 +42,38 @@ pub fn refuse_unless_leader(raft: &Raft) -> Result<(), ServiceError> {
 ///
 /// # Errors
 /// It does not lead, no majority answers, or the deadline came first.
-pub async fn linearize(raft: &Raft, deadline: &Deadline) -> Result<(), ServiceError> {
-    // Planted: a member that was once elected believes that there was no later election.
-    if planted!(StaleRead) && raft.metrics().borrow_watched().state.is_leader() {
-        return Ok(());
-    }
-    // After this time other members have started an election: openraft's own lease and timeout, each at most
-    // `election_timeout_max`.
-    let silence = std::time::Duration::from_millis(2 * raft.config().election_timeout_max);
-    let option =
-        LinearizerOption::from(ReadPolicy::ReadIndex).with_wait_timeout(min(silence, deadline.left()));
-    let linearizer = match timeout_at(deadline.at(), raft.get_read_linearizer(option)).await {
-        Err(_) => return Err(ServiceError::Deadline("a majority of the members answered")),
-        Ok(Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward)))) => {
-            return Err(ServiceError::NotLeader(forward.into()));
+pub fn linearize<'a>(raft: &'a Raft, deadline: &'a Deadline) -> crate::Boxed<'a, Result<(), ServiceError>> {
+    Box::pin(async move {
+        // Planted: a member that was once elected believes that there was no later election.
+        if planted!(StaleRead) && raft.metrics().borrow_watched().state.is_leader() {
+            return Ok(());
         }
-        Ok(Err(RaftError::APIError(LinearizableReadError::QuorumNotEnough(_)))) => {
-            return Err(ServiceError::ReadNotConfirmed("this member can't reach a majority of the members"));
+        // After this time other members have started an election: openraft's own lease and timeout, each at most
+        // `election_timeout_max`.
+        let silence = std::time::Duration::from_millis(2 * raft.config().election_timeout_max);
+        let option =
+            LinearizerOption::from(ReadPolicy::ReadIndex).with_wait_timeout(min(silence, deadline.left()));
+        let linearizer = match timeout_at(deadline.at(), raft.get_read_linearizer(option)).await {
+            Err(_) => return Err(ServiceError::Deadline("a majority of the members answered")),
+            Ok(Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward)))) => {
+                return Err(ServiceError::NotLeader(forward.into()));
+            }
+            Ok(Err(RaftError::APIError(LinearizableReadError::QuorumNotEnough(_)))) => {
+                return Err(ServiceError::ReadNotConfirmed(
+                    "this member can't reach a majority of the members",
+                ));
+            }
+            Ok(Err(RaftError::Fatal(_))) => {
+                return Err(ServiceError::ReadNotConfirmed("this member's Raft has stopped"));
+            }
+            Ok(Ok(linearizer)) => linearizer,
+        };
+        match linearizer.try_await_ready(raft, Some(deadline.left())).await {
+            Ok(Ok(_)) => Ok(()),
+            Ok(Err(_)) => Err(ServiceError::Deadline("this member had applied what was committed")),
+            Err(_) => Err(ServiceError::ReadNotConfirmed("this member's Raft has stopped")),
         }
-        Ok(Err(RaftError::Fatal(_))) => {
-            return Err(ServiceError::ReadNotConfirmed("this member's Raft has stopped"));
-        }
-        Ok(Ok(linearizer)) => linearizer,
-    };
-    match linearizer.try_await_ready(raft, Some(deadline.left())).await {
-        Ok(Ok(_)) => Ok(()),
-        Ok(Err(_)) => Err(ServiceError::Deadline("this member had applied what was committed")),
-        Err(_) => Err(ServiceError::ReadNotConfirmed("this member's Raft has stopped")),
-    }
+    })
 }
 
 /// Waits until this member has applied the entry at `index`, whether or not it leads.

@@ -41,7 +41,7 @@ pub use condition::{Concern, Condition, MemberState, NotServing};
 pub use early_election::elect_early;
 pub use error::{LeaderHint, ServiceError, Uncertainty};
 pub use freshness::Freshness;
-pub use gate::{Gate, GivenUp, Place, QUEUE_REFUSED, blocking, overloaded, queue_refused};
+pub use gate::{Gate, GivenUp, Permit, QUEUE_REFUSED, blocking, overloaded, queue_refused};
 pub use leadership::{leads, linearize, majority_silence, refuse_unless_leader, wait_applied};
 pub use log_clock::{LogClock, term_that_has_begun};
 pub use member::{Limits, Member, MemberIdentity, Recall, Serving, has_cluster};

@@ -121,26 +121,31 @@ impl TermTime {
 ///
 /// # Errors
 /// It does not lead, stops, or the deadline came first.
-pub async fn term_that_has_begun(raft: &Raft, deadline: &Deadline) -> Result<u64, ServiceError> {
-    let ready = |metrics: &RaftMetrics<TypeConfig>| {
-        let applied = metrics.last_applied.is_some_and(|id| *id.leader_id == metrics.current_term);
-        (leads(metrics) && applied).then_some(metrics.current_term)
-    };
-    if let Some(term) = ready(&raft.metrics().borrow_watched()) {
-        return Ok(term);
-    }
-    let ready_or_over = |metrics: &RaftMetrics<TypeConfig>| !leads(metrics) || ready(metrics).is_some();
-    match raft.wait(Some(deadline.left())).metrics(ready_or_over, "the term has begun").await {
-        Ok(metrics) => match ready(&metrics) {
-            Some(term) => Ok(term),
-            None => {
-                refuse_unless_leader(raft)?;
-                Err(ServiceError::NotLeader(LeaderHint::default()))
-            }
-        },
-        Err(WaitError::Timeout(..)) => Err(ServiceError::OutcomeUnknown(Uncertainty::Deadline)),
-        Err(WaitError::ShuttingDown) => Err(interrupted()),
-    }
+pub fn term_that_has_begun<'a>(
+    raft: &'a Raft,
+    deadline: &'a Deadline,
+) -> crate::Boxed<'a, Result<u64, ServiceError>> {
+    Box::pin(async move {
+        let ready = |metrics: &RaftMetrics<TypeConfig>| {
+            let applied = metrics.last_applied.is_some_and(|id| *id.leader_id == metrics.current_term);
+            (leads(metrics) && applied).then_some(metrics.current_term)
+        };
+        if let Some(term) = ready(&raft.metrics().borrow_watched()) {
+            return Ok(term);
+        }
+        let ready_or_over = |metrics: &RaftMetrics<TypeConfig>| !leads(metrics) || ready(metrics).is_some();
+        match raft.wait(Some(deadline.left())).metrics(ready_or_over, "the term has begun").await {
+            Ok(metrics) => match ready(&metrics) {
+                Some(term) => Ok(term),
+                None => {
+                    refuse_unless_leader(raft)?;
+                    Err(ServiceError::NotLeader(LeaderHint::default()))
+                }
+            },
+            Err(WaitError::Timeout(..)) => Err(ServiceError::OutcomeUnknown(Uncertainty::Deadline)),
+            Err(WaitError::ShuttingDown) => Err(interrupted()),
+        }
+    })
 }
 
 fn interrupted() -> ServiceError {

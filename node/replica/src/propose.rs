@@ -323,20 +323,22 @@ pub async fn propose_system(
 ///
 /// # Errors
 /// As [`Proposer::next_part`].
-pub(crate) async fn propose_record(
+pub(crate) fn propose_record(
     raft: &Raft,
     record: PutSystemRecord,
     limit: Duration,
-) -> Result<CommandResult, ServiceError> {
-    let proposal = Proposal::new(&command(Action::PutSystemRecord(record)));
-    let write = async {
-        match raft.client_write(proposal).await {
-            Ok(response) => Ok(response.data.0),
-            Err(RaftError::APIError(error)) => Err(write_error(error)),
-            Err(RaftError::Fatal(_)) => Err(interrupted(LeaderHint::default())),
-        }
-    };
-    in_time(&Deadline::after(limit), write).await
+) -> crate::Boxed<'_, Result<CommandResult, ServiceError>> {
+    Box::pin(async move {
+        let proposal = Proposal::new(&command(Action::PutSystemRecord(record)));
+        let write = async {
+            match raft.client_write(proposal).await {
+                Ok(response) => Ok(response.data.0),
+                Err(RaftError::APIError(error)) => Err(write_error(error)),
+                Err(RaftError::Fatal(_)) => Err(interrupted(LeaderHint::default())),
+            }
+        };
+        in_time(&Deadline::after(limit), write).await
+    })
 }
 
 /// The feature version that all members know, as far as this one has heard: no command that needs more may be proposed.

@@ -7,7 +7,7 @@ use coffer_proto::v1::{CollectionHash, StateHashRequest, StateHashResponse};
 use coffer_storage::StateHash;
 
 use crate::error::ServiceError;
-use crate::gate::{GivenUp, Place, blocking};
+use crate::gate::{GivenUp, Permit, blocking};
 use crate::leadership::wait_applied;
 use crate::member::Serving;
 use crate::refusal::Refusal;
@@ -17,7 +17,7 @@ use crate::time::Deadline;
 pub async fn state_hash(
     serving: Arc<Serving>,
     request: StateHashRequest,
-    place: Place,
+    place: Permit,
     deadline: &Deadline,
 ) -> Result<StateHashResponse, ServiceError> {
     let StateHashRequest { database, collection, at_least_index } = request;

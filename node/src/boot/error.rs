@@ -145,7 +145,7 @@ impl BootError {
             Self::WentBack(_) | Self::LogGone { .. } => Exit::WentBack,
             Self::Storage(StorageError::Keystore(error)) => keystore_exit(error),
             // Parts that are older than others: the same remedy as for a directory that peers remember newer.
-            Self::Storage(StorageError::PutBack { .. }) => Exit::WentBack,
+            Self::Storage(StorageError::RolledBack { .. }) => Exit::WentBack,
             Self::Storage(_) | Self::Raft(_) => Exit::Storage,
             Self::Internal(_) => Exit::Internal,
         }

@@ -1,6 +1,6 @@
 //! The counters and histograms: what each says, and the bounds of the histograms.
 
-use coffer_commands::upkeep::EXPIRED;
+use coffer_commands::maintenance::EXPIRED;
 use coffer_commands::{COMMAND_SECONDS, COMMANDS};
 use coffer_front::grpc::{REQUEST_SECONDS, REQUESTS};
 use coffer_keys::alerts::ALERTS_RAISED;

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use coffer_access::{Access, AccessSettings};
 use coffer_backup::{BackupLimits, Backups};
-use coffer_commands::{Context, SetNames, upkeep};
+use coffer_commands::{Context, SetNames, maintenance};
 use coffer_front::server;
 use coffer_keyring::kms::local::{LocalKms, LocalKmsAdmin};
 use coffer_keyring::kms::{KeyArn, Region};
@@ -347,7 +347,7 @@ impl TestMember {
             let stop = work.member.draining().clone();
             tokio::select! {
                 () = stop.cancelled() => {}
-                never = upkeep::work(&work, EXPIRY_INTERVAL) => match never {},
+                never = maintenance::work(&work, EXPIRY_INTERVAL) => match never {},
             }
         });
         Self { id, address, member, keys, commands, rotator, backups, checkpointer, server }

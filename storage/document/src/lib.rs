@@ -94,8 +94,8 @@ pub use pipeline::{
     Temporary, WhenMatched, WhenNotMatched,
 };
 pub use plan::{
-    CountKeys, Direction, Hint, IndexCandidate, IndexRange, Match, Matches, Plan, PlanRequest, Scan, Source,
-    Stored, Stream, View, plan,
+    CountKeys, Direction, Hint, IndexCandidate, IndexRange, Match, Matches, Plan, PlanRequest,
+    ReadCollection, Scan, Source, Stored, Stream, plan,
 };
 pub use projection::{AddFields, ProjectStage, Projection, ReplaceRoot};
 pub use record_key::{sequence_key, split_record_key};

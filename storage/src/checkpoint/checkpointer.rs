@@ -16,7 +16,7 @@ use crate::{
     LogStore,
     engine::Engine,
     error::StorageError,
-    rotation::KeyUpkeep,
+    rotation::KeyMaintenance,
     state_machine::{Raft, purge},
 };
 
@@ -54,10 +54,10 @@ pub struct CheckpointerHandle {
 }
 
 impl Checkpointer {
-    /// Starts this task, and the one for key upkeep.
+    /// Starts this task, and the one for key maintenance.
     pub fn spawn(engine: Arc<Engine>, log: LogStore, raft: Raft) -> CheckpointerHandle {
         let (stop, stopped) = watch::channel(false);
-        let keys = KeyUpkeep::spawn(engine.clone(), log.clone(), raft.clone(), stopped.clone());
+        let keys = KeyMaintenance::spawn(engine.clone(), log.clone(), raft.clone(), stopped.clone());
         let now = Instant::now();
         let watch = Self { engine, log, raft, looked: now, clean: now, idle: Vec::new() };
         let task = tokio::spawn(watch.run(stopped));
@@ -118,7 +118,7 @@ impl Checkpointer {
         if some.is_empty() {
             return Ok(());
         }
-        self.blocking(|engine| some.into_iter().try_for_each(|id| engine.rest(id).map(drop))).await
+        self.blocking(|engine| some.into_iter().try_for_each(|id| engine.close_idle(id).map(drop))).await
     }
 
     async fn purge(&self) -> Result<(), StorageError> {

@@ -13,7 +13,7 @@ use coffer_keyring::{DatabaseId, KeyOwner, Keyring, planted};
 use tokio::sync::watch;
 
 use super::{
-    DatabaseSlot, Databases, LogHold, Sending, StagingPlace, databases::ADMIN, spill::SpillFolder,
+    DatabaseSlot, Databases, LogHold, Sending, StagingPlace, databases::ADMIN, query::spill::SpillFolder,
     state::State,
 };
 use crate::{
@@ -232,7 +232,7 @@ impl Engine {
             if let Some(instance) = slot.used_instance() {
                 return Ok(instance);
             }
-            if let Some(instance) = self.wake(&slot)? {
+            if let Some(instance) = self.reopen(&slot)? {
                 return Ok(instance);
             }
         }
@@ -242,7 +242,7 @@ impl Engine {
     ///
     /// # Errors
     /// As [`Engine::instance`].
-    pub(crate) fn wake(
+    pub(crate) fn reopen(
         &self,
         slot: &Arc<DatabaseSlot>,
     ) -> Result<Option<Arc<DatabaseInstance>>, StorageError> {
@@ -252,14 +252,14 @@ impl Engine {
                 return Ok(None);
             }
             // Others wait for it, and its failure stops the member: a request's memory must not decide.
-            let woken = slot.wake(|| coffer_memory::exempt(|| self.open_again(slot.id())));
-            if let Err(error) = &woken
+            let reopened = slot.reopen(|| coffer_memory::exempt(|| self.open_again(slot.id())));
+            if let Err(error) = &reopened
                 && !matches!(error, StorageError::DatabaseNotFound(_))
                 && !self.is_closed()
             {
                 self.log.fail(&format!("open a database: {error}"));
             }
-            woken.map(Some)
+            reopened.map(Some)
         })
     }
 
@@ -337,14 +337,14 @@ impl Engine {
     /// Checks that the log includes the writes of `whom`, which end before `end`.
     ///
     /// # Errors
-    /// `PutBack`: it is older than they are.
+    /// `RolledBack`: it is older than they are.
     pub(super) fn check_log_reaches(&self, end: u64, whom: &str) -> Result<(), StorageError> {
         // A snapshot that was just installed can be ahead of the log.
         let log_end = self.log.last_log_id().max(self.applied()).map_or(0, |id| id.index + 1);
         if end <= log_end {
             return Ok(());
         }
-        Err(StorageError::PutBack {
+        Err(StorageError::RolledBack {
             what: format!("the log ends before index {log_end}, but {whom} has writes before {end}"),
         })
     }

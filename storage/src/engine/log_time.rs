@@ -26,10 +26,11 @@ impl Engine {
     /// The disk fails, a record is corrupted, or the databases are closed.
     pub fn newest_log_time(&self) -> Result<Option<i64>, StorageError> {
         let mut newest: Option<(i64, Vec<_>)> = None;
-        let mut at_rest = None;
+        let mut closed_stats = None;
         for slot in self.slots() {
             let Some(instance) = slot.instance() else {
-                at_rest = at_rest.max(slot.note().at_rest.and_then(|note| note.newest_time_ms));
+                closed_stats =
+                    closed_stats.max(slot.note().closed_stats.and_then(|note| note.newest_time_ms));
                 continue;
             };
             let Some(minute) = unless_dropped(&instance, newest_minute(&instance))?.flatten() else {
@@ -43,7 +44,7 @@ impl Engine {
         }
         // Closed databases can't be read, which doesn't mean that they have no records.
         let dropped = last_drop(&self.state(ADMIN)?)?.map(|last| last.time_ms).filter(|time_ms| *time_ms > 0);
-        let others = at_rest.max(dropped);
+        let others = closed_stats.max(dropped);
         let Some((minute, instances)) = newest else { return Ok(others) };
         let mut time_ms = minute.saturating_mul(60_000);
         let mut left = LOOK_AT;

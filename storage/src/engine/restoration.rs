@@ -193,7 +193,7 @@ impl DatabaseLoader<'_> {
             engine.databases_mut().enter_all(read_catalog(&instance)?);
         }
         engine.databases_mut().insert(DatabaseSlot::open(instance));
-        engine.rest(id).map(drop)
+        engine.close_idle(id).map(drop)
     }
 
     fn failed(&self, source: rocksdb::Error) -> StorageError {

@@ -108,13 +108,13 @@ impl DatabaseInstance {
     /// Checks that its writes reach the recorded position.
     ///
     /// # Errors
-    /// `PutBack`: its files are older than that.
+    /// `RolledBack`: its files are older than that.
     pub fn check_reaches(&self, recorded: u64) -> Result<(), StorageError> {
         let writes_end = self.writes_end();
         if writes_end >= recorded {
             return Ok(());
         }
-        Err(StorageError::PutBack {
+        Err(StorageError::RolledBack {
             what: format!(
                 "{} contains writes up to log index {writes_end}, but had {recorded} when it was last \
                  recorded",

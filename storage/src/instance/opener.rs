@@ -141,7 +141,7 @@ impl Opener {
         // RocksDB reports a wrong key as an invalid argument; this returns the actual error.
         let state = sealed_fs::check_instance(self.disk.clone(), self.encryption.then(|| keys.clone()), dir)?;
         if state == InstanceState::Absent && !create {
-            return Err(StorageError::PutBack { what: format!("{instance} is missing") });
+            return Err(StorageError::RolledBack { what: format!("{instance} is missing") });
         }
         self.remove_temporaries(dir)?;
         let mut options = self.options(kind, keys)?;
@@ -150,7 +150,7 @@ impl Opener {
             // The WAL is created last, and tables are created from WALs. If the log was in use, its WAL was deleted,
             // and acknowledged writes with it.
             if !create || self.has_tables(dir)? {
-                return Err(StorageError::PutBack {
+                return Err(StorageError::RolledBack {
                     what: format!("the write-ahead log of {instance} is missing"),
                 });
             }

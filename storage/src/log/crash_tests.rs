@@ -201,7 +201,7 @@ fn a_lost_or_shortened_segment_is_noticed() {
         for path in whole.files() {
             let disk = whole.kill();
             Disk::remove(&disk, &path).unwrap();
-            assert!(matches!(fixture.open(&disk), Err(StorageError::PutBack { .. })), "{path:?}");
+            assert!(matches!(fixture.open(&disk), Err(StorageError::RolledBack { .. })), "{path:?}");
             assert_eq!(disk.files().len(), 1, "the rest stays");
             disk.write_file(&path, whole.kill().read_file(&path).unwrap()[..100].to_vec());
             assert!(fixture.open(&disk).and_then(|log| Content::of(&log)).is_err(), "{path:?}");

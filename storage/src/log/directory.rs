@@ -121,7 +121,7 @@ impl LogDirectory {
     /// The error for a segment that the log needs.
     pub(super) fn missing(&self, number: u64) -> StorageError {
         let path = self.path_of(number, Phase::Closed);
-        StorageError::PutBack { what: format!("{} is missing or empty", path.display()) }
+        StorageError::RolledBack { what: format!("{} is missing or empty", path.display()) }
     }
 
     /// Gives a segment the name of a complete one. Durable after [`Self::sync`].

@@ -72,7 +72,7 @@ fn a_log_with_a_hole_is_refused_and_stays_as_it_is() {
     let [fixture, _] = Fixture::both();
     let (disk, _) = first_format(&fixture, Some(11));
     let refused = fixture.open(&disk);
-    assert!(matches!(refused, Err(StorageError::PutBack { what }) if what.contains("entry 11")));
+    assert!(matches!(refused, Err(StorageError::RolledBack { what }) if what.contains("entry 11")));
     assert!(disk.files().contains(&"/member/raft/CURRENT".into()));
     assert!(!disk.files().iter().any(|path| path.to_string_lossy().contains("/segment-")));
 }

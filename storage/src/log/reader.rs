@@ -102,7 +102,7 @@ pub(super) fn entries_of(run: &PinnedRun) -> impl Iterator<Item = Result<LogEntr
 }
 
 pub(super) fn lacks(index: u64) -> StorageError {
-    StorageError::PutBack { what: format!("the log lacks entry {index}") }
+    StorageError::RolledBack { what: format!("the log lacks entry {index}") }
 }
 
 /// Streams `start..end` with a few MiB in memory.

@@ -93,7 +93,7 @@ pub(super) fn decode(bytes: Bytes) -> Result<Change, StorageError> {
 }
 
 pub(super) fn missing() -> StorageError {
-    StorageError::PutBack { what: format!("{INSTANCE} is missing") }
+    StorageError::RolledBack { what: format!("{INSTANCE} is missing") }
 }
 
 pub(super) fn unreadable(source: WireError) -> StorageError {

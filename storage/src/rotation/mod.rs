@@ -17,11 +17,11 @@
 //! * `structure` is locked before the lock for rewrites, never after it.
 
 mod database_key;
+mod maintenance;
 mod progress;
 mod raft_key;
 mod rebuild;
-mod upkeep;
 
+pub use maintenance::KeyMaintenance;
 pub use progress::{DatabaseKeyProgress, DropState};
 pub use rebuild::{rebuild_form, remove_clear_copies};
-pub use upkeep::KeyUpkeep;

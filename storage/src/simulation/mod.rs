@@ -17,6 +17,7 @@ mod every_sync;
 pub(crate) mod indexes;
 mod keystore;
 mod life;
+mod maintenance;
 mod member;
 pub(crate) mod member_keys;
 mod model;
@@ -28,7 +29,6 @@ mod tail;
 #[cfg(test)]
 mod tests;
 mod truth;
-mod upkeep;
 mod workload;
 
 use coffer_testkit::simulation::Simulation;

@@ -141,7 +141,7 @@ impl ReplicaSet {
             68..73 => self.release(id),
             75..77 if self.workload.indexes => {
                 self.stats.count("databases closed for a while");
-                self.note_then(format!("{id} closes its databases"), |set| set.member(id).rest())
+                self.note_then(format!("{id} closes its databases"), |set| set.member(id).close_idle())
             }
             73..77 => self.note_then(format!("{id} flushes"), |set| set.member(id).flush()),
             77..82 => self.free_then(id, "records a checkpoint", |member| member.checkpoint()),

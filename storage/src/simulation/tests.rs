@@ -1,6 +1,6 @@
 //! Runs seeds of the simulations, and checks that they reach the interesting events.
 
-use std::{ops::Range, sync::Mutex};
+use std::{fmt::Debug, sync::Mutex};
 
 use coffer_testkit::simulation::{Failure, Stats};
 use coffer_testkit::{SimDisk, seeds};
@@ -11,7 +11,7 @@ use super::{every_sync, keystore, keystore::keystore_on, replica_set, replica_se
 const SEEDS: u64 = 60;
 
 /// Runs seeds on more threads than processors: they mostly wait for the threads of their databases.
-fn all(seeds: Range<u64>, run: fn(u64) -> Result<Stats, Failure>) -> Stats {
+fn all(seeds: impl Iterator<Item = u64> + Debug + Send, run: fn(u64) -> Result<Stats, Failure>) -> Stats {
     println!("seeds {seeds:?}; each is repeated with COFFER_TEST_SEED");
     let (seeds, all) = (Mutex::new(seeds), Mutex::new(Stats::default()));
     std::thread::scope(|scope| {
@@ -69,8 +69,11 @@ fn seeds_that_found_something_find_it_no_more() {
 
 #[test]
 fn power_is_lost_at_every_sync_of_a_run() {
-    let count = syncs().unwrap();
-    let stats = all(0..count, every_sync);
+    // All of them with random seeds; else a sample, whose odd step alternates between before and after a sync.
+    let step = if std::env::var_os(seeds::RANDOM_VARIABLE).is_some() { 1 } else { 5 };
+    let numbers = (0..syncs().unwrap()).step_by(step);
+    let count = numbers.clone().count() as u64;
+    let stats = all(numbers, every_sync);
     // RocksDB's threads can cause one sync more or less at the end of the run.
     assert!(stats.get("powers lost at a sync") * 20 >= count * 19, "{count}: {stats:?}");
     assert!(stats.get("snapshots installed") > 0);

@@ -49,8 +49,8 @@ impl Engine {
         // Completed before it becomes visible: a reader sees the old or the new databases, never none.
         let mut databases = Databases::default();
         for database in &staged.databases {
-            databases.insert(match database.at_rest {
-                Some(_) => DatabaseSlot::at_rest(*database),
+            databases.insert(match database.closed_stats {
+                Some(_) => DatabaseSlot::closed(*database),
                 None => DatabaseSlot::open(self.open_instance(DatabaseId(database.database_id), false)?),
             });
         }

@@ -18,7 +18,7 @@ pub use digest::DatabaseDigest;
 pub use receiver::SnapshotReceiver;
 pub use source::SnapshotSource;
 pub use staged::StagedGeneration;
-pub use view::{PinnedView, ViewedDatabase};
+pub use view::{PinnedDatabase, PinnedDatabases};
 
 use crate::raft_types::TypeConfig;
 

@@ -9,7 +9,7 @@ use coffer_proto::{
     wire::SNAPSHOT_CHUNK_BYTES,
 };
 
-use super::{PinnedView, StagedGeneration, digest::DatabaseDigest};
+use super::{PinnedDatabases, StagedGeneration, digest::DatabaseDigest};
 use crate::{
     error::StorageError,
     raft_types::{Vote, wire},
@@ -19,7 +19,7 @@ use crate::{
 #[derive(Clone)]
 pub enum SnapshotSource {
     /// This member's own state.
-    View(Arc<PinnedView>),
+    Pinned(Arc<PinnedDatabases>),
     /// What was received from the leader.
     Staged(Arc<StagedGeneration>),
 }
@@ -27,7 +27,7 @@ pub enum SnapshotSource {
 impl std::fmt::Debug for SnapshotSource {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {
-            Self::View(_) => "pinned view",
+            Self::Pinned(_) => "pinned view",
             Self::Staged(_) => "staged generation",
         })
     }
@@ -44,7 +44,7 @@ impl SnapshotSource {
         vote: &Vote,
         mut send: impl FnMut(SnapshotMessage) -> bool,
     ) -> Result<(), StorageError> {
-        let Self::View(view) = self else {
+        let Self::Pinned(view) = self else {
             return Err(StorageError::Snapshot("a received snapshot can only be installed".to_owned()));
         };
         let _sending = view.sending();

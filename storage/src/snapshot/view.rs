@@ -12,7 +12,7 @@ use crate::{
 };
 
 /// All databases, pinned between two entries; closed ones are opened when they are read.
-pub struct PinnedView {
+pub struct PinnedDatabases {
     meta: SnapshotMeta,
     databases: Vec<(Arc<DatabaseSlot>, Arc<LatePin>)>,
     engine: Weak<Engine>,
@@ -20,14 +20,14 @@ pub struct PinnedView {
 }
 
 /// A database of a view.
-pub struct ViewedDatabase {
+pub struct PinnedDatabase {
     /// Its id.
     pub id: DatabaseId,
     /// Its name; empty for the admin database.
     pub name: String,
 }
 
-impl PinnedView {
+impl PinnedDatabases {
     /// Pins the current state. Must not run while an entry is applied: openraft calls it in between.
     ///
     /// # Errors
@@ -84,15 +84,15 @@ impl PinnedView {
     ///
     /// # Errors
     /// The disk fails, or the engine is closing.
-    pub fn databases(&self) -> Result<Vec<ViewedDatabase>, StorageError> {
+    pub fn databases(&self) -> Result<Vec<PinnedDatabase>, StorageError> {
         let (admin, pinned) = self.open(ADMIN)?;
-        let mut databases = vec![ViewedDatabase { id: ADMIN, name: String::new() }];
+        let mut databases = vec![PinnedDatabase { id: ADMIN, name: String::new() }];
         let mut iterator =
             pinned.iterate(Some(Key::DATABASES.to_vec()), Some(Key::after_prefix(Key::DATABASES)), true);
         iterator.seek_to_first();
         while let Some(value) = iterator.value() {
             let (name, id) = catalog_entry(admin, value)?;
-            databases.push(ViewedDatabase { id, name });
+            databases.push(PinnedDatabase { id, name });
             iterator.next();
         }
         iterator.status().map_err(|error| admin.engine(error))?;
@@ -103,7 +103,7 @@ impl PinnedView {
     /// One more than the index of the last entry that wrote to a database. A closed one stays closed. Blocks.
     ///
     /// # Errors
-    /// As [`PinnedView::look_at_each`].
+    /// As [`PinnedDatabases::look_at_each`].
     pub fn writes_end(&self, id: DatabaseId) -> Result<u64, StorageError> {
         let (slot, pin) = self.find(id)?;
         // In this order: it is pinned before its first write.
@@ -120,7 +120,7 @@ impl PinnedView {
     /// Passes the keys and values of a database to `take`, in order. Blocks.
     ///
     /// # Errors
-    /// Those of `take`, and as [`PinnedView::look_at_each`].
+    /// Those of `take`, and as [`PinnedDatabases::look_at_each`].
     pub fn scan<E: From<StorageError>>(
         &self,
         id: DatabaseId,
@@ -144,7 +144,7 @@ impl PinnedView {
     fn open(&self, id: DatabaseId) -> Result<(&Arc<DatabaseInstance>, &Pinned), StorageError> {
         let (slot, pin) = self.find(id)?;
         if pin.get().is_none() {
-            self.engine.upgrade().ok_or(StorageError::Closed)?.wake(slot)?;
+            self.engine.upgrade().ok_or(StorageError::Closed)?.reopen(slot)?;
         }
         pin.get().ok_or(StorageError::DatabaseNotFound(id))
     }

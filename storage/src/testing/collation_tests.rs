@@ -25,7 +25,7 @@ use crate::{
     raft_types::{Membership, wire},
     required_feature,
     simulation::indexes::compare_indexes,
-    snapshot::PinnedView,
+    snapshot::PinnedDatabases,
 };
 
 fn ignoring_case() -> Document {
@@ -186,7 +186,7 @@ fn snapshots_require_feature_version_five_once_all_members_have_it() {
     for feature in [4, 5] {
         node.log.peer_memory().note_feature(2, feature);
         let mut first = None;
-        let source = SnapshotSource::View(PinnedView::new(&node.engine).unwrap().into());
+        let source = SnapshotSource::Pinned(PinnedDatabases::new(&node.engine).unwrap().into());
         let sent = source.send_messages(&vote, |message| {
             first = message.body;
             false

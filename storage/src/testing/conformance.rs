@@ -23,7 +23,7 @@ use crate::{
     engine::Engine,
     raft_types::{LogId, SnapshotMeta, StoredMembership, TypeConfig, Vote},
     snapshot::Snapshot,
-    state_machine::ViewBuilder,
+    state_machine::SnapshotBuilder,
 };
 
 struct Bridged {
@@ -33,7 +33,7 @@ struct Bridged {
 
 impl RaftStateMachine<TypeConfig> for Bridged {
     type SnapshotData = SnapshotSource;
-    type SnapshotBuilder = ViewBuilder;
+    type SnapshotBuilder = SnapshotBuilder;
 
     async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), io::Error> {
         self.inner.applied_state().await

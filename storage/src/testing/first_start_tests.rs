@@ -24,7 +24,7 @@ use crate::{
     engine::Engine,
     raft_types::{Entry, Proposal, Vote, required_feature, wire},
     simulation::member_keys::{DATA_DIR, open_keyring},
-    snapshot::PinnedView,
+    snapshot::PinnedDatabases,
 };
 
 const DISK_BYTES: u64 = 64 << 20;
@@ -54,7 +54,7 @@ fn start(disk: &SimDisk) -> Result<TestNode, String> {
     keyring.next_incarnation().map_err(|error| text(&error))?;
     let engine =
         Engine::recover(&options, &keyring, &log).map_err(|error| format!("the databases: {error}"))?;
-    Ok(TestNode { keyring, log, engine, term: 1 })
+    Ok(TestNode { keyring, log, engine, term: 1, feature: crate::FEATURE })
 }
 
 /// Creates a database and writes to it; returns the number of entries acknowledged before the disk failed.
@@ -199,7 +199,7 @@ fn a_member_that_joins_may_end_at_any_operation() {
     let leaders = SimDisk::new(DISK_BYTES);
     let mut leader = start(&leaders).unwrap();
     assert_eq!(write(&mut leader), 4);
-    let view = SnapshotSource::View(PinnedView::new(&leader.engine).unwrap().into());
+    let view = SnapshotSource::Pinned(PinnedDatabases::new(&leader.engine).unwrap().into());
     let check = |disk: &SimDisk, ()| {
         let node = start(disk)?;
         let applied = node.engine.applied();

@@ -96,7 +96,7 @@ fn records_of_version_one_are_still_read_and_written() {
         ..PeerRecord::default()
     };
     check("peer", &peer);
-    let databases = vec![CheckpointDatabase { database_id: 5, writes_end: 1200, at_rest: None }];
+    let databases = vec![CheckpointDatabase { database_id: 5, writes_end: 1200, closed_stats: None }];
     check("checkpoint", &CheckpointRecord { format: 1, through: log_id(), databases, installed: true });
     check("result", &result());
     let retry =
@@ -226,16 +226,20 @@ fn records_and_commands_of_feature_version_four_are_still_read_and_written() {
     let time_ms = 1_790_000_000_000;
     check("dropped_session", &DroppedSession { format: 1, sequence: 4, time_ms });
     check("last_drop", &LastDrop { format: 1, log_index: 1234, time_ms });
-    let at_rest =
-        DatabaseAtRest { newest_time_ms: Some(time_ms), collections: 3, documents: 9, size_on_disk: 4096 };
+    let closed_stats = ClosedDatabaseStats {
+        newest_time_ms: Some(time_ms),
+        collections: 3,
+        documents: 9,
+        size_on_disk: 4096,
+    };
     check(
         "checkpoint_at_rest",
-        &CheckpointDatabase { database_id: 5, writes_end: 1200, at_rest: Some(at_rest) },
+        &CheckpointDatabase { database_id: 5, writes_end: 1200, closed_stats: Some(closed_stats) },
     );
     let (database_id, name) = (5, "shop".to_owned());
     let drop = DropDatabase { name, database_id, keep_sessions: true };
     check("drop_database_4", &Command { feature: 4, ..later_command(Action::DropDatabase(drop)) });
-    let target = CollectionForm { exists: true, options: options(), indexes: vec![empty_document()] };
+    let target = CollectionDefinition { exists: true, options: options(), indexes: vec![empty_document()] };
     let rename = RenameCollection {
         database_id,
         name: "orders".to_owned(),

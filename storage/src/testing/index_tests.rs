@@ -366,7 +366,7 @@ fn a_rename_replaces_only_the_target_that_it_expects() {
         };
         run_all(&mut node, before);
         node.run(insert(db, "from", &[doc! {"_id": "new"}]));
-        let target = Some(node.engine.collection_form(DatabaseId(db), "to").unwrap());
+        let target = Some(node.engine.collection_definition(DatabaseId(db), "to").unwrap());
         run_all(&mut node, meanwhile);
         let (name, to) = ("from".to_owned(), "to".to_owned());
         let rename = RenameCollection { database_id: db, name, to, drop_target: true, target };

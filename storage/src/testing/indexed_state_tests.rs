@@ -20,7 +20,7 @@ use crate::{
     Cancel,
     raft_types::{Entry, Proposal, required_feature, wire},
     simulation::indexes::compare_indexes,
-    snapshot::{PinnedView, SnapshotSource},
+    snapshot::{PinnedDatabases, SnapshotSource},
 };
 
 const SEEDS: u64 = 6;
@@ -175,7 +175,7 @@ fn one_life(seed: u64) {
     }
     // The third member receives a snapshot and continues from there.
     let received = TestNode::open(dir.path(), 3);
-    let view = SnapshotSource::View(PinnedView::new(&leader.engine).unwrap().into());
+    let view = SnapshotSource::Pinned(PinnedDatabases::new(&leader.engine).unwrap().into());
     let snapshot = carry_over(&view, &received.engine);
     let SnapshotSource::Staged(staged) = &snapshot.snapshot else { panic!("it was received") };
     received.engine.install(&snapshot.meta, staged).unwrap();

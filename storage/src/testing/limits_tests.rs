@@ -14,7 +14,7 @@ use super::{
 use crate::{
     Cancel, FindQuery, SnapshotReceiver, StorageError,
     raft_types::Vote,
-    snapshot::{PinnedView, SnapshotSource},
+    snapshot::{PinnedDatabases, SnapshotSource},
 };
 
 fn node() -> (tempfile::TempDir, TestNode, u64) {
@@ -161,7 +161,7 @@ fn a_read_ends_when_its_caller_has_gone() {
 fn one_snapshot_is_received_at_a_time_and_its_place_is_given_back() {
     let (dir, node, _) = node();
     let follower = TestNode::open(dir.path(), 2);
-    let view = SnapshotSource::View(PinnedView::new(&node.engine).unwrap().into());
+    let view = SnapshotSource::Pinned(PinnedDatabases::new(&node.engine).unwrap().into());
     let mut headers = Vec::new();
     view.send_messages(&Vote::new_committed(9, 1), |message| {
         if let Some(Body::Header(header)) = message.body {
@@ -184,7 +184,7 @@ fn a_log_behind_an_installed_snapshot_is_mended_before_anybody_asks() {
     let (dir, mut node, db) = node();
     node.run(insert(db, "c", &[doc! {"_id": 1}]));
     let follower = TestNode::open(dir.path(), 2);
-    let view = SnapshotSource::View(PinnedView::new(&node.engine).unwrap().into());
+    let view = SnapshotSource::Pinned(PinnedDatabases::new(&node.engine).unwrap().into());
     let snapshot = super::conformance::carry_over(&view, &follower.engine);
     let SnapshotSource::Staged(staged) = &snapshot.snapshot else { panic!("it was received") };
     follower.engine.install(&snapshot.meta, staged).unwrap();

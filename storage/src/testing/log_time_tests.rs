@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{
     StorageError,
-    snapshot::{PinnedView, SnapshotSource},
+    snapshot::{PinnedDatabases, SnapshotSource},
 };
 
 const MINUTE: i64 = 60_000;
@@ -69,7 +69,7 @@ fn it_is_read_back_after_a_crash_and_from_a_snapshot() {
     follower.append(EntryPayload::Blank);
     let own = follower.run(create_database("own")).database_id;
     write(&mut follower, own, 9, 1, 70 * MINUTE);
-    let view = SnapshotSource::View(PinnedView::new(&node.engine).unwrap().into());
+    let view = SnapshotSource::Pinned(PinnedDatabases::new(&node.engine).unwrap().into());
     write(&mut node, a, 1, 2, 9 * MINUTE);
     let snapshot = carry_over(&view, &follower.engine);
     let SnapshotSource::Staged(staged) = &snapshot.snapshot else { panic!("it was received") };

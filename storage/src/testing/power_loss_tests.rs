@@ -113,7 +113,7 @@ fn run(world: &mut World, node: &mut TestNode, steps: usize) -> Option<u64> {
             return acknowledged;
         }
         acknowledged = Some(log_id.index);
-        if catch_up(node, log_id.index).is_err() || upkeep(world, node).is_err() {
+        if catch_up(node, log_id.index).is_err() || maintenance(world, node).is_err() {
             return acknowledged;
         }
     }
@@ -129,7 +129,7 @@ fn catch_up(node: &TestNode, through: u64) -> Result<(), StorageError> {
     Ok(())
 }
 
-fn upkeep(world: &mut World, node: &mut TestNode) -> Result<(), StorageError> {
+fn maintenance(world: &mut World, node: &mut TestNode) -> Result<(), StorageError> {
     let io = |error| StorageError::io("test", error);
     match world.rng.random_range(0..12) {
         0 => node.engine.checkpoint().map(drop),

@@ -277,7 +277,7 @@ fn a_change_does_not_hide_that_the_log_is_lost() {
     disk.write_file(&other, vec![1]);
     let change = change(dir.path(), &old, 1);
     let refused = rebuild_form(&options, old.clone(), change, &GOES_ON);
-    assert!(matches!(refused, Err(StorageError::PutBack { .. })), "{:?}", refused.err());
+    assert!(matches!(refused, Err(StorageError::RolledBack { .. })), "{:?}", refused.err());
     assert!(disk.files().contains(&other));
     assert!(!old.encryption_enabled());
 }

@@ -11,7 +11,7 @@ use super::{
     commands::{create_database, delete, drop_database, find, insert, update},
     conformance::carry_over,
 };
-use crate::{Cancel, StorageError, snapshot::PinnedView, snapshot::SnapshotSource};
+use crate::{Cancel, StorageError, snapshot::PinnedDatabases, snapshot::SnapshotSource};
 
 fn hashes(node: &TestNode, db: u64) -> Vec<crate::CollectionHash> {
     node.engine.state_hash(DatabaseId(db), None, &Cancel::default()).unwrap().collections
@@ -140,7 +140,7 @@ fn an_older_copy_of_one_database_is_refused() {
     let node = TestNode::open(dir.path(), 1);
     let error = node.engine.instance(DatabaseId(a)).err().expect("it was put back");
     assert!(
-        matches!(&error, StorageError::PutBack { what } if what.contains(&format!("{a:016x}"))),
+        matches!(&error, StorageError::RolledBack { what } if what.contains(&format!("{a:016x}"))),
         "{error}"
     );
     assert!(
@@ -151,7 +151,7 @@ fn an_older_copy_of_one_database_is_refused() {
     // A missing directory is not a new database either.
     std::fs::remove_dir_all(&live).unwrap();
     let error = TestNode::try_open(dir.path(), 1).err().expect("it is gone");
-    assert!(matches!(error, StorageError::PutBack { .. }), "{error}");
+    assert!(matches!(error, StorageError::RolledBack { .. }), "{error}");
 }
 
 #[test]
@@ -173,7 +173,7 @@ fn a_log_that_ends_before_its_databases_is_refused() {
     std::fs::remove_dir_all(&raft).unwrap();
     copy_tree(&copy, &raft);
     let error = TestNode::try_open(dir.path(), 1).err().expect("the log is older than a database");
-    assert!(matches!(&error, StorageError::PutBack { what } if what.contains("log")), "{error}");
+    assert!(matches!(&error, StorageError::RolledBack { what } if what.contains("log")), "{error}");
 }
 
 #[test]
@@ -192,7 +192,7 @@ fn a_snapshot_is_the_same_state_under_other_keys_and_survives_a_restart() {
     assert_eq!(gone, a, "the same index: the same id, another key");
     fill(&mut follower, gone, 500, 5);
 
-    let view = SnapshotSource::View(PinnedView::new(&leader.engine).unwrap().into());
+    let view = SnapshotSource::Pinned(PinnedDatabases::new(&leader.engine).unwrap().into());
     // Later writes are not part of the pinned view.
     let before = (hashes(&leader, a), hashes(&leader, b));
     fill(&mut leader, a, 50, 10);
@@ -229,7 +229,7 @@ fn a_snapshot_that_is_not_finished_or_not_whole_leaves_nothing() {
     let a = leader.run(create_database("a")).database_id;
     fill(&mut leader, a, 0, 50);
     let follower = TestNode::open(dir.path(), 2);
-    let view = SnapshotSource::View(PinnedView::new(&leader.engine).unwrap().into());
+    let view = SnapshotSource::Pinned(PinnedDatabases::new(&leader.engine).unwrap().into());
     let vote = crate::raft_types::Vote::new_committed(9, 1);
     let mut messages = Vec::new();
     view.send_messages(&vote, |message| {

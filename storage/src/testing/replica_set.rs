@@ -29,7 +29,7 @@ use crate::{
     SnapshotSource, StateMachine, StorageOptions,
     engine::Engine,
     raft_types::{Proposal, TypeConfig, Vote, restores_leader},
-    rotation::KeyUpkeep,
+    rotation::KeyMaintenance,
     snapshot::Snapshot,
     state_machine::Raft,
 };
@@ -53,7 +53,7 @@ pub struct ReplicaSet {
     pub seen: BTreeMap<u64, SeenMetrics>,
     disks: BTreeMap<u64, SimDisk>,
     peers: Peers,
-    upkeep: BTreeMap<u64, (watch::Sender<bool>, JoinHandle<()>)>,
+    maintenance: BTreeMap<u64, (watch::Sender<bool>, JoinHandle<()>)>,
 }
 
 impl ReplicaSet {
@@ -65,7 +65,7 @@ impl ReplicaSet {
             seen: (1..=3).map(|id| (id, SeenMetrics::default())).collect(),
             disks: (1..=3).map(|id| (id, SimDisk::new(1 << 30))).collect(),
             peers: Peers::default(),
-            upkeep: BTreeMap::new(),
+            maintenance: BTreeMap::new(),
         };
         for id in 1..=3 {
             set.open(id).await;
@@ -101,19 +101,19 @@ impl ReplicaSet {
         self.members.insert(id, Running { node, raft });
     }
 
-    /// Starts key upkeep on the members that don't run it yet.
+    /// Starts key maintenance on the members that don't run it yet.
     pub fn look_after_keys(&mut self, patience: Duration) {
         for (id, Running { node, raft }) in &self.members {
-            self.upkeep.entry(*id).or_insert_with(|| {
+            self.maintenance.entry(*id).or_insert_with(|| {
                 let (stop, stopped) = watch::channel(false);
                 let (engine, log) = (node.engine.clone(), node.log.clone());
-                (stop, KeyUpkeep::spawn_with(engine, log, raft.clone(), stopped, patience))
+                (stop, KeyMaintenance::spawn_with(engine, log, raft.clone(), stopped, patience))
             });
         }
     }
 
-    async fn end_upkeep(&mut self, id: u64) {
-        if let Some((stop, task)) = self.upkeep.remove(&id) {
+    async fn end_maintenance(&mut self, id: u64) {
+        if let Some((stop, task)) = self.maintenance.remove(&id) {
             drop(stop);
             task.await.unwrap();
         }
@@ -138,7 +138,7 @@ impl ReplicaSet {
     /// Cuts the power now, and restarts the member with the remaining disk.
     pub async fn restart_after_power_loss(&mut self, id: u64, seed: u64) {
         self.peers.lock().unwrap().remove(&id);
-        self.end_upkeep(id).await;
+        self.end_maintenance(id).await;
         let found = self.disks[&id].power_loss(seed);
         let Running { node, raft } = self.members.remove(&id).unwrap();
         // A member whose disk has failed may stop with that error.
@@ -201,7 +201,7 @@ impl ReplicaSet {
     /// Ends all members.
     pub async fn stop(mut self) {
         for id in 1..=3 {
-            self.end_upkeep(id).await;
+            self.end_maintenance(id).await;
         }
         for member in std::mem::take(&mut self.members).into_values() {
             member.raft.shutdown().await.unwrap();

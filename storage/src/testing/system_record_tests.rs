@@ -13,7 +13,7 @@ use crate::{
     SystemKind,
     error::StorageError,
     raft_types::{Entry, FEATURE, Proposal, wire},
-    snapshot::{PinnedView, SnapshotSource},
+    snapshot::{PinnedDatabases, SnapshotSource},
 };
 
 fn node(dir: &std::path::Path, id: u64) -> TestNode {
@@ -140,7 +140,7 @@ fn records_survive_a_crash_and_are_part_of_a_snapshot() {
     put(&mut follower, put_system(SystemKind::Alert, "of another log", 0, b""));
     let mut changes = follower.engine.system_changes();
     changes.mark_unchanged();
-    let view = SnapshotSource::View(PinnedView::new(&leader.engine).unwrap().into());
+    let view = SnapshotSource::Pinned(PinnedDatabases::new(&leader.engine).unwrap().into());
     let snapshot = carry_over(&view, &follower.engine);
     let SnapshotSource::Staged(staged) = &snapshot.snapshot else { panic!("it was received") };
     follower.engine.install(&snapshot.meta, staged).unwrap();

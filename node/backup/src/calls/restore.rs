@@ -9,12 +9,12 @@ use std::time::Duration;
 use bson::Document;
 use bytes::Bytes;
 use coffer_archive::{ArchiveError, Target};
-use coffer_commands::upkeep::temporary_collection;
+use coffer_commands::maintenance::temporary_collection;
 use coffer_commands::write;
 use coffer_document::{validate_database_name, validate_namespace};
 use coffer_proto::internal::v1::command::Action;
 use coffer_proto::internal::v1::{
-    BackupRecord, CollectionForm, CollectionOptions, CreateCollection, CreateIndexes, DropCollection,
+    BackupRecord, CollectionDefinition, CollectionOptions, CreateCollection, CreateIndexes, DropCollection,
     InsertDocuments, RenameCollection, RestoreRecord,
 };
 use coffer_proto::v1::{RestoreJob, StartRestoreRequest};
@@ -44,7 +44,7 @@ const ENTRY_LIMIT: Duration = Duration::from_secs(60);
 
 /// What the scratch directory sends to the replica set.
 enum Piece {
-    Collection(String, CollectionForm),
+    Collection(String, CollectionDefinition),
     Documents(Vec<Bytes>),
 }
 
@@ -160,7 +160,7 @@ impl Restore {
         let reader = tokio::spawn(in_background(move || read(&backups, &serving, &record, &request, &send)));
         while let Some(piece) = pieces.recv().await {
             match piece {
-                Piece::Collection(name, form) => self.create(name, form).await?,
+                Piece::Collection(name, definition) => self.create(name, definition).await?,
                 Piece::Documents(documents) => self.insert(documents).await?,
             }
         }
@@ -181,7 +181,7 @@ impl Restore {
         Ok(())
     }
 
-    async fn create(&mut self, name: String, form: CollectionForm) -> Result<()> {
+    async fn create(&mut self, name: String, definition: CollectionDefinition) -> Result<()> {
         let to = if self.request.collection.is_empty() { name } else { self.request.to_collection.clone() };
         validate_namespace(&self.request.to_database, &to).map_err(ServiceError::from)?;
         let (database, deadline) = (self.request.to_database.clone(), Deadline::after(ENTRY_LIMIT));
@@ -189,14 +189,14 @@ impl Restore {
         let database_id = write::begin(&self.backups.commands, deadline, None, 0, create).await?.0;
         let name = temporary_collection(self.term, rand::random());
         self.filled.push((database_id, name.clone(), to));
-        let options = form.options.filter(|options| *options != CollectionOptions::default());
+        let options = definition.options.filter(|options| *options != CollectionOptions::default());
         self.put(Action::CreateCollection(CreateCollection { database_id, name: name.clone(), options }))
             .await?;
         self.job.collections += 1;
-        if form.indexes.is_empty() {
+        if definition.indexes.is_empty() {
             return Ok(());
         }
-        let specifications = form.indexes.iter().map(|index| self.without_expiry(index)).collect();
+        let specifications = definition.indexes.iter().map(|index| self.without_expiry(index)).collect();
         self.put(Action::CreateIndexes(CreateIndexes { database_id, collection: name, specifications })).await
     }
 
@@ -272,7 +272,7 @@ fn read(
     let engine = scratch.restoration.engine();
     let send = |piece| -> Result<()> { Ok(send.blocking_send(piece).map_err(|_| ArchiveError::Cancelled)?) };
     for collection in collections {
-        send(Piece::Collection(collection.clone(), engine.collection_form(database, &collection)?))?;
+        send(Piece::Collection(collection.clone(), engine.collection_definition(database, &collection)?))?;
         let (mut batch, mut bytes) = (Vec::new(), 0);
         scratch.restoration.documents(database, &collection, |document| {
             bytes += document.len();

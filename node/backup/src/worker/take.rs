@@ -4,7 +4,7 @@ use coffer_archive::{ArchiveError, Chain, Manifest, ManifestHead, SnapshotWriter
 use coffer_proto::internal::v1::{BackupRecord, JobRecord};
 use coffer_proto::v1::BackupInfo;
 use coffer_replica::now_ms;
-use coffer_storage::{PinnedView, STATE_FEATURE, SnapshotSource, StorageError, ViewedDatabase};
+use coffer_storage::{PinnedDatabase, PinnedDatabases, STATE_FEATURE, SnapshotSource, StorageError};
 
 use super::pace::{Pace, in_background};
 use crate::error::{BackupError, Result};
@@ -13,7 +13,7 @@ use crate::record::open_chains;
 pub(super) async fn take(mut pace: Pace, record: BackupRecord, job: JobRecord) -> Result<BackupInfo> {
     // Raft pins it between two entries.
     let snapshot = pace.serving.raft.get_snapshot().await.ok().flatten();
-    let Some(SnapshotSource::View(view)) = snapshot.map(|snapshot| snapshot.snapshot) else {
+    let Some(SnapshotSource::Pinned(view)) = snapshot.map(|snapshot| snapshot.snapshot) else {
         return Err(ArchiveError::Cancelled.into());
     };
     let (last, time_ms) = (view.meta().last_log_id.ok_or(ArchiveError::Cancelled)?, now_ms());
@@ -52,7 +52,7 @@ fn stored(chain: &Chain, id: u64) -> Result<BackupInfo> {
 
 fn write(
     pace: &mut Pace,
-    view: &PinnedView,
+    view: &PinnedDatabases,
     mut writer: SnapshotWriter,
     mut head: ManifestHead,
 ) -> Result<()> {
@@ -77,11 +77,11 @@ fn write(
 
 fn write_database(
     pace: &mut Pace,
-    view: &PinnedView,
+    view: &PinnedDatabases,
     writer: &mut SnapshotWriter,
-    database: ViewedDatabase,
+    database: PinnedDatabase,
 ) -> Result<()> {
-    let ViewedDatabase { id, name } = database;
+    let PinnedDatabase { id, name } = database;
     let writes_end = view.writes_end(id)?;
     if writer.reuse(id.0, writes_end) {
         return Ok(());

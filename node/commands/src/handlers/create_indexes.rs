@@ -11,8 +11,8 @@ use coffer_storage::StorageError;
 
 use crate::arguments::Arguments;
 use crate::call::{Call, collection};
+use crate::maintenance::Build;
 use crate::reply::{Reply, count};
-use crate::upkeep::Build;
 use crate::write::{Write, in_collection};
 
 /// Creates indexes, all or none, and returns when they are ready. If the command times out first, the build continues;

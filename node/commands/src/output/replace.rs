@@ -8,13 +8,13 @@ use std::time::Duration;
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::command::Action;
 use coffer_proto::internal::v1::{
-    CollectionForm, CollectionOptions, CreateCollection, CreateIndexes, DropCollection, InsertDocuments,
-    RenameCollection,
+    CollectionDefinition, CollectionOptions, CreateCollection, CreateIndexes, DropCollection,
+    InsertDocuments, RenameCollection,
 };
 use coffer_replica::{Refusal, ServiceError, propose_system};
 
 use super::{Namespace, OutputRows};
-use crate::upkeep::temporary_collection;
+use crate::maintenance::temporary_collection;
 use crate::write::{IdSource, InsertBatch, Write};
 
 /// How long it may take to drop what an error has left. The next leader does it otherwise.
@@ -49,9 +49,10 @@ async fn fill(
     bypass_validation: bool,
 ) -> Result<u64, ServiceError> {
     let database_id = database.0;
-    let form = write.serving().engine.collection_form(database, &target.collection);
-    let form = form.map_err(|error| ServiceError::from_storage("look up a collection", &error))?;
-    let CollectionForm { options, indexes, .. } = form.clone();
+    let definition = write.serving().engine.collection_definition(database, &target.collection);
+    let definition =
+        definition.map_err(|error| ServiceError::from_storage("look up a collection", &error))?;
+    let CollectionDefinition { options, indexes, .. } = definition.clone();
     let options = options.filter(|options| *options != CollectionOptions::default());
     write
         .put(Action::CreateCollection(CreateCollection { database_id, name: temporary.to_owned(), options }))
@@ -89,7 +90,7 @@ async fn fill(
         name: temporary.to_owned(),
         to: target.collection.clone(),
         drop_target: true,
-        target: Some(form),
+        target: Some(definition),
     };
     Ok(write.put(Action::RenameCollection(rename)).await?.applied_index)
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use coffer_document::{DocumentError, RESERVED_DATABASES, validate_database_name, validate_namespace};
 use coffer_proto::v1::ReadConcern;
-use coffer_replica::{Deadline, Place, ServiceError, Serving, blocking, linearize};
+use coffer_replica::{Deadline, Permit, ServiceError, Serving, blocking, linearize};
 use coffer_storage::DatabaseSummary;
 
 use crate::context::Context;
@@ -36,7 +36,7 @@ pub async fn begin(
     context: &Context,
     deadline: &Deadline,
     concern: ReadConcern,
-) -> Result<(Arc<Serving>, Place), ServiceError> {
+) -> Result<(Arc<Serving>, Permit), ServiceError> {
     let serving = context.serving()?;
     let place = context.reads.enter(0, deadline).await?;
     match concern {

@@ -31,7 +31,7 @@ pub fn in_database<T>(
     })
 }
 
-/// The time and the chance of a read, and the variables that its caller defines; no bytes define none.
+/// The timestamp and the random seed of a read, and the variables that its caller defines; no bytes define none.
 ///
 /// # Errors
 /// Those of the definitions.

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use bson::{Document, doc};
+use coffer_commands::maintenance::temporary_collection;
 use coffer_commands::output::{OutputRows, write_rows};
-use coffer_commands::upkeep::temporary_collection;
 use coffer_commands::write;
 use coffer_commands::write::Write;
 use coffer_document::{Pipeline, Variables};

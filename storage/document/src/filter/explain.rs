@@ -1,7 +1,7 @@
 //! Explains why a document doesn't match, in the format of the `errInfo.details` of MongoDB's failed validations: the
 //! operators and schema rules that failed, and field names. It contains no values of the document.
 //!
-//! Source: "View Existing Validation Rules" and "Specify JSON Schema Validation" in MongoDB's manual.
+//! Source: "ReadCollection Existing Validation Rules" and "Specify JSON Schema Validation" in MongoDB's manual.
 
 use bson::{Bson, Document, doc};
 

@@ -8,7 +8,10 @@ use std::{collections::BTreeSet, fmt};
 
 use bson::Document;
 
-use super::{Direction, IndexCandidate, KeyRange, Match, Plan, Scan, Source, Stored, View, view::Stream};
+use super::{
+    Direction, IndexCandidate, KeyRange, Match, Plan, ReadCollection, Scan, Source, Stored,
+    read_collection::Stream,
+};
 use crate::{DocumentError, Filter, encode_key, split_record_key};
 
 /// Memory for the `_id`s of documents already found. An array has an entry for each element, each of which would read
@@ -16,7 +19,7 @@ use crate::{DocumentError, Filter, encode_key, split_record_key};
 const MAX_MET_BYTES: usize = 1 << 20;
 
 /// The matches of a request, in the order of the plan. Created by [`Plan::matches`].
-pub struct Matches<'v, V: View> {
+pub struct Matches<'v, V: ReadCollection> {
     plan: &'v Plan,
     view: &'v V,
     filter: &'v Filter,
@@ -36,7 +39,7 @@ pub struct Matches<'v, V: View> {
 }
 
 /// An open scan.
-struct Open<'v, V: View> {
+struct Open<'v, V: ReadCollection> {
     scan: usize,
     entries: Entries<'v, V>,
     /// The next entry, if scans are merged.
@@ -45,7 +48,7 @@ struct Open<'v, V: View> {
     order: Vec<u8>,
 }
 
-enum Entries<'v, V: View> {
+enum Entries<'v, V: ReadCollection> {
     Index(Stream<'v, Vec<u8>, V::Error>),
     Collection(Stream<'v, V::Document, V::Error>),
 }
@@ -54,7 +57,7 @@ enum Entries<'v, V: View> {
 type Entry<D> = (Vec<u8>, Content<D>);
 
 /// An entry with the number of its scan.
-type Numbered<V> = (usize, Entry<<V as View>::Document>);
+type Numbered<V> = (usize, Entry<<V as ReadCollection>::Document>);
 
 enum Content<D> {
     /// The value of an index entry.
@@ -62,7 +65,7 @@ enum Content<D> {
     Document(D),
 }
 
-impl<V: View> Entries<'_, V> {
+impl<V: ReadCollection> Entries<'_, V> {
     fn next(&mut self) -> Option<Result<Entry<V::Document>, V::Error>> {
         match self {
             Self::Index(entries) => {
@@ -75,7 +78,7 @@ impl<V: View> Entries<'_, V> {
     }
 }
 
-impl<'v, V: View> Matches<'v, V> {
+impl<'v, V: ReadCollection> Matches<'v, V> {
     pub(super) fn new(
         plan: &'v Plan,
         view: &'v V,
@@ -269,7 +272,7 @@ impl<'v, V: View> Matches<'v, V> {
     }
 }
 
-impl<V: View> Open<'_, V> {
+impl<V: ReadCollection> Open<'_, V> {
     /// Reads the next entry; false if there is none.
     fn advance(&mut self, scans: &[Scan]) -> Result<bool, V::Error> {
         self.head = self.entries.next().transpose()?;
@@ -283,7 +286,7 @@ impl<V: View> Open<'_, V> {
     }
 }
 
-impl<V: View> Iterator for Matches<'_, V> {
+impl<V: ReadCollection> Iterator for Matches<'_, V> {
     type Item = Result<Match<V::Document>, V::Error>;
 
     fn next(&mut self) -> Option<Self::Item> {
@@ -300,7 +303,7 @@ impl<V: View> Iterator for Matches<'_, V> {
     }
 }
 
-impl<V: View> fmt::Debug for Matches<'_, V> {
+impl<V: ReadCollection> fmt::Debug for Matches<'_, V> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Matches")
             .field("keys_examined", &self.keys_examined)

@@ -13,7 +13,7 @@
 //! | `indexed`, `bound`, `access`, `order` | what one index can do for them |
 //! | `index_selection`, `choice`, `ranges` | which indexes are taken, and what is read of them |
 //! | `planned`, `explain` | the plan |
-//! | `view`, `matches`, `returned_key` | its execution |
+//! | `read_collection`, `matches`, `returned_key` | its execution |
 
 mod access;
 mod bound;
@@ -29,19 +29,19 @@ mod matches;
 mod order;
 mod planned;
 mod ranges;
+mod read_collection;
 mod request;
 mod returned_key;
 mod scan;
-mod view;
 
 pub use hint::Hint;
 pub use index_range::IndexRange;
 pub use index_selection::plan;
 pub use matches::Matches;
 pub use planned::Plan;
+pub use read_collection::{Match, ReadCollection, Stored, Stream};
 pub use request::{CountKeys, IndexCandidate, PlanRequest};
 pub use scan::{Direction, Scan, Source};
-pub use view::{Match, Stored, Stream, View};
 
 use crate::clause::{Clause, Edge, FieldClause, FieldKeys, Intervals, KeyRange, point};
 

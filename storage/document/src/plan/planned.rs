@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::{
-    Direction, Hint, IndexCandidate, Intervals, KeyRange, Matches, PlanRequest, Scan, Source, View,
+    Direction, Hint, IndexCandidate, Intervals, KeyRange, Matches, PlanRequest, ReadCollection, Scan, Source,
     choice::Choice, index_selection::natural_direction, ranges::ranges,
 };
 use crate::Filter;
@@ -136,7 +136,7 @@ impl Plan {
     }
 
     /// Finds the matches. `filter` and `candidates` must be those of the request.
-    pub fn matches<'v, V: View>(
+    pub fn matches<'v, V: ReadCollection>(
         &'v self,
         view: &'v V,
         filter: &'v Filter,

@@ -87,7 +87,7 @@ pub fn drop(
         batch.write()?;
         engine.admin()?.flush()?;
         engine.names_index.store(log_id.index, Ordering::Release);
-        engine.databases_mut().strike(&action.name);
+        engine.databases_mut().remove_name(&action.name);
         engine.end_database(id, log_id)?;
     }
     Ok(effect.result)

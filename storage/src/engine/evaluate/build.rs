@@ -16,7 +16,7 @@ use super::{
     refusal::{command_error, separate},
 };
 use crate::{
-    engine::state::{CollectionView, as_it_is},
+    engine::state::{CollectionReader, as_it_is},
     error::StorageError,
     instance::{CollectionId, Index},
 };
@@ -70,7 +70,7 @@ fn enter_stretch(
     let state = evaluation.state;
     // The command has only the id, and a database has far fewer collections than a part has documents.
     let record = state.collections()?.into_iter().find(|record| record.id == collection.0);
-    let view = CollectionView::new(state, &record.unwrap_or_default(), Vec::new());
+    let view = CollectionReader::new(state, &record.unwrap_or_default(), Vec::new());
     let mut rest = view.records();
     if !build.built_through.is_empty() {
         // No key is a prefix of another: this is the first possible next key.

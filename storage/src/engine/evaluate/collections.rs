@@ -8,7 +8,7 @@ use coffer_proto::internal::v1::{
 
 use super::{Evaluation, indexes::add_index, indexes::count_indexes, indexes::modify_index};
 use crate::{
-    engine::collection_form::collection_form,
+    engine::query::definition::collection_definition,
     error::StorageError,
     instance::{CollectionId, Validator},
 };
@@ -55,7 +55,7 @@ pub fn rename_collection(
         return Err(DocumentError::illegal_operation("Can't rename a collection to itself").into());
     }
     if let Some(expected) = &action.target
-        && collection_form(evaluation.state, &action.to)? != *expected
+        && collection_definition(evaluation.state, &action.to)? != *expected
     {
         return Err(target_changed().into());
     }

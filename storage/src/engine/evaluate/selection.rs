@@ -5,7 +5,7 @@
 
 use bson::Document;
 use coffer_document::{
-    DocumentError, Filter, Hint, Match, Plan, PlanRequest, Sort, SortKey, View as _, code,
+    DocumentError, Filter, Hint, Match, Plan, PlanRequest, ReadCollection as _, Sort, SortKey, code,
 };
 use coffer_proto::internal::v1::{CollectionRecord, IndexReference, ScanPosition, ScanWindow};
 
@@ -16,8 +16,8 @@ use super::{
 use crate::{
     engine::{
         Cancel,
-        requested_sort::read_sort,
-        state::{CollectionView, State},
+        query::requested_sort::read_sort,
+        state::{CollectionReader, State},
     },
     error::StorageError,
     instance::{CollectionCatalog, CollectionId, Index},
@@ -110,7 +110,7 @@ impl Searched<'_> {
         let usable = |path: &str| !(wanted.multi && changes.is_some_and(|changes| changes(path)));
         let indexes = usable_indexes(&catalog, &usable, begun.as_ref());
         let hint = hint(wanted, &catalog, &indexes, begun.as_ref());
-        let view = CollectionView::new(self.state, self.record, indexes);
+        let view = CollectionReader::new(self.state, self.record, indexes);
         let plan = self.plan(wanted, hint.as_ref(), begun.as_ref(), &view)?;
         if let Some(position) = &begun
             && !follows(&plan, &view, position)
@@ -192,7 +192,7 @@ impl Searched<'_> {
         let usable = |path: &str| !(wanted.multi && trial.changes.is_some_and(|changes| changes(path)));
         let indexes = usable_indexes(&catalog, &usable, None);
         let hint = hint(wanted, &catalog, &indexes, None);
-        let view = CollectionView::new(self.state, self.record, indexes).cancelled_by(trial.cancel);
+        let view = CollectionReader::new(self.state, self.record, indexes).cancelled_by(trial.cancel);
         let plan = self.plan(wanted, hint.as_ref(), None, &view)?;
         let candidates = view.candidates();
         let request = PlanRequest {
@@ -230,7 +230,7 @@ impl Searched<'_> {
         wanted: &Selection,
         hint: Option<&Hint>,
         begun: Option<&ScanPosition>,
-        view: &CollectionView<'_>,
+        view: &CollectionReader<'_>,
     ) -> Result<Plan, StorageError> {
         view.plan(&PlanRequest {
             sort: wanted.sort.as_ref(),
@@ -306,7 +306,7 @@ fn usable_indexes<'c>(
 }
 
 /// Whether a plan has the scans of a position.
-fn follows(plan: &Plan, view: &CollectionView<'_>, position: &ScanPosition) -> bool {
+fn follows(plan: &Plan, view: &CollectionReader<'_>, position: &ScanPosition) -> bool {
     let ids = plan.scans().iter().map(|scan| view.index_id(scan.source));
     ids.eq(position.scans.iter().map(|place| place.index_id)) && position.ranges == checksum(plan)
 }

@@ -4,13 +4,14 @@ use std::cell::{Cell, RefCell};
 
 use bson::Document;
 use coffer_document::{
-    Direction, DocumentError, FieldReader, Filter, KeyRange, Plan, Source, Stream, View, steps_taken,
+    Direction, DocumentError, FieldReader, Filter, KeyRange, Plan, ReadCollection, Source, Stream,
+    steps_taken,
 };
 use coffer_proto::internal::v1::{ScanPlace, ScanPosition, ScanWindow};
 
 use super::position;
 use crate::{
-    engine::state::{CollectionView, Entries, as_it_is},
+    engine::state::{CollectionReader, Entries, as_it_is},
     error::StorageError,
     instance::DatabaseInstance,
 };
@@ -47,7 +48,7 @@ impl From<DocumentError> for Pause {
 
 /// A view of a collection with limits on what a plan can read.
 pub struct Window<'a> {
-    view: &'a CollectionView<'a>,
+    view: &'a CollectionReader<'a>,
     /// The start and the current position of each scan in the plan.
     scans: Vec<Scan>,
     /// The next scan: a plan opens them in order.
@@ -76,7 +77,7 @@ struct Scan {
 impl<'a> Window<'a> {
     /// A window for `plan`, whose scans start at `places`, or at the beginning if that is empty.
     pub fn new(
-        view: &'a CollectionView<'a>,
+        view: &'a CollectionReader<'a>,
         plan: &Plan,
         places: &[ScanPlace],
         window: &ScanWindow,
@@ -213,7 +214,7 @@ impl Scan {
     }
 }
 
-impl View for Window<'_> {
+impl ReadCollection for Window<'_> {
     type Error = Pause;
     type Document = Document;
 

@@ -13,7 +13,7 @@ use super::{
 };
 use crate::engine::state::State;
 use crate::{
-    engine::{Engine, spill::Spill},
+    engine::{Engine, query::spill::Spill},
     error::StorageError,
 };
 

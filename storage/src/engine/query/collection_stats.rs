@@ -7,7 +7,7 @@ use coffer_proto::internal::v1::CollectionRecord;
 
 use crate::engine::state::State;
 use crate::{
-    engine::{Cancel, Engine, state::CollectionView},
+    engine::{Cancel, Engine, state::CollectionReader},
     error::StorageError,
     instance::{CollectionId, Key, live::approximate_size},
 };
@@ -141,7 +141,7 @@ pub(super) fn collection_stats(
 }
 
 fn documents_size(database: &State, record: &CollectionRecord, cancel: &Cancel) -> Result<u64, StorageError> {
-    let view = CollectionView::new(database, record, Vec::new());
+    let view = CollectionReader::new(database, record, Vec::new());
     let view = view.cancelled_by(cancel);
     let all = vec![view.records()];
     let (mut documents, mut bytes) = (0, 0);

@@ -7,8 +7,8 @@ use std::{
 
 use bson::{Bson, Document, doc};
 use coffer_document::{
-    Direction, DistinctValues, Filter, IndexCandidate, KeyRange, Plan, Sort, Source, Stored as _, Stream,
-    View,
+    Direction, DistinctValues, Filter, IndexCandidate, KeyRange, Plan, ReadCollection, Sort, Source,
+    Stored as _, Stream,
 };
 
 use super::{
@@ -20,7 +20,7 @@ use crate::engine::state::State;
 use crate::{
     engine::{
         Engine,
-        state::{CollectionView, as_it_is},
+        state::{CollectionReader, as_it_is},
     },
     error::StorageError,
 };
@@ -93,7 +93,7 @@ impl DistinctSearch {
         view.count_usage(self.search.plan());
         let candidates = view.candidates();
         let passed = Cell::new(0);
-        let skipping = SkippingView {
+        let skipping = SkippingReader {
             view: &view,
             candidates: self.skips.then_some(&candidates),
             values: &values,
@@ -125,8 +125,8 @@ fn leads_to_next(search: &Search, values: &DistinctValues) -> bool {
 }
 
 /// A view of a collection whose index scans skip entries with known values.
-struct SkippingView<'a> {
-    view: &'a CollectionView<'a>,
+struct SkippingReader<'a> {
+    view: &'a CollectionReader<'a>,
     /// `None` if every entry must be read.
     candidates: Option<&'a Vec<IndexCandidate<'a>>>,
     values: &'a RefCell<DistinctValues>,
@@ -134,7 +134,7 @@ struct SkippingView<'a> {
     passed: &'a Cell<u64>,
 }
 
-impl View for SkippingView<'_> {
+impl ReadCollection for SkippingReader<'_> {
     type Error = StorageError;
     type Document = StoredDocument<'static>;
 

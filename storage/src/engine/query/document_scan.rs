@@ -15,7 +15,7 @@ use coffer_document::{KeyRange, Scan, Source};
 use crate::{
     engine::{
         state::Progress,
-        state::{CollectionView, as_it_is},
+        state::{CollectionReader, as_it_is},
     },
     error::StorageError,
 };
@@ -40,7 +40,7 @@ struct Block {
 /// # Errors
 /// Those of `take`; the read was cancelled, the database was dropped, or the disk fails.
 pub fn scan_documents<'a>(
-    view: impl Fn() -> CollectionView<'a> + Sync,
+    view: impl Fn() -> CollectionReader<'a> + Sync,
     scan: &Scan,
     progress: &Progress,
     mut take: impl FnMut(&[u8]) -> Result<bool, StorageError>,
@@ -80,7 +80,7 @@ pub fn scan_documents<'a>(
 
 /// Sends the documents in `ranges`, until nobody receives them.
 fn read_ahead(
-    view: &CollectionView<'_>,
+    view: &CollectionReader<'_>,
     scan: &Scan,
     ranges: Vec<KeyRange>,
     sender: &SyncSender<Result<Block, StorageError>>,
@@ -108,7 +108,7 @@ fn read_ahead(
 
 /// As [`scan_documents`] on this thread, with the keys.
 fn each(
-    view: &CollectionView<'_>,
+    view: &CollectionReader<'_>,
     scan: &Scan,
     ranges: Vec<KeyRange>,
     mut take: impl FnMut(&[u8], &[u8]) -> Result<bool, StorageError>,

@@ -20,7 +20,7 @@ use super::{
 };
 use crate::engine::state::State;
 use crate::{
-    engine::{Engine, evaluate::to_bytes, requested_sort::read_sort, spill::Spill},
+    engine::{Engine, evaluate::to_bytes, query::requested_sort::read_sort, query::spill::Spill},
     error::StorageError,
     instance::{CollectionId, Key},
 };

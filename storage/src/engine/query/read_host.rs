@@ -13,7 +13,7 @@ use super::{
 };
 use crate::engine::state::State;
 use crate::{
-    engine::spill::{Spill, SpilledRecords},
+    engine::query::spill::{Spill, SpilledRecords},
     error::StorageError,
 };
 

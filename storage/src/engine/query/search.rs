@@ -9,12 +9,12 @@ use coffer_document::{FieldReader, Filter, Hint, Plan, PlanRequest, Scan, Sort, 
 use coffer_proto::internal::v1::CollectionRecord;
 
 use super::{
-    document_scan::scan_documents, examined::Examined, resumed_view::ResumedView,
+    document_scan::scan_documents, examined::Examined, resumed_reader::ResumedReader,
     stored_document::StoredDocument,
 };
 use crate::engine::state::State;
 use crate::{
-    engine::{Cancel, state::CollectionView, state::Progress},
+    engine::{Cancel, state::CollectionReader, state::Progress},
     error::StorageError,
     instance::{CollectionId, Index},
     raft_types::wire::WireError,
@@ -115,7 +115,7 @@ impl Search {
     }
 
     /// The collection with the indexes used by the plan.
-    pub fn view(&self) -> CollectionView<'_> {
+    pub fn view(&self) -> CollectionReader<'_> {
         view(&self.database, &self.collection, &self.indexes, &self.reader)
     }
 
@@ -200,10 +200,10 @@ impl Search {
     /// As [`Search::scan_in_place`], for any plan.
     fn follow_plan(
         &self,
-        view: &CollectionView<'_>,
+        view: &CollectionReader<'_>,
         mut take: impl FnMut(StoredDocument<'_>) -> Result<bool, StorageError>,
     ) -> Result<Option<Vec<Progress>>, StorageError> {
-        let resumed = ResumedView::new(view, &self.plan, &self.progress);
+        let resumed = ResumedReader::new(view, &self.plan, &self.progress);
         let candidates = view.candidates();
         let mut matches = self.plan.matches(&resumed, &self.filter, &candidates);
         let result = loop {
@@ -270,8 +270,8 @@ fn view<'a>(
     collection: &CollectionRecord,
     indexes: &'a [Arc<Index>],
     reader: &'a Reader,
-) -> CollectionView<'a> {
+) -> CollectionReader<'a> {
     let indexes = indexes.iter().map(|index| &**index).collect();
-    let view = CollectionView::new(database, collection, indexes);
+    let view = CollectionReader::new(database, collection, indexes);
     view.cancelled_by(&reader.cancel)
 }

@@ -11,7 +11,7 @@ use super::cursor::{Batch, Cursor};
 use crate::{
     engine::{
         Engine,
-        spill::{RecordReader, Spill, SpilledRecords},
+        query::spill::{RecordReader, Spill, SpilledRecords},
     },
     error::StorageError,
 };

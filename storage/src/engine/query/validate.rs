@@ -14,7 +14,7 @@ use crate::engine::state::State;
 use crate::{
     engine::{
         Cancel, Engine,
-        state::{CollectionView, as_it_is},
+        state::{CollectionReader, as_it_is},
     },
     error::StorageError,
     instance::{CollectionId, Index, Key, Validator},
@@ -48,7 +48,7 @@ struct Validation<'a> {
     database: &'a State,
     cancel: &'a Cancel,
     collection: &'a CollectionRecord,
-    view: CollectionView<'a>,
+    view: CollectionReader<'a>,
     indexes: Vec<CheckedIndex<'a>>,
     validator: Option<&'a Validator>,
     documents: i64,
@@ -261,8 +261,8 @@ fn view<'a>(
     collection: &CollectionRecord,
     indexes: Vec<&'a Index>,
     cancel: &'a Cancel,
-) -> CollectionView<'a> {
-    CollectionView::new(database, collection, indexes).cancelled_by(cancel)
+) -> CollectionReader<'a> {
+    CollectionReader::new(database, collection, indexes).cancelled_by(cancel)
 }
 
 /// Adds to a list, unless it is full or contains the message.

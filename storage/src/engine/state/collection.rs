@@ -9,13 +9,13 @@ use std::{
 
 use bson::Document;
 use coffer_document::{
-    Direction, IndexCandidate, KeyRange, Plan, PlanRequest, Source, Stream, View, plan, split_record_key,
+    Direction, IndexCandidate, KeyRange, Plan, PlanRequest, ReadCollection, Source, Stream, plan,
+    split_record_key,
 };
 use coffer_proto::internal::v1::CollectionRecord;
 
-use super::{KeyScan, State, lookup::Lookup};
+use super::{Cancel, KeyScan, State, lookup::Lookup};
 use crate::{
-    engine::Cancel,
     error::StorageError,
     instance::{CollectionId, DatabaseInstance, Index, Key},
     raft_types::wire::WireError,
@@ -25,7 +25,7 @@ use crate::{
 const KEYS_A_LOOK: u32 = 1024;
 
 /// See the module.
-pub struct CollectionView<'a> {
+pub struct CollectionReader<'a> {
     state: &'a State,
     collection: CollectionId,
     /// Whether its record keys have sequence numbers.
@@ -36,7 +36,7 @@ pub struct CollectionView<'a> {
     cancel: Option<&'a Cancel>,
 }
 
-impl<'a> CollectionView<'a> {
+impl<'a> CollectionReader<'a> {
     /// A collection of `state`, with the indexes available to plans: ready ones, from the catalog of the same state.
     pub fn new(state: &'a State, record: &CollectionRecord, indexes: Vec<&'a Index>) -> Self {
         let (collection, is_sequenced) = (CollectionId(record.id), record.next_sequence > 0);
@@ -212,7 +212,7 @@ impl<'a> CollectionView<'a> {
     }
 }
 
-impl View for CollectionView<'_> {
+impl ReadCollection for CollectionReader<'_> {
     type Error = StorageError;
     type Document = Document;
 
@@ -238,7 +238,7 @@ impl View for CollectionView<'_> {
     }
 }
 
-impl CollectionView<'_> {
+impl CollectionReader<'_> {
     /// The document with this record key or encoded `_id`, if it exists.
     ///
     /// # Errors
@@ -280,7 +280,7 @@ pub fn as_it_is(_: &DatabaseInstance, value: &[u8]) -> Result<Vec<u8>, StorageEr
 
 /// Keys, without their number prefix, and values, one range after the other.
 pub struct Entries<'v, T> {
-    view: &'v CollectionView<'v>,
+    view: &'v CollectionReader<'v>,
     source: Source,
     ranges: vec::IntoIter<KeyRange>,
     direction: Direction,

@@ -4,6 +4,7 @@
 //! Invariant: a published state has exactly the effects of the entries up to its index, so no reader sees data ahead of
 //! the index that it reports.
 
+mod cancel;
 mod changes;
 mod collection;
 mod lookup;
@@ -18,8 +19,9 @@ use coffer_proto::internal::v1::{CollectionRecord, RetryRecord};
 use rocksdb::ErrorKind;
 
 pub use self::{
+    cancel::Cancel,
     changes::Changes,
-    collection::{CollectionView, Entries, as_it_is},
+    collection::{CollectionReader, Entries, as_it_is},
     progress::Progress,
     scan::KeyScan,
 };

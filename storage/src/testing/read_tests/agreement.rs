@@ -11,7 +11,7 @@ use rand_chacha::ChaCha8Rng;
 use super::Reads;
 use crate::{
     FindQuery, INSERTION_ORDER_FEATURE,
-    snapshot::{PinnedView, SnapshotSource},
+    snapshot::{PinnedDatabases, SnapshotSource},
     testing::{
         TestNode,
         commands::{build_all, create_indexes, delete, insert, update},
@@ -294,7 +294,7 @@ fn agree(feature: u32) {
     check(&reads, rng, CASES / 10);
 
     let received = TestNode::open(reads.dir.path(), 2);
-    let view = SnapshotSource::View(PinnedView::new(&reads.node.engine).unwrap().into());
+    let view = SnapshotSource::Pinned(PinnedDatabases::new(&reads.node.engine).unwrap().into());
     let snapshot = carry_over(&view, &received.engine);
     let SnapshotSource::Staged(staged) = &snapshot.snapshot else { panic!("it was received") };
     received.engine.install(&snapshot.meta, staged).unwrap();

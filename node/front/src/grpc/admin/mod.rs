@@ -11,7 +11,7 @@ use coffer_keys::rotation::Rotator;
 use coffer_proto::v1;
 use coffer_proto::v1::admin_server::Admin;
 use coffer_replica::{
-    Deadline, Gate, Member, Place, ServiceError, Serving, detached, membership, state_hash, transfer,
+    Deadline, Gate, Member, Permit, ServiceError, Serving, detached, membership, state_hash, transfer,
 };
 use tokio::time::timeout_at;
 use tonic::{Request, Response, Status};
@@ -117,7 +117,7 @@ impl AdminService {
     ) -> Result<v1::StateHashResponse, ServiceError> {
         let deadline = self.deadline(&request)?;
         let serving = self.member.serving()?;
-        let place: Place = self.hashes.enter(0, &deadline).await?;
+        let place: Permit = self.hashes.enter(0, &deadline).await?;
         state_hash::state_hash(serving, request.into_inner(), place, &deadline).await
     }
 }

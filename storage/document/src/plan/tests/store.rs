@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bson::Document;
 
 use crate::{
-    Direction, DocumentError, IndexCandidate, IndexSpec, KeyRange, Source, Stream, View, encode_key,
+    Direction, DocumentError, IndexCandidate, IndexSpec, KeyRange, ReadCollection, Source, Stream, encode_key,
 };
 
 pub(super) struct Store {
@@ -77,7 +77,7 @@ fn read<'v, T: Clone>(
     }
 }
 
-impl View for Store {
+impl ReadCollection for Store {
     type Error = DocumentError;
     type Document = Document;
 

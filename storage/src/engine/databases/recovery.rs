@@ -14,9 +14,9 @@ use coffer_proto::internal::v1::{CheckpointRecord, DatabaseRecord, RecordStoredM
 use openraft::EntryPayload;
 use rocksdb::{Direction, IteratorMode};
 
-use super::{ADMIN, Committed, DatabaseSlot, Engine, apply::databases_of, database_dir};
 use crate::{
     LogStore, StorageOptions,
+    engine::{ADMIN, Committed, DatabaseSlot, Engine, apply::databases_of, database_dir},
     error::StorageError,
     instance::{
         DatabaseInstance, Key,
@@ -84,9 +84,9 @@ impl Engine {
         }
         for id in self.keyring.databases() {
             let recorded = checkpoint.databases.iter().find(|database| database.database_id == id.0).copied();
-            if let Some(note) = recorded.filter(|note| note.at_rest.is_some()) {
+            if let Some(note) = recorded.filter(|note| note.closed_stats.is_some()) {
                 self.check_is_there(id)?;
-                self.databases_mut().insert(DatabaseSlot::at_rest(note));
+                self.databases_mut().insert(DatabaseSlot::closed(note));
                 continue;
             }
             // A database is created by the entry with its id: those before the checkpoint are not created again.
@@ -98,7 +98,7 @@ impl Engine {
         for recorded in &checkpoint.databases {
             let id = DatabaseId(recorded.database_id);
             if self.databases().get(id).is_err() && self.keyring.tombstone(id).is_none() {
-                return Err(StorageError::PutBack {
+                return Err(StorageError::RolledBack {
                     what: format!("the keystore has no key for database {}", database_dir(id)),
                 });
             }
@@ -112,7 +112,7 @@ impl Engine {
         match self.opener.disk().metadata(&dir.join("CURRENT")) {
             Ok(_) => Ok(()),
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
-                Err(StorageError::PutBack { what: format!("{} is missing", instance_name(&dir)) })
+                Err(StorageError::RolledBack { what: format!("{} is missing", instance_name(&dir)) })
             }
             Err(error) => Err(StorageError::io(format!("check {}", dir.display()), error)),
         }
@@ -147,7 +147,7 @@ impl Engine {
         if last.is_some_and(|last| last.index >= through.index) {
             return Ok(());
         }
-        Err(StorageError::PutBack {
+        Err(StorageError::RolledBack {
             what: format!(
                 "the log ends at index {}, but the databases contain everything up to {}",
                 last.map_or(0, |id| id.index),

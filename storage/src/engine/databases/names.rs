@@ -71,8 +71,8 @@ impl Databases {
         self.names.extend(catalog);
     }
 
-    /// Strikes a name.
-    pub fn strike(&mut self, name: &str) {
+    /// Removes a name.
+    pub fn remove_name(&mut self, name: &str) {
         self.names.remove(name);
     }
 }

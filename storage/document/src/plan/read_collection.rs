@@ -43,7 +43,7 @@ impl Stored for Document {
 /// An immutable snapshot of a collection and its indexes, for the execution of a plan.
 ///
 /// For each scan of the plan, entries or documents are requested once, in the order of the scans.
-pub trait View {
+pub trait ReadCollection {
     /// Why reading failed; also used by a store to end a scan that takes too long.
     type Error: From<DocumentError>;
     /// A document in this store's form.

@@ -17,10 +17,12 @@ impl Member {
     }
 
     /// Closes all idle databases until the next access.
-    pub fn rest(&self) -> Step {
+    pub fn close_idle(&self) -> Step {
         let engine = &self.life()?.engine;
         let slots = engine.databases().slots();
-        slots.iter().try_for_each(|slot| self.allow("close a database", engine.rest(slot.id())).map(drop))
+        slots
+            .iter()
+            .try_for_each(|slot| self.allow("close a database", engine.close_idle(slot.id())).map(drop))
     }
 
     /// Flushes all databases and records their positions.

@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     ADMIN, Cancel, CollectionHash,
-    snapshot::{PinnedView, SnapshotSource},
+    snapshot::{PinnedDatabases, SnapshotSource},
 };
 
 /// A node with the databases `a` and `b`, each of which has a document.
@@ -31,8 +31,8 @@ fn write(node: &mut TestNode, db: u64, id: i32) -> CommandResult {
     node.run(insert(db, "c", &[doc! { "_id": id }]))
 }
 
-fn rest(node: &TestNode, db: u64) -> bool {
-    node.engine.rest(DatabaseId(db)).unwrap()
+fn close_idle(node: &TestNode, db: u64) -> bool {
+    node.engine.close_idle(DatabaseId(db)).unwrap()
 }
 
 fn open(node: &TestNode) -> Vec<u64> {
@@ -44,12 +44,12 @@ fn hashes(node: &TestNode, db: u64) -> Vec<CollectionHash> {
 }
 
 #[test]
-fn one_that_rests_is_told_of_and_opened_by_whoever_asks() {
+fn a_closed_one_is_listed_and_opened_by_whoever_asks() {
     let dir = tempfile::tempdir().unwrap();
     let (mut node, a, b) = node(dir.path());
     node.run_command(with_retry(insert(a, "c", &[doc! { "_id": 2 }]), 1, 1, 0, 77_000));
     let (listed, time) = (node.engine.list_databases().unwrap(), node.engine.newest_log_time().unwrap());
-    assert!(rest(&node, a));
+    assert!(close_idle(&node, a));
     assert_eq!(open(&node), [b]);
     let shown = node.engine.list_databases().unwrap();
     assert_eq!((&shown[0].name, shown[0].collections, shown[0].documents), (&listed[0].name, 1, 2));
@@ -59,9 +59,9 @@ fn one_that_rests_is_told_of_and_opened_by_whoever_asks() {
 
     assert_eq!(count(&node, a, "c", doc! {}, 0, 0), 2);
     assert_eq!(open(&node), [a, b]);
-    assert!(rest(&node, a));
+    assert!(close_idle(&node, a));
     assert_eq!(write(&mut node, a, 2).inserted, 0, "there is one already");
-    assert!(rest(&node, a));
+    assert!(close_idle(&node, a));
     assert_eq!(write(&mut node, a, 3).inserted, 1);
     assert_eq!(count(&node, a, "c", doc! {}, 0, 0), 3);
 }
@@ -77,16 +77,16 @@ fn one_that_is_in_use_or_has_work_left_stays_open() {
     assert_eq!(node.engine.idle_databases(), [DatabaseId(b)], "the other one is used");
 
     let cursor = node.engine.find(crate::FindQuery::new(DatabaseId(a), "c")).unwrap();
-    assert!(!rest(&node, a), "somebody reads it");
+    assert!(!close_idle(&node, a), "somebody reads it");
     drop(cursor);
     node.run(create_indexes(a, "c", &[doc! { "key": { "at": 1 }, "name": "at", "expireAfterSeconds": 1 }]));
-    assert!(!rest(&node, a), "an index is built");
+    assert!(!close_idle(&node, a), "an index is built");
     build_all(&mut node, 100);
-    assert!(!rest(&node, a), "documents expire");
-    assert!(!rest(&node, ADMIN.0));
+    assert!(!close_idle(&node, a), "documents expire");
+    assert!(!close_idle(&node, ADMIN.0));
     let name = format!("{}1.2", crate::TEMPORARY_PREFIX);
     node.run(insert(b, &name, &[doc! {}]));
-    assert!(!rest(&node, b), "the next leader has to find what is left behind");
+    assert!(!close_idle(&node, b), "the next leader has to find what is left behind");
 }
 
 #[test]
@@ -117,11 +117,11 @@ fn a_start_opens_what_was_written_since_the_record() {
 fn a_view_shows_it_as_it_was_whatever_is_written_later() {
     let dir = tempfile::tempdir().unwrap();
     let (mut leader, a, b) = node(dir.path());
-    assert!(rest(&leader, a) && rest(&leader, b));
-    let view = SnapshotSource::View(PinnedView::new(&leader.engine).unwrap().into());
+    assert!(close_idle(&leader, a) && close_idle(&leader, b));
+    let view = SnapshotSource::Pinned(PinnedDatabases::new(&leader.engine).unwrap().into());
     assert_eq!(open(&leader), [0; 0], "a view opens nothing");
     let before = (hashes(&leader, a), hashes(&leader, b));
-    assert!(!rest(&leader, a), "the view needs it now");
+    assert!(!close_idle(&leader, a), "the view needs it now");
     write(&mut leader, a, 2);
     let follower = TestNode::open(dir.path(), 2);
     let snapshot = carry_over(&view, &follower.engine);

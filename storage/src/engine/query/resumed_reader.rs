@@ -7,21 +7,21 @@ use std::{
     iter,
 };
 
-use coffer_document::{Direction, KeyRange, Plan, Source, Stream, View};
+use coffer_document::{Direction, KeyRange, Plan, ReadCollection, Source, Stream};
 
 use super::stored_document::StoredDocument;
 use crate::{
     engine::{
         state::Progress,
-        state::{CollectionView, as_it_is},
+        state::{CollectionReader, as_it_is},
     },
     error::StorageError,
     instance::DatabaseInstance,
 };
 
 /// See the module.
-pub struct ResumedView<'a> {
-    view: &'a CollectionView<'a>,
+pub struct ResumedReader<'a> {
+    view: &'a CollectionReader<'a>,
     begun: &'a [Progress],
     /// For each scan of the plan.
     scans: Vec<ScanState>,
@@ -38,9 +38,9 @@ struct ScanState {
     has_failed: Cell<bool>,
 }
 
-impl<'a> ResumedView<'a> {
+impl<'a> ResumedReader<'a> {
     /// A view for `plan`, whose scans continue at `begun`; empty if none has started.
-    pub fn new(view: &'a CollectionView<'a>, plan: &Plan, begun: &'a [Progress]) -> Self {
+    pub fn new(view: &'a CollectionReader<'a>, plan: &Plan, begun: &'a [Progress]) -> Self {
         let scans = plan.scans().iter().map(|_| ScanState::default()).collect();
         Self { view, begun, scans, next_scan: Cell::new(0) }
     }
@@ -90,7 +90,7 @@ impl<'a> ResumedView<'a> {
     }
 }
 
-impl View for ResumedView<'_> {
+impl ReadCollection for ResumedReader<'_> {
     type Error = StorageError;
     type Document = StoredDocument<'static>;
 

@@ -3,15 +3,18 @@
 use std::sync::Arc;
 
 use coffer_keyring::DatabaseId;
-use coffer_proto::internal::v1::{CheckpointDatabase, DatabaseAtRest};
+use coffer_proto::internal::v1::{CheckpointDatabase, ClosedDatabaseStats};
 
-use super::{
-    ADMIN, Engine,
-    listing::{collections_of, summary},
-    log_time::newest_time_of,
-    state::State,
+use crate::{
+    engine::{
+        ADMIN, Engine,
+        log_time::newest_time_of,
+        query::listing::{collections_of, summary},
+        state::State,
+    },
+    error::StorageError,
+    instance::DatabaseInstance,
 };
-use crate::{error::StorageError, instance::DatabaseInstance};
 
 /// Prefix of the temporary collections of `$out`, as in MongoDB. New leaders delete those left by earlier ones.
 pub const TEMPORARY_PREFIX: &str = "tmp.agg_out.";
@@ -33,14 +36,14 @@ impl Engine {
     ///
     /// # Errors
     /// The disk fails: the member must stop.
-    pub(crate) fn rest(&self, id: DatabaseId) -> Result<bool, StorageError> {
+    pub(crate) fn close_idle(&self, id: DatabaseId) -> Result<bool, StorageError> {
         let _structure = self.structure();
         let Ok(slot) = self.databases().get(id) else { return Ok(false) };
         let Some(instance) = slot.instance() else { return Ok(false) };
         match instance.flush().and_then(|_| note_of(&instance)) {
             Ok(note) => {
                 drop(instance);
-                Ok(note.at_rest.is_some() && slot.rest(note))
+                Ok(note.closed_stats.is_some() && slot.close_idle(note))
             }
             Err(_) if instance.is_closed() => Ok(false),
             Err(error) => Err(error),
@@ -60,12 +63,12 @@ pub fn note_of(instance: &Arc<DatabaseInstance>) -> Result<CheckpointDatabase, S
     let mut indexes = state.catalog().iter().flat_map(|(_, collection)| &collection.indexes);
     let has_work = indexes.any(|index| !index.is_ready() || index.spec.expire_after_seconds().is_some())
         || collections.iter().any(|collection| collection.name.starts_with(TEMPORARY_PREFIX));
-    let at_rest = match has_work || instance.id() == ADMIN {
+    let closed_stats = match has_work || instance.id() == ADMIN {
         true => None,
-        false => Some(DatabaseAtRest {
+        false => Some(ClosedDatabaseStats {
             newest_time_ms: newest_time_of(instance)?,
             ..summary(instance, &collections)
         }),
     };
-    Ok(CheckpointDatabase { database_id: instance.id().0, writes_end, at_rest })
+    Ok(CheckpointDatabase { database_id: instance.id().0, writes_end, closed_stats })
 }

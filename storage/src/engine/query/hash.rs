@@ -10,11 +10,11 @@ use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::CollectionRecord;
 use sha2::{Digest, Sha256};
 
-use super::{
-    Cancel, Engine,
-    state::{CollectionView, State, as_it_is},
-};
 use crate::{
+    engine::{
+        Cancel, Engine,
+        state::{CollectionReader, State, as_it_is},
+    },
     error::StorageError,
     instance::{CollectionId, Key},
 };
@@ -75,7 +75,7 @@ struct Hashing<'a> {
 impl Hashing<'_> {
     fn hash(&self, record: CollectionRecord) -> Result<CollectionHash, StorageError> {
         let (collection, mut hasher, mut documents) = (CollectionId(record.id), Sha256::new(), 0);
-        let view = CollectionView::new(self.state, &record, Vec::new()).cancelled_by(self.cancel);
+        let view = CollectionReader::new(self.state, &record, Vec::new()).cancelled_by(self.cancel);
         let mut by_id = view.read(Source::Collection, vec![KeyRange::full()], Direction::Forward, as_it_is);
         let mut add_document = |id: &[u8], document: &[u8]| {
             add(&mut hasher, id, document);

@@ -2,11 +2,11 @@
 
 use bson::Document;
 use coffer_keyring::DatabaseId;
-use coffer_proto::internal::v1::{CollectionOptions, CollectionRecord, DatabaseAtRest};
+use coffer_proto::internal::v1::{ClosedDatabaseStats, CollectionOptions, CollectionRecord};
 use uuid::Uuid;
 
-use super::{Engine, state::State};
 use crate::{
+    engine::{Engine, state::State},
     error::StorageError,
     instance::{CollectionId, DatabaseInstance},
 };
@@ -72,7 +72,7 @@ impl Engine {
             let Ok(slot) = self.databases().get(id) else { continue };
             let told = match slot.instance() {
                 // Don't open hundreds of databases for a list.
-                None => slot.note().at_rest.unwrap_or_default(),
+                None => slot.note().closed_stats.unwrap_or_default(),
                 Some(instance) => summary(&instance, &collections_of(&self.published(instance.clone()))?),
             };
             databases.push(DatabaseSummary {
@@ -130,8 +130,8 @@ impl Engine {
 }
 
 /// The list entry of an open database, with its `collections`.
-pub fn summary(instance: &DatabaseInstance, collections: &[CollectionSummary]) -> DatabaseAtRest {
-    DatabaseAtRest {
+pub fn summary(instance: &DatabaseInstance, collections: &[CollectionSummary]) -> ClosedDatabaseStats {
+    ClosedDatabaseStats {
         newest_time_ms: None,
         collections: collections.len() as u64,
         documents: collections.iter().map(|collection| collection.documents).sum(),

@@ -31,7 +31,7 @@ const ASK_AGAIN: Duration = Duration::from_secs(2);
 const STOP: Duration = Duration::from_secs(2);
 
 /// See the module.
-pub struct KeyUpkeep {
+pub struct KeyMaintenance {
     engine: Arc<Engine>,
     log: LogStore,
     raft: Raft,
@@ -50,7 +50,7 @@ struct Shredding {
     asked: Option<Instant>,
 }
 
-impl KeyUpkeep {
+impl KeyMaintenance {
     /// Starts the task; it ends when `stopped` becomes true or its sender is dropped.
     pub fn spawn(
         engine: Arc<Engine>,
@@ -69,8 +69,8 @@ impl KeyUpkeep {
         stopped: watch::Receiver<bool>,
         patience: Duration,
     ) -> JoinHandle<()> {
-        let upkeep = Self { engine, log, raft, patience, drop: None, rewrite: None };
-        tokio::spawn(upkeep.run(stopped))
+        let maintenance = Self { engine, log, raft, patience, drop: None, rewrite: None };
+        tokio::spawn(maintenance.run(stopped))
     }
 
     async fn run(mut self, mut stopped: watch::Receiver<bool>) {
@@ -86,7 +86,7 @@ impl KeyUpkeep {
                     Err(_) if self.engine.is_closed() || self.engine.is_stopping() => return,
                     Err(StorageError::Closed) => return,
                     Err(error) => {
-                        self.log.fail(&format!("key upkeep: {error}"));
+                        self.log.fail(&format!("key maintenance: {error}"));
                         return;
                     }
                 }
@@ -204,6 +204,6 @@ impl KeyUpkeep {
         let engine = self.engine.clone();
         tokio::task::spawn_blocking(move || work(&engine))
             .await
-            .map_err(|error| StorageError::io("key upkeep", std::io::Error::other(error)))?
+            .map_err(|error| StorageError::io("key maintenance", std::io::Error::other(error)))?
     }
 }

@@ -45,12 +45,12 @@ struct SlotState {
 impl DatabaseSlot {
     /// An open database.
     pub fn open(instance: Arc<DatabaseInstance>) -> Self {
-        let note = CheckpointDatabase { database_id: instance.id().0, writes_end: 0, at_rest: None };
+        let note = CheckpointDatabase { database_id: instance.id().0, writes_end: 0, closed_stats: None };
         Self::new(note, Some(instance))
     }
 
     /// A closed database, described by `note`.
-    pub fn at_rest(note: CheckpointDatabase) -> Self {
+    pub fn closed(note: CheckpointDatabase) -> Self {
         Self::new(note, None)
     }
 
@@ -105,9 +105,9 @@ impl DatabaseSlot {
     /// The instance, which `open` opens if necessary.
     ///
     /// # Errors
-    /// Those of `open`; `PutBack` if its files are older than recorded; `DatabaseNotFound` after
+    /// Those of `open`; `RolledBack` if its files are older than recorded; `DatabaseNotFound` after
     /// [`DatabaseSlot::close`].
-    pub fn wake(
+    pub fn reopen(
         &self,
         open: impl FnOnce() -> Result<Arc<DatabaseInstance>, StorageError>,
     ) -> Result<Arc<DatabaseInstance>, StorageError> {
@@ -130,7 +130,7 @@ impl DatabaseSlot {
     }
 
     /// Closes the instance until the next access. Returns false if it is in use, or has changes that `note` lacks.
-    pub fn rest(&self, note: CheckpointDatabase) -> bool {
+    pub fn close_idle(&self, note: CheckpointDatabase) -> bool {
         let mut state = self.write();
         let is_free = state.instance.as_ref().is_some_and(|instance| {
             Arc::strong_count(instance) == 1

@@ -1,11 +1,10 @@
-//! The leader's background operations for indexes: builds, and deletion of expired documents.
+//! Finds the leader's background work for indexes: builds, and expired documents.
 
 use coffer_document::IndexSpec;
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::BuildIndex;
 
-use super::Engine;
-use crate::{error::StorageError, instance::CollectionId};
+use crate::{engine::Engine, error::StorageError, instance::CollectionId};
 
 /// A TTL index.
 pub struct TtlIndex {

@@ -1,10 +1,13 @@
 //! The metadata of a collection: `$out` copies it, and its rename compares it.
 
 use coffer_keyring::DatabaseId;
-use coffer_proto::internal::v1::CollectionForm;
+use coffer_proto::internal::v1::CollectionDefinition;
 
-use super::{Engine, state::State};
-use crate::{error::StorageError, instance::CollectionId};
+use crate::{
+    engine::{Engine, state::State},
+    error::StorageError,
+    instance::CollectionId,
+};
 
 impl Engine {
     /// The current options and indexes of a collection, or that it does not exist, for a command that expects them.
@@ -12,8 +15,12 @@ impl Engine {
     ///
     /// # Errors
     /// The database does not exist, or the disk fails.
-    pub fn collection_form(&self, database: DatabaseId, name: &str) -> Result<CollectionForm, StorageError> {
-        collection_form(&self.state(database)?, name)
+    pub fn collection_definition(
+        &self,
+        database: DatabaseId,
+        name: &str,
+    ) -> Result<CollectionDefinition, StorageError> {
+        collection_definition(&self.state(database)?, name)
     }
 }
 
@@ -21,10 +28,10 @@ impl Engine {
 ///
 /// # Errors
 /// The record is unreadable.
-pub(super) fn collection_form(state: &State, name: &str) -> Result<CollectionForm, StorageError> {
-    let Some(record) = state.collection(name)? else { return Ok(CollectionForm::default()) };
+pub fn collection_definition(state: &State, name: &str) -> Result<CollectionDefinition, StorageError> {
+    let Some(record) = state.collection(name)? else { return Ok(CollectionDefinition::default()) };
     let catalog = state.catalog().collection(CollectionId(record.id));
-    Ok(CollectionForm {
+    Ok(CollectionDefinition {
         exists: true,
         options: Some(catalog.options.clone()),
         indexes: catalog.secondary_indexes().map(|index| index.record.specification.clone()).collect(),
