@@ -158,7 +158,7 @@ idle: build ## Measure memory and startup time of an idle member with ten databa
 bench: needs-build ## Benchmark replica sets and etcd for twelve minutes: BENCH='short protocols' OUT=bench-out
 	@scripts/need.sh etcd $(if $(filter queries,$(BENCH)),sql)
 	$(CARGO) build --locked --workspace --bins --test released_data --features "$(BENCH_FEATURES)" \
-		--config profile.dev.package.coffer-cluster-tests.opt-level=2
+		--config profile.dev.package.coffer-cluster-tests.opt-level=2 --config profile.dev.package.coffer-client.opt-level=2
 	@scripts/install-programs.sh "$(CARGO_TARGET_DIR)/debug" bin cofferd coffer coffer-bench
 	for name in $(BENCH); do bin/coffer-bench "$$name" --out "$(if $(filter file,$(origin OUT)),bench-out,$(OUT))"; done
 

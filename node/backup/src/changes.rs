@@ -23,5 +23,8 @@ pub(crate) fn catalog_change(segment: &mut Segment, index: u64) -> Result<Option
     let entry = wire::decode_entry(bytes)
         .map_err(|source| StorageError::Record { instance: "backup".to_owned(), source })?;
     let EntryPayload::Normal(proposal) = entry.payload else { return Ok(None) };
-    Ok(proposal.decode().ok().and_then(|command| command.action))
+    Ok(match proposal.decode().ok().and_then(|command| command.action) {
+        Some(Action::Effects(effects)) => effects.cause.and_then(|cause| cause.action),
+        action => action,
+    })
 }

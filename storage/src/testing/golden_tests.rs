@@ -347,3 +347,21 @@ fn records_and_commands_of_feature_version_five_are_still_read_and_written() {
         &IndexRecord { build, collation_version: 1, failed_collation_version: 2, ..Default::default() },
     );
 }
+
+#[test]
+fn records_of_feature_version_seven_are_still_read_and_written() {
+    use key_change::Value;
+    let bytes = |text: &'static str| bytes::Bytes::from(text);
+    let delta =
+        Delta { length: 9, suffix: 2, patches: vec![Patch { offset: 1, bytes: bytes("p") }], checksum: 7 };
+    let changes = [None, Some(Value::Whole(bytes("v"))), Some(Value::Delta(delta))];
+    let section = Section {
+        database_id: 5,
+        ranges: vec![DeletedRange { from: bytes("a"), to: bytes("b") }],
+        changes: changes.map(|value| KeyChange { key: bytes("k"), value }).into(),
+    };
+    let effects = Effects { sections: vec![section], kind: 6, cause: Some(Box::default()) };
+    check("effects_7", &command(command::Action::Effects(Box::new(effects))));
+    check("collection_7", &CollectionRecord { format: 2, next_sequence: 78, ..Default::default() });
+    check("result_7", &CommandResult { ids_ms: 1, ids_number: 2, ..Default::default() });
+}

@@ -39,8 +39,8 @@ pub enum Added {
     Yes,
     /// Nothing: no entry may have room for it, or its result is not known here.
     LeftToMembers,
-    /// Nothing: its search continues.
-    Unfinished(Effect),
+    /// Nothing: its search continues at this position.
+    Unfinished(Bytes),
 }
 
 /// See the module.
@@ -135,12 +135,15 @@ impl Draft {
     ) -> (Command, Option<Arc<Changes>>, Vec<CommandResult>) {
         let changes = self.changes.unwrap_or_default();
         let sections = vec![to_section(database, &changes, &self.replaced)];
+        let names_collection =
+            matches!(first.action, Some(Action::DropCollection(_) | Action::RenameCollection(_)));
+        let cause = names_collection.then(|| Box::new(first.clone()));
         let entry = Command {
             format: wire::FORMAT,
             feature: EFFECTS_FEATURE,
             now_ms: first.now_ms,
             seed: first.seed,
-            action: Some(Action::Effects(Effects { sections, kind: self.kind.into() })),
+            action: Some(Action::Effects(Box::new(Effects { sections, kind: self.kind.into(), cause }))),
             ..Command::default()
         };
         (entry, (!self.is_barrier).then_some(changes), self.results)

@@ -169,9 +169,11 @@ impl Sequencer {
                 // The first try is pending: only the members will know the log index that it got.
                 _ if effect.result.replayed && effect.result.applied_index == 0 => Ok(Added::LeftToMembers),
                 Grouping::Shared { .. } if !effect.result.resume_after.is_empty() => {
-                    Ok(Added::Unfinished(effect))
+                    Ok(Added::Unfinished(effect.result.resume_after))
                 }
-                Grouping::Alone if search::found_nothing(&effect.result) => Ok(Added::Unfinished(effect)),
+                Grouping::Alone if search::found_nothing(&effect.result) => {
+                    Ok(Added::Unfinished(effect.result.resume_after))
+                }
                 _ => draft.add(state, command, effect),
             });
             match added {
@@ -179,8 +181,8 @@ impl Sequencer {
                 Ok(Added::Yes) => break,
                 // It is the first of the next request.
                 _ if !draft.is_empty() => break,
-                Ok(Added::Unfinished(effect)) if request.grouping == Grouping::Alone => {
-                    let search = Search::new(state.clone(), command.clone(), effect.result.resume_after);
+                Ok(Added::Unfinished(after)) if request.grouping == Grouping::Alone => {
+                    let search = Search::new(state.clone(), command.clone(), after);
                     return Ok(Step::Search(Box::new(search)));
                 }
                 Ok(Added::Unfinished(_) | Added::LeftToMembers) => return Ok(self.unevaluated(request)),
