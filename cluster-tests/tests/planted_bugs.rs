@@ -53,6 +53,7 @@ const TABLE: &[Planted] = &[
     planted("lost-dedupe", STORAGE, 40, DIFFERS),
     planted("own-upsert-id", STORAGE, 40, DIFFERS),
     planted("skipped-proposal", STORAGE, 40, DIFFERS),
+    planted("overlay-survives-term", STORAGE, 60, DIFFERS),
     planted(
         "keystore-rename-unsynced",
         Simulated("keystore"),
@@ -235,10 +236,9 @@ fn the_table_names_every_planted_bug() {
     let refusal = text(&refused);
     let (_, names) = refusal.split_once("use one of ").unwrap_or_else(|| panic!("{refusal}"));
     let names: BTreeSet<&str> = names.lines().next().unwrap_or_default().split(", ").collect();
-    // A simulated member rarely leads twice without a restart, so the sequencer's own tests find this one.
-    let sought: BTreeSet<&str> = TABLE.iter().map(|row| row.bug).chain(["overlay-survives-term"]).collect();
+    let sought: BTreeSet<&str> = TABLE.iter().map(|row| row.bug).collect();
     assert_eq!(sought, names);
-    assert!(sought.len() >= 10 && sought.len() == TABLE.len() + 1);
+    assert!(sought.len() >= 10 && sought.len() == TABLE.len());
 }
 
 /// The bugs and the failing disks are in `coffer-testkit`.

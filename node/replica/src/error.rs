@@ -180,3 +180,8 @@ fn uncertainty_text(uncertainty: &Uncertainty) -> &'static str {
         Uncertainty::Interrupted(_) => "the leader changed or the member stopped during the write",
     }
 }
+
+/// A write may have taken effect, or still can; `hint` names who leads now.
+pub(crate) fn interrupted(hint: LeaderHint) -> ServiceError {
+    ServiceError::OutcomeUnknown(Uncertainty::Interrupted(hint))
+}

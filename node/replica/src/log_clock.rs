@@ -25,7 +25,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 use openraft::metrics::WaitError;
 use tokio::task::spawn_blocking;
 
-use crate::error::{LeaderHint, ServiceError, Uncertainty};
+use crate::error::{LeaderHint, ServiceError, Uncertainty, interrupted};
 use crate::leadership::{leads, refuse_unless_leader};
 use crate::time::{Deadline, now_ms};
 
@@ -84,7 +84,7 @@ impl LogClock {
         match spawn_blocking(move || engine.newest_log_time()).await {
             Ok(Ok(newest)) => Ok(self.begin(term, newest, Instant::now())),
             // The member stops.
-            Ok(Err(StorageError::DatabaseNotFound(_))) => Err(interrupted()),
+            Ok(Err(StorageError::DatabaseNotFound(_))) => Err(interrupted(LeaderHint::default())),
             Ok(Err(error)) => Err(ServiceError::from_storage("read the log time", &error)),
             Err(failed) => Err(ServiceError::internal("read the log time", &failed)),
         }
@@ -143,13 +143,9 @@ pub fn term_that_has_begun<'a>(
                 }
             },
             Err(WaitError::Timeout(..)) => Err(ServiceError::OutcomeUnknown(Uncertainty::Deadline)),
-            Err(WaitError::ShuttingDown) => Err(interrupted()),
+            Err(WaitError::ShuttingDown) => Err(interrupted(LeaderHint::default())),
         }
     })
-}
-
-fn interrupted() -> ServiceError {
-    ServiceError::OutcomeUnknown(Uncertainty::Interrupted(LeaderHint::default()))
 }
 
 #[cfg(test)]

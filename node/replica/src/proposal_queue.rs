@@ -4,11 +4,13 @@
 //! and one answer, however large it is; writes that trickle in cost that for every few. Each write stays an entry of its
 //! own, with its retry token, result and index. A lone client never waits: its last write is committed before it is answered.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use coffer_storage::raft::{Proposal, Raft, TypeConfig, WriteAnswer, WriteResponder};
+use coffer_storage::write_stages::WriteTrace;
 use openraft::raft::ClientWriteResult;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 
 /// How long a group holds back the next one at most: with distant members or slow disks, several are under way.
@@ -16,10 +18,22 @@ const LONGEST_WAIT: Duration = Duration::from_millis(5);
 
 /// A command on its way to Raft.
 pub(crate) struct Queued {
-    pub(crate) proposal: Proposal,
-    pub(crate) responder: WriteResponder<ClientWriteResult<TypeConfig>>,
+    proposal: Proposal,
+    responder: WriteResponder<ClientWriteResult<TypeConfig>>,
     /// The term outside of which it is refused.
-    pub(crate) term: Option<u64>,
+    term: u64,
+}
+
+impl Queued {
+    pub(crate) fn new(proposal: Proposal, term: u64, trace: Option<Arc<WriteTrace>>) -> (Self, Answer) {
+        let (responder, answer) = WriteAnswer::new(trace.clone());
+        (Self { proposal: trace.into_iter().fold(proposal, Proposal::traced), responder, term }, answer)
+    }
+
+    /// Holds a receiver of `in_flight` until Raft has answered.
+    pub(crate) fn counted_in(self, in_flight: &watch::Sender<()>) -> Self {
+        Self { responder: self.responder.counted_in(in_flight), ..self }
+    }
 }
 
 /// The pending result of a command in Raft.
@@ -52,11 +66,7 @@ async fn pass_on(raft: Raft, mut queue: mpsc::Receiver<Queued>) -> Option<()> {
         queue.recv_many(&mut group, MOST_QUEUED).await;
         let decided = group.last_mut()?.responder.decided();
         for Queued { proposal, responder, term } in group.drain(..) {
-            let write = raft.write(proposal).responder(responder);
-            match term {
-                Some(term) => write.with_leader(term).await.ok()?,
-                None => write.await.ok()?,
-            }
+            raft.write(proposal).responder(responder).with_leader(term).await.ok()?;
         }
         let _ = timeout(LONGEST_WAIT, decided).await;
     }

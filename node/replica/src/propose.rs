@@ -18,12 +18,12 @@ use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::RaftError;
 use prost::Message as _;
 
-use crate::error::{LeaderHint, ServiceError, Uncertainty};
+use crate::error::{LeaderHint, ServiceError, Uncertainty, interrupted};
 use crate::log_clock::term_that_has_begun;
 use crate::member::Serving;
 use crate::refusal::{Refusal, RefusalKind};
 use crate::requests::refusal;
-use crate::submission::{Submission, applied, in_time, interrupted, queue, submit, write_error};
+use crate::submission::{Submission, applied, in_time, queue, submit, write_error};
 use crate::time::{Deadline, now_ms};
 use crate::validation_warnings::warned;
 
@@ -147,17 +147,19 @@ impl Proposer {
         actions: &[Action],
         ordered: bool,
     ) -> Result<Vec<CommandResult>, ServiceError> {
-        let mut all: Vec<CommandResult> = Vec::with_capacity(actions.len());
+        let (mut all, mut offered) = (Vec::<CommandResult>::with_capacity(actions.len()), actions.len());
         while all.len() < actions.len() && !(ordered && all.last().is_some_and(|last| last.error.is_some())) {
             let shared = async {
-                let submitted =
-                    self.submit(actions[all.len()..].to_vec(), Grouping::Shared { ordered }, false).await?;
+                let next = actions[all.len()..].iter().take(offered).cloned().collect();
+                let submitted = self.submit(next, Grouping::Shared { ordered }, false).await?;
                 submitted.results(&self.serving, &self.deadline).await
             };
             let results = shared.await.map_err(|error| self.after_begin(error))?;
             if results.first().is_none_or(database_is_gone) {
                 break;
             }
+            // What is offered is copied, and the next entry will hardly take many more.
+            offered = 2 * results.len();
             for result in results {
                 warned(&result);
                 all.push(result);

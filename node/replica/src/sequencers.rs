@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use coffer_keyring::DatabaseId;
 use coffer_memory::Mode;
 use coffer_proto::internal::v1::{Command, CommandResult};
-use coffer_storage::raft::{Raft, WriteAnswer};
+use coffer_storage::raft::Raft;
 use coffer_storage::sequencer::{Request, Search, Sequencer, Step, are_short};
 use coffer_storage::write_stages::WriteTrace;
 use coffer_storage::{Engine, StorageError, blocking};
@@ -21,7 +21,7 @@ use tokio::time::{timeout, timeout_at};
 
 use crate::error::{LeaderHint, ServiceError, Uncertainty};
 use crate::gate::overloaded;
-use crate::leadership::{leads, majority_silence};
+use crate::leadership::{leads, majority_silence, refuse_unless_leader};
 use crate::proposal_queue::{Answer, ProposalQueue, Queued};
 use crate::time::Deadline;
 
@@ -123,13 +123,7 @@ impl Sequencers {
     }
 
     fn not_leader(&self) -> ServiceError {
-        let metrics = self.raft.metrics();
-        let metrics = metrics.borrow_watched();
-        ServiceError::NotLeader(if leads(&metrics) {
-            LeaderHint::default()
-        } else {
-            LeaderHint::from(&*metrics)
-        })
+        refuse_unless_leader(&self.raft).err().unwrap_or(ServiceError::NotLeader(LeaderHint::default()))
     }
 
     /// Whether Raft would take a proposal of `term`, as far as its metrics show.
@@ -227,13 +221,9 @@ impl Task {
 
     async fn pass_on(&self, job: Job, step: Result<Step, StorageError>) {
         let sequenced = match step {
-            Ok(Step::Propose(mut proposal, results)) => {
-                let (responder, answer) = WriteAnswer::new(job.trace.clone());
-                if let Some(trace) = job.trace {
-                    proposal = proposal.traced(trace);
-                }
-                let (responder, term) = (responder.counted_in(&self.in_flight), Some(job.request.term));
-                self.shared.proposals.push(Queued { proposal, responder, term }).await;
+            Ok(Step::Propose(proposal, results)) => {
+                let (queued, answer) = Queued::new(proposal, job.request.term, job.trace);
+                self.shared.proposals.push(queued.counted_in(&self.in_flight)).await;
                 Ok(Sequenced::Proposed(answer, results))
             }
             Ok(Step::Search(search)) => Ok(Sequenced::Search(search)),

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use coffer_proto::internal::v1::{Command, CommandResult};
-use coffer_storage::raft::{Proposal, TypeConfig, WriteAnswer};
-use coffer_storage::sequencer::{Grouping, Request, database_of};
+use coffer_storage::raft::{Proposal, TypeConfig};
+use coffer_storage::sequencer::{Grouping, Request, confirmed, database_of};
 use coffer_storage::write_stages::WriteTrace;
 use openraft::errors::ClientWriteError;
 use tokio::time::timeout_at;
 
-use crate::error::{LeaderHint, ServiceError, Uncertainty};
+use crate::error::{LeaderHint, ServiceError, Uncertainty, interrupted};
 use crate::member::Serving;
 use crate::proposal_queue::{Answer, Queued};
 use crate::sequencers::{Sequenced, Ticket};
@@ -48,9 +48,8 @@ pub(crate) async fn queue(
     term: u64,
     trace: Option<Arc<WriteTrace>>,
 ) -> Answer {
-    let (responder, answer) = WriteAnswer::new(trace.clone());
-    let proposal = trace.into_iter().fold(Proposal::new(command), Proposal::traced);
-    serving.proposals.push(Queued { proposal, responder, term: Some(term) }).await;
+    let (queued, answer) = Queued::new(Proposal::new(command), term, trace);
+    serving.proposals.push(queued).await;
     answer
 }
 
@@ -97,19 +96,6 @@ impl Submission {
     }
 }
 
-/// The results that the leader has evaluated, now that their entry has had the result `applied`.
-fn confirmed(mut results: Vec<CommandResult>, applied: CommandResult) -> Vec<CommandResult> {
-    // Members have evaluated the command, or its database was dropped before it.
-    if results.is_empty() || applied.error.is_some() {
-        return vec![applied];
-    }
-    // A replayed result has the index of the first try.
-    for result in results.iter_mut().filter(|result| result.applied_index == 0) {
-        result.applied_index = applied.applied_index;
-    }
-    results
-}
-
 /// Waits until an entry is applied on this member.
 ///
 /// # Errors
@@ -140,8 +126,4 @@ pub(crate) fn write_error(error: ClientWriteError<TypeConfig>) -> ServiceError {
         ClientWriteError::ChangeMembershipError(error) => ServiceError::Membership(error.to_string()),
         ClientWriteError::PreconditionFailed(error) => ServiceError::Membership(error.to_string()),
     }
-}
-
-pub(crate) fn interrupted(hint: LeaderHint) -> ServiceError {
-    ServiceError::OutcomeUnknown(Uncertainty::Interrupted(hint))
 }

@@ -14,11 +14,11 @@ pub const SHORT_BYTES: usize = 128 << 10;
 pub fn cost_of_byte(engine: &Engine, command: &Command) -> Option<usize> {
     let open = |id| engine.databases().get(DatabaseId(id)).ok()?.used_instance();
     let is_plain = |section: &Section| {
-        let is_catalog = |key: &[u8]| key.starts_with(Key::OPTIONS) || key.starts_with(Key::INDEXES);
         let mut changes = section.changes.iter();
         open(section.database_id).is_some()
-            && changes
-                .all(|change| !matches!(change.value, Some(Value::Delta(_))) && !is_catalog(&change.key))
+            && changes.all(|change| {
+                !matches!(change.value, Some(Value::Delta(_))) && !Key::is_of_catalog(&change.key)
+            })
     };
     match command.action.as_ref()? {
         Action::Insert(insert) => open(insert.database_id)?.catalog().insert_cost(),

@@ -100,7 +100,12 @@ impl Engine {
     /// An index that is not behind anything that a request has seen, including that a database exists or doesn't: this
     /// shows before its entry is published.
     pub fn visible_index(&self) -> u64 {
-        self.names_index.load(Ordering::Acquire).max(*self.applied_index.borrow())
+        self.names_index.load(Ordering::Acquire).max(self.published_index())
+    }
+
+    /// The index of [`Engine::applied`]; 0 for none.
+    pub fn published_index(&self) -> u64 {
+        *self.applied_index.borrow()
     }
 
     /// The member's data directory.

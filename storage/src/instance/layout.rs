@@ -65,6 +65,14 @@ impl Key {
     /// Prefix of all system records.
     pub const SYSTEM_RECORDS: &'static [u8] = b"S";
 
+    /// Prefixes of the records that a [`Catalog`](super::Catalog) holds.
+    pub const CATALOG: [&'static [u8]; 2] = [Self::OPTIONS, Self::INDEXES];
+
+    /// Whether a key has one of the prefixes [`Key::CATALOG`].
+    pub fn is_of_catalog(key: &[u8]) -> bool {
+        Self::CATALOG.iter().any(|prefix| key.starts_with(prefix))
+    }
+
     /// A collection's record.
     pub fn collection(name: &str) -> Vec<u8> {
         [Self::COLLECTIONS, name.as_bytes()].concat()

@@ -63,7 +63,7 @@ pub(super) struct ReplicaSet {
     pub leader: Option<Leader>,
     pub truth: Truth,
     pub stats: Stats,
-    workload: Workload,
+    pub workload: Workload,
     /// Whether leaders evaluate commands; else all members do, as in older versions.
     has_effects: bool,
     round: u64,
@@ -148,6 +148,7 @@ impl ReplicaSet {
             82..86 => self.purge(id),
             86..89 => self.cut_soon(id),
             89..92 => self.crash(id),
+            93 if self.has_effects => self.depose_and_reelect(id),
             92..94 => self.elect(id),
             94..96 => self.rotate(id),
             96..98 => self.free_then(id, "rewrites its databases", |member| member.rewrite_databases()),
@@ -174,7 +175,7 @@ impl ReplicaSet {
     }
 
     /// The leader appends commands and sends them to some members.
-    fn propose_and_send(&mut self) -> Step {
+    pub(super) fn propose_and_send(&mut self) -> Step {
         let Some((leader, term)) = self.leader.as_ref().map(|leader| (leader.id, leader.term)) else {
             return Ok(());
         };

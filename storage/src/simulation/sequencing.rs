@@ -13,6 +13,34 @@ use crate::{
 };
 
 impl ReplicaSet {
+    /// The leader evaluates writes that reach nobody, loses its term to `rival`, and leads again without a restart.
+    pub(super) fn depose_and_reelect(&mut self, rival: u64) -> Step {
+        let Some(id) = self.leader.as_ref().map(|leader| leader.id).filter(|id| *id != rival) else {
+            return Ok(());
+        };
+        self.spread()?;
+        let Some(term) = self.leader.as_ref().map(|leader| leader.term) else { return Ok(()) };
+        let commands = (0..3).map(|_| self.workload.next(&mut self.rng, self.truth.latest())).collect();
+        let proposals = self.sequence(id, term, commands)?;
+        self.propose(id, term, proposals)?;
+        for candidate in [rival, id] {
+            self.elect(candidate)?;
+            if self.leader.as_ref().is_none_or(|leader| leader.id != candidate) {
+                return Ok(());
+            }
+            self.spread()?;
+        }
+        self.stats.count("leaders deposed and elected again");
+        self.propose_and_send()
+    }
+
+    /// The leader sends its entries to all members, which apply them.
+    fn spread(&mut self) -> Step {
+        let members = 1..=self.members.len() as u64;
+        members.clone().try_for_each(|id| self.send_to(id))?;
+        members.into_iter().try_for_each(|id| self.apply(id))
+    }
+
     /// The proposals that reach the leader's log. Commands that have to wait are lost, as by a timeout.
     pub(super) fn sequence(&mut self, leader: u64, term: u64, commands: Vec<Command>) -> Step<Vec<Proposal>> {
         let mut proposals = Vec::new();

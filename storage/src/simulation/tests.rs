@@ -43,6 +43,7 @@ fn a_replica_set_keeps_its_promises() {
             "logs cut off",
             "commands sequenced",
             "proposals refused",
+            "leaders deposed and elected again",
             "writes behind a barrier",
             "powers lost",
             "powers cut at an operation",

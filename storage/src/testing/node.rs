@@ -14,7 +14,7 @@ use crate::{
     LogStore, StorageError, StorageOptions,
     engine::Engine,
     raft_types::{Entry, FEATURE, LogId, Proposal, wire},
-    sequencer::{Grouping, Request, Sequencer, Step, database_of},
+    sequencer::{Grouping, Request, Sequencer, Step, confirmed, database_of},
 };
 
 /// One member's storage.
@@ -98,7 +98,7 @@ impl TestNode {
 
     /// As `run`, with the whole command.
     pub fn run_command(&mut self, command: Command) -> CommandResult {
-        let (proposal, mut evaluated) = match database_of(&command) {
+        let (proposal, evaluated) = match database_of(&command) {
             None => (Proposal::new(&command), Vec::new()),
             Some(database) => {
                 let request =
@@ -108,12 +108,7 @@ impl TestNode {
         };
         let entry = self.append(EntryPayload::Normal(proposal));
         let applied = self.engine.apply(&entry).unwrap().0;
-        match evaluated.pop() {
-            Some(result) if result.applied_index == 0 => {
-                CommandResult { applied_index: applied.applied_index, ..result }
-            }
-            result => result.unwrap_or(applied),
-        }
+        confirmed(evaluated, applied).remove(0)
     }
 
     /// Evaluates a request that needn't wait.

@@ -182,15 +182,6 @@ fn a_new_term_forgets_pending_effects_and_refuses_requests_of_the_old_one() {
     assert!(matches!(leader.node.sequence(&mut leader.sequencer, &late), Step::TermEnded));
 }
 
-#[cfg(feature = "chaos")]
-#[test]
-fn an_overlay_that_survives_its_term_is_found() {
-    let mut test = std::process::Command::new(std::env::current_exe().unwrap());
-    test.arg("a_new_term_forgets_pending_effects").env("COFFER_PLANTED_BUG", "overlay-survives-term");
-    let report = String::from_utf8(test.output().unwrap().stdout).unwrap();
-    assert!(report.contains("1 failed") && report.contains("left: 0"), "{report}");
-}
-
 #[test]
 fn writes_wait_behind_a_change_of_the_catalog() {
     let mut leader = Leader::new();

@@ -101,8 +101,21 @@ pub fn database_of(command: &Command) -> Option<DatabaseId> {
 /// Whether requests can be evaluated without a blocking thread.
 pub fn are_short<'a>(engine: &Engine, requests: impl Iterator<Item = &'a Request>) -> bool {
     let evaluated = requests.filter(|request| request.is_evaluated()).flat_map(|request| &request.commands);
-    let costs = evaluated.map(|command| Some(command.encoded_len() * cost_of_byte(engine, command)?));
-    costs.sum::<Option<usize>>().is_some_and(|cost| cost <= SHORT_BYTES)
+    let mut costs = evaluated.map(|command| Some(command.encoded_len() * cost_of_byte(engine, command)?));
+    costs.try_fold(SHORT_BYTES, |left, cost| left.checked_sub(cost?)).is_some()
+}
+
+/// The results that the leader has evaluated, now that their entry has had the result `applied`.
+pub fn confirmed(mut results: Vec<CommandResult>, applied: CommandResult) -> Vec<CommandResult> {
+    // Members have evaluated the command, or its database was dropped before it.
+    if results.is_empty() || applied.error.is_some() {
+        return vec![applied];
+    }
+    // A replayed result has the index of the first try.
+    for result in results.iter_mut().filter(|result| result.applied_index == 0) {
+        result.applied_index = applied.applied_index;
+    }
+    results
 }
 
 impl Request {
@@ -127,7 +140,7 @@ impl Sequencer {
                 self.overlay = ended.overlay;
             }
         }
-        self.forget_settled(*engine.applied_index().borrow());
+        self.forget_settled(engine.published_index());
         request.term == self.term
             && request.is_evaluated()
             && self.pending.back().is_some_and(|last| last.changes.is_none())

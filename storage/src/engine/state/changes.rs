@@ -101,7 +101,7 @@ impl Changes {
 
     /// The collections whose options or indexes change.
     pub fn catalog_changes(&self) -> BTreeSet<CollectionId> {
-        let changed = [Key::OPTIONS, Key::INDEXES].map(|prefix| self.range(prefix, &[prefix[0] + 1]));
+        let changed = Key::CATALOG.map(|prefix| self.range(prefix, &[prefix[0] + 1]));
         changed.into_iter().flatten().filter_map(|(key, _)| Key::collection_of(key)).collect()
     }
 

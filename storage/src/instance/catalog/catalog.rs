@@ -30,7 +30,7 @@ impl Catalog {
     /// A record is corrupted, or of a later version.
     pub fn read(instance: &DatabaseInstance) -> Result<Self, StorageError> {
         let mut ids = BTreeSet::new();
-        for prefix in [Key::OPTIONS, Key::INDEXES] {
+        for prefix in Key::CATALOG {
             for item in instance.with_prefix(prefix) {
                 ids.extend(Key::collection_of(&item?.0));
             }
