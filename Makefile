@@ -39,6 +39,7 @@ MINUTES ?= 60
 MEMBERS ?= 3
 SEED ?=
 OUT ?= soak
+SIMULATIONS := verdicts storage every-sync keystore rotation recall
 
 # `make compare`: MongoDB's server, and what is sent to it.
 MONGOD ?= mongod
@@ -107,7 +108,8 @@ clients: ## Install MongoDB's drivers, API clients and Chromium for the tests
 	@scripts/stock-clients.sh "$(COFFER_CLIENTS_DIR)"
 
 soak: chaos ## Run the simulations and a long chaos test with random seeds: MINUTES=60 MEMBERS=3 SEED=random OUT=soak
-	COFFER_RANDOM_SEEDS=1 $(CARGO) test $(TESTS) --lib simulation
+	first=$(or $(SEED),$$SRANDOM); for name in $(SIMULATIONS); do \
+		bin/chaos/coffer-chaos simulate "$$name" --seeds "$$first..$$((first + 1000000))" --seconds 30; done
 	bin/chaos/coffer-chaos run --minutes "$(MINUTES)" --members "$(MEMBERS)" --out "$(OUT)" $(if $(SEED),--seed "$(SEED)")
 
 compare: build ## Send the same commands to MongoDB and Coffer: MONGOD=mongod COMMANDS=100000 SEEDS='1 2 3'
