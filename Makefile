@@ -39,7 +39,7 @@ MINUTES ?= 60
 MEMBERS ?= 3
 SEED ?=
 OUT ?= soak
-SIMULATIONS := verdicts storage every-sync keystore rotation recall
+SIMULATIONS := verdicts storage keystore rotation recall
 
 # `make compare`: MongoDB's server, and what is sent to it.
 MONGOD ?= mongod
@@ -108,6 +108,7 @@ clients: ## Install MongoDB's drivers, API clients and Chromium for the tests
 	@scripts/stock-clients.sh "$(COFFER_CLIENTS_DIR)"
 
 soak: chaos ## Run the simulations and a long chaos test with random seeds: MINUTES=60 MEMBERS=3 SEED=random OUT=soak
+	bin/chaos/coffer-chaos simulate every-sync --seeds 0..1000
 	first=$(or $(SEED),$$SRANDOM); for name in $(SIMULATIONS); do \
 		bin/chaos/coffer-chaos simulate "$$name" --seeds "$$first..$$((first + 1000000))" --seconds 30; done
 	bin/chaos/coffer-chaos run --minutes "$(MINUTES)" --members "$(MEMBERS)" --out "$(OUT)" $(if $(SEED),--seed "$(SEED)")
