@@ -49,9 +49,7 @@ fn verify_segment(chain: &Chain, name: SegmentName, found: &mut Findings) -> Res
     let mut databases = HashSet::new();
     for index in name.first..name.end {
         if segment.described(index).is_some_and(|entry| databases.insert(entry.database_id)) {
-            for (database, _) in segment.parts(index) {
-                found.note(segment.entry(index, database))?;
-            }
+            found.note(segment.entry(index))?;
         }
     }
     Ok(())

@@ -5,14 +5,13 @@ use std::sync::Arc;
 use coffer_proto::v1::{ListDatabasesRequest, ReadConcern as WireConcern};
 
 use crate::call::Caller;
-use crate::documents::Sender;
 use crate::operation::Plan;
 use crate::{Admin, BackupAdmin, ClientOptions, Credentials, Database, DatabaseSummary, KeyAdmin, Result};
 
 /// A client of a replica set. Cheap to clone; clones share connections, sessions and the known topology.
 #[derive(Clone, Debug)]
 pub struct Client {
-    pub(crate) caller: Arc<Caller>,
+    caller: Arc<Caller>,
 }
 
 impl Client {
@@ -34,7 +33,7 @@ impl Client {
 
     /// A handle to a database, which need not exist.
     pub fn database(&self, name: impl Into<String>) -> Database {
-        Database::new(Sender::new(self.caller.clone()), name.into())
+        Database::new(self.caller.clone(), name.into())
     }
 
     /// Key management calls.
@@ -59,7 +58,7 @@ impl Client {
     pub async fn list_databases(&self) -> Result<Vec<DatabaseSummary>> {
         let request = ListDatabasesRequest { read_concern: WireConcern::Linearizable.into() };
         let answer =
-            Sender::new(self.caller.clone())
+            self.caller
                 .read(Plan::READ, request, |mut client, request| async move {
                     client.list_databases(request).await
                 })

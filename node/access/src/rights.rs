@@ -74,8 +74,6 @@ pub const CALLS: &[(Right, &[&str])] = &[
     (
         Right::Login,
         &[
-            "abortTransaction",
-            "commitTransaction",
             "endSessions",
             "getMore",
             "killCursors",
@@ -87,9 +85,6 @@ pub const CALLS: &[(Right, &[&str])] = &[
             "startSession",
             "Documents/ListDatabases",
             "ServerReflection/ServerReflectionInfo",
-            "Transactions/Abort",
-            "Transactions/Begin",
-            "Transactions/Commit",
         ],
     ),
     (
@@ -145,7 +140,6 @@ pub const CALLS: &[(Right, &[&str])] = &[
         Right::Status,
         &[
             "currentOp",
-            "getClusterParameter",
             "getCmdLineOpts",
             "getLog",
             "getParameter",
@@ -172,7 +166,6 @@ pub const CALLS: &[(Right, &[&str])] = &[
         &[
             "killAllSessions",
             "killOp",
-            "setClusterParameter",
             "Admin/AddMember",
             "Admin/PromoteMember",
             "Admin/RemoveMember",

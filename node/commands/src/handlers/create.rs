@@ -59,9 +59,7 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
     });
     match result.await {
         Ok(result) => Reply::new(Document::new(), result.applied_index),
-        Err(ServiceError::Refused(refusal))
-            if refusal.code == code::NAMESPACE_EXISTS && call.transaction.is_none() =>
-        {
+        Err(ServiceError::Refused(refusal)) if refusal.code == code::NAMESPACE_EXISTS => {
             let (name, options) = wanted;
             if is_there(call, name, options).await? {
                 return Reply::new(Document::new(), 0);

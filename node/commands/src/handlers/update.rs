@@ -26,7 +26,7 @@ fn read_all(
     };
     let updates = arguments.batch("updates")?;
     check_shared(&shared.r#let, updates.len())?;
-    let ordered = call.ordered(&mut arguments)?;
+    let ordered = arguments.optional_flag("ordered")?.unwrap_or(true);
     arguments.finish()?;
     Ok((shared, updates, ordered))
 }

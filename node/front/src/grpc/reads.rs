@@ -4,9 +4,8 @@ use coffer_access::Identity;
 use coffer_commands::Context;
 use coffer_commands::cursors::Client;
 use coffer_commands::read::{
-    NOT_YET_KNOWN, Scope, all_databases, applied_index, begin, hint, in_database, optional, run, variables,
+    NOT_YET_KNOWN, all_databases, applied_index, begin, hint, in_database, optional, run, variables,
 };
-use coffer_commands::transactions::check_pipeline;
 use coffer_document::{
     DocumentError, decode_argument, validate_collection_name, validate_database_name, validate_namespace,
 };
@@ -16,8 +15,7 @@ use coffer_proto::v1::{
     ListCollectionsRequest, ListCollectionsResponse, ListDatabasesRequest, ListDatabasesResponse,
 };
 use coffer_replica::{GivenUp, Refusal, ServiceError, blocking};
-use coffer_storage::transaction::not_supported;
-use coffer_storage::{AggregateQuery, Cancel, Cursor, Engine, FindQuery, ReadState, StorageError};
+use coffer_storage::{AggregateQuery, Cancel, Cursor, Engine, FindQuery, StorageError};
 use tonic::metadata::MetadataMap;
 
 use super::call::{concern, deadline};
@@ -31,7 +29,6 @@ const MAX_BATCH_DOCUMENTS: usize = 10_000;
 pub async fn find(
     context: &Context,
     metadata: &MetadataMap,
-    scope: Scope,
     client: Client,
     request: FindRequest,
 ) -> Result<FindStream, ServiceError> {
@@ -56,19 +53,17 @@ pub async fn find(
         skip,
         limit,
         hint: hint(index.map(index_reference))?,
-        variables: variables(context, &r#let)?,
+        variables: variables(&r#let)?,
         definitions: r#let,
         ..FindQuery::new(NOT_YET_KNOWN, collection)
     };
-    stream(context, metadata, client, (scope, database), batch_size, read_concern, Query::Find(query.into()))
-        .await
+    stream(context, metadata, client, database, batch_size, read_concern, Query::Find(query.into())).await
 }
 
 /// Runs a pipeline and starts to send its rows.
 pub async fn aggregate(
     context: &Context,
     metadata: &MetadataMap,
-    scope: Scope,
     client: Client,
     request: AggregateRequest,
 ) -> Result<FindStream, ServiceError> {
@@ -90,28 +85,17 @@ pub async fn aggregate(
         let message = "this call is read-only: use RunCommand for a pipeline with $out or $merge";
         return Err(Refusal::from(DocumentError::invalid_options(message)).into());
     }
-    if scope.transaction().is_some() {
-        check_pipeline(&stages)?;
-    }
     let query = AggregateQuery {
         collection,
         hint: hint(index.map(index_reference))?,
-        variables: variables(context, &r#let)?,
+        variables: variables(&r#let)?,
         definitions: r#let,
         allow_disk_use: !in_memory,
         observer: context.observer(),
         ..AggregateQuery::new(NOT_YET_KNOWN, "", stages)
     };
-    stream(
-        context,
-        metadata,
-        client,
-        (scope, database),
-        batch_size,
-        read_concern,
-        Query::Aggregate(query.into()),
-    )
-    .await
+    stream(context, metadata, client, database, batch_size, read_concern, Query::Aggregate(query.into()))
+        .await
 }
 
 /// The requested operation.
@@ -130,16 +114,10 @@ impl Query {
     }
 
     /// Blocks.
-    fn open(
-        self,
-        engine: &Engine,
-        database: DatabaseId,
-        state: Option<ReadState>,
-        cancel: Cancel,
-    ) -> Result<Cursor, StorageError> {
+    fn open(self, engine: &Engine, database: DatabaseId, cancel: Cancel) -> Result<Cursor, StorageError> {
         match self {
-            Self::Find(query) => engine.find(FindQuery { database, state, cancel, ..*query }),
-            Self::Aggregate(query) => engine.aggregate(AggregateQuery { database, state, cancel, ..*query }),
+            Self::Find(query) => engine.find(FindQuery { database, cancel, ..*query }),
+            Self::Aggregate(query) => engine.aggregate(AggregateQuery { database, cancel, ..*query }),
         }
     }
 }
@@ -150,7 +128,7 @@ async fn stream(
     context: &Context,
     metadata: &MetadataMap,
     client: Client,
-    (scope, database): (Scope, String),
+    database: String,
     batch_size: u32,
     read_concern: i32,
     query: Query,
@@ -163,21 +141,19 @@ async fn stream(
         size => usize::try_from(size).unwrap_or(usize::MAX).min(MAX_BATCH_DOCUMENTS),
     };
     let bytes = batch_bytes(context.open_cursors.streams());
-    let (serving, place) = begin(context, &deadline, scope.concern(concern(read_concern)?)).await?;
+    let (serving, place) = begin(context, &deadline, concern(read_concern)?).await?;
     // The way to another thread and back takes longer than to look into memory, and most finds are of one document.
-    let in_memory = |database| {
+    let found = in_database(&serving, &database, "find a document", |database| {
         let cursor = query.open_in_memory(&serving.engine, database)?;
         cursor.map(|mut cursor| first_batch(&mut cursor, batch_documents, bytes)).transpose()
-    };
-    if matches!(scope, Scope::Newest)
-        && let Some(first) = in_database(&serving, &database, "find a document", in_memory)?
-    {
+    })?;
+    if let Some(first) = found {
         return Ok(FindStream::whole(first));
     }
     // Opened and begun in one go: most answers are one batch.
     let opened = blocking("the first documents were found", place, &deadline, move || {
-        scope.query(&serving, &database, "open a cursor", |database, state| {
-            let mut cursor = query.open(&serving.engine, database, state, cancel)?;
+        in_database(&serving, &database, "open a cursor", |database| {
+            let mut cursor = query.open(&serving.engine, database, cancel)?;
             let first = first_batch(&mut cursor, batch_documents, bytes)?;
             Ok((cursor, first))
         })
@@ -208,7 +184,6 @@ fn first_batch(cursor: &mut Cursor, documents: usize, bytes: usize) -> Result<Fi
 pub async fn count(
     context: &Context,
     metadata: &MetadataMap,
-    scope: Scope,
     request: CountRequest,
 ) -> Result<CountResponse, ServiceError> {
     let CountRequest { database, collection, filter, skip, limit, read_concern, hint: index } = request;
@@ -224,12 +199,11 @@ pub async fn count(
         ..FindQuery::new(NOT_YET_KNOWN, collection)
     };
     let deadline = deadline(metadata, context.member.limits())?;
-    let concern = scope.concern(concern(read_concern)?);
+    let concern = concern(read_concern)?;
     run(context, &deadline, concern, "the documents were counted", move |serving| {
-        let (count, applied_index) =
-            scope.query(serving, &database, "count documents", |database, state| {
-                serving.engine.count(FindQuery { database, state, ..query })
-            })?;
+        let (count, applied_index) = in_database(serving, &database, "count documents", |database| {
+            serving.engine.count(FindQuery { database, ..query })
+        })?;
         Ok(CountResponse { count, applied_index })
     })
     .await
@@ -265,13 +239,9 @@ pub async fn list_databases(
 pub async fn list_collections(
     context: &Context,
     metadata: &MetadataMap,
-    scope: Scope,
     request: ListCollectionsRequest,
 ) -> Result<ListCollectionsResponse, ServiceError> {
     let ListCollectionsRequest { database, read_concern } = request;
-    if scope.transaction().is_some() {
-        return Err(not_supported("Cannot list collections in a transaction").into());
-    }
     validate_database_name(&database)?;
     let deadline = deadline(metadata, context.member.limits())?;
     let concern = concern(read_concern)?;

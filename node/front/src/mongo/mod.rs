@@ -7,8 +7,6 @@
 mod conversation;
 mod errors;
 mod execute;
-#[cfg(feature = "chaos")]
-mod fail_point;
 mod forward;
 mod socket;
 

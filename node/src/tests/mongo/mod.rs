@@ -3,7 +3,6 @@
 mod commands;
 mod connections;
 mod topology;
-mod transactions;
 
 use std::io;
 

@@ -6,7 +6,11 @@ use coffer_document::{Collation, IndexSpec};
 use coffer_proto::internal::v1::{CollectionOptions, CollectionOptionsRecord, IndexBuild};
 
 use super::{Index, Validator};
-use crate::{error::StorageError, instance::DatabaseInstance, raft_types::wire};
+use crate::{
+    error::StorageError,
+    instance::{CollectionId, DatabaseInstance, Key},
+    raft_types::wire,
+};
 
 /// Options and indexes of a collection.
 #[derive(Default)]
@@ -22,29 +26,26 @@ pub struct CollectionCatalog {
 }
 
 impl CollectionCatalog {
-    /// Parses the records of its indexes, with their keys, and of its options; `None` if there are none. `before` is the
-    /// previous entry.
+    /// Reads the records of the current state; `None` if there are none. `before` is the previous entry.
     ///
     /// # Errors
     /// A record is corrupted, or of a later version.
-    pub(super) fn parse<B: AsRef<[u8]>>(
+    pub(super) fn read(
         instance: &DatabaseInstance,
-        index_records: impl Iterator<Item = Result<(B, B), StorageError>>,
-        options: Option<Vec<u8>>,
+        id: CollectionId,
         before: Option<&Self>,
     ) -> Result<Option<Self>, StorageError> {
         let mut indexes = Vec::new();
-        for item in index_records {
+        for item in instance.with_prefix(&Key::indexes(id)) {
             let (key, value) = item?;
-            let mut index =
-                Index::decode(key.as_ref(), value.as_ref()).map_err(|error| instance.record(error))?;
+            let mut index = Index::decode(&key, &value).map_err(|error| instance.record(error))?;
             let known = before.and_then(|before| before.indexes.iter().find(|known| known.id == index.id));
             if let Some(known) = known {
                 index.usage = known.usage.clone();
             }
             indexes.push(Arc::new(index));
         }
-        let Some(bytes) = options else {
+        let Some(bytes) = instance.get(&Key::options(id))? else {
             let only_indexes = Self { indexes, ..Self::default() };
             return Ok(Some(only_indexes).filter(|collection| !collection.indexes.is_empty()));
         };
