@@ -1,7 +1,7 @@
 # The targets for developers and CI. `make` lists them.
 #
-# Programs, tests and the demo use the same profile (dev, with optimised dependencies), and all clones on this machine
-# share one target directory, so that RocksDB is compiled once.
+# Programs and tests use the same profile (dev, which is optimised). All clones on this machine share one target
+# directory, so that RocksDB is compiled once.
 
 SHELL := bash
 .SHELLFLAGS := -eu -o pipefail -c
@@ -113,14 +113,17 @@ soak: chaos ## Run the simulations and a long chaos test with random seeds: MINU
 		bin/chaos/coffer-chaos simulate "$$name" --seeds "$$first..$$((first + 1000000))" --seconds 30; done
 	bin/chaos/coffer-chaos run --minutes "$(MINUTES)" --members "$(MEMBERS)" --out "$(OUT)" $(if $(SEED),--seed "$(SEED)")
 
-compare: build ## Send the same commands to MongoDB and Coffer: MONGOD=mongod COMMANDS=100000 SEEDS='1 2 3'
+compare: build ## Send the same commands to MongoDB and Coffer, and run real applications: MONGOD=mongod COMMANDS=100000 SEEDS='1 2 3'
 	@scripts/need.sh python
 	@scripts/venv.sh cluster-tests/clients/python/requirements.txt "$(COFFER_CLIENTS_DIR)/python/bin/python"
-	"$(COFFER_CLIENTS_DIR)/python/bin/python" $(COMPARE)/compare.py --mongod "$(MONGOD)" --commands "$(COMMANDS)" --seeds $(SEEDS)
+	"$(COFFER_CLIENTS_DIR)/python/bin/python" $(COMPARE)/compare.py --mongod "$(MONGOD)" --commands "$(COMMANDS)" --seeds $(SEEDS) \
+		--applications "$(COFFER_CLIENTS_DIR)/applications"
 
-demo: build ## Start three members, kill the leader, revoke the key, restore a backup (KEEP=1 leaves them running)
+demo: needs-build ## Start three members, kill the leader, revoke the key, restore a backup (KEEP=1 leaves them running)
 	@scripts/need.sh iso-codes curl
-	@KEEP="$(KEEP)" scripts/demo.sh
+	$(CARGO) build --locked --profile demo $(PROGRAMS)
+	@scripts/install-programs.sh "$(CARGO_TARGET_DIR)/demo" bin/demo cofferd coffer coffer-admin
+	@KEEP="$(KEEP)" PROGRAMS_DIR=bin/demo scripts/demo.sh
 
 demo-stop: ## Stop the members that `make demo KEEP=1` left running
 	@scripts/demo.sh stop

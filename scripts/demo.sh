@@ -1,12 +1,15 @@
 #!/usr/bin/env bash
-# A demo of two minutes (`make demo`): starts a replica set, imports and queries data, kills the leader, revokes the
-# key and restores it, and loses all members and restores them from a backup.
+# A demo of two minutes (`make demo`): starts a replica set, imports and queries data, kills the leader during a
+# transaction, revokes the key and restores it, and loses all members and restores them from a backup.
+# PROGRAMS_DIR is the folder of the programs, absolute or within the repository; the default is bin.
 # KEEP=1 leaves the members running; `demo.sh stop` (`make demo-stop`) stops them.
 #
 # Everything is under ./.demo. Members listen on 127.0.0.1:27101 to 27103, and the console on 27100.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
+programs=${PROGRAMS_DIR:-bin}
+[[ $programs = /* ]] || programs=$PWD/$programs
 demo=$PWD/.demo
 # Marks the directory as created by this script.
 mark=$demo/made-by-make-demo
@@ -15,14 +18,14 @@ endpoints=127.0.0.1:27101,127.0.0.1:27102,127.0.0.1:27103
 languages=${ISO_CODES:-/usr/share/iso-codes/json}/iso_639-3.json
 # Variables of the caller must not redirect the demo.
 unset ${!COFFER_@}
-export COFFER_ENDPOINTS=$endpoints
+export COFFER_ENDPOINTS=$endpoints PATH=$programs:$PATH
 
 if [ -t 1 ]; then bold=$(tput bold 2>/dev/null || true) plain=$(tput sgr0 2>/dev/null || true); else bold='' plain=''; fi
 say() { printf '\n%s%s%s\n' "$bold" "$1" "$plain"; shift; if [ $# -gt 0 ]; then printf '%s\n' "$@"; fi; }
 # Prints a command as typed in a shell, and runs it.
 run() {
     local word shown=''
-    for word in "${@#bin/}"; do
+    for word in "$@"; do
         case $word in
         "$demo"*) word=.demo${word#"$demo"} ;;
         esac
@@ -35,8 +38,6 @@ run() {
     "$@"
 }
 fail() { printf 'demo: %s\n' "$*" >&2; exit 1; }
-
-coffer() { bin/coffer "$@"; }
 
 # The first value of the JSON field $1 on standard input.
 field() { sed -n "s/.*\"$1\": *\"\([^\"]*\)\".*/\1/p" | sed -n 1p; }
@@ -74,7 +75,9 @@ fi
 
 # --- before anything is touched ---------------------------------------------------------------------------------------
 
-[ -x bin/cofferd ] && [ -x bin/coffer ] && [ -x bin/coffer-admin ] || fail "the programs in bin/ don't exist; run \`make build\`"
+for program in cofferd coffer coffer-admin; do
+    [ -x "$programs/$program" ] || fail "$programs/$program does not exist; run \`make demo\`"
+done
 [ -r "$languages" ] || fail "$languages does not exist; install iso-codes (see \`make demo\`)"
 if [ -e "$demo" ]; then
     [ -e "$mark" ] || fail "$demo exists, but was not created by this script: move it"
@@ -119,7 +122,7 @@ mkdir -p "$demo"
 start() {
     # In its own process group: Ctrl-C goes to the demo, which then stops its members.
     set -m
-    bin/cofferd --config "$demo/member-$1.toml" --set health.interval=2s --set health.confirm=2s \
+    cofferd --config "$demo/member-$1.toml" --set health.interval=2s --set health.confirm=2s \
         --set health.retry_max=1s >>"$demo/member-$1.log" 2>&1 &
     set +m
     echo $! >"$demo/$1.pid"
@@ -142,6 +145,21 @@ serving() {
 
 leader() { coffer status | sed -n 's/.*led by member \([0-9]*\) .*/\1/p'; }
 
+# --- transactions -----------------------------------------------------------------------------------------------------
+
+session='"lsid": {"id": {"$uuid": "c8edabc3-f738-4ca3-b68d-ab92a91478a3"}}, "autocommit": false'
+debit='"update": "accounts", "updates": [{"q": {"_id": "ada"}, "u": {"$inc": {"balance": -30}}}], "startTransaction": true'
+credit='"update": "accounts", "updates": [{"q": {"_id": "ada"}, "u": {"$inc": {"balance": 30}}}]'
+
+# In the transaction with the number $1, runs the command with the fields $3 on the database $2.
+in_transaction() { run coffer run-command "$2" "{$3, $session, \"txnNumber\": {\"\$numberLong\": \"$1\"}}"; }
+
+# Shows the account in the database $1, whose balance must be $2.
+has_balance() {
+    run coffer find "$1.accounts"
+    [ "$(coffer count "$1.accounts" "{\"balance\": $2}")" = 1 ] || fail "expected a balance of $2 in $1"
+}
+
 # --- the console ------------------------------------------------------------------------------------------------------
 
 console=https://localhost:27100
@@ -154,7 +172,7 @@ api() { fetch --digest --config "$demo/api-key" --header 'Content-Type: applicat
 start_console() {
     local deadline=$((SECONDS + 30))
     set -m
-    bin/coffer-admin serve >>"$demo/console.log" 2>&1 &
+    coffer-admin serve >>"$demo/console.log" 2>&1 &
     set +m
     echo $! >"$demo/console.pid"
     until fetch "$console/health" >/dev/null 2>&1; do
@@ -166,13 +184,13 @@ start_console() {
 # --- the demo ---------------------------------------------------------------------------------------------------------
 
 say "1. Create a customer key" "A directory replaces AWS KMS. It holds a multi-Region key with a replica in a second Region."
-run bin/coffer dev-kms --dir .demo/kms create --region eu-central-1,eu-west-1 | tee "$demo/arns"
+run coffer dev-kms --dir .demo/kms create --region eu-central-1,eu-west-1 | tee "$demo/arns"
 cmk=$(grep -o 'arn:aws:kms:eu-central-1:[^ ]*' "$demo/arns" | head -n 1)
 
 say "2. Start three members" "Each creates its own keys under the customer key, and encrypts all data that it writes." \
     "They require TLS and a login from their first start."
 init() {
-    run bin/cofferd init --members 1=127.0.0.1:27101,2=127.0.0.1:27102,3=127.0.0.1:27103 --out "$demo" \
+    run cofferd init --members 1=127.0.0.1:27101,2=127.0.0.1:27102,3=127.0.0.1:27103 --out "$demo" \
         --cmk "$cmk" --kms-dir "$demo/kms" --regions eu-central-1,eu-west-1
 }
 init
@@ -182,19 +200,19 @@ serving 1 2 3
 echo "members 1, 2 and 3 are serving"
 echo "The operator's certificate creates the first user, with a random password, who does the rest:"
 (umask 077 && od -An -N16 -tx1 /dev/urandom | tr -d ' ' >"$demo/password")
-run bin/coffer user create ada root --new-password-file .demo/password
+run coffer user create ada root --new-password-file .demo/password
 run unset COFFER_CERTIFICATE_FILE
 run export COFFER_USER=ada COFFER_PASSWORD_FILE=.demo/password
 
 say "3. Import and query documents" "The languages of ISO 639-3, from the Debian package iso-codes."
-run bin/coffer import iso.languages "$languages" --pointer /639-3 --id-field alpha_3
-run bin/coffer find iso.languages '{"name": "German"}'
-run bin/coffer count iso.languages '{"type": "E"}'
-run bin/coffer find iso.languages '{"scope": "M"}' --sort '{"name": 1}' --limit 3 --projection '{"name": 1}'
+run coffer import iso.languages "$languages" --pointer /639-3 --id-field alpha_3
+run coffer find iso.languages '{"name": "German"}'
+run coffer count iso.languages '{"type": "E"}'
+run coffer find iso.languages '{"scope": "M"}' --sort '{"name": 1}' --limit 3 --projection '{"name": 1}'
 
 say "4. Show the members and their keys" "Keys are encrypted on disk, and in plain text only in memory."
-run bin/coffer status
-run bin/coffer keys
+run coffer status
+run coffer keys
 
 say "5. Search the disk" "No file contains the plain text of the documents:"
 if grep -rlF 'Pennsylvania German' "$demo"/member-[123]; then fail "a file contains plain text"; fi
@@ -202,21 +220,33 @@ echo "grep finds 'Pennsylvania German' in none of $(find "$demo"/member-[123] -t
 
 led=$(leader)
 [ -n "$led" ] || fail "there is no leader"
-say "6. Kill the leader, member $led" "The other two members elect a new leader, and writes continue."
-kill -KILL "$(pid_of "$led")"
+say "6. Kill the leader, member $led, during a transfer" "A transaction moves 30 between two databases: entirely, or not at all."
+for bank in north south; do run coffer insert "$bank.accounts" '{"_id": "ada", "balance": 100}'; done
+in_transaction 1 north "$debit"
+run kill -KILL "$(pid_of "$led")"
 wait "$(pid_of "$led")" 2>/dev/null || true
-run bin/coffer insert iso.notes '{"_id": 1, "text": "written while one of three members was down"}'
-run bin/coffer update iso.languages '{"_id": "deu"}' '{"$set": {"spoken": true}}'
+echo "The other two members elect a new leader, and writes continue:"
+run coffer insert iso.notes '{"_id": 1, "text": "written while one of three members was down"}'
+echo "The transaction has ended with its leader. The credit is refused, and nothing was debited:"
+if in_transaction 1 south "$credit" 2>&1 | tee "$demo/refusal"; then fail "the credit was accepted"; fi
+grep -q NoSuchTransaction "$demo/refusal" || fail "expected NoSuchTransaction"
+has_balance north 100
+echo "The transfer runs again with the next number, which drivers do by themselves:"
+in_transaction 2 north "$debit"
+in_transaction 2 south "$credit"
+in_transaction 2 admin '"commitTransaction": 1'
+has_balance north 70
+has_balance south 130
 now=$(leader)
 [ -n "$now" ] && [ "$now" != "$led" ] || fail "there is no new leader"
 echo "member $now is the leader; member $led restarts and catches up"
 start "$led"
 serving 1 2 3
-run bin/coffer status
+run coffer status
 before=$(coffer count iso.languages)
 
 say "7. Disable the customer key" "Members probe it every 2 s here (30 s by default), and shut down after three denials."
-run bin/coffer dev-kms --dir .demo/kms disable "$cmk"
+run coffer dev-kms --dir .demo/kms disable "$cmk"
 for member in 1 2 3; do
     for try in $(seq 300); do
         runs "$member" || break
@@ -230,25 +260,25 @@ for member in 1 2 3; do
 done
 echo "The data is not available:"
 status=0
-run bin/coffer --timeout 2s count iso.languages || status=$?
+run coffer --timeout 2s count iso.languages || status=$?
 [ "$status" = 3 ] || fail "the count exited with status $status instead of 3"
 
 say "8. Enable the customer key" "The members restart with all their data."
-run bin/coffer dev-kms --dir .demo/kms enable "$cmk"
+run coffer dev-kms --dir .demo/kms enable "$cmk"
 for member in 1 2 3; do start "$member"; done
 serving 1 2 3
-run bin/coffer count iso.languages
+run coffer count iso.languages
 after=$(coffer count iso.languages)
 [ "$after" = "$before" ] || fail "expected $before languages, found $after"
-run bin/coffer hash iso
+run coffer hash iso
 
 say "9. Take a backup" "A directory replaces S3. The log follows the backup every 10 s; flush sends the rest at once."
 mkdir "$demo/backups"
-run bin/coffer backup set --to "$demo/backups"
-run bin/coffer backup now
-run bin/coffer insert iso.notes '{"_id": 2, "text": "written after the backup"}'
-run bin/coffer backup flush
-run bin/coffer backup list
+run coffer backup set --to "$demo/backups"
+run coffer backup now
+run coffer insert iso.notes '{"_id": 2, "text": "written after the backup"}'
+run coffer backup flush
+run coffer backup list
 if grep -rlF 'Pennsylvania German' "$demo/backups"; then fail "a backup contains plain text"; fi
 hashes() { coffer --output json hash iso | field hash; }
 before=$(hashes)
@@ -260,18 +290,18 @@ for member in 1 2 3; do
 done
 run rm -r "$demo"/member-[123] "$demo"/member-[123].toml "$demo/certs"
 init >/dev/null
-for member in 1 2 3; do run bin/cofferd restore --config "$demo/member-$member.toml" --from "$demo/backups"; done
+for member in 1 2 3; do run cofferd restore --config "$demo/member-$member.toml" --from "$demo/backups"; done
 for member in 1 2 3; do start "$member"; done
 serving 1 2 3
-run bin/coffer restore accept
-run bin/coffer find iso.notes
+run coffer restore accept
+run coffer find iso.notes
 [ -n "$before" ] && [ "$(hashes)" = "$before" ] || fail "the restored database has another hash"
 echo "the database has the hash that it had before: $before"
 
 say "11. Start the console" "The key's owner uses a browser, or the REST API that clients of MongoDB Atlas know."
 run export COFFER_ADMIN_CONFIG=.demo/console/coffer-admin.toml
-run bin/coffer-admin init --certs .demo/certs --listen 127.0.0.1:27100
-key=$(bin/coffer-admin add-owner ada@example.com --organization Example --password-file .demo/password --api-key)
+run coffer-admin init --certs .demo/certs --listen 127.0.0.1:27100
+key=$(coffer-admin add-owner ada@example.com --organization Example --password-file .demo/password --api-key)
 (umask 077 && echo "user = $(field publicKey <<<"$key"):$(field privateKey <<<"$key")" >"$demo/api-key")
 start_console
 group=$(api atlas/v2/groups --data '{"name": "Demo"}' | field id)
@@ -286,14 +316,15 @@ if [ "${KEEP:-}" = 1 ]; then
     uri="mongodb://ada:$(cat "$demo/password")@$endpoints/?tls=true&tlsCAFile=.demo/certs/ca.pem"
     (umask 077 && printf 'export %s=%q\n' COFFER_CA_FILE "$demo/certs/ca.pem" COFFER_USER ada \
         COFFER_PASSWORD_FILE "$demo/password" MONGODB_URI "$uri" >"$demo/login")
+    printf 'export PATH=%q:"$PATH"\n' "$programs" >>"$demo/login"
     say "The replica set is still running" \
         "console:        $console    (the browser warns unless it trusts .demo/certs/ca.pem)" \
         "its login:      ada@example.com, password $(cat "$demo/password")" \
-        "log in:         source .demo/login         (for bin/coffer; also sets MONGODB_URI)" \
-        "status:         bin/coffer status" \
+        "log in:         source .demo/login         (puts coffer on PATH; also sets MONGODB_URI)" \
+        "status:         coffer status" \
         "MongoDB:        mongosh '$uri'" \
         "files:          .demo/                     (logs in .demo/member-N.log)" \
-        "disable key:    bin/coffer dev-kms --dir .demo/kms disable $cmk" \
+        "disable key:    coffer dev-kms --dir .demo/kms disable $cmk" \
         "stop:           make demo-stop"
 else
     say "Done" "The members are stopped and .demo is deleted. Use \`make demo KEEP=1\` to leave them running."

@@ -16,6 +16,9 @@ use crate::error::{ArchiveError, Result};
 /// The format that is written.
 pub(crate) const FORMAT: u8 = 1;
 
+/// That of a segment with a transaction, whose entry has parts in several blocks.
+pub(crate) const SECTIONS_FORMAT: u8 = 2;
+
 const MAGIC: &[u8; 8] = b"COFFERBK";
 const KEY_ID: Range<usize> = 10..26;
 const SALT: Range<usize> = 26..58;
@@ -50,7 +53,11 @@ pub(crate) struct ObjectWriter {
 
 impl ObjectWriter {
     pub(crate) fn new(name: String, kind: Kind, key_id: KeyId) -> Result<Self> {
-        let mut bytes = [MAGIC.as_slice(), &[FORMAT, kind as u8], &key_id, &random::<32>()?].concat();
+        Self::in_format(FORMAT, name, kind, key_id)
+    }
+
+    pub(crate) fn in_format(format: u8, name: String, kind: Kind, key_id: KeyId) -> Result<Self> {
+        let mut bytes = [MAGIC.as_slice(), &[format, kind as u8], &key_id, &random::<32>()?].concat();
         bytes.extend(crc32fast::hash(&bytes).to_be_bytes());
         Ok(Self { name, bytes, frames: 0 })
     }
@@ -118,7 +125,7 @@ impl Object {
         if !header.starts_with(MAGIC) || crc32fast::hash(header).to_be_bytes() != sum {
             return Err(changed());
         }
-        if header[8] > FORMAT {
+        if header[8] > SECTIONS_FORMAT {
             return Err(ArchiveError::Newer { name: name.to_owned(), format: header[8].into() });
         }
         let (mut frames, mut at) = (Vec::new(), HEADER_BYTES);

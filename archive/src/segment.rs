@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::fmt;
+use std::ops::Range;
 
 use bytes::Bytes;
 use coffer_proto::internal::v1::{ArchivedEntry, SegmentBlock, SegmentTable};
@@ -14,7 +15,7 @@ use prost::Message;
 use crate::chain::{Chain, ChainPlace};
 use crate::error::{ArchiveError, Result};
 use crate::in_flight::InFlight;
-use crate::object::{KeyId, Kind, Object, ObjectWriter, decode, random};
+use crate::object::{FORMAT, KeyId, Kind, Object, ObjectWriter, SECTIONS_FORMAT, decode, random};
 
 /// Segments that are downloaded ahead of their use. Most are small, so latency limits a replay.
 const AHEAD: usize = 8;
@@ -102,6 +103,11 @@ impl Chain {
             let bytes = std::mem::take(&mut entry.entry);
             entry.length = bytes.len() as u32;
             blocks.entry(entry.database_id).or_default().extend_from_slice(&bytes);
+            for section in &mut entry.sections {
+                let bytes = std::mem::take(&mut section.entry);
+                section.length = bytes.len() as u32;
+                blocks.entry(section.database_id).or_default().extend_from_slice(&bytes);
+            }
             if let Some(dropped) = entry.dropped.take() {
                 self.note_drop(&dropped)?;
             }
@@ -112,10 +118,13 @@ impl Chain {
             database_id: *database_id,
             key_id: key_id.to_vec().into(),
         });
+        let format =
+            if entries.iter().all(|entry| entry.sections.is_empty()) { FORMAT } else { SECTIONS_FORMAT };
         let table = SegmentTable { hash_before: position.hash, entries, blocks: described.collect() };
         let random = u64::from_be_bytes(random()?);
         let name = SegmentName { first: position.next, end: end.next, until_ms: end.until_ms, random };
-        let mut object = ObjectWriter::new(self.place().name(name), Kind::Segment, KeyId::default())?;
+        let mut object =
+            ObjectWriter::in_format(format, self.place().name(name), Kind::Segment, KeyId::default())?;
         object.push(self.key(), &table.encode_to_vec())?;
         for (block, (_, key)) in blocks.values().zip(&keys) {
             object.push(key, block)?;
@@ -136,18 +145,16 @@ impl Chain {
             return Err(ArchiveError::changed(object.name()));
         }
         let mut ends = HashMap::<u64, usize>::new();
-        let offsets = table.entries.iter().map(|entry| {
-            let end = ends.entry(entry.database_id).or_default();
-            std::mem::replace(end, *end + entry.length as usize)
-        });
-        Ok(Segment {
-            chain: self.clone(),
-            name,
-            offsets: offsets.collect(),
-            object,
-            table,
-            blocks: HashMap::new(),
-        })
+        let mut parts = HashMap::with_capacity(table.entries.len());
+        for (index, entry) in (name.first..).zip(&table.entries) {
+            let sections = entry.sections.iter().map(|section| (section.database_id, section.length));
+            for (database, length) in sections.chain([(entry.database_id, entry.length)]) {
+                let end = ends.entry(database).or_default();
+                let start = std::mem::replace(end, *end + length as usize);
+                parts.insert((index, database), start..*end);
+            }
+        }
+        Ok(Segment { chain: self.clone(), name, parts, object, table, blocks: HashMap::new() })
     }
 }
 
@@ -157,8 +164,8 @@ pub struct Segment {
     name: SegmentName,
     object: Object,
     table: SegmentTable,
-    /// Where each entry starts in its block.
-    offsets: Vec<usize>,
+    /// By log index and database: where that part of the entry is in the database's block.
+    parts: HashMap<(u64, u64), Range<usize>>,
     blocks: HashMap<u64, Bytes>,
 }
 
@@ -187,13 +194,20 @@ impl Segment {
         before.fold(self.table.hash_before, hash_after)
     }
 
-    /// The encoded entry `index`.
+    /// The databases that have a part of the entry `index`, with its length.
+    pub fn parts(&self, index: u64) -> Vec<(u64, usize)> {
+        let Some(entry) = self.described(index) else { return Vec::new() };
+        let sections = entry.sections.iter().map(|section| (section.database_id, section.length as usize));
+        sections.chain([(entry.database_id, entry.length as usize)]).collect()
+    }
+
+    /// The part of the entry `index` for a database, as an encoded entry. Only that of a transaction has several.
     ///
     /// # Errors
     /// The store fails, an object is missing or corrupted, or the entry's database was shredded.
-    pub fn entry(&mut self, index: u64) -> Result<Bytes> {
+    pub fn entry(&mut self, index: u64, database_id: u64) -> Result<Bytes> {
         let changed = || ArchiveError::changed(self.object.name());
-        let &ArchivedEntry { database_id, length, .. } = self.described(index).ok_or_else(changed)?;
+        let part = self.parts.get(&(index, database_id)).ok_or_else(changed)?.clone();
         if !self.blocks.contains_key(&database_id) {
             let frame = self.table.blocks.iter().position(|block| block.database_id == database_id);
             let frame = frame.ok_or_else(changed)?;
@@ -202,8 +216,8 @@ impl Segment {
                 self.object.frame(&*self.chain.reading_key(database_id, key_id)?, frame as u32 + 1)?;
             self.blocks.insert(database_id, block.into());
         }
-        let (block, start) = (&self.blocks[&database_id], self.offsets[(index - self.name.first) as usize]);
-        Ok(block.slice_ref(block.get(start..start + length as usize).ok_or_else(changed)?))
+        let block = &self.blocks[&database_id];
+        Ok(block.slice_ref(block.get(part).ok_or_else(changed)?))
     }
 }
 

@@ -49,7 +49,9 @@ fn verify_segment(chain: &Chain, name: SegmentName, found: &mut Findings) -> Res
     let mut databases = HashSet::new();
     for index in name.first..name.end {
         if segment.described(index).is_some_and(|entry| databases.insert(entry.database_id)) {
-            found.note(segment.entry(index))?;
+            for (database, _) in segment.parts(index) {
+                found.note(segment.entry(index, database))?;
+            }
         }
     }
     Ok(())

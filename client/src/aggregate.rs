@@ -62,8 +62,8 @@ impl Collection {
             r#let: encode_optional("let", options.let_variables.as_ref())?,
             in_memory: options.in_memory,
         };
-        Cursor::open(&self.caller, options.read_concern.plan(), |mut client| {
-            let request = self.caller.addressed(Request::new(request.clone()));
+        Cursor::open(&self.sender, options.read_concern.plan(), |mut client| {
+            let request = self.sender.addressed(Request::new(request.clone()));
             async move { client.aggregate(request).await }
         })
         .await

@@ -5,13 +5,14 @@ use std::sync::Arc;
 use coffer_proto::v1::{ListDatabasesRequest, ReadConcern as WireConcern};
 
 use crate::call::Caller;
+use crate::documents::Sender;
 use crate::operation::Plan;
 use crate::{Admin, BackupAdmin, ClientOptions, Credentials, Database, DatabaseSummary, KeyAdmin, Result};
 
 /// A client of a replica set. Cheap to clone; clones share connections, sessions and the known topology.
 #[derive(Clone, Debug)]
 pub struct Client {
-    caller: Arc<Caller>,
+    pub(crate) caller: Arc<Caller>,
 }
 
 impl Client {
@@ -33,7 +34,7 @@ impl Client {
 
     /// A handle to a database, which need not exist.
     pub fn database(&self, name: impl Into<String>) -> Database {
-        Database::new(self.caller.clone(), name.into())
+        Database::new(Sender::new(self.caller.clone()), name.into())
     }
 
     /// Key management calls.
@@ -58,7 +59,7 @@ impl Client {
     pub async fn list_databases(&self) -> Result<Vec<DatabaseSummary>> {
         let request = ListDatabasesRequest { read_concern: WireConcern::Linearizable.into() };
         let answer =
-            self.caller
+            Sender::new(self.caller.clone())
                 .read(Plan::READ, request, |mut client, request| async move {
                     client.list_databases(request).await
                 })

@@ -1,7 +1,5 @@
 //! Reads and writes of a collection.
 
-use std::sync::Arc;
-
 use bson::Document;
 use bytes::Bytes;
 use coffer_proto::v1::{
@@ -12,8 +10,8 @@ use coffer_proto::wire::{MAX_BATCH_BYTES, MAX_BATCH_DOCUMENTS};
 use tonic::Request;
 
 use crate::batch::{Encoded, batch_length, encode, encode_optional, encode_with_id};
-use crate::call::Caller;
 use crate::command::Reply;
+use crate::documents::Sender;
 use crate::update::{check_replacement, check_update};
 use crate::{
     Count, CountOptions, Cursor, DeleteResult, Error, FindOptions, Hint, InsertManyOptions, InsertManyResult,
@@ -32,14 +30,14 @@ pub struct CollectionDropped {
 /// A handle to a collection, which need not exist: the first write creates it. All calls fail as [`Error`] describes.
 #[derive(Clone, Debug)]
 pub struct Collection {
-    pub(crate) caller: Arc<Caller>,
+    pub(crate) sender: Sender,
     pub(crate) database: String,
     name: String,
 }
 
 impl Collection {
-    pub(crate) fn new(caller: Arc<Caller>, database: String, name: String) -> Self {
-        Self { caller, database, name }
+    pub(crate) fn new(sender: Sender, database: String, name: String) -> Self {
+        Self { sender, database, name }
     }
 
     /// Its name, without the database.
@@ -48,7 +46,7 @@ impl Collection {
     }
 
     pub(crate) async fn run_command(&self, command: &Document) -> Result<Reply> {
-        self.caller.run_command(&self.database, command).await
+        self.sender.run_command(&self.database, command).await
     }
 
     /// Inserts one document, with a new ObjectId as its `_id` if it has none.
@@ -124,7 +122,7 @@ impl Collection {
 
     async fn insert_batch(&self, batch: &[Encoded], unordered: bool) -> Result<InsertManyResult> {
         let answer = self
-            .caller
+            .sender
             .write(
                 |token| InsertRequest {
                     database: self.database.clone(),
@@ -146,6 +144,9 @@ impl Collection {
                 message: error.message,
             })
             .collect::<Vec<_>>();
+        if let Some(WriteError { code, code_name, message, .. }) = errors.first() {
+            self.sender.note_refusal(*code, code_name, message);
+        }
         if errors.iter().any(|error| error.index >= batch.len()) {
             return Err(Error::BadAnswer("a write error names a document that was not sent".into()));
         }
@@ -176,8 +177,8 @@ impl Collection {
             hint: options.hint.as_ref().map(Hint::wire).transpose()?,
             r#let: encode_optional("let", options.let_variables.as_ref())?,
         };
-        Cursor::open(&self.caller, options.read_concern.plan(), |mut client| {
-            let request = self.caller.addressed(Request::new(request.clone()));
+        Cursor::open(&self.sender, options.read_concern.plan(), |mut client| {
+            let request = self.sender.addressed(Request::new(request.clone()));
             async move { client.find(request).await }
         })
         .await
@@ -208,7 +209,7 @@ impl Collection {
             hint: options.hint.as_ref().map(Hint::wire).transpose()?,
         };
         let answer = self
-            .caller
+            .sender
             .read(options.read_concern.plan(), request, |mut client, request| async move {
                 client.count(request).await
             })
@@ -289,7 +290,7 @@ impl Collection {
             retry_token: None,
         };
         let answer = self
-            .caller
+            .sender
             .write(
                 |token| UpdateRequest { retry_token: Some(token), ..request },
                 |mut client, request| async move { client.update(request).await },
@@ -317,7 +318,7 @@ impl Collection {
     async fn delete(&self, filter: &Document, multi: bool) -> Result<DeleteResult> {
         let filter = encode("filter", filter)?;
         let answer = self
-            .caller
+            .sender
             .write(
                 |token| DeleteRequest {
                     database: self.database.clone(),
@@ -339,7 +340,7 @@ impl Collection {
     /// [`Error::Refused`] if it exists already.
     pub async fn create(&self) -> Result<u64> {
         let answer = self
-            .caller
+            .sender
             .write(
                 |token| CreateCollectionRequest {
                     database: self.database.clone(),
@@ -358,7 +359,7 @@ impl Collection {
     /// See [`Error`].
     pub async fn drop(&self) -> Result<CollectionDropped> {
         let answer = self
-            .caller
+            .sender
             .write(
                 |token| DropCollectionRequest {
                     database: self.database.clone(),

@@ -6,7 +6,7 @@ use bson::Document;
 use coffer_proto::v1::{ReadConcern as WireConcern, RunCommandRequest};
 
 use crate::batch::encode_command;
-use crate::call::Caller;
+use crate::documents::Sender;
 use crate::operation::Plan;
 use crate::{Error, Result};
 
@@ -26,6 +26,7 @@ const READS: &[&str] = &[
     "explain",
     "filemd5",
     "find",
+    "getClusterParameter",
     "getCmdLineOpts",
     "getLog",
     "getParameter",
@@ -82,6 +83,9 @@ impl Kind {
         };
         match command.keys().next().map(String::as_str) {
             Some("getMore" | "createUser" | "dropUser") => Self::Once,
+            // The caller runs a transaction by itself: only its end can be repeated.
+            Some("commitTransaction" | "abortTransaction") => Self::Write,
+            _ if command.contains_key("autocommit") => Self::Once,
             Some("aggregate")
                 if command.get_array("pipeline").is_ok_and(|stages| stages.iter().any(writes)) =>
             {
@@ -93,7 +97,7 @@ impl Kind {
     }
 }
 
-impl Caller {
+impl Sender {
     /// Runs a command on a database.
     pub(crate) async fn run_command(&self, database: &str, command: &Document) -> Result<Reply> {
         let request = RunCommandRequest {
@@ -113,8 +117,22 @@ impl Caller {
         };
         let document = Document::from_reader(answer.reply.as_ref())
             .map_err(|error| Error::BadAnswer(format!("the reply to a command is invalid BSON: {error}")))?;
+        if let Some(error) = first_write_error(&document) {
+            let (code, message) =
+                (error.get_i32("code").unwrap_or(0), error.get_str("errmsg").unwrap_or_default());
+            self.note_refusal(code, error.get_str("codeName").unwrap_or("WriteError"), message);
+        }
         Ok(Reply { document, applied_index: answer.applied_index })
     }
+}
+
+/// In the reply to a batch of writes, or to `bulkWrite`.
+fn first_write_error(reply: &Document) -> Option<&Document> {
+    let results = match reply.get_i32("nErrors") {
+        Ok(1..) => reply.get_document("cursor").ok()?.get_array("firstBatch"),
+        _ => reply.get_array("writeErrors"),
+    };
+    results.ok()?.iter().filter_map(bson::Bson::as_document).find(|result| result.contains_key("code"))
 }
 
 /// Gets a required field of a reply.

@@ -17,9 +17,8 @@ use futures::Stream;
 use tokio::time::{Instant, Sleep, sleep};
 use tonic::{Response, Status, Streaming};
 
-use crate::call::Caller;
 use crate::channels::CursorPlace;
-use crate::documents::{Client, documents};
+use crate::documents::{Client, Sender, documents};
 use crate::operation::Plan;
 use crate::verdict::classify;
 use crate::{Error, Result};
@@ -41,20 +40,23 @@ pub struct Cursor {
 
 impl Cursor {
     /// Opens a cursor; `send` makes the call.
-    pub(crate) async fn open<Fut>(caller: &Caller, plan: Plan, send: impl Fn(Client) -> Fut) -> Result<Self>
+    pub(crate) async fn open<Fut>(sender: &Sender, plan: Plan, send: impl Fn(Client) -> Fut) -> Result<Self>
     where
         Fut: Future<Output = Result<Response<Streaming<FindResponse>>, Status>>,
     {
-        let (stream, first, place) = caller
-            .open_cursor(plan, |channel, place| {
-                // Without a `grpc-timeout`, which would cover all batches together, and the time that the caller needs
-                // to read them.
-                let answer = send(documents(channel));
-                async move {
-                    let mut stream = answer.await?.into_inner();
-                    let first = stream.message().await?;
-                    Ok((stream, first, place))
-                }
+        let caller = &sender.caller;
+        let (stream, first, place) = sender
+            .call(plan, |plan| {
+                caller.open_cursor(plan, move |channel, place| {
+                    // Without a `grpc-timeout`, which would cover all batches together, and the time that the caller needs
+                    // to read them.
+                    let answer = send(documents(channel));
+                    async move {
+                        let mut stream = answer.await?.into_inner();
+                        let first = stream.message().await?;
+                        Ok((stream, first, place))
+                    }
+                })
             })
             .await?;
         let limit = caller.options.deadline;

@@ -1,13 +1,11 @@
 //! Databases and their collections.
 
-use std::sync::Arc;
-
 use bson::Document;
 use coffer_proto::v1::{
     CollectionInfo, DatabaseInfo, DropDatabaseRequest, ListCollectionsRequest, ReadConcern as WireConcern,
 };
 
-use crate::call::Caller;
+use crate::documents::Sender;
 use crate::operation::Plan;
 use crate::{Collection, Result};
 
@@ -60,13 +58,13 @@ pub struct DatabaseDropped {
 /// A handle to a database, which need not exist: the first write creates it.
 #[derive(Clone, Debug)]
 pub struct Database {
-    caller: Arc<Caller>,
+    sender: Sender,
     name: String,
 }
 
 impl Database {
-    pub(crate) fn new(caller: Arc<Caller>, name: String) -> Self {
-        Self { caller, name }
+    pub(crate) fn new(sender: Sender, name: String) -> Self {
+        Self { sender, name }
     }
 
     /// Its name.
@@ -76,7 +74,7 @@ impl Database {
 
     /// A handle to one of its collections, which need not exist.
     pub fn collection(&self, name: impl Into<String>) -> Collection {
-        Collection::new(self.caller.clone(), self.name.clone(), name.into())
+        Collection::new(self.sender.clone(), self.name.clone(), name.into())
     }
 
     /// Lists the collections; empty if the database does not exist.
@@ -89,7 +87,7 @@ impl Database {
             read_concern: WireConcern::Linearizable.into(),
         };
         let answer =
-            self.caller
+            self.sender
                 .read(Plan::READ, request, |mut client, request| async move {
                     client.list_collections(request).await
                 })
@@ -103,7 +101,7 @@ impl Database {
     /// # Errors
     /// [`Error::Refused`](crate::Error::Refused) with MongoDB's code. Write errors within a batch are in the reply.
     pub async fn run_command(&self, command: &Document) -> Result<Document> {
-        Ok(self.caller.run_command(&self.name, command).await?.document)
+        Ok(self.sender.run_command(&self.name, command).await?.document)
     }
 
     /// Drops the database with all its collections, and destroys its keys on every member.
@@ -112,7 +110,7 @@ impl Database {
     /// See [`Error`](crate::Error).
     pub async fn drop(&self) -> Result<DatabaseDropped> {
         let answer = self
-            .caller
+            .sender
             .write(
                 |token| DropDatabaseRequest { database: self.name.clone(), retry_token: Some(token) },
                 |mut client, request| async move { client.drop_database(request).await },

@@ -1,6 +1,7 @@
 //! Calls of the document service.
 
 use std::future::Future;
+use std::sync::Arc;
 use std::time::Duration;
 
 use coffer_proto::v1::RetryToken;
@@ -11,7 +12,7 @@ use tonic::{Request, Response, Status};
 use crate::call::Caller;
 use crate::credentials::Channel;
 use crate::operation::Plan;
-use crate::{Error, Result};
+use crate::{Error, Result, Transaction};
 
 /// The service of one member.
 pub(crate) type Client = DocumentsClient<Channel>;
@@ -29,7 +30,45 @@ pub(crate) fn timed<Q>(message: Q, limit: Duration) -> Request<Q> {
     request
 }
 
-impl Caller {
+/// Sends the calls of a database and its collections, each on its own or within a transaction.
+#[derive(Clone, Debug)]
+pub(crate) struct Sender {
+    pub(crate) caller: Arc<Caller>,
+    transaction: Option<Transaction>,
+}
+
+impl Sender {
+    pub(crate) fn new(caller: Arc<Caller>) -> Self {
+        Self { caller, transaction: None }
+    }
+
+    pub(crate) fn in_transaction(caller: Arc<Caller>, transaction: Transaction) -> Self {
+        Self { caller, transaction: Some(transaction) }
+    }
+
+    /// A request that names its replica set and its transaction.
+    pub(crate) fn addressed<Q>(&self, mut request: Request<Q>) -> Request<Q> {
+        self.transaction.iter().for_each(|transaction| transaction.include(&mut request));
+        self.caller.addressed(request)
+    }
+
+    /// Notes that a batch has had a refused document, which aborts a transaction.
+    pub(crate) fn note_refusal(&self, code: i32, code_name: &str, message: &str) {
+        if let Some(transaction) = &self.transaction {
+            let (code_name, message) = (code_name.to_owned(), message.to_owned());
+            transaction.fail(Error::Refused { code, code_name, message, help_code: None });
+        }
+    }
+
+    /// Makes a call that has this `plan` outside of transactions.
+    pub(crate) async fn call<T, Fut>(&self, plan: Plan, call: impl FnOnce(Plan) -> Fut) -> Result<T>
+    where
+        Fut: Future<Output = Result<T>>,
+    {
+        let Some(transaction) = &self.transaction else { return call(plan).await };
+        Box::pin(transaction.statement(call(Plan::STATEMENT))).await
+    }
+
     /// Reads: every try sends the same request.
     pub(crate) async fn read<Q, T, F, Fut>(&self, plan: Plan, message: Q, send: F) -> Result<T>
     where
@@ -37,11 +76,11 @@ impl Caller {
         F: Fn(DocumentsClient<Channel>, Request<Q>) -> Fut,
         Fut: Future<Output = Result<Response<T>, Status>>,
     {
-        self.run(plan, |channel, limit| {
+        let attempt = move |channel, limit| {
             let answer = send(documents(channel), self.addressed(timed(message.clone(), limit)));
             async move { Ok(answer.await?.into_inner()) }
-        })
-        .await
+        };
+        self.call(plan, |plan| self.caller.run(plan, attempt)).await
     }
 
     /// Writes: every try carries the same retry token.
@@ -55,7 +94,7 @@ impl Caller {
         F: Fn(DocumentsClient<Channel>, Request<Q>) -> Fut,
         Fut: Future<Output = Result<Response<T>, Status>>,
     {
-        let lease = self.sessions.lease();
+        let lease = self.caller.sessions.lease();
         let result = self.read(Plan::WRITE, message(lease.token()), send).await;
         match &result {
             Ok(_) | Err(Error::Refused { .. }) => lease.settle(),

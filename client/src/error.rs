@@ -79,6 +79,9 @@ pub enum Error {
         /// The error of the last try.
         last: String,
     },
+    /// The driver has given up a transaction, which can succeed when it runs again. Nothing was changed.
+    #[error("the transaction was aborted: {0}; run it again")]
+    TransactionAborted(String),
     /// A cursor failed after its first batch. The documents returned so far are valid and from one snapshot.
     #[error("the cursor failed after {}: {reason}; run the query again", documents(*.delivered))]
     CursorBroken {
@@ -140,7 +143,7 @@ impl Error {
     /// The kind of the error.
     pub fn kind(&self) -> ErrorKind {
         match self {
-            Self::Refused { .. } => ErrorKind::Refused,
+            Self::Refused { .. } | Self::TransactionAborted(_) => ErrorKind::Refused,
             Self::Invalid(_) => ErrorKind::Usage,
             Self::Unreachable { .. } | Self::Overloaded { .. } | Self::CursorBroken { .. } => {
                 ErrorKind::Unreachable
@@ -158,6 +161,18 @@ impl Error {
             Self::Refused { code, .. } if *code != 0 => Some(*code),
             Self::Partial { source, .. } => source.code(),
             _ => None,
+        }
+    }
+
+    /// Whether a transaction that has failed with it can succeed when it runs again: it has met another write, or its
+    /// leader has changed.
+    pub fn is_transient(&self) -> bool {
+        /// `WriteConflict` and `NoSuchTransaction`.
+        const CODES: [i32; 2] = [112, 251];
+        match self {
+            Self::Partial { source, .. } => source.is_transient(),
+            Self::TransactionAborted(_) => true,
+            _ => self.code().is_some_and(|code| CODES.contains(&code)),
         }
     }
 

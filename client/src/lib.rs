@@ -55,6 +55,7 @@ mod options;
 mod session;
 mod topology;
 mod trail;
+mod transaction;
 mod update;
 mod verdict;
 
@@ -78,6 +79,7 @@ pub use insert::{InsertManyOptions, InsertManyResult, InsertOneResult, WriteErro
 pub use inspect::Verbosity;
 pub use key_admin::KeyAdmin;
 pub use options::ClientOptions;
+pub use transaction::{Isolation, Transaction};
 pub use update::{DeleteResult, UpdateModifications, UpdateOptions, UpdateResult};
 
 pub use coffer_proto::wire::{MAX_BATCH_BYTES, MAX_BATCH_DOCUMENTS, MAX_DOCUMENT_BYTES};

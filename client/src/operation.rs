@@ -42,6 +42,9 @@ impl Plan {
     pub(crate) const READ: Self = Self { route: Route::Leader, repeat: Repeat::Read, share: Share::Part };
     pub(crate) const LOCAL_READ: Self = Self { route: Route::Any, repeat: Repeat::Read, share: Share::Part };
     pub(crate) const ADMIN: Self = Self { route: Route::Leader, repeat: Repeat::Never, share: Share::Whole };
+    /// A call within a transaction.
+    pub(crate) const STATEMENT: Self =
+        Self { route: Route::Leader, repeat: Repeat::Never, share: Share::Part };
     /// A slow call that only reads.
     pub(crate) const TRIAL: Self = Self { route: Route::Leader, repeat: Repeat::Read, share: Share::Whole };
 }

@@ -51,6 +51,13 @@ impl SessionLease {
         self.token.clone()
     }
 
+    /// A token with a higher sequence number than all before.
+    pub(crate) fn next_token(&mut self) -> RetryToken {
+        self.token.sequence = self.session.next_sequence;
+        self.session.next_sequence += 1;
+        self.token()
+    }
+
     /// Returns the session to the pool, after a definite answer. A lease that is dropped discards its session.
     pub(crate) fn settle(self) {
         let mut idle = self.pool.idle.lock().unwrap_or_else(PoisonError::into_inner);

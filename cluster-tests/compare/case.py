@@ -15,9 +15,9 @@ Document = dict[str, Any]
 DATABASE = "compare"
 
 _DATES = DatetimeConversion.DATETIME_MS
-_CODEC: CodecOptions[Document] = CodecOptions(datetime_conversion=_DATES)
+CODEC: CodecOptions[Document] = CodecOptions(datetime_conversion=_DATES)
 _JSON = json_util.RELAXED_JSON_OPTIONS.with_options(datetime_conversion=_DATES)
-_COMPARED = ("n", "nModified", "value", "values", "upserted", "lastErrorObject", "md5", "numChunks")
+COMPARED = ("n", "nModified", "value", "values", "upserted", "lastErrorObject", "md5", "numChunks")
 _WRITES = ("insert", "update", "delete", "findAndModify")
 
 
@@ -44,9 +44,9 @@ class Case:
         return text({"name": self.name, **parts}) + "\n"
 
 
-def read_cases(path: Path) -> list[Case]:
+def read_lines(path: Path) -> list[Document]:
     lines = path.read_text(encoding="utf-8-sig").splitlines()
-    return [Case(**json_util.loads(line, json_options=_JSON)) for line in lines if line.strip()]
+    return [json_util.loads(line, json_options=_JSON) for line in lines if line.strip()]
 
 
 def text(value: object) -> str:
@@ -81,13 +81,13 @@ class Server:
         """The reply without what differs between any two servers. Of an error, only the code counts."""
         self.message = ""
         try:
-            reply = self._database.command(command, codec_options=_CODEC)
+            reply = self._database.command(command, codec_options=CODEC)
             if "cursor" in reply:
                 return {"documents": self._drain(reply["cursor"])}
         except OperationFailure as error:
             self.message = str((error.details or {}).get("errmsg"))
             return {"code": error.code}
-        answer = {name: reply[name] for name in _COMPARED if name in reply}
+        answer = {name: reply[name] for name in COMPARED if name in reply}
         if "writeErrors" in reply:
             self.message = reply["writeErrors"][0]["errmsg"]
             answer["writeErrors"] = [error["code"] for error in reply["writeErrors"]]
@@ -97,7 +97,7 @@ class Server:
         documents: list[Document] = cursor["firstBatch"]
         while cursor["id"]:
             more = {"getMore": cursor["id"], "collection": cursor["ns"].partition(".")[2]}
-            cursor = self._database.command(more, codec_options=_CODEC)["cursor"]
+            cursor = self._database.command(more, codec_options=CODEC)["cursor"]
             documents += cursor["nextBatch"]
         return documents
 

@@ -1,20 +1,25 @@
-"""Sends the same generated commands to MongoDB and to Coffer, and shrinks each difference."""
+"""Sends the same generated commands and transactions to MongoDB and Coffer, and shrinks each difference."""
 
 import argparse
 import shutil
+import subprocess
 import sys
 import tempfile
 from collections import Counter
-from contextlib import ExitStack
+from contextlib import AbstractContextManager, ExitStack, nullcontext
 from dataclasses import replace
 from pathlib import Path
 from random import Random
 
+from pymongo import MongoClient
+
 import servers
 from case import Case, Document, Server, text
 from generate.commands import Commands
+from interleaving import Sessions
 from known import Difference, explain
 from shrink import shrink
+from transactions import TransactionComparison
 
 # Commands on the same documents and indexes.
 ROUND = 200
@@ -85,12 +90,16 @@ class Comparison:
 def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--commands", type=int, default=100_000, help="from all seeds together")
+    parser.add_argument("--interleavings", type=int, help="of transactions; default: one per 100 commands")
     parser.add_argument("--seeds", nargs="+", default=["1", "2", "3"])
     parser.add_argument("--mongod", default="mongod", help="the program, or the URI of a running server")
     parser.add_argument("--coffer", default="bin", help="the directory of the programs, or a URI")
+    parser.add_argument("--applications", type=Path, help="also run real applications, installed here")
     parser.add_argument("--out", type=Path, default=Path("compare-found.jsonl"), help="gets the new cases")
     parser.add_argument("--max-found", type=int, default=20, help="stop after this many differences")
     arguments = parser.parse_args()
+    if arguments.interleavings is None:
+        arguments.interleavings = arguments.commands // 100
     if "://" not in arguments.mongod and not shutil.which(arguments.mongod):
         parser.error(
             f"{arguments.mongod} is missing: install MongoDB 8.3, as cluster-tests/compare/README.md says"
@@ -98,28 +107,63 @@ def parse_arguments() -> argparse.Namespace:
     return arguments
 
 
-def main() -> int:
-    arguments = parse_arguments()
-    with ExitStack() as stack:
-        directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="coffer-compare-")))
-        mongodb, coffer = arguments.mongod, arguments.coffer
-        if "://" not in mongodb:
-            mongodb = stack.enter_context(servers.mongodb(mongodb, directory))
-        if "://" not in coffer:
-            coffer = stack.enter_context(servers.coffer(Path(coffer), directory))
-        run = Comparison(Server(mongodb), Server(coffer), arguments.out)
-        for number, start in enumerate(range(0, arguments.commands, ROUND)):
-            turn, seed = divmod(number, len(arguments.seeds))
-            run.run_round(
-                f"seed {arguments.seeds[seed]}, round {turn}", min(ROUND, arguments.commands - start)
-            )
-            if run.unexplained >= arguments.max_found:
-                break
+def compare_commands(mongodb: str, coffer: str, arguments: argparse.Namespace) -> int:
+    run = Comparison(Server(mongodb), Server(coffer), arguments.out)
+    for number, start in enumerate(range(0, arguments.commands, ROUND)):
+        turn, seed = divmod(number, len(arguments.seeds))
+        run.run_round(f"seed {arguments.seeds[seed]}, round {turn}", min(ROUND, arguments.commands - start))
+        if run.unexplained >= arguments.max_found:
+            break
     print(f"{run.sent} commands, of which MongoDB refused {run.refused}")
     for kind, count in run.known.most_common():
         print(f"{count:6} documented: {kind}")
     print(f"{run.unexplained:6} not documented" + (f": see {arguments.out}" if run.unexplained else ""))
-    return 1 if run.unexplained else 0
+    return run.unexplained
+
+
+def compare_transactions(mongodb: str, coffer: str, arguments: argparse.Namespace) -> int:
+    run = TransactionComparison(Sessions(mongodb), Sessions(coffer), arguments.out)
+    for number in range(arguments.interleavings):
+        turn, seed = divmod(number, len(arguments.seeds))
+        run.run(f"seed {arguments.seeds[seed]}, interleaving {turn}")
+        if run.different >= arguments.max_found:
+            break
+    print(run)
+    return run.different
+
+
+def run_applications(uri: str, directory: Path) -> int:
+    """Returns 0 if all pass. Payload uses transactions only if its URI names the replica set."""
+    client: MongoClient[Document] = MongoClient(uri)
+    with client:
+        named = uri.replace("directConnection=true", f"replicaSet={client.admin.command('hello')['setName']}")
+    script = Path(__file__).parent.parent / "applications" / "run.sh"
+    return subprocess.run([script, directory, named], check=False).returncode
+
+
+def main() -> int:
+    arguments, found = parse_arguments(), 0
+    with ExitStack() as stack:
+        directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="coffer-compare-")))
+
+        def mongodb(*, replica_set: bool) -> AbstractContextManager[str]:
+            if "://" in arguments.mongod:
+                return nullcontext(arguments.mongod)
+            return servers.mongodb(arguments.mongod, directory, replica_set=replica_set)
+
+        coffer = arguments.coffer
+        if "://" not in coffer:
+            coffer = stack.enter_context(servers.coffer(Path(coffer), directory))
+        if arguments.commands:
+            with mongodb(replica_set=False) as uri:
+                found += compare_commands(uri, coffer, arguments)
+        if arguments.interleavings:
+            # Only replica sets have transactions, but their writes wait for the disk.
+            with mongodb(replica_set=True) as uri:
+                found += compare_transactions(uri, coffer, arguments)
+        if arguments.applications:
+            found += run_applications(coffer, arguments.applications)
+    return 1 if found else 0
 
 
 if __name__ == "__main__":

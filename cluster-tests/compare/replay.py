@@ -6,30 +6,43 @@ import sys
 from dataclasses import replace
 from pathlib import Path
 
-from case import Server, read_cases, text
+from case import Case, Server, read_lines, text
+from interleaving import Interleaving, Sessions
 
 CASES = Path(__file__).parent / "cases"
 
 
-def replay(server: Server, paths: list[Path]) -> bool:
+def read_cases(path: Path) -> list[Case | Interleaving]:
+    return [Interleaving.parse(parts) if "steps" in parts else Case(**parts) for parts in read_lines(path)]
+
+
+def difference(server: Server, case: Case) -> str | None:
+    got, expected = text(server.run(case)), text(case.expected)
+    if got == expected:
+        return None
+    return f"{case.name}\n  got      {got[:600]} {server.message}\n  expected {expected[:600]}"
+
+
+def replay(server: Server, sessions: Sessions, paths: list[Path]) -> bool:
     agreeing = total = 0
     for path in paths:
         for case in read_cases(path):
-            got, expected = text(server.run(case)), text(case.expected)
             total += 1
-            if got == expected:
-                agreeing += 1
+            if found := difference(server, case) if isinstance(case, Case) else sessions.check(case):
+                print(f"{path.name}: {found}")
             else:
-                print(f"{path.name}: {case.name}")
-                print(f"  got      {got[:600]} {server.message}\n  expected {expected[:600]}")
+                agreeing += 1
     print(f"{agreeing} of {total} agree")
     return 0 < agreeing == total
 
 
-def record(server: Server, paths: list[Path]) -> None:
+def record(server: Server, sessions: Sessions, paths: list[Path]) -> None:
     for path in paths:
-        lines = [replace(case, expected=server.run(case)).line() for case in read_cases(path)]
-        path.write_text("".join(lines), encoding="utf-8")
+        cases = [
+            replace(case, expected=server.run(case)) if isinstance(case, Case) else sessions.run(case)
+            for case in read_cases(path)
+        ]
+        path.write_text("".join(case.line() for case in cases), encoding="utf-8")
 
 
 def main() -> int:
@@ -38,12 +51,15 @@ def main() -> int:
     parser.add_argument("--record", action="store_true", help="the server is MongoDB: write its answers")
     arguments = parser.parse_args()
     if "MONGODB_URI" not in os.environ:
-        parser.error("set MONGODB_URI to a server whose database `compare` may be emptied")
-    server, paths = Server(os.environ["MONGODB_URI"]), arguments.files or sorted(CASES.glob("*.jsonl"))
+        parser.error(
+            "set MONGODB_URI to a server whose databases `compare` and `compare_other` may be emptied"
+        )
+    uri, paths = os.environ["MONGODB_URI"], arguments.files or sorted(CASES.glob("*.jsonl"))
+    server, sessions = Server(uri), Sessions(uri)
     if arguments.record:
-        record(server, paths)
+        record(server, sessions, paths)
         return 0
-    return 0 if replay(server, paths) else 1
+    return 0 if replay(server, sessions, paths) else 1
 
 
 if __name__ == "__main__":

@@ -3,6 +3,7 @@
 import os
 import socket
 import subprocess
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -22,6 +23,15 @@ def _environment() -> dict[str, str]:
     return {name: value for name, value in os.environ.items() if not name.startswith("COFFER_")}
 
 
+def _initiate(client: MongoClient[Document]) -> None:
+    client.admin.command("replSetInitiate")
+    deadline = time.monotonic() + 60
+    while not client.admin.command("hello")["isWritablePrimary"]:
+        if time.monotonic() > deadline:
+            raise TimeoutError("waited a minute for MongoDB to become primary")
+        time.sleep(0.05)
+
+
 @contextmanager
 def _serving(command: list[str], port: int, log: Path) -> Iterator[str]:
     uri = f"mongodb://127.0.0.1:{port}/?directConnection=true"
@@ -32,6 +42,8 @@ def _serving(command: list[str], port: int, log: Path) -> Iterator[str]:
         try:
             client: MongoClient[Document] = MongoClient(uri, serverSelectionTimeoutMS=60_000)
             with client:
+                if "--replSet" in command:
+                    _initiate(client)
                 client.list_database_names()
             yield uri
         finally:
@@ -39,11 +51,12 @@ def _serving(command: list[str], port: int, log: Path) -> Iterator[str]:
 
 
 @contextmanager
-def mongodb(program: str, directory: Path) -> Iterator[str]:
-    port, data = _free_port(), directory / "mongodb"
+def mongodb(program: str, directory: Path, *, replica_set: bool = False) -> Iterator[str]:
+    port, data = _free_port(), directory / ("mongodb-set" if replica_set else "mongodb")
     data.mkdir()
     place = ["--bind_ip", "127.0.0.1", "--port", str(port), "--nounixsocket", "--dbpath", str(data)]
-    with _serving([program, *place, "--wiredTigerCacheSizeGB", "0.5"], port, directory / "mongod.log") as uri:
+    options = ["--wiredTigerCacheSizeGB", "0.5", *(["--replSet", "compare"] if replica_set else [])]
+    with _serving([program, *place, *options], port, data.with_suffix(".log")) as uri:
         yield uri
 
 

@@ -4,6 +4,7 @@
 # PROGRAMS is the directory with the release's cofferd and coffer; OUT is the directory to create, named after the release's
 # commit. One member gets every BSON type, every kind of index, a validator, rotated keys and a dropped database. It is
 # killed at the end, so that some of the data is only in the log. Its store has a full backup, an increment and their log.
+# If the release has transactions, both logs have one.
 set -euo pipefail
 programs=$(realpath "$1")
 out=$2
@@ -65,6 +66,21 @@ coffer delete shop.orders '{"customer": {"$in": ["c02", "c09"]}, "tags": {"$gte"
 coffer delete shop.orders '{"customer": "c07", "total": {"$gte": 8}, "made": {"$exists": true}}'
 coffer run-command shop '{"findAndModify": "orders", "query": {"tags": "t0", "total": {"$gt": 100}}, "sort": {"made": 1}, "remove": true}'
 coffer insert late.documents '{"_id": 1, "made": "after the checkpoint"}'
+
+# In the transaction with the number $1, runs the command with the fields $3 on the database $2.
+in_transaction() {
+    local session='"lsid": {"id": {"$uuid": "c8edabc3-f738-4ca3-b68d-ab92a91478a3"}}, "autocommit": false'
+    coffer run-command "$2" "{$3, $session, \"txnNumber\": {\"\$numberLong\": \"$1\"}}"
+}
+# The try only reads, so it changes nothing in a release that ignores these fields.
+if in_transaction 1 shop '"find": "people", "startTransaction": true' && in_transaction 1 admin '"commitTransaction": 1'; then
+    in_transaction 2 shop '"update": "orders", "updates": [{"q": {"_id": 1}, "u": {"$push": {"tags": "paid"}}}], "startTransaction": true'
+    in_transaction 2 late '"insert": "documents", "documents": [{"_id": 2, "made": "in a transaction"}]'
+    in_transaction 2 admin '"commitTransaction": 1'
+    coffer run-command admin '{"setClusterParameter": {"transactionIsolation": {"level": "serializable"}}}'
+else
+    echo "this release has no transactions: continuing without one" >&2
+fi
 
 # The data must open without its store.
 coffer backup pause

@@ -3,6 +3,8 @@
 //!
 //! It shares no code with the members' codec, so that a mistake there isn't repeated here.
 
+use std::fmt;
+
 use anyhow::{Context as _, ensure};
 use bson::{Document, RawDocument, RawDocumentBuf, doc};
 use coffer_tls::Stream;
@@ -19,6 +21,27 @@ const MAX_MESSAGE_BYTES: usize = 48_000_000;
 
 /// The name of a command's array and its documents, which drivers send after the command.
 pub type Sequence<'a> = (&'a str, &'a [Document]);
+
+/// The reply to a command that failed, or one of whose writes did.
+#[derive(Debug)]
+pub struct Refusal(Document);
+
+impl Refusal {
+    /// Whether `label` is among the reply's `errorLabels`.
+    pub fn has_label(&self, label: &str) -> bool {
+        self.0
+            .get_array("errorLabels")
+            .is_ok_and(|labels| labels.iter().any(|each| each.as_str() == Some(label)))
+    }
+}
+
+impl fmt::Display for Refusal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "refused: {}", self.0)
+    }
+}
+
+impl std::error::Error for Refusal {}
 
 /// A connection to one member, after its handshake.
 #[derive(Debug)]
@@ -62,7 +85,7 @@ impl<S: Stream> MongoConnection<S> {
     /// Sends `command`, which must contain `$db`, and returns its reply.
     ///
     /// # Errors
-    /// If the connection fails, or the command or one of its writes is refused.
+    /// If the connection fails, or a [`Refusal`] of the command or one of its writes.
     pub async fn run(
         &mut self,
         command: &Document,
@@ -70,7 +93,9 @@ impl<S: Stream> MongoConnection<S> {
     ) -> anyhow::Result<Document> {
         self.last_id = self.last_id.wrapping_add(1);
         let reply = self.exchange(&message(self.last_id, command, sequence)?).await?;
-        ensure!(reply.get_f64("ok")? == 1.0 && !reply.contains_key("writeErrors"), "refused: {reply}");
+        if reply.get_f64("ok")? != 1.0 || reply.contains_key("writeErrors") {
+            return Err(Refusal(reply).into());
+        }
         Ok(reply)
     }
 

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use coffer_cluster_tests::checkers::Verdict;
+use coffer_cluster_tests::checkers::{Checker as _, IsolationLevel, Verdict};
 use coffer_cluster_tests::history::{EventKind, History, edn};
 use coffer_cluster_tests::workloads::{self, Clients, ClientsOptions};
 use coffer_cluster_tests::{Cluster, ClusterBuilder, wait_for};
@@ -21,7 +21,8 @@ fn functions(workload: &str) -> BTreeMap<&'static str, bool> {
     let functions: &[(&str, bool)] = match workload {
         "register" => &[("read", false), ("write", false), ("cas", true)],
         "append" => &[("txn", false)],
-        "transfers" => &[("transfer", true), ("read", false)],
+        "txn-snapshot" | "txn-serializable" => &[("txn", true)],
+        "transfers" | "txn-transfers" => &[("transfer", true), ("read", false)],
         "set" => &[("add", false), ("read", false)],
         "insert-race" => &[("insert", true), ("read", false)],
         "scan" => &[("bump", false), ("scan", false)],
@@ -143,6 +144,28 @@ async fn writes_are_sent_again() -> anyhow::Result<()> {
         .filter(|event| event.kind == EventKind::Invoke && event.function == "increment");
     let (writes, entries) = (writes.count() as u64, after - before);
     assert!(entries > writes + writes / 10, "{writes} writes made {entries} entries");
+    cluster.finish()
+}
+
+/// Snapshot isolation allows write skew, so its history must fail the check for serializability, and only for that.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn write_skew_is_found_under_snapshot_isolation() -> anyhow::Result<()> {
+    let mut rng = seeded();
+    let mut cluster = ClusterBuilder::new("chaos-write-skew").start().await?;
+    let options = ClientsOptions { clients: 6, ..ClientsOptions::new(rng.random(), members(&cluster)) };
+    let mut clients = Clients::start(workloads::by_name("txn-snapshot").unwrap().into(), options).await?;
+    wait_for("write skew", Duration::from_secs(60), async || {
+        let verdict = IsolationLevel::Serializable.check(&clients.recorder().history());
+        if verdict.is_violated() { Ok(()) } else { Err(format!("{verdict:?}")) }
+    })
+    .await?;
+    let history = clients.finish().await?;
+    holds(&clients, &history);
+    let Verdict::Violated(violations) = IsolationLevel::Serializable.check(&history) else {
+        panic!("the write skew is gone after the final reads");
+    };
+    assert!(violations.iter().all(|violation| violation.what.starts_with("write skew")), "{violations:?}");
+    cluster.wait_converged(Duration::from_secs(10)).await?;
     cluster.finish()
 }
 

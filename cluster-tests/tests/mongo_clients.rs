@@ -41,6 +41,16 @@ async fn mongoose_does_everyday_work() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn pymongo_uses_transactions_and_snapshots() -> anyhow::Result<()> {
+    passes(Program::Python("transactions.py")).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_node_driver_and_mongoose_use_transactions_and_snapshots() -> anyhow::Result<()> {
+    passes(Program::Node("transactions.js")).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn mongosh_does_everyday_work() -> anyhow::Result<()> {
     passes(Program::Mongosh("mongosh.js")).await
 }

@@ -23,8 +23,8 @@ fn length() -> anyhow::Result<Duration> {
     Ok(Duration::from_secs(seconds.context("COFFER_TEST_FAILOVER_SECONDS must be a number")?))
 }
 
-async fn progress(clients: &mut [StockClient; 2]) -> anyhow::Result<()> {
-    let targets = clients.each_ref().map(|client| client.progress() + ROUNDS);
+async fn progress(clients: &mut [StockClient]) -> anyhow::Result<()> {
+    let targets: Vec<u64> = clients.iter().map(|client| client.progress() + ROUNDS).collect();
     for (client, target) in clients.iter_mut().zip(targets) {
         client.wait_progress(target).await?;
     }
@@ -47,10 +47,12 @@ async fn change_leader(cluster: &mut Cluster, change: Change) -> anyhow::Result<
 }
 
 /// Repeats `cycle` for `length`, at least once. The programs fail on any error, and on lost or doubled writes.
-async fn unnoticed(cycle: &[Change], length: Duration, node: Program) -> anyhow::Result<()> {
+async fn unnoticed(cycle: &[Change], length: Duration, programs: &[Program]) -> anyhow::Result<()> {
     let mut cluster = ClusterBuilder::new("mongo-failover").start().await?;
-    let mut clients =
-        [StockClient::start(Program::Python("failover.py"), &cluster)?, StockClient::start(node, &cluster)?];
+    let mut clients = programs
+        .iter()
+        .map(|&program| StockClient::start(program, &cluster))
+        .collect::<anyhow::Result<Vec<_>>>()?;
     progress(&mut clients).await?;
 
     let started = Instant::now();
@@ -64,7 +66,7 @@ async fn unnoticed(cycle: &[Change], length: Duration, node: Program) -> anyhow:
         cluster.wait_converged(SOON).await?;
         progress(&mut clients).await.with_context(|| format!("after the recovery from change {changes}"))?;
     }
-    let rounds = clients.each_ref().map(StockClient::progress);
+    let rounds: Vec<u64> = clients.iter().map(StockClient::progress).collect();
     eprintln!("{changes} changes of the leader in {:.0?}; rounds per worker: {rounds:?}", started.elapsed());
 
     for client in clients {
@@ -77,10 +79,22 @@ async fn unnoticed(cycle: &[Change], length: Duration, node: Program) -> anyhow:
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn programs_see_no_error_when_leaders_are_killed() -> anyhow::Result<()> {
-    unnoticed(&[Change::Kill, Change::Transfer], length()?, Program::Node("failover_crashes.js")).await
+    let programs = [Program::Python("failover.py"), Program::Node("failover_crashes.js")];
+    unnoticed(&[Change::Kill, Change::Transfer], length()?, &programs).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn programs_see_no_error_when_leaders_hand_over() -> anyhow::Result<()> {
-    unnoticed(&[Change::Transfer, Change::Shutdown], length()? / 3, Program::Node("failover.js")).await
+    let programs = [Program::Python("failover.py"), Program::Node("failover.js")];
+    unnoticed(&[Change::Transfer, Change::Shutdown], length()? / 3, &programs).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn transactions_take_effect_once_when_leaders_are_killed() -> anyhow::Result<()> {
+    let programs = [
+        Program::Python("transfers.py"),
+        Program::Node("transfers.js"),
+        Program::Node("transfers_mongoose.js"),
+    ];
+    unnoticed(&[Change::Kill, Change::Transfer, Change::Kill], length()? / 2, &programs).await
 }

@@ -66,6 +66,8 @@ const TABLE: &[Planted] = &[
     planted("stale-read", ISOLATED, 3, &["VIOLATED register linearizable-register"]),
     planted("early-publication", CAUSAL, 3, &["VIOLATED causal causal-counts"]),
     planted("document-in-log", QUIET, 1, &["VIOLATED cluster no-marker"]),
+    planted("skipped-section", TRANSACTIONS, 1, &["VIOLATED txn-snapshot snapshot-isolation"]),
+    planted("unknown-without-read-index", COMMITS_IN_FLIGHT, 6, &["was refused but appended"]),
 ];
 
 /// The report of a member with wrong data.
@@ -108,6 +110,23 @@ const ISOLATED: Sought = Run(&[
 
 /// Counts during bulk inserts.
 const CAUSAL: Sought = Run(&["--minutes", "0.05", "--workload", "causal", "--faults", "none"]);
+
+/// Transactions over several databases.
+const TRANSACTIONS: Sought = Run(&["--minutes", "0.03", "--workload", "txn-snapshot", "--faults", "none"]);
+
+/// The leader is killed under clients that hardly pause, so that it has replicated a commit without answering it.
+const COMMITS_IN_FLIGHT: Sought = Run(&[
+    "--minutes",
+    "0.1",
+    "--clients",
+    "8",
+    "--pause",
+    "1",
+    "--workload",
+    "txn-snapshot",
+    "--faults",
+    "process-kill-leader",
+]);
 
 /// Without faults.
 const QUIET: Sought = Run(&["--minutes", "0.05", "--workload", "set", "--faults", "none"]);

@@ -32,6 +32,9 @@ pub const SNAPSHOT_CHUNK_BYTES: usize = 1024 * 1024;
 /// An address can be reassigned to another one.
 pub const CLUSTER_ID_METADATA: &str = "coffer-cluster-id";
 
+/// Metadata key of the transaction that a call is part of.
+pub const TRANSACTION_METADATA: &str = "coffer-transaction";
+
 /// Metadata key of the calling member's id.
 pub const FROM_METADATA: &str = "coffer-from";
 
@@ -57,6 +60,8 @@ pub mod reason {
     pub const READ_NOT_CONFIRMED: &str = "READ_NOT_CONFIRMED";
     /// The request is invalid; `code` and `code_name` contain the reason. INVALID_ARGUMENT and others.
     pub const REFUSED: &str = "REFUSED";
+    /// The transaction has not committed and never will, but can succeed when it runs again. ABORTED.
+    pub const TRANSACTION_ABORTED: &str = "TRANSACTION_ABORTED";
     /// A retry token is older than the session's last write. FAILED_PRECONDITION.
     pub const STALE_RETRY_TOKEN: &str = "STALE_RETRY_TOKEN";
     /// The write took effect, entirely or partly, in a database that has since been dropped. FAILED_PRECONDITION.

@@ -39,6 +39,11 @@ pub enum Bug {
     SkippedProposal,
     /// `storage/src/engine/sequencer/mod.rs`: writes are evaluated on the pending effects of an earlier term.
     OverlaySurvivesTerm,
+    /// `storage/src/engine/apply/mod.rs`: the changes of a transaction to its second database are not applied.
+    SkippedSection,
+    /// `node/commands/src/transactions/end.rs`: a new leader says that a transaction is unknown, without looking for its
+    /// commit among all committed entries.
+    UnknownWithoutReadIndex,
     /// `storage/src/engine/engine.rs`: data is readable before its index is published.
     EarlyPublication,
     /// `node/replica/src/leadership.rs`: a member that believes to be the leader answers reads without confirmation by
@@ -70,6 +75,8 @@ const NAMES: &[(&str, Bug)] = &[
     ("document-in-log", Bug::DocumentInLog),
     ("skipped-proposal", Bug::SkippedProposal),
     ("overlay-survives-term", Bug::OverlaySurvivesTerm),
+    ("skipped-section", Bug::SkippedSection),
+    ("unknown-without-read-index", Bug::UnknownWithoutReadIndex),
     ("early-publication", Bug::EarlyPublication),
     ("stale-read", Bug::StaleRead),
     ("old-directory-accepted", Bug::OldDirectoryAccepted),

@@ -196,7 +196,7 @@ impl Set {
                 let database = entry.database_id;
                 index += 1;
                 if wanted(database) {
-                    data.extend([item(database, segment.entry(index)?)]);
+                    data.extend([item(database, segment.entry(index, database)?)]);
                 }
             }
         }

@@ -144,13 +144,3 @@ test("the Stable API, with compression", async (context) => {
   assert.equal((await stable.find().toArray()).length, 200);
   await assert.rejects(strict.db().admin().serverStatus(), { code: 323 });
 });
-
-test("transactions are refused", async () => {
-  const accounts = db.collection("accounts");
-  await client.withSession(async (session) => {
-    await assert.rejects(
-      session.withTransaction(() => accounts.findOne({}, { session })),
-      { code: 20 },
-    );
-  });
-});

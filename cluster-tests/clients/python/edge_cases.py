@@ -36,22 +36,9 @@ class EdgeCases(Case):
                 self.assert_has(error, keyPattern={"name": 1}, keyValue={"name": "ada"})
                 self.assertIn(message, error["errmsg"])
 
-    def test_snapshot_sessions_are_refused(self) -> None:
-        with self.client.start_session(snapshot=True) as session, self.refused(72):
-            self.collection.find_one(session=session)
-
     def test_change_streams_are_refused(self) -> None:
         with self.refused(40573):
             self.collection.watch()
-
-    def test_transactions_are_refused(self) -> None:
-        with self.client.start_session() as session:
-            with self.refused(20):
-                session.with_transaction(
-                    lambda session: self.collection.insert_one({"_id": 1}, session=session)
-                )
-            self.collection.insert_one({"_id": 2}, session=session)
-        self.assertEqual(ids(self.collection.find()), [2])
 
     def test_stable_api(self) -> None:
         strict = self.connect(server_api=ServerApi("1", strict=True, deprecation_errors=True))[self.db.name]

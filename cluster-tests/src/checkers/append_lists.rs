@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 
 use super::operation::{Operation, evidence, strays};
 use super::show::Show;
+use super::statement::Statement;
 use super::verdict::room;
 use super::{Checker, Verdict, Violation};
 use crate::history::{History, Value};
@@ -29,12 +30,10 @@ impl Checker for AppendLists {
 
     fn check(&self, history: &History) -> Verdict {
         let operations = Operation::all(history);
-        let mut lists: BTreeMap<&Value, List<'_>> = BTreeMap::new();
-        for (source, operation) in operations.iter().enumerate() {
-            if let Err(why) = sort_in(&mut lists, operation, source) {
-                return Verdict::Undecided(why);
-            }
-        }
+        let lists = match lists(&operations) {
+            Ok(lists) => lists,
+            Err(why) => return Verdict::Undecided(why),
+        };
         let mut violations = strays(&operations);
         let mut looked_at = 0;
         for (key, list) in &lists {
@@ -56,6 +55,15 @@ pub(super) struct List<'a> {
     pub(super) damaged: Vec<usize>,
 }
 
+/// The lists by key; or why these operations can't be checked.
+pub(super) fn lists<'a>(operations: &[Operation<'a>]) -> Result<BTreeMap<&'a Value, List<'a>>, String> {
+    let mut lists = BTreeMap::new();
+    for (source, operation) in operations.iter().enumerate() {
+        sort_in(&mut lists, operation, source)?;
+    }
+    Ok(lists)
+}
+
 fn sort_in<'a>(
     lists: &mut BTreeMap<&'a Value, List<'a>>,
     operation: &Operation<'a>,
@@ -66,40 +74,37 @@ fn sort_in<'a>(
         format!("event {at} is not an append to or read of a list: {} {value}", operation.function())
     };
     // The arguments contain the appended elements, the results those that were read.
-    for (value, of_reads) in [(Some(operation.argument()), false), (operation.result(), true)] {
-        let Some(value) = value else { continue };
-        for micro in value.as_list().ok_or_else(malformed)? {
-            match micro.as_list() {
-                Some([Value::Keyword(word), key, element]) if word == "append" => {
-                    let appends = &mut lists.entry(key).or_default().appends;
-                    if !of_reads && appends.insert(element, source).is_some() {
-                        let (key, element) = (Show(key), Show(element));
-                        return Err(format!("{element} was appended to key {key} by two operations"));
-                    }
-                }
-                Some([Value::Keyword(word), key, read]) if word == "r" => {
-                    let list = lists.entry(key).or_default();
-                    match (of_reads, read) {
-                        (true, Value::List(elements)) => list.reads.push((source, elements)),
-                        (true, _) => list.damaged.push(source),
-                        (false, _) => {}
-                    }
-                }
-                _ => return Err(malformed()),
-            }
+    for statement in Statement::all(operation.argument()).ok_or_else(malformed)? {
+        if let Statement::Append { key, element } = statement
+            && lists.entry(key).or_default().appends.insert(element, source).is_some()
+        {
+            return Err(format!("{} was appended to key {} by two operations", Show(element), Show(key)));
+        }
+    }
+    let Some(result) = operation.result() else { return Ok(()) };
+    for statement in Statement::all(result).ok_or_else(malformed)? {
+        let Statement::Read { key, elements } = statement else { continue };
+        let list = lists.entry(key).or_default();
+        match elements {
+            Some(elements) => list.reads.push((source, elements)),
+            None => list.damaged.push(source),
         }
     }
     Ok(())
 }
 
 impl<'a> List<'a> {
+    /// The longest read and its operation: the order of the appends.
+    pub(super) fn longest(&self) -> Option<(usize, &'a [Value])> {
+        self.reads.iter().copied().max_by_key(|(_, elements)| elements.len())
+    }
+
     pub(super) fn judge(&self, key: &Value, operations: &[Operation<'_>], violations: &mut Vec<Violation>) {
         let mut judgement = Judgement { key, operations, violations };
         for source in &self.damaged {
             judgement.add("a read returned a corrupted document".to_owned(), [*source]);
         }
-        let Some(&(longest_read, longest)) = self.reads.iter().max_by_key(|(_, elements)| elements.len())
-        else {
+        let Some((longest_read, longest)) = self.longest() else {
             return;
         };
         for (source, elements) in &self.reads {

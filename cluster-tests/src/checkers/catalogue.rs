@@ -50,7 +50,7 @@ mod tests {
     #[test]
     fn names_differ_and_everything_is_told() {
         let all = catalogue();
-        let names: BTreeSet<_> = all.iter().map(|invariant| invariant.name).collect();
+        let names: BTreeSet<_> = all.iter().map(|invariant| (invariant.subject, invariant.name)).collect();
         assert_eq!(names.len(), all.len());
         for invariant in &all {
             assert!(invariant.what.len() > 10 && invariant.source.len() > 10, "{invariant:?}");

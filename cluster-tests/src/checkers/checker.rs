@@ -17,4 +17,9 @@ pub trait Checker: Send + Sync {
 
     /// Checks a history, within limits on time and memory: beyond them the result is [`Verdict::Undecided`].
     fn check(&self, history: &History) -> Verdict;
+
+    /// What else a report should say about a history in which the invariant holds.
+    fn note(&self, _history: &History) -> Option<String> {
+        None
+    }
 }

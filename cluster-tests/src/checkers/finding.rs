@@ -18,6 +18,9 @@ pub struct Finding {
     pub verdict: Verdict,
     /// When each violation happened, if known from a history: the time of its last event.
     pub times: Vec<u64>,
+    /// What else the checker saw, if the invariant holds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub note: Option<String>,
 }
 
 impl Finding {
@@ -32,12 +35,14 @@ impl Finding {
             Verdict::Violated(violations) => violations.iter().map(when).collect(),
             _ => Vec::new(),
         };
+        let note = matches!(verdict, Verdict::Holds { .. }).then(|| checker.note(history)).flatten();
         Self {
             subject: history.workload.clone(),
             name: checker.name().to_owned(),
             source: checker.source().to_owned(),
             verdict,
             times,
+            note,
         }
     }
 
@@ -48,6 +53,6 @@ impl Finding {
             Err(error) => Verdict::Violated(vec![Violation::new(format!("{error:#}"))]),
         };
         let (name, source) = (invariant.name.to_owned(), invariant.source.to_owned());
-        Self { subject: "cluster".to_owned(), name, source, verdict, times: Vec::new() }
+        Self { subject: "cluster".to_owned(), name, source, verdict, times: Vec::new(), note: None }
     }
 }

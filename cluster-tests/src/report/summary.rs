@@ -88,7 +88,7 @@ fn findings(report: &RunReport) -> Table {
     table
 }
 
-/// All violations in full, and the reasons for undecided checks.
+/// All violations in full, the reasons for undecided checks, and the notes of checkers.
 fn violations(text: &mut String, report: &RunReport) {
     for (time, what) in &report.timeline.violations {
         let _ = writeln!(text, "VIOLATED during the run, at {}: {what}", clock(*time));
@@ -96,7 +96,11 @@ fn violations(text: &mut String, report: &RunReport) {
     for found in &report.findings {
         let of = format!("{} {}", found.subject, found.name);
         match &found.verdict {
-            Verdict::Holds { .. } => {}
+            Verdict::Holds { .. } => {
+                if let Some(note) = &found.note {
+                    let _ = writeln!(text, "{of}: {note}");
+                }
+            }
             Verdict::Undecided(why) => {
                 let _ = writeln!(text, "undecided {of}: {why}");
             }

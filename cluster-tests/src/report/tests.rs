@@ -79,6 +79,7 @@ fn report(timeline: Timeline) -> RunReport {
         source: "a paper, section 3".to_owned(),
         verdict,
         times: Vec::new(),
+        note: Some("cases of write skew: 3".to_owned()),
     };
     report.findings.push(found("linearizable-register", Verdict::Holds { looked_at: 12_345 }));
     report
@@ -94,6 +95,7 @@ fn a_summary_says_what_a_person_wants_to_know() {
         "with seed 17 and 3 members: no violation",
         "Repeat with: coffer-chaos run --seed 17 --minutes 1\n  members = 3\n",
         "12,345",
+        "register linearizable-register: cases of write skew: 3",
         "3.2 ms",
         "1:01 min",
         "without an acknowledged write: 5.0 s, from 0:04 to 0:09 (meanwhile: ",

@@ -3,7 +3,7 @@
 
 use async_trait::async_trait;
 use bson::doc;
-use coffer_client::{Collection, UpdateOptions};
+use coffer_client::{Collection, Error, UpdateOptions};
 use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 
@@ -12,6 +12,8 @@ use super::{Workload, WorkloadContext};
 use crate::checkers::{Checker, for_workload};
 use crate::history::{Process, Value};
 
+/// The collection.
+pub(super) const LISTS: &str = "lists";
 /// Lists in use at the same time.
 const WIDTH: i64 = 4;
 /// Operations per list, so that reads stay small.
@@ -30,38 +32,54 @@ impl Default for Append {
     }
 }
 
-/// A transaction of one operation, `[[:append k v]]` or `[[:r k v]]`.
-fn transaction(operation: &str, key: i64, value: Value) -> Value {
-    Value::list([Value::list([Value::keyword(operation), Value::Int(key), value])])
+/// A read of a list, or an append to it.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Statement {
+    pub(super) key: i64,
+    /// The element; `None` for a read.
+    pub(super) append: Option<i64>,
 }
 
-async fn read(lists: &Collection, process: &mut Process, key: i64) -> bool {
-    process.invoke("txn", transaction("r", key, Value::Nil));
-    match by_id(lists, key).await {
-        Ok(found) => {
-            let list = found.map_or(Value::list([]), |document| numbers(&document, "elements"));
-            process.ok(transaction("r", key, list));
+impl Statement {
+    /// `[:append k v]` or `[:r k nil]`.
+    pub(super) fn invocation(self) -> Value {
+        self.with(self.append.map_or(Value::Nil, Value::Int))
+    }
+
+    /// Executes it; returns `[:append k v]` or `[:r k [v …]]`.
+    pub(super) async fn execute(self, lists: &Collection) -> Result<Value, Error> {
+        let Some(element) = self.append else {
+            let found = by_id(lists, self.key).await?;
+            return Ok(self.with(found.map_or(Value::list([]), |document| numbers(&document, "elements"))));
+        };
+        let (filter, update) = (doc! { "_id": self.key }, doc! { "$push": { "elements": element } });
+        lists.update_one(&filter, &update, UpdateOptions::upsert()).await?;
+        Ok(self.invocation())
+    }
+
+    fn with(self, value: Value) -> Value {
+        let operation = if self.append.is_some() { "append" } else { "r" };
+        Value::list([Value::keyword(operation), Value::Int(self.key), value])
+    }
+}
+
+/// Executes and records a statement outside a transaction. Returns whether it was acknowledged.
+pub(super) async fn alone(lists: &Collection, process: &mut Process, statement: Statement) -> bool {
+    process.invoke("txn", Value::list([statement.invocation()]));
+    match statement.execute(lists).await {
+        Ok(result) => {
+            process.ok(Value::list([result]));
             true
         }
         Err(error) => {
-            process.failed(&error, false);
+            process.failed(&error, statement.append.is_some());
             false
         }
     }
 }
 
-async fn append(lists: &Collection, process: &mut Process, key: i64, element: i64) {
-    let value = transaction("append", key, Value::Int(element));
-    process.invoke("txn", value.clone());
-    let (filter, update) = (doc! { "_id": key }, doc! { "$push": { "elements": element } });
-    match lists.update_one(&filter, &update, UpdateOptions::upsert()).await {
-        Ok(_) => process.ok(value),
-        Err(error) => drop(process.failed(&error, true)),
-    }
-}
-
 fn lists(context: &WorkloadContext) -> Collection {
-    context.client.database(&context.database).collection("lists")
+    context.client.database(&context.database).collection(LISTS)
 }
 
 #[async_trait]
@@ -80,18 +98,15 @@ impl Workload for Append {
     }
 
     async fn step(&self, context: &WorkloadContext, process: &mut Process, rng: &mut ChaCha8Rng) {
-        let (lists, key) = (lists(context), self.keys.pick(rng));
-        if rng.random_range(0..5) < 2 {
-            read(&lists, process, key).await;
-        } else {
-            append(&lists, process, key, self.elements.next()).await;
-        }
+        let key = self.keys.pick(rng);
+        let append = (rng.random_range(0..5) >= 2).then(|| self.elements.next());
+        alone(&lists(context), process, Statement { key, append }).await;
     }
 
     async fn finish(&self, context: &WorkloadContext, process: &mut Process) {
         let lists = lists(context);
         for key in 0..self.keys.used() {
-            while !read(&lists, process, key).await {
+            while !alone(&lists, process, Statement { key, append: None }).await {
                 pause().await;
             }
         }

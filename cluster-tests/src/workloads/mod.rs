@@ -29,8 +29,10 @@
 //! | `causal` | `insert` | `[k n]` | `[k n index]` | inserts `n` documents into collection `k`, in several concurrent calls; `index` is that of the last |
 //! | | `read` | `[k member]` | `[k count index]` | local count of one member, with the log index that it reports |
 //! | | `drop` | `[k]` | `[k]` | drops a collection that is no longer used |
+//! | `txn-snapshot`, `txn-serializable` | `txn` | `[[:append k v] [:r k nil] …]` | `[[:append k v] [:r k [v …]] …]` | a transaction; list `k` is in database `k % 3`. `Fail` "aborted" after a conflict or an election. A single statement runs outside a transaction |
+//! | `txn-transfers` | as `transfers` | | | each is a transaction; account `a` is a document in database `a % 3` |
 //!
-//! `txn` of `append` and the tuples are compatible with Elle and `jepsen.independent`; `transfers` is Jepsen's bank,
+//! `txn` and the tuples are compatible with Elle and `jepsen.independent`; `transfers` is Jepsen's bank,
 //! `set` its set.
 //!
 //! Constants for the checkers: bank `b` of `transfers` has [`transfers::ACCOUNTS`] accounts starting at `b * ACCOUNTS`,
@@ -49,6 +51,8 @@
 //!   write was invoked after the read completed. A restarted member can temporarily report a lower index, so the indexes
 //!   of one member need not increase.
 //! - `causal`: until its collection is dropped, a count is a function of its index, which never decreases.
+//! - `txn-snapshot`, `txn-serializable`: the isolation in their names, and a transaction sees those acknowledged
+//!   before it was invoked. `txn-transfers` is linearizable per bank, since a transfer writes what it reads.
 
 pub mod append;
 pub mod causal;
@@ -61,8 +65,13 @@ pub mod retries;
 pub mod scan;
 pub mod session;
 pub mod set;
+mod transactions;
 pub mod transfers;
+pub mod txn_append;
+pub mod txn_transfers;
 mod workload;
+
+use coffer_client::Isolation;
 
 pub use append::Append;
 pub use causal::Causal;
@@ -75,6 +84,8 @@ pub use scan::Scan;
 pub use session::Session;
 pub use set::Set;
 pub use transfers::Transfers;
+pub use txn_append::TxnAppend;
+pub use txn_transfers::TxnTransfers;
 pub use workload::{Workload, WorkloadContext};
 
 /// A new instance of every workload, in the order of the table.
@@ -89,6 +100,9 @@ pub fn all() -> Vec<Box<dyn Workload>> {
         Box::new(Retries::default()),
         Box::new(Session::default()),
         Box::new(Causal::default()),
+        Box::new(TxnAppend::new(Isolation::Snapshot)),
+        Box::new(TxnAppend::new(Isolation::Serializable)),
+        Box::new(TxnTransfers::default()),
     ]
 }
 

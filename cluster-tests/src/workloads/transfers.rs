@@ -58,7 +58,7 @@ impl Transfers {
 }
 
 /// The accounts of a bank.
-fn accounts(bank: i64) -> std::ops::Range<i64> {
+pub(super) fn accounts(bank: i64) -> std::ops::Range<i64> {
     bank * ACCOUNTS..(bank + 1) * ACCOUNTS
 }
 
@@ -85,18 +85,37 @@ async fn read(banks: &Collection, process: &mut Process, bank: i64) -> bool {
     }
 }
 
-async fn transfer(banks: &Collection, process: &mut Process, (from, to): (i64, i64), amount: i64) {
-    let value = Value::map([
-        (Value::keyword("amount"), Value::Int(amount)),
-        (Value::keyword("from"), Value::Int(from)),
-        (Value::keyword("to"), Value::Int(to)),
-    ]);
-    process.invoke("transfer", value.clone());
+/// An amount to move between two accounts of a bank.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Transfer {
+    pub(super) from: i64,
+    pub(super) to: i64,
+    pub(super) amount: i64,
+}
+
+impl Transfer {
+    pub(super) fn random(bank: i64, rng: &mut ChaCha8Rng) -> Self {
+        let from = rng.random_range(0..ACCOUNTS);
+        let to = (from + rng.random_range(1..ACCOUNTS)) % ACCOUNTS;
+        let first = bank * ACCOUNTS;
+        Self { from: first + from, to: first + to, amount: rng.random_range(1..=MOST) }
+    }
+
+    /// Its value in a history.
+    pub(super) fn value(self) -> Value {
+        let fields = [("amount", self.amount), ("from", self.from), ("to", self.to)];
+        Value::map(fields.map(|(name, number)| (Value::keyword(name), Value::Int(number))))
+    }
+}
+
+async fn transfer(banks: &Collection, process: &mut Process, transfer: Transfer) {
+    let Transfer { from, to, amount } = transfer;
+    process.invoke("transfer", transfer.value());
     let filter = doc! { "_id": from.div_euclid(ACCOUNTS), field(from): { "$gte": amount } };
     let update = doc! { "$inc": { field(from): -amount, field(to): amount } };
     match banks.update_one(&filter, &update, UpdateOptions::default()).await {
         Ok(result) if result.matched == 0 => process.end(EventKind::Fail, "insufficient"),
-        Ok(_) => process.ok(value),
+        Ok(_) => process.ok(transfer.value()),
         Err(error) => drop(process.failed(&error, true)),
     }
 }
@@ -135,10 +154,7 @@ impl Workload for Transfers {
             read(&banks, process, bank).await;
             return;
         }
-        let from = rng.random_range(0..ACCOUNTS);
-        let to = (from + rng.random_range(1..ACCOUNTS)) % ACCOUNTS;
-        let first = bank * ACCOUNTS;
-        transfer(&banks, process, (first + from, first + to), rng.random_range(1..=MOST)).await;
+        transfer(&banks, process, Transfer::random(bank, rng)).await;
     }
 
     async fn finish(&self, context: &WorkloadContext, process: &mut Process) {

@@ -15,7 +15,7 @@ pub struct WorkloadContext {
     pub client: Client,
     /// A driver for each single member: for local reads.
     pub members: MemberClients,
-    /// The workload's own database.
+    /// The workload's own database, or the prefix of its databases.
     pub database: String,
 }
 

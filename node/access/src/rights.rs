@@ -74,6 +74,8 @@ pub const CALLS: &[(Right, &[&str])] = &[
     (
         Right::Login,
         &[
+            "abortTransaction",
+            "commitTransaction",
             "endSessions",
             "getMore",
             "killCursors",
@@ -85,6 +87,9 @@ pub const CALLS: &[(Right, &[&str])] = &[
             "startSession",
             "Documents/ListDatabases",
             "ServerReflection/ServerReflectionInfo",
+            "Transactions/Abort",
+            "Transactions/Begin",
+            "Transactions/Commit",
         ],
     ),
     (
@@ -140,6 +145,7 @@ pub const CALLS: &[(Right, &[&str])] = &[
         Right::Status,
         &[
             "currentOp",
+            "getClusterParameter",
             "getCmdLineOpts",
             "getLog",
             "getParameter",
@@ -166,6 +172,7 @@ pub const CALLS: &[(Right, &[&str])] = &[
         &[
             "killAllSessions",
             "killOp",
+            "setClusterParameter",
             "Admin/AddMember",
             "Admin/PromoteMember",
             "Admin/RemoveMember",

@@ -12,11 +12,11 @@ use crate::error::Result;
 /// The command `index`, if it can create, drop or rename something, and its database was not shredded.
 pub(crate) fn catalog_change(segment: &mut Segment, index: u64) -> Result<Option<Action>> {
     use EntryKind::{Catalog, CreateDatabase, DropCollection, DropDatabase};
-    let kind = segment.described(index).map(|entry| entry.kind());
-    if !matches!(kind, Some(Catalog | CreateDatabase | DropCollection | DropDatabase)) {
+    let described = segment.described(index).map(|entry| (entry.kind(), entry.database_id));
+    let Some((Catalog | CreateDatabase | DropCollection | DropDatabase, database)) = described else {
         return Ok(None);
-    }
-    let bytes = match segment.entry(index) {
+    };
+    let bytes = match segment.entry(index, database) {
         Err(ArchiveError::Shredded(_)) => return Ok(None),
         bytes => bytes?,
     };

@@ -70,19 +70,21 @@ pub fn replay(
         }
         while let Some(entry) = segment.described(state.index + 1) {
             let (index, term, time_ms) = (state.index + 1, entry.term, entry.time_ms);
-            let database = DatabaseId(entry.database_id);
             if index > plan.to_index || time_ms > plan.to_ms {
                 break 'log;
             }
-            proceed(entry.length as usize)?;
-            let is_applied = wanted(database, index) && !state.lacking.contains(&database);
-            match is_applied.then(|| segment.entry(index)) {
-                Some(Ok(entry)) => into.apply(entry, database)?,
-                Some(Err(ArchiveError::Shredded(id))) if id != ADMIN.0 => {
-                    state.lacking.insert(database);
+            for (database, length) in segment.parts(index) {
+                proceed(length)?;
+                let database = DatabaseId(database);
+                let is_applied = wanted(database, index) && !state.lacking.contains(&database);
+                match is_applied.then(|| segment.entry(index, database.0)) {
+                    Some(Ok(entry)) => into.apply(entry, database)?,
+                    Some(Err(ArchiveError::Shredded(id))) if id != ADMIN.0 => {
+                        state.lacking.insert(database);
+                    }
+                    Some(Err(error)) => return Err(error.into()),
+                    None => {}
                 }
-                Some(Err(error)) => return Err(error.into()),
-                None => {}
             }
             into.skip_to(term, index);
             (state.term, state.index, state.time_ms) = (term, index, state.time_ms.max(time_ms));

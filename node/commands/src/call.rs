@@ -3,10 +3,11 @@
 //! Also parses the arguments that all commands share. Those with a meaning only for MongoDB's own servers and drivers
 //! are accepted without effect.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use bson::Timestamp;
 use bson::raw::RawBsonRef;
 use bson::spec::BinarySubtype;
 use bytes::Bytes;
@@ -21,11 +22,13 @@ use crate::consistency::Consistency;
 use crate::context::Context;
 use crate::cursors::Client;
 use crate::fields::is_write;
+use crate::read::Scope;
 use crate::reply::Reply;
 use crate::timestamps::EmptyTimestamps;
+use crate::transactions::{Start, Statement, Step};
 use crate::write::Write;
 use crate::write_concern::WriteConcern;
-use crate::{read, stable_api, write};
+use crate::{cluster_time, read, stable_api, write};
 
 /// Arguments without effect.
 const IGNORED: [&str; 11] = [
@@ -42,6 +45,9 @@ const IGNORED: [&str; 11] = [
     "clientOperationKey",
 ];
 
+/// The commands of snapshot sessions. `getMore` continues with the snapshot of its cursor.
+const SNAPSHOT_READS: [&str; 5] = ["aggregate", "distinct", "explain", "find", "getMore"];
+
 /// A command on its way.
 pub struct Call {
     pub context: Context,
@@ -53,7 +59,14 @@ pub struct Call {
     /// The database that it was sent to.
     pub database: String,
     pub deadline: Deadline,
+    /// Of a retryable write.
     pub token: Option<RetryToken>,
+    /// Its transaction, and what it is to that.
+    pub transaction: Option<(RetryToken, Step)>,
+    /// Set when it may run, unless it is the default.
+    scope: OnceLock<Scope>,
+    /// The id of its session as its client knows it.
+    own_session: [u8; 16],
     consistency: Consistency,
     write_concern: WriteConcern,
     /// Whether a write was begun.
@@ -80,20 +93,34 @@ impl Call {
         command: Command,
         arguments: &mut Arguments<'_>,
     ) -> Result<Self, Refusal> {
-        let Command { database, retry_token: token, read_concern: concern, .. } = command;
-        let consistency = if caller.driver.is_some() {
+        let Command { database, retry_token: token, read_concern: concern, transaction: joined, .. } =
+            command;
+        if caller.driver.is_some() {
             stable_api::check(name, arguments)?;
-            Consistency::of_driver(arguments)?
-        } else {
-            Consistency::of_call(arguments, concern)?
+        }
+        let step = Step::read(name, &database, arguments, joined.is_some())?;
+        let consistency = match (step, caller.driver) {
+            (Some(_), _) => Consistency::of_transaction(arguments)?,
+            (None, Some(_)) => Consistency::of_driver(arguments)?,
+            (None, None) => Consistency::of_call(arguments, concern)?,
         };
+        // Calls have always had a linearizable read for that level.
+        if consistency.is_snapshot
+            && !SNAPSHOT_READS.contains(&name)
+            && (caller.driver.is_some() || consistency.at.is_some())
+        {
+            let message =
+                format!("{name} does not support the readConcern level snapshot outside of a transaction");
+            return Err(DocumentError::invalid_options(message).into());
+        }
         arguments.ignore(&IGNORED);
         if arguments.text("$db")?.is_some_and(|named| named != database) {
             let message = "'$db' differs from the database that the command was sent to";
             return Err(Refusal::argument(message));
         }
-        let session = session(arguments)?.map(|id| caller.identity.session(id));
-        let token = match (token, arguments.number("txnNumber")?) {
+        let own_session = session(arguments)?;
+        let session = own_session.map(|id| caller.identity.session(id));
+        let token = match (joined.or(token.filter(|_| step.is_none())), arguments.number("txnNumber")?) {
             (Some(token), _) => {
                 Some(RetryToken::new(caller.identity.session(*token.session()), token.sequence()))
             }
@@ -112,7 +139,11 @@ impl Call {
             Some(limit) => deadline.within(limit),
         };
         let write_concern = WriteConcern::read(arguments)?;
-        let client = Client::of(&caller.identity, session);
+        let (token, transaction) = if step.is_some() { (None, token.zip(step)) } else { (token, None) };
+        let client = match &transaction {
+            Some((id, _)) => Client::in_transaction(&caller.identity, id),
+            None => Client::of(&caller.identity, session),
+        };
         let right = right_on_database(name, arguments);
         let timestamps = EmptyTimestamps { are_kept: arguments.flag("bypassEmptyTsReplacement")? };
         let command_bytes = arguments.source_bytes();
@@ -125,6 +156,9 @@ impl Call {
             database,
             deadline,
             token,
+            transaction,
+            scope: OnceLock::new(),
+            own_session: own_session.unwrap_or_default(),
             consistency,
             write_concern,
             writes,
@@ -148,6 +182,70 @@ impl Call {
             "writeConcern",
             "$readPreference",
         ]);
+    }
+
+    /// Takes its snapshot, or waits for its turn in its transaction.
+    ///
+    /// # Errors
+    /// This member can't serve it; the transaction is not open, or can't be started.
+    pub async fn enter_scope(&self) -> Result<Option<Statement>, ServiceError> {
+        let Self { context, deadline, consistency, .. } = self;
+        let statement = match &self.transaction {
+            Some((id, Step::Start)) => {
+                let at = match consistency.at {
+                    Some(_) => Some(consistency.snapshot(context, deadline).await?),
+                    None => None,
+                };
+                let start = Start {
+                    isolation: consistency.isolation,
+                    after: consistency.after,
+                    at,
+                    session: self.own_session,
+                };
+                context.transactions.start(context, id, self.client, start, deadline).await?
+            }
+            Some((id, Step::Continue)) => context.transactions.join(context, id, deadline).await?,
+            None if consistency.is_snapshot && matches!(self.name, "aggregate" | "distinct" | "find") => {
+                let snapshot = consistency.snapshot(context, deadline).await?;
+                self.scope.get_or_init(|| Scope::Snapshot(snapshot));
+                return Ok(None);
+            }
+            Some((_, Step::End)) | None => return Ok(None),
+        };
+        self.scope.get_or_init(|| Scope::Transaction(statement.transaction().clone()));
+        Ok(Some(statement))
+    }
+
+    /// Whether [`Call::enter_scope`] has anything to do.
+    pub fn needs_scope(&self) -> bool {
+        self.transaction.is_some() || self.consistency.is_snapshot
+    }
+
+    /// What its queries read.
+    pub fn scope(&self) -> Scope {
+        self.scope.get().cloned().unwrap_or_default()
+    }
+
+    /// The field by which a reply names the snapshot of a snapshot session.
+    pub fn at_cluster_time(&self) -> Option<Timestamp> {
+        if let Some(Scope::Snapshot(snapshot)) = self.scope.get() {
+            Some(cluster_time::of_index(snapshot.index()))
+        } else {
+            None
+        }
+    }
+
+    /// Takes the argument `ordered`. In a transaction every batch ends with its first error, which aborts it.
+    ///
+    /// # Errors
+    /// `TypeMismatch`.
+    pub fn ordered(&self, arguments: &mut Arguments<'_>) -> Result<bool, Refusal> {
+        Ok(arguments.optional_flag("ordered")?.unwrap_or(true) || self.transaction.is_some())
+    }
+
+    /// Has the reply wait for the write concern, as that of a write.
+    pub fn note_write(&self) {
+        self.writes.store(true, Ordering::Relaxed);
     }
 
     /// Refuses the command unless its caller has `right` on `database`.
@@ -186,9 +284,13 @@ impl Call {
         T: Send + 'static,
         F: Future<Output = Result<T, ServiceError>> + Send + 'static,
     {
-        self.writes.store(true, Ordering::Relaxed);
-        let result = write::begin(&self.context, self.deadline, self.token.clone(), bytes, run).await?;
-        self.has_effect.store(true, Ordering::Relaxed);
+        // What a transaction writes has no effect before its commit.
+        let (transaction, is_plain) = (self.scope().transaction().cloned(), self.transaction.is_none());
+        self.writes.fetch_or(is_plain, Ordering::Relaxed);
+        let result =
+            write::begin_in(&self.context, self.deadline, self.token.clone(), transaction, bytes, run)
+                .await?;
+        self.has_effect.fetch_or(is_plain, Ordering::Relaxed);
         Ok(result)
     }
 
@@ -210,7 +312,8 @@ impl Call {
         if !self.has_written() {
             return Ok(reply);
         }
-        self.write_concern.wait(&self.context, &self.deadline, self.token.is_some(), reply).await
+        let is_retryable = self.token.is_some() || self.transaction.is_some();
+        self.write_concern.wait(&self.context, &self.deadline, is_retryable, reply).await
     }
 
     /// Runs a read where it may block. `what` describes it for a timeout error.
@@ -222,8 +325,11 @@ impl Call {
         what: &'static str,
         run: impl FnOnce(&Arc<Serving>) -> Result<T, ServiceError> + Send + 'static,
     ) -> Result<T, ServiceError> {
-        self.consistency.admit(&self.context.member, &self.deadline).await?;
-        read::run(&self.context, &self.deadline, self.consistency.concern, what, run).await
+        if self.scope.get().is_none() {
+            self.consistency.admit(&self.context.member, &self.deadline).await?;
+        }
+        read::run(&self.context, &self.deadline, self.scope().concern(self.consistency.concern), what, run)
+            .await
     }
 }
 

@@ -45,6 +45,8 @@ pub struct Command {
     pub body: Bytes,
     /// The retry token, if sent separately from the command. Otherwise `lsid` and `txnNumber` contain it.
     pub retry_token: Option<RetryToken>,
+    /// The open transaction that it is part of, if named separately from the command.
+    pub transaction: Option<RetryToken>,
     /// The read concern of a read without `readConcern`.
     pub read_concern: ReadConcern,
 }

@@ -1,13 +1,18 @@
 //! `readConcern` and `$readPreference`: which member may serve a read, and what it must have applied.
 
+use std::sync::Arc;
+
 use bson::raw::RawBsonRef;
 use coffer_document::DocumentError;
 use coffer_proto::v1::ReadConcern;
-use coffer_replica::{Deadline, LeaderHint, Member, Refusal, ServiceError, wait_applied};
+use coffer_replica::{Deadline, LeaderHint, Member, Refusal, ServiceError, linearize, wait_applied};
+use coffer_storage::ReadSnapshot;
+use coffer_storage::transaction::Isolation;
 use openraft::async_runtime::watch::WatchReceiver;
 
 use crate::arguments::Arguments;
 use crate::cluster_time;
+use crate::context::Context;
 use crate::topology::{Standing, standing};
 
 /// The requirements of a read.
@@ -17,7 +22,13 @@ pub struct Consistency {
     /// Whether only the primary may serve it, although it is local.
     primary_only: bool,
     /// The log index that this member must have applied.
-    after: u64,
+    pub after: u64,
+    /// Whether the client has asked for a snapshot that it can name later.
+    pub is_snapshot: bool,
+    /// The log index that it names.
+    pub at: Option<u64>,
+    /// For the first command of a transaction.
+    pub isolation: Isolation,
 }
 
 /// The fields of `readConcern`.
@@ -25,51 +36,115 @@ pub struct Consistency {
 struct Requested {
     level: Option<Level>,
     after: Option<bson::Timestamp>,
+    at: Option<bson::Timestamp>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Level {
+    Available,
     Local,
     Majority,
     Linearizable,
     Snapshot,
+    Serializable,
 }
 
 impl Consistency {
     /// Takes the arguments of a MongoDB driver, which has selected this member by its read preference.
     ///
     /// # Errors
-    /// An argument is invalid, or asks for a snapshot that spans commands.
+    /// An argument is invalid.
     pub fn of_driver(arguments: &mut Arguments<'_>) -> Result<Self, Refusal> {
-        let Requested { level, after } = read_concern(arguments)?;
+        let requested = read_concern(arguments)?;
         let primary = prefers_primary(arguments)?;
-        let concern = match level {
-            Some(Level::Snapshot) => return Err(no_snapshots()),
+        let concern = match requested.level {
+            Some(Level::Serializable) => return Err(only_in_transactions()),
             Some(Level::Linearizable) => ReadConcern::Linearizable,
-            None | Some(Level::Majority) if primary => ReadConcern::Linearizable,
+            None | Some(Level::Majority | Level::Snapshot) if primary && requested.at.is_none() => {
+                ReadConcern::Linearizable
+            }
             // Members apply only committed entries, so local reads meet `majority`.
-            None | Some(Level::Majority | Level::Local) => ReadConcern::Local,
+            _ => ReadConcern::Local,
         };
-        let after = after.map_or(Some(0), cluster_time::to_index).ok_or_else(|| {
-            DocumentError::invalid_options("'afterClusterTime' is not a cluster time of this replica set")
-        })?;
-        let is_local = concern == ReadConcern::Local;
+        let (own, is_local) = (Self::new(concern, &requested)?, concern == ReadConcern::Local);
         // A linearizable read sees all acknowledged writes anyway.
-        Ok(Self { concern, primary_only: primary && is_local, after: if is_local { after } else { 0 } })
+        Ok(Self { primary_only: primary && is_local, after: if is_local { own.after } else { 0 }, ..own })
     }
 
-    /// Takes the arguments of a call that has its own read concern, and neither read preferences nor cluster times.
+    /// Takes the arguments of a call that has its own read concern, and no read preferences.
     ///
     /// # Errors
     /// An argument is invalid.
     pub fn of_call(arguments: &mut Arguments<'_>, default: ReadConcern) -> Result<Self, Refusal> {
         arguments.ignore(&["$readPreference"]);
-        let concern = match read_concern(arguments)? {
-            Requested { level: None, after: None } => default,
-            Requested { level: Some(Level::Local), after: None } => ReadConcern::Local,
+        let requested = read_concern(arguments)?;
+        let concern = match requested {
+            Requested { level: Some(Level::Serializable), .. } => return Err(only_in_transactions()),
+            Requested { level: None, after: None, .. } => default,
+            Requested { level: Some(Level::Local | Level::Available), after: None, .. } => ReadConcern::Local,
             Requested { .. } => ReadConcern::Linearizable,
         };
-        Ok(Self { concern, primary_only: false, after: 0 })
+        Self::new(concern, &Requested { after: None, ..requested })
+    }
+
+    /// Takes the arguments of a command in a transaction, which always runs on the leader and reads a snapshot.
+    ///
+    /// # Errors
+    /// An argument is invalid.
+    pub fn of_transaction(arguments: &mut Arguments<'_>) -> Result<Self, Refusal> {
+        arguments.ignore(&["$readPreference"]);
+        let requested = read_concern(arguments)?;
+        let isolation = match requested.level {
+            Some(Level::Available | Level::Linearizable) => {
+                let message = "the readConcern level of a transaction must be local, majority, snapshot or serializable";
+                return Err(DocumentError::invalid_options(message).into());
+            }
+            Some(Level::Serializable) => Isolation::Serializable,
+            None | Some(Level::Local | Level::Majority | Level::Snapshot) => Isolation::Snapshot,
+        };
+        Ok(Self { isolation, is_snapshot: false, ..Self::new(ReadConcern::Local, &requested)? })
+    }
+
+    fn new(concern: ReadConcern, requested: &Requested) -> Result<Self, Refusal> {
+        let index = |time: Option<bson::Timestamp>, name: &str| {
+            let foreign = || {
+                DocumentError::invalid_options(format!("'{name}' is not a cluster time of this replica set"))
+            };
+            time.map(|time| cluster_time::to_index(time).ok_or_else(foreign)).transpose()
+        };
+        Ok(Self {
+            concern,
+            primary_only: false,
+            after: index(requested.after, "afterClusterTime")?.unwrap_or(0),
+            is_snapshot: requested.level == Some(Level::Snapshot),
+            at: index(requested.at, "atClusterTime")?,
+            isolation: Isolation::Snapshot,
+        })
+    }
+
+    /// The snapshot that was asked for.
+    ///
+    /// # Errors
+    /// As [`Consistency::admit`] and [`linearize`]; its time is in the future.
+    pub async fn snapshot(
+        &self,
+        context: &Context,
+        deadline: &Deadline,
+    ) -> Result<Arc<ReadSnapshot>, ServiceError> {
+        let serving = context.serving()?;
+        let is_ahead = || self.at.is_some_and(|at| at > serving.engine.published_index());
+        // A follower may not have heard of the time yet. A leader knows all that exist.
+        let leads = standing(&serving) == Standing::Primary;
+        let after = self.at.filter(|_| !leads).unwrap_or(self.after);
+        Self { after, ..*self }.admit(&context.member, deadline).await?;
+        if self.concern == ReadConcern::Linearizable || is_ahead() {
+            linearize(&serving.raft, deadline).await?;
+        }
+        if is_ahead() {
+            let message = "'atClusterTime' must not be greater than the current cluster time";
+            return Err(DocumentError::invalid_options(message).into());
+        }
+        Ok(context.snapshots.get(&serving.engine, self.at))
     }
 
     /// Waits until `member` may serve a local read.
@@ -96,23 +171,30 @@ fn read_concern(arguments: &mut Arguments<'_>) -> Result<Requested, Refusal> {
     let Some(concern) = arguments.document("readConcern")? else { return Ok(Requested::default()) };
     let mut fields = Arguments::read("readConcern", &concern)?;
     fields.ignore(&["provenance"]);
-    if fields.take("atClusterTime").is_some() {
-        return Err(no_snapshots());
-    }
+    let at = fields.take("atClusterTime").and_then(RawBsonRef::as_timestamp);
     let after = fields.take("afterClusterTime").and_then(RawBsonRef::as_timestamp);
     let level = match fields.text("level")? {
         None => None,
-        Some("local" | "available") => Some(Level::Local),
+        Some("available") => Some(Level::Available),
+        Some("local") => Some(Level::Local),
+        Some("serializable") => Some(Level::Serializable),
         Some("majority") => Some(Level::Majority),
         Some("linearizable") => Some(Level::Linearizable),
         Some("snapshot") => Some(Level::Snapshot),
         Some(_) => {
-            let message = "'readConcern.level' must be local, available, majority, linearizable or snapshot";
+            let message = "'readConcern.level' must be local, available, majority, linearizable, snapshot or serializable";
             return Err(DocumentError::failed_to_parse(message).into());
         }
     };
     fields.finish()?;
-    Ok(Requested { level, after })
+    if at.is_some_and(|at| {
+        level != Some(Level::Snapshot) || after.is_some() || (at.time, at.increment) == (0, 0)
+    }) {
+        let message =
+            "'atClusterTime' must not be zero, and needs the level snapshot without 'afterClusterTime'";
+        return Err(DocumentError::invalid_options(message).into());
+    }
+    Ok(Requested { level, after, at })
 }
 
 /// Only the mode counts: tags and staleness are for the driver's selection of a member.
@@ -128,10 +210,8 @@ fn prefers_primary(arguments: &mut Arguments<'_>) -> Result<bool, Refusal> {
     }
 }
 
-fn no_snapshots() -> Refusal {
-    let message = "snapshot sessions and 'atClusterTime' are not supported: each find or aggregate reads one \
-                   snapshot without them";
-    DocumentError::invalid_options(message).into()
+fn only_in_transactions() -> Refusal {
+    DocumentError::invalid_options("the readConcern level 'serializable' is only for transactions").into()
 }
 
 #[cfg(test)]
@@ -155,7 +235,7 @@ mod tests {
             ("secondary", doc! { "afterClusterTime": after }, Ok((Local, false, 7)), Ok(Linearizable)),
             ("secondary", doc! { "afterClusterTime": foreign }, Err(72), Ok(Linearizable)),
             ("secondary", doc! { "level": "linearizable" }, Ok((Linearizable, false, 0)), Ok(Linearizable)),
-            ("primary", doc! { "level": "snapshot" }, Err(72), Ok(Linearizable)),
+            ("primary", doc! { "level": "snapshot" }, Ok((Linearizable, false, 0)), Ok(Linearizable)),
             ("primary", doc! { "atClusterTime": after }, Err(72), Err(72)),
             ("any", doc! {}, Err(9), Ok(Linearizable)),
         ];

@@ -10,7 +10,9 @@ use tokio::sync::Mutex;
 use crate::activity::Activity;
 use crate::cursors::{CursorLimits, Cursors};
 use crate::maintenance::IndexBuilds;
+use crate::read::KeptSnapshots;
 use crate::topology::{SetNames, Topology};
+use crate::transactions::Transactions;
 
 /// Bytes that writes may have beyond the large messages, so that bulk loads wait for room instead of being refused.
 const SMALL_WRITES_BYTES: usize = 64 << 20;
@@ -33,6 +35,10 @@ pub struct Context {
     pub forwards: Gate,
     /// The cursors that wait for their clients.
     pub open_cursors: Arc<Cursors>,
+    /// The transactions of sessions.
+    pub transactions: Arc<Transactions>,
+    /// The snapshots of snapshot sessions.
+    pub snapshots: Arc<KeptSnapshots>,
     /// Held while a new database is entered: its name depends on those that there are.
     pub new_databases: Arc<Mutex<()>>,
     /// Index builds that clients wait for.
@@ -70,6 +76,10 @@ impl Context {
         let open_cursors =
             Arc::new(Cursors::new(CursorLimits::from(member.limits()), member.requests().memory()));
         open_cursors.look_after(member.draining().clone());
+        let transactions = Arc::new(Transactions::new(member.limits(), member.requests().memory()));
+        transactions.look_after(&member);
+        let snapshots = Arc::<KeptSnapshots>::default();
+        snapshots.look_after(member.draining().clone());
         let activity = Arc::<Activity>::default();
         let host = member.identity().address.clone();
         Self {
@@ -82,6 +92,8 @@ impl Context {
             reads: Gate::new("reads", max_concurrent_reads, max_queued_reads),
             forwards: Gate::new("forwarded_commands", MAX_FORWARDS, max_queued_writes),
             open_cursors,
+            transactions,
+            snapshots,
             new_databases: Arc::default(),
             index_builds: Arc::default(),
         }

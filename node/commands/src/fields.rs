@@ -55,6 +55,7 @@ const USER: Fields = &[
 
 /// Each command by its name in metrics, with what its first field is and its own arguments.
 pub const COMMANDS: &[(&str, Kind, Fields)] = &[
+    ("abortTransaction", Any, &[("recoveryToken", Object)]),
     (
         "aggregate",
         // The name of a collection, or 1.
@@ -91,6 +92,7 @@ pub const COMMANDS: &[(&str, Kind, Fields)] = &[
         &[("validator", Object), ("validationLevel", Text), ("validationAction", Text), ("index", Object)],
     ),
     ("collStats", Collection, &[("scale", Number)]),
+    ("commitTransaction", Any, &[("recoveryToken", Object)]),
     ("connectionStatus", Any, &[("showPrivileges", LooseFlag)]),
     (
         "count",
@@ -209,6 +211,7 @@ pub const COMMANDS: &[(&str, Kind, Fields)] = &[
             ("bypassDocumentValidation", LooseFlag),
         ],
     ),
+    ("getClusterParameter", Any, &[]),
     ("getCmdLineOpts", Any, &[]),
     ("getLog", Text, &[]),
     ("getMore", Long, &[("collection", Text), ("batchSize", Number)]),
@@ -261,6 +264,7 @@ pub const COMMANDS: &[(&str, Kind, Fields)] = &[
         &[("mechanism", Text), ("payload", Binary), ("autoAuthorize", LooseFlag), ("options", Object)],
     ),
     ("serverStatus", Any, &[]),
+    ("setClusterParameter", GivenObject, &[]),
     ("startSession", Any, &[]),
     ("top", Any, &[]),
     (
@@ -311,8 +315,10 @@ pub const NAMES: [&str; COMMANDS.len()] = {
 pub fn is_write(name: &str) -> bool {
     matches!(
         canonical(name),
-        "bulkWrite"
+        "abortTransaction"
+            | "bulkWrite"
             | "collMod"
+            | "commitTransaction"
             | "create"
             | "createIndexes"
             | "delete"
@@ -322,6 +328,7 @@ pub fn is_write(name: &str) -> bool {
             | "findAndModify"
             | "insert"
             | "renameCollection"
+            | "setClusterParameter"
             | "update"
             | "createUser"
             | "dropUser"

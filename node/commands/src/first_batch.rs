@@ -85,7 +85,14 @@ impl First {
             Ok((batches, documents, applied_index))
         });
         let (batches, documents, applied_index) = opened.await?;
-        let page = Page { id: 0, namespace, is_first: true, documents, applied_index };
+        let page = Page {
+            id: 0,
+            namespace,
+            is_first: true,
+            documents,
+            applied_index,
+            at_cluster_time: call.at_cluster_time(),
+        };
         self.reply(call, page, batches, given_up, Document::new())
     }
 
@@ -103,7 +110,14 @@ impl First {
     ) -> Result<Reply, ServiceError> {
         let mut batches = Batches::new(Listed::from(documents));
         let documents = batches.next(self.documents)?;
-        let page = Page { id: 0, namespace, is_first: true, documents, applied_index };
+        let page = Page {
+            id: 0,
+            namespace,
+            is_first: true,
+            documents,
+            applied_index,
+            at_cluster_time: call.at_cluster_time(),
+        };
         self.reply(call, page, batches, GivenUp::default(), further)
     }
 
@@ -121,9 +135,13 @@ impl First {
                 client: call.client,
                 right: call.right,
                 applied_index: page.applied_index,
+                at_cluster_time: page.at_cluster_time,
                 is_patient: self.is_patient,
                 given_up,
             };
+            if let Some(transaction) = call.scope().transaction() {
+                transaction.note_cursor(&call.context.open_cursors);
+            }
             page.id = call.context.open_cursors.keep(opened, batches)?;
         }
         Reply::cursor(&page, further)

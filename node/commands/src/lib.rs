@@ -2,7 +2,7 @@
 //!
 //! [`run()`] executes a command from any source. `handlers` has a file for each command, `fields` every argument with
 //! its type. The work is done by [`read`] and [`mod@write`], which typed calls use too; [`cursors`] contains open cursors,
-//! `output` writes the results of pipelines, and [`maintenance`] contains the leader's background work.
+//! [`transactions`] those of sessions, `output` writes the results of pipelines, and [`maintenance`] contains the leader's background work.
 //!
 //! Invariants:
 //! - Arguments that are not in `fields`, or have another type, are rejected first; a rejected command has changed
@@ -16,7 +16,6 @@ mod activity;
 mod arguments;
 mod authorize;
 mod call;
-pub mod cluster_time;
 mod command;
 mod consistency;
 mod context;
@@ -36,12 +35,14 @@ mod run;
 mod stable_api;
 mod timestamps;
 mod topology;
+pub mod transactions;
 mod validation;
 mod weight;
 pub mod write;
 mod write_concern;
 
 pub use activity::{Activity, Traffic};
+pub use coffer_storage::cluster_time;
 pub use command::{Caller, Command, DriverConnection, Sequence};
 pub use context::Context;
 pub use fields::{NAMES, is_write};

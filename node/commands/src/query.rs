@@ -18,7 +18,7 @@ pub fn read_query(call: &Call, arguments: &mut Arguments<'_>, filter: &str) -> R
     let filter = arguments.decoded(filter)?.unwrap_or_default();
     let hint = read_hint(hint(arguments, "hint")?)?;
     let definitions = arguments.document("let")?.unwrap_or_default();
-    let variables = variables(&definitions)?;
+    let variables = variables(&call.context, &definitions)?;
     let collation = read_collation(arguments)?;
     Ok(FindQuery {
         filter,

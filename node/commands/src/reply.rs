@@ -46,6 +46,9 @@ impl Reply {
             Nested::with_capacity(bytes + page.namespace.len() + further.as_bytes().len() + FRAME_BYTES);
         reply.open(ElementType::EmbeddedDocument, "cursor");
         reply.append(&rawdoc! { "id": page.id, "ns": page.namespace.as_str() });
+        if let Some(time) = page.at_cluster_time {
+            reply.append(&rawdoc! { "atClusterTime": time });
+        }
         reply.open(ElementType::Array, if page.is_first { "firstBatch" } else { "nextBatch" });
         for (position, document) in page.documents.iter().enumerate() {
             reply.document(position, RawDocument::from_bytes(document).map_err(fault)?);
@@ -55,6 +58,13 @@ impl Reply {
         reply.append(&further);
         reply.append(&rawdoc! { "ok": 1.0 });
         Ok(Self { bytes: reply.finish().into(), applied_index: page.applied_index })
+    }
+
+    /// Whether it says that a statement of a batch was refused.
+    pub fn has_write_errors(&self) -> bool {
+        RawDocument::from_bytes(&self.bytes).is_ok_and(|reply| {
+            reply.get_array("writeErrors").is_ok() || reply.get_i32("nErrors").is_ok_and(|errors| errors > 0)
+        })
     }
 }
 
@@ -70,6 +80,8 @@ pub struct Page {
     pub documents: Vec<Bytes>,
     /// Of the snapshot.
     pub applied_index: u64,
+    /// Its name for a snapshot session.
+    pub at_cluster_time: Option<bson::Timestamp>,
 }
 
 /// The messages of one reply, which are left out once they are too long together.
@@ -158,6 +170,7 @@ mod tests {
     fn a_batch_is_part_of_the_reply() {
         let document = doc! { "_id": 1 }.to_vec().unwrap().into();
         let page = Page {
+            at_cluster_time: None,
             id: 7,
             namespace: "shop.rows".into(),
             is_first: false,

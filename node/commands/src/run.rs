@@ -20,13 +20,14 @@ use crate::context::Context;
 use crate::fields::{is_write, of_command};
 use crate::handlers::{
     aggregate, build_info, bulk_write, checksums, coll_mod, coll_stats, count, create, create_indexes,
-    db_stats, delete, distinct, drop, drop_database, drop_indexes, explain, find, find_and_modify, get_more,
-    hello, insert, kill_cursors, list_collections, list_databases, list_indexes, logins, operations,
-    rename_collection, replica_set, server, server_status, sessions, update, user_info, users, validate,
+    db_stats, delete, distinct, drop, drop_database, drop_indexes, end_transaction, explain, find,
+    find_and_modify, get_more, hello, insert, kill_cursors, list_collections, list_databases, list_indexes,
+    logins, operations, rename_collection, replica_set, server, server_status, sessions, update, user_info,
+    users, validate,
 };
 use crate::kinds::Kind;
 use crate::reply::Reply;
-use crate::weight;
+use crate::{transactions, weight};
 
 /// Seconds until a command was answered, except handshakes and logins; label `command`.
 pub const COMMAND_SECONDS: &str = "coffer_command_seconds";
@@ -61,8 +62,6 @@ async fn run_command(
     check_size(&command.body, &sequences)?;
     let body = command.body.clone();
     let (name, mut arguments) = Arguments::read_command_with(&body, sequences)?;
-    // First, so that `commitTransaction` and `abortTransaction` get this error too.
-    refuse_transaction(&mut arguments)?;
     let (name, first, _) = of_command(name).ok_or_else(|| unknown_command(name))?;
     let call = Call::new(context, name, caller, deadline, command, &mut arguments)?;
     // Handshakes need no rights, wait on purpose, and are nobody else's business.
@@ -109,7 +108,7 @@ async fn run_listed(
         started: Instant::now(),
         killed: Notify::new(),
     });
-    let mut work = pin!(async { call.replicated(dispatch(call, arguments).await?).await });
+    let mut work = pin!(async { call.replicated(dispatch_in_scope(call, arguments).await?).await });
     let result = tokio::select! {
         biased;
         result = &mut work => result,
@@ -124,15 +123,17 @@ async fn run_listed(
     result.map_err(|error| call.failed(error))
 }
 
-/// Frameworks work without transactions if they get code 20, or find the sentence of a standalone MongoDB server. It
-/// isn't the start of the message, because drivers would replace that by advice to turn off retryable writes.
-fn refuse_transaction(arguments: &mut Arguments<'_>) -> Result<(), Refusal> {
-    if arguments.flag("startTransaction")? || arguments.optional_flag("autocommit")?.is_some() {
-        let message = "Coffer does not support multi-document transactions. Transaction numbers are only allowed on \
-                       a replica set member or mongos that does";
-        return Err(DocumentError::illegal_operation(message).into());
+/// Runs a command in its snapshot or its transaction, which an error in its reply aborts too.
+async fn dispatch_in_scope(call: &Call, arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
+    let statement = match call.needs_scope() {
+        true => Box::pin(call.enter_scope()).await?,
+        false => None,
+    };
+    let result = dispatch(call, arguments).await;
+    match statement {
+        Some(statement) if !result.as_ref().is_ok_and(Reply::has_write_errors) => statement.finish(result),
+        _ => result,
     }
-    Ok(())
 }
 
 fn unknown_command(name: &str) -> Refusal {
@@ -155,11 +156,13 @@ fn check_size(body: &Bytes, sequences: &[Sequence]) -> Result<(), Refusal> {
 
 async fn dispatch(call: &Call, arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
     match call.name {
+        "abortTransaction" => end_transaction::abort(call, arguments).await,
         "aggregate" => aggregate::run(call, arguments).await,
         "buildInfo" => build_info::run(arguments),
         "bulkWrite" => bulk_write::run(call, arguments).await,
         "collMod" => coll_mod::run(call, arguments).await,
         "collStats" => coll_stats::run(call, arguments).await,
+        "commitTransaction" => end_transaction::commit(call, arguments).await,
         "connectionStatus" => user_info::connection_status(call, arguments),
         "count" => count::run(call, arguments).await,
         "create" => create::run(call, arguments).await,
@@ -181,6 +184,7 @@ async fn dispatch(call: &Call, arguments: Arguments<'_>) -> Result<Reply, Servic
         "filemd5" => checksums::file_md5(call, arguments).await,
         "find" => find::run(call, arguments).await,
         "findAndModify" => find_and_modify::run(call, arguments).await,
+        "getClusterParameter" => transactions::get_parameter(call, arguments).await,
         "getCmdLineOpts" => server::options(call),
         "getLog" => server::log(call, arguments),
         "getMore" => get_more::run(call, arguments).await,
@@ -203,6 +207,7 @@ async fn dispatch(call: &Call, arguments: Arguments<'_>) -> Result<Reply, Servic
         "replSetGetStatus" => replica_set::status(call),
         "rolesInfo" => user_info::roles(call, arguments),
         "serverStatus" => server_status::run(call, arguments),
+        "setClusterParameter" => transactions::set_parameter(call, arguments).await,
         "startSession" => sessions::start(arguments),
         "top" => operations::top(call),
         "update" => update::run(call, arguments).await,

@@ -10,10 +10,12 @@ use crate::arguments::Arguments;
 
 /// The commands of version 1, each with its arguments that are not part of it.
 const VERSION_1: &[(&str, &[&str])] = &[
+    ("abortTransaction", &[]),
     ("aggregate", &[]),
     ("authenticate", &[]),
     ("bulkWrite", &[]),
     ("collMod", &[]),
+    ("commitTransaction", &[]),
     ("count", &[]),
     ("create", &["autoIndexId", "indexOptionDefaults", "storageEngine"]),
     ("createIndexes", &[]),

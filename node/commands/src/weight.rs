@@ -62,7 +62,8 @@ pub fn weight<'a>(bytes: usize, parsed: impl IntoIterator<Item = &'a [u8]>) -> W
 pub(crate) fn of_command(name: &str, bytes: usize, arguments: &Arguments<'_>) -> Weight {
     let document = |field| arguments.peek(field).and_then(RawBsonRef::as_document).map(RawDocument::as_bytes);
     match name {
-        "endSessions" | "getMore" | "insert" | "killCursors" | "ping" => weight(bytes, None),
+        "abortTransaction" | "commitTransaction" | "endSessions" | "getMore" | "insert" | "killCursors"
+        | "ping" => weight(bytes, None),
         "aggregate" if arguments.has_stage(&["$currentOp", "$merge", "$out"]) => Weight::Heavy,
         "aggregate" | "count" | "distinct" | "find" => weight(bytes, document("let")),
         "findAndModify" if document("update").is_some() || arguments.peek("update").is_none() => {

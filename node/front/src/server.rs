@@ -21,6 +21,7 @@ use coffer_proto::v1::backups_server::BackupsServer;
 use coffer_proto::v1::documents_server::DocumentsServer;
 use coffer_proto::v1::key_admin_server::KeyAdminServer;
 use coffer_proto::v1::kms_access_server::KmsAccessServer;
+use coffer_proto::v1::transactions_server::TransactionsServer;
 use coffer_replica::{Member, MemberState};
 use coffer_wire::Protocol;
 use futures::future::join_all;
@@ -37,7 +38,7 @@ use tonic_health::ServingStatus;
 use tonic_health::server::HealthReporter;
 use tower::util::MapResponseLayer;
 
-use crate::grpc::{AdminService, BackupsService, DocumentsService, KeyAdminService};
+use crate::grpc::{AdminService, BackupsService, DocumentsService, KeyAdminService, TransactionsService};
 use crate::incoming::{Connection, accept};
 use crate::mongo::MongoService;
 use crate::short_status::shorten;
@@ -120,6 +121,7 @@ pub fn spawn(
         .add_service(health)
         .add_service(reflection)
         .add_service(grpc::documents(context.clone(), room.clone()))
+        .add_service(grpc::transactions(context.clone()))
         .add_service(grpc::admin(rotator.clone(), context.access.clone()))
         .add_service(KeyAdminServer::from_arc(key_admin.clone()))
         .add_service(KmsAccessServer::from_arc(key_admin))
@@ -219,6 +221,7 @@ async fn report_health(member: Arc<Member>, reporter: HealthReporter) {
         for service in [
             "",
             <DocumentsServer<DocumentsService> as NamedService>::NAME,
+            <TransactionsServer<TransactionsService> as NamedService>::NAME,
             <AdminServer<AdminService> as NamedService>::NAME,
             <KeyAdminServer<KeyAdminService> as NamedService>::NAME,
             <KmsAccessServer<KeyAdminService> as NamedService>::NAME,

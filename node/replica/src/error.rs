@@ -78,6 +78,9 @@ pub enum ServiceError {
     /// The request is invalid or can't be executed.
     #[error("{0}")]
     Refused(Refusal),
+    /// The call's transaction is not open, or the call has aborted it: an error of the whole call, not of a statement.
+    #[error("{0}")]
+    Transaction(Refusal),
     /// The retry token is older than the session's last write.
     #[error(
         "the retry token is older than the session's last write: the result of that write is no longer \
@@ -132,6 +135,14 @@ impl ServiceError {
                 Refusal::named(96, "OperationFailed", message).into()
             }
             other => other,
+        }
+    }
+
+    /// As [`ServiceError::from_storage`], where a refusal ends a transaction.
+    pub fn in_transaction(what: &'static str, error: &StorageError) -> Self {
+        match Self::from_storage(what, error) {
+            Self::Refused(refusal) => Self::Transaction(refusal),
+            error => error,
         }
     }
 

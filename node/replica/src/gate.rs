@@ -40,15 +40,39 @@ pub struct Gate {
     sizes: (usize, usize),
     places: Arc<Semaphore>,
     line: Arc<Semaphore>,
+    /// A second line, for calls that [stand aside](Permit::stand_aside).
+    aside: Arc<Semaphore>,
     bytes: Option<Arc<Semaphore>>,
 }
 
 /// A place; given back when it is dropped.
 #[derive(Debug)]
 pub struct Permit {
-    _place: OwnedSemaphorePermit,
+    /// `None` while its call stands aside.
+    place: Option<OwnedSemaphorePermit>,
     _line: Option<OwnedSemaphorePermit>,
+    /// Until it has moved to that line.
+    aside: Option<Arc<Semaphore>>,
     _bytes: Option<OwnedSemaphorePermit>,
+}
+
+impl Permit {
+    /// Leaves its place, also in the line, to others while the call waits for a lock.
+    ///
+    /// # Errors
+    /// As many calls as the line has room for are waiting already.
+    pub async fn stand_aside<T>(&mut self, wait: impl Future<Output = T>) -> Result<T, ServiceError> {
+        if let Some(aside) = &self.aside {
+            self._line = Some(aside.clone().try_acquire_owned().map_err(|_| overloaded("locked_writes"))?);
+            self.aside = None;
+        }
+        let places = self.place.take().map(|place| place.semaphore().clone());
+        let waited = wait.await;
+        if let Some(places) = places {
+            self.place = places.acquire_owned().await.ok();
+        }
+        Ok(waited)
+    }
 }
 
 impl Gate {
@@ -61,6 +85,7 @@ impl Gate {
             sizes: (places, all),
             places: Arc::new(Semaphore::new(places)),
             line: Arc::new(Semaphore::new(all)),
+            aside: Arc::new(Semaphore::new(all)),
             bytes: None,
         }
     }
@@ -87,10 +112,20 @@ impl Gate {
         };
         // No timer if a place is free. It overtakes nobody: tokio gives free places to those who wait.
         if let Ok(place) = self.places.clone().try_acquire_owned() {
-            return Ok(Permit { _place: place, _line: Some(line), _bytes: bytes });
+            return Ok(Permit {
+                place: Some(place),
+                _line: Some(line),
+                aside: Some(self.aside.clone()),
+                _bytes: bytes,
+            });
         }
         match timeout_at(deadline.at(), self.places.clone().acquire_owned()).await {
-            Ok(Ok(place)) => Ok(Permit { _place: place, _line: Some(line), _bytes: bytes }),
+            Ok(Ok(place)) => Ok(Permit {
+                place: Some(place),
+                _line: Some(line),
+                aside: Some(self.aside.clone()),
+                _bytes: bytes,
+            }),
             Ok(Err(_)) | Err(_) => Err(self.refuse()),
         }
     }
@@ -102,7 +137,7 @@ impl Gate {
     /// The deadline passed.
     pub async fn reenter(&self, deadline: &Deadline) -> Result<Permit, ServiceError> {
         match timeout_at(deadline.at(), self.places.clone().acquire_owned()).await {
-            Ok(Ok(place)) => Ok(Permit { _place: place, _line: None, _bytes: None }),
+            Ok(Ok(place)) => Ok(Permit { place: Some(place), _line: None, aside: None, _bytes: None }),
             Ok(Err(_)) | Err(_) => Err(ServiceError::Deadline("this member had room to continue")),
         }
     }
@@ -114,7 +149,7 @@ impl Gate {
     pub fn try_enter(&self) -> Result<Permit, ServiceError> {
         let line = self.line.clone().try_acquire_owned().map_err(|_| self.refuse())?;
         let place = self.places.clone().try_acquire_owned().map_err(|_| self.refuse())?;
-        Ok(Permit { _place: place, _line: Some(line), _bytes: None })
+        Ok(Permit { place: Some(place), _line: Some(line), aside: None, _bytes: None })
     }
 
     /// How many calls have a place.

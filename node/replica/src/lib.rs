@@ -9,6 +9,7 @@
 //! Invariant: nothing here depends on clients' commands, or on the customer key.
 
 mod channels;
+mod commit;
 mod condition;
 mod early_election;
 mod error;
@@ -47,16 +48,16 @@ pub use log_clock::{LogClock, term_that_has_begun};
 pub use member::{Limits, Member, MemberIdentity, Recall, Serving, has_cluster};
 pub use peer_calls::{MAX_MESSAGE_BYTES, PeerCall, PeerCallError, call_peer, call_sealed_peer, introduce};
 pub use propose::{
-    Begun, Proposer, RetryToken, check, database_is_gone, detached, propose_system, shared_feature,
+    Begun, Proposer, RetryToken, agreed, check, database_is_gone, detached, propose_system, shared_feature,
 };
-pub use refusal::{Refusal, RefusalKind};
+pub use refusal::{NO_SUCH_TRANSACTION, Refusal, RefusalKind};
 pub use requests::{Requests, Weight};
 pub use set_up::set_up_raft;
 pub use span::{Span, SpanError};
 pub use time::{Deadline, now_ms};
 pub use transfer::{HandOverError, Unfit, answers, hand_over, transfer};
 pub use trust::{Claim, KnownKeys, PeerTrust};
-pub use validation_warnings::VALIDATION_WARNINGS;
+pub use validation_warnings::{VALIDATION_WARNINGS, warned};
 
 /// A large future that another crate awaits. That of an `async fn` is checked and compiled again wherever it is awaited.
 pub type Boxed<'a, T> = std::pin::Pin<Box<dyn Future<Output = T> + Send + 'a>>;

@@ -377,9 +377,18 @@ pub struct Limits {
     pub default_deadline: Duration,
     /// The longest deadline: a later one is shortened to it.
     pub max_deadline: Duration,
+    /// How long a transaction can stay open.
+    pub transaction_lifetime: Duration,
+    /// Transactions that are open at once; the next one is refused.
+    pub max_open_transactions: usize,
 }
 
 impl Limits {
+    /// Bytes of memory for the changes of all open transactions: always room for a large one.
+    pub fn transaction_bytes(&self) -> usize {
+        (self.request_memory / 4).clamp(2 * coffer_storage::transaction::MAX_BYTES, 256 << 20)
+    }
+
     /// Bytes of the large messages that are received or processed at once: from one to five of the largest.
     pub fn message_bytes(&self) -> usize {
         (self.request_memory / 5).clamp(MAX_CLIENT_MESSAGE_BYTES, 5 * MAX_CLIENT_MESSAGE_BYTES)
@@ -399,6 +408,8 @@ impl Default for Limits {
             cursor_timeout: Duration::from_secs(600),
             default_deadline: Duration::from_secs(30),
             max_deadline: Duration::from_secs(600),
+            transaction_lifetime: Duration::from_secs(60),
+            max_open_transactions: 10_000,
         }
     }
 }

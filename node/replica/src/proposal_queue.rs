@@ -31,8 +31,8 @@ impl Queued {
     }
 
     /// Holds a receiver of `in_flight` until Raft has answered.
-    pub(crate) fn counted_in(self, in_flight: &watch::Sender<()>) -> Self {
-        Self { responder: self.responder.counted_in(in_flight), ..self }
+    pub(crate) fn count_in(&mut self, in_flight: &watch::Sender<()>) {
+        self.responder.hold(in_flight.subscribe());
     }
 }
 

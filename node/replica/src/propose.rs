@@ -13,12 +13,13 @@ use coffer_proto::wire::MAX_COMMAND_BYTES;
 use coffer_storage::raft::wire::FORMAT;
 use coffer_storage::raft::{Proposal, Raft};
 use coffer_storage::sequencer::{Grouping, Request};
-use coffer_storage::{EFFECTS_FEATURE, StorageError, required_feature};
+use coffer_storage::{EFFECTS_FEATURE, StorageError, TRANSACTIONS_FEATURE, required_feature};
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::RaftError;
 use prost::Message as _;
 
 use crate::error::{LeaderHint, ServiceError, Uncertainty, interrupted};
+use crate::gate::Permit;
 use crate::log_clock::term_that_has_begun;
 use crate::member::Serving;
 use crate::refusal::{Refusal, RefusalKind};
@@ -39,6 +40,10 @@ pub struct Proposer {
     /// The timestamp and the random seed of evaluations.
     now_ms: i64,
     seed: u64,
+    /// See `Command::cluster_index`.
+    cluster_index: u64,
+    /// Its place among the writes.
+    permit: Permit,
     /// The term outside of which nothing is proposed.
     term: Option<u64>,
     begun: Begun,
@@ -71,9 +76,32 @@ impl Begun {
 
 impl Proposer {
     /// The commands of a call.
-    pub fn new(serving: Arc<Serving>, deadline: Deadline, token: Option<RetryToken>) -> Self {
+    pub fn new(serving: Arc<Serving>, deadline: Deadline, token: Option<RetryToken>, permit: Permit) -> Self {
         let (now_ms, seed) = (now_ms(), rand::random());
-        Self { serving, deadline, token, part: 0, now_ms, seed, term: None, begun: Begun::default() }
+        let (cluster_index, begun) = (serving.engine.visible_index(), Begun::default());
+        Self { serving, deadline, token, part: 0, now_ms, seed, cluster_index, permit, term: None, begun }
+    }
+
+    /// The command of the call for `action`.
+    ///
+    /// # Errors
+    /// A member doesn't support it.
+    pub fn command(&self, action: Action) -> Result<Command, Refusal> {
+        let command = agreed_command(action, shared_feature(&self.serving))?;
+        Ok(self.stamped(command))
+    }
+
+    fn stamped(&self, command: Command) -> Command {
+        let cluster_index = if command.feature >= TRANSACTIONS_FEATURE { self.cluster_index } else { 0 };
+        Command { now_ms: self.now_ms, seed: self.seed, cluster_index, ..command }
+    }
+
+    /// See [`Permit::stand_aside`].
+    ///
+    /// # Errors
+    /// The same.
+    pub async fn stand_aside<T>(&mut self, wait: impl Future<Output = T>) -> Result<T, ServiceError> {
+        self.permit.stand_aside(wait).await
     }
 
     /// The time that all commands of the call carry, milliseconds since 1970.
@@ -95,7 +123,8 @@ impl Proposer {
     /// `NotLeader` if nothing was done; `OutcomeUnknown` if that isn't certain. The error of a command that was applied
     /// and failed is in the result.
     pub async fn next_part(&mut self, action: Action) -> Result<CommandResult, ServiceError> {
-        let result = self.propose_part(action).await.map_err(|error| self.after_begin(error))?;
+        let result = self.propose_part(action).await;
+        let result = result.map_err(|error| self.after_begin(error))?;
         warned(&result);
         if !database_is_gone(&result) {
             self.part += 1;
@@ -105,7 +134,8 @@ impl Proposer {
     }
 
     /// Proposes the next parts of the call's write concurrently. In an `ordered` batch, which needs a retry token, each
-    /// takes effect only if the previous one has: otherwise its result says that it did not run.
+    /// takes effect only if the previous one has: otherwise its result says that it did not run. Only for replica
+    /// sets that [can't share entries](Proposer::can_share_entries), and so have no locks.
     ///
     /// # Errors
     /// As [`Proposer::next_part`]. Parts without a result may have taken effect.
@@ -123,7 +153,7 @@ impl Proposer {
         }
         let mut results = Vec::with_capacity(answers.len());
         for answer in answers {
-            let result = answer.result(&self.serving, &self.deadline).await;
+            let result = answer.result(&self.serving, &self.deadline, Some(&mut self.permit)).await;
             let result = result.map_err(|error| self.after_begin(error))?;
             warned(&result);
             results.push(result);
@@ -152,7 +182,7 @@ impl Proposer {
             let shared = async {
                 let next = actions[all.len()..].iter().take(offered).cloned().collect();
                 let submitted = self.submit(next, Grouping::Shared { ordered }, false).await?;
-                submitted.results(&self.serving, &self.deadline).await
+                submitted.results(&self.serving, &self.deadline, Some(&mut self.permit)).await
             };
             let results = shared.await.map_err(|error| self.after_begin(error))?;
             if results.first().is_none_or(database_is_gone) {
@@ -210,8 +240,9 @@ impl Proposer {
         }
     }
 
-    async fn propose_part(&self, action: Action) -> Result<CommandResult, ServiceError> {
-        self.submit(vec![action], Grouping::Alone, false).await?.result(&self.serving, &self.deadline).await
+    async fn propose_part(&mut self, action: Action) -> Result<CommandResult, ServiceError> {
+        let submitted = self.submit(vec![action], Grouping::Alone, false).await?;
+        submitted.result(&self.serving, &self.deadline, Some(&mut self.permit)).await
     }
 
     /// Submits the next parts as one request.
@@ -221,7 +252,7 @@ impl Proposer {
         grouping: Grouping,
         chained: bool,
     ) -> Result<Submission, ServiceError> {
-        let Self { serving, deadline, now_ms, seed, .. } = self;
+        let Self { serving, deadline, .. } = self;
         if deadline.is_over() {
             return Err(ServiceError::OutcomeUnknown(Uncertainty::Deadline));
         }
@@ -231,8 +262,7 @@ impl Proposer {
         }
         let (feature, mut commands) = (shared_feature(serving), Vec::with_capacity(actions.len()));
         for action in actions {
-            let command =
-                Command { now_ms: *now_ms, seed: *seed, chained, ..agreed_command(action, feature)? };
+            let command = Command { chained, ..self.stamped(agreed_command(action, feature)?) };
             // No member could send it to another, and nothing behind it would ever be committed.
             if command.encoded_len() > MAX_COMMAND_BYTES {
                 let message = "the request exceeds the size limit of a log entry";
@@ -255,7 +285,7 @@ impl Proposer {
         if self.term.is_some_and(|only| only != term) {
             return Err(ServiceError::NotLeader(LeaderHint::default()));
         }
-        submit(serving, Request { term, commands, grouping }, true).await
+        submit(serving, Request::new(term, commands, grouping), true).await
     }
 
     /// Proposes an idempotent command, such as creating something that may exist, only in `term`. `turn` is held until
@@ -317,8 +347,8 @@ pub async fn propose_system(
     let (deadline, command) = (Deadline::after(limit), command(action));
     let commands = vec![Command { feature: command.feature.max(shared_feature(serving)), ..command }];
     let term = term_that_has_begun(&serving.raft, &deadline).await?;
-    let submitted = submit(serving, Request { term, commands, grouping: Grouping::Pipelined }, false).await?;
-    submitted.result(serving, &deadline).await
+    let submitted = submit(serving, Request::new(term, commands, Grouping::Pipelined), false).await?;
+    submitted.result(serving, &deadline, None).await
 }
 
 /// Proposes a record of the replica set.
@@ -352,7 +382,10 @@ pub fn shared_feature(serving: &Serving) -> u32 {
 }
 
 /// The feature version of a command that needs at least version `needed`, where all members know `shared`.
-fn agreed(needed: u32, shared: u32) -> Result<u32, Refusal> {
+///
+/// # Errors
+/// `CommandNotSupported`.
+pub fn agreed(needed: u32, shared: u32) -> Result<u32, Refusal> {
     if needed > shared {
         let message = "a member of this replica set runs an older version that does not support this: upgrade all \
              members first";

@@ -7,11 +7,16 @@ use bson::{Bson, Document};
 use bytes::Bytes;
 use coffer_document::{DocumentError, code, decode_document};
 use coffer_proto::internal::v1::CommandError;
+use coffer_storage::SNAPSHOT_TOO_OLD;
+use coffer_storage::transaction::WRITE_CONFLICT;
 
 use crate::failed_validation;
 
 /// MongoDB's code for a document that a validator refuses.
 const VALIDATION_FAILURE: i32 = 121;
+
+/// MongoDB's code for a transaction that has not committed, and never will.
+pub const NO_SUCH_TRANSACTION: i32 = 251;
 
 /// How the message of a duplicate key starts.
 const DUPLICATE: &str = "E11000 duplicate key error ";
@@ -98,6 +103,11 @@ impl Refusal {
             );
         }
         self
+    }
+
+    /// Whether a transaction that has failed with it can succeed when it runs again.
+    pub fn is_transient(&self) -> bool {
+        [WRITE_CONFLICT, SNAPSHOT_TOO_OLD, NO_SUCH_TRANSACTION].contains(&self.code)
     }
 
     /// The same with `what` before the message.

@@ -2,6 +2,9 @@
 //!
 //! A task takes the requests that have arrived, evaluates them in one blocking step, and passes their proposals to Raft
 //! in order. It ends when all of them are answered, so that idle databases cost nothing and can be closed.
+//!
+//! The commit of a transaction runs in the task of its last database. The others lend it their sequencers, in the order
+//! of their ids, so that commits can't wait for each other in a circle.
 
 use std::collections::{HashMap, VecDeque};
 use std::num::NonZero;
@@ -12,7 +15,8 @@ use coffer_keyring::DatabaseId;
 use coffer_memory::Mode;
 use coffer_proto::internal::v1::{Command, CommandResult};
 use coffer_storage::raft::Raft;
-use coffer_storage::sequencer::{Request, Search, Sequencer, Step, are_short};
+use coffer_storage::sequencer::{Commit, Request, Search, Sequencer, Step, are_short};
+use coffer_storage::transaction::Queued as Locked;
 use coffer_storage::write_stages::WriteTrace;
 use coffer_storage::{Engine, StorageError, blocking};
 use openraft::async_runtime::watch::WatchReceiver;
@@ -48,13 +52,51 @@ pub(crate) enum Sequenced {
     Search(Box<Search>),
     /// See [`Step::Unshared`].
     Unshared,
+    /// See [`Step::Locked`].
+    Locked(Request, Locked),
+    /// The answer to [`Work::Lend`].
+    Lent(Box<Loan>),
+}
+
+/// What a task is asked for.
+pub(crate) enum Work {
+    Write(Request),
+    /// Its sequencer, for a commit in this term.
+    Lend(u64),
+    /// With the sequencers of all other databases of the transaction.
+    Commit(Arc<Commit>, Vec<Loan>),
+}
+
+/// The sequencer of a task that waits. Dropping it gives it back.
+pub(crate) struct Loan {
+    sequencer: Sequencer,
+    database: DatabaseId,
+    in_flight: watch::Sender<()>,
+    lender: Option<oneshot::Sender<Sequencer>>,
+}
+
+impl Work {
+    fn term(&self) -> u64 {
+        match self {
+            Self::Write(request) => request.term,
+            Self::Lend(term) => *term,
+            Self::Commit(commit, _) => commit.term,
+        }
+    }
+}
+
+impl Drop for Loan {
+    fn drop(&mut self) {
+        let sequencer = std::mem::replace(&mut self.sequencer, Sequencer::new(self.database));
+        drop(self.lender.take().map(|lender| lender.send(sequencer)));
+    }
 }
 
 /// Receives what became of a request. If it is dropped in time, the request is not evaluated.
 pub(crate) type Ticket = oneshot::Receiver<Result<Sequenced, ServiceError>>;
 
 struct Job {
-    request: Request,
+    work: Work,
     trace: Option<Arc<WriteTrace>>,
     caller: oneshot::Sender<Result<Sequenced, ServiceError>>,
 }
@@ -85,7 +127,7 @@ impl Sequencers {
     pub(crate) fn submit(
         self: &Arc<Self>,
         database: DatabaseId,
-        request: Request,
+        work: Work,
         trace: Option<Arc<WriteTrace>>,
     ) -> Result<Ticket, ServiceError> {
         let (caller, ticket) = oneshot::channel();
@@ -95,7 +137,7 @@ impl Sequencers {
             tokio::spawn(Task::new(self.clone(), database).run(jobs));
             queue
         });
-        queue.try_send(Job { request, trace, caller }).map_err(|_| overloaded("writes"))?;
+        queue.try_send(Job { work, trace, caller }).map_err(|_| overloaded("writes"))?;
         Ok(ticket)
     }
 
@@ -116,6 +158,12 @@ impl Sequencers {
             }
         }
         Err(ServiceError::OutcomeUnknown(Uncertainty::Deadline))
+    }
+
+    /// Runs an evaluation that needs no sequencer where it may block.
+    pub(crate) async fn evaluate<T>(&self, work: impl FnOnce() -> T) -> T {
+        let _thread = self.evaluations.acquire().await;
+        self.counted(work)
     }
 
     fn counted<T>(&self, work: impl FnOnce() -> T) -> T {
@@ -179,42 +227,73 @@ impl Task {
                 self.waiting.push_back(job);
             }
             let shared = self.shared.clone();
-            let steps = if are_short(&shared.engine, self.waiting.iter().map(|job| &job.request)) {
-                self.evaluate()
-            } else {
-                let _thread = shared.evaluations.acquire().await;
-                shared.counted(|| self.evaluate())
-            };
+            let steps =
+                if self.is_short() { self.evaluate() } else { shared.evaluate(|| self.evaluate()).await };
             if steps.is_empty() && !self.waiting.is_empty() {
                 self.wait_for_barrier().await;
             }
             for (job, step) in steps {
-                self.pass_on(job, step).await;
+                match step {
+                    Some(step) => self.pass_on(job, step).await,
+                    None => self.lend(job).await,
+                }
             }
         }
     }
 
-    /// Takes waiting jobs until one is blocked, or the time of a step is over.
-    fn evaluate(&mut self) -> Vec<(Job, Result<Step, StorageError>)> {
+    /// Whether the next step needs no blocking thread.
+    fn is_short(&self) -> bool {
+        let mut step =
+            self.waiting.iter().map(|job| &job.work).take_while(|work| !matches!(work, Work::Lend(_)));
+        let requests = step
+            .clone()
+            .filter_map(|work| if let Work::Write(request) = work { Some(request) } else { None });
+        are_short(&self.shared.engine, requests) && !step.any(|work| matches!(work, Work::Commit(..)))
+    }
+
+    /// Takes waiting jobs until one is blocked or wants the sequencer, or the time of a step is over.
+    fn evaluate(&mut self) -> Vec<(Job, Option<Result<Step, StorageError>>)> {
         let (engine, begun, mut steps) = (&self.shared.engine, Instant::now(), Vec::new());
         while (steps.is_empty() || begun.elapsed() < LONGEST_STEP)
-            && let Some(job) = self.waiting.pop_front_if(|job| {
-                job.caller.is_closed() || !self.sequencer.is_blocked(engine, &job.request)
+            && let Some(mut job) = self.waiting.pop_front_if(|job| match &job.work {
+                // Also if its caller has gone: `is_short` has not looked beyond it.
+                Work::Lend(term) => !self.sequencer.is_blocked_in(engine, *term),
+                _ if job.caller.is_closed() => true,
+                Work::Write(request) => !self.sequencer.is_blocked(engine, request),
+                Work::Commit(commit, _) => !self.sequencer.is_blocked_in(engine, commit.term),
             })
         {
-            if !job.caller.is_closed() {
-                let step = self.sequencer.sequence(engine, &job.request);
-                steps.push((job, step));
-            }
+            let step = match &mut job.work {
+                Work::Lend(_) => {
+                    steps.push((job, None));
+                    break;
+                }
+                _ if job.caller.is_closed() => continue,
+                Work::Write(request) => self.sequencer.sequence(engine, request),
+                Work::Commit(commit, loans) => {
+                    let borrowed = loans.iter_mut().map(|loan| &mut loan.sequencer);
+                    commit.sequence(engine, &mut borrowed.chain([&mut self.sequencer]).collect::<Vec<_>>())
+                }
+            };
+            steps.push((job, Some(step)));
         }
         steps
+    }
+
+    /// Waits until the sequencer is back. All earlier proposals are with Raft.
+    async fn lend(&mut self, job: Job) {
+        let ((lender, back), database) = (oneshot::channel(), self.database);
+        let sequencer = std::mem::replace(&mut self.sequencer, Sequencer::new(database));
+        let loan = Loan { sequencer, database, in_flight: self.in_flight.clone(), lender: Some(lender) };
+        drop(job.caller.send(Ok(Sequenced::Lent(Box::new(loan)))));
+        self.sequencer = back.await.expect("a loan is given back when it is dropped");
     }
 
     async fn wait_for_barrier(&mut self) {
         if timeout(LEADERSHIP_CHECK, self.in_flight.closed()).await.is_ok() {
             self.sequencer = Sequencer::new(self.database);
         }
-        while let Some(job) = self.waiting.pop_front_if(|job| !self.shared.can_propose(job.request.term)) {
+        while let Some(job) = self.waiting.pop_front_if(|job| !self.shared.can_propose(job.work.term())) {
             drop(job.caller.send(Err(self.shared.not_leader())));
         }
     }
@@ -222,12 +301,21 @@ impl Task {
     async fn pass_on(&self, job: Job, step: Result<Step, StorageError>) {
         let sequenced = match step {
             Ok(Step::Propose(proposal, results)) => {
-                let (queued, answer) = Queued::new(proposal, job.request.term, job.trace);
-                self.shared.proposals.push(queued.counted_in(&self.in_flight)).await;
+                let (mut queued, answer) = Queued::new(proposal, job.work.term(), job.trace);
+                queued.count_in(&self.in_flight);
+                if let Work::Commit(_, loans) = &job.work {
+                    loans.iter().for_each(|loan| queued.count_in(&loan.in_flight));
+                }
+                self.shared.proposals.push(queued).await;
                 Ok(Sequenced::Proposed(answer, results))
             }
             Ok(Step::Search(search)) => Ok(Sequenced::Search(search)),
             Ok(Step::Unshared) => Ok(Sequenced::Unshared),
+            Ok(Step::Locked(locked)) => match job.work {
+                Work::Write(request) => Ok(Sequenced::Locked(Request { turn: None, ..request }, locked)),
+                Work::Lend(_) | Work::Commit(..) => unreachable!("only plain writes wait for locks"),
+            },
+            Err(StorageError::Document(error)) => Err(ServiceError::Transaction(error.into())),
             Ok(Step::TermEnded) => Err(self.shared.not_leader()),
             Err(error @ StorageError::Panicked) => {
                 Err(ServiceError::from_storage("evaluate a write", &error))

@@ -10,9 +10,10 @@ use openraft::errors::ClientWriteError;
 use tokio::time::timeout_at;
 
 use crate::error::{LeaderHint, ServiceError, Uncertainty, interrupted};
+use crate::gate::Permit;
 use crate::member::Serving;
 use crate::proposal_queue::{Answer, Queued};
-use crate::sequencers::{Sequenced, Ticket};
+use crate::sequencers::{Sequenced, Ticket, Work};
 use crate::time::Deadline;
 
 /// Commands on their way, behind those that were submitted before for their database.
@@ -35,7 +36,7 @@ pub(crate) async fn submit(
         return Ok(Submission::Queued(queue(serving, &request.commands[0], term, trace).await));
     };
     Ok(Submission::Sequenced {
-        ticket: serving.sequencers.submit(database, request, trace)?,
+        ticket: serving.sequencers.submit(database, Work::Write(request), trace)?,
         term,
         is_measured,
     })
@@ -55,7 +56,7 @@ pub(crate) async fn queue(
 
 impl Submission {
     /// Waits until the entry is applied on this member, and returns the results of the commands in it. Only shared
-    /// commands can have none.
+    /// commands can have none. While they wait for a transaction, others can use the `permit` of their call.
     ///
     /// # Errors
     /// `NotLeader` if nothing was done; `OutcomeUnknown` if that isn't certain.
@@ -63,24 +64,35 @@ impl Submission {
         mut self,
         serving: &Serving,
         deadline: &Deadline,
+        mut permit: Option<&mut Permit>,
     ) -> Result<Vec<CommandResult>, ServiceError> {
         loop {
             let (ticket, term, is_measured) = match self {
                 Self::Queued(answer) => return Ok(vec![in_time(deadline, applied(answer)).await?]),
                 Self::Sequenced { ticket, term, is_measured } => (ticket, term, is_measured),
             };
-            let sequenced =
-                async { ticket.await.unwrap_or_else(|_| Err(interrupted(LeaderHint::default()))) };
-            match in_time(deadline, sequenced).await? {
+            match in_time(deadline, sequenced(ticket)).await? {
                 Sequenced::Proposed(answer, results) => {
                     return Ok(confirmed(results, in_time(deadline, applied(answer)).await?));
                 }
                 Sequenced::Unshared => return Ok(Vec::new()),
+                Sequenced::Lent(_) => unreachable!("only a commit borrows"),
+                Sequenced::Locked(request, locked) => {
+                    let turn = async {
+                        match &mut permit {
+                            Some(permit) => permit.stand_aside(locked.turn()).await,
+                            None => Ok(locked.turn().await),
+                        }
+                    };
+                    let turn = timeout_at(deadline.at(), turn).await;
+                    let turn =
+                        turn.map_err(|_| ServiceError::Deadline("a transaction had released the document"))??;
+                    self = submit(serving, Request { turn: Some(turn), ..request }, is_measured).await?;
+                }
                 Sequenced::Search(search) => {
                     let commands = vec![serving.sequencers.search(search, deadline).await?];
                     self =
-                        submit(serving, Request { term, commands, grouping: Grouping::Alone }, is_measured)
-                            .await?;
+                        submit(serving, Request::new(term, commands, Grouping::Alone), is_measured).await?;
                 }
             }
         }
@@ -91,9 +103,15 @@ impl Submission {
         self,
         serving: &Serving,
         deadline: &Deadline,
+        permit: Option<&mut Permit>,
     ) -> Result<CommandResult, ServiceError> {
-        self.results(serving, deadline).await?.pop().ok_or(ServiceError::Internal)
+        self.results(serving, deadline, permit).await?.pop().ok_or(ServiceError::Internal)
     }
+}
+
+/// Waits until the task of a database has answered.
+pub(crate) async fn sequenced(ticket: Ticket) -> Result<Sequenced, ServiceError> {
+    ticket.await.unwrap_or_else(|_| Err(interrupted(LeaderHint::default())))
 }
 
 /// Waits until an entry is applied on this member.

@@ -30,6 +30,10 @@ pub struct LimitsSection {
     pub default_deadline: Span,
     /// The longest deadline; a later one is shortened to it.
     pub max_deadline: Span,
+    /// How long a transaction can stay open; then it is aborted.
+    pub transaction_lifetime: Span,
+    /// Transactions that are open at once.
+    pub max_open_transactions: usize,
 }
 
 impl Default for LimitsSection {
@@ -45,6 +49,8 @@ impl Default for LimitsSection {
             cursor_timeout,
             default_deadline,
             max_deadline,
+            transaction_lifetime,
+            max_open_transactions,
         } = Limits::default();
         Self {
             memory: AutoSize::Auto,
@@ -57,6 +63,8 @@ impl Default for LimitsSection {
             cursor_timeout: Span(cursor_timeout),
             default_deadline: Span(default_deadline),
             max_deadline: Span(max_deadline),
+            transaction_lifetime: Span(transaction_lifetime),
+            max_open_transactions,
         }
     }
 }
@@ -69,6 +77,7 @@ impl LimitsSection {
             ("limits.max_concurrent_reads", self.max_concurrent_reads),
             ("limits.max_open_cursors", self.max_open_cursors),
             ("limits.max_client_cursors", self.max_client_cursors),
+            ("limits.max_open_transactions", self.max_open_transactions),
         ] {
             problems.unless((1..=1_000_000).contains(&value), key, "must be 1 to 1000000");
         }
@@ -84,6 +93,11 @@ impl LimitsSection {
             "must be at least 1ms",
         );
         problems.unless(self.cursor_timeout >= Span::secs(1), "limits.cursor_timeout", "must be at least 1s");
+        problems.unless(
+            (Span::secs(1)..=Span::secs(1800)).contains(&self.transaction_lifetime),
+            "limits.transaction_lifetime",
+            "must be 1s to 30m",
+        );
         problems.unless(
             self.max_deadline >= self.default_deadline,
             "limits.max_deadline",
@@ -104,6 +118,8 @@ impl LimitsSection {
             cursor_timeout: self.cursor_timeout.0,
             default_deadline: self.default_deadline.0,
             max_deadline: self.max_deadline.0,
+            transaction_lifetime: self.transaction_lifetime.0,
+            max_open_transactions: self.max_open_transactions,
         }
     }
 }

@@ -1,6 +1,7 @@
 //! The counters and histograms: what each says, and the bounds of the histograms.
 
 use coffer_commands::maintenance::EXPIRED;
+use coffer_commands::transactions::{TRANSACTION_CONFLICTS, TRANSACTIONS_ABORTED, TRANSACTIONS_COMMITTED};
 use coffer_commands::{COMMAND_SECONDS, COMMANDS};
 use coffer_front::grpc::{REQUEST_SECONDS, REQUESTS};
 use coffer_keys::alerts::ALERTS_RAISED;
@@ -14,9 +15,12 @@ use coffer_storage::write_stages::{
 use super::CHECKPOINTS;
 
 /// Every counter and what it says.
-pub(super) const COUNTERS: [(&str, &str); 12] = [
+pub(super) const COUNTERS: [(&str, &str); 15] = [
     (REQUESTS, "Calls that were answered, by method and outcome"),
     (COMMANDS, "MongoDB's commands that were run, by command and outcome"),
+    (TRANSACTIONS_COMMITTED, "Transactions that were committed"),
+    (TRANSACTIONS_ABORTED, "Transactions that were aborted, by reason"),
+    (TRANSACTION_CONFLICTS, "Statements and commits of transactions that met another write, by outcome"),
     (EXPIRED, "Documents deleted by TTL indexes"),
     (VALIDATION_WARNINGS, "Documents written despite a validation warning"),
     (QUEUE_REFUSED, "Requests rejected because a queue was full"),

@@ -84,6 +84,7 @@ pub fn limits() -> Limits {
         cursor_timeout: Duration::from_secs(600),
         default_deadline: Duration::from_secs(20),
         max_deadline: Duration::from_secs(60),
+        ..Limits::default()
     }
 }
 

@@ -13,8 +13,11 @@ use coffer_keyring::{DatabaseId, KeyOwner, Keyring, planted};
 use tokio::sync::watch;
 
 use super::{
-    DatabaseSlot, Databases, LogHold, Sending, StagingPlace, databases::ADMIN, query::spill::SpillFolder,
-    state::State,
+    DatabaseSlot, Databases, LogHold, Sending, StagingPlace,
+    databases::ADMIN,
+    query::spill::SpillFolder,
+    state::{ReadSnapshot, ReadSnapshots, ReadState, State},
+    transaction::Conflicts,
 };
 use crate::{
     LogStore, StorageOptions,
@@ -33,11 +36,17 @@ pub struct Engine {
     databases: RwLock<Databases>,
     applied: Mutex<Applied>,
     applied_index: watch::Sender<u64>,
+    /// Locked after `applied`.
+    snapshots: Mutex<ReadSnapshots>,
+    /// Used while this member leads.
+    pub(super) conflicts: Conflicts,
     /// The last entry that has begun to create or drop databases.
     pub(crate) names_index: AtomicU64,
     checkpoint: AtomicU64,
     /// The number of changes to the replica set's own records since the start.
     pub(super) system_changes: watch::Sender<u64>,
+    /// Whether such a change is written, but not published.
+    pub(super) has_system_change: AtomicBool,
     closed: AtomicBool,
     /// Views being sent to peers: the log is kept from there on.
     pub(crate) sending: Sending,
@@ -76,9 +85,12 @@ impl Engine {
             databases: RwLock::new(Databases::default()),
             applied: Mutex::new(Applied::default()),
             applied_index: watch::Sender::new(0),
+            snapshots: Mutex::default(),
+            conflicts: Conflicts::default(),
             names_index: AtomicU64::new(0),
             checkpoint: AtomicU64::new(0),
             system_changes: watch::Sender::new(0),
+            has_system_change: AtomicBool::new(false),
             closed: AtomicBool::new(false),
             sending: Sending::default(),
             log_hold: Mutex::new(None),
@@ -199,6 +211,10 @@ impl Engine {
         self.databases.write().unwrap_or_else(PoisonError::into_inner)
     }
 
+    pub(crate) fn snapshots(&self) -> MutexGuard<'_, ReadSnapshots> {
+        self.snapshots.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     pub(crate) fn structure(&self) -> MutexGuard<'_, ()> {
         self.structure.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -285,6 +301,11 @@ impl Engine {
         Ok(self.published(self.instance(id)?))
     }
 
+    /// The state that a query has `given`, or else as [`Engine::state`].
+    pub(crate) fn state_or(&self, given: Option<ReadState>, id: DatabaseId) -> Result<State, StorageError> {
+        given.map_or_else(|| self.state(id), |given| Ok(given.0))
+    }
+
     /// The published state of an open database.
     pub(crate) fn published(&self, instance: Arc<DatabaseInstance>) -> State {
         let applied = self.applied.lock().unwrap_or_else(PoisonError::into_inner);
@@ -299,6 +320,13 @@ impl Engine {
         State::new(instance, version, index)
     }
 
+    /// A snapshot of all databases after the last published entry, or after the earlier one `at`.
+    pub fn read_snapshot(&self, at: Option<u64>) -> Arc<ReadSnapshot> {
+        let applied = self.applied.lock().unwrap_or_else(PoisonError::into_inner);
+        let index = applied.log_id.map_or(0, |id| id.index).min(at.unwrap_or(u64::MAX));
+        self.snapshots().take(index)
+    }
+
     /// Makes `log_id` the applied id, and all writes to `written` readable, in one step.
     pub(crate) fn publish(
         &self,
@@ -307,13 +335,16 @@ impl Engine {
         written: &[Arc<DatabaseInstance>],
     ) {
         let mut applied = self.applied.lock().unwrap_or_else(PoisonError::into_inner);
-        let _replaced: Vec<_> = written.iter().map(|instance| instance.publish()).collect();
+        let replaced: Vec<_> = written.iter().map(|instance| instance.publish()).collect();
+        let mut snapshots = self.snapshots();
+        written.iter().zip(&replaced).for_each(|(instance, version)| snapshots.keep(instance, version));
+        drop(snapshots);
         applied.log_id = log_id;
         if let Some(membership) = membership {
             applied.membership = membership;
         }
         // Before the index: who waits for an entry must find that its system record has changed.
-        if written.iter().any(|instance| instance.id() == ADMIN) {
+        if self.has_system_change.swap(false, Ordering::Relaxed) {
             self.note_system_change();
         }
         // Under the lock, so that no reader of the new versions finds an older index here.
@@ -328,6 +359,7 @@ impl Engine {
         if let Some(slot) = slot {
             slot.end(&remains);
         }
+        self.snapshots().forget_closed();
         self.keyring.drop_database(id, log_id.index)?;
         remains.remove()
     }

@@ -2,7 +2,10 @@
 
 use std::sync::PoisonError;
 
-use coffer_proto::internal::v1::{ArchivedEntry, Command, DroppedDatabase, command::Action};
+use bytes::Bytes;
+use coffer_proto::internal::v1::{
+    ArchivedEntry, ArchivedSection, Command, DroppedDatabase, Effects, Section, command::Action,
+};
 use openraft::EntryPayload;
 
 use super::{
@@ -11,7 +14,7 @@ use super::{
 };
 use crate::{
     error::StorageError,
-    raft_types::{Entry, wire},
+    raft_types::{Entry, Proposal, wire},
 };
 
 /// With less free space, the log is not held: a gap in the backups is better than a member that can't write.
@@ -66,7 +69,7 @@ impl Engine {
 }
 
 fn archived(entry: &Entry) -> ArchivedEntry {
-    let command = match &entry.payload {
+    let mut command = match &entry.payload {
         // It was applied, so it can be decoded.
         EntryPayload::Normal(proposal) => proposal.decode().unwrap_or_default(),
         EntryPayload::Blank | EntryPayload::Membership(_) => Command::default(),
@@ -77,6 +80,18 @@ fn archived(entry: &Entry) -> ArchivedEntry {
         }
         _ => None,
     };
+    let sections = take_user_sections(&mut command);
+    let encode = |command: &Command| {
+        let payload = EntryPayload::Normal(Proposal::new(command));
+        Bytes::from(wire::encode_entry(&Entry { log_id: entry.log_id, payload }))
+    };
+    let bytes = if sections.is_empty() { wire::encode_entry(entry).into() } else { encode(&command) };
+    let archived_section = |section: Section| {
+        let database_id = section.database_id;
+        let effects = Effects { sections: vec![section], kind: kind_of(&command).into(), cause: None };
+        let only = Command { action: Some(Action::Effects(Box::new(effects))), ..command.clone() };
+        ArchivedSection { database_id, length: 0, entry: encode(&only) }
+    };
     ArchivedEntry {
         term: *entry.log_id.leader_id,
         database_id: databases_of(&command).first().unwrap_or(&ADMIN).0,
@@ -85,7 +100,18 @@ fn archived(entry: &Entry) -> ArchivedEntry {
         fingerprint: crc32fast::hash(&command.seed.to_be_bytes()),
         kind: kind_of(&command).into(),
         length: 0,
-        entry: wire::encode_entry(entry).into(),
+        entry: bytes,
         dropped,
+        sections: sections.into_iter().map(archived_section).collect(),
+    }
+}
+
+/// Leaves only its record in the commit of a transaction: each other section belongs under the key of its database.
+fn take_user_sections(command: &mut Command) -> Vec<Section> {
+    match &mut command.action {
+        Some(Action::Effects(effects)) if effects.sections.len() > 1 => {
+            effects.sections.extract_if(.., |section| section.database_id != ADMIN.0).collect()
+        }
+        _ => Vec::new(),
     }
 }

@@ -2,7 +2,7 @@
 
 use rocksdb::{DB, IteratorMode, ReadOptions};
 
-use super::{ADMIN, Engine, evaluate::last_drop};
+use super::{ADMIN, Engine, evaluate::last_drop, transaction::last_commit_ms};
 use crate::{
     error::StorageError,
     instance::{DatabaseInstance, Key},
@@ -16,7 +16,7 @@ const LOOK_AT: usize = 1000;
 type Pair = (Box<[u8]>, Box<[u8]>);
 
 impl Engine {
-    /// The newest log time in the retry records of all databases, including dropped ones, in milliseconds; `None` if
+    /// The newest log time in the retry and commit records of all databases, including dropped ones, in milliseconds; `None` if
     /// there are none. It is read from the databases, so that all members that applied the same entries get the same
     /// result. With very many sessions, it can be up to a minute too low.
     ///
@@ -43,8 +43,9 @@ impl Engine {
             }
         }
         // Closed databases can't be read, which doesn't mean that they have no records.
-        let dropped = last_drop(&self.state(ADMIN)?)?.map(|last| last.time_ms).filter(|time_ms| *time_ms > 0);
-        let others = closed_stats.max(dropped);
+        let admin = self.state(ADMIN)?;
+        let dropped = last_drop(&admin)?.map(|last| last.time_ms).filter(|time_ms| *time_ms > 0);
+        let others = closed_stats.max(dropped).max(last_commit_ms(&admin)?);
         let Some((minute, instances)) = newest else { return Ok(others) };
         let mut time_ms = minute.saturating_mul(60_000);
         let mut left = LOOK_AT;

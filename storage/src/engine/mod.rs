@@ -6,6 +6,7 @@
 //! | `query` | finds, pipelines and explanations over a state |
 //! | `evaluate` | a write command and a state give an effect |
 //! | `sequencer` | on the leader: evaluates a database's writes in order, on the effects of those before them |
+//! | `transaction` | on the leader: a snapshot with private changes, and who may write which keys |
 //! | `apply` | effects become write batches, and are published |
 //! | `databases` | opening, closing, dropping, recovery |
 
@@ -24,6 +25,7 @@ mod snapshot_traffic;
 mod state;
 mod system_kind;
 mod system_record;
+pub mod transaction;
 
 pub(crate) use apply::Committed;
 pub(crate) use cost::{SHORT_BYTES, cost_of_byte};
@@ -41,6 +43,6 @@ pub use query::{
 };
 pub use restoration::{DatabaseLoader, Restoration, UNACCEPTED_RESTORE};
 pub use snapshot_traffic::{Sending, SendingGuard, StagingGuard, StagingPlace};
-pub use state::Cancel;
+pub use state::{Cancel, ReadSnapshot, ReadState, SNAPSHOT_TOO_OLD};
 pub use system_kind::SystemKind;
 pub use system_record::SystemRecord;

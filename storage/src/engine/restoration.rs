@@ -78,7 +78,7 @@ impl Restoration {
         self.engine.publish(Some(log_id(term, index)), None, &[]);
     }
 
-    /// Applies the next entry of the log.
+    /// Applies the next entry of the log, or its part for one database.
     ///
     /// # Errors
     /// The disk fails, or the entry is of a newer version.
@@ -116,7 +116,7 @@ impl Restoration {
     }
 
     /// Makes the directory that of a member of a new replica set, by one more entry in a term of its own. It sets
-    /// `membership`, drops the databases in `lacking`, and replaces all system records but the users by `origin`.
+    /// `membership`, drops the databases in `lacking`, and replaces all system records but users and parameters by `origin`.
     ///
     /// The log is purged through that entry, so that members without this state get a snapshot.
     ///
@@ -134,10 +134,10 @@ impl Restoration {
         let (id, admin, mut batch) = (log_id(term, index), engine.admin()?, WriteBatch::default());
         let membership = StoredMembership::new(Some(id), membership);
         batch.put(Key::MEMBERSHIP, wire::stored_membership_to_pb(&membership).encode_to_vec());
-        let users = Key::system(SystemKind::User.number(), "");
+        let kept = [SystemKind::User, SystemKind::Parameter].map(|kind| Key::system(kind.number(), ""));
         for item in admin.with_prefix(Key::SYSTEM_RECORDS) {
             let (key, _) = item?;
-            if !key.starts_with(&users) {
+            if !kept.iter().any(|prefix| key.starts_with(prefix)) {
                 batch.delete(key);
             }
         }

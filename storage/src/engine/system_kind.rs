@@ -18,6 +18,8 @@ pub enum SystemKind {
     User = crate::raft_types::USER_RECORDS,
     /// Backups: one record, and one while a restore is not accepted. Requires feature version 5.
     Backup = crate::raft_types::BACKUP_RECORDS,
+    /// The parameters of the replica set: one record each. Requires feature version 8.
+    Parameter = crate::raft_types::PARAMETER_RECORDS,
 }
 
 impl SystemKind {
@@ -31,6 +33,7 @@ impl SystemKind {
             Self::AuditHead,
             Self::User,
             Self::Backup,
+            Self::Parameter,
         ]
         .into_iter()
         .find(|kind| kind.number() == number)

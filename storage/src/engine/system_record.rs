@@ -54,7 +54,8 @@ impl Engine {
         Ok(records)
     }
 
-    /// Changes whenever a system record may have changed: after each write to the admin database, and after installing a snapshot.
+    /// Changes whenever a system record may have changed: after each write to the admin database other than the record
+    /// of a commit, and after installing a snapshot.
     pub fn system_changes(&self) -> watch::Receiver<u64> {
         self.system_changes.subscribe()
     }

@@ -15,13 +15,17 @@
 //! 'r' session (16)                      RetryRecord
 //! 's' minute (8, BE) session (16)       empty: sessions by the minute of their last write in log time, to expire
 //!                                       old ones
+//! 't' period (8, BE) session (16)       number (8, BE) of the session's last transaction that committed in this
+//!                                       half hour of log time         (admin database only)
 //! 'x' collection id (4, BE) index id (4, BE)   IndexRecord
 //! 'D' name                              DatabaseRecord                (admin database only)
 //! 'L'                                   LastDrop                      (admin database only)
 //! 'R' session (16)                      DroppedSession                (admin database only)
 //! 'S' kind (4, BE) id                   SystemRecord                  (admin database only)
+//! 'T'                                   log time (8, BE) of the last commit   (admin database only)
 //! ```
 
+use coffer_document::split_record_key;
 use coffer_proto::internal::v1::CollectionRecord;
 
 /// Number of a collection within its database; never reused.
@@ -56,6 +60,14 @@ impl Key {
     pub const PARTS: &'static [u8] = b"p";
     /// Prefix of all documents.
     pub const DOCUMENTS: &'static [u8] = b"d";
+    /// Prefix of all sequence numbers by `_id`.
+    pub const SEQUENCES: &'static [u8] = b"k";
+    /// Prefix of all index entries.
+    pub const ENTRIES: &'static [u8] = b"i";
+    /// Prefix of the records of committed transactions.
+    pub const COMMITS: &'static [u8] = b"t";
+    /// The time of the last commit.
+    pub const LAST_COMMIT: &'static [u8] = b"T";
     /// Prefix of the sessions by time.
     pub const SESSIONS_BY_TIME: &'static [u8] = b"s";
     /// Prefix of all collections' options.
@@ -136,6 +148,17 @@ impl Key {
     /// The sequence number of the document with this encoded `_id`; the prefix of all if it is empty.
     pub fn sequence(collection: CollectionId, id: &[u8]) -> Vec<u8> {
         numbered(b'k', collection.0, id)
+    }
+
+    /// What the keys of all documents with the same collection and `_id` as the key `document` have in common: that of
+    /// their [sequence number](Key::sequence), also if they have none.
+    pub fn identity(document: &[u8]) -> Vec<u8> {
+        [Self::SEQUENCES, &document[1..5], split_record_key(Self::rest_of(document)).1].concat()
+    }
+
+    /// The record of a committed transaction; the prefix of all in the period if `session` is empty.
+    pub fn commit(period: i64, session: &[u8]) -> Vec<u8> {
+        [Self::COMMITS, &period.max(0).to_be_bytes(), session].concat()
     }
 
     /// The key that exists if the collection has a document with this encoded `_id`.

@@ -9,8 +9,11 @@ use coffer_proto::internal::v1::command::Action;
 /// 1: databases, collections and documents. 2: system records. 3: indexes, collection options, and the current filters
 /// and updates. 4: renames that specify what they replace, and drops that record sessions. 5: other
 /// [rules](coffer_document::Rules) of evaluation, collations, users, backups, and filters and updates above 16 MiB.
-/// 6: other rules of evaluation. 7: effects, and collections in insertion order.
-pub const FEATURE: u32 = 7;
+/// 6: other rules of evaluation. 7: effects, and collections in insertion order. 8: transactions.
+pub const FEATURE: u32 = 8;
+
+/// The first feature version with transactions and `$$CLUSTER_TIME`.
+pub const TRANSACTIONS_FEATURE: u32 = 8;
 
 /// The first feature version in which the leader evaluates commands, and the log contains their effects.
 pub const EFFECTS_FEATURE: u32 = 7;
@@ -20,7 +23,7 @@ pub const EFFECTS_FEATURE: u32 = 7;
 pub const OLDEST_FEATURE: u32 = 4;
 
 /// The highest feature version that a snapshot or a backup requires: the last one that added to the stored state.
-pub const STATE_FEATURE: u32 = 7;
+pub const STATE_FEATURE: u32 = 8;
 
 /// The first feature version whose new collections keep the order of insertion.
 pub const INSERTION_ORDER_FEATURE: u32 = 7;
@@ -37,6 +40,9 @@ pub const BACKUP_FEATURE: u32 = 5;
 /// The kind of the system records about backups.
 pub(crate) const BACKUP_RECORDS: u32 = 7;
 
+/// The kind of the system records that hold the replica set's parameters.
+pub(crate) const PARAMETER_RECORDS: u32 = 8;
+
 /// The kind of the system records that hold users.
 pub(crate) const USER_RECORDS: u32 = 6;
 
@@ -45,7 +51,9 @@ pub(crate) const USER_RECORDS: u32 = 6;
 /// higher, and thereby select newer rules.
 pub fn required_feature(action: &Action) -> u32 {
     match action {
+        Action::Effects(effects) if effects.sections.len() > 1 => TRANSACTIONS_FEATURE,
         Action::Effects(_) => EFFECTS_FEATURE,
+        Action::PutSystemRecord(action) if action.kind == PARAMETER_RECORDS => TRANSACTIONS_FEATURE,
         _ if needs_collations(action) => 5,
         Action::PutSystemRecord(action) if action.kind == USER_RECORDS => USERS_FEATURE,
         Action::PutSystemRecord(action) if action.kind == BACKUP_RECORDS => BACKUP_FEATURE,

@@ -29,7 +29,7 @@ impl<T> WriteAnswer<T> {
             committed: None,
             answer: sender,
             decided: None,
-            _in_flight: None,
+            in_flight: Vec::new(),
         };
         (responder, Self { trace, answer: receiver })
     }
@@ -53,13 +53,13 @@ pub struct WriteResponder<T> {
     /// Dropped when the entry is committed, refused or discarded.
     decided: Option<oneshot::Sender<()>>,
     /// Dropped when the entry is applied, refused or discarded.
-    _in_flight: Option<watch::Receiver<()>>,
+    in_flight: Vec<watch::Receiver<()>>,
 }
 
 impl<T> WriteResponder<T> {
-    /// Keeps `in_flight` open until the write is applied, refused or discarded.
-    pub fn counted_in(self, in_flight: &watch::Sender<()>) -> Self {
-        Self { _in_flight: Some(in_flight.subscribe()), ..self }
+    /// Keeps `in_flight` until the write is applied, refused or discarded.
+    pub fn hold(&mut self, in_flight: watch::Receiver<()>) {
+        self.in_flight.push(in_flight);
     }
 
     /// Completes when the entry is committed, or when it is known that this leader won't commit it.

@@ -60,7 +60,7 @@ impl ReplicaSet {
                 command.feature = FEATURE;
             }
             self.truth.note_evaluated(&mut command);
-            let request = Request { term, commands: vec![command], grouping: Grouping::Pipelined };
+            let request = Request::new(term, vec![command], Grouping::Pipelined);
             let sequencer = life.sequencers.entry(database).or_insert_with(|| Sequencer::new(database));
             if sequencer.is_blocked(&life.engine, &request) {
                 self.stats.count("writes behind a barrier");

@@ -63,6 +63,7 @@ impl Engine {
             slot.end(&remains);
         }
         drop(replaced);
+        self.snapshots().forget_closed();
         self.log.use_checkpoint(&record);
         self.set_checkpoint(last.index);
         self.log.save_membership(&meta.last_membership)?;

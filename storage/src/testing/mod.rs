@@ -27,6 +27,7 @@ mod seen_metrics;
 mod sequencer_tests;
 mod system_record_tests;
 mod taking_tests;
+mod transaction_tests;
 mod validation_tests;
 mod write_stage_tests;
 

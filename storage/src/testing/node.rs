@@ -101,8 +101,7 @@ impl TestNode {
         let (proposal, evaluated) = match database_of(&command) {
             None => (Proposal::new(&command), Vec::new()),
             Some(database) => {
-                let request =
-                    Request { term: self.term, commands: vec![command], grouping: Grouping::Pipelined };
+                let request = Request::new(self.term, vec![command], Grouping::Pipelined);
                 proposed(self.sequence(&mut Sequencer::new(database), &request))
             }
         };

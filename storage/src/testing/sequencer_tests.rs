@@ -45,7 +45,7 @@ impl Leader {
             action: Some(action),
             ..Command::default()
         };
-        Request { term: self.node.term, commands: actions.into_iter().map(command).collect(), grouping }
+        Request::new(self.node.term, actions.into_iter().map(command).collect(), grouping)
     }
 
     fn step(&mut self, actions: impl IntoIterator<Item = Action>, grouping: Grouping) -> Step {
@@ -133,7 +133,7 @@ fn effects_on_pending_effects_equal_commands_that_members_evaluate() {
             command.chained = false;
             let expected = old.run_command(Command { feature: EFFECTS_FEATURE - 1, ..command.clone() });
             let sequencer = &mut sequencers[usize::from(database_of(&command).unwrap().0 != databases[0])];
-            let request = Request { term: new.term, commands: vec![command], grouping: Grouping::Pipelined };
+            let request = Request::new(new.term, vec![command], Grouping::Pipelined);
             if sequencer.is_blocked(&new.engine, &request) {
                 apply(&new, std::mem::take(&mut pending));
             }

@@ -4,6 +4,7 @@ mod coffer;
 mod echo;
 mod etcd;
 mod mongo_wire;
+mod mongodb;
 mod sql;
 
 use std::fmt;
@@ -16,6 +17,7 @@ pub use coffer::Coffer;
 pub use echo::{Echo, serve as serve_echo};
 pub use etcd::Etcd;
 pub use mongo_wire::MongoWire;
+pub use mongodb::MongoDb;
 pub use sql::Sql;
 
 use super::target::Target;

@@ -29,6 +29,8 @@ pub enum Command {
     Short(Out),
     /// Compare gRPC with MongoDB's wire protocol and with TLS, which takes two minutes
     Protocols(Out),
+    /// Compare transactions with MongoDB (the program in MONGOD, or mongod), which takes two minutes
+    Transactions(Out),
     /// Measure latency with and without 200 wrong passwords per second
     Guessing(Out),
     /// Compare systems with selected workloads

@@ -11,7 +11,7 @@ use coffer_cluster_tests::bench::experiments::{
 use coffer_cluster_tests::bench::floors::Floors;
 use coffer_cluster_tests::bench::load::Arrivals;
 use coffer_cluster_tests::bench::report::{Report, replace, tables};
-use coffer_cluster_tests::bench::systems::{Kind, System, serve_echo};
+use coffer_cluster_tests::bench::systems::{Kind, MongoDb, System, serve_echo};
 use coffer_cluster_tests::bench::{Freshness, Workload, guessing};
 use coffer_cluster_tests::machine_lock::MachineLock;
 
@@ -19,6 +19,9 @@ use crate::args::{Command, Compare};
 
 /// Existing records for the short benchmark's reads.
 const SHORT_RECORDS: u64 = 10_000;
+
+/// So many that the transfers of 64 clients rarely conflict.
+const ACCOUNTS: u64 = 100_000;
 
 /// Runs a command.
 ///
@@ -36,6 +39,7 @@ pub async fn run(command: Command) -> anyhow::Result<()> {
         Command::ServeEcho { .. } | Command::Report(_) => Ok(()),
         Command::Short(out) => short(&out.out).await,
         Command::Protocols(out) => protocols(&out.out).await,
+        Command::Transactions(out) => transactions(&out.out).await,
         Command::Guessing(out) => {
             finish(&Report { cells: guessing::run().await?, ..Report::new("guessing") }, &out.out)
         }
@@ -176,6 +180,36 @@ async fn protocols(out: &Path) -> anyhow::Result<()> {
             records: SHORT_RECORDS,
             rounds: 5,
             length: Duration::from_millis(750),
+            arrivals: Arrivals::Closed,
+            seed: 1,
+        };
+        add(&mut report, plan.run(&systems).await?);
+    }
+    stop(systems).await?;
+    finish(&report, out)
+}
+
+/// Two minutes: transactions beside MongoDB's, through the same client. A latency includes all attempts.
+async fn transactions(out: &Path) -> anyhow::Result<()> {
+    let mut report = Report::new("transactions");
+    let mut systems = start(&[Kind::Wire]).await?;
+    match MongoDb::start().await? {
+        Some(mongodb) => systems.push(Box::new(mongodb)),
+        None => eprintln!(
+            "MongoDB is skipped, because its server was not found. Install it with `micromamba create -p DIR -c \
+             conda-forge mongodb=7.0.34`, and set MONGOD to DIR/bin/mongod."
+        ),
+    }
+    let loads =
+        [(Workload::Transfer, 1, ACCOUNTS), (Workload::Transfer, 64, ACCOUNTS), (Workload::Hot, 16, 1)];
+    for (workload, clients, records) in loads {
+        let plan = Plan {
+            workload,
+            clients,
+            value_size: 100,
+            records,
+            rounds: 5,
+            length: Duration::from_secs(3),
             arrivals: Arrivals::Closed,
             seed: 1,
         };

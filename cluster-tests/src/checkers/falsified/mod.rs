@@ -61,8 +61,9 @@ fn history_of(workload: &str, mistake: Option<Mistake>, rng: &mut ChaCha8Rng) ->
     }
     match workload {
         "register" => run::<Registers>(workload, mistake, rng),
-        "append" => run::<Lists>(workload, mistake, rng),
-        "transfers" => run::<Accounts>(workload, mistake, rng),
+        "append" => run::<Lists<1>>(workload, mistake, rng),
+        "txn-snapshot" | "txn-serializable" => run::<Lists<4>>(workload, mistake, rng),
+        "transfers" | "txn-transfers" => run::<Accounts>(workload, mistake, rng),
         "set" => run::<Elements>(workload, mistake, rng),
         "insert-race" => run::<Prizes>(workload, mistake, rng),
         "scan" => run::<Stairs>(workload, mistake, rng),

@@ -119,60 +119,79 @@ impl Store for Registers {
     }
 }
 
+/// Lists, with transactions of at most `STATEMENTS` statements.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct Lists(BTreeMap<i64, Vec<i64>>);
+pub(super) struct Lists<const STATEMENTS: usize>(BTreeMap<i64, Vec<i64>>);
 
-fn transaction(operation: &str, key: i64, value: Value) -> Value {
-    Value::list([Value::list([Value::keyword(operation), int(key), value])])
+fn statement(operation: &str, key: i64, value: Value) -> Value {
+    Value::list([Value::keyword(operation), int(key), value])
 }
 
-/// Operation, key and value of a transaction.
-fn transacted(value: &Value) -> (&str, i64, &Value) {
-    let [Value::List(items)] = value.as_list().unwrap() else { panic!("{value:?}") };
-    let [Value::Keyword(operation), key, value] = items.as_slice() else { panic!("{items:?}") };
-    (operation, key.as_int().unwrap(), value)
+/// Operation, key and value of each statement of a transaction.
+fn statements(transaction: &Value) -> impl Iterator<Item = (&str, i64, &Value)> {
+    transaction.as_list().unwrap().iter().map(|statement| {
+        let Some([Value::Keyword(operation), key, value]) = statement.as_list() else {
+            panic!("{statement:?}")
+        };
+        (operation.as_str(), key.as_int().unwrap(), value)
+    })
 }
 
-impl Store for Lists {
+impl<const STATEMENTS: usize> Store for Lists<STATEMENTS> {
     fn ask(&self, number: i64, rng: &mut ChaCha8Rng) -> (&'static str, Value) {
-        let key = rng.random_range(0..KEYS);
-        let reads = rng.random_range(0..5) < 2;
-        (
-            "txn",
-            if reads { transaction("r", key, Value::Nil) } else { transaction("append", key, int(number)) },
-        )
+        let statements = (0..rng.random_range(1..=STATEMENTS)).map(|at| {
+            let (key, element) = (rng.random_range(0..KEYS), number * STATEMENTS as i64 + at as i64);
+            let reads = rng.random_range(0..5) < 2;
+            if reads { statement("r", key, Value::Nil) } else { statement("append", key, int(element)) }
+        });
+        ("txn", Value::list(statements))
     }
 
     fn act(&mut self, _: &str, argument: &Value) -> Result<Value, &'static str> {
-        let (operation, key, value) = transacted(argument);
-        if operation == "r" {
-            return Ok(transaction("r", key, list(self.0.get(&key).map_or(&[], Vec::as_slice))));
-        }
-        self.0.entry(key).or_default().push(value.as_int().unwrap());
-        Ok(argument.clone())
+        Ok(Value::list(statements(argument).map(|(operation, key, value)| {
+            if operation == "r" {
+                return statement("r", key, list(self.0.get(&key).map_or(&[], Vec::as_slice)));
+            }
+            self.0.entry(key).or_default().push(value.as_int().unwrap());
+            statement(operation, key, value.clone())
+        })))
     }
 
     fn is_read((_, argument): &(&'static str, Value)) -> bool {
-        transacted(argument).0 == "r"
+        statements(argument).all(|(operation, ..)| operation == "r")
     }
 
     fn last_reads(&self) -> Vec<(&'static str, Value)> {
-        (0..KEYS).map(|key| ("txn", transaction("r", key, Value::Nil))).collect()
+        (0..KEYS).map(|key| ("txn", Value::list([statement("r", key, Value::Nil)]))).collect()
+    }
+
+    fn half(&self, argument: &Value) -> Option<Self> {
+        let mut appends = statements(argument).filter(|(operation, ..)| *operation == "append");
+        let ((_, key, element), _) = (appends.next()?, appends.next()?);
+        let mut half = self.clone();
+        half.0.entry(key).or_default().push(element.as_int()?);
+        Some(half)
     }
 
     fn torn(old: &Value, new: &Value) -> Option<Value> {
-        let ((_, _, old), (operation, key, new)) = (transacted(old), transacted(new));
-        Some(transaction(operation, key, with_a_hole(old, new)?))
+        if let ([first, _, ..], [_, others @ ..]) = (old.as_list()?, new.as_list()?) {
+            return Some(Value::list([first].into_iter().chain(others).cloned()));
+        }
+        let ((_, _, old), (operation, key, new)) = statements(old).zip(statements(new)).next()?;
+        Some(Value::list([statement(operation, key, with_a_hole(old, new)?)]))
     }
 
     fn elsewhere(argument: &Value) -> Option<Value> {
-        let (operation, key, value) = transacted(argument);
-        Some(transaction(operation, (key + 1) % KEYS, value.clone()))
+        let moved =
+            |(operation, key, value): (_, i64, &Value)| statement(operation, (key + 1) % KEYS, value.clone());
+        Some(Value::list(statements(argument).map(moved)))
     }
 
     fn relabelled(answer: &Value, argument: &Value) -> Option<Value> {
-        let ((operation, _, value), (_, key, _)) = (transacted(answer), transacted(argument));
-        Some(transaction(operation, key, value.clone()))
+        let both = statements(answer).zip(statements(argument));
+        Some(Value::list(
+            both.map(|((operation, _, value), (_, key, _))| statement(operation, key, value.clone())),
+        ))
     }
 }
 

@@ -138,8 +138,11 @@ fn logged(segment: &mut Segment, log_index: u64) -> Result<Option<LoggedWrite>> 
         EntryKind::DropDatabase => "dropDatabase",
         EntryKind::DropCollection => "drop",
         EntryKind::Catalog => "catalog",
+        EntryKind::Transaction => "transaction",
     };
-    let (time_ms, database_id, kind) = (entry.time_ms, entry.database_id, kind.to_owned());
+    // A transaction is listed under its first database.
+    let database_id = entry.sections.first().map_or(entry.database_id, |section| section.database_id);
+    let (time_ms, kind) = (entry.time_ms, kind.to_owned());
     let write = LoggedWrite { log_index, time_ms, database_id, kind, ..LoggedWrite::default() };
     // The first two are entries of the admin database.
     Ok(Some(match catalog_change(segment, log_index)? {

@@ -20,6 +20,8 @@ pub enum Why {
     TooLarge(usize),
     /// Its session was ended.
     Session,
+    /// Its transaction has ended.
+    Transaction,
     /// Its database was dropped, or replaced by a snapshot.
     Database,
 }
@@ -46,6 +48,7 @@ impl fmt::Display for Why {
                  recently used"
             ),
             Self::Session => f.write_str("its session has ended"),
+            Self::Transaction => f.write_str("its transaction has ended"),
             Self::Database => f.write_str("its database was dropped or replaced by a snapshot"),
         }
     }

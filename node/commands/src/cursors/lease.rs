@@ -31,6 +31,11 @@ impl Lease {
         self.cursor.as_ref().map_or(0, |cursor| cursor.applied_index)
     }
 
+    /// The name of that snapshot, if it is one of a snapshot session.
+    pub fn at_cluster_time(&self) -> Option<bson::Timestamp> {
+        self.cursor.as_ref()?.at_cluster_time
+    }
+
     /// What the client needs on the cursor's database.
     pub fn right(&self) -> Right {
         self.cursor.as_ref().map_or(Right::Read, |cursor| cursor.right)

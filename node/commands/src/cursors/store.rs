@@ -42,6 +42,8 @@ pub struct Opened {
     pub right: Right,
     /// The log index of its snapshot.
     pub applied_index: u64,
+    /// Its name in a snapshot session.
+    pub at_cluster_time: Option<bson::Timestamp>,
     /// Whether it may be idle for longer than others.
     pub is_patient: bool,
     /// Ends what it reads when it is dropped.
@@ -166,6 +168,11 @@ impl Cursors {
         let why =
             |slot: &Slot| (slot.client.session.is_some() && is_meant(&slot.client)).then_some(Why::Session);
         self.change(|open| open.end_where(why));
+    }
+
+    /// Closes the cursors of a transaction.
+    pub fn end_transaction(&self, is_meant: impl Fn(&Client) -> bool) {
+        self.change(|open| open.end_where(|slot| is_meant(&slot.client).then_some(Why::Transaction)));
     }
 
     /// Lets cursors of sessions wait for longer whose openers want them not to end for being idle.
@@ -312,6 +319,7 @@ mod tests {
             namespace: "shop.rows".to_owned(),
             client,
             applied_index: 1,
+            at_cluster_time: None,
             is_patient: false,
             given_up: GivenUp::default(),
         };
@@ -319,7 +327,7 @@ mod tests {
     }
 
     fn client(port: u16) -> Client {
-        Client { user: None, session: None, address: Some(([127, 0, 0, 1], port).into()) }
+        Client { user: None, transaction: None, session: None, address: Some(([127, 0, 0, 1], port).into()) }
     }
 
     fn error(cursors: &Arc<Cursors>, id: i64) -> Refusal {
@@ -385,6 +393,7 @@ mod tests {
     async fn a_flood_takes_nothing_from_who_is_at_work() {
         let on = |host: u8, session: u8| Client {
             user: None,
+            transaction: None,
             session: Some([session; 16]),
             address: Some(([10, 0, 0, host], 1).into()),
         };
@@ -434,7 +443,12 @@ mod tests {
     #[tokio::test]
     async fn cursors_end_with_their_session() {
         let cursors = cursors(Duration::from_secs(60));
-        let of = |session: u8| Client { user: None, session: Some([session; 16]), address: None };
+        let of = |session: u8| Client {
+            user: None,
+            transaction: None,
+            session: Some([session; 16]),
+            address: None,
+        };
         let ids = [1, 2, 3].map(|session| open_with(&cursors, of(session), 5).unwrap());
         let without = open(&cursors, 1).unwrap();
         cursors.end_sessions(|client| client.session == Some([1; 16]));

@@ -5,6 +5,7 @@ use bson::raw::RawBsonRef;
 use coffer_document::{DocumentError, MergeStage, Output, decode_argument, validate_database_name};
 use coffer_replica::{GivenUp, Refusal, ServiceError};
 use coffer_storage::AggregateQuery;
+use coffer_storage::transaction::not_supported;
 
 use super::explain::explain;
 use super::operations::expand_stage;
@@ -14,8 +15,9 @@ use crate::cursors::Batches;
 use crate::first_batch::First;
 use crate::output::{OutputRows, write_rows};
 use crate::query::read_collation;
-use crate::read::{NOT_YET_KNOWN, hint as read_hint, in_database, validate_names, variables};
+use crate::read::{NOT_YET_KNOWN, hint as read_hint, validate_names, variables};
 use crate::reply::{Page, Reply};
+use crate::transactions::check_pipeline;
 
 /// The parsed arguments of an aggregation.
 pub struct Aggregation {
@@ -40,10 +42,16 @@ pub fn read(call: &Call, mut arguments: Arguments<'_>) -> Result<Aggregation, Se
     let stages = arguments.documents("pipeline")?;
     let stages = arguments.required("pipeline", stages)?;
     let mut pipeline = stages.iter().map(|stage| decode_argument(stage)).collect::<Result<Vec<_>, _>>()?;
+    if call.transaction.is_some() {
+        check_pipeline(&pipeline)?;
+        if arguments.only("explain").flag("explain")? {
+            return Err(not_supported("Cannot explain a pipeline in a multi-document transaction").into());
+        }
+    }
     expand_stage(call, &mut pipeline)?;
     let hint = read_hint(hint(&mut arguments, "hint")?)?;
     let definitions = arguments.document("let")?.unwrap_or_default();
-    let variables = variables(&definitions)?;
+    let variables = variables(&call.context, &definitions)?;
     let collation = read_collation(&mut arguments)?;
     let allow_disk_use = arguments.optional_flag("allowDiskUse")?.unwrap_or(true);
     let explain = arguments.flag("explain")?;
@@ -71,14 +79,14 @@ pub async fn run(call: &Call, arguments: Arguments<'_>) -> Result<Reply, Service
     })?;
     let namespace = call.namespace(query.collection.as_deref().unwrap_or("$cmd.aggregate"));
 
-    let database = call.database.clone();
+    let (database, scope) = (call.database.clone(), call.scope());
     // Only the engine can parse the pipeline, because that depends on the default collation.
     if !query.pipeline.last().is_some_and(|stage| stage.contains_key("$out") || stage.contains_key("$merge"))
     {
         return first
             .of_read(call, namespace, move |serving, cancel| {
-                let cursor = in_database(serving, &database, "run a pipeline", |database| {
-                    serving.engine.aggregate(AggregateQuery { database, cancel, ..query })
+                let cursor = scope.query(serving, &database, "run a pipeline", |database, state| {
+                    serving.engine.aggregate(AggregateQuery { database, state, cancel, ..query })
                 })?;
                 let applied_index = cursor.applied_index();
                 Ok((Batches::new(cursor), applied_index))
@@ -92,8 +100,8 @@ pub async fn run(call: &Call, arguments: Arguments<'_>) -> Result<Reply, Service
     let given_up = GivenUp::default();
     let (cancel, of) = (given_up.flag(), database.clone());
     let cursor = call.read("the pipeline was opened", move |serving| {
-        in_database(serving, &of, "run a pipeline", |database| {
-            serving.engine.aggregate(AggregateQuery { database, cancel, ..query })
+        scope.query(serving, &of, "run a pipeline", |database, state| {
+            serving.engine.aggregate(AggregateQuery { database, state, cancel, ..query })
         })
     });
     let cursor = cursor.await?;
@@ -115,7 +123,13 @@ pub async fn run(call: &Call, arguments: Arguments<'_>) -> Result<Reply, Service
     let written = call.write(0, move |mut write| async move {
         write_rows(&mut write, rows, &output, &database, bypass_validation).await
     });
-    let page =
-        Page { id: 0, namespace, is_first: true, documents: Vec::new(), applied_index: written.await? };
+    let page = Page {
+        id: 0,
+        namespace,
+        is_first: true,
+        documents: Vec::new(),
+        applied_index: written.await?,
+        at_cluster_time: call.at_cluster_time(),
+    };
     Reply::cursor(&page, Document::new())
 }

@@ -58,7 +58,7 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
         bypass_validation: arguments.flag("bypassDocumentValidation")?,
     };
     check_shared(&shared.definitions, operations.len())?;
-    let ordered = arguments.optional_flag("ordered")?.unwrap_or(true);
+    let ordered = call.ordered(&mut arguments)?;
     let errors_only = arguments.flag("errorsOnly")?;
     let first = First::read_or_all(&mut arguments)?;
     arguments.finish()?;

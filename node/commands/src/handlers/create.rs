@@ -59,7 +59,9 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
     });
     match result.await {
         Ok(result) => Reply::new(Document::new(), result.applied_index),
-        Err(ServiceError::Refused(refusal)) if refusal.code == code::NAMESPACE_EXISTS => {
+        Err(ServiceError::Refused(refusal))
+            if refusal.code == code::NAMESPACE_EXISTS && call.transaction.is_none() =>
+        {
             let (name, options) = wanted;
             if is_there(call, name, options).await? {
                 return Reply::new(Document::new(), 0);

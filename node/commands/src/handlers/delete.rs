@@ -25,7 +25,7 @@ fn read_all(
     };
     let deletes = arguments.batch("deletes")?;
     check_shared(&shared.r#let, deletes.len())?;
-    let ordered = arguments.optional_flag("ordered")?.unwrap_or(true);
+    let ordered = call.ordered(&mut arguments)?;
     // Drivers send it with every part of a bulk write.
     arguments.ignore(&["bypassDocumentValidation"]);
     arguments.finish()?;

@@ -8,7 +8,6 @@ use coffer_storage::FindQuery;
 use crate::arguments::Arguments;
 use crate::call::Call;
 use crate::query::read_query;
-use crate::read::in_database;
 use crate::reply::Reply;
 
 /// The parsed arguments: the field and the filter.
@@ -26,16 +25,18 @@ pub fn read(call: &Call, mut arguments: Arguments<'_>) -> Result<(FindQuery, Str
 /// Answers with the values that a field has in the documents that match, each once.
 pub async fn run(call: &Call, arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
     let (query, key) = read(call, arguments)?;
-    let database = call.database.clone();
+    let (database, scope) = (call.database.clone(), call.scope());
     let given_up = GivenUp::default();
     let cancel = given_up.flag();
     let found = call.read("the values were found", move |serving| {
-        in_database(serving, &database, "find distinct values", |database| {
-            serving.engine.distinct(FindQuery { database, cancel, ..query }, &key)
+        scope.query(serving, &database, "find distinct values", |database, state| {
+            serving.engine.distinct(FindQuery { database, state, cancel, ..query }, &key)
         })
     });
     let (values, applied_index) = found.await?;
-    let reply = Reply::new(doc! { "values": values }, applied_index)?;
+    let mut reply = doc! { "values": values };
+    reply.extend(call.at_cluster_time().map(|time| ("atClusterTime".to_owned(), time.into())));
+    let reply = Reply::new(reply, applied_index)?;
     if reply.bytes.len() > MAX_DOCUMENT_BYTES {
         let message = "distinct too big, 16mb cap: narrow the query, or use $group in an aggregation";
         return Err(DocumentError::location(17217, message).into());

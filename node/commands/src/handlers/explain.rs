@@ -52,7 +52,14 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
 }
 
 fn written(action: Action) -> Operation {
-    let command = Command { feature: FEATURE, now_ms: now_ms(), action: Some(action), ..Command::default() };
+    // Any time defines `$$CLUSTER_TIME`.
+    let command = Command {
+        feature: FEATURE,
+        cluster_index: 1,
+        now_ms: now_ms(),
+        action: Some(action),
+        ..Command::default()
+    };
     Operation::Write(Box::new(command), Cancel::default())
 }
 

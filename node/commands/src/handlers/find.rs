@@ -9,7 +9,6 @@ use crate::call::Call;
 use crate::cursors::Batches;
 use crate::first_batch::First;
 use crate::query::read_query;
-use crate::read::in_database;
 use crate::reply::Reply;
 
 /// The parsed arguments of a find, and the size of its first batch.
@@ -53,11 +52,12 @@ pub fn read(call: &Call, mut arguments: Arguments<'_>) -> Result<(FindQuery, Fir
 /// Finds documents; those beyond the first batch wait for `getMore`.
 pub async fn run(call: &Call, arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
     let (query, first) = read(call, arguments)?;
-    let (database, namespace) = (call.database.clone(), call.namespace(&query.collection));
+    let (database, namespace, scope) =
+        (call.database.clone(), call.namespace(&query.collection), call.scope());
     first
         .of_read(call, namespace, move |serving, cancel| {
-            let cursor = in_database(serving, &database, "open a cursor", |database| {
-                serving.engine.find(FindQuery { database, cancel, ..query })
+            let cursor = scope.query(serving, &database, "open a cursor", |database, state| {
+                serving.engine.find(FindQuery { database, state, cancel, ..query })
             })?;
             let applied_index = cursor.applied_index();
             Ok((Batches::new(cursor), applied_index))

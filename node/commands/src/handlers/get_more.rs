@@ -28,7 +28,7 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
     let (cursors, serving) = (call.context.open_cursors.clone(), call.context.serving()?);
     let (lease, mut batches) = call.context.open_cursors.lease(id, &namespace, &call.client)?;
     call.require(lease.right(), &call.database).await?;
-    let applied_index = lease.applied_index();
+    let (applied_index, at_cluster_time) = (lease.applied_index(), lease.at_cluster_time());
     // The snapshot is as fresh as it was when the cursor was opened.
     let (batches, documents) = blocking("the next documents were found", place, &call.deadline, move || {
         coffer_memory::adopt((batches.query_bytes() + batches.held_bytes()).cast_signed());
@@ -41,5 +41,8 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
     if id != 0 {
         lease.put_back(batches);
     }
-    Reply::cursor(&Page { id, namespace, is_first: false, documents, applied_index }, Document::new())
+    Reply::cursor(
+        &Page { id, namespace, is_first: false, documents, applied_index, at_cluster_time },
+        Document::new(),
+    )
 }

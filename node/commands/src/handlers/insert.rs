@@ -15,7 +15,7 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
     let documents = arguments.batch("documents")?;
     let documents: Vec<Bytes> =
         documents.into_iter().map(|document| call.timestamps.fill(document)).collect();
-    let ordered = arguments.optional_flag("ordered")?.unwrap_or(true);
+    let ordered = call.ordered(&mut arguments)?;
     let bypass_validation = arguments.flag("bypassDocumentValidation")?;
     arguments.finish()?;
     let database = call.database.clone();

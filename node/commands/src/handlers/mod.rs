@@ -16,6 +16,7 @@ pub mod distinct;
 pub mod drop;
 pub mod drop_database;
 pub mod drop_indexes;
+pub mod end_transaction;
 pub mod explain;
 pub mod find;
 pub mod find_and_modify;

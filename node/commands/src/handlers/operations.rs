@@ -1,8 +1,10 @@
 //! `currentOp`, the stage `$currentOp`, `killOp` and `top`: the commands of the member that answers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
+use std::time::SystemTime;
 
-use bson::{Document, doc};
+use bson::spec::BinarySubtype;
+use bson::{Binary, DateTime, Document, doc};
 use coffer_access::Right;
 use coffer_document::{DocumentError, Filter, decode_document};
 use coffer_replica::{Refusal, ServiceError};
@@ -10,7 +12,9 @@ use coffer_replica::{Refusal, ServiceError};
 use crate::activity::{OpClass, RunningCommand, Usage};
 use crate::arguments::Arguments;
 use crate::call::Call;
+use crate::cursors::Client;
 use crate::reply::{Reply, long};
+use crate::transactions::{SessionTransaction, level_name};
 
 /// Longer commands are shown by their name, as in MongoDB.
 const MAX_SHOWN_BYTES: usize = 1024;
@@ -18,12 +22,12 @@ const MAX_SHOWN_BYTES: usize = 1024;
 /// The oldest commands that are listed: more than the default limits admit, and less than a reply holds.
 const MAX_LISTED: usize = 5000;
 
-/// `currentOp`: the running commands that match its other fields.
+/// `currentOp`: the running commands and idle transactions that match its other fields.
 pub fn current(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
     arguments.ignore(&["currentOp", "$all", "$ownOps"]);
     let filter = Filter::parse(&arguments.rest()?)?;
     let mut matching = Vec::new();
-    for command in running(call) {
+    for command in running(call, true) {
         if filter.matches(&command)? {
             matching.push(command);
         }
@@ -31,7 +35,7 @@ pub fn current(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Servi
     Reply::new(doc! { "inprog": matching }, 0)
 }
 
-/// Replaces a leading `$currentOp` by its documents. Its options select idle connections, which are never listed.
+/// Replaces a leading `$currentOp` by its documents. Idle connections are never listed, and idle sessions only in a transaction.
 ///
 /// # Errors
 /// `InvalidNamespace` outside of `admin`.
@@ -45,19 +49,59 @@ pub fn expand_stage(call: &Call, pipeline: &mut [Document]) -> Result<(), Refusa
         let message = "$currentOp must be run against the 'admin' database with {aggregate: 1}";
         return Err(DocumentError::invalid_namespace(message).into());
     }
-    *stage = doc! { "$documents": { "$literal": running(call) } };
+    let with_idle =
+        stage.get_document("$currentOp").map(|options| options.get_bool("idleSessions").unwrap_or(true));
+    *stage = doc! { "$documents": { "$literal": running(call, with_idle.unwrap_or(true)) } };
     Ok(())
 }
 
-fn running(call: &Call) -> Vec<Document> {
+fn running(call: &Call, with_idle: bool) -> Vec<Document> {
+    let (sees_all, transactions) = (call.may(Right::Status, ""), call.context.transactions.open());
+    let is_shown = |client: &Client| sees_all || client.user == call.client.user;
+    let by_client: HashMap<_, _> =
+        transactions.iter().map(|open| ((open.client.session, open.client.transaction), open)).collect();
     let running = call.context.activity.running();
-    let sees_all = call.may(Right::Status, "");
-    running
+    let commands = running.iter().filter(|(_, command)| is_shown(&command.client)).map(|(id, command)| {
+        let mut shown = show(call, *id, command);
+        let transaction = by_client.get(&(command.client.session, command.client.transaction));
+        shown.extend(transaction.into_iter().flat_map(|open| show_transaction(call, open)));
+        shown
+    });
+    let idle = transactions
         .iter()
-        .filter(|(_, command)| sees_all || command.client.user == call.client.user)
-        .take(MAX_LISTED)
-        .map(|(id, command)| show(call, *id, command))
-        .collect()
+        .filter(|open| with_idle && !open.is_active() && is_shown(&open.client))
+        .map(|open| {
+            let mut shown = doc! {
+                "type": "idleSession",
+                "host": &call.context.member.identity().address,
+                "desc": "inactive transaction",
+                "client": open.client.address.map(|address| address.to_string()),
+                "active": false,
+            };
+            shown.extend(show_transaction(call, open));
+            shown
+        });
+    commands.chain(idle).take(MAX_LISTED).collect()
+}
+
+fn show_transaction(call: &Call, open: &SessionTransaction) -> Document {
+    let (age, lifetime) = (open.began.elapsed(), call.context.member.limits().transaction_lifetime);
+    let time =
+        |time: SystemTime| DateTime::from_system_time(time).try_to_rfc3339_string().unwrap_or_default();
+    let began = SystemTime::now() - age;
+    doc! {
+        "lsid": { "id": Binary { subtype: BinarySubtype::Uuid, bytes: open.session.to_vec() } },
+        "transaction": {
+            "parameters": {
+                "txnNumber": long(open.id.sequence()),
+                "autocommit": false,
+                "readConcern": { "level": level_name(open.isolation) },
+            },
+            "startWallClockTime": time(began),
+            "timeOpenMicros": long(age.as_micros()),
+            "expiryTime": time(began + lifetime),
+        },
+    }
 }
 
 fn show(call: &Call, id: i32, command: &RunningCommand) -> Document {

@@ -60,10 +60,25 @@ pub fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, ServiceEr
         "mem": memory(),
         "metrics": { "cursor": { "open": { "total": long(context.open_cursors.count()) } } },
         "repl": describe(call, "isWritablePrimary"),
+        "transactions": transactions(call),
         "storageEngine": { "name": "rocksdb", "persistent": true, "supportsCommittedReads": true },
     };
     reply.extend(sections.into_iter().filter(|(name, _)| arguments.optional_flag(name) != Ok(Some(false))));
     Reply::new(reply, 0)
+}
+
+fn transactions(call: &Call) -> Document {
+    let (open, [started, committed, aborted]) =
+        (call.context.transactions.open(), call.context.transactions.totals());
+    let active = open.iter().filter(|open| open.is_active()).count();
+    doc! {
+        "currentActive": long(active),
+        "currentInactive": long(open.len() - active),
+        "currentOpen": long(open.len()),
+        "totalAborted": long(aborted),
+        "totalCommitted": long(committed),
+        "totalStarted": long(started),
+    }
 }
 
 /// The memory of this process in MiB (proc_pid_status(5)).

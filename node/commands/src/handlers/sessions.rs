@@ -46,7 +46,7 @@ pub fn end(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, ServiceEr
     Reply::new(doc! {}, 0)
 }
 
-/// Closes the cursors of sessions and interrupts their reads; none are all of the caller's.
+/// Closes the cursors of sessions, aborts their transactions and interrupts their reads; none are all of the caller's.
 pub fn kill(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
     let sessions = read(call, &mut arguments, "killSessions")?;
     arguments.finish()?;
@@ -68,6 +68,7 @@ pub fn kill_all(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Serv
 
 fn kill_sessions(call: &Call, is_meant: impl Fn(&Client) -> bool) -> Result<Reply, ServiceError> {
     call.context.open_cursors.end_sessions(&is_meant);
+    call.context.transactions.kill(&is_meant);
     for command in call.context.activity.running().values() {
         if command.client.session.is_some() && is_meant(&command.client) {
             command.killed.notify_one();

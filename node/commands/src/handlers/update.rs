@@ -26,7 +26,7 @@ fn read_all(
     };
     let updates = arguments.batch("updates")?;
     check_shared(&shared.r#let, updates.len())?;
-    let ordered = arguments.optional_flag("ordered")?.unwrap_or(true);
+    let ordered = call.ordered(&mut arguments)?;
     arguments.finish()?;
     Ok((shared, updates, ordered))
 }

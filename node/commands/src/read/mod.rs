@@ -1,6 +1,8 @@
 //! Reads: linearizable from the leader by default, or local from any member.
 
 mod query;
+mod scope;
+mod snapshots;
 
 use std::sync::Arc;
 
@@ -12,6 +14,8 @@ use coffer_storage::DatabaseSummary;
 use crate::context::Context;
 
 pub use query::{NOT_YET_KNOWN, hint, in_database, optional, variables};
+pub use scope::Scope;
+pub use snapshots::KeptSnapshots;
 
 /// Runs a read with this consistency where it may block. `what` describes it for a timeout error.
 ///

@@ -7,7 +7,9 @@ use coffer_document::{DocumentError, Hint, Variables, decode_argument, decode_do
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::IndexReference;
 use coffer_replica::{Refusal, ServiceError, Serving};
-use coffer_storage::{ADMIN, StorageError};
+use coffer_storage::{ADMIN, StorageError, cluster_time};
+
+use crate::context::Context;
 
 /// A query has its database from the moment that it is run.
 pub const NOT_YET_KNOWN: DatabaseId = ADMIN;
@@ -31,12 +33,13 @@ pub fn in_database<T>(
     })
 }
 
-/// The timestamp and the random seed of a read, and the variables that its caller defines; no bytes define none.
+/// The times and the random seed of a read, and the variables that its caller defines; no bytes define none.
 ///
 /// # Errors
 /// Those of the definitions.
-pub fn variables(definitions: &[u8]) -> Result<Arc<Variables>, Refusal> {
-    let variables = Variables::new(DateTime::now(), rand::random());
+pub fn variables(context: &Context, definitions: &[u8]) -> Result<Arc<Variables>, Refusal> {
+    let index = context.serving().map_or(0, |serving| serving.engine.visible_index());
+    let variables = cluster_time::define(Variables::new(DateTime::now(), rand::random()), index);
     match definitions.is_empty() {
         true => Ok(Arc::new(variables)),
         false => Ok(Arc::new(variables.define(&decode_document(definitions)?)?)),

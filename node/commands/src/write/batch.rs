@@ -285,7 +285,8 @@ async fn run_together(
     applied_index: &mut u64,
 ) -> Result<(), ServiceError> {
     let shares = write.commands.can_share_entries();
-    if rest.len() < 2 || (!shares && ordered && !write.commands.can_be_retried()) {
+    if rest.len() < 2 || write.is_in_transaction() || (!shares && ordered && !write.commands.can_be_retried())
+    {
         return Ok(());
     }
     let first = rest.start;

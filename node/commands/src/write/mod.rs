@@ -19,6 +19,7 @@ use tokio::sync::Mutex;
 use tokio::time::timeout_at;
 
 use crate::context::Context;
+use crate::transactions::SessionTransaction;
 
 mod batch;
 mod databases;
@@ -43,6 +44,8 @@ pub struct Write {
     commands: Proposer,
     deadline: Deadline,
     token: Option<RetryToken>,
+    /// Takes the commands instead of the log.
+    transaction: Option<Arc<SessionTransaction>>,
     /// See `InsertDocuments::ids_ms`.
     ids_ms: i64,
     ids_number: u64,
@@ -73,9 +76,19 @@ impl Write {
         &self.serving
     }
 
-    /// Proposes the next part of the call. See [`Proposer::next_part`].
+    /// Whether it is a statement of a transaction.
+    pub fn is_in_transaction(&self) -> bool {
+        self.transaction.is_some()
+    }
+
+    /// Proposes the next part of the call, or adds it to its transaction. See [`Proposer::next_part`].
     async fn next_part(&mut self, action: Action) -> Result<CommandResult, ServiceError> {
-        self.commands.next_part(action).await
+        match &self.transaction {
+            None => self.commands.next_part(action).await,
+            Some(open) => {
+                Box::pin(open.write(&self.serving, (&mut self.commands, &self.deadline), action)).await
+            }
+        }
     }
 
     /// Proposes the next part of the call, of a database whose id is known.
@@ -83,10 +96,10 @@ impl Write {
     /// # Errors
     /// As [`Proposer::next_part`], and the error of a command that was applied and failed.
     pub async fn put(&mut self, action: Action) -> Result<CommandResult, ServiceError> {
-        check(self.commands.next_part(action).await?)
+        check(self.next_part(action).await?)
     }
 
-    /// Proposes the next parts of the call, of databases whose ids are known. See [`Proposer::next_parts`].
+    /// Proposes the next parts of the call, each for one document of one database whose id is known.
     ///
     /// # Errors
     /// As [`Proposer::next_parts`]; the error of a single command is in its result.
@@ -95,7 +108,20 @@ impl Write {
         actions: Vec<Action>,
         ordered: bool,
     ) -> Result<Vec<CommandResult>, ServiceError> {
-        self.commands.next_parts(actions, ordered).await
+        if !self.commands.can_share_entries() {
+            return self.commands.next_parts(actions, ordered).await;
+        }
+        // Not pipelined: a part that waits for a transaction would be overtaken.
+        let mut results: Vec<CommandResult> = Vec::with_capacity(actions.len());
+        while let Some(next) = actions.get(results.len())
+            && !(ordered && results.last().is_some_and(|last| last.error.is_some()))
+        {
+            match self.commands.share_entries(&actions[results.len()..], ordered).await? {
+                shared if shared.is_empty() => results.push(self.next_part(next.clone()).await?),
+                shared => results.extend(shared),
+            }
+        }
+        Ok(results)
     }
 
     /// Has all that follows proposed in the present term alone, and answers which that is: what a later leader finds of it is then
@@ -109,10 +135,29 @@ impl Write {
 ///
 /// # Errors
 /// Those of the write; this member does not lead, or is busy.
-pub async fn begin<T, F>(
+pub fn begin<T, F>(
     context: &Context,
     deadline: Deadline,
     token: Option<RetryToken>,
+    bytes: usize,
+    run: impl FnOnce(Write) -> F,
+) -> impl Future<Output = Result<T, ServiceError>>
+where
+    T: Send + 'static,
+    F: Future<Output = Result<T, ServiceError>> + Send + 'static,
+{
+    begin_in(context, deadline, token, None, bytes, run)
+}
+
+/// As [`begin`], or as a statement of a `transaction` whose turn the caller has.
+///
+/// # Errors
+/// The same.
+pub async fn begin_in<T, F>(
+    context: &Context,
+    deadline: Deadline,
+    token: Option<RetryToken>,
+    transaction: Option<Arc<SessionTransaction>>,
     bytes: usize,
     run: impl FnOnce(Write) -> F,
 ) -> Result<T, ServiceError>
@@ -122,6 +167,8 @@ where
 {
     let serving = context.member.serving()?;
     refuse_unless_leader(&serving.raft)?;
+    let token = token.filter(|_| transaction.is_none());
+    token.iter().try_for_each(|token| context.transactions.supersede(token))?;
     if let Some((request, _)) = coffer_memory::current() {
         request.shortage().map_or(Ok(()), |shortage| Err(DocumentError::from(shortage)))?;
         // Whatever the write does, its reply must get through.
@@ -129,7 +176,7 @@ where
     }
     let (requests, weight) = (context.member.requests().clone(), Weight::current());
     let place = context.writes.enter(bytes, &deadline).await?;
-    let commands = Proposer::new(serving.clone(), deadline, token.clone());
+    let commands = Proposer::new(serving.clone(), deadline, token.clone(), place);
     // If a member with an earlier version becomes the leader, it returns `_id`s without a time for a retry.
     let feature = shared_feature(&serving);
     let ids_ms = if feature >= TIMED_IDS { commands.now_ms() } else { 0 };
@@ -139,10 +186,17 @@ where
     };
     let (new_databases, begun) = (context.new_databases.clone(), commands.begun());
     // Boxed, as it would be copied once more for its task.
-    let write =
-        Box::pin(run(Write { serving, commands, deadline, token, ids_ms, ids_number, new_databases }));
+    let write = Box::pin(run(Write {
+        serving,
+        commands,
+        deadline,
+        token,
+        transaction,
+        ids_ms,
+        ids_number,
+        new_databases,
+    }));
     detached(async move {
-        let _place = place;
         let result = requests.run_write(weight, &deadline, write).await;
         result.map_err(|error| begun.interrupt(error))?.map_err(|error| begun.adjust(error))
     })
@@ -177,10 +231,15 @@ pub const MAX_LOOKUPS: u32 = 3;
 impl Write {
     /// The database of that name; makes it if there is none.
     pub async fn database_or_new(&mut self, name: &str) -> Result<DatabaseId, ServiceError> {
-        if let Some(id) = self.serving.engine.database_id(name) {
-            return Ok(id);
+        let id = match self.serving.engine.database_id(name) {
+            Some(id) => id,
+            None => self.new_database(name).await?,
+        };
+        // The name may mean another database in its snapshot.
+        if let Some(open) = &self.transaction {
+            open.database_id(&self.serving, name).await?;
         }
-        self.new_database(name).await
+        Ok(id)
     }
 
     /// Creates the database with this name if it doesn't exist, unless another name differs only in case.
@@ -216,6 +275,9 @@ impl Write {
     /// The database of that name. That there is none is believed only after this member has shown that it has applied all
     /// that was acknowledged: one that was elected just now may lag.
     pub async fn existing_database(&self, name: &str) -> Result<Option<DatabaseId>, ServiceError> {
+        if let Some(open) = &self.transaction {
+            return open.database_id(&self.serving, name).await;
+        }
         if let Some(id) = self.serving.engine.database_id(name) {
             return Ok(Some(id));
         }
@@ -282,7 +344,7 @@ impl Write {
         let Some(id) = self.existing_database(database).await? else {
             return Ok(None);
         };
-        if self.token.is_some() || self.has_collection(id, collection)? {
+        if self.token.is_some() || self.is_in_transaction() || self.has_collection(id, collection)? {
             return Ok(Some(id));
         }
         self.linearize().await?;

@@ -8,9 +8,11 @@ use std::future::Future;
 use std::time::{Duration, Instant};
 
 use coffer_commands::Context;
-use coffer_commands::write::{Write, begin};
+use coffer_commands::read::Scope;
+use coffer_commands::write::{Write, begin_in};
 use coffer_proto::v1;
 use coffer_proto::v1::ReadConcern;
+use coffer_proto::wire::CLUSTER_ID_METADATA;
 use coffer_replica::{Deadline, LeaderHint, Limits, Member, Refusal, RetryToken, ServiceError, Uncertainty};
 use coffer_storage::raft::TypeConfig;
 use metrics::{counter, histogram};
@@ -25,6 +27,39 @@ use super::status::to_status;
 pub const REQUESTS: &str = "coffer_requests_total";
 /// Seconds until a call was answered (for Find: until its first batch); labels `method` and `outcome`.
 pub const REQUEST_SECONDS: &str = "coffer_request_seconds";
+
+/// The way into every method for applications: refuses what is meant for another replica set, and counts the call.
+///
+/// # Errors
+/// Those of the call.
+pub async fn answer<T>(
+    context: &Context,
+    method: &'static str,
+    metadata: &MetadataMap,
+    call: impl Future<Output = Result<T, ServiceError>>,
+) -> Result<Response<T>, Status> {
+    let call = async {
+        check_cluster(context, metadata)?;
+        match call.await {
+            // Boxed, so that calls that succeed don't carry it.
+            Err(error) => Err(Box::pin(name_leader(&context.member, error)).await),
+            answer => answer,
+        }
+    };
+    observed(method, call).await
+}
+
+/// Refuses a call that names another replica set: documents must not end up in the wrong one because an address was given
+/// away.
+fn check_cluster(context: &Context, metadata: &MetadataMap) -> Result<(), ServiceError> {
+    let ours = context.member.identity().cluster_id.as_str();
+    match metadata.get(CLUSTER_ID_METADATA) {
+        Some(meant) if meant.as_bytes() != ours.as_bytes() => {
+            Err(ServiceError::OtherCluster(ours.to_owned()))
+        }
+        Some(_) | None => Ok(()),
+    }
+}
 
 /// Runs a call, counts it, and makes a status of its error.
 pub async fn observed<T>(
@@ -142,6 +177,7 @@ pub async fn name_leader(member: &Member, mut error: ServiceError) -> ServiceErr
 pub async fn write<T, F>(
     context: &Context,
     metadata: &MetadataMap,
+    scope: &Scope,
     token: Option<v1::RetryToken>,
     bytes: usize,
     run: impl FnOnce(Write) -> F,
@@ -151,7 +187,7 @@ where
     F: Future<Output = Result<T, ServiceError>> + Send + 'static,
 {
     let deadline = deadline(metadata, context.member.limits())?;
-    begin(context, deadline, RetryToken::check(token)?, bytes, run).await
+    begin_in(context, deadline, RetryToken::check(token)?, scope.transaction().cloned(), bytes, run).await
 }
 
 /// How fresh a call wants its read to be.

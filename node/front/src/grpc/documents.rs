@@ -7,15 +7,15 @@ use coffer_commands::cursors::Client;
 use coffer_commands::{Caller, Command, Context, Reply};
 use coffer_proto::v1;
 use coffer_proto::v1::documents_server::Documents;
-use coffer_proto::wire::CLUSTER_ID_METADATA;
 use coffer_replica::{RetryToken, ServiceError, Weight};
 use futures::future::BoxFuture;
 use tonic::metadata::MetadataMap;
 use tonic::{Request, Response, Status};
 
-use super::call::{concern, deadline, name_leader, observed};
+use super::call::{answer, concern, deadline};
 use super::guard::caller;
 use super::stream::FindStream;
+use super::transactions::{Joined, named_in};
 use super::weight::Weighed as _;
 use super::{reads, writes};
 
@@ -28,36 +28,6 @@ impl DocumentsService {
     /// The service within `context`.
     pub fn new(context: Context) -> Self {
         Self { context }
-    }
-
-    /// The way into every method: refuses what is meant for another replica set, and counts the call.
-    async fn answer<T>(
-        &self,
-        method: &'static str,
-        metadata: &MetadataMap,
-        call: impl Future<Output = Result<T, ServiceError>>,
-    ) -> Result<Response<T>, Status> {
-        let call = async {
-            check_cluster(&self.context, metadata)?;
-            match call.await {
-                // Boxed, so that calls that succeed don't carry it.
-                Err(error) => Err(Box::pin(name_leader(&self.context.member, error)).await),
-                answer => answer,
-            }
-        };
-        observed(method, call).await
-    }
-}
-
-/// Refuses a call that names another replica set: documents must not end up in the wrong one because an address was given
-/// away.
-fn check_cluster(context: &Context, metadata: &MetadataMap) -> Result<(), ServiceError> {
-    let ours = context.member.identity().cluster_id.as_str();
-    match metadata.get(CLUSTER_ID_METADATA) {
-        Some(meant) if meant.as_bytes() != ours.as_bytes() => {
-            Err(ServiceError::OtherCluster(ours.to_owned()))
-        }
-        Some(_) | None => Ok(()),
     }
 }
 
@@ -73,6 +43,7 @@ async fn run_command(
         database,
         body,
         retry_token: RetryToken::check(retry_token)?,
+        transaction: named_in(metadata)?,
         read_concern: concern(read_concern)?,
     };
     let deadline = deadline(metadata, context.member.limits())?;
@@ -97,17 +68,19 @@ async fn authorize(
     context.access.authorize(who, call, right, database).await
 }
 
-/// Runs a typed call within the memory and on the threads that its weight asks for. Boxed, since it has kilobytes.
+/// Runs a typed call in its turn, within the memory and on the threads that its weight asks for. Boxed, since it has
+/// kilobytes.
 fn limited<'a, T: Send + 'a>(
     context: &'a Context,
     metadata: &'a MetadataMap,
+    joined: Joined,
     (weight, bytes): (Weight, usize),
     call: impl Future<Output = Result<T, ServiceError>> + Send + 'a,
 ) -> impl Future<Output = Result<T, ServiceError>> + 'a {
     let call: BoxFuture<'a, _> = Box::pin(call);
     async move {
         let deadline = deadline(metadata, context.member.limits())?;
-        context.member.requests().run(weight, bytes, &deadline, call).await
+        joined.finish(context.member.requests().run(weight, bytes, &deadline, call).await)
     }
 }
 
@@ -129,7 +102,7 @@ macro_rules! answer {
             let ($metadata, $who, $message) = (&metadata, caller(&extensions)?, message);
             $run.await
         });
-        $self.answer($method, &metadata, call).await
+        answer(&$self.context, $method, &metadata, call).await
     }};
 }
 
@@ -138,7 +111,9 @@ macro_rules! answer_read {
     ($self:ident, $method:literal, $request:ident, $run:path) => {
         answer!($self, $method, $request, |metadata, who, message| {
             authorize(&$self.context, who, concat!("Documents/", $method), &message.database).await?;
-            limited(&$self.context, metadata, message.weigh(), $run(&$self.context, metadata, message))
+            let joined = Joined::wait(&$self.context, metadata, who).await?;
+            let (weight, scope) = (message.weigh(), joined.scope());
+            limited(&$self.context, metadata, joined, weight, $run(&$self.context, metadata, scope, message))
         })
     };
 }
@@ -149,11 +124,14 @@ macro_rules! answer_stream {
         answer!($self, $method, $request, |metadata, who, message| {
             authorize(&$self.context, who, concat!("Documents/", $method), &message.database).await?;
             let client = Client::of(who, None);
+            let joined = Joined::wait(&$self.context, metadata, who).await?;
+            let (weight, scope) = (message.weigh(), joined.scope());
             limited(
                 &$self.context,
                 metadata,
-                message.weigh(),
-                $run(&$self.context, metadata, client, message),
+                joined,
+                weight,
+                $run(&$self.context, metadata, scope, client, message),
             )
         })
     };
@@ -165,7 +143,9 @@ macro_rules! answer_write {
         answer!($self, $method, $request, |metadata, who, mut message| {
             authorize(&$self.context, who, concat!("Documents/", $method), &message.database).await?;
             own_token(who, &mut message.retry_token);
-            limited(&$self.context, metadata, message.weigh(), $run(&$self.context, metadata, message))
+            let joined = Joined::wait(&$self.context, metadata, who).await?;
+            let (weight, scope) = (message.weigh(), joined.scope());
+            limited(&$self.context, metadata, joined, weight, $run(&$self.context, metadata, scope, message))
         })
     };
 }

@@ -16,6 +16,7 @@ mod reads;
 mod refusal_details;
 mod status;
 mod stream;
+mod transactions;
 mod weight;
 mod writes;
 
@@ -28,6 +29,7 @@ pub use key_admin::KeyAdminService;
 pub use members::MembersService;
 pub use messages::Counted;
 pub use status::to_status;
+pub use transactions::TransactionsService;
 
 use std::sync::Arc;
 
@@ -37,6 +39,7 @@ use coffer_keys::rotation::Rotator;
 use coffer_proto::internal::v1::members_server::MembersServer;
 use coffer_proto::v1::admin_server::AdminServer;
 use coffer_proto::v1::documents_server::DocumentsServer;
+use coffer_proto::v1::transactions_server::TransactionsServer;
 use coffer_proto::wire::MAX_CLIENT_MESSAGE_BYTES;
 use coffer_replica::MAX_MESSAGE_BYTES;
 use tokio::sync::Semaphore;
@@ -48,6 +51,11 @@ pub fn documents(context: Context, room: Arc<Semaphore>) -> Counted<DocumentsSer
         .max_decoding_message_size(MAX_CLIENT_MESSAGE_BYTES)
         .max_encoding_message_size(MAX_CLIENT_MESSAGE_BYTES);
     Counted { inner, room, memory }
+}
+
+/// The service that begins and ends transactions. Its messages have some dozen bytes.
+pub fn transactions(context: Context) -> TransactionsServer<TransactionsService> {
+    TransactionsServer::new(TransactionsService::new(context)).max_decoding_message_size(4096)
 }
 
 /// The service that answers operators.

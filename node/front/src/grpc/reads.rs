@@ -4,8 +4,9 @@ use coffer_access::Identity;
 use coffer_commands::Context;
 use coffer_commands::cursors::Client;
 use coffer_commands::read::{
-    NOT_YET_KNOWN, all_databases, applied_index, begin, hint, in_database, optional, run, variables,
+    NOT_YET_KNOWN, Scope, all_databases, applied_index, begin, hint, in_database, optional, run, variables,
 };
+use coffer_commands::transactions::check_pipeline;
 use coffer_document::{
     DocumentError, decode_argument, validate_collection_name, validate_database_name, validate_namespace,
 };
@@ -15,7 +16,8 @@ use coffer_proto::v1::{
     ListCollectionsRequest, ListCollectionsResponse, ListDatabasesRequest, ListDatabasesResponse,
 };
 use coffer_replica::{GivenUp, Refusal, ServiceError, blocking};
-use coffer_storage::{AggregateQuery, Cancel, Cursor, Engine, FindQuery, StorageError};
+use coffer_storage::transaction::not_supported;
+use coffer_storage::{AggregateQuery, Cancel, Cursor, Engine, FindQuery, ReadState, StorageError};
 use tonic::metadata::MetadataMap;
 
 use super::call::{concern, deadline};
@@ -29,6 +31,7 @@ const MAX_BATCH_DOCUMENTS: usize = 10_000;
 pub async fn find(
     context: &Context,
     metadata: &MetadataMap,
+    scope: Scope,
     client: Client,
     request: FindRequest,
 ) -> Result<FindStream, ServiceError> {
@@ -53,17 +56,19 @@ pub async fn find(
         skip,
         limit,
         hint: hint(index.map(index_reference))?,
-        variables: variables(&r#let)?,
+        variables: variables(context, &r#let)?,
         definitions: r#let,
         ..FindQuery::new(NOT_YET_KNOWN, collection)
     };
-    stream(context, metadata, client, database, batch_size, read_concern, Query::Find(query.into())).await
+    stream(context, metadata, client, (scope, database), batch_size, read_concern, Query::Find(query.into()))
+        .await
 }
 
 /// Runs a pipeline and starts to send its rows.
 pub async fn aggregate(
     context: &Context,
     metadata: &MetadataMap,
+    scope: Scope,
     client: Client,
     request: AggregateRequest,
 ) -> Result<FindStream, ServiceError> {
@@ -85,17 +90,28 @@ pub async fn aggregate(
         let message = "this call is read-only: use RunCommand for a pipeline with $out or $merge";
         return Err(Refusal::from(DocumentError::invalid_options(message)).into());
     }
+    if scope.transaction().is_some() {
+        check_pipeline(&stages)?;
+    }
     let query = AggregateQuery {
         collection,
         hint: hint(index.map(index_reference))?,
-        variables: variables(&r#let)?,
+        variables: variables(context, &r#let)?,
         definitions: r#let,
         allow_disk_use: !in_memory,
         observer: context.observer(),
         ..AggregateQuery::new(NOT_YET_KNOWN, "", stages)
     };
-    stream(context, metadata, client, database, batch_size, read_concern, Query::Aggregate(query.into()))
-        .await
+    stream(
+        context,
+        metadata,
+        client,
+        (scope, database),
+        batch_size,
+        read_concern,
+        Query::Aggregate(query.into()),
+    )
+    .await
 }
 
 /// The requested operation.
@@ -114,10 +130,16 @@ impl Query {
     }
 
     /// Blocks.
-    fn open(self, engine: &Engine, database: DatabaseId, cancel: Cancel) -> Result<Cursor, StorageError> {
+    fn open(
+        self,
+        engine: &Engine,
+        database: DatabaseId,
+        state: Option<ReadState>,
+        cancel: Cancel,
+    ) -> Result<Cursor, StorageError> {
         match self {
-            Self::Find(query) => engine.find(FindQuery { database, cancel, ..*query }),
-            Self::Aggregate(query) => engine.aggregate(AggregateQuery { database, cancel, ..*query }),
+            Self::Find(query) => engine.find(FindQuery { database, state, cancel, ..*query }),
+            Self::Aggregate(query) => engine.aggregate(AggregateQuery { database, state, cancel, ..*query }),
         }
     }
 }
@@ -128,7 +150,7 @@ async fn stream(
     context: &Context,
     metadata: &MetadataMap,
     client: Client,
-    database: String,
+    (scope, database): (Scope, String),
     batch_size: u32,
     read_concern: i32,
     query: Query,
@@ -141,19 +163,21 @@ async fn stream(
         size => usize::try_from(size).unwrap_or(usize::MAX).min(MAX_BATCH_DOCUMENTS),
     };
     let bytes = batch_bytes(context.open_cursors.streams());
-    let (serving, place) = begin(context, &deadline, concern(read_concern)?).await?;
+    let (serving, place) = begin(context, &deadline, scope.concern(concern(read_concern)?)).await?;
     // The way to another thread and back takes longer than to look into memory, and most finds are of one document.
-    let found = in_database(&serving, &database, "find a document", |database| {
+    let in_memory = |database| {
         let cursor = query.open_in_memory(&serving.engine, database)?;
         cursor.map(|mut cursor| first_batch(&mut cursor, batch_documents, bytes)).transpose()
-    })?;
-    if let Some(first) = found {
+    };
+    if matches!(scope, Scope::Newest)
+        && let Some(first) = in_database(&serving, &database, "find a document", in_memory)?
+    {
         return Ok(FindStream::whole(first));
     }
     // Opened and begun in one go: most answers are one batch.
     let opened = blocking("the first documents were found", place, &deadline, move || {
-        in_database(&serving, &database, "open a cursor", |database| {
-            let mut cursor = query.open(&serving.engine, database, cancel)?;
+        scope.query(&serving, &database, "open a cursor", |database, state| {
+            let mut cursor = query.open(&serving.engine, database, state, cancel)?;
             let first = first_batch(&mut cursor, batch_documents, bytes)?;
             Ok((cursor, first))
         })
@@ -184,6 +208,7 @@ fn first_batch(cursor: &mut Cursor, documents: usize, bytes: usize) -> Result<Fi
 pub async fn count(
     context: &Context,
     metadata: &MetadataMap,
+    scope: Scope,
     request: CountRequest,
 ) -> Result<CountResponse, ServiceError> {
     let CountRequest { database, collection, filter, skip, limit, read_concern, hint: index } = request;
@@ -199,11 +224,12 @@ pub async fn count(
         ..FindQuery::new(NOT_YET_KNOWN, collection)
     };
     let deadline = deadline(metadata, context.member.limits())?;
-    let concern = concern(read_concern)?;
+    let concern = scope.concern(concern(read_concern)?);
     run(context, &deadline, concern, "the documents were counted", move |serving| {
-        let (count, applied_index) = in_database(serving, &database, "count documents", |database| {
-            serving.engine.count(FindQuery { database, ..query })
-        })?;
+        let (count, applied_index) =
+            scope.query(serving, &database, "count documents", |database, state| {
+                serving.engine.count(FindQuery { database, state, ..query })
+            })?;
         Ok(CountResponse { count, applied_index })
     })
     .await
@@ -239,9 +265,13 @@ pub async fn list_databases(
 pub async fn list_collections(
     context: &Context,
     metadata: &MetadataMap,
+    scope: Scope,
     request: ListCollectionsRequest,
 ) -> Result<ListCollectionsResponse, ServiceError> {
     let ListCollectionsRequest { database, read_concern } = request;
+    if scope.transaction().is_some() {
+        return Err(not_supported("Cannot list collections in a transaction").into());
+    }
     validate_database_name(&database)?;
     let deadline = deadline(metadata, context.member.limits())?;
     let concern = concern(read_concern)?;

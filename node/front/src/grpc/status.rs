@@ -62,7 +62,11 @@ pub fn to_status(error: ServiceError) -> Status {
             mongodb(&mut metadata, code::MAX_TIME_MS_EXPIRED, "MaxTimeMSExpired");
             (Code::DeadlineExceeded, reason::READ_NOT_CONFIRMED)
         }
-        ServiceError::Refused(refusal) => {
+        ServiceError::Transaction(refusal) if refusal.is_transient() => {
+            mongodb(&mut metadata, refusal.code, &refusal.code_name);
+            (Code::Aborted, reason::TRANSACTION_ABORTED)
+        }
+        ServiceError::Refused(refusal) | ServiceError::Transaction(refusal) => {
             mongodb(&mut metadata, refusal.code, &refusal.code_name);
             let details = refusal_details::text(&refusal.details, &message);
             metadata.extend(details.map(|details| (error_metadata::DETAILS.to_owned(), details)));

@@ -2,6 +2,8 @@
 
 use bytes::Bytes;
 use coffer_commands::Context;
+use coffer_commands::read::Scope;
+use coffer_commands::transactions::Abort;
 use coffer_commands::write::{
     DroppedDatabase, InsertBatch, check_insert_size, run_delete, run_drop_database, run_insert, run_update,
     stages_to_bytes,
@@ -26,12 +28,14 @@ use super::call::write;
 pub async fn insert(
     context: &Context,
     metadata: &MetadataMap,
+    scope: Scope,
     request: InsertRequest,
 ) -> Result<InsertResponse, ServiceError> {
     let InsertRequest { database, collection, documents, unordered, retry_token } = request;
     validate_namespace(&database, &collection)?;
-    let bytes = documents.iter().map(Bytes::len).sum();
-    write(context, metadata, retry_token, bytes, move |mut write| async move {
+    let (bytes, unordered) =
+        (documents.iter().map(Bytes::len).sum(), unordered && scope.transaction().is_none());
+    let inserted = write(context, metadata, &scope, retry_token, bytes, move |mut write| async move {
         check_insert_size(&documents)?;
         let sent = documents.len();
         let mut batch = InsertBatch::prepare(documents, 0, &write.insert_ids(), !unordered);
@@ -55,8 +59,12 @@ pub async fn insert(
             errors: errors.collect(),
             applied_index: inserted.applied_index,
         })
-    })
-    .await
+    });
+    let inserted = inserted.await?;
+    if let Some(transaction) = scope.transaction().filter(|_| !inserted.errors.is_empty()) {
+        transaction.abort(Abort::Failed);
+    }
+    Ok(inserted)
 }
 
 /// The `{_id: ...}` of each document that was sent; `{}` for those that may not be stored.
@@ -75,6 +83,7 @@ const NO_ID: Bytes = Bytes::from_static(&[0; 12]);
 pub async fn update(
     context: &Context,
     metadata: &MetadataMap,
+    scope: Scope,
     request: UpdateRequest,
 ) -> Result<UpdateResponse, ServiceError> {
     let UpdateRequest {
@@ -115,7 +124,7 @@ pub async fn update(
     }
     check_update(&action)?;
     let bytes = action.filter.len() + action.update.len();
-    write(context, metadata, retry_token, bytes, move |mut write| async move {
+    write(context, metadata, &scope, retry_token, bytes, move |mut write| async move {
         let result = run_update(&mut write, &database, action, 0).await?;
         Ok(UpdateResponse {
             matched: result.matched,
@@ -131,6 +140,7 @@ pub async fn update(
 pub async fn delete(
     context: &Context,
     metadata: &MetadataMap,
+    scope: Scope,
     request: DeleteRequest,
 ) -> Result<DeleteResponse, ServiceError> {
     let DeleteRequest { database, collection, filter, multi, retry_token, hint, r#let } = request;
@@ -144,7 +154,7 @@ pub async fn delete(
         ..DeleteDocuments::default()
     };
     check_delete(&action)?;
-    write(context, metadata, retry_token, action.filter.len(), move |mut write| async move {
+    write(context, metadata, &scope, retry_token, action.filter.len(), move |mut write| async move {
         let result = run_delete(&mut write, &database, action).await?;
         Ok(DeleteResponse { deleted: result.deleted, applied_index: result.applied_index })
     })
@@ -155,11 +165,12 @@ pub async fn delete(
 pub async fn create_collection(
     context: &Context,
     metadata: &MetadataMap,
+    scope: Scope,
     request: CreateCollectionRequest,
 ) -> Result<CreateCollectionResponse, ServiceError> {
     let CreateCollectionRequest { database, collection, retry_token } = request;
     validate_namespace(&database, &collection)?;
-    write(context, metadata, retry_token, 0, move |mut write| async move {
+    write(context, metadata, &scope, retry_token, 0, move |mut write| async move {
         let create = |database_id| {
             Action::CreateCollection(CreateCollection {
                 database_id,
@@ -177,11 +188,12 @@ pub async fn create_collection(
 pub async fn drop_collection(
     context: &Context,
     metadata: &MetadataMap,
+    scope: Scope,
     request: DropCollectionRequest,
 ) -> Result<DropCollectionResponse, ServiceError> {
     let DropCollectionRequest { database, collection, retry_token } = request;
     validate_namespace(&database, &collection)?;
-    write(context, metadata, retry_token, 0, move |mut write| async move {
+    write(context, metadata, &scope, retry_token, 0, move |mut write| async move {
         let drop =
             |database_id| Action::DropCollection(DropCollection { database_id, name: collection.clone() });
         let result = write.in_database(&database, drop).await?;
@@ -194,11 +206,12 @@ pub async fn drop_collection(
 pub async fn drop_database(
     context: &Context,
     metadata: &MetadataMap,
+    scope: Scope,
     request: DropDatabaseRequest,
 ) -> Result<DropDatabaseResponse, ServiceError> {
     let DropDatabaseRequest { database, retry_token } = request;
     validate_database_name(&database)?;
-    write(context, metadata, retry_token, 0, move |write| async move {
+    write(context, metadata, &scope, retry_token, 0, move |write| async move {
         let DroppedDatabase { dropped, applied_index } = run_drop_database(write, database).await?;
         Ok(DropDatabaseResponse { dropped, applied_index })
     })

@@ -36,11 +36,20 @@ pub struct Conversation<'a> {
     socket: Socket<'a>,
     /// `requestID` of the last reply.
     last_id: i32,
+    #[cfg(feature = "chaos")]
+    application: super::fail_point::Application,
 }
 
 impl<'a> Conversation<'a> {
     pub fn new(context: &'a Context, caller: Caller, socket: Socket<'a>) -> Self {
-        Self { context, caller, socket, last_id: 0 }
+        Self {
+            context,
+            caller,
+            socket,
+            last_id: 0,
+            #[cfg(feature = "chaos")]
+            application: super::fail_point::Application::default(),
+        }
     }
 
     /// Answers until the member drains.
@@ -104,9 +113,17 @@ impl<'a> Conversation<'a> {
             };
         };
         loop {
+            #[cfg(feature = "chaos")]
+            let executed =
+                super::fail_point::execute(self.context, &self.caller, &mut self.application, &request);
+            #[cfg(not(feature = "chaos"))]
+            let executed = futures::FutureExt::map(
+                execute_or_forward(self.context, &self.caller, &request),
+                io::Result::Ok,
+            );
             let result = tokio::select! {
                 biased;
-                result = execute_or_forward(self.context, &self.caller, &request) => result,
+                result = executed => result?,
                 error = self.socket.closed(), if !is_write(request.name()) => return Err(error),
             };
             let Reply { bytes, applied_index } =

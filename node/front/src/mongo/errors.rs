@@ -5,6 +5,7 @@
 
 use bson::raw::cstr;
 use bson::{RawArrayBuf, RawDocument, RawDocumentBuf, rawdoc};
+use coffer_commands::transactions::ends_transaction;
 use coffer_commands::{Context, Reply, is_write};
 use coffer_replica::{MemberState, ServiceError, Uncertainty};
 use coffer_wire::Request;
@@ -14,6 +15,9 @@ use crate::short_status::cut;
 
 const RETRYABLE_WRITE: &str = "RetryableWriteError";
 const NO_WRITES: &str = "NoWritesPerformed";
+const TRANSIENT: &str = "TransientTransactionError";
+const OVERLOADED: &str = "SystemOverloadedError";
+const RETRYABLE: &str = "RetryableError";
 
 /// The codes after which drivers check the state of the member.
 const STATE_CHANGES: [i32; 5] = [91, 10107, 11602, 13435, 13436];
@@ -28,6 +32,10 @@ struct Attempt {
     is_limited: bool,
     /// This member still calls itself the leader.
     leads: bool,
+    /// It is a statement of a transaction. No part of it is retried: the whole transaction is.
+    is_statement: bool,
+    /// It commits or aborts a transaction, and may be a retry.
+    is_end: bool,
 }
 
 /// The reply to a request that failed.
@@ -48,8 +56,12 @@ fn reply(context: &Context, request: &Request, error: ServiceError, with_topolog
     };
     let error = context.access.redact(error);
     let view = context.topology.current();
+    let (is_in_transaction, is_end) =
+        (argument(request, "autocommit").is_some(), ends_transaction(request.name()));
     let attempt = Attempt {
-        writes: is_write(request.name()),
+        is_statement: is_in_transaction && !is_end,
+        is_end,
+        writes: is_write(request.name()) || is_in_transaction,
         is_retryable: argument(request, "txnNumber").is_some(),
         is_limited: argument(request, "maxTimeMS").is_some(),
         leads: view.standing.leads(),
@@ -75,8 +87,19 @@ fn reply(context: &Context, request: &Request, error: ServiceError, with_topolog
 
 /// Code, its name, and labels.
 fn classify(error: &ServiceError, attempt: Attempt) -> (i32, &str, &'static [&'static str]) {
-    let (not_done, unknown): (&[&str], &[&str]) =
-        if attempt.is_retryable { (&[RETRYABLE_WRITE, NO_WRITES], &[RETRYABLE_WRITE]) } else { (&[], &[]) };
+    let (not_done, unknown, overloaded): (&[&str], &[&str], &[&str]) = match attempt {
+        Attempt { is_statement: true, .. } => {
+            (&[TRANSIENT], &[TRANSIENT], &[OVERLOADED, RETRYABLE, TRANSIENT])
+        }
+        // An earlier try may have committed, so the transaction must not run again.
+        Attempt { is_end: true, .. } => {
+            (&[RETRYABLE_WRITE], &[RETRYABLE_WRITE], &[OVERLOADED, RETRYABLE, RETRYABLE_WRITE])
+        }
+        Attempt { is_retryable: true, .. } => {
+            (&[RETRYABLE_WRITE, NO_WRITES], &[RETRYABLE_WRITE], &[OVERLOADED, RETRYABLE])
+        }
+        Attempt { .. } => (&[], &[], &[OVERLOADED, RETRYABLE]),
+    };
     match error {
         ServiceError::NotServing(not_serving) if not_serving.state == MemberState::Stopping => {
             (91, "ShutdownInProgress", not_done)
@@ -98,10 +121,13 @@ fn classify(error: &ServiceError, attempt: Attempt) -> (i32, &str, &'static [&'s
                 false => (262, "ExceededTimeLimit", unknown),
             }
         }
-        ServiceError::Overloaded { .. } => {
-            (462, "IngressRequestRateLimitExceeded", &["SystemOverloadedError", "RetryableError"])
+        ServiceError::Overloaded { .. } => (462, "IngressRequestRateLimitExceeded", overloaded),
+        ServiceError::Transaction(refusal) if refusal.is_transient() => {
+            (refusal.code, &refusal.code_name, &[TRANSIENT])
         }
-        ServiceError::Refused(refusal) => (refusal.code, &refusal.code_name, &[]),
+        ServiceError::Refused(refusal) | ServiceError::Transaction(refusal) => {
+            (refusal.code, &refusal.code_name, &[])
+        }
         ServiceError::StaleRetryToken => (225, "TransactionTooOld", &[]),
         ServiceError::DatabaseDropped => (217, "IncompleteTransactionHistory", &[]),
         ServiceError::OtherCluster(_) | ServiceError::Membership(_) => (96, "OperationFailed", &[]),
@@ -129,10 +155,18 @@ mod tests {
         let timed_out = || ServiceError::OutcomeUnknown(Uncertainty::Deadline);
         let interrupted = ServiceError::OutcomeUnknown(Uncertainty::Interrupted(LeaderHint::default()));
         let overloaded = ServiceError::Overloaded { queue: "writes", retry_after: Duration::ZERO };
+        let (statement, end) =
+            (Attempt { is_statement: true, ..retryable }, Attempt { is_end: true, ..retryable });
+        let conflict = || ServiceError::Transaction(coffer_storage::transaction::write_conflict("").into());
         let both = &[RETRYABLE_WRITE, NO_WRITES][..];
         for (error, attempt, code, labels) in [
             (not_leader(), retryable, 10107, both),
             (not_leader(), write, 10107, &[]),
+            (not_leader(), statement, 10107, &[TRANSIENT]),
+            (not_leader(), end, 10107, &[RETRYABLE_WRITE]),
+            (timed_out(), end, 262, &[RETRYABLE_WRITE]),
+            (conflict(), statement, 112, &[TRANSIENT]),
+            (conflict(), end, 112, &[TRANSIENT]),
             (not_leader(), read, 13435, &[]),
             (not_serving(MemberState::Sealed), retryable, 13436, both),
             (not_serving(MemberState::Stopping), retryable, 91, both),

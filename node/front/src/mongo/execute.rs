@@ -92,6 +92,7 @@ async fn run(
         database: request.database.clone(),
         body: request.command.clone(),
         retry_token: None,
+        transaction: None,
         read_concern: ReadConcern::Linearizable,
     };
     let sequences = request.sequences.iter().map(|sequence| Sequence {

@@ -7,6 +7,8 @@
 mod conversation;
 mod errors;
 mod execute;
+#[cfg(feature = "chaos")]
+mod fail_point;
 mod forward;
 mod socket;
 

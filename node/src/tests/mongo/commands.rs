@@ -50,11 +50,8 @@ async fn what_is_missing_has_the_code_that_clients_expect() {
         command
     };
     let strict = |command| with(command, doc! { "apiVersion": "1", "apiStrict": true });
-    let transaction = doc! { "lsid": session(1), "txnNumber": 1_i64, "autocommit": false };
     for (command, expected) in [
         (doc! { "atlasVersion": 1 }, 59),
-        (with(doc! { "find": "rows", "readConcern": { "level": "snapshot" } }, transaction.clone()), 20),
-        (with(doc! { "abortTransaction": 1 }, transaction), 20),
         (pipeline(doc! { "$changeStream": {} }), 40573),
         (doc! { "ping": 1, "apiVersion": "2" }, 322),
         (doc! { "ping": 1, "apiStrict": true }, 4886600),

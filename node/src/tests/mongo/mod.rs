@@ -3,6 +3,7 @@
 mod commands;
 mod connections;
 mod topology;
+mod transactions;
 
 use std::io;
 

@@ -3,7 +3,7 @@
 //! Small effects on one database also share a write batch: all of them change the collection's count and the applied
 //! record, which are then written once.
 
-use std::sync::Arc;
+use std::sync::{Arc, atomic::Ordering};
 
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::CommandResult;
@@ -11,7 +11,7 @@ use prost::Message;
 
 use crate::{
     engine::{
-        Engine,
+        ADMIN, Engine,
         state::{Changes, State},
     },
     error::StorageError,
@@ -25,16 +25,21 @@ const SMALL_BYTES: usize = 32 << 10;
 /// See the module.
 pub struct Batch<'a> {
     pub engine: &'a Engine,
-    /// The database of the last entry, with the unwritten changes as its overlay.
-    current: Option<State>,
-    /// The last entry among those changes.
-    unwritten: Option<LogId>,
+    /// The databases of the entries since the last write. That of [`Batch::state_before`] is the last.
+    unwritten: Vec<Unwritten>,
     unpublished: Vec<Arc<DatabaseInstance>>,
+}
+
+struct Unwritten {
+    /// With the changes as its overlay.
+    state: State,
+    /// The last entry among them.
+    through: Option<LogId>,
 }
 
 impl<'a> Batch<'a> {
     pub fn new(engine: &'a Engine) -> Self {
-        Self { engine, current: None, unwritten: None, unpublished: Vec::new() }
+        Self { engine, unwritten: Vec::new(), unpublished: Vec::new() }
     }
 
     /// The state of a database before the entry `log_id`; `None` if it already has that entry.
@@ -42,11 +47,12 @@ impl<'a> Batch<'a> {
     /// # Errors
     /// `DatabaseNotFound`; the disk fails.
     pub fn state_before(&mut self, id: DatabaseId, log_id: &LogId) -> Result<Option<&State>, StorageError> {
-        if self.current.as_ref().is_none_or(|state| state.instance.id() != id) {
-            self.write()?;
-            self.current = Some(State::written(self.engine.instance(id)?));
-        }
-        Ok(self.current.as_ref().filter(|state| !state.instance.has(log_id.index)))
+        let database = match self.unwritten.iter().position(|known| known.state.instance.id() == id) {
+            Some(place) => self.unwritten.swap_remove(place),
+            None => Unwritten { state: State::written(self.engine.instance(id)?), through: None },
+        };
+        self.unwritten.push(database);
+        Ok(self.unwritten.last().map(|last| &last.state).filter(|state| !state.instance.has(log_id.index)))
     }
 
     /// Adds the changes of the entry `log_id` to the database of [`Batch::state_before`].
@@ -54,11 +60,17 @@ impl<'a> Batch<'a> {
     /// # Errors
     /// The disk fails, or a stored result is unreadable.
     pub fn add(&mut self, mut changes: Changes, log_id: &LogId) -> Result<(), StorageError> {
-        let Some(state) = &mut self.current else { unreachable!("changes are made of a state") };
+        let Some(Unwritten { state, through }) = self.unwritten.last_mut() else {
+            unreachable!("changes are made of a state")
+        };
         add_index_to_results(&mut changes, &state.instance, log_id.index)?;
+        // Every commit of a transaction writes there, and must not wake all who watch the system records.
+        if state.instance.id() == ADMIN && changes.get(Key::LAST_COMMIT).is_none() {
+            self.engine.has_system_change.store(true, Ordering::Relaxed);
+        }
         if changes.size_in_bytes() <= SMALL_BYTES && !changes.is_barrier() {
             state.add(Arc::new(changes));
-            self.unwritten = Some(*log_id);
+            *through = Some(*log_id);
             return Ok(());
         }
         let instance = state.instance.clone();
@@ -71,8 +83,16 @@ impl<'a> Batch<'a> {
     /// # Errors
     /// The disk fails.
     pub fn write(&mut self) -> Result<(), StorageError> {
-        let (Some(state), Some(log_id)) = (self.current.take(), self.unwritten.take()) else { return Ok(()) };
-        self.write_changes(state.instance.clone(), &state.into_overlay().unwrap_or_default(), &log_id)
+        while let Some(Unwritten { state, through }) = self.unwritten.pop() {
+            if let Some(log_id) = through {
+                self.write_changes(
+                    state.instance.clone(),
+                    &state.into_overlay().unwrap_or_default(),
+                    &log_id,
+                )?;
+            }
+        }
+        Ok(())
     }
 
     /// Writes all changes, and publishes them as the effects of the entries up to `log_id`.

@@ -11,7 +11,7 @@ mod delta;
 mod section;
 
 use coffer_document::DocumentError;
-use coffer_keyring::DatabaseId;
+use coffer_keyring::{DatabaseId, planted};
 use coffer_proto::internal::v1::{Command, CommandResult, command::Action};
 use prost::Message;
 
@@ -103,7 +103,11 @@ fn apply_command(
         Some(Action::DropDatabase(action)) => databases::drop(batch, log_id, command, action)?,
         Some(Action::Effects(effects)) => {
             let mut result = CommandResult::default();
-            for section in &effects.sections {
+            for (place, section) in effects.sections.iter().enumerate() {
+                // Planted: half of a transaction is lost.
+                if planted!(SkippedSection) && place == 1 && section.database_id != ADMIN.0 {
+                    continue;
+                }
                 let database_id = section.database_id;
                 result = within(batch, log_id, DatabaseId(database_id), |state| {
                     Ok((

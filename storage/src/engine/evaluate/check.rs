@@ -9,6 +9,7 @@ use coffer_document::{DocumentError, Variables, decode_document};
 use coffer_proto::internal::v1::{DeleteDocuments, UpdateDocuments};
 
 use super::{delete, update};
+use crate::cluster_time;
 
 /// Parses an update.
 ///
@@ -40,8 +41,9 @@ pub fn check_delete(action: &DeleteDocuments) -> Result<(), DocumentError> {
 }
 
 fn define(definitions: &[u8]) -> Result<Arc<Variables>, DocumentError> {
+    let variables = cluster_time::define(Variables::default(), 0);
     match definitions.is_empty() {
-        true => Ok(Arc::default()),
-        false => Ok(Arc::new(Variables::default().define(&decode_document(definitions)?)?)),
+        true => Ok(Arc::new(variables)),
+        false => Ok(Arc::new(variables.define(&decode_document(definitions)?)?)),
     }
 }

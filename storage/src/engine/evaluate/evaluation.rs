@@ -10,6 +10,7 @@ use coffer_proto::internal::v1::{
 use prost::Message;
 
 use crate::{
+    cluster_time,
     engine::state::{Changes, State},
     error::StorageError,
     instance::{CollectionId, IndexId, Key},
@@ -25,6 +26,8 @@ pub struct Evaluation<'a> {
     pub variables: Arc<Variables>,
     /// The command's feature version.
     pub feature: u32,
+    /// See [`Effect::refused_document`](super::Effect::refused_document).
+    pub refused_document: Option<Vec<u8>>,
 }
 
 impl<'a> Evaluation<'a> {
@@ -32,9 +35,13 @@ impl<'a> Evaluation<'a> {
     pub fn new(state: &'a State, command: &Command) -> Self {
         // Caches from earlier commands must not make this one cheaper than on other members.
         count_patterns_anew();
-        let variables = Variables::new(DateTime::from_millis(command.now_ms), command.seed)
+        let mut variables = Variables::new(DateTime::from_millis(command.now_ms), command.seed)
             .with_rules(Rules::of_feature(command.feature));
-        Self { state, changes: Changes::default(), variables: Arc::new(variables), feature: command.feature }
+        if command.cluster_index > 0 {
+            variables = cluster_time::define(variables, command.cluster_index);
+        }
+        let (changes, variables) = (Changes::default(), Arc::new(variables));
+        Self { state, changes, variables, feature: command.feature, refused_document: None }
     }
 
     /// Reads a key, after the changes so far.

@@ -20,6 +20,7 @@ mod indexes;
 mod insert;
 mod position;
 mod prepared;
+mod rebase;
 mod rebuild;
 mod refusal;
 mod retry;
@@ -36,7 +37,9 @@ pub use self::{
     check::{check_delete, check_update, check_update_and_insert},
     dropped_sessions::{drop_database, last_drop},
     explain::WritePlan,
+    rebase::{check_unchanged, rebase},
     refusal::refused,
+    retry::SESSION_MS,
     update::to_bytes,
 };
 use super::state::{Changes, State};
@@ -48,6 +51,8 @@ pub struct Effect {
     pub changes: Changes,
     /// Its result, which has a log index only if it is that of an earlier try.
     pub result: CommandResult,
+    /// The [identity](crate::instance::Key::identity) of the last document that an index has refused.
+    pub refused_document: Option<Vec<u8>>,
 }
 
 /// Evaluates a command within its database. `index` is the revision of a system record and the id of an index build: it

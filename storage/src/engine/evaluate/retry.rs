@@ -19,7 +19,7 @@ use super::{
 use crate::{error::StorageError, instance::Key, raft_types::wire};
 
 /// How long an idle session is stored, in milliseconds. MongoDB's `localLogicalSessionTimeoutMinutes`.
-pub(super) const SESSION_MS: i64 = 30 * 60 * 1000;
+pub const SESSION_MS: i64 = 30 * 60 * 1000;
 
 /// Limit on the old sessions that one write deletes: more than it can add, so that they never accumulate.
 const FORGET_AT_ONCE: usize = 4;
@@ -63,7 +63,7 @@ pub fn once(
             result
         }
     };
-    Ok(Effect { changes: evaluation.changes, result })
+    Ok(Effect { changes: evaluation.changes, result, refused_document: evaluation.refused_document })
 }
 
 /// The result of an earlier attempt of the same write, if any. `session` is the stored session.

@@ -28,8 +28,8 @@ use crate::{
 pub struct Writer<'a, 's> {
     evaluation: &'a mut Evaluation<'s>,
     record: CollectionRecord,
-    /// The count at the start of the command.
-    documents_before: u64,
+    /// The count and the next sequence number at the start of the command.
+    before: (u64, u64),
     catalog: Arc<CollectionCatalog>,
     validates: bool,
     indexes: IndexChanges,
@@ -50,7 +50,7 @@ impl<'a, 's> Writer<'a, 's> {
         Self {
             indexes: IndexChanges::new(&catalog.indexes),
             validates: !bypass_validation && catalog.validator.is_some(),
-            documents_before: record.documents,
+            before: (record.documents, record.next_sequence),
             warned: 0,
             validation: 0,
             evaluation,
@@ -145,6 +145,17 @@ impl<'a, 's> Writer<'a, 's> {
         Ok(written)
     }
 
+    /// Frees the unique keys that a document will lose when it is replaced, so that others can take them first.
+    pub fn free_unique_keys(&mut self, record_key: &[u8], before: &Document, after: &Document) {
+        let unique = self.catalog.indexes.iter().filter(|index| index.spec.is_unique());
+        for index in unique {
+            let [old, new] = [before, after].map(|document| index.spec.entries(document).unwrap_or_default());
+            for fields in old.keys.iter().filter(|fields| new.keys.binary_search(fields).is_err()) {
+                self.evaluation.changes.delete(Key::entry(index.id, &[fields, record_key].concat()));
+            }
+        }
+    }
+
     /// Deletes a document. Returns the number of bytes written.
     ///
     /// # Errors
@@ -174,7 +185,7 @@ impl<'a, 's> Writer<'a, 's> {
         for (index, record) in self.indexes.changed_records(&self.catalog.indexes) {
             self.evaluation.save_index(collection, index, &record);
         }
-        if self.record.documents != self.documents_before {
+        if (self.record.documents, self.record.next_sequence) != self.before {
             self.evaluation.save(&self.record);
         }
         self.warned
@@ -210,6 +221,10 @@ impl<'a, 's> Writer<'a, 's> {
         after: Option<&Document>,
     ) -> Result<usize, StorageError> {
         let Evaluation { state, changes: batch, .. } = &mut *self.evaluation;
-        self.indexes.apply(state, batch, &self.catalog.indexes, id, before, after)
+        let changed = self.indexes.apply(state, batch, &self.catalog.indexes, id, before, after);
+        if changed.is_err() {
+            self.evaluation.refused_document = Some(Key::identity(&self.key(id)));
+        }
+        changed
     }
 }

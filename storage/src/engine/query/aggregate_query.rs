@@ -8,13 +8,15 @@ use coffer_document::{Collation, Hint, Variables};
 use coffer_keyring::DatabaseId;
 
 use super::Observer;
-use crate::engine::Cancel;
+use crate::engine::{Cancel, ReadState};
 
 /// An aggregation as the caller sent it.
 #[derive(Clone)]
 pub struct AggregateQuery {
     /// The database, which contains everything that the pipeline reads.
     pub database: DatabaseId,
+    /// Its state; `None` for the newest.
+    pub state: Option<ReadState>,
     /// The collection; a nonexistent one is empty. Without one (`aggregate: 1`), the pipeline must start with
     /// `$documents`.
     pub collection: Option<String>,
@@ -41,6 +43,7 @@ impl AggregateQuery {
     pub fn new(database: DatabaseId, collection: impl Into<String>, pipeline: Vec<Document>) -> Self {
         Self {
             database,
+            state: None,
             collection: Some(collection.into()),
             pipeline,
             hint: None,

@@ -9,9 +9,9 @@ use crate::engine::state::State;
 use crate::{engine::Engine, error::StorageError};
 
 impl FindQuery {
-    /// Pins the current state, and sets the collation in the variables.
+    /// Pins its state, and sets the collation in the variables.
     pub(super) fn start(&mut self, engine: &Engine) -> Result<State, StorageError> {
-        let database = engine.state(self.database)?;
+        let database = engine.state_or(self.state.take(), self.database)?;
         let collation = select(&database, &self.collection, self.collation.as_ref())?;
         set(&mut self.variables, collation, &self.definitions)?;
         Ok(database)
@@ -21,7 +21,7 @@ impl FindQuery {
 impl AggregateQuery {
     /// As [`FindQuery::start`]. The collation also applies to joined collections, as in MongoDB.
     pub(super) fn start(&mut self, engine: &Engine) -> Result<State, StorageError> {
-        let database = engine.state(self.database)?;
+        let database = engine.state_or(self.state.take(), self.database)?;
         let collation =
             select(&database, self.collection.as_deref().unwrap_or_default(), self.collation.as_ref())?;
         set(&mut self.variables, collation, &self.definitions)?;

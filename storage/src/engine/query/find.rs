@@ -79,7 +79,7 @@ impl Engine {
     /// The request is invalid, the database does not exist, or the disk fails.
     pub fn find(&self, mut query: FindQuery) -> Result<Cursor, StorageError> {
         if let Some(id) = only_id(&query) {
-            let state = self.state(query.database)?;
+            let state = self.state_or(query.state.clone(), query.database)?;
             if let Some(cursor) = find_by_id(&state, &query, &id, |key| state.get(key).map(Some))? {
                 return Ok(cursor);
             }
@@ -102,7 +102,7 @@ impl Engine {
         database: DatabaseId,
         query: &FindQuery,
     ) -> Result<Option<Cursor>, StorageError> {
-        let Some(id) = only_id(query) else { return Ok(None) };
+        let Some(id) = only_id(query).filter(|_| query.state.is_none()) else { return Ok(None) };
         let slot = self.databases().get(database)?;
         let Some(instance) = slot.used_instance() else { return Ok(None) };
         let state = self.published(instance);
@@ -175,7 +175,10 @@ pub(super) fn count(database: &State, query: &FindQuery, reader: &Reader) -> Res
     let wanted = counted(query, filter);
     let most = wanted.limit.unwrap_or(u64::MAX);
     let all = if wanted.filter.is_empty() && wanted.hint.is_none() {
-        database.collection(&query.collection)?.map_or(0, |record| record.documents).min(most)
+        let Some(record) = database.collection(&query.collection)? else { return Ok(0) };
+        let documents = Key::documents(CollectionId(record.id));
+        database.note_read(&documents..&Key::after_prefix(&documents));
+        record.documents.min(most)
     } else if let Some(mut search) = Search::new(database, &query.collection, wanted, reader)? {
         match search.count_keys(most)? {
             Some(count) => count,

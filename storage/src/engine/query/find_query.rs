@@ -7,13 +7,15 @@ use bytes::Bytes;
 use coffer_document::{Collation, Hint, Variables};
 use coffer_keyring::DatabaseId;
 
-use crate::engine::Cancel;
+use crate::engine::{Cancel, ReadState};
 
 /// A find as sent by the caller. Also used for counts and distinct values.
 #[derive(Clone)]
 pub struct FindQuery {
     /// The database.
     pub database: DatabaseId,
+    /// Its state; `None` for the newest.
+    pub state: Option<ReadState>,
     /// The collection; a missing one is empty.
     pub collection: String,
     /// Which documents.
@@ -50,6 +52,7 @@ impl FindQuery {
     pub fn new(database: DatabaseId, collection: impl Into<String>) -> Self {
         Self {
             database,
+            state: None,
             collection: collection.into(),
             filter: Document::new(),
             projection: None,

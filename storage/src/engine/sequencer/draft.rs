@@ -19,10 +19,11 @@ use crate::{
         apply::{MIN_DELTA_BYTES, kind_of, to_section},
         evaluate::Effect,
         state::{Changes, State},
+        transaction::{Conflicts, Holder, Queued, Written},
     },
     error::StorageError,
     instance::Key,
-    raft_types::{EFFECTS_FEATURE, wire},
+    raft_types::{EFFECTS_FEATURE, Link, wire},
 };
 
 /// How long the commands of one entry hold up other writes: about the time of a few commits.
@@ -41,11 +42,14 @@ pub enum Added {
     LeftToMembers,
     /// Nothing: its search continues at this position.
     Unfinished(Bytes),
+    /// Nothing: a transaction has locked what it would change.
+    Locked(Queued),
 }
 
 /// See the module.
 pub struct Draft {
     begun: Instant,
+    link: Link,
     changes: Option<Arc<Changes>>,
     /// The large documents that it replaces.
     replaced: BTreeMap<Bytes, Vec<u8>>,
@@ -59,6 +63,7 @@ impl Draft {
     pub fn new() -> Self {
         Self {
             begun: Instant::now(),
+            link: Link::new(),
             changes: None,
             replaced: BTreeMap::new(),
             results: Vec::new(),
@@ -81,7 +86,7 @@ impl Draft {
             || self.begun.elapsed() >= LONGEST
     }
 
-    /// Adds the effect of a command to the entry and to `state`, or to neither.
+    /// Adds the effect of a command to the entry and to `state`, or to neither. `turn` is as in its request.
     ///
     /// # Errors
     /// The disk fails.
@@ -90,14 +95,23 @@ impl Draft {
         state: &mut State,
         command: &Command,
         effect: Effect,
+        (conflicts, turn): (&Conflicts, Option<&Holder>),
     ) -> Result<Added, StorageError> {
-        let Effect { changes, result } = effect;
+        let Effect { changes, result, .. } = effect;
         let bytes = changes.size_in_bytes() + FRAME_BYTES * (changes.keys().count() + changes.ranges().len());
         if self.bytes + bytes > MAX_COMMAND_BYTES {
             return Ok(Added::LeftToMembers);
         }
+        let changes = Arc::new(changes);
+        let write = Written { database: state.instance.id(), changes: &changes, catalog: state.catalog() };
+        // A build changes no document, and a commit finds what it has added to a unique index.
+        if !matches!(command.action, Some(Action::BuildIndex(_)))
+            && let Err(queued) = conflicts.admit(&write, self.link.position(), turn)
+        {
+            return Ok(Added::Locked(queued));
+        }
         if result.modified > 0 {
-            self.note_replaced(state, &changes)?;
+            note_replaced(&mut self.replaced, state, &changes, self.changes.as_deref())?;
         }
         // Who looks for an accident in a backup looks for deletions.
         if self.kind != EntryKind::Delete {
@@ -106,7 +120,6 @@ impl Draft {
         self.bytes += bytes;
         self.is_barrier = changes.is_barrier();
         self.results.push(result);
-        let changes = Arc::new(changes);
         if !self.is_barrier {
             state.add(changes.clone());
         }
@@ -114,25 +127,12 @@ impl Draft {
         Ok(Added::Yes)
     }
 
-    fn note_replaced(&mut self, state: &State, changes: &Changes) -> Result<(), StorageError> {
-        for (key, value) in changes.range(Key::DOCUMENTS, &Key::after_prefix(Key::DOCUMENTS)) {
-            // Members have the value before the entry, not that of an earlier command in it.
-            if value.as_ref().is_some_and(|value| value.len() >= MIN_DELTA_BYTES)
-                && self.changes.as_ref().is_none_or(|earlier| earlier.get(key).is_none())
-                && let Some(old) = state.get(key)?
-            {
-                self.replaced.insert(key.clone(), old);
-            }
-        }
-        Ok(())
-    }
-
-    /// The entry, with the times of its `first` command; its changes unless it is a barrier; and the results.
+    /// The entry, with the times of its `first` command; its link; its changes unless it is a barrier; and the results.
     pub fn finish(
         self,
         database: DatabaseId,
         first: &Command,
-    ) -> (Command, Option<Arc<Changes>>, Vec<CommandResult>) {
+    ) -> (Command, Link, Option<Arc<Changes>>, Vec<CommandResult>) {
         let changes = self.changes.unwrap_or_default();
         let sections = vec![to_section(database, &changes, &self.replaced)];
         let names_collection =
@@ -146,6 +146,25 @@ impl Draft {
             action: Some(Action::Effects(Box::new(Effects { sections, kind: self.kind.into(), cause }))),
             ..Command::default()
         };
-        (entry, (!self.is_barrier).then_some(changes), self.results)
+        (entry, self.link, (!self.is_barrier).then_some(changes), self.results)
     }
+}
+
+/// Adds the values in `state` of the large documents that `changes` replace, unless `earlier` changes of their entry do.
+pub fn note_replaced(
+    replaced: &mut BTreeMap<Bytes, Vec<u8>>,
+    state: &State,
+    changes: &Changes,
+    earlier: Option<&Changes>,
+) -> Result<(), StorageError> {
+    for (key, value) in changes.with_prefix(Key::DOCUMENTS) {
+        // Members have the value before the entry, not that of an earlier command in it.
+        if value.as_ref().is_some_and(|value| value.len() >= MIN_DELTA_BYTES)
+            && earlier.is_none_or(|earlier| earlier.get(key).is_none())
+            && let Some(old) = state.get(key)?
+        {
+            replaced.insert(key.clone(), old);
+        }
+    }
+    Ok(())
 }

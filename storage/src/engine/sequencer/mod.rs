@@ -10,31 +10,30 @@
 //! - Nothing is evaluated behind a pending barrier, whose effect no overlay can show: a change of the catalog, a range
 //!   deletion, or a command that members evaluate.
 
+mod commit;
 mod draft;
 mod search;
 
-use std::{
-    collections::VecDeque,
-    sync::{Arc, OnceLock},
-};
+use std::{collections::VecDeque, sync::Arc};
 
 use coffer_keyring::{DatabaseId, planted};
 use coffer_proto::internal::v1::{Command, CommandResult};
 use prost::Message;
 
 use self::draft::{Added, Draft};
-pub use self::search::Search;
+pub use self::{commit::Commit, search::Search};
 use super::{
     ADMIN, Engine, SHORT_BYTES,
     apply::databases_of,
     cost_of_byte,
     evaluate::{Effect, evaluate},
     state::{Changes, State},
+    transaction::{Holder, Queued},
 };
 use crate::{
     contain_panic,
     error::StorageError,
-    raft_types::{Chain, EFFECTS_FEATURE, Proposal},
+    raft_types::{Chain, EFFECTS_FEATURE, Link, Position, Proposal},
 };
 
 /// What a call wants in the log.
@@ -45,6 +44,8 @@ pub struct Request {
     pub commands: Vec<Command>,
     /// How they become an entry.
     pub grouping: Grouping,
+    /// The lock that it has waited for.
+    pub turn: Option<Holder>,
 }
 
 /// How commands become an entry.
@@ -71,6 +72,8 @@ pub enum Step {
     Search(Box<Search>),
     /// The first of the shared commands must be sent alone.
     Unshared,
+    /// To wait for a lock, which holds up nobody, and then to be submitted again.
+    Locked(Queued),
     /// Nothing: a later term has begun.
     TermEnded,
 }
@@ -87,8 +90,7 @@ pub struct Sequencer {
 }
 
 struct Pending {
-    /// Set when the log has it.
-    index: Arc<OnceLock<u64>>,
+    position: Position,
     /// `None` for a barrier.
     changes: Option<Arc<Changes>>,
 }
@@ -119,6 +121,11 @@ pub fn confirmed(mut results: Vec<CommandResult>, applied: CommandResult) -> Vec
 }
 
 impl Request {
+    /// One that has not waited yet.
+    pub fn new(term: u64, commands: Vec<Command>, grouping: Grouping) -> Self {
+        Self { term, commands, grouping, turn: None }
+    }
+
     /// Whether all members know effects.
     fn is_evaluated(&self) -> bool {
         self.commands.first().is_some_and(|command| command.feature >= EFFECTS_FEATURE)
@@ -133,17 +140,20 @@ impl Sequencer {
 
     /// Whether `request` has to wait until a barrier is applied or refused.
     pub fn is_blocked(&mut self, engine: &Engine, request: &Request) -> bool {
-        if request.term > self.term {
-            let ended = std::mem::replace(self, Self { term: request.term, ..Self::new(self.database) });
+        self.is_blocked_in(engine, request.term) && request.is_evaluated()
+    }
+
+    /// Whether an evaluation in `term` has to.
+    pub fn is_blocked_in(&mut self, engine: &Engine, term: u64) -> bool {
+        if term > self.term {
+            let ended = std::mem::replace(self, Self { term, ..Self::new(self.database) });
             // Planted: effects that another leader has discarded or overwritten are still read.
             if planted!(OverlaySurvivesTerm) {
                 self.overlay = ended.overlay;
             }
         }
-        self.forget_settled(engine.published_index());
-        request.term == self.term
-            && request.is_evaluated()
-            && self.pending.back().is_some_and(|last| last.changes.is_none())
+        self.forget_settled(engine);
+        term == self.term && self.pending.back().is_some_and(|last| last.changes.is_none())
     }
 
     /// Evaluates a request that [is not blocked](Sequencer::is_blocked). Blocks.
@@ -155,27 +165,28 @@ impl Sequencer {
             return Ok(Step::TermEnded);
         }
         if !request.is_evaluated() {
-            return Ok(self.unevaluated(request));
+            return Ok(self.unevaluated(engine, request));
         }
         let step = engine.state(self.database).and_then(|state| {
             let mut state = state.with_overlay(self.overlay.take());
-            let step = self.evaluate(&mut state, request);
+            let step = self.evaluate(engine, &mut state, request);
             self.overlay = state.into_overlay();
             step
         });
         match step {
             // The answer must come from the log, as any other.
-            Err(StorageError::DatabaseNotFound(_)) => Ok(self.unevaluated(request)),
-            Err(error) if !matches!(error, StorageError::Panicked) && !engine.is_closed() => {
-                engine.log.fail(&format!("evaluate a write: {error}"));
-                Err(error)
-            }
-            step => step,
+            Err(StorageError::DatabaseNotFound(_)) => Ok(self.unevaluated(engine, request)),
+            step => stop_on_fault(engine, step),
         }
     }
 
     /// Adds to the overlay of `state` exactly what it proposes.
-    fn evaluate(&mut self, state: &mut State, request: &Request) -> Result<Step, StorageError> {
+    fn evaluate(
+        &mut self,
+        engine: &Engine,
+        state: &mut State,
+        request: &Request,
+    ) -> Result<Step, StorageError> {
         let mut draft = Draft::new();
         for command in &request.commands {
             let added = evaluate_contained(state, command).and_then(|effect| match request.grouping {
@@ -187,53 +198,61 @@ impl Sequencer {
                 Grouping::Alone if search::found_nothing(&effect.result) => {
                     Ok(Added::Unfinished(effect.result.resume_after))
                 }
-                _ => draft.add(state, command, effect),
+                _ => draft.add(state, command, effect, (&engine.conflicts, request.turn.as_ref())),
             });
             match added {
                 Ok(Added::Yes) if !draft.is_complete(request.grouping) => {}
                 Ok(Added::Yes) => break,
                 // It is the first of the next request.
                 _ if !draft.is_empty() => break,
+                Ok(Added::Locked(queued)) => return Ok(Step::Locked(queued)),
                 Ok(Added::Unfinished(after)) if request.grouping == Grouping::Alone => {
                     let search = Search::new(state.clone(), command.clone(), after);
                     return Ok(Step::Search(Box::new(search)));
                 }
-                Ok(Added::Unfinished(_) | Added::LeftToMembers) => return Ok(self.unevaluated(request)),
+                Ok(Added::Unfinished(_) | Added::LeftToMembers) => {
+                    return Ok(self.unevaluated(engine, request));
+                }
                 Err(error) => return Err(error),
             }
         }
-        let (entry, changes, results) = draft.finish(self.database, &request.commands[0]);
-        Ok(Step::Propose(self.propose(&entry, changes), results))
+        let (entry, link, changes, results) = draft.finish(self.database, &request.commands[0]);
+        Ok(Step::Propose(self.propose(&entry, link, changes), results))
     }
 
     /// Leaves the evaluation to the members.
-    fn unevaluated(&mut self, request: &Request) -> Step {
+    fn unevaluated(&mut self, engine: &Engine, request: &Request) -> Step {
         match request.grouping {
             Grouping::Shared { .. } => Step::Unshared,
             Grouping::Alone | Grouping::Pipelined => {
-                Step::Propose(self.propose(&request.commands[0], None), Vec::new())
+                let link = Link::new();
+                engine.conflicts.admit_unknown(self.database, link.position());
+                Step::Propose(self.propose(&request.commands[0], link, None), Vec::new())
             }
         }
     }
 
-    fn propose(&mut self, entry: &Command, changes: Option<Arc<Changes>>) -> Proposal {
-        let (link, index) = self.chain.extend();
-        self.pending.push_back(Pending { index, changes });
+    fn propose(&mut self, entry: &Command, mut link: Link, changes: Option<Arc<Changes>>) -> Proposal {
+        link.extend(&self.chain);
+        self.pending.push_back(Pending { position: link.position().clone(), changes });
         Proposal::new(entry).linked(link)
     }
 
     /// Forgets the proposals that are applied, or will never be. States that are taken later contain the former.
-    fn forget_settled(&mut self, applied: u64) {
-        let before = self.pending.len();
+    fn forget_settled(&mut self, engine: &Engine) {
+        let (applied, before) = (engine.published_index(), self.pending.len());
         if self.chain.is_broken() {
-            self.pending.retain(|pending| pending.index.get().is_some());
+            self.pending.retain(|pending| pending.position.index().is_some());
             self.chain = Chain::default();
         }
         while self
             .pending
-            .pop_front_if(|first| first.index.get().is_some_and(|index| *index <= applied))
+            .pop_front_if(|first| first.position.index().is_some_and(|index| index <= applied))
             .is_some()
         {}
+        if self.pending.len() < before || before == 0 {
+            engine.conflicts.forget_settled(applied);
+        }
         if self.pending.len() < before {
             self.overlay = None;
             for changes in self.pending.iter().filter_map(|pending| pending.changes.clone()) {
@@ -241,6 +260,17 @@ impl Sequencer {
             }
         }
     }
+}
+
+/// Stops the member after an error that is neither the request's nor a panic, so that one with a working disk leads.
+fn stop_on_fault(engine: &Engine, step: Result<Step, StorageError>) -> Result<Step, StorageError> {
+    if let Err(error) = &step
+        && !matches!(error, StorageError::Panicked | StorageError::Document(_))
+        && !engine.is_closed()
+    {
+        engine.log.fail(&format!("evaluate a write: {error}"));
+    }
+    step
 }
 
 /// Index builds get an id above those of all earlier ones, which were barriers and so are in the published state.

@@ -68,6 +68,15 @@ impl Changes {
         earlier.bytes += later.bytes;
     }
 
+    pub fn is_empty(&self) -> bool {
+        self.keys.is_empty() && self.ranges.is_empty()
+    }
+
+    /// The changes of the keys that start with `prefix`.
+    pub fn with_prefix(&self, prefix: &[u8]) -> ChangedKeys<'_> {
+        self.range(prefix, &Key::after_prefix(prefix))
+    }
+
     /// The change of a single key, if there is one.
     pub fn get(&self, key: &[u8]) -> Option<Option<&Bytes>> {
         self.keys.get(key).map(Option::as_ref)

@@ -62,8 +62,8 @@ impl<'a> Lookup<'a> {
     fn scan_from(&self, key: &[u8], ascends: bool) -> KeyScan<'a> {
         let all = Key::documents(self.collection);
         match ascends {
-            true => self.state.scan(key.to_vec()..Key::after_prefix(&all), Direction::Forward, true),
-            false => self.state.scan(all..[key, &[0]].concat(), Direction::Backward, true),
+            true => self.state.scan_unnoted(key.to_vec()..Key::after_prefix(&all), Direction::Forward, true),
+            false => self.state.scan_unnoted(all..[key, &[0]].concat(), Direction::Backward, true),
         }
     }
 }

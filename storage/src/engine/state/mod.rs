@@ -9,12 +9,15 @@ mod changes;
 mod collection;
 mod lookup;
 mod progress;
+mod read_set;
 mod scan;
+mod snapshot;
 
 use std::{ops::Range, sync::Arc};
 
 use bytes::Bytes;
 use coffer_document::Direction;
+use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::{CollectionRecord, RetryRecord};
 use rocksdb::ErrorKind;
 
@@ -23,7 +26,9 @@ pub use self::{
     changes::Changes,
     collection::{CollectionReader, Entries, as_it_is},
     progress::Progress,
+    read_set::ReadSet,
     scan::KeyScan,
+    snapshot::{ReadSnapshot, ReadSnapshots, SNAPSHOT_TOO_OLD},
 };
 use crate::{
     error::StorageError,
@@ -38,14 +43,30 @@ pub struct State {
     /// The version contains all entries up to this one.
     pub index: u64,
     version: Arc<Version>,
-    /// Never contains a [barrier](Changes::is_barrier). The version may contain some of its changes already.
+    /// Never deletes a range. The version may contain some of its changes already.
     overlay: Option<Arc<Changes>>,
+    /// If the overlay changes that of the version.
+    catalog: Option<Arc<Catalog>>,
+    /// Notes what is read, for a serializable transaction.
+    reads: Option<Arc<ReadSet>>,
+}
+
+/// What a query reads instead of the newest state: that of a snapshot or a transaction.
+#[derive(Clone)]
+pub struct ReadState(pub(crate) State);
+
+impl ReadState {
+    /// The database of the query.
+    pub fn database(&self) -> DatabaseId {
+        self.0.instance.id()
+    }
 }
 
 impl State {
     /// A version that contains all entries up to `applied`, and maybe later ones.
     pub(super) fn new(instance: Arc<DatabaseInstance>, version: Arc<Version>, applied: u64) -> Self {
-        Self { instance, index: applied.max(version.writes_end.saturating_sub(1)), version, overlay: None }
+        let index = applied.max(version.writes_end.saturating_sub(1));
+        Self { instance, index, version, overlay: None, catalog: None, reads: None }
     }
 
     /// Everything that was written to `instance`, published or not: not for requests.
@@ -69,9 +90,44 @@ impl State {
         Changes::merge(&mut self.overlay, changes);
     }
 
+    /// As [`State::add`], for changes that may also change the catalog.
+    ///
+    /// # Errors
+    /// As [`State::collection`].
+    pub(super) fn add_with_catalog(&mut self, changes: Arc<Changes>) -> Result<(), StorageError> {
+        let collections = changes.catalog_changes();
+        self.add(changes);
+        if !collections.is_empty() {
+            let mut catalog = self.catalog().clone();
+            for id in collections {
+                let (indexes, options) = (self.with_prefix(&Key::indexes(id)), self.get(&Key::options(id))?);
+                catalog.replace(&self.instance, id, indexes, options)?;
+            }
+            self.catalog = Some(Arc::new(catalog));
+        }
+        Ok(())
+    }
+
+    /// The changes over its version.
+    pub(super) fn overlay(&self) -> Option<&Changes> {
+        self.overlay.as_deref()
+    }
+
+    /// The same, which notes in `reads` what it and its clones read.
+    pub(super) fn noting(self, reads: Option<Arc<ReadSet>>) -> Self {
+        Self { reads, ..self }
+    }
+
+    /// Notes that an answer depends on the keys in `range`.
+    pub fn note_read(&self, range: Range<&[u8]>) {
+        if let Some(reads) = &self.reads {
+            reads.note(range);
+        }
+    }
+
     /// The options and indexes of the collections.
     pub fn catalog(&self) -> &Catalog {
-        &self.version.catalog
+        self.catalog.as_ref().unwrap_or(&self.version.catalog)
     }
 
     /// Reads a key.
@@ -80,6 +136,9 @@ impl State {
     /// The database was dropped, or the disk fails.
     pub fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
         self.instance.check_open()?;
+        if let Some(reads) = &self.reads {
+            reads.note_key(key);
+        }
         match self.changed(key) {
             Some(value) => Ok(value.map(|value| value.to_vec())),
             None => self.version.data.get(key).map_err(|error| self.instance.engine(error)),
@@ -92,7 +151,7 @@ impl State {
     /// As [`State::get`].
     pub fn get_in_memory(&self, key: &[u8]) -> Result<Option<Option<Vec<u8>>>, StorageError> {
         self.instance.check_open()?;
-        if self.changed(key).is_some() {
+        if self.changed(key).is_some() || self.reads.is_some() {
             return self.get(key).map(Some);
         }
         match self.version.data.get_in_memory(key) {
@@ -104,6 +163,12 @@ impl State {
 
     /// The keys in `range`. A scan that `is_long` bypasses the block cache.
     pub fn scan(&self, range: Range<Vec<u8>>, direction: Direction, is_long: bool) -> KeyScan<'_> {
+        self.note_read(&range.start..&range.end);
+        self.scan_unnoted(range, direction, is_long)
+    }
+
+    /// As [`State::scan`], for a caller that uses only keys whose reading is noted otherwise.
+    fn scan_unnoted(&self, range: Range<Vec<u8>>, direction: Direction, is_long: bool) -> KeyScan<'_> {
         KeyScan::new(&self.instance, &self.version.data, self.overlay.as_deref(), range, direction, is_long)
     }
 
@@ -115,6 +180,7 @@ impl State {
     /// Whether one quick search shows that there is no key from `first` to `last`.
     pub fn has_surely_none(&self, first: Vec<u8>, mut last: Vec<u8>) -> bool {
         last.push(0);
+        self.note_read(&first..&last);
         self.overlay.as_ref().is_none_or(|overlay| overlay.range(&first, &last).next().is_none())
             && self.version.data.has_surely_none(first..last)
     }

@@ -45,9 +45,23 @@ impl Catalog {
     /// # Errors
     /// As [`Catalog::read`].
     pub fn refresh(&mut self, instance: &DatabaseInstance, id: CollectionId) -> Result<(), StorageError> {
+        self.replace(instance, id, instance.with_prefix(&Key::indexes(id)), instance.get(&Key::options(id))?)
+    }
+
+    /// Gives a collection these records of indexes, with their keys, and of options.
+    ///
+    /// # Errors
+    /// As [`Catalog::read`].
+    pub fn replace<B: AsRef<[u8]>>(
+        &mut self,
+        instance: &DatabaseInstance,
+        id: CollectionId,
+        indexes: impl Iterator<Item = Result<(B, B), StorageError>>,
+        options: Option<Vec<u8>>,
+    ) -> Result<(), StorageError> {
         self.insert_cost.take();
         let before = self.collections.get(&id).map(|collection| &**collection);
-        match CollectionCatalog::read(instance, id, before)? {
+        match CollectionCatalog::parse(instance, indexes, options, before)? {
             Some(collection) => self.collections.insert(id, Arc::new(collection)),
             None => self.collections.remove(&id),
         };

@@ -6,11 +6,7 @@ use coffer_document::{Collation, IndexSpec};
 use coffer_proto::internal::v1::{CollectionOptions, CollectionOptionsRecord, IndexBuild};
 
 use super::{Index, Validator};
-use crate::{
-    error::StorageError,
-    instance::{CollectionId, DatabaseInstance, Key},
-    raft_types::wire,
-};
+use crate::{error::StorageError, instance::DatabaseInstance, raft_types::wire};
 
 /// Options and indexes of a collection.
 #[derive(Default)]
@@ -26,26 +22,29 @@ pub struct CollectionCatalog {
 }
 
 impl CollectionCatalog {
-    /// Reads the records of the current state; `None` if there are none. `before` is the previous entry.
+    /// Parses the records of its indexes, with their keys, and of its options; `None` if there are none. `before` is the
+    /// previous entry.
     ///
     /// # Errors
     /// A record is corrupted, or of a later version.
-    pub(super) fn read(
+    pub(super) fn parse<B: AsRef<[u8]>>(
         instance: &DatabaseInstance,
-        id: CollectionId,
+        index_records: impl Iterator<Item = Result<(B, B), StorageError>>,
+        options: Option<Vec<u8>>,
         before: Option<&Self>,
     ) -> Result<Option<Self>, StorageError> {
         let mut indexes = Vec::new();
-        for item in instance.with_prefix(&Key::indexes(id)) {
+        for item in index_records {
             let (key, value) = item?;
-            let mut index = Index::decode(&key, &value).map_err(|error| instance.record(error))?;
+            let mut index =
+                Index::decode(key.as_ref(), value.as_ref()).map_err(|error| instance.record(error))?;
             let known = before.and_then(|before| before.indexes.iter().find(|known| known.id == index.id));
             if let Some(known) = known {
                 index.usage = known.usage.clone();
             }
             indexes.push(Arc::new(index));
         }
-        let Some(bytes) = instance.get(&Key::options(id))? else {
+        let Some(bytes) = options else {
             let only_indexes = Self { indexes, ..Self::default() };
             return Ok(Some(only_indexes).filter(|collection| !collection.indexes.is_empty()));
         };

@@ -25,7 +25,10 @@ pub fn check(args: &Check) -> anyhow::Result<Found> {
             let name = checker.name();
             let file = path.display();
             match &verdict {
-                Verdict::Holds { looked_at } => println!("{file}: {name} holds ({looked_at} checked)"),
+                Verdict::Holds { looked_at } => {
+                    let note = checker.note(&history).map(|note| format!("; {note}")).unwrap_or_default();
+                    println!("{file}: {name} holds ({looked_at} checked{note})");
+                }
                 Verdict::Undecided(why) => println!("{file}: {name} is undecided: {why}"),
                 Verdict::Violated(violations) => {
                     println!("{file}: {name} is violated {} times:", violations.len());

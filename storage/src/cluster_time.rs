@@ -4,6 +4,7 @@
 //! clocks. Its seconds are far below those of any wall clock, so a time that follows the clock can continue it.
 
 use bson::Timestamp;
+use coffer_document::Variables;
 
 /// Drivers treat a timestamp of 0 as missing.
 const FIRST_SECOND: u32 = 1;
@@ -14,6 +15,11 @@ const SECONDS: u32 = 1 << 20;
 /// The cluster time of the log entry at `index`.
 pub fn of_index(index: u64) -> Timestamp {
     Timestamp { time: ((index >> 32) as u32).saturating_add(FIRST_SECOND), increment: index as u32 }
+}
+
+/// Defines `$$CLUSTER_TIME` as the time of the entry at `index`.
+pub fn define(variables: Variables, index: u64) -> Variables {
+    variables.with("CLUSTER_TIME", Some(of_index(index).into()))
 }
 
 /// The log index of a cluster time; `None` if no member can have returned it.

@@ -1,0 +1,72 @@
+//! The snapshots that clients can name by `atClusterTime`. A member keeps those that it has handed out.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use coffer_storage::{Engine, ReadSnapshot};
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+
+/// MongoDB's default of `minSnapshotHistoryWindowInSeconds`.
+const KEPT: Duration = Duration::from_secs(300);
+
+/// Each makes RocksDB keep a version of what has changed. Beyond it the least recently used gives way.
+const MAX_KEPT: usize = 1024;
+
+/// How often old ones are released.
+const LOOK: Duration = Duration::from_secs(5);
+
+/// By their log indexes.
+#[derive(Default)]
+pub struct KeptSnapshots(Mutex<BTreeMap<u64, Kept>>);
+
+struct Kept {
+    snapshot: Arc<ReadSnapshot>,
+    taken: Instant,
+    used: Instant,
+}
+
+impl KeptSnapshots {
+    /// The snapshot at the applied index `at`, or of the published state.
+    pub(crate) fn get(&self, engine: &Engine, at: Option<u64>) -> Arc<ReadSnapshot> {
+        let (mut kept, now) = (self.kept(), Instant::now());
+        let known = at.and_then(|at| kept.get(&at)).map(|known| known.snapshot.clone());
+        let snapshot = known.unwrap_or_else(|| engine.read_snapshot(at));
+        // Times that nobody was given must not take the room of those that sessions use.
+        if at.is_some_and(|at| at < engine.published_index() && !kept.contains_key(&at)) {
+            return snapshot;
+        }
+        let entry = kept.entry(snapshot.index()).or_insert(Kept { snapshot, taken: now, used: now });
+        entry.used = now;
+        if at.is_none() {
+            entry.taken = now;
+        }
+        let snapshot = entry.snapshot.clone();
+        if kept.len() > MAX_KEPT
+            && let Some(idlest) = kept.iter().min_by_key(|(_, one)| one.used).map(|(index, _)| *index)
+        {
+            kept.remove(&idlest);
+        }
+        snapshot
+    }
+
+    /// Releases old ones, and all with `draining`.
+    pub(crate) fn look_after(self: &Arc<Self>, draining: CancellationToken) {
+        let snapshots = Arc::downgrade(self);
+        tokio::spawn(async move {
+            loop {
+                let is_over = draining.run_until_cancelled(sleep(LOOK)).await.is_none();
+                let Some(snapshots) = snapshots.upgrade() else { return };
+                snapshots.kept().retain(|_, one| !is_over && one.taken.elapsed() < KEPT);
+                if is_over {
+                    return;
+                }
+            }
+        });
+    }
+
+    fn kept(&self) -> MutexGuard<'_, BTreeMap<u64, Kept>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,119 @@
+//! Which of MongoDB's commands belong to a transaction, and which may.
+
+use bson::{Bson, Document};
+use coffer_document::DocumentError;
+use coffer_replica::Refusal;
+use coffer_storage::transaction::not_supported;
+
+use crate::arguments::Arguments;
+
+/// The commands that read or write in a transaction.
+const STATEMENTS: [&str; 11] = [
+    "aggregate",
+    "bulkWrite",
+    "create",
+    "createIndexes",
+    "delete",
+    "distinct",
+    "find",
+    "findAndModify",
+    "getMore",
+    "insert",
+    "update",
+];
+
+/// Stages that write, or that read something else than documents.
+const OTHER_STAGES: [&str; 5] = ["$collStats", "$currentOp", "$indexStats", "$merge", "$out"];
+
+/// What a command is to its transaction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Step {
+    /// Its first statement.
+    Start,
+    /// A further one.
+    Continue,
+    /// Its commit or its abort.
+    End,
+}
+
+impl Step {
+    /// Takes the arguments that put a command into a transaction; `None` if it is in none. `is_joined`: a gRPC call
+    /// names its transaction in another way.
+    ///
+    /// # Errors
+    /// They contradict each other, or no transaction can contain the command.
+    pub fn read(
+        name: &str,
+        database: &str,
+        arguments: &mut Arguments<'_>,
+        is_joined: bool,
+    ) -> Result<Option<Self>, Refusal> {
+        let invalid = |message: &str| Err(DocumentError::invalid_options(message).into());
+        let (start, autocommit) =
+            (arguments.optional_flag("startTransaction")?, arguments.optional_flag("autocommit")?);
+        let (is_numbered, is_end) = (arguments.peek("txnNumber").is_some(), ends_transaction(name));
+        let starts = match (autocommit, start) {
+            (None, None) if is_joined => false,
+            _ if is_joined => return invalid("the call is already part of a transaction"),
+            (None, None) => return Ok(None),
+            (None, Some(_)) => return invalid("'startTransaction' requires 'autocommit: false'"),
+            _ if !is_numbered => return invalid("'autocommit' requires a transaction number ('txnNumber')"),
+            (Some(true), _) => return invalid("Specifying autocommit=true is not allowed"),
+            (_, Some(false)) => return invalid("Specifying startTransaction=false is not allowed"),
+            (_, start) => start.is_some(),
+        };
+        if !(STATEMENTS.contains(&name) || (!starts && (is_end || name == "killCursors"))) {
+            let place =
+                if starts && (is_end || name == "killCursors") { "as the first command of" } else { "in" };
+            let advice = if name == "count" { ": use countDocuments" } else { "" };
+            return Err(not_supported(format!(
+                "Cannot run '{name}' {place} a multi-document transaction{advice}"
+            ))
+            .into());
+        }
+        if matches!(database, "config" | "local") && !is_end {
+            return Err(
+                not_supported(format!("Cannot use the '{database}' database in a transaction")).into()
+            );
+        }
+        if !starts && arguments.peek("readConcern").is_some() {
+            return invalid("Only the first command in a transaction may specify a readConcern");
+        }
+        let concern = arguments.peek("writeConcern").and_then(|concern| concern.as_document());
+        if !is_end && concern.is_some_and(|concern| !concern.is_empty()) {
+            return invalid(
+                "writeConcern is not allowed within a multi-statement transaction: give it to the commit",
+            );
+        }
+        Ok(Some(if is_end {
+            Self::End
+        } else if starts {
+            Self::Start
+        } else {
+            Self::Continue
+        }))
+    }
+}
+
+/// Whether a command commits or aborts.
+pub fn ends_transaction(name: &str) -> bool {
+    matches!(name, "commitTransaction" | "abortTransaction")
+}
+
+/// Refuses a pipeline that no transaction can contain.
+///
+/// # Errors
+/// `OperationNotSupportedInTransaction`.
+pub fn check_pipeline<'a>(stages: impl IntoIterator<Item = &'a Document>) -> Result<(), Refusal> {
+    for (name, stage) in stages.into_iter().flatten() {
+        if OTHER_STAGES.contains(&name.as_str()) {
+            return Err(not_supported(format!("{name} cannot be used in a transaction")).into());
+        }
+        if let ("$lookup" | "$unionWith" | "$facet", Bson::Document(stage)) = (name.as_str(), stage) {
+            check_pipeline(
+                stage.values().filter_map(Bson::as_array).flatten().filter_map(Bson::as_document),
+            )?;
+        }
+    }
+    Ok(())
+}

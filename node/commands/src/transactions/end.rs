@@ -1,0 +1,128 @@
+//! Commits and aborts.
+//!
+//! Invariant: a commit is answered with `NoSuchTransaction` only after a read index, and a look at the session's record.
+//! Its client runs the transaction again then, so a wrong answer would make it take effect twice.
+
+use std::sync::Arc;
+
+use coffer_keyring::planted;
+use coffer_replica::{
+    Deadline, LeaderHint, RetryToken, ServiceError, Serving, Uncertainty, detached, linearize,
+};
+use coffer_storage::transaction::{Transaction, WRITE_CONFLICT};
+use metrics::counter;
+use tokio::time::timeout_at;
+
+use super::open::{Abort, SessionTransaction, Stage};
+use super::{TRANSACTION_CONFLICTS, Transactions, leading, leading_term, unknown};
+use crate::context::Context;
+
+impl Transactions {
+    /// Commits the transaction `id`, unless it has committed. Returns a log index that includes it.
+    ///
+    /// # Errors
+    /// `Transaction` if it has not committed and never will; after others, the caller repeats the commit.
+    pub async fn commit(
+        &self,
+        context: &Context,
+        id: &RetryToken,
+        deadline: &Deadline,
+    ) -> Result<u64, ServiceError> {
+        let (serving, term) = leading(context, deadline).await?;
+        // Planted: what this leader doesn't have in its memory has not committed.
+        if planted!(UnknownWithoutReadIndex) && self.sessions().last(id.session(), term).is_none() {
+            return Err(unknown());
+        }
+        let last = self.last_of_session(context, &serving, id, term, deadline).await?;
+        let refusal = match last.ok_or_else(unknown).and_then(|last| last.numbered(id)) {
+            Ok(last) => {
+                let turn = last.wait_for_turn(deadline).await?;
+                if let Some(index) =
+                    last.stage(|stage| if let Stage::Committed(index) = stage { Some(*index) } else { None })
+                {
+                    return Ok(index);
+                }
+                match last.take(Stage::Committing) {
+                    Ok(transaction) => {
+                        let (context, deadline) = (context.clone(), *deadline);
+                        let commit = detached(async move {
+                            let _turn = turn;
+                            last.commit(&context, &serving, *transaction, &deadline).await
+                        });
+                        let unknown = Err(ServiceError::OutcomeUnknown(Uncertainty::Deadline));
+                        return timeout_at(deadline.at(), commit).await.unwrap_or(unknown);
+                    }
+                    Err(refusal) => refusal,
+                }
+            }
+            Err(refusal) => refusal,
+        };
+        // All commits of earlier terms were applied before the record was read. Later terms must not exist.
+        confirm_term(&serving, term, deadline).await?;
+        Err(refusal)
+    }
+
+    /// Aborts the transaction `id`, after the commands that came before.
+    ///
+    /// # Errors
+    /// This member doesn't lead; the transaction is not open.
+    pub async fn abort(
+        &self,
+        context: &Context,
+        id: &RetryToken,
+        deadline: &Deadline,
+    ) -> Result<(), ServiceError> {
+        let (serving, term) = leading(context, deadline).await?;
+        let last = self.last_of_session(context, &serving, id, term, deadline).await?;
+        let last = last.ok_or_else(unknown)?.numbered(id)?;
+        let _turn = last.wait_for_turn(deadline).await.inspect_err(|_| last.abort(Abort::Asked))?;
+        last.stage(Stage::check_open)?;
+        last.abort(Abort::Asked);
+        Ok(())
+    }
+}
+
+impl SessionTransaction {
+    async fn commit(
+        &self,
+        context: &Context,
+        serving: &Arc<Serving>,
+        transaction: Transaction,
+        deadline: &Deadline,
+    ) -> Result<u64, ServiceError> {
+        let result = if transaction.has_written() {
+            let _no_new_database = match transaction.depends_on_absence() {
+                true => Some(context.new_databases.lock().await),
+                false => None,
+            };
+            serving.commit((&self.id, self.term), transaction, deadline).await
+        } else {
+            // Its snapshot was the newest one if this member still leads.
+            let index = transaction.index();
+            drop(transaction);
+            confirm_term(serving, self.term, deadline).await.map(|()| index)
+        };
+        let last = match &result {
+            Ok(index) => Stage::Committed(*index),
+            Err(ServiceError::OutcomeUnknown(_)) => Stage::Unknown,
+            Err(ServiceError::NotLeader(_)) => Stage::Aborted(Abort::LeaderChanged),
+            Err(ServiceError::Transaction(refusal)) if refusal.code == WRITE_CONFLICT => {
+                counter!(TRANSACTION_CONFLICTS, "outcome" => "aborted").increment(1);
+                Stage::Aborted(Abort::Conflict)
+            }
+            Err(_) => Stage::Aborted(Abort::Failed),
+        };
+        self.end_if(|_| true, last);
+        result
+    }
+}
+
+/// Checks with a majority that `term` is the last one.
+async fn confirm_term(serving: &Serving, term: u64, deadline: &Deadline) -> Result<(), ServiceError> {
+    linearize(&serving.raft, deadline).await?;
+    if leading_term(serving) == Some(term) {
+        Ok(())
+    } else {
+        Err(ServiceError::NotLeader(LeaderHint::default()))
+    }
+}

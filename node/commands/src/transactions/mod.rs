@@ -1,0 +1,261 @@
+//! The transactions of all sessions, on the leader.
+//!
+//! Invariants:
+//! - A transaction lives in the term in which it has begun. Later terms know only the records of commits.
+//! - Its commands run one after the other. One that fails or is abandoned aborts it.
+//! - It ends once. A commit that has begun can't be aborted.
+
+mod arguments;
+mod end;
+mod open;
+mod parameter;
+mod sessions;
+mod statement;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use coffer_memory::Budget;
+use coffer_replica::{
+    Deadline, Limits, Member, NO_SUCH_TRANSACTION, Refusal, RetryToken, ServiceError, Serving, agreed,
+    blocking, leads, shared_feature, term_that_has_begun, wait_applied,
+};
+use coffer_storage::transaction::{Isolation, Transaction};
+use coffer_storage::{ReadSnapshot, TRANSACTIONS_FEATURE};
+use openraft::async_runtime::watch::WatchReceiver;
+use tokio::sync::Notify;
+use tokio::time::{sleep, timeout};
+
+pub(crate) use self::arguments::Step;
+pub use self::arguments::{check_pipeline, ends_transaction};
+pub use self::open::{Abort, SessionTransaction};
+use self::open::{Stage, Totals};
+pub(crate) use self::parameter::{get_parameter, level_name, set_parameter};
+use self::sessions::Sessions;
+pub use self::statement::Statement;
+use crate::context::Context;
+use crate::cursors::Client;
+
+/// Transactions that were committed.
+pub const TRANSACTIONS_COMMITTED: &str = "coffer_transactions_committed_total";
+
+/// Transactions that were aborted; label `reason`.
+pub const TRANSACTIONS_ABORTED: &str = "coffer_transactions_aborted_total";
+
+/// Statements and commits that met another write; label `outcome`: `restarted` or `aborted`.
+pub const TRANSACTION_CONFLICTS: &str = "coffer_transaction_conflicts_total";
+
+/// How often transactions are checked for their age and their term.
+const LOOK: Duration = Duration::from_millis(250);
+
+/// How long a command waits for the one that starts its transaction, which it may have overtaken on another connection.
+const START_WAIT: Duration = Duration::from_millis(100);
+
+/// What the first command of a transaction asks for.
+#[derive(Clone, Default)]
+pub struct Start {
+    /// The level, unless the replica set requires a higher one.
+    pub isolation: Isolation,
+    /// The log index that its snapshot must include.
+    pub after: u64,
+    /// Its snapshot, instead of a new one.
+    pub at: Option<Arc<ReadSnapshot>>,
+    /// The id of the session as its client knows it.
+    pub session: [u8; 16],
+}
+
+/// See the module.
+pub struct Transactions {
+    sessions: std::sync::Mutex<Sessions>,
+    totals: Arc<Totals>,
+    started: Notify,
+    default_isolation: parameter::Cached,
+}
+
+impl Transactions {
+    pub(crate) fn new(limits: &Limits, memory: &Budget) -> Self {
+        let totals = Arc::new(Totals::new(limits, memory));
+        Self {
+            sessions: Default::default(),
+            totals,
+            started: Notify::new(),
+            default_isolation: Default::default(),
+        }
+    }
+
+    /// Aborts transactions that can't continue, and all of them when the member drains.
+    pub(crate) fn look_after(self: &Arc<Self>, member: &Arc<Member>) {
+        let (transactions, draining, member) =
+            (Arc::downgrade(self), member.draining().clone(), Arc::downgrade(member));
+        tokio::spawn(async move {
+            loop {
+                let is_over = draining.run_until_cancelled(sleep(LOOK)).await.is_none();
+                let (Some(transactions), Some(member)) = (transactions.upgrade(), member.upgrade()) else {
+                    return;
+                };
+                let serving = member.serving().ok().filter(|_| !is_over);
+                transactions.sessions().sweep(serving.as_deref().and_then(leading_term), member.limits());
+                serving.iter().for_each(|serving| serving.engine.forget_settled_writes());
+                if is_over {
+                    return;
+                }
+            }
+        });
+    }
+
+    /// Starts the transaction `id` of `client`, and returns its first statement.
+    ///
+    /// # Errors
+    /// This member doesn't lead, or has too many; the session has used this number.
+    pub async fn start(
+        &self,
+        context: &Context,
+        id: &RetryToken,
+        client: Client,
+        start: Start,
+        deadline: &Deadline,
+    ) -> Result<Statement, ServiceError> {
+        let (serving, term) = leading(context, deadline).await?;
+        agreed(TRANSACTIONS_FEATURE, shared_feature(&serving))?;
+        if start.after > serving.engine.published_index() {
+            let deadline = deadline.within(context.member.limits().default_deadline);
+            wait_applied(&serving.engine, start.after, &deadline).await?;
+        }
+        let isolation = match self.default_isolation.get(&serving)? {
+            Isolation::Snapshot => start.isolation,
+            Isolation::Serializable => Isolation::Serializable,
+        };
+        self.last_of_session(context, &serving, id, term, deadline).await?;
+        // No read index: a commit proves that this member still leads, and a leader has applied all that it has acknowledged.
+        let transaction = Transaction::begin(&serving.engine, isolation, start.at.clone());
+        let begun = SessionTransaction::begin(
+            (id.clone(), term),
+            client,
+            &start,
+            isolation,
+            transaction,
+            &self.totals,
+        )?;
+        let statement = Statement::first(begun.clone());
+        self.sessions().add(begun)?;
+        self.started.notify_waiters();
+        Ok(statement)
+    }
+
+    /// Waits for the turn of a further command in the transaction `id`.
+    ///
+    /// # Errors
+    /// This member doesn't lead; the transaction is not open.
+    pub async fn join(
+        &self,
+        context: &Context,
+        id: &RetryToken,
+        deadline: &Deadline,
+    ) -> Result<Statement, ServiceError> {
+        let (serving, term) = leading(context, deadline).await?;
+        let find =
+            || self.sessions().last(id.session(), term).filter(|last| last.id.sequence() >= id.sequence());
+        let mut last = find();
+        if last.is_none() {
+            last = self.last_of_session(context, &serving, id, term, deadline).await?;
+        }
+        if last.as_ref().is_none_or(|last| last.id.sequence() < id.sequence()) {
+            let started = async {
+                loop {
+                    let started = self.started.notified();
+                    match find() {
+                        Some(last) => return last,
+                        None => started.await,
+                    }
+                }
+            };
+            last = timeout(START_WAIT, started).await.ok();
+        }
+        Statement::next(last.ok_or_else(unknown)?.numbered(id)?, deadline).await
+    }
+
+    /// Ends the transaction of a session that makes the retryable write `id`.
+    ///
+    /// # Errors
+    /// The session has used this number for a transaction, or a higher one.
+    pub(crate) fn supersede(&self, id: &RetryToken) -> Result<(), ServiceError> {
+        self.sessions().supersede(id)
+    }
+
+    /// Aborts the transactions of the sessions whose clients are meant.
+    pub(crate) fn kill(&self, is_meant: impl Fn(&Client) -> bool) {
+        self.open().iter().filter(|open| is_meant(&open.client)).for_each(|open| open.abort(Abort::Killed));
+    }
+
+    /// Those that have not ended.
+    pub fn open(&self) -> Vec<Arc<SessionTransaction>> {
+        self.sessions().open()
+    }
+
+    /// How many were started, committed and aborted.
+    pub(crate) fn totals(&self) -> [u64; 3] {
+        self.totals.counts()
+    }
+
+    /// The session's last transaction, which an earlier leader may have committed.
+    async fn last_of_session(
+        &self,
+        context: &Context,
+        serving: &Arc<Serving>,
+        id: &RetryToken,
+        term: u64,
+        deadline: &Deadline,
+    ) -> Result<Option<Arc<SessionTransaction>>, ServiceError> {
+        if let Some(last) = self.sessions().last(id.session(), term) {
+            return Ok(Some(last));
+        }
+        let (session, engine, place) =
+            (*id.session(), serving.engine.clone(), context.reads.enter(0, deadline).await?);
+        let number = blocking("the session was looked up", place, deadline, move || {
+            engine.last_commit(&session).map_err(|error| match error {
+                coffer_storage::StorageError::DatabaseNotFound(_) => {
+                    ServiceError::ReadNotConfirmed("this member is stopping")
+                }
+                error => ServiceError::from_storage("look up a session", &error),
+            })
+        });
+        let Some(number) = number.await? else { return Ok(self.sessions().last(&session, term)) };
+        let stage = Stage::Committed(serving.engine.published_index());
+        Ok(Some(
+            self.sessions()
+                .recall(SessionTransaction::ended((RetryToken::new(session, number), term), stage)),
+        ))
+    }
+
+    fn sessions(&self) -> std::sync::MutexGuard<'_, Sessions> {
+        self.sessions.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+    }
+}
+
+/// What this member serves with, and the term that it has begun.
+async fn leading(context: &Context, deadline: &Deadline) -> Result<(Arc<Serving>, u64), ServiceError> {
+    let serving = context.serving()?;
+    let term = term_that_has_begun(&serving.raft, deadline).await?;
+    Ok((serving, term))
+}
+
+fn leading_term(serving: &Serving) -> Option<u64> {
+    let metrics = serving.raft.metrics();
+    let metrics = metrics.borrow_watched();
+    leads(&metrics).then_some(metrics.current_term)
+}
+
+fn no_such_transaction(message: impl Into<String>) -> ServiceError {
+    ServiceError::Transaction(Refusal::named(NO_SUCH_TRANSACTION, "NoSuchTransaction", message))
+}
+
+fn unknown() -> ServiceError {
+    no_such_transaction(
+        "this leader has no such transaction: it was never started, or has ended with an earlier leader",
+    )
+}
+
+fn too_old() -> ServiceError {
+    let message = "the session has already used a higher transaction number";
+    ServiceError::Transaction(Refusal::named(225, "TransactionTooOld", message))
+}

@@ -1,0 +1,283 @@
+//! One transaction of a session, from its start to its end.
+
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
+
+use coffer_memory::{Account, Budget};
+use coffer_replica::{Limits, Refusal, RetryToken, ServiceError, overloaded};
+use coffer_storage::transaction::{Isolation, Transaction};
+use metrics::counter;
+
+use super::{Start, TRANSACTIONS_ABORTED, TRANSACTIONS_COMMITTED, no_such_transaction, too_old, unknown};
+use crate::cursors::{Client, Cursors};
+
+/// Why a transaction was aborted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Abort {
+    /// Its client asked for it.
+    Asked,
+    /// It has lost against another write.
+    Conflict,
+    /// One of its commands failed.
+    Failed,
+    /// It was open for too long.
+    Expired,
+    /// By `killSessions`.
+    Killed,
+    /// Its session has gone on without it.
+    Superseded,
+    /// This member no longer leads in its term.
+    LeaderChanged,
+}
+
+impl Abort {
+    /// For metrics, and for its client.
+    fn texts(self) -> (&'static str, &'static str) {
+        match self {
+            Self::Asked => ("asked", "its client aborted it"),
+            Self::Conflict => ("conflict", "it conflicted with another write"),
+            Self::Failed => ("failed", "one of its commands failed"),
+            Self::Expired => ("expired", "it was open for longer than limits.transaction_lifetime"),
+            Self::Killed => ("killed", "its session was killed"),
+            Self::Superseded => ("superseded", "its session has used a higher number"),
+            Self::LeaderChanged => ("leader_changed", "the leader changed"),
+        }
+    }
+}
+
+/// How far a transaction is.
+pub(super) enum Stage {
+    /// Without the transaction while a statement works with it.
+    Open(Option<Box<Transaction>>),
+    Committing,
+    /// With a log index that includes it.
+    Committed(u64),
+    Aborted(Abort),
+    /// Its session's record decides, in a later term.
+    Unknown,
+    /// Its first command found no room or no leader, and can be sent again.
+    Unstarted,
+}
+
+/// See the module.
+pub struct SessionTransaction {
+    /// Its session and its number.
+    pub id: RetryToken,
+    pub(super) term: u64,
+    pub(crate) client: Client,
+    /// The id of the session as its client knows it.
+    pub(crate) session: [u8; 16],
+    pub(crate) isolation: Isolation,
+    pub(crate) began: Instant,
+    /// Held by the command that runs.
+    pub(super) turn: Arc<tokio::sync::Mutex<()>>,
+    progress: Mutex<Progress>,
+}
+
+struct Progress {
+    stage: Stage,
+    /// Until it has ended.
+    share: Option<Share>,
+    /// If one of its cursors may be open.
+    cursors: Option<Arc<Cursors>>,
+}
+
+/// What all open transactions use, and how many there were.
+pub(super) struct Totals {
+    limits: Limits,
+    memory: Budget,
+    open: AtomicUsize,
+    bytes: AtomicUsize,
+    /// Started, committed and aborted ones.
+    counts: [AtomicU64; 3],
+}
+
+/// One transaction's part of the totals.
+struct Share {
+    totals: Arc<Totals>,
+    bytes: usize,
+    memory: Account,
+}
+
+impl Totals {
+    pub(super) fn new(limits: &Limits, memory: &Budget) -> Self {
+        Self {
+            limits: *limits,
+            memory: memory.clone(),
+            open: 0.into(),
+            bytes: 0.into(),
+            counts: Default::default(),
+        }
+    }
+
+    pub(super) fn counts(&self) -> [u64; 3] {
+        self.counts.each_ref().map(|count| count.load(Relaxed))
+    }
+}
+
+impl Share {
+    fn resize(&mut self, bytes: usize) -> Result<(), ServiceError> {
+        let (before, limit) =
+            (std::mem::replace(&mut self.bytes, bytes), self.totals.limits.transaction_bytes());
+        let others = self.totals.bytes.fetch_add(bytes.wrapping_sub(before), Relaxed) - before;
+        self.memory.set(bytes);
+        if bytes > limit {
+            let message =
+                format!("the transaction needs more than {limit} bytes of this member's memory: split it");
+            return Err(ServiceError::Transaction(Refusal::named(
+                388,
+                "TransactionTooLargeForCache",
+                message,
+            )));
+        }
+        if bytes > before && others + bytes > limit { Err(overloaded("transaction_bytes")) } else { Ok(()) }
+    }
+}
+
+impl Drop for Share {
+    fn drop(&mut self) {
+        self.totals.open.fetch_sub(1, Relaxed);
+        self.totals.bytes.fetch_sub(self.bytes, Relaxed);
+    }
+}
+
+impl SessionTransaction {
+    /// # Errors
+    /// Too many are open.
+    pub(super) fn begin(
+        id: (RetryToken, u64),
+        client: Client,
+        start: &Start,
+        isolation: Isolation,
+        transaction: Transaction,
+        totals: &Arc<Totals>,
+    ) -> Result<Arc<Self>, ServiceError> {
+        let share = Share { totals: totals.clone(), bytes: 0, memory: totals.memory.hold(0) };
+        if totals.open.fetch_add(1, Relaxed) >= totals.limits.max_open_transactions {
+            return Err(overloaded("transactions"));
+        }
+        totals.counts[0].fetch_add(1, Relaxed);
+        let new = Self::ended(id, Stage::Open(Some(Box::new(transaction))));
+        new.progress().share = Some(share);
+        Ok(Arc::new(Self { client, session: start.session, isolation, ..new }))
+    }
+
+    /// One of which only the end is known.
+    pub(super) fn ended((id, term): (RetryToken, u64), stage: Stage) -> Self {
+        Self {
+            session: *id.session(),
+            id,
+            term,
+            client: Client::default(),
+            isolation: Isolation::Snapshot,
+            began: Instant::now(),
+            turn: Arc::default(),
+            progress: Mutex::new(Progress { stage, share: None, cursors: None }),
+        }
+    }
+
+    /// Itself, if it is the transaction `id` of its session.
+    pub(super) fn numbered(self: Arc<Self>, id: &RetryToken) -> Result<Arc<Self>, ServiceError> {
+        match self.id.sequence().cmp(&id.sequence()) {
+            std::cmp::Ordering::Less => Err(unknown()),
+            std::cmp::Ordering::Equal => Ok(self),
+            std::cmp::Ordering::Greater => Err(too_old()),
+        }
+    }
+
+    /// Looks at its stage.
+    pub(super) fn stage<T>(&self, look: impl FnOnce(&Stage) -> T) -> T {
+        look(&self.progress().stage)
+    }
+
+    /// Whether one of its commands runs.
+    pub(crate) fn is_active(&self) -> bool {
+        self.turn.try_lock().is_err()
+    }
+
+    /// Lets its statement work with it. It can be aborted meanwhile.
+    ///
+    /// # Errors
+    /// It is not open, or has grown too large.
+    pub(crate) fn with<T>(&self, work: impl FnOnce(&mut Transaction) -> T) -> Result<T, ServiceError> {
+        let mut transaction = self.take(Stage::Open(None))?;
+        let result = work(&mut transaction);
+        let Progress { stage, share, .. } = &mut *self.progress();
+        stage.check_open()?;
+        let bytes = transaction.memory_bytes();
+        *stage = Stage::Open(Some(transaction));
+        share.iter_mut().filter(|share| share.bytes != bytes).try_for_each(|share| share.resize(bytes))?;
+        Ok(result)
+    }
+
+    /// Takes the open transaction, and leaves `next`.
+    pub(super) fn take(&self, next: Stage) -> Result<Box<Transaction>, ServiceError> {
+        let stage = &mut self.progress().stage;
+        stage.check_open()?;
+        let Stage::Open(open) = stage else { unreachable!("it was checked") };
+        let transaction = open.take().ok_or(ServiceError::Internal)?;
+        *stage = next;
+        Ok(transaction)
+    }
+
+    /// Has its cursors closed when it ends.
+    pub(crate) fn note_cursor(&self, cursors: &Arc<Cursors>) {
+        self.progress().cursors = Some(cursors.clone());
+    }
+
+    /// Aborts it if it is open.
+    pub fn abort(&self, why: Abort) {
+        self.end_if(|stage| matches!(stage, Stage::Open(_)), Stage::Aborted(why));
+    }
+
+    /// Gives it its last stage, if its present one `is_meant`.
+    pub(super) fn end_if(&self, is_meant: impl FnOnce(&Stage) -> bool, last: Stage) {
+        let mut progress = self.progress();
+        if !is_meant(&progress.stage) {
+            return;
+        }
+        let (share, cursors) = (progress.share.take(), progress.cursors.take());
+        let counts = share.as_ref().map(|share| &share.totals.counts);
+        match (&last, counts) {
+            (Stage::Committed(_), Some([_, committed, _])) => {
+                committed.fetch_add(1, Relaxed);
+                counter!(TRANSACTIONS_COMMITTED).increment(1);
+            }
+            (Stage::Aborted(why), Some([.., aborted])) => {
+                aborted.fetch_add(1, Relaxed);
+                counter!(TRANSACTIONS_ABORTED, "reason" => why.texts().0).increment(1);
+            }
+            _ => {}
+        }
+        let before = std::mem::replace(&mut progress.stage, last);
+        drop((progress, before));
+        let (session, number) = (Some(*self.id.session()), Some(self.id.sequence()));
+        if let Some(cursors) = cursors {
+            cursors.end_transaction(|client| client.session == session && client.transaction == number);
+        }
+    }
+
+    fn progress(&self) -> MutexGuard<'_, Progress> {
+        self.progress.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Stage {
+    /// # Errors
+    /// What a command gets that needs it to be open.
+    pub(super) fn check_open(&self) -> Result<(), ServiceError> {
+        match self {
+            Self::Open(_) => Ok(()),
+            Self::Committed(_) => {
+                let message = "the transaction has been committed";
+                Err(ServiceError::Transaction(Refusal::named(256, "TransactionCommitted", message)))
+            }
+            Self::Aborted(why) => {
+                Err(no_such_transaction(format!("the transaction was aborted: {}", why.texts().1)))
+            }
+            Self::Unstarted => Err(unknown()),
+            Self::Committing | Self::Unknown => Err(ServiceError::NotLeader(Default::default())),
+        }
+    }
+}

@@ -1,0 +1,76 @@
+//! The way of a transaction through the sequencers of its databases to the log.
+
+use std::sync::Arc;
+
+use coffer_proto::internal::v1::Command;
+use coffer_storage::TRANSACTIONS_FEATURE;
+use coffer_storage::raft::wire::FORMAT;
+use coffer_storage::sequencer::Commit;
+use coffer_storage::transaction::Transaction;
+
+use crate::Boxed;
+use crate::error::{LeaderHint, ServiceError};
+use crate::member::Serving;
+use crate::propose::{RetryToken, agreed, shared_feature};
+use crate::sequencers::{Sequenced, Work};
+use crate::submission::{applied, sequenced};
+use crate::time::{Deadline, now_ms};
+
+impl Serving {
+    /// Runs an evaluation of a transaction where it may block.
+    pub async fn evaluate<T>(&self, work: impl FnOnce() -> T) -> T {
+        self.sequencers.evaluate(work).await
+    }
+
+    /// Commits the transaction `id`, which has begun in `term` and has written something. Returns its log index.
+    ///
+    /// Once it is submitted, it ignores the deadline: within one term its outcome is never left open.
+    ///
+    /// # Errors
+    /// After `OutcomeUnknown` the next leader knows. After all others it has not committed, and never will.
+    pub fn commit<'a>(
+        &'a self,
+        (id, term): (&'a RetryToken, u64),
+        mut transaction: Transaction,
+        deadline: &'a Deadline,
+    ) -> Boxed<'a, Result<u64, ServiceError>> {
+        Box::pin(async move {
+            // A member with an older version may have joined.
+            let feature = agreed(TRANSACTIONS_FEATURE, shared_feature(self))?;
+            let stamp = self.log_clock.stamp(&self.raft, &self.engine, deadline).await?;
+            if stamp.term != term {
+                return Err(ServiceError::NotLeader(LeaderHint::default()));
+            }
+            let databases = match transaction.has_older_names(&self.engine) {
+                true => self.evaluate(|| transaction.prepare_commit(&self.engine)).await,
+                false => transaction.prepare_commit(&self.engine),
+            };
+            let databases = databases.map_err(|error| ServiceError::in_transaction("commit", &error))?;
+            let (last, others) = databases.split_last().ok_or(ServiceError::Internal)?;
+            let (time_ms, retry) = (stamp.time_ms, Some(id.part(0)));
+            let command = Command {
+                format: FORMAT,
+                feature,
+                time_ms,
+                retry,
+                now_ms: now_ms(),
+                seed: rand::random(),
+                ..Command::default()
+            };
+            // Kept until it is applied: who waits for its locks needs a snapshot with it.
+            let commit = Arc::new(Commit { term, transaction, command });
+            let mut loans = Vec::with_capacity(others.len());
+            for database in others {
+                match sequenced(self.sequencers.submit(*database, Work::Lend(term), None)?).await? {
+                    Sequenced::Lent(loan) => loans.push(*loan),
+                    _ => unreachable!("a task lends or refuses"),
+                }
+            }
+            let (work, trace) = (Work::Commit(commit.clone(), loans), Some(self.log.trace_write()));
+            match sequenced(self.sequencers.submit(*last, work, trace)?).await? {
+                Sequenced::Proposed(answer, _) => Ok(applied(answer).await?.applied_index),
+                _ => unreachable!("a commit is proposed or refused"),
+            }
+        })
+    }
+}

@@ -1,0 +1,53 @@
+//! The keys by which writes conflict. Each starts with the id of its database, and none is a prefix of another's
+//! encoded values, so a lock covers exactly the keys that start with it.
+
+use std::{collections::BTreeSet, ops::Range};
+
+use bytes::Bytes;
+use coffer_keyring::DatabaseId;
+
+use crate::{
+    engine::state::Changes,
+    instance::{Catalog, Key},
+};
+
+/// A key of a database. The empty one stands for writes whose keys are unknown.
+pub fn in_database(database: DatabaseId, key: &[u8]) -> Bytes {
+    [&database.0.to_be_bytes(), key].concat().into()
+}
+
+/// The range of only that empty key.
+pub fn unknown_writes(database: DatabaseId) -> Range<Bytes> {
+    in_database(database, &[])..in_database(database, &[0])
+}
+
+/// The keys that a lock covers.
+pub fn covered_by(lock: &Bytes) -> Range<Bytes> {
+    lock.clone()..Key::after_prefix(lock).into()
+}
+
+/// The locks that changes need: their documents' `_id`s, and their keys in unique indexes.
+pub fn locked(database: DatabaseId, changes: &Changes, catalog: &Catalog) -> Vec<Bytes> {
+    let (mut keys, mut collections) = (Vec::new(), BTreeSet::new());
+    for (key, _) in changes.with_prefix(Key::DOCUMENTS) {
+        keys.push(in_database(database, &Key::identity(key)));
+        collections.extend(Key::collection_of(key));
+    }
+    for collection in collections.into_iter().map(|id| catalog.collection(id)) {
+        for index in collection.indexes.iter().filter(|index| index.spec.is_unique()) {
+            keys.extend(changes.with_prefix(&Key::entries(index.id)).map(|(key, _)| {
+                let record_key = index.spec.id_of_entry(Key::rest_of(key)).unwrap_or_default();
+                in_database(database, &key[..key.len() - record_key.len()])
+            }));
+        }
+    }
+    keys
+}
+
+/// All keys of changes that a transaction can read or lock.
+pub fn written(database: DatabaseId, changes: &Changes) -> impl Iterator<Item = Bytes> {
+    let stored = changes.with_prefix(Key::DOCUMENTS).chain(changes.with_prefix(Key::ENTRIES));
+    let identities =
+        changes.with_prefix(Key::DOCUMENTS).map(move |(key, _)| in_database(database, &Key::identity(key)));
+    stored.map(move |(key, _)| in_database(database, key)).chain(identities)
+}

@@ -1,0 +1,318 @@
+//! A transaction on the leader: a snapshot of all databases, with private changes over it.
+//!
+//! Its statements are evaluated outside the sequencers, by the code of all other writes. Only its commit passes them,
+//! and becomes one entry.
+//!
+//! Invariant: it holds the lock of every `_id` and unique key that it has written in a collection of its snapshot, and
+//! no write of these is newer than its snapshot. So the first writer wins.
+
+mod conflicts;
+mod keys;
+mod locks;
+mod recent;
+mod record;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use coffer_document::DocumentError;
+use coffer_keyring::DatabaseId;
+use coffer_proto::internal::v1::{Command, CommandResult, command::Action};
+
+pub use self::conflicts::{Conflict, Holder, Queued};
+pub(super) use self::{
+    conflicts::{Conflicts, Written},
+    keys::{in_database, unknown_writes},
+    record::{commit_record, last_commit_ms},
+};
+use super::{
+    Engine,
+    apply::databases_of,
+    evaluate::{Effect, check_unchanged, evaluate},
+    state::{Changes, ReadSet, ReadSnapshot, ReadState, SNAPSHOT_TOO_OLD, State},
+};
+use crate::{contain_panic, error::StorageError, instance::Key};
+
+/// The most that a transaction can change, with its index entries: a log entry has room for 39 MiB.
+pub const MAX_BYTES: usize = 32 << 20;
+
+/// MongoDB's code for a transaction that has lost against another write.
+pub const WRITE_CONFLICT: i32 = 112;
+
+/// What a changed key needs in memory besides its bytes: its nodes in the overlay and among the locks.
+const KEY_OVERHEAD_BYTES: usize = 160;
+
+/// What concurrent transactions can do to each other.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Isolation {
+    /// Each reads one snapshot, and no two write the same document. Write skew is possible.
+    #[default]
+    Snapshot,
+    /// In addition, one that writes commits only if nothing that it has read has changed.
+    Serializable,
+}
+
+/// See the module. Dropping it aborts it. All methods that get the engine block.
+pub struct Transaction {
+    snapshot: Arc<ReadSnapshot>,
+    pub(super) holder: Holder,
+    isolation: Isolation,
+    pub(super) parts: BTreeMap<DatabaseId, Part>,
+    /// If it is serializable: the databases that it has looked for in vain.
+    absent: BTreeSet<String>,
+    /// Whether its client may know something of its snapshot.
+    has_answered: bool,
+    /// Whether its snapshot was old when it began, so that the writes since then are unknown.
+    is_historic: bool,
+    /// The bytes and the number of its changed keys.
+    size: (usize, usize),
+}
+
+/// A transaction within one database.
+pub(super) struct Part {
+    /// The snapshot's state.
+    pub base: State,
+    /// With the changes.
+    pub own: State,
+    pub reads: Option<Arc<ReadSet>>,
+    /// The collections that it has changed.
+    pub written: BTreeSet<String>,
+}
+
+impl Transaction {
+    /// Begins on the published state, or on the snapshot `at`.
+    pub fn begin(engine: &Engine, isolation: Isolation, at: Option<Arc<ReadSnapshot>>) -> Self {
+        // First, so that all writes which the snapshot lacks are remembered.
+        let (holder, from) = engine.conflicts.begin(|| engine.published_index());
+        Self {
+            is_historic: at.as_ref().is_some_and(|at| at.index() < from),
+            has_answered: at.is_some(),
+            snapshot: at.unwrap_or_else(|| engine.read_snapshot(None)),
+            holder,
+            isolation,
+            parts: BTreeMap::new(),
+            absent: BTreeSet::new(),
+            size: (0, 0),
+        }
+    }
+
+    /// The log index of its snapshot.
+    pub fn index(&self) -> u64 {
+        self.snapshot.index()
+    }
+
+    /// Whether its commit needs an entry.
+    pub fn has_written(&self) -> bool {
+        self.parts.values().any(|part| !part.written.is_empty())
+    }
+
+    /// Whether a database that it has used was dropped.
+    pub fn has_lost_database(&self) -> bool {
+        self.parts.values().any(|part| part.base.instance.is_closed())
+    }
+
+    /// About the memory that its changes need.
+    pub fn memory_bytes(&self) -> usize {
+        self.size.0 + self.size.1 * KEY_OVERHEAD_BYTES
+    }
+
+    /// Whether it can still [take a new snapshot](Transaction::restart) unnoticed.
+    pub fn can_restart(&self) -> bool {
+        !self.has_answered
+    }
+
+    /// Takes a new snapshot, and keeps its locks.
+    pub fn restart(&mut self, engine: &Engine) {
+        assert!(self.can_restart());
+        self.parts.clear();
+        self.snapshot = engine.read_snapshot(None);
+    }
+
+    /// Whether [`Transaction::database_id`] and [`Transaction::prepare_commit`] can block.
+    pub fn has_older_names(&self, engine: &Engine) -> bool {
+        engine.names_index.load(std::sync::atomic::Ordering::Acquire) > self.index()
+    }
+
+    /// The database with this name, of which the caller concludes that it is empty if there is none.
+    ///
+    /// # Errors
+    /// `WriteConflict` if it was dropped; the disk fails.
+    pub fn database_id(&mut self, engine: &Engine, name: &str) -> Result<Option<DatabaseId>, StorageError> {
+        let id = self.snapshot.database_id(engine, name).map_err(lost_database)?;
+        if id.is_none() {
+            self.has_answered = true;
+            if self.isolation == Isolation::Serializable {
+                self.absent.insert(name.to_owned());
+            }
+        }
+        Ok(id)
+    }
+
+    /// The state that its queries read.
+    ///
+    /// # Errors
+    /// As [`Transaction::database_id`].
+    pub fn read(&mut self, engine: &Engine, name: &str) -> Result<ReadState, StorageError> {
+        self.has_answered = true;
+        Ok(ReadState(match self.database_id(engine, name)? {
+            Some(id) => self.part(engine, id)?.own.clone(),
+            None => self.snapshot.empty_state(engine)?,
+        }))
+    }
+
+    /// Evaluates a write, and adds its changes unless it meets a conflict.
+    ///
+    /// # Errors
+    /// It can't be part of this transaction; `Panicked`; the disk fails.
+    pub fn write(
+        &mut self,
+        engine: &Engine,
+        command: &Command,
+    ) -> Result<Result<CommandResult, Conflict>, StorageError> {
+        let (name, id) = (collection_of(command)?, databases_of(command)[0]);
+        let part = self.part(engine, id)?;
+        let effect = contain_panic(|| evaluate(&part.own, command, part.own.index + 1));
+        let Effect { changes, result, refused_document } = effect?.map_err(lost_database)?;
+        let mut keys = Vec::new();
+        if part.base.collection(name)?.is_some() {
+            if !changes.is_empty() && !part.written.contains(name) {
+                check_unchanged(&part.base, &engine.state(id).map_err(lost_database)?, name)?;
+            }
+            keys = keys::locked(id, &changes, part.own.catalog());
+            keys.extend(refused_document.map(|key| in_database(id, &key)));
+        }
+        check_index_creation(part, command, name, &changes)?;
+        if self.is_historic && !changes.is_empty() {
+            return Err(not_supported("a transaction at an earlier 'atClusterTime' can only read").into());
+        }
+        if let Err(conflict) = self.holder.lock(id, keys, self.snapshot.index(), self.can_restart()) {
+            return Ok(Err(conflict));
+        }
+        self.has_answered = true;
+        self.add(id, name, changes)?;
+        Ok(Ok(result))
+    }
+
+    /// Whether a database that it didn't find must not be created until it has committed.
+    pub fn depends_on_absence(&self) -> bool {
+        !self.absent.is_empty()
+    }
+
+    /// The databases whose sequencers its commit needs, in order.
+    ///
+    /// # Errors
+    /// As [`Transaction::database_id`].
+    pub fn prepare_commit(&mut self, engine: &Engine) -> Result<Vec<DatabaseId>, StorageError> {
+        for id in std::mem::take(&mut self.absent).iter().filter_map(|name| engine.database_id(name)) {
+            self.part(engine, id)?.reads.iter().for_each(|reads| reads.note_all());
+        }
+        self.parts.retain(|_, part| part.reads.is_some() || !part.written.is_empty());
+        Ok(self.parts.keys().copied().collect())
+    }
+
+    fn part(&mut self, engine: &Engine, id: DatabaseId) -> Result<&mut Part, StorageError> {
+        use std::collections::btree_map::Entry;
+        Ok(match self.parts.entry(id) {
+            Entry::Occupied(part) => part.into_mut(),
+            Entry::Vacant(new) => {
+                let base = self.snapshot.state(engine, id).map_err(lost_database)?;
+                let reads = (self.isolation == Isolation::Serializable).then(Arc::default);
+                new.insert(Part {
+                    own: base.clone().noting(reads.clone()),
+                    base,
+                    reads,
+                    written: BTreeSet::new(),
+                })
+            }
+        })
+    }
+
+    fn add(&mut self, id: DatabaseId, collection: &str, changes: Changes) -> Result<(), StorageError> {
+        let Some(part) = self.parts.get_mut(&id).filter(|_| !changes.is_empty()) else { return Ok(()) };
+        let length = |value: Option<&bytes::Bytes>| value.map_or(0, bytes::Bytes::len);
+        for (key, value) in changes.keys() {
+            self.size.0 += length(value.as_ref());
+            match part.own.overlay().and_then(|overlay| overlay.get(key)) {
+                Some(replaced) => self.size.0 -= length(replaced),
+                None => self.size = (self.size.0 + key.len(), self.size.1 + 1),
+            }
+        }
+        if self.size.0 > MAX_BYTES {
+            return Err(too_large().into());
+        }
+        if !part.written.contains(collection) {
+            part.written.insert(collection.to_owned());
+        }
+        part.own.add_with_catalog(Arc::new(changes))
+    }
+}
+
+impl Engine {
+    /// Forgets the writes that no open transaction can conflict with, which later writes do too.
+    pub fn forget_settled_writes(&self) {
+        self.conflicts.forget_settled(self.published_index());
+    }
+}
+
+/// The collection of a command that a transaction may contain.
+fn collection_of(command: &Command) -> Result<&str, DocumentError> {
+    match &command.action {
+        Some(Action::Insert(action)) => Ok(&action.collection),
+        Some(Action::Update(action)) => Ok(&action.collection),
+        Some(Action::Delete(action)) => Ok(&action.collection),
+        Some(Action::CreateCollection(action)) => Ok(&action.name),
+        Some(Action::CreateIndexes(action)) => Ok(&action.collection),
+        _ => Err(not_supported("a transaction can't drop, rename or modify anything but documents")),
+    }
+}
+
+/// A build can't be part of a transaction.
+fn check_index_creation(
+    part: &Part,
+    command: &Command,
+    name: &str,
+    changes: &Changes,
+) -> Result<(), StorageError> {
+    if matches!(command.action, Some(Action::CreateIndexes(_)))
+        && changes.with_prefix(Key::INDEXES).next().is_some()
+        && (part.base.collection(name)?.is_some()
+            || part.own.collection(name)?.is_some_and(|own| own.documents > 0))
+    {
+        let message =
+            "a transaction can create indexes only on a collection that it has created, and that is empty";
+        return Err(not_supported(message).into());
+    }
+    Ok(())
+}
+
+/// The error of a transaction that has lost, because of `why`.
+pub fn write_conflict(why: &str) -> DocumentError {
+    DocumentError::named(
+        WRITE_CONFLICT,
+        "WriteConflict",
+        format!("Write conflict: {why}. Run the transaction again"),
+    )
+}
+
+/// The error of a command that no transaction may contain.
+pub fn not_supported(message: impl Into<String>) -> DocumentError {
+    DocumentError::named(263, "OperationNotSupportedInTransaction", message)
+}
+
+pub(super) fn too_large() -> DocumentError {
+    let message =
+        format!("the transaction changes more than {MAX_BYTES} bytes with its index entries: split it");
+    DocumentError::named(388, "TransactionTooLargeForCache", message)
+}
+
+/// Makes the drop of a database a conflict.
+pub(super) fn lost_database(error: StorageError) -> StorageError {
+    match &error {
+        StorageError::Document(error) if error.code == SNAPSHOT_TOO_OLD => {}
+        StorageError::DatabaseNotFound(_) => {}
+        _ => return error,
+    }
+    write_conflict("a database that it uses has changed or was dropped meanwhile").into()
+}

@@ -1,0 +1,375 @@
+//! Transactions on one leader: what they read, what they conflict with, and what their commits leave.
+
+mod durability;
+
+use std::collections::BTreeMap;
+
+use bson::{Document, doc};
+use coffer_keyring::DatabaseId;
+use coffer_proto::internal::v1::{
+    Command, CommandResult, DeleteDocuments, DropCollection, UpdateDocuments, command::Action,
+};
+use coffer_testkit::seeds;
+use futures::FutureExt;
+use openraft::EntryPayload;
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+
+use super::{
+    TestNode,
+    commands::{
+        build_all, create_database, create_indexes, delete, drop_database, find, insert, update, with_retry,
+    },
+    node::proposed,
+};
+use crate::{
+    Cancel, ReadState, StorageError,
+    raft_types::{FEATURE, Proposal, wire},
+    sequencer::{Commit, Grouping, Request, Sequencer, Step, database_of},
+    transaction::{Isolation, MAX_BYTES, Transaction, WRITE_CONFLICT},
+};
+
+/// A leader with the databases `a` and `b`. In each, `c` has the documents 1 and 2, and a unique index of `u`.
+struct Leader {
+    node: TestNode,
+    a: u64,
+    b: u64,
+    sequencers: BTreeMap<DatabaseId, Sequencer>,
+    commits: u64,
+    /// The log time of commits.
+    time_ms: i64,
+}
+
+/// Makes a write for a database.
+type Write = fn(u64) -> Action;
+
+fn command(action: Action) -> Command {
+    Command { format: wire::FORMAT, feature: FEATURE, action: Some(action), ..Command::default() }
+}
+
+fn set(database: u64, id: i32, fields: Document) -> Action {
+    Action::Update(update(database, "c", doc! {"_id": id}, doc! {"$set": fields}))
+}
+
+fn remove(database: u64, id: i32) -> Action {
+    Action::Delete(delete(database, "c", doc! {"_id": id}))
+}
+
+fn code_of(error: &StorageError) -> i32 {
+    error.document_error().unwrap_or_else(|| panic!("{error}")).code
+}
+
+impl Leader {
+    fn new() -> (Self, tempfile::TempDir) {
+        let dir = tempfile::tempdir().unwrap();
+        (Self::on(TestNode::open(dir.path(), 1)), dir)
+    }
+
+    fn on(mut node: TestNode) -> Self {
+        let blank = node.append(EntryPayload::Blank);
+        node.engine.apply(&blank).unwrap();
+        let [a, b] = ["a", "b"].map(|name| {
+            let id = node.run(create_database(name)).database_id;
+            node.run(create_indexes(id, "c", &[doc! {"key": {"u": 1}, "name": "u", "unique": true}]));
+            node.run(insert(id, "c", &[doc! {"_id": 1, "u": 1, "n": 0}, doc! {"_id": 2, "u": 2, "n": 0}]));
+            id
+        });
+        Self { node, a, b, sequencers: BTreeMap::new(), commits: 0, time_ms: 0 }
+    }
+
+    fn begin(&self, isolation: Isolation) -> Transaction {
+        Transaction::begin(&self.node.engine, isolation, None)
+    }
+
+    /// The result, or the code of a conflict or another error that ends the transaction.
+    fn write(&self, transaction: &mut Transaction, action: Action) -> Result<CommandResult, i32> {
+        let written =
+            transaction.write(&self.node.engine, &command(action)).map_err(|error| code_of(&error))?;
+        written.map_err(|_| WRITE_CONFLICT)
+    }
+
+    fn read(&self, transaction: &mut Transaction, database: &str, filter: Document) -> Vec<Document> {
+        self.found(transaction.read(&self.node.engine, database).unwrap(), filter)
+    }
+
+    fn found(&self, state: ReadState, filter: Document) -> Vec<Document> {
+        find(&self.node, state.database().0, "c", filter, |query| query.state = Some(state)).unwrap()
+    }
+
+    fn documents(&self, database: u64) -> Vec<Document> {
+        find(&self.node, database, "c", doc! {}, |_| ()).unwrap()
+    }
+
+    /// Evaluates a plain write on the pending ones.
+    fn step(&mut self, request: &Request) -> Step {
+        let id = database_of(&request.commands[0]).unwrap();
+        self.node.sequence(self.sequencers.entry(id).or_insert_with(|| Sequencer::new(id)), request)
+    }
+
+    fn request(&self, action: Action) -> Request {
+        Request::new(self.node.term, vec![command(action)], Grouping::Alone)
+    }
+
+    fn propose(&mut self, mut transaction: Transaction) -> Result<Proposal, StorageError> {
+        let (engine, term) = (&self.node.engine, self.node.term);
+        let databases = transaction.prepare_commit(engine)?;
+        for id in &databases {
+            assert!(
+                !self
+                    .sequencers
+                    .entry(*id)
+                    .or_insert_with(|| Sequencer::new(*id))
+                    .is_blocked_in(engine, term)
+            );
+        }
+        self.commits += 1;
+        let header = with_retry(create_database(""), 7, self.commits, 0, self.time_ms);
+        let commit =
+            Commit { term, transaction, command: Command { feature: FEATURE, action: None, ..header } };
+        let sequencers = self.sequencers.iter_mut().filter(|(id, _)| databases.contains(id));
+        Ok(proposed(commit.sequence(engine, &mut sequencers.map(|(_, one)| one).collect::<Vec<_>>())?).0)
+    }
+
+    fn apply(&mut self, proposal: Proposal) {
+        let entry = self.node.append(EntryPayload::Normal(proposal));
+        assert!(!self.node.engine.apply(&entry).unwrap().is_blank());
+    }
+
+    fn commit(&mut self, transaction: Transaction) -> Result<(), i32> {
+        let proposal = self.propose(transaction).map_err(|error| code_of(&error))?;
+        self.apply(proposal);
+        Ok(())
+    }
+
+    fn assert_valid(&self, database: u64, collection: &str) {
+        let report =
+            self.node.engine.validate(DatabaseId(database), collection, &Cancel::default()).unwrap().unwrap();
+        assert!(report.get_bool("valid").unwrap(), "{report}");
+    }
+}
+
+#[test]
+fn a_transaction_reads_one_snapshot_of_all_databases_and_appears_at_once() {
+    let (mut leader, _dir) = Leader::new();
+    let (a, b) = (leader.a, leader.b);
+    let mut transaction = leader.begin(Isolation::Snapshot);
+    leader.node.run(set(b, 2, doc! {"n": 9}));
+    leader.node.run(insert(a, "c", &[doc! {"_id": 3, "u": 3}]));
+    assert_eq!(
+        leader.read(&mut transaction, "b", doc! {"n": 0}).len(),
+        2,
+        "it was first read after the write"
+    );
+    leader.write(&mut transaction, insert(a, "c", &[doc! {"_id": 4, "u": 4}])).unwrap();
+    leader.write(&mut transaction, set(b, 1, doc! {"n": 5})).unwrap();
+    assert_eq!(leader.read(&mut transaction, "a", doc! {"u": {"$gt": 2}}), [doc! {"_id": 4, "u": 4}]);
+    assert_eq!(leader.documents(a).len(), 3);
+
+    let before = leader.node.engine.read_snapshot(None);
+    leader.commit(transaction).unwrap();
+    assert_eq!(leader.documents(a)[2..], [doc! {"_id": 3, "u": 3}, doc! {"_id": 4, "u": 4}]);
+    assert_eq!(leader.documents(b), [doc! {"_id": 1, "u": 1, "n": 5}, doc! {"_id": 2, "u": 2, "n": 9}]);
+    leader.assert_valid(a, "c");
+    let engine = &leader.node.engine;
+    assert_eq!(leader.found(before.read(engine, "a").unwrap(), doc! {}).len(), 3);
+    assert_eq!(engine.last_commit(&[7; 16]).unwrap(), Some(1));
+    let index = before.index();
+    drop(before);
+    assert_eq!(
+        engine.read_snapshot(Some(index)).read(engine, "a").err().map(|error| code_of(&error)),
+        Some(239)
+    );
+}
+
+#[test]
+fn the_first_writer_of_a_document_or_a_unique_key_wins() {
+    type Writes = fn(u64) -> Vec<Action>;
+    let cases: [(Writes, Write, bool); 6] = [
+        (|db| vec![set(db, 1, doc! {"n": 1})], |db| remove(db, 1), true),
+        (|db| vec![set(db, 1, doc! {"n": 1})], |db| set(db, 2, doc! {"n": 1}), false),
+        (|db| vec![set(db, 1, doc! {"n": 0})], |db| remove(db, 1), false),
+        (|db| vec![set(db, 1, doc! {"u": 5})], |db| insert(db, "c", &[doc! {"_id": 3, "u": 5}]), true),
+        (|db| vec![set(db, 1, doc! {"n": 1})], |db| set(db, 1, doc! {"u": 2}), true),
+        (
+            |db| vec![insert(db, "c", &[doc! {"_id": 3, "u": 5}]), remove(db, 3)],
+            |db| set(db, 2, doc! {"u": 5}),
+            true,
+        ),
+    ];
+    for (number, (first, second, conflicts)) in cases.into_iter().enumerate() {
+        for way in ["open", "committed", "plain"] {
+            let (mut leader, _dir) = Leader::new();
+            let (mut winner, mut loser) =
+                (leader.begin(Isolation::Snapshot), leader.begin(Isolation::Snapshot));
+            for action in first(leader.a) {
+                match way {
+                    "plain" => drop(leader.node.run(action)),
+                    _ => drop(leader.write(&mut winner, action).unwrap()),
+                }
+            }
+            let _open = match way {
+                "committed" if winner.has_written() => leader.commit(winner).map(|()| None).unwrap(),
+                _ => Some(winner),
+            };
+            let refused = leader.write(&mut loser, second(leader.a)).err();
+            assert_eq!(refused, conflicts.then_some(WRITE_CONFLICT), "{number}, {way}");
+        }
+    }
+}
+
+#[test]
+fn a_write_that_was_pending_when_the_first_transaction_began_conflicts() {
+    let (mut leader, _dir) = Leader::new();
+    let (pending, _) = proposed(leader.step(&leader.request(set(leader.a, 1, doc! {"n": 1}))));
+    let mut transaction = leader.begin(Isolation::Snapshot);
+    let increment = || Action::Update(update(leader.a, "c", doc! {"_id": 1}, doc! {"$inc": {"n": 1}}));
+    let (first, again) = (increment(), increment());
+    assert_eq!(leader.write(&mut transaction, first), Err(WRITE_CONFLICT));
+    let later = leader.step(&leader.request(remove(leader.a, 1)));
+    assert!(matches!(later, Step::Locked(_)), "it keeps the lock for its next snapshot");
+    leader.apply(pending);
+    transaction.restart(&leader.node.engine);
+    leader.write(&mut transaction, again).unwrap();
+    leader.commit(transaction).unwrap();
+    assert_eq!(leader.documents(leader.a)[0].get_i32("n").unwrap(), 2);
+}
+
+#[test]
+fn a_plain_write_waits_and_then_comes_before_later_transactions() {
+    let (mut leader, _dir) = Leader::new();
+    let mut transaction = leader.begin(Isolation::Snapshot);
+    leader.write(&mut transaction, set(leader.a, 1, doc! {"n": 5})).unwrap();
+    let request =
+        leader.request(Action::Update(update(leader.a, "c", doc! {"_id": 1}, doc! {"$inc": {"n": 1}})));
+    let Step::Locked(queued) = leader.step(&request) else { panic!("it doesn't wait") };
+    let mut turn = Box::pin(queued.turn());
+    assert!((&mut turn).now_or_never().is_none());
+    leader.commit(transaction).unwrap();
+    assert_eq!(
+        leader.write(&mut leader.begin(Isolation::Snapshot), remove(leader.a, 1)),
+        Err(WRITE_CONFLICT)
+    );
+    let (proposal, _) = proposed(leader.step(&Request { turn: turn.now_or_never(), ..request }));
+    leader.apply(proposal);
+    assert_eq!(leader.documents(leader.a)[0].get_i32("n").unwrap(), 6);
+}
+
+#[test]
+fn a_command_that_the_members_evaluate_wins_against_open_transactions() {
+    let (mut leader, _dir) = Leader::new();
+    let mut transaction = leader.begin(Isolation::Snapshot);
+    leader.write(&mut transaction, set(leader.a, 1, doc! {"n": 5})).unwrap();
+    leader.node.feature = 6;
+    leader.node.run(remove(leader.a, 1));
+    assert_eq!(leader.commit(transaction), Err(WRITE_CONFLICT));
+}
+
+#[test]
+fn only_serializable_transactions_fail_when_what_they_read_has_changed() {
+    let cases: [(&str, Document, Write, bool); 7] = [
+        ("b", doc! {"_id": 1}, |b| set(b, 1, doc! {"n": 1}), true),
+        ("b", doc! {"_id": 1}, |b| set(b, 2, doc! {"n": 1}), false),
+        ("b", doc! {"_id": 3}, |b| insert(b, "c", &[doc! {"_id": 3}]), true),
+        ("b", doc! {"u": {"$gt": 5}}, |b| insert(b, "c", &[doc! {"_id": 3, "u": 6}]), true),
+        ("b", doc! {"u": {"$gt": 5}}, |b| insert(b, "c", &[doc! {"_id": 3, "u": 4}]), false),
+        (
+            "b",
+            doc! {"n": 7},
+            |database_id| Action::DropCollection(DropCollection { database_id, name: "c".into() }),
+            true,
+        ),
+        ("new", doc! {}, |new| insert(new, "c", &[doc! {"_id": 1}]), true),
+    ];
+    for (number, (database, filter, change, is_seen)) in cases.into_iter().enumerate() {
+        for isolation in [Isolation::Snapshot, Isolation::Serializable] {
+            let (mut leader, _dir) = Leader::new();
+            let mut transaction = leader.begin(isolation);
+            leader.read(&mut transaction, database, filter.clone());
+            leader.write(&mut transaction, set(leader.a, 1, doc! {"n": 1})).unwrap();
+            let id = leader.node.run(create_database(database)).database_id;
+            leader.node.run(change(id));
+            let fails = is_seen && isolation == Isolation::Serializable;
+            assert_eq!(
+                leader.commit(transaction).err(),
+                fails.then_some(WRITE_CONFLICT),
+                "{number} {isolation:?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_commit_follows_the_catalog_or_fails() {
+    let (mut leader, _dir) = Leader::new();
+    let (a, b) = (leader.a, leader.b);
+    let unique = |field: &str| [doc! {"key": {field: 1}, "name": field, "unique": true, "sparse": true}];
+    let [mut creates, mut too_late, mut indexed, mut duplicate, mut dropped] =
+        [(); 5].map(|()| leader.begin(Isolation::Snapshot));
+    leader.write(&mut creates, create_indexes(a, "new", &unique("x"))).unwrap();
+    let inserted = leader
+        .write(&mut creates, insert(a, "new", &[doc! {"_id": 1, "x": [1, 2]}, doc! {"_id": 2, "x": 2}]));
+    assert_eq!(inserted.unwrap().failures.len(), 1);
+    assert_eq!(leader.write(&mut creates, create_indexes(a, "c", &unique("y"))), Err(263));
+    leader.write(&mut too_late, insert(a, "new", &[doc! {"_id": 5}])).unwrap();
+    leader.write(&mut indexed, set(a, 1, doc! {"z": 1})).unwrap();
+    leader.write(&mut duplicate, set(a, 2, doc! {"z": 1})).unwrap();
+    leader.write(&mut dropped, set(b, 1, doc! {"z": 1})).unwrap();
+
+    // These take the ids that the new collection has in its transaction.
+    leader.node.run(insert(a, "other", &[doc! {"_id": 1}]));
+    leader.node.run(create_indexes(a, "c", &unique("z")));
+    leader.node.run(drop_database("b", b));
+    let results = [creates, too_late, indexed, duplicate, dropped].map(|one| leader.commit(one).err());
+    assert_eq!(results, [None, Some(112), None, Some(112), Some(112)]);
+    build_all(&mut leader.node, 10);
+    ["c", "new", "other"].into_iter().for_each(|collection| leader.assert_valid(a, collection));
+    assert_eq!(leader.node.run(insert(a, "new", &[doc! {"_id": 3, "x": 1}])).failures.len(), 1);
+}
+
+#[test]
+fn only_what_remains_counts_towards_the_size() {
+    let (leader, _dir) = Leader::new();
+    let (mut transaction, part) = (leader.begin(Isolation::Snapshot), MAX_BYTES / 3);
+    let large = |id, letter: &str| doc! {"_id": id, "u": id, "text": letter.repeat(part)};
+    for letter in ["a", "b", "c", "d"] {
+        leader.write(&mut transaction, set(leader.a, 1, large(1, letter))).unwrap();
+    }
+    assert_eq!(
+        leader.write(&mut transaction, insert(leader.b, "c", &[large(3, "a"), large(4, "a")])),
+        Err(388)
+    );
+}
+
+/// Swapped unique keys and `_id`s that are deleted and inserted again need the order of statements, which is lost.
+#[test]
+fn a_commit_leaves_what_its_statements_would_as_plain_writes() {
+    seeds::each(8, |seed| {
+        let ((mut leader, _dir), mut rng) = (Leader::new(), ChaCha8Rng::seed_from_u64(seed));
+        for _ in 0..10 {
+            let mut transaction = leader.begin(Isolation::Snapshot);
+            for _ in 0..12 {
+                let (id, u, kind) = (rng.random_range(0..5), rng.random_range(0..6), rng.random_range(0..8));
+                let action = |db| match kind {
+                    0..3 => insert(db, "c", &[doc! {"_id": id, "u": u}]),
+                    3..5 => set(db, id, doc! {"u": u}),
+                    5 => Action::Update(UpdateDocuments {
+                        multi: true,
+                        ..update(db, "c", doc! {}, doc! {"$inc": {"u": -1}})
+                    }),
+                    6 => Action::Delete(DeleteDocuments {
+                        multi: true,
+                        ..delete(db, "c", doc! {"u": {"$lt": 0}})
+                    }),
+                    _ => remove(db, id),
+                };
+                leader.write(&mut transaction, action(leader.a)).unwrap();
+                leader.node.run(action(leader.b));
+            }
+            if transaction.has_written() {
+                leader.commit(transaction).unwrap();
+            }
+            assert_eq!(leader.documents(leader.a), leader.documents(leader.b));
+            leader.assert_valid(leader.a, "c");
+        }
+    });
+}
