@@ -1,5 +1,5 @@
 //! Reproducible seeds: every random test prints its seed, and accepts one in [`SEED_VARIABLE`]. Without it, seeds are
-//! fixed, so that a change is never refused for what it didn't cause; `make soak` sets [`RANDOM_VARIABLE`].
+//! fixed, so that a change is never refused for what it didn't cause; [`RANDOM_VARIABLE`] draws new ones.
 
 use std::ops::Range;
 

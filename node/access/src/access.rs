@@ -349,8 +349,7 @@ impl Access {
     fn staleness(&self, serving: &Serving) -> Duration {
         let as_leader = majority_silence(&serving.raft.metrics().borrow_watched());
         as_leader.unwrap_or_else(|| {
-            let current_at =
-                self.keys.member.freshness().current_at_ms(*serving.engine.applied_index().borrow());
+            let current_at = self.keys.member.freshness().current_at_ms(serving.engine.published_index());
             Duration::from_millis(now_ms().abs_diff(current_at))
         })
     }

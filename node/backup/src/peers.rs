@@ -109,7 +109,7 @@ fn report_here(
     backups: &Backups,
     shipped_index: u64,
 ) -> Result<ReportBackupResponse, coffer_replica::NotServing> {
-    let applied_index = *backups.keys.member.serving()?.engine.applied_index().borrow();
+    let applied_index = backups.keys.member.serving()?.engine.published_index();
     backups
         .shipped_index
         .send_if_modified(|known| std::mem::replace(known, shipped_index.max(*known)) < shipped_index);

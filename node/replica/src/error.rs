@@ -193,6 +193,7 @@ fn uncertainty_text(uncertainty: &Uncertainty) -> &'static str {
 }
 
 /// A write may have taken effect, or still can; `hint` names who leads now.
-pub(crate) fn interrupted(hint: LeaderHint) -> ServiceError {
+#[must_use]
+pub fn interrupted(hint: LeaderHint) -> ServiceError {
     ServiceError::OutcomeUnknown(Uncertainty::Interrupted(hint))
 }

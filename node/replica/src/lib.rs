@@ -40,7 +40,7 @@ mod validation_warnings;
 
 pub use condition::{Concern, Condition, MemberState, NotServing};
 pub use early_election::elect_early;
-pub use error::{LeaderHint, ServiceError, Uncertainty};
+pub use error::{LeaderHint, ServiceError, Uncertainty, interrupted};
 pub use freshness::Freshness;
 pub use gate::{Gate, GivenUp, Permit, QUEUE_REFUSED, blocking, overloaded, queue_refused};
 pub use leadership::{leads, linearize, majority_silence, refuse_unless_leader, wait_applied};

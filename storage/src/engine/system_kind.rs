@@ -51,9 +51,9 @@ mod tests {
 
     #[test]
     fn numbers_come_back_as_their_kinds_and_others_are_unknown() {
-        for number in 1..=7 {
+        for number in 1..=8 {
             assert_eq!(SystemKind::from_number(number).map(SystemKind::number), Some(number));
         }
-        assert_eq!((SystemKind::from_number(0), SystemKind::from_number(8)), (None, None));
+        assert_eq!((SystemKind::from_number(0), SystemKind::from_number(9)), (None, None));
     }
 }

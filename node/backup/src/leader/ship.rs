@@ -80,7 +80,7 @@ pub(super) async fn run(backups: &Arc<Backups>, serving: &Arc<Serving>) -> Infal
 
 impl Shipper<'_> {
     fn applied(&self) -> u64 {
-        *self.serving.engine.applied_index().borrow()
+        self.serving.engine.published_index()
     }
 
     fn is_due(&self, cursor: &Cursor, open: &OpenChain, wanted_ms: i64) -> bool {

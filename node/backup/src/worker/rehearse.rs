@@ -73,8 +73,7 @@ fn test(
         }
     }
     // An entry is readable a moment before it counts as applied.
-    let index =
-        hashes.values().map(|hash| hash.database_index).fold(*live.applied_index().borrow(), u64::max);
+    let index = hashes.values().map(|hash| hash.database_index).fold(live.published_index(), u64::max);
     let catalog = shipped_catalog(pace, record, index)?;
     let plan = catalog.plan(Target::Index(index))?;
     let chain = plan.chain.open(&pace.backups.cmks(record))?.until(pace.cancel.clone());

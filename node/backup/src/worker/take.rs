@@ -66,7 +66,7 @@ fn write(
             {
                 head.left_out += 1;
                 // The drop may still be under way.
-                head.whole_index = *engine.applied_index().borrow() + 1;
+                head.whole_index = engine.published_index() + 1;
                 head.whole_ms = now_ms();
             }
             result => result?,

@@ -1,7 +1,7 @@
 //! Every argument with every type of BSON.
 
 use bson::oid::ObjectId;
-use bson::spec::BinarySubtype;
+use bson::spec::{BinarySubtype, ElementType};
 use bson::{Binary, Bson, DateTime, DbPointer, Document, JavaScriptCodeWithScope, Regex, Timestamp, doc};
 use bytes::Bytes;
 
@@ -74,7 +74,8 @@ fn every_type_that_an_argument_does_not_take_is_refused() {
             };
             check(name, name, *first, &value, run(doc! { *name: value.clone() }));
             for (field, kind) in fields.iter().chain(SHARED) {
-                let command = doc! { *name: Bson::Null, *field: value.clone() };
+                let taken = if first.takes(ElementType::Null) { Bson::Null } else { doc! {}.into() };
+                let command = doc! { *name: taken, *field: value.clone() };
                 check(name, field, *kind, &value, run(command));
             }
         }

@@ -114,7 +114,7 @@ pub(super) async fn run(
     }
 }
 
-/// Updates one document for each row. Those by `_id` end in one entry each, and are proposed without waiting for each other.
+/// Updates one document for each row. Those by `_id` share entries.
 async fn update_all(
     write: &mut Write,
     stage: &MergeStage,

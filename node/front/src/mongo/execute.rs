@@ -13,7 +13,7 @@ use bson::raw::RawBsonRef;
 use coffer_commands::{Caller, Command, Context, Reply, Sequence, is_write};
 use coffer_proto::v1::ReadConcern;
 use coffer_proto::wire::MAX_BATCH_DOCUMENTS;
-use coffer_replica::{Deadline, LeaderHint, ServiceError, Uncertainty};
+use coffer_replica::{Deadline, LeaderHint, ServiceError, Uncertainty, interrupted};
 use coffer_wire::Request;
 use tokio::time::{Instant, timeout};
 
@@ -47,7 +47,7 @@ pub async fn execute(context: &Context, caller: &Caller, request: &Request) -> R
                 Ok(reply) => return Ok(reply),
                 Err(error) => error,
             },
-            () = deposed(context), if is_write(request.name()) => interrupted(),
+            () = deposed(context), if is_write(request.name()) => interrupted(LeaderHint::default()),
         };
         is_uncertain |= matches!(error, ServiceError::OutcomeUnknown(_));
         let error = match error {
@@ -58,7 +58,7 @@ pub async fn execute(context: &Context, caller: &Caller, request: &Request) -> R
             | ServiceError::Overloaded { .. }
                 if is_uncertain =>
             {
-                interrupted()
+                interrupted(LeaderHint::default())
             }
             error => error,
         };
@@ -112,8 +112,4 @@ async fn deposed(context: &Context) {
             return;
         }
     }
-}
-
-fn interrupted() -> ServiceError {
-    ServiceError::OutcomeUnknown(Uncertainty::Interrupted(LeaderHint::default()))
 }

@@ -15,7 +15,7 @@ use crate::rotation::read_backups;
 
 /// The list, without what KMS and earlier lists know. Blocks.
 pub(super) fn compile(keys: &Keys, serving: &Serving) -> Result<KeyInventory, StorageError> {
-    let log_index = *serving.engine.applied_index().borrow();
+    let log_index = serving.engine.published_index();
     let own = serving.keyring.wrap_info().map(|wrap| wrap.cmk.to_string()).unwrap_or_default();
     // A member that has not reported yet has just joined, and is set up like this one.
     let mut members: BTreeMap<_, _> = keys.member.peers().into_keys().map(|id| (id, own.clone())).collect();

@@ -12,7 +12,7 @@ use coffer_front::grpc::to_status;
 use coffer_proto::internal::v1::CreateCollection;
 use coffer_proto::internal::v1::command::Action;
 use coffer_replica::{Deadline, GivenUp, Limits, propose_system};
-use coffer_storage::AggregateQuery;
+use coffer_storage::{AggregateQuery, FindQuery};
 
 use super::{Commands, ReplicaSet, SHOP, TestMember, batch, code, limits, until};
 use crate::tests::PATIENCE;
@@ -280,11 +280,15 @@ async fn merge_that_has_written_is_not_refused_by_a_full_queue_of_reads() {
     let count = vec![doc! { "$set": { "n": { "$add": ["$n", 1] } } }];
     let merged = run(&commands, vec![doc! { "$merge": { "into": "into", "whenMatched": count } }]);
     let crowd = async {
-        // Its first batch has 10,000 rows, each an entry.
+        // Its first batch has 10,000 rows.
         until("the first write", || async { leader.last_index() > before }).await;
         let only_place = reads.try_enter().unwrap();
-        let mut applied = leader.serving().engine.applied_index();
-        applied.wait_for(|applied| *applied > before + 10_000).await.unwrap();
+        let engine = leader.serving().engine.clone();
+        let written = FindQuery {
+            filter: doc! { "n": 1 },
+            ..FindQuery::new(engine.database_id(SHOP).unwrap(), "into")
+        };
+        until("the first batch", || async { engine.count(written.clone()).unwrap().0 >= 10_000 }).await;
         // Two rounds through Raft, in which it asks for the next batch.
         for id in 0..2 {
             commands.ok(doc! { "insert": "other", "documents": [{ "_id": id }] }).await;

@@ -26,7 +26,7 @@ pub struct FindQuery {
     pub return_key: bool,
     /// Adds `$recordId` to each document.
     pub show_record_id: bool,
-    /// The sort order; `None`: any, which is that of `_id` without an index. `{$natural: 1}` and `{$natural: -1}` are
+    /// The sort order; `None`: any, which is the collection's own without an index. `{$natural: 1}` and `{$natural: -1}` are
     /// hints.
     pub sort: Option<Document>,
     /// The number of matches to skip.
