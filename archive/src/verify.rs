@@ -48,10 +48,10 @@ fn verify_segment(chain: &Chain, name: SegmentName, found: &mut Findings) -> Res
     let Some(mut segment) = found.note(chain.segment(name))? else { return Ok(()) };
     let mut databases = HashSet::new();
     for index in name.first..name.end {
-        if segment.described(index).is_some_and(|entry| databases.insert(entry.database_id)) {
-            for (database, _) in segment.parts(index) {
-                found.note(segment.entry(index, database))?;
-            }
+        for (database, _) in
+            segment.parts(index).into_iter().filter(|(database, _)| databases.insert(*database))
+        {
+            found.note(segment.entry(index, database))?;
         }
     }
     Ok(())

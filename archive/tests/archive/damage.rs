@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use coffer_archive::Target;
 use coffer_archive::store::Failure;
+use coffer_proto::internal::v1::ArchivedSection;
 use coffer_testkit::seeds;
 
 use crate::set::Set;
@@ -137,4 +138,21 @@ fn neither_an_added_head_nor_a_lost_marker_takes_a_chain_away() {
     set.memory.state().objects.insert(set.chain.place().head_name(2), Bytes::from_static(b"junk"));
     set.assert_restores(Target::Index(set.index()), set.index());
     assert!(set.problems()[0].contains("chain.2.json"));
+}
+
+#[test]
+fn a_database_that_only_a_later_transaction_has_written_is_verified_too() {
+    let mut set = Set::with_backups(1);
+    let earlier = set.names("log/");
+    for database_id in [1, 2] {
+        set.put(0, 0, 0);
+        let section = ArchivedSection { database_id, length: 0, entry: vec![7; 99].into() };
+        set.log.last_mut().unwrap().sections.push(section);
+    }
+    set.ship().unwrap();
+    let name = set.names("log/").into_iter().find(|name| !earlier.contains(name)).unwrap();
+    // The last block is that of the highest database.
+    let mut changed = content(&set, &name).to_vec();
+    *changed.last_mut().unwrap() ^= 1;
+    assert_named(&set, &name, Some(changed.into()));
 }
