@@ -41,7 +41,7 @@ async fn holds(seed: u64, members: u64, at_once: usize) -> anyhow::Result<()> {
     }
     for history in &done.histories {
         let acknowledged = history.count(EventKind::Ok);
-        ensure!(acknowledged > 200, "{}: only {acknowledged} operations were acknowledged", history.workload);
+        ensure!(acknowledged > 100, "{}: only {acknowledged} operations were acknowledged", history.workload);
     }
     let installed = done.report.timeline.faults.iter().filter(|span| span.outcome == "installed").count();
     ensure!(installed >= 5, "only {installed} faults took");

@@ -112,7 +112,7 @@ const ISOLATED: Sought = Run(&[
 const CAUSAL: Sought = Run(&["--minutes", "0.05", "--workload", "causal", "--faults", "none"]);
 
 /// Transactions over several databases.
-const TRANSACTIONS: Sought = Run(&["--minutes", "0.03", "--workload", "txn-snapshot", "--faults", "none"]);
+const TRANSACTIONS: Sought = Run(&["--minutes", "0.05", "--workload", "txn-snapshot", "--faults", "none"]);
 
 /// The leader is killed under clients that hardly pause, so that it has replicated a commit without answering it.
 const COMMITS_IN_FLIGHT: Sought = Run(&[
