@@ -158,16 +158,15 @@ fix: needs-build ## Format, and apply clippy's automatic fixes
 idle: build ## Measure memory and startup time of an idle member with ten databases
 	@scripts/idle.sh
 
-# With the dev profile, because that of `cargo bench` would compile RocksDB again. The pattern selects benchmarks without the tests
-# of every library. The whole workspace is built, so that all benchmarks use the same features.
-# Dependencies are the same as for `make test`, so RocksDB is not compiled again.
+# The whole workspace and a test are selected, so that most dependencies have the features that they have for `make test`.
 bench: needs-build ## Benchmark replica sets and etcd for twelve minutes: BENCH='short protocols' OUT=bench-out
 	@scripts/need.sh etcd $(if $(filter queries,$(BENCH)),sql)
-	$(CARGO) build --locked --workspace --bins --test released_data --features "$(BENCH_FEATURES)" \
+	$(CARGO) build --locked --workspace --bin cofferd --bin coffer --bin coffer-bench --test released_data --features "$(BENCH_FEATURES)" \
 		--config profile.dev.package.coffer-cluster-tests.opt-level=2 --config profile.dev.package.coffer-client.opt-level=2
 	@scripts/install-programs.sh "$(CARGO_TARGET_DIR)/debug" bin cofferd coffer coffer-bench
 	for name in $(BENCH); do bin/coffer-bench "$$name" --out "$(if $(filter file,$(origin OUT)),bench-out,$(OUT))"; done
 
+# With the dev profile, which is already compiled. The pattern selects benchmarks without the tests of every library.
 microbench: needs-build ## Run the microbenchmarks: ARGS=--test runs each once, ARGS=apply/insert selects by name
 	$(CARGO) bench --locked --profile dev --workspace --bench '*' -- $(ARGS)
 
