@@ -58,7 +58,7 @@ pub struct DatabaseDropped {
 /// A handle to a database, which need not exist: the first write creates it.
 #[derive(Clone, Debug)]
 pub struct Database {
-    pub(crate) sender: Sender,
+    sender: Sender,
     name: String,
 }
 

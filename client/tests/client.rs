@@ -3,7 +3,5 @@
 mod cli;
 mod cli_files;
 mod cli_keys;
-mod cli_watch;
 mod driver;
 mod support;
-mod watch;

@@ -6,7 +6,6 @@ mod moments;
 mod outage;
 mod partial;
 mod s3;
-mod streams;
 mod transactions;
 
 use std::time::Duration;

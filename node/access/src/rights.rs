@@ -103,7 +103,6 @@ pub const CALLS: &[(Right, &[&str])] = &[
             "explain",
             "filemd5",
             "find",
-            "ChangeStreams/Watch",
             "Documents/Aggregate",
             "Documents/Count",
             "Documents/Find",
@@ -135,10 +134,7 @@ pub const CALLS: &[(Right, &[&str])] = &[
             "Documents/DropCollection",
         ],
     ),
-    (
-        Right::Administer,
-        &["collMod", "convertToCapped", "dropDatabase", "validate", "Documents/DropDatabase"],
-    ),
+    (Right::Administer, &["collMod", "dropDatabase", "validate", "Documents/DropDatabase"]),
     (Right::Statistics, &["collStats", "dbStats"]),
     (Right::ListUsers, &["usersInfo"]),
     (

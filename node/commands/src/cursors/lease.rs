@@ -3,11 +3,8 @@
 use std::sync::Arc;
 
 use coffer_access::Right;
-use coffer_replica::Refusal;
-use coffer_storage::Cancel;
-use tokio_util::sync::CancellationToken;
 
-use super::{Cursors, Opened, Reader};
+use super::{Batches, Cursors, Opened};
 
 /// A cursor in use for one batch. Dropping it closes the cursor: its client has disconnected, or the batch failed, and
 /// documents already read would be missing from the next batch.
@@ -15,18 +12,17 @@ pub struct Lease {
     cursors: Arc<Cursors>,
     id: i64,
     cursor: Option<Opened>,
-    ended: CancellationToken,
 }
 
 impl Lease {
-    pub(super) fn new(cursors: Arc<Cursors>, id: i64, cursor: Opened, ended: CancellationToken) -> Self {
-        Self { cursors, id, cursor: Some(cursor), ended }
+    pub(super) fn new(cursors: Arc<Cursors>, id: i64, cursor: Opened) -> Self {
+        Self { cursors, id, cursor: Some(cursor) }
     }
 
     /// Keeps the cursor for what is left of it.
-    pub fn put_back(mut self, reader: impl Into<Reader>) {
+    pub fn put_back(mut self, batches: Batches) {
         if let Some(cursor) = self.cursor.take() {
-            self.cursors.put_back(self.id, cursor, reader.into());
+            self.cursors.put_back(self.id, cursor, batches);
         }
     }
 
@@ -45,15 +41,9 @@ impl Lease {
         self.cursor.as_ref().map_or(Right::Read, |cursor| cursor.right)
     }
 
-    /// What is set when the cursor is closed.
-    pub fn cancel(&self) -> Cancel {
-        self.cursor.as_ref().map(|cursor| cursor.given_up.flag()).unwrap_or_default()
-    }
-
-    /// Resolves when the cursor is closed.
-    pub async fn killed(&self) -> Refusal {
-        self.ended.cancelled().await;
-        Refusal::named(237, "CursorKilled", "the cursor was killed while it waited")
+    #[cfg(test)]
+    pub(super) fn is_cancelled(&self) -> bool {
+        self.cursor.as_ref().is_some_and(|cursor| cursor.given_up.flag().is_cancelled())
     }
 }
 

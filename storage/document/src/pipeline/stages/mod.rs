@@ -47,8 +47,6 @@ pub(super) enum PipelineKind {
     Union,
     /// One of a `$facet`.
     Facet,
-    /// The stages after `$changeStream`.
-    Events,
 }
 
 /// The context for parsing a stage.

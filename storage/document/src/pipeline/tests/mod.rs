@@ -3,7 +3,6 @@
 mod bucket;
 mod densify;
 mod errors;
-mod events;
 mod facet;
 mod group;
 mod join;
