@@ -93,14 +93,16 @@ impl Caller {
         self.run_over(plan, |address| self.channel(address), attempt).await
     }
 
-    /// As [`Caller::run`] for a cursor, which keeps its slot on the connection.
+    /// As [`Caller::run`] for a cursor, which keeps its slot on the connection. `attempt` also receives the member's
+    /// address.
     pub(crate) async fn open_cursor<T, F, Fut>(&self, plan: Plan, mut attempt: F) -> Result<T>
     where
-        F: FnMut(Channel, CursorPlace) -> Fut,
+        F: FnMut(Channel, CursorPlace, String) -> Fut,
         Fut: Future<Output = Result<T, Status>>,
     {
-        let connect = |address: &str| self.channels.for_cursor(address, &self.options);
-        self.run_over(plan, connect, |(channel, place), _| attempt(channel, place)).await
+        let connect =
+            |address: &str| Ok((self.channels.for_cursor(address, &self.options)?, address.to_owned()));
+        self.run_over(plan, connect, |((channel, place), address), _| attempt(channel, place, address)).await
     }
 
     async fn run_over<C, T, F, Fut>(

@@ -47,7 +47,7 @@ impl Cursor {
         let caller = &sender.caller;
         let (stream, first, place) = sender
             .call(plan, |plan| {
-                caller.open_cursor(plan, move |channel, place| {
+                caller.open_cursor(plan, move |channel, place, _| {
                     // Without a `grpc-timeout`, which would cover all batches together, and the time that the caller needs
                     // to read them.
                     let answer = send(documents(channel));

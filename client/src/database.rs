@@ -58,7 +58,7 @@ pub struct DatabaseDropped {
 /// A handle to a database, which need not exist: the first write creates it.
 #[derive(Clone, Debug)]
 pub struct Database {
-    sender: Sender,
+    pub(crate) sender: Sender,
     name: String,
 }
 

@@ -46,6 +46,10 @@ impl Sender {
         Self { caller, transaction: Some(transaction) }
     }
 
+    pub(crate) fn is_in_transaction(&self) -> bool {
+        self.transaction.is_some()
+    }
+
     /// A request that names its replica set and its transaction.
     pub(crate) fn addressed<Q>(&self, mut request: Request<Q>) -> Request<Q> {
         self.transaction.iter().for_each(|transaction| transaction.include(&mut request));

@@ -6,6 +6,7 @@
 //! - A call ends within its deadline. If a write may have taken effect and no member could confirm it in time, the
 //!   error is [`Error::OutcomeUnknown`] and no other.
 //! - A cursor reads one snapshot or fails: after its first batch it is never silently restarted.
+//! - A change stream returns every event once and in order, or fails.
 //! - Error texts contain no document content that the caller didn't send.
 //!
 //! ```no_run
@@ -32,6 +33,7 @@ mod backup_admin;
 mod batch;
 mod bulk_write;
 mod call;
+mod change_stream;
 mod channels;
 mod client;
 mod collection;
@@ -58,6 +60,8 @@ mod trail;
 mod transaction;
 mod update;
 mod verdict;
+mod watch;
+mod watch_call;
 
 pub use admin::{Admin, MemberReport};
 pub use aggregate::{AggregateOptions, DistinctOptions};
@@ -65,6 +69,7 @@ pub use backup_admin::BackupAdmin;
 /// Documents, in the version that the driver takes.
 pub use bson;
 pub use bulk_write::{BulkWriteOptions, BulkWriteResult, WriteModel};
+pub use change_stream::ChangeStream;
 pub use client::Client;
 pub use collection::{Collection, CollectionDropped};
 pub use credentials::Credentials;
@@ -81,6 +86,7 @@ pub use key_admin::KeyAdmin;
 pub use options::ClientOptions;
 pub use transaction::{Isolation, Transaction};
 pub use update::{DeleteResult, UpdateModifications, UpdateOptions, UpdateResult};
+pub use watch::{FullDocument, FullDocumentBeforeChange, WatchOptions, WatchStart};
 
 pub use coffer_proto::wire::{MAX_BATCH_BYTES, MAX_BATCH_DOCUMENTS, MAX_DOCUMENT_BYTES};
 

@@ -3,5 +3,7 @@
 mod cli;
 mod cli_files;
 mod cli_keys;
+mod cli_watch;
 mod driver;
 mod support;
+mod watch;

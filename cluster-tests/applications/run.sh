@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs Payload, better-auth and Django against a replica set: run.sh INSTALL_DIR URI
+# Runs real applications against a replica set: run.sh INSTALL_DIR URI
 #
 # They are installed into INSTALL_DIR, and again only when their versions change.
 set -euo pipefail
@@ -19,7 +19,7 @@ export DO_NOT_TRACK=1 BETTER_AUTH_TELEMETRY=0 NEXT_TELEMETRY_DISABLED=1
 "$scripts/need.sh" python node
 "$scripts/venv.sh" "$here/requirements.txt" "$into/python/bin/python"
 if ! cmp -s "$here/package.json" "$into/node/made-from"; then
-    echo "installing Payload and better-auth in $into/node"
+    echo "installing the applications for Node.js in $into/node"
     rm -f "$into/node/made-from" "$into/node/package-lock.json"
     cp "$here/package.json" "$into/node"
     (cd "$into/node" && npm install --ignore-scripts --no-audit --no-fund --no-update-notifier --loglevel=error)
@@ -43,4 +43,6 @@ run() {
 run Payload node payload_test.mjs
 run better-auth node better_auth_test.mjs
 run Django "$into/python/bin/python" "$here/django_test.py"
+run Socket.IO node socket_io_test.mjs
+run Celery "$into/python/bin/python" "$here/celery_test.py"
 exit $status

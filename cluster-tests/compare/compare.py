@@ -1,4 +1,4 @@
-"""Sends the same generated commands and transactions to MongoDB and Coffer, and shrinks each difference."""
+"""Compares MongoDB and Coffer on generated commands, transactions and streams, and shrinks differences."""
 
 import argparse
 import shutil
@@ -19,6 +19,7 @@ from generate.commands import Commands
 from interleaving import Sessions
 from known import Difference, explain
 from shrink import shrink
+from streams import StreamComparison
 from transactions import TransactionComparison
 
 # Commands on the same documents and indexes.
@@ -91,6 +92,7 @@ def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--commands", type=int, default=100_000, help="from all seeds together")
     parser.add_argument("--interleavings", type=int, help="of transactions; default: one per 100 commands")
+    parser.add_argument("--histories", type=int, help="of watched writes; default: one per 500 commands")
     parser.add_argument("--seeds", nargs="+", default=["1", "2", "3"])
     parser.add_argument("--mongod", default="mongod", help="the program, or the URI of a running server")
     parser.add_argument("--coffer", default="bin", help="the directory of the programs, or a URI")
@@ -100,6 +102,8 @@ def parse_arguments() -> argparse.Namespace:
     arguments = parser.parse_args()
     if arguments.interleavings is None:
         arguments.interleavings = arguments.commands // 100
+    if arguments.histories is None:
+        arguments.histories = arguments.commands // 500
     if "://" not in arguments.mongod and not shutil.which(arguments.mongod):
         parser.error(
             f"{arguments.mongod} is missing: install MongoDB 8.3, as cluster-tests/compare/README.md says"
@@ -132,6 +136,17 @@ def compare_transactions(mongodb: str, coffer: str, arguments: argparse.Namespac
     return run.different
 
 
+def compare_streams(mongodb: str, coffer: str, arguments: argparse.Namespace) -> int:
+    run = StreamComparison(Sessions(mongodb), Sessions(coffer), arguments.out)
+    for number in range(arguments.histories):
+        turn, seed = divmod(number, len(arguments.seeds))
+        run.run(f"seed {arguments.seeds[seed]}, history {turn}")
+        if run.different >= arguments.max_found:
+            break
+    print(run)
+    return run.different
+
+
 def run_applications(uri: str, directory: Path) -> int:
     """Returns 0 if all pass. Payload uses transactions only if its URI names the replica set."""
     client: MongoClient[Document] = MongoClient(uri)
@@ -157,10 +172,13 @@ def main() -> int:
         if arguments.commands:
             with mongodb(replica_set=False) as uri:
                 found += compare_commands(uri, coffer, arguments)
-        if arguments.interleavings:
-            # Only replica sets have transactions, but their writes wait for the disk.
+        if arguments.interleavings or arguments.histories:
+            # Only replica sets have transactions and streams, but their writes wait for the disk.
             with mongodb(replica_set=True) as uri:
-                found += compare_transactions(uri, coffer, arguments)
+                if arguments.interleavings:
+                    found += compare_transactions(uri, coffer, arguments)
+                if arguments.histories:
+                    found += compare_streams(uri, coffer, arguments)
         if arguments.applications:
             found += run_applications(coffer, arguments.applications)
     return 1 if found else 0

@@ -9,6 +9,7 @@ from pymongo import MongoClient
 from pymongo.client_session import ClientSession
 
 from case import CODEC, COMPARED, DATABASE, Document, text
+from events import comparable
 
 OTHER_DATABASE = "compare_other"
 # Emptied before each interleaving.
@@ -31,6 +32,10 @@ class Step:
     number: int = 1
     database: str = DATABASE
     command: Document
+    # Whether a `getMore` is repeated until its batch is empty, because servers may end a batch anywhere.
+    drain: bool = False
+    # The fields of the returned documents that are compared, if not all.
+    only: list[str] | None = None
     expected: Document = field(default_factory=dict)
 
     @property
@@ -96,8 +101,10 @@ class Sessions:
         self._client: MongoClient[Document] = MongoClient(uri)
         self._sessions: dict[str, ClientSession] = {}
         self._first_number = 0
-        # What `$cursor` and `$time` stand for in a command.
+        # What `$cursor` and the other placeholders stand for in a command.
         self._latest: Document = {}
+        # Change streams and tailable cursors stay open until they are killed.
+        self._kills: list[Step] = []
         # For each answer of the last run. They are not compared.
         self._messages: list[str] = []
 
@@ -109,11 +116,14 @@ class Sessions:
             self._client[database].drop_collection(collection)
         for step in case.setup:
             self._send(step)
-        replies = [self._send(step) for step in case.steps]
+        replies = [self._drain(step) if step.drain else self._send(step) for step in case.steps]
         self._messages = [*map(_message, replies), ""]
         self._abort_open(case.steps)
+        while self._kills:
+            self._send(self._kills.pop())
         steps = [
-            replace(step, expected=_answer(reply)) for step, reply in zip(case.steps, replies, strict=True)
+            replace(step, expected=self._compared(step, reply))
+            for step, reply in zip(case.steps, replies, strict=True)
         ]
         afterwards = {
             f"{database}.{collection}": list(self._client[database][collection].find().sort("_id"))
@@ -122,7 +132,10 @@ class Sessions:
         return replace(case, steps=steps, afterwards=afterwards)
 
     def check(self, expected: Interleaving) -> Divergence | None:
-        answers = zip(expected.answers(), self.run(expected).answers(), strict=True)
+        return self.divergence(expected, self.run(expected))
+
+    def divergence(self, expected: Interleaving, last_run: Interleaving) -> Divergence | None:
+        answers = zip(expected.answers(), last_run.answers(), strict=True)
         for position, (wanted, got) in enumerate(answers):
             if got != wanted:
                 return Divergence(expected, position, got, self._messages[position])
@@ -137,6 +150,27 @@ class Sessions:
         for session, number in {(step.session, step.number) for step in steps if step.mode == "start"}:
             abort = {"abortTransaction": 1}
             self._send(Step(session=session, mode="continue", number=number, database="admin", command=abort))
+
+    def _compared(self, step: Step, reply: Document) -> Document:
+        answer = _answer(reply)
+        if "postBatchResumeToken" in reply.get("cursor", {}):
+            answer["documents"] = [comparable(event, self._first_number) for event in answer["documents"]]
+            answer["stream"] = reply["cursor"]["ns"]
+        if step.only and "documents" in answer:
+            answer["documents"] = [
+                {name: document.get(name) for name in step.only} for document in answer["documents"]
+            ]
+        return answer
+
+    def _drain(self, step: Step) -> Document:
+        """The last reply, with the documents of all unless it is an error."""
+        documents: list[Document] = []
+        while cursor := (reply := self._send(step)).get("cursor"):
+            documents += cursor["nextBatch"]
+            if not cursor["nextBatch"] or not cursor["id"]:
+                cursor["nextBatch"] = documents
+                break
+        return reply
 
     def _send(self, step: Step) -> Document:
         command = {name: self._filled(value) for name, value in step.command.items()}
@@ -153,12 +187,22 @@ class Sessions:
         reply = self._client[step.database].command(
             command, check=False, codec_options=CODEC, session=self._sessions[step.session]
         )
+        self._note(step, reply)
+        return reply
+
+    def _note(self, step: Step, reply: Document) -> None:
         cursor = reply.get("cursor", {})
         if cursor.get("id"):
-            self._latest["$cursor"] = cursor["id"]
+            self._latest["$cursor"] = self._latest[f"$cursor{step.session}"] = cursor["id"]
+            if step.mode == "plain" and step.verb != "getMore":
+                kill = {"killCursors": cursor["ns"].partition(".")[2], "cursors": [cursor["id"]]}
+                self._kills.append(Step(session=step.session, database=step.database, command=kill))
         if time := (cursor or reply).get("atClusterTime"):
             self._latest["$time"] = time
-        return reply
+        if "postBatchResumeToken" in cursor:
+            self._latest["$batchToken"] = cursor["postBatchResumeToken"]
+            for event in cursor.get("firstBatch", cursor.get("nextBatch")):
+                self._latest |= {"$token": event["_id"], "$eventTime": event.get("clusterTime")}
 
     def _filled(self, value: object) -> object:
         if isinstance(value, dict):

@@ -4,7 +4,7 @@
 # PROGRAMS is the directory with the release's cofferd and coffer; OUT is the directory to create, named after the release's
 # commit. One member gets every BSON type, every kind of index, a validator, rotated keys and a dropped database. It is
 # killed at the end, so that some of the data is only in the log. Its store has a full backup, an increment and their log.
-# If the release has transactions, both logs have one.
+# If the release has transactions, both logs have one. If it has capped collections and images of events, it gets those too.
 set -euo pipefail
 programs=$(realpath "$1")
 out=$2
@@ -46,6 +46,22 @@ coffer run-command shop '{"createIndexes": "orders", "indexes": [
     {"key": {"total": -1}, "name": "partial", "partialFilterExpression": {"customer": "c01"}}, {"key": {"note": -1}, "name": "hidden", "hidden": true}]}'
 coffer run-command shop '{"create": "people", "validator": {"age": {"$gte": 0}}}'
 coffer insert shop.people '{"_id": "ada", "age": 36}'
+collections=(shop.types shop.orders shop.people late.documents)
+if coffer run-command shop '{"create": "recent", "capped": true, "size": 4096, "max": 3}' &&
+    coffer run-command shop '{"create": "watched", "changeStreamPreAndPostImages": {"enabled": true}}'; then
+    collections+=(shop.recent shop.watched)
+    coffer insert shop.watched '[{"_id": 1}, {"_id": 2}]'
+else
+    echo "this release has no capped collections or images: continuing without them" >&2
+fi
+# Evicts documents and records images, if the release can; $1 is a digit that differs between calls.
+evict_and_record() {
+    [[ ${collections[*]} == *shop.recent* ]] || return 0
+    for number in 5 4 3 2 1; do coffer insert shop.recent "{\"_id\": $1$number}"; done
+    coffer update shop.watched '{}' '{"$inc": {"version": 1}}' --many
+    coffer delete shop.watched '{"_id": 2}'
+}
+evict_and_record 1
 coffer insert gone.documents '{"_id": 1}'
 coffer db drop gone --yes
 coffer keys rotate-master --wait
@@ -66,6 +82,7 @@ coffer delete shop.orders '{"customer": {"$in": ["c02", "c09"]}, "tags": {"$gte"
 coffer delete shop.orders '{"customer": "c07", "total": {"$gte": 8}, "made": {"$exists": true}}'
 coffer run-command shop '{"findAndModify": "orders", "query": {"tags": "t0", "total": {"$gt": 100}}, "sort": {"made": 1}, "remove": true}'
 coffer insert late.documents '{"_id": 1, "made": "after the checkpoint"}'
+evict_and_record 2
 
 # In the transaction with the number $1, runs the command with the fields $3 on the database $2.
 in_transaction() {
@@ -85,7 +102,7 @@ fi
 # The data must open without its store.
 coffer backup pause
 mkdir -p "$out"
-for collection in shop.types shop.orders shop.people late.documents; do coffer export "$collection" "$out/$collection.jsonl"; done
+for collection in "${collections[@]}"; do coffer export "$collection" "$out/$collection.jsonl"; done
 coffer --output json hash shop >"$out/hash.json"
 kill -KILL "$member"
 wait "$member" 2>/dev/null || true

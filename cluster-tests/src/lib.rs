@@ -5,7 +5,7 @@
 //! ClusterBuilder ─▶ Cluster ─▶ Member ─▶ Process       kill, freeze, restart, wait, ask
 //!                     │  ├──▶ DevKms                    disable, enable, put a Region out
 //!                     │  └──▶ kms::AwsKmsService        the same against the AWS SDK, an emulator behind a proxy per Region
-//!                     └─────▶ Cli, coffer_client::Client, StockClient, MongoConnection
+//!                     └─────▶ Cli, coffer_client::Client, StockClient, MongoConnection, ChangeStream
 //! write_load::Load ─▶ Ledger ─▶ invariants::*             what was acknowledged, and is it there
 //! ```
 //!
@@ -18,6 +18,7 @@
 #[cfg(feature = "bench")]
 pub mod bench;
 pub mod binaries;
+pub mod change_stream;
 pub mod chaos;
 mod chaos_socket;
 pub mod checkers;

@@ -35,6 +35,11 @@ impl Refusal {
     }
 }
 
+/// The code of `error`, if it is the [`Refusal`] of a command.
+pub fn refusal_code(error: &anyhow::Error) -> Option<i32> {
+    error.downcast_ref::<Refusal>()?.0.get_i32("code").ok()
+}
+
 impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "refused: {}", self.0)

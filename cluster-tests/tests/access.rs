@@ -4,9 +4,14 @@ use std::fs;
 use std::time::Duration;
 
 use anyhow::ensure;
+use bson::doc;
+use coffer_cluster_tests::change_stream::{ChangeStream, Scope};
 use coffer_cluster_tests::files::files_under;
+use coffer_cluster_tests::mongo_connection::{MongoConnection, refusal_code};
 use coffer_cluster_tests::stock_client::{Program, StockClient};
 use coffer_cluster_tests::{Cluster, ClusterBuilder, invariants, wait_for};
+use coffer_tls::{ClientTls, Dial as _, Stream};
+use tokio::net::TcpStream;
 
 const SOON: Duration = Duration::from_secs(60);
 
@@ -136,5 +141,56 @@ async fn a_sealed_member_tells_only_operators_and_consoles_about_its_key() -> an
         }
     }
     cluster.member_mut(1).expect_refusal();
+    cluster.finish()
+}
+
+/// A change stream of the user `CN=app`.
+async fn watch(cluster: &Cluster, scope: Scope<'_>) -> anyhow::Result<ChangeStream<Box<dyn Stream>>> {
+    let tls = ClientTls { ca: Some(cluster.pem("ca").into()), certificate: Some(cluster.pem("app").into()) };
+    let stream = TcpStream::connect(cluster.member(1).address()).await?;
+    let mut connection = MongoConnection::greet(tls.secure("127.0.0.1", stream).await?).await?;
+    connection
+        .run(&doc! { "authenticate": 1, "mechanism": "MONGODB-X509", "$db": "$external" }, None)
+        .await?;
+    Ok(ChangeStream::open_on(connection, scope, doc! {}, None, 0).await?.0)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn streams_show_only_what_their_user_may_read_now() -> anyhow::Result<()> {
+    const UNAUTHORIZED: Option<i32> = Some(13);
+    let cluster = ClusterBuilder::new("stream-rights").members(1).start_secured().await?;
+    cluster.certs(&["create-client", "app"]).await?;
+    create_user(&cluster, "CN=app", "read@shop").await?;
+    cluster.coffer(&["user", "grant", "CN=app", "read@stock"]).await?.succeeded()?;
+    let client = cluster.client()?;
+    let write_to_all = async || {
+        for database in ["payroll", "shop", "stock"] {
+            client.database(database).collection("rows").insert_one(doc! {}).await?;
+        }
+        anyhow::Ok(())
+    };
+    let refused = watch(&cluster, Scope::Database("payroll")).await.map(drop).unwrap_err();
+    assert_eq!(refusal_code(&refused), UNAUTHORIZED, "{refused:#}");
+
+    let mut set = watch(&cluster, Scope::Set).await?;
+    let mut shop = watch(&cluster, Scope::Database("shop")).await?;
+    write_to_all().await?;
+    let mut seen = set.take(2).await?;
+    shop.take(1).await?;
+
+    let revoke = async {
+        cluster.coffer(&["user", "revoke", "CN=app", "read@shop"]).await?.succeeded()?;
+        write_to_all().await
+    };
+    // The `getMore` is sent first, and waits while the role is revoked.
+    let (waited, revoked) = futures::join!(shop.more(1, Some(SOON)), revoke);
+    revoked?;
+    let refused = waited.unwrap_err();
+    assert_eq!(refusal_code(&refused), UNAUTHORIZED, "{refused:#}");
+
+    seen.extend(set.take(1).await?);
+    for (event, database) in seen.iter().zip(["shop", "stock", "stock"]) {
+        assert_eq!(event.get_document("ns")?.get_str("db")?, database);
+    }
     cluster.finish()
 }

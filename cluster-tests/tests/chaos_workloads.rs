@@ -29,6 +29,7 @@ fn functions(workload: &str) -> BTreeMap<&'static str, bool> {
         "retries" => &[("increment", false), ("read", false)],
         "session" => &[("write", false), ("read", false)],
         "causal" => &[("insert", false), ("read", false)],
+        "streams" => &[("write", true), ("bulk", false), ("transaction", true), ("watch", false)],
         other => panic!("{other}: what are its functions?"),
     };
     functions.iter().copied().collect()
@@ -102,6 +103,8 @@ async fn every_workload_does_what_it_says() -> anyhow::Result<()> {
         let mut seen: BTreeSet<_> = history.events.iter().map(|event| event.function.as_str()).collect();
         // Only in long runs.
         seen.remove("drop");
+        // Only at the end, where its checker requires it.
+        seen.remove("compare");
         assert_eq!(seen, known.keys().copied().collect(), "{name}");
         for (function, refused) in known {
             assert!(count(&history, function, EventKind::Ok) > 5, "{name}: {function} is never acknowledged");

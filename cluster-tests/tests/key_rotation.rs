@@ -5,10 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
+use bson::doc;
 use coffer_client::Client;
 use coffer_client::keys::KeyWorkResponse;
+use coffer_cluster_tests::change_stream::{HISTORY_LOST, Scope, events_after, token_of_now};
 use coffer_cluster_tests::dev_kms::HOME_REGION;
 use coffer_cluster_tests::keystore_file::KeystoreFile;
+use coffer_cluster_tests::mongo_connection::refusal_code;
 use coffer_cluster_tests::write_load::{Load, LoadOptions, bulk};
 use coffer_cluster_tests::{Cluster, ClusterBuilder, invariants, wait_for};
 use coffer_keyring::kms::Region;
@@ -161,6 +164,10 @@ async fn every_kind_of_key_is_replaced_under_a_load_and_a_kill() -> anyhow::Resu
     let mut cluster = ClusterBuilder::new("key-rotation").start().await?;
     let client = cluster.client()?;
     let options = LoadOptions { writers: 4, ..LoadOptions::default() };
+    let scope = Scope::Collection(&options.database, "watched");
+    let watched = client.database(&options.database).collection("watched");
+    let token = token_of_now(cluster.member(cluster.leader().await?).address(), scope).await?;
+    watched.insert_one(doc! { "_id": "old keys" }).await?;
     // Some files to rewrite.
     bulk(&client.database(&options.database).collection("bulk"), 0, 16, 256 << 10, &mut rng).await?;
     let load = Load::start(&client, &options, &mut rng);
@@ -182,6 +189,13 @@ async fn every_kind_of_key_is_replaced_under_a_load_and_a_kill() -> anyhow::Resu
     cluster.kill_all()?;
     cluster.start_all()?;
     invariants::settled(&mut cluster, &ledger, &options.database, &options.collection, SOON).await?;
+    watched.insert_one(doc! { "_id": "new keys" }).await?;
+    for member in cluster.members() {
+        let events = events_after(member.address(), scope, &token, 2).await?;
+        for (event, id) in events.iter().zip(["old keys", "new keys"]) {
+            assert_eq!(event.get_document("fullDocument")?, &doc! { "_id": id });
+        }
+    }
     cluster.finish()
 }
 
@@ -190,6 +204,7 @@ async fn an_old_cmk_is_needed_until_the_last_member_is_back_and_a_drop_is_shredd
     let mut rng = seeded();
     let mut cluster = ClusterBuilder::new("key-rotation-absent").start().await?;
     let client = cluster.client()?;
+    let token = token_of_now(cluster.member(cluster.leader().await?).address(), Scope::Set).await?;
     bulk(&client.database("gone").collection("c"), 0, 8, 64 << 10, &mut rng).await?;
     bulk(&client.database("kept").collection("c"), 0, 8, 64 << 10, &mut rng).await?;
 
@@ -236,6 +251,8 @@ async fn an_old_cmk_is_needed_until_the_last_member_is_back_and_a_drop_is_shredd
     // A dropped database is reported shredded, on every member.
     let before = keystores(&cluster)?;
     let dropped = database_id(&cluster, "gone").await?;
+    let events = events_after(cluster.member(absent).address(), Scope::Database("gone"), &token, 1).await?;
+    assert_eq!(events[0].get_str("operationType")?, "insert");
     client.database("gone").drop().await?;
     wait_for("every member to have shredded the dropped database", ROTATED, async || {
         let work = key_work(&client).await?;
@@ -255,6 +272,17 @@ async fn an_old_cmk_is_needed_until_the_last_member_is_back_and_a_drop_is_shredd
             keystore.raft
         );
         invariants::old_keys_gone(&cluster.member(id).data_dir())?;
+    }
+    // Its events are gone with it, also for a new database of the same name. Those of others are not.
+    client.database("gone").collection("c").insert_one(doc! { "_id": "new" }).await?;
+    cluster.wait_converged(SOON).await?;
+    for member in cluster.members() {
+        for scope in [Scope::Set, Scope::Database("gone"), Scope::Collection("gone", "c")] {
+            let refused = events_after(member.address(), scope, &token, 1).await.unwrap_err();
+            assert_eq!(refusal_code(&refused), Some(HISTORY_LOST), "{scope:?}: {refused:#}");
+        }
+        let events = events_after(member.address(), Scope::Database("kept"), &token, 8).await?;
+        assert_eq!(events[0].get_document("documentKey")?, &doc! { "_id": 0_i64 });
     }
     invariants::hashes_agree(&mut cluster, "kept", SOON).await?;
     cluster.finish()

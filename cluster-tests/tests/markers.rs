@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bson::doc;
 use coffer_client::{InsertManyOptions, UpdateOptions};
+use coffer_cluster_tests::change_stream::{ChangeStream, Scope, resume_after, set_retention, token_of_now};
 use coffer_cluster_tests::invariants::files_with_marker;
 use coffer_cluster_tests::write_load::bulk;
 use coffer_cluster_tests::{Cluster, ClusterBuilder, wait_for};
@@ -22,6 +23,10 @@ struct Markers {
     value: String,
     updated: String,
     late: String,
+    /// Only in an event.
+    event: String,
+    /// Only in the images of events.
+    image: String,
 }
 
 impl Markers {
@@ -36,12 +41,14 @@ impl Markers {
             value: marker("Va"),
             updated: marker("Up"),
             late: marker("La"),
+            event: marker("Ev"),
+            image: marker("Im"),
         }
     }
 
     fn all(&self) -> Vec<String> {
-        let Self { database, collection, field, id, value, updated, late } = self;
-        [database, collection, field, id, value, updated, late].map(Clone::clone).to_vec()
+        let Self { database, collection, field, id, value, updated, late, event, image } = self;
+        [database, collection, field, id, value, updated, late, event, image].map(Clone::clone).to_vec()
     }
 }
 
@@ -71,14 +78,54 @@ fn found(cluster: &Cluster, markers: &Markers) -> anyhow::Result<Vec<(PathBuf, S
     Ok(found)
 }
 
+/// The collection whose only document is deleted.
+const WATCHED: &str = "watched";
+
+/// Leaves two markers in nothing but events, and returns the token before them.
+async fn write_events(cluster: &Cluster, markers: &Markers) -> anyhow::Result<String> {
+    let client = cluster.client()?;
+    let (admin, database) = (client.database("admin"), client.database(&markers.database));
+    database
+        .run_command(&doc! { "create": WATCHED, "changeStreamPreAndPostImages": { "enabled": true } })
+        .await?;
+    let watched = database.collection(WATCHED);
+    // Otherwise the event of the insert would contain the marker too.
+    admin.run_command(&set_retention(doc! { "seconds": 0 })).await?;
+    watched.insert_one(doc! { "_id": 1, "image": &markers.image }).await?;
+    admin.run_command(&set_retention(doc! { "seconds": 86_400 })).await?;
+    let leader = cluster.member(cluster.leader().await?);
+    let token = token_of_now(leader.address(), Scope::Collection(&markers.database, WATCHED)).await?;
+    let update = doc! { "$set": { "event": &markers.event } };
+    watched.update_one(&doc! {}, &update, UpdateOptions::default()).await?;
+    watched.delete_one(&doc! {}).await?;
+    Ok(token)
+}
+
+/// Every member has the markers of [`write_events`], and accepts its token.
+async fn read_events(cluster: &Cluster, markers: &Markers, token: &str) -> anyhow::Result<()> {
+    let mut options = resume_after(token);
+    options.extend(doc! { "fullDocument": "required", "fullDocumentBeforeChange": "required" });
+    for member in cluster.members() {
+        let scope = Scope::Collection(&markers.database, WATCHED);
+        let events = ChangeStream::open(member.address(), scope, options.clone()).await?.take(2).await?;
+        let mut image = doc! { "_id": 1, "image": &markers.image };
+        assert_eq!(events[0].get_document("fullDocumentBeforeChange")?, &image);
+        image.insert("event", &markers.event);
+        assert_eq!(events[0].get_document("fullDocument")?, &image);
+        assert_eq!(events[1].get_document("fullDocumentBeforeChange")?, &image);
+    }
+    Ok(())
+}
+
 /// Writes markers in every way, makes a new member install a snapshot, and kills all members with SIGKILL. `look` is
-/// called while the members run, after the snapshot, and after the kill.
+/// called while the members run, after the snapshot, and after the kill. Returns the token of [`write_events`].
 async fn write_everywhere(
     cluster: &mut Cluster,
     markers: &Markers,
     rng: &mut ChaCha8Rng,
     mut look: impl FnMut(&Cluster, &str) -> anyhow::Result<()>,
-) -> anyhow::Result<()> {
+) -> anyhow::Result<String> {
+    let token = write_events(cluster, markers).await?;
     let client = cluster.client()?;
     let collection = client.database(&markers.database).collection(&markers.collection);
     let document = |n: i32| {
@@ -111,7 +158,8 @@ async fn write_everywhere(
 
     collection.insert_one(doc! { "_id": "late", "late": &markers.late }).await?;
     cluster.kill_all()?;
-    look(cluster, "after a kill")
+    look(cluster, "after a kill")?;
+    Ok(token)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -119,7 +167,7 @@ async fn no_marker_can_be_read_from_disks_and_logs() -> anyhow::Result<()> {
     let mut rng = seeded();
     let markers = Markers::random(&mut rng);
     let mut cluster = small_log(ClusterBuilder::new("markers")).start().await?;
-    write_everywhere(&mut cluster, &markers, &mut rng, |cluster, when| {
+    let token = write_everywhere(&mut cluster, &markers, &mut rng, |cluster, when| {
         let found = found(cluster, &markers)?;
         assert!(found.is_empty(), "{when}: {found:#?}");
         Ok(())
@@ -130,6 +178,8 @@ async fn no_marker_can_be_read_from_disks_and_logs() -> anyhow::Result<()> {
     cluster.wait_serving(Duration::from_secs(30)).await?;
     let collection = cluster.client()?.database(&markers.database).collection(&markers.collection);
     assert_eq!(collection.count(&doc! {}, Default::default()).await?.count, 50);
+    // After a restart of all, and also on the member that has the events only from a snapshot.
+    read_events(&cluster, &markers, &token).await?;
     cluster.finish()
 }
 

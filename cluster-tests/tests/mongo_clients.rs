@@ -51,6 +51,16 @@ async fn the_node_driver_and_mongoose_use_transactions_and_snapshots() -> anyhow
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn pymongo_watches_changes_and_tails_capped_collections() -> anyhow::Result<()> {
+    passes(Program::Python("streams.py")).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_node_driver_and_mongoose_watch_changes_and_tail_capped_collections() -> anyhow::Result<()> {
+    passes(Program::Node("streams.js")).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn mongosh_does_everyday_work() -> anyhow::Result<()> {
     passes(Program::Mongosh("mongosh.js")).await
 }

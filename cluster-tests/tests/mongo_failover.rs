@@ -98,3 +98,9 @@ async fn transactions_take_effect_once_when_leaders_are_killed() -> anyhow::Resu
     ];
     unnoticed(&[Change::Kill, Change::Transfer, Change::Kill], length()? / 2, &programs).await
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn streams_deliver_each_change_once_and_in_order_when_leaders_are_killed() -> anyhow::Result<()> {
+    let cycle = [Change::Kill, Change::Transfer, Change::Kill, Change::Shutdown];
+    unnoticed(&cycle, length()? / 2, &[Program::Python("watchers.py")]).await
+}

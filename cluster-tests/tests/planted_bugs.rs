@@ -68,6 +68,8 @@ const TABLE: &[Planted] = &[
     planted("document-in-log", QUIET, 1, &["VIOLATED cluster no-marker"]),
     planted("skipped-section", TRANSACTIONS, 1, &["VIOLATED txn-snapshot snapshot-isolation"]),
     planted("unknown-without-read-index", COMMITS_IN_FLIGHT, 6, &["was refused but appended"]),
+    planted("skipped-event", STREAMS, 1, &["was made but never arrived"]),
+    planted("repeated-event", STREAMS, 1, &["arrived twice"]),
 ];
 
 /// The report of a member with wrong data.
@@ -127,6 +129,10 @@ const COMMITS_IN_FLIGHT: Sought = Run(&[
     "--faults",
     "process-kill-leader",
 ]);
+
+/// Change streams, which are resumed all the time even without faults.
+const STREAMS: Sought =
+    Run(&["--minutes", "0.05", "--pause", "5", "--workload", "streams", "--faults", "none"]);
 
 /// Without faults.
 const QUIET: Sought = Run(&["--minutes", "0.05", "--workload", "set", "--faults", "none"]);

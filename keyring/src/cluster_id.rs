@@ -23,6 +23,11 @@ pub struct ClusterId(String);
 pub struct ClusterIdError(String);
 
 impl ClusterId {
+    /// The 16 bytes of its UUID.
+    pub fn to_bytes(&self) -> [u8; 16] {
+        uuid::Uuid::try_parse(&self.0).map(uuid::Uuid::into_bytes).unwrap_or_default()
+    }
+
     /// Creates a random cluster id (UUID version 4).
     pub fn generate() -> Self {
         Self(uuid::Uuid::new_v4().hyphenated().to_string())

@@ -54,17 +54,17 @@ pub use engine::{
     ADMIN, AggregateQuery, BuildProgress, Cancel, CollectionHash, CollectionStats, CollectionSummary, Cursor,
     DatabaseLoader, DatabaseStats, DatabaseSummary, Engine, FindQuery, IndexStats, IndexSummary, LogHold,
     Observer, Operation, ReadSnapshot, ReadState, Restoration, SNAPSHOT_TOO_OLD, StateHash, SystemKind,
-    SystemRecord, TEMPORARY_PREFIX, TtlIndex, UNACCEPTED_RESTORE, Verbosity, check_delete, check_update,
-    check_update_and_insert,
+    SystemRecord, TEMPORARY_PREFIX, TailableCursor, TtlIndex, UNACCEPTED_RESTORE, Verbosity, check_delete,
+    check_update, check_update_and_insert, options_document,
 };
-pub use engine::{sequencer, transaction};
+pub use engine::{sequencer, streams, transaction};
 pub use error::StorageError;
 pub use log::{LogStore, PeerMemory, went_back};
 pub use options::StorageOptions;
 pub use panics::{contain_panic, panic_is_contained};
 pub use raft_types::{
     BACKUP_FEATURE, EFFECTS_FEATURE, FEATURE, INSERTION_ORDER_FEATURE, PRIVATE_NETWORK_FEATURE,
-    STATE_FEATURE, TRANSACTIONS_FEATURE, USERS_FEATURE, required_feature,
+    STATE_FEATURE, STREAMS_FEATURE, TRANSACTIONS_FEATURE, USERS_FEATURE, required_feature,
 };
 pub use rotation::{DatabaseKeyProgress, DropState, rebuild_form, remove_clear_copies};
 pub use snapshot::{PinnedDatabase, PinnedDatabases, SnapshotReceiver, SnapshotSource};

@@ -46,6 +46,10 @@ pub enum Bug {
     UnknownWithoutReadIndex,
     /// `storage/src/engine/engine.rs`: data is readable before its index is published.
     EarlyPublication,
+    /// `storage/src/engine/streams/change_stream.rs`: a resumed change stream misses the event after its token.
+    SkippedEvent,
+    /// `storage/src/engine/streams/change_stream.rs`: a resumed change stream gets the event of its token again.
+    RepeatedEvent,
     /// `node/replica/src/leadership.rs`: a member that believes to be the leader answers reads without confirmation by
     /// a majority.
     StaleRead,
@@ -78,6 +82,8 @@ const NAMES: &[(&str, Bug)] = &[
     ("skipped-section", Bug::SkippedSection),
     ("unknown-without-read-index", Bug::UnknownWithoutReadIndex),
     ("early-publication", Bug::EarlyPublication),
+    ("skipped-event", Bug::SkippedEvent),
+    ("repeated-event", Bug::RepeatedEvent),
     ("stale-read", Bug::StaleRead),
     ("old-directory-accepted", Bug::OldDirectoryAccepted),
     ("keystore-rename-unsynced", Bug::KeystoreRenameUnsynced),

@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex};
 use bson::{Bson, Document, doc};
 use bytes::Bytes;
 use coffer_proto::v1::admin_server::{Admin, AdminServer};
+use coffer_proto::v1::change_streams_server::ChangeStreamsServer;
 use coffer_proto::v1::documents_server::{Documents, DocumentsServer};
 use coffer_proto::v1::key_admin_server::KeyAdminServer;
 use coffer_proto::v1::*;
@@ -18,6 +19,7 @@ use tokio::sync::watch;
 use tokio_stream::wrappers::TcpListenerStream;
 use tonic::{Request, Response, Status};
 
+use super::changes::FakeChanges;
 use super::keys::FakeKeys;
 use super::script::{Script, Step};
 
@@ -50,6 +52,7 @@ struct Inner {
 #[derive(Clone, Debug)]
 pub struct FakeMember {
     pub address: String,
+    pub watches: FakeChanges,
     inner: Arc<Inner>,
     /// The number of inserts that have arrived.
     arrived: Arc<watch::Sender<usize>>,
@@ -62,6 +65,7 @@ impl FakeMember {
         let address = listener.local_addr().unwrap().to_string();
         let member = Self {
             address: address.clone(),
+            watches: FakeChanges::default(),
             inner: Arc::default(),
             arrived: Arc::new(watch::Sender::new(0)),
         };
@@ -84,6 +88,7 @@ impl FakeMember {
             // As `cofferd` has it.
             .max_concurrent_streams(128)
             .add_service(documents)
+            .add_service(ChangeStreamsServer::new(member.watches.clone()))
             .add_service(AdminServer::new(member.clone()))
             .add_service(KeyAdminServer::new(member.clone()))
             .serve_with_incoming(TcpListenerStream::new(listener));

@@ -1,6 +1,7 @@
 //! A scripted member, served over a real connection.
 #![allow(dead_code, unused_imports)] // Each test file uses its part.
 
+pub mod changes;
 mod keys;
 mod member;
 mod proxy;

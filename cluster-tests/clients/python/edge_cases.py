@@ -36,10 +36,6 @@ class EdgeCases(Case):
                 self.assert_has(error, keyPattern={"name": 1}, keyValue={"name": "ada"})
                 self.assertIn(message, error["errmsg"])
 
-    def test_change_streams_are_refused(self) -> None:
-        with self.refused(40573):
-            self.collection.watch()
-
     def test_stable_api(self) -> None:
         strict = self.connect(server_api=ServerApi("1", strict=True, deprecation_errors=True))[self.db.name]
         strict.stable.insert_many(readings(200))

@@ -22,6 +22,7 @@ pub mod load;
 pub mod machine;
 pub mod measurement;
 pub mod report;
+pub mod streams;
 pub mod systems;
 pub mod target;
 pub mod workload;

@@ -3,10 +3,11 @@
 use super::{
     AppendLists, CausalCounts, Checker, ConstantTotal, ExactlyOnce, IsolationLevel, LinearizableAccounts,
     LinearizableRegister, LostOrPhantom, MonotonicSession, NoNegative, OneWinner, SnapshotScan,
+    StreamedChanges,
 };
 
 /// The names of all workloads that have checkers.
-pub const WORKLOADS: [&str; 12] = [
+pub const WORKLOADS: [&str; 13] = [
     "register",
     "append",
     "transfers",
@@ -19,6 +20,7 @@ pub const WORKLOADS: [&str; 12] = [
     "txn-snapshot",
     "txn-serializable",
     "txn-transfers",
+    "streams",
 ];
 
 /// The checkers of the workload `name`; none if it doesn't exist.
@@ -37,6 +39,7 @@ pub fn for_workload(name: &str) -> Vec<Box<dyn Checker>> {
         "causal" => vec![Box::new(CausalCounts)],
         "txn-snapshot" => vec![Box::new(IsolationLevel::Snapshot)],
         "txn-serializable" => vec![Box::new(IsolationLevel::Serializable)],
+        "streams" => vec![Box::new(StreamedChanges)],
         _ => Vec::new(),
     }
 }

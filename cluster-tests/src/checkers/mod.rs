@@ -26,6 +26,7 @@ mod partial_order;
 mod show;
 mod snapshot_scan;
 mod statement;
+mod streamed_changes;
 #[cfg(test)]
 mod testing;
 mod verdict;
@@ -47,4 +48,5 @@ pub use no_negative::NoNegative;
 pub use one_winner::OneWinner;
 pub use operation::Operation;
 pub use snapshot_scan::SnapshotScan;
+pub use streamed_changes::StreamedChanges;
 pub use verdict::{Verdict, Violation};

@@ -58,7 +58,7 @@ pub(super) fn is_acknowledged_write(event: &Event) -> bool {
 
 fn is_write(event: &Event) -> bool {
     let reads = match event.function.as_str() {
-        "read" | "scan" => true,
+        "read" | "scan" | "watch" | "compare" => true,
         "txn" => event.value.as_list().is_some_and(|parts| {
             parts
                 .iter()

@@ -43,6 +43,11 @@ impl MemberClients {
         Self { members, options, connected: Arc::default() }
     }
 
+    /// The addresses of the current members, for connections without a driver.
+    pub fn addresses(&self) -> BTreeMap<u64, String> {
+        self.members.now()
+    }
+
     /// The current members, each with its driver.
     pub fn now(&self) -> Vec<(u64, Client)> {
         let members = self.members.now();

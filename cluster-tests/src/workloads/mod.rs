@@ -1,4 +1,4 @@
-//! The workloads of chaos runs: one file each, all through the public driver.
+//! The workloads of chaos runs: one module each, through the public driver. Change streams use MongoDB's protocol.
 //!
 //! [`crate::write_load`] is for tests that inject specific failures; these record histories for the checkers.
 //!
@@ -31,6 +31,9 @@
 //! | | `drop` | `[k]` | `[k]` | drops a collection that is no longer used |
 //! | `txn-snapshot`, `txn-serializable` | `txn` | `[[:append k v] [:r k nil] …]` | `[[:append k v] [:r k [v …]] …]` | a transaction; list `k` is in database `k % 3`. `Fail` "aborted" after a conflict or an election. A single statement runs outside a transaction |
 //! | `txn-transfers` | as `transfers` | | | each is a transaction; account `a` is a document in database `a % 3` |
+//! | `streams` | `write`, `bulk`, `transaction` | `[c …]` | the same | makes the changes `c`, each an insert, update, replacement or delete in database `c mod 2`; only a transaction has both |
+//! | | `watch` | `[s member how]` | `[s [[c time token] …] token]` | one batch of stream `s`; `how` is `:more`, or it starts at `:time`, `:event-token` or `:batch-token` |
+//! | | `compare` | `[s]` | `[s mirror source]` | the hashes of both, after the stream was read to its end |
 //!
 //! `txn` and the tuples are compatible with Elle and `jepsen.independent`; `transfers` is Jepsen's bank,
 //! `set` its set.
@@ -53,6 +56,8 @@
 //! - `causal`: until its collection is dropped, a count is a function of its index, which never decreases.
 //! - `txn-snapshot`, `txn-serializable`: the isolation in their names, and a transaction sees those acknowledged
 //!   before it was invoked. `txn-transfers` is linearizable per bank, since a transfer writes what it reads.
+//! - `streams`: each stream delivers the changes of its databases ([`streams::COVERED`]) once, in an order that respects
+//!   real time.
 
 pub mod append;
 pub mod causal;
@@ -65,6 +70,7 @@ pub mod retries;
 pub mod scan;
 pub mod session;
 pub mod set;
+pub mod streams;
 mod transactions;
 pub mod transfers;
 pub mod txn_append;
@@ -83,6 +89,7 @@ pub use retries::Retries;
 pub use scan::Scan;
 pub use session::Session;
 pub use set::Set;
+pub use streams::Streams;
 pub use transfers::Transfers;
 pub use txn_append::TxnAppend;
 pub use txn_transfers::TxnTransfers;
@@ -103,6 +110,7 @@ pub fn all() -> Vec<Box<dyn Workload>> {
         Box::new(TxnAppend::new(Isolation::Snapshot)),
         Box::new(TxnAppend::new(Isolation::Serializable)),
         Box::new(TxnTransfers::default()),
+        Box::new(Streams::default()),
     ]
 }
 

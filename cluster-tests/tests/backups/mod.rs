@@ -6,6 +6,7 @@ mod moments;
 mod outage;
 mod partial;
 mod s3;
+mod streams;
 mod transactions;
 
 use std::time::Duration;

@@ -103,6 +103,7 @@ pub const CALLS: &[(Right, &[&str])] = &[
             "explain",
             "filemd5",
             "find",
+            "ChangeStreams/Watch",
             "Documents/Aggregate",
             "Documents/Count",
             "Documents/Find",
@@ -134,7 +135,10 @@ pub const CALLS: &[(Right, &[&str])] = &[
             "Documents/DropCollection",
         ],
     ),
-    (Right::Administer, &["collMod", "dropDatabase", "validate", "Documents/DropDatabase"]),
+    (
+        Right::Administer,
+        &["collMod", "convertToCapped", "dropDatabase", "validate", "Documents/DropDatabase"],
+    ),
     (Right::Statistics, &["collStats", "dbStats"]),
     (Right::ListUsers, &["usersInfo"]),
     (

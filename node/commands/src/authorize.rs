@@ -22,6 +22,8 @@ pub fn right_on_database(name: &str, arguments: &Arguments<'_>) -> Right {
         ("bulkWrite" | "dataSize" | "renameCollection", _) | (_, Right::ListUsers | Right::ManageUsers) => {
             Right::Login
         }
+        // It shows only the databases that its user may read.
+        ("aggregate", _) if watches_all_databases(arguments) == Some(true) => Right::Login,
         ("aggregate", right) => of_statistics(arguments).unwrap_or(right),
         (_, right) => right,
     }
@@ -30,6 +32,11 @@ pub fn right_on_database(name: &str, arguments: &Arguments<'_>) -> Right {
 /// A command that the table lacks needs what no user has.
 fn listed(name: &str) -> Right {
     right_of(name).map_or(Right::UnsealedPeer, |(_, right)| right)
+}
+
+fn watches_all_databases(arguments: &Arguments<'_>) -> Option<bool> {
+    let stage = arguments.peek("pipeline")?.as_array()?.get_document(0).ok()?;
+    stage.get_document("$changeStream").ok()?.get_bool("allChangesForCluster").ok()
 }
 
 /// The lesser right of a pipeline that returns no documents of users.

@@ -59,6 +59,9 @@ pub struct Call {
     /// The database that it was sent to.
     pub database: String,
     pub deadline: Deadline,
+    /// Its `maxTimeMS`, and its deadline without that: a `getMore` that waits for data answers when that time is over.
+    pub max_time: Option<Duration>,
+    pub own_deadline: Deadline,
     /// Of a retryable write.
     pub token: Option<RetryToken>,
     /// Its transaction, and what it is to that.
@@ -134,10 +137,9 @@ impl Call {
                 Some(RetryToken::new(session, number))
             }
         };
-        let deadline = match max_time(arguments)? {
-            None => deadline,
-            Some(limit) => deadline.within(limit),
-        };
+        let (max_time, own_deadline) = (max_time(arguments)?, deadline);
+        let deadline =
+            max_time.filter(|limit| !limit.is_zero()).map_or(deadline, |limit| deadline.within(limit));
         let write_concern = WriteConcern::read(arguments)?;
         let (token, transaction) = if step.is_some() { (None, token.zip(step)) } else { (token, None) };
         let client = match &transaction {
@@ -155,6 +157,8 @@ impl Call {
             right,
             database,
             deadline,
+            max_time,
+            own_deadline,
             token,
             transaction,
             scope: OnceLock::new(),
@@ -219,6 +223,11 @@ impl Call {
     /// Whether [`Call::enter_scope`] has anything to do.
     pub fn needs_scope(&self) -> bool {
         self.transaction.is_some() || self.consistency.is_snapshot
+    }
+
+    /// Whether its `readConcern` has another level than `majority`.
+    pub fn has_other_level_than_majority(&self) -> bool {
+        self.consistency.has_other_level
     }
 
     /// What its queries read.
@@ -353,11 +362,11 @@ pub fn session_id(name: &str, session: &Bytes) -> Result<[u8; 16], Refusal> {
     id.ok_or_else(|| DocumentError::type_mismatch(format!("'{name}.id' must be a UUID of 16 bytes")).into())
 }
 
-/// Parses `maxTimeMS`; `None` if there is no limit.
+/// Parses `maxTimeMS`.
 fn max_time(arguments: &mut Arguments<'_>) -> Result<Option<Duration>, Refusal> {
-    let limit = arguments.integer("maxTimeMS")?.unwrap_or(0);
+    let Some(limit) = arguments.integer("maxTimeMS")? else { return Ok(None) };
     match u32::try_from(limit).ok().filter(|limit| i32::try_from(*limit).is_ok()) {
-        Some(limit) => Ok((limit > 0).then(|| Duration::from_millis(limit.into()))),
+        Some(limit) => Ok(Some(Duration::from_millis(limit.into()))),
         None => Err(Refusal::argument(format!("{limit} value for maxTimeMS is out of range"))),
     }
 }

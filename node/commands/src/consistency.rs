@@ -25,6 +25,8 @@ pub struct Consistency {
     pub after: u64,
     /// Whether the client has asked for a snapshot that it can name later.
     pub is_snapshot: bool,
+    /// Whether it has asked for another level than `majority`.
+    pub has_other_level: bool,
     /// The log index that it names.
     pub at: Option<u64>,
     /// For the first command of a transaction.
@@ -117,6 +119,7 @@ impl Consistency {
             primary_only: false,
             after: index(requested.after, "afterClusterTime")?.unwrap_or(0),
             is_snapshot: requested.level == Some(Level::Snapshot),
+            has_other_level: requested.level.is_some_and(|level| level != Level::Majority),
             at: index(requested.at, "atClusterTime")?,
             isolation: Isolation::Snapshot,
         })

@@ -89,11 +89,20 @@ pub const COMMANDS: &[(&str, Kind, Fields)] = &[
     (
         "collMod",
         Collection,
-        &[("validator", Object), ("validationLevel", Text), ("validationAction", Text), ("index", Object)],
+        &[
+            ("validator", Object),
+            ("validationLevel", Text),
+            ("validationAction", Text),
+            ("index", Object),
+            ("cappedSize", Number),
+            ("cappedMax", Number),
+            ("changeStreamPreAndPostImages", Object),
+        ],
     ),
     ("collStats", Collection, &[("scale", Number)]),
     ("commitTransaction", Any, &[("recoveryToken", Object)]),
     ("connectionStatus", Any, &[("showPrivileges", LooseFlag)]),
+    ("convertToCapped", Collection, &[("size", Any), ("max", Any)]),
     (
         "count",
         Collection,
@@ -319,6 +328,7 @@ pub fn is_write(name: &str) -> bool {
             | "bulkWrite"
             | "collMod"
             | "commitTransaction"
+            | "convertToCapped"
             | "create"
             | "createIndexes"
             | "delete"
@@ -340,6 +350,26 @@ pub fn is_write(name: &str) -> bool {
 
 /// The documents within commands, by what messages call them.
 pub const PARTS: &[(&str, Fields)] = &[
+    (
+        "$changeStream",
+        &[
+            ("resumeAfter", Object),
+            ("startAfter", Object),
+            ("startAtOperationTime", Timestamp),
+            ("fullDocument", Text),
+            ("fullDocumentBeforeChange", Text),
+            ("allChangesForCluster", GivenFlag),
+            ("showExpandedEvents", GivenFlag),
+            ("showSystemEvents", GivenFlag),
+            ("showMigrationEvents", GivenFlag),
+            ("allowToRunOnConfigDB", GivenFlag),
+            ("allowToRunOnSystemNS", GivenFlag),
+            ("ignoreRemovedShards", GivenFlag),
+            ("version", Text),
+        ],
+    ),
+    ("changeStreamPreAndPostImages", &[("enabled", Flag)]),
+    ("changeStreamRetention", &[("seconds", Number), ("bytes", Number)]),
     (
         "update.updates",
         &[

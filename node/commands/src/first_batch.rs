@@ -6,14 +6,19 @@ use bson::Document;
 use bytes::Bytes;
 use coffer_replica::{GivenUp, Refusal, ServiceError, Serving};
 use coffer_storage::Cancel;
+use coffer_storage::streams::Tail;
 
 use crate::arguments::Arguments;
 use crate::call::Call;
-use crate::cursors::{Batches, Listed, Opened};
+use crate::cursors::{Batches, Listed, Opened, Reader, Tailing};
 use crate::reply::{Page, Reply};
+use crate::tail::{Rights, next_batch};
 
 /// Documents of a first batch whose size the command leaves open, as in MongoDB.
 const DOCUMENTS: usize = 101;
+
+/// About how many times larger a query is when it is parsed.
+const PARSED_FACTOR: usize = 8;
 
 /// What a command wants of its first batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -85,15 +90,41 @@ impl First {
             Ok((batches, documents, applied_index))
         });
         let (batches, documents, applied_index) = opened.await?;
-        let page = Page {
-            id: 0,
-            namespace,
-            is_first: true,
-            documents,
-            applied_index,
-            at_cluster_time: call.at_cluster_time(),
-        };
-        self.reply(call, page, batches, given_up, Document::new())
+        let page = first_page(call, namespace, documents, applied_index);
+        self.reply(call, page, rest(batches), given_up, Document::new())
+    }
+
+    /// As [`First::of_read`], for a cursor that follows new writes, and whose `getMore` waits for them if it `awaits`.
+    /// `open` may find that there is nothing to follow.
+    ///
+    /// # Errors
+    /// The same.
+    pub async fn of_tail(
+        self,
+        call: &Call,
+        namespace: String,
+        awaits: bool,
+        open: impl FnOnce(&Arc<Serving>, &Rights) -> Result<Option<Box<dyn Tail>>, ServiceError> + Send + 'static,
+    ) -> Result<Reply, ServiceError> {
+        let (given_up, rights) = (GivenUp::default(), Rights::of(call));
+        let cancel = given_up.flag();
+        let opened = call.read("the first documents were found", move |serving| {
+            let mut tail = open(serving, &rights)?;
+            let documents = match &mut tail {
+                Some(tail) => next_batch(tail.as_mut(), &serving.engine, self.documents, &rights, &cancel)?,
+                None => Vec::new(),
+            };
+            Ok((tail, documents))
+        });
+        let (tail, documents) = opened.await?;
+        Rights::confirm(call, call.right).await?;
+        let resume_token = tail.as_ref().and_then(|tail| tail.resume_token());
+        let page = Page { resume_token, ..first_page(call, namespace, documents, 0) };
+        let query_bytes = call.command_bytes * PARSED_FACTOR;
+        let rest = tail
+            .filter(|tail| !tail.is_done())
+            .map(|tail| Reader::Tail(Tailing { tail, awaits, query_bytes }));
+        self.reply(call, page, rest, given_up, Document::new())
     }
 
     /// Replies with documents that are known already, and with further fields.
@@ -110,26 +141,19 @@ impl First {
     ) -> Result<Reply, ServiceError> {
         let mut batches = Batches::new(Listed::from(documents));
         let documents = batches.next(self.documents)?;
-        let page = Page {
-            id: 0,
-            namespace,
-            is_first: true,
-            documents,
-            applied_index,
-            at_cluster_time: call.at_cluster_time(),
-        };
-        self.reply(call, page, batches, GivenUp::default(), further)
+        let page = first_page(call, namespace, documents, applied_index);
+        self.reply(call, page, rest(batches), GivenUp::default(), further)
     }
 
     fn reply(
         self,
         call: &Call,
         mut page: Page,
-        batches: Batches,
+        rest: Option<Reader>,
         given_up: GivenUp,
         further: Document,
     ) -> Result<Reply, ServiceError> {
-        if !self.is_single && !batches.is_done() {
+        if let Some(rest) = rest.filter(|_| !self.is_single) {
             let opened = Opened {
                 namespace: page.namespace.clone(),
                 client: call.client,
@@ -142,10 +166,19 @@ impl First {
             if let Some(transaction) = call.scope().transaction() {
                 transaction.note_cursor(&call.context.open_cursors);
             }
-            page.id = call.context.open_cursors.keep(opened, batches)?;
+            page.id = call.context.open_cursors.keep(opened, rest)?;
         }
         Reply::cursor(&page, further)
     }
+}
+
+fn first_page(call: &Call, namespace: String, documents: Vec<Bytes>, applied_index: u64) -> Page {
+    let at_cluster_time = call.at_cluster_time();
+    Page { namespace, is_first: true, documents, applied_index, at_cluster_time, ..Page::default() }
+}
+
+fn rest(batches: Batches) -> Option<Reader> {
+    (!batches.is_done()).then(|| batches.into())
 }
 
 /// The `batchSize` of the argument `cursor`, each of which may be missing.

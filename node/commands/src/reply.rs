@@ -13,7 +13,7 @@ use crate::nested::Nested;
 const ELEMENT_BYTES: usize = 8;
 
 /// The names and numbers around a batch.
-const FRAME_BYTES: usize = 96;
+const FRAME_BYTES: usize = 208;
 
 /// The reply to a command that was not refused.
 pub struct Reply {
@@ -49,6 +49,12 @@ impl Reply {
         if let Some(time) = page.at_cluster_time {
             reply.append(&rawdoc! { "atClusterTime": time });
         }
+        if let Some(token) = &page.resume_token {
+            reply.append(&rawdoc! { "postBatchResumeToken": token.clone() });
+            if page.id == 0 {
+                reply.append(&rawdoc! { "invalidated": true });
+            }
+        }
         reply.open(ElementType::Array, if page.is_first { "firstBatch" } else { "nextBatch" });
         for (position, document) in page.documents.iter().enumerate() {
             reply.document(position, RawDocument::from_bytes(document).map_err(fault)?);
@@ -69,6 +75,7 @@ impl Reply {
 }
 
 /// A batch of a cursor.
+#[derive(Default)]
 pub struct Page {
     /// The cursor's; 0 where this is the last batch.
     pub id: i64,
@@ -82,6 +89,8 @@ pub struct Page {
     pub applied_index: u64,
     /// Its name for a snapshot session.
     pub at_cluster_time: Option<bson::Timestamp>,
+    /// Where a change stream is after it.
+    pub resume_token: Option<RawDocumentBuf>,
 }
 
 /// The messages of one reply, which are left out once they are too long together.
@@ -170,12 +179,12 @@ mod tests {
     fn a_batch_is_part_of_the_reply() {
         let document = doc! { "_id": 1 }.to_vec().unwrap().into();
         let page = Page {
-            at_cluster_time: None,
             id: 7,
             namespace: "shop.rows".into(),
             is_first: false,
             documents: vec![document],
             applied_index: 3,
+            ..Page::default()
         };
         let reply = Reply::cursor(&page, doc! { "more": true }).unwrap();
         let expected = doc! { "cursor": { "id": 7_i64, "ns": "shop.rows", "nextBatch": [{ "_id": 1 }] }, "more": true, "ok": 1.0 };

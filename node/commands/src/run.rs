@@ -19,15 +19,15 @@ use crate::command::{Caller, Command, Sequence};
 use crate::context::Context;
 use crate::fields::{is_write, of_command};
 use crate::handlers::{
-    aggregate, build_info, bulk_write, checksums, coll_mod, coll_stats, count, create, create_indexes,
-    db_stats, delete, distinct, drop, drop_database, drop_indexes, end_transaction, explain, find,
-    find_and_modify, get_more, hello, insert, kill_cursors, list_collections, list_databases, list_indexes,
-    logins, operations, rename_collection, replica_set, server, server_status, sessions, update, user_info,
-    users, validate,
+    aggregate, build_info, bulk_write, checksums, cluster_parameters, coll_mod, coll_stats,
+    convert_to_capped, count, create, create_indexes, db_stats, delete, distinct, drop, drop_database,
+    drop_indexes, end_transaction, explain, find, find_and_modify, get_more, hello, insert, kill_cursors,
+    list_collections, list_databases, list_indexes, logins, operations, rename_collection, replica_set,
+    server, server_status, sessions, update, user_info, users, validate,
 };
 use crate::kinds::Kind;
 use crate::reply::Reply;
-use crate::{transactions, weight};
+use crate::weight;
 
 /// Seconds until a command was answered, except handshakes and logins; label `command`.
 pub const COMMAND_SECONDS: &str = "coffer_command_seconds";
@@ -76,7 +76,8 @@ async fn run_command(
         _ => {
             let weight = weight::of_command(name, call.command_bytes, &arguments);
             let listed = Box::pin(run_listed(&call, first, &body, arguments));
-            context.member.requests().run(weight, call.command_bytes, &call.deadline, listed).await
+            let deadline = if name == "getMore" { &call.own_deadline } else { &call.deadline };
+            context.member.requests().run(weight, call.command_bytes, deadline, listed).await
         }
     };
     counter!(COMMANDS, "command" => name, "outcome" => if result.is_ok() { "ok" } else { "error" })
@@ -164,6 +165,7 @@ async fn dispatch(call: &Call, arguments: Arguments<'_>) -> Result<Reply, Servic
         "collStats" => coll_stats::run(call, arguments).await,
         "commitTransaction" => end_transaction::commit(call, arguments).await,
         "connectionStatus" => user_info::connection_status(call, arguments),
+        "convertToCapped" => convert_to_capped::run(call, arguments).await,
         "count" => count::run(call, arguments).await,
         "create" => create::run(call, arguments).await,
         "createIndexes" => create_indexes::run(call, arguments).await,
@@ -184,7 +186,7 @@ async fn dispatch(call: &Call, arguments: Arguments<'_>) -> Result<Reply, Servic
         "filemd5" => checksums::file_md5(call, arguments).await,
         "find" => find::run(call, arguments).await,
         "findAndModify" => find_and_modify::run(call, arguments).await,
-        "getClusterParameter" => transactions::get_parameter(call, arguments).await,
+        "getClusterParameter" => cluster_parameters::get(call, arguments).await,
         "getCmdLineOpts" => server::options(call),
         "getLog" => server::log(call, arguments),
         "getMore" => get_more::run(call, arguments).await,
@@ -207,7 +209,7 @@ async fn dispatch(call: &Call, arguments: Arguments<'_>) -> Result<Reply, Servic
         "replSetGetStatus" => replica_set::status(call),
         "rolesInfo" => user_info::roles(call, arguments),
         "serverStatus" => server_status::run(call, arguments),
-        "setClusterParameter" => transactions::set_parameter(call, arguments).await,
+        "setClusterParameter" => cluster_parameters::set(call, arguments).await,
         "startSession" => sessions::start(arguments),
         "top" => operations::top(call),
         "update" => update::run(call, arguments).await,

@@ -43,18 +43,14 @@ impl Validation {
         Ok(Self { validator, level, action })
     }
 
-    /// The options of a new collection with this default collation; `None` if it has no options.
-    pub fn into_options(self, collation: Bytes) -> Option<CollectionOptions> {
-        let Self { validator, level, action } = self;
-        if validator.is_none() && level.is_none() && action.is_none() && collation.is_empty() {
-            return None;
+    /// The options of a new collection that has no others.
+    pub fn into_options(self) -> CollectionOptions {
+        CollectionOptions {
+            validator: self.validator.unwrap_or_default(),
+            validation_level: self.level.unwrap_or(ValidationLevel::Strict).into(),
+            validation_action: self.action.unwrap_or(ValidationAction::Error).into(),
+            ..CollectionOptions::default()
         }
-        Some(CollectionOptions {
-            validator: validator.unwrap_or_default(),
-            validation_level: level.unwrap_or(ValidationLevel::Strict).into(),
-            validation_action: action.unwrap_or(ValidationAction::Error).into(),
-            collation,
-        })
     }
 }
 

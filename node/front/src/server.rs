@@ -5,8 +5,8 @@
 //!   themselves.
 //! - Errors of all services are short enough for every client.
 //! - Health is the member's state: SERVING while the member serves.
-//! - A shutdown lets running calls finish, until its deadline. Health watches, which only end with their clients, don't
-//!   delay it.
+//! - A shutdown lets running calls finish, until its deadline. Health watches and change streams, which only end with
+//!   their clients, don't delay it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,6 +18,7 @@ use coffer_keys::rotation::Rotator;
 use coffer_proto::v1::FILE_DESCRIPTOR_SET;
 use coffer_proto::v1::admin_server::AdminServer;
 use coffer_proto::v1::backups_server::BackupsServer;
+use coffer_proto::v1::change_streams_server::ChangeStreamsServer;
 use coffer_proto::v1::documents_server::DocumentsServer;
 use coffer_proto::v1::key_admin_server::KeyAdminServer;
 use coffer_proto::v1::kms_access_server::KmsAccessServer;
@@ -38,7 +39,10 @@ use tonic_health::ServingStatus;
 use tonic_health::server::HealthReporter;
 use tower::util::MapResponseLayer;
 
-use crate::grpc::{AdminService, BackupsService, DocumentsService, KeyAdminService, TransactionsService};
+use crate::grpc::{
+    AdminService, BackupsService, ChangeStreamsService, DocumentsService, KeyAdminService,
+    TransactionsService,
+};
 use crate::incoming::{Connection, accept};
 use crate::mongo::MongoService;
 use crate::short_status::shorten;
@@ -122,6 +126,7 @@ pub fn spawn(
         .add_service(reflection)
         .add_service(grpc::documents(context.clone(), room.clone()))
         .add_service(grpc::transactions(context.clone()))
+        .add_service(grpc::change_streams(context.clone(), room.clone()))
         .add_service(grpc::admin(rotator.clone(), context.access.clone()))
         .add_service(KeyAdminServer::from_arc(key_admin.clone()))
         .add_service(KmsAccessServer::from_arc(key_admin))
@@ -222,6 +227,7 @@ async fn report_health(member: Arc<Member>, reporter: HealthReporter) {
             "",
             <DocumentsServer<DocumentsService> as NamedService>::NAME,
             <TransactionsServer<TransactionsService> as NamedService>::NAME,
+            <ChangeStreamsServer<ChangeStreamsService> as NamedService>::NAME,
             <AdminServer<AdminService> as NamedService>::NAME,
             <KeyAdminServer<KeyAdminService> as NamedService>::NAME,
             <KmsAccessServer<KeyAdminService> as NamedService>::NAME,

@@ -93,7 +93,8 @@ impl Proposer {
 
     fn stamped(&self, command: Command) -> Command {
         let cluster_index = if command.feature >= TRANSACTIONS_FEATURE { self.cluster_index } else { 0 };
-        Command { now_ms: self.now_ms, seed: self.seed, cluster_index, ..command }
+        let skips_events = skips_events(&self.serving);
+        Command { now_ms: self.now_ms, seed: self.seed, cluster_index, skips_events, ..command }
     }
 
     /// See [`Permit::stand_aside`].
@@ -329,6 +330,11 @@ fn command(action: Action) -> Command {
     Command { format: FORMAT, feature, now_ms: now_ms(), action: Some(action), ..Command::default() }
 }
 
+/// Whether the replica set is set to record no events. A member that can't tell is about to stop.
+fn skips_events(serving: &Serving) -> bool {
+    serving.engine.retention().is_ok_and(|retention| !retention.records())
+}
+
 /// A command by the newest rules that all members know, which is version `shared`.
 fn agreed_command(action: Action, shared: u32) -> Result<Command, Refusal> {
     let command = command(action);
@@ -345,7 +351,8 @@ pub async fn propose_system(
     limit: Duration,
 ) -> Result<CommandResult, ServiceError> {
     let (deadline, command) = (Deadline::after(limit), command(action));
-    let commands = vec![Command { feature: command.feature.max(shared_feature(serving)), ..command }];
+    let feature = command.feature.max(shared_feature(serving));
+    let commands = vec![Command { feature, skips_events: skips_events(serving), ..command }];
     let term = term_that_has_begun(&serving.raft, &deadline).await?;
     let submitted = submit(serving, Request::new(term, commands, Grouping::Pipelined), false).await?;
     submitted.result(serving, &deadline, None).await

@@ -21,6 +21,7 @@ mod settings;
 mod slow_followers;
 mod snapshots;
 mod stopping;
+mod watch;
 mod write_stages;
 mod writes;
 

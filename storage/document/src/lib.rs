@@ -17,6 +17,7 @@
 //! | [`Expression`] | aggregation expressions |
 //! | [`Filter`] | query filters, and the range of `_id` to search |
 //! | [`Pipeline`] | aggregation stages, and their interface to a store ([`Host`]) |
+//! | [`EventPipeline`] | the stages after `$changeStream` |
 //! | [`ElementFilter`] | the array elements that an update applies to |
 //! | [`Rules`] | how log entries of older versions are evaluated |
 //! | [`Collation`] | language-specific comparison of strings |
@@ -40,7 +41,9 @@ mod compare;
 mod db_pointer;
 mod decode;
 mod distinct;
+mod encode;
 mod error;
+mod event_limits;
 mod expression;
 mod filter;
 mod index;
@@ -68,7 +71,8 @@ pub use clause::KeyRange;
 pub use collation::Collation;
 pub use compare::{compare, element_type_name};
 pub use decode::{
-    FieldReader, decode_argument, decode_document, decode_fields, decode_stored, validate_document,
+    FieldReader, decode_argument, decode_document, decode_event, decode_fields, decode_stored,
+    validate_document,
 };
 pub use distinct::DistinctValues;
 pub use error::{DocumentError, code};
@@ -80,18 +84,18 @@ pub use key_encoding::{decode_key, encode_key};
 pub use limits::{
     DEFAULT_PIPELINE_MEMORY_BYTES, MAX_ACCUMULATED_BYTES, MAX_ARRAY_PADDING, MAX_BACKTRACKED_BYTES,
     MAX_BACKTRACKS, MAX_COMPUTED_BYTES, MAX_DATABASE_NAME_BYTES, MAX_DENSIFIED_DOCUMENTS, MAX_DOCUMENT_BYTES,
-    MAX_EXPLANATION_BYTES, MAX_EXPRESSION_BYTES, MAX_EXPRESSION_STEPS, MAX_FILTER_CONDITIONS,
-    MAX_FILTER_PATTERNS, MAX_INDEX_BYTES, MAX_INDEX_FIELDS, MAX_INDEX_KEYS, MAX_INDEX_SPEC_BYTES,
-    MAX_INDEXES, MAX_KEY_BYTES, MAX_NAMESPACE_BYTES, MAX_NESTING, MAX_PARTIAL_CONDITIONS, MAX_PATH_INDEXES,
-    MAX_PATTERN_BYTES, MAX_PATTERN_STEPS, MAX_PIPELINE_DEPTH, MAX_PIPELINE_STAGES, MAX_SORT_FIELDS,
-    MAX_UPDATE_STEPS, MAX_WRITE_ERROR_BYTES,
+    MAX_EVENT_BYTES, MAX_EVENT_NESTING, MAX_EXPLANATION_BYTES, MAX_EXPRESSION_BYTES, MAX_EXPRESSION_STEPS,
+    MAX_FILTER_CONDITIONS, MAX_FILTER_PATTERNS, MAX_INDEX_BYTES, MAX_INDEX_FIELDS, MAX_INDEX_KEYS,
+    MAX_INDEX_SPEC_BYTES, MAX_INDEXES, MAX_KEY_BYTES, MAX_NAMESPACE_BYTES, MAX_NESTING,
+    MAX_PARTIAL_CONDITIONS, MAX_PATH_INDEXES, MAX_PATTERN_BYTES, MAX_PATTERN_STEPS, MAX_PIPELINE_DEPTH,
+    MAX_PIPELINE_STAGES, MAX_SORT_FIELDS, MAX_UPDATE_STEPS, MAX_WRITE_ERROR_BYTES,
 };
 pub use names::{RESERVED_DATABASES, validate_collection_name, validate_database_name, validate_namespace};
 pub use number::int_or_long;
 pub use pattern::{Found, Pattern, count_patterns_anew};
 pub use pipeline::{
-    Execution, ExecutionOptions, Host, Leading, Lent, MergeStage, Output, Pipeline, ScanRows, Target,
-    Temporary, WhenMatched, WhenNotMatched,
+    EventPipeline, Execution, ExecutionOptions, Host, Leading, Lent, MergeStage, Output, Pipeline, ScanRows,
+    Target, Temporary, WhenMatched, WhenNotMatched,
 };
 pub use plan::{
     CountKeys, Direction, Hint, IndexCandidate, IndexRange, Match, Matches, Plan, PlanRequest,

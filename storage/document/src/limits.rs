@@ -7,6 +7,12 @@ pub const MAX_DOCUMENT_BYTES: usize = 16 * 1024 * 1024;
 /// Documents". It limits every recursion in this crate.
 pub const MAX_NESTING: usize = 100;
 
+/// Largest change event in bytes of BSON: it can hold two documents and the description of an update.
+pub const MAX_EVENT_BYTES: usize = 4 * MAX_DOCUMENT_BYTES;
+
+/// Maximum nesting of a change event, which holds documents and index specifications a few levels down.
+pub const MAX_EVENT_NESTING: usize = MAX_NESTING + 8;
+
 /// Longest encoded key in bytes. MongoDB has had no limit of its own since 4.2; here a key is copied into index blocks
 /// and file boundaries, so keys as large as documents are rejected.
 pub const MAX_KEY_BYTES: usize = 1024 * 1024;

@@ -17,6 +17,7 @@ use super::{
     databases::ADMIN,
     query::spill::SpillFolder,
     state::{ReadSnapshot, ReadSnapshots, ReadState, State},
+    streams::{CachedRetention, Signals},
     transaction::Conflicts,
 };
 use crate::{
@@ -40,6 +41,9 @@ pub struct Engine {
     snapshots: Mutex<ReadSnapshots>,
     /// Used while this member leads.
     pub(super) conflicts: Conflicts,
+    /// Wakes the readers that wait for changes.
+    pub(crate) signals: Signals,
+    pub(super) retention: CachedRetention,
     /// The last entry that has begun to create or drop databases.
     pub(crate) names_index: AtomicU64,
     checkpoint: AtomicU64,
@@ -87,6 +91,8 @@ impl Engine {
             applied_index: watch::Sender::new(0),
             snapshots: Mutex::default(),
             conflicts: Conflicts::default(),
+            signals: Signals::new(),
+            retention: CachedRetention::default(),
             names_index: AtomicU64::new(0),
             checkpoint: AtomicU64::new(0),
             system_changes: watch::Sender::new(0),

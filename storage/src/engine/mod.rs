@@ -8,6 +8,7 @@
 //! | `sequencer` | on the leader: evaluates a database's writes in order, on the effects of those before them |
 //! | `transaction` | on the leader: a snapshot with private changes, and who may write which keys |
 //! | `apply` | effects become write batches, and are published |
+//! | `streams` | the stored events, and the readers that follow them or a capped collection |
 //! | `databases` | opening, closing, dropping, recovery |
 
 mod apply;
@@ -23,6 +24,7 @@ mod restoration;
 pub mod sequencer;
 mod snapshot_traffic;
 mod state;
+pub mod streams;
 mod system_kind;
 mod system_record;
 pub mod transaction;
@@ -38,8 +40,8 @@ pub use evaluate::{check_delete, check_update, check_update_and_insert};
 pub use log_archive::LogHold;
 pub use query::{
     AggregateQuery, BuildProgress, CollectionHash, CollectionStats, CollectionSummary, Cursor, DatabaseStats,
-    DatabaseSummary, FindQuery, IndexStats, IndexSummary, Observer, Operation, StateHash, TtlIndex,
-    Verbosity,
+    DatabaseSummary, FindQuery, IndexStats, IndexSummary, Observer, Operation, StateHash, TailableCursor,
+    TtlIndex, Verbosity, options_document,
 };
 pub use restoration::{DatabaseLoader, Restoration, UNACCEPTED_RESTORE};
 pub use snapshot_traffic::{Sending, SendingGuard, StagingGuard, StagingPlace};

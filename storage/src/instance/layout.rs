@@ -5,6 +5,7 @@
 //! 'a'                                   AppliedRecord: the last entry that changed this instance
 //! 'c' name                              CollectionRecord
 //! 'd' collection id (4, BE) key         a document; key is its record key: see `coffer_document::split_record_key`
+//! 'e' log index (8, BE) number (4, BE)   EventsRecord: the entry's events up to this number
 //! 'i' index id (4, BE) keys key         an index entry; its value is usually empty, or has additional data for
 //!                                       covered queries
 //! 'k' collection id (4, BE) _id         the start of the document's record key, if that has a sequence number
@@ -19,6 +20,8 @@
 //!                                       half hour of log time         (admin database only)
 //! 'x' collection id (4, BE) index id (4, BE)   IndexRecord
 //! 'D' name                              DatabaseRecord                (admin database only)
+//! 'E'                                   EventLogRecord
+//! 'F'                                   LostEvents: those that were trimmed
 //! 'L'                                   LastDrop                      (admin database only)
 //! 'R' session (16)                      DroppedSession                (admin database only)
 //! 'S' kind (4, BE) id                   SystemRecord                  (admin database only)
@@ -68,6 +71,12 @@ impl Key {
     pub const COMMITS: &'static [u8] = b"t";
     /// The time of the last commit.
     pub const LAST_COMMIT: &'static [u8] = b"T";
+    /// Prefix of all events.
+    pub const EVENTS: &'static [u8] = b"e";
+    /// How far the events go.
+    pub const EVENT_LOG: &'static [u8] = b"E";
+    /// How far they were trimmed.
+    pub const TRIMMED: &'static [u8] = b"F";
     /// Prefix of the sessions by time.
     pub const SESSIONS_BY_TIME: &'static [u8] = b"s";
     /// Prefix of all collections' options.
@@ -159,6 +168,16 @@ impl Key {
     /// The record of a committed transaction; the prefix of all in the period if `session` is empty.
     pub fn commit(period: i64, session: &[u8]) -> Vec<u8> {
         [Self::COMMITS, &period.max(0).to_be_bytes(), session].concat()
+    }
+
+    /// The events of the entry `index` that end with `number`.
+    pub fn events(index: u64, number: u32) -> Vec<u8> {
+        [Self::EVENTS, &index.to_be_bytes(), &number.to_be_bytes()].concat()
+    }
+
+    /// The log index in a key of events.
+    pub fn entry_of(key: &[u8]) -> Option<u64> {
+        key.get(1..9)?.try_into().ok().map(u64::from_be_bytes)
     }
 
     /// The key that exists if the collection has a document with this encoded `_id`.

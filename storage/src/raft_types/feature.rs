@@ -9,8 +9,12 @@ use coffer_proto::internal::v1::command::Action;
 /// 1: databases, collections and documents. 2: system records. 3: indexes, collection options, and the current filters
 /// and updates. 4: renames that specify what they replace, and drops that record sessions. 5: other
 /// [rules](coffer_document::Rules) of evaluation, collations, users, backups, and filters and updates above 16 MiB.
-/// 6: other rules of evaluation. 7: effects, and collections in insertion order. 8: transactions.
-pub const FEATURE: u32 = 8;
+/// 6: other rules of evaluation. 7: effects, and collections in insertion order. 8: transactions. 9: events of change
+/// streams, and capped collections.
+pub const FEATURE: u32 = 9;
+
+/// The first feature version with events, images and capped collections.
+pub const STREAMS_FEATURE: u32 = 9;
 
 /// The first feature version with transactions and `$$CLUSTER_TIME`.
 pub const TRANSACTIONS_FEATURE: u32 = 8;
@@ -23,7 +27,7 @@ pub const EFFECTS_FEATURE: u32 = 7;
 pub const OLDEST_FEATURE: u32 = 4;
 
 /// The highest feature version that a snapshot or a backup requires: the last one that added to the stored state.
-pub const STATE_FEATURE: u32 = 8;
+pub const STATE_FEATURE: u32 = 9;
 
 /// The first feature version whose new collections keep the order of insertion.
 pub const INSERTION_ORDER_FEATURE: u32 = 7;
@@ -51,6 +55,8 @@ pub(crate) const USER_RECORDS: u32 = 6;
 /// higher, and thereby select newer rules.
 pub fn required_feature(action: &Action) -> u32 {
     match action {
+        Action::TrimEvents(_) | Action::Evict(_) => STREAMS_FEATURE,
+        _ if needs_streams(action) => STREAMS_FEATURE,
         Action::Effects(effects) if effects.sections.len() > 1 => TRANSACTIONS_FEATURE,
         Action::Effects(_) => EFFECTS_FEATURE,
         Action::PutSystemRecord(action) if action.kind == PARAMETER_RECORDS => TRANSACTIONS_FEATURE,
@@ -74,6 +80,19 @@ pub fn required_feature(action: &Action) -> u32 {
         | Action::CreateIndexes(_)
         | Action::BuildIndex(_)
         | Action::DropIndexes(_) => 3,
+    }
+}
+
+fn needs_streams(action: &Action) -> bool {
+    match action {
+        Action::Effects(effects) => effects.sections.iter().any(|section| section.events.is_some()),
+        Action::CreateCollection(action) => {
+            action.options.as_ref().is_some_and(|options| options.cap.is_some() || options.keeps_images)
+        }
+        Action::ModifyCollection(action) => {
+            action.cap_bytes.or(action.cap_documents).is_some() || action.keeps_images.is_some()
+        }
+        _ => false,
     }
 }
 

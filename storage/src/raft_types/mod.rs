@@ -15,7 +15,8 @@ mod write_answer;
 pub(crate) use chain::{Chain, Link, Position};
 pub use feature::{
     BACKUP_FEATURE, EFFECTS_FEATURE, FEATURE, INSERTION_ORDER_FEATURE, OLDEST_FEATURE,
-    PRIVATE_NETWORK_FEATURE, STATE_FEATURE, TRANSACTIONS_FEATURE, USERS_FEATURE, required_feature,
+    PRIVATE_NETWORK_FEATURE, STATE_FEATURE, STREAMS_FEATURE, TRANSACTIONS_FEATURE, USERS_FEATURE,
+    required_feature,
 };
 pub(crate) use feature::{BACKUP_RECORDS, PARAMETER_RECORDS, USER_RECORDS};
 pub use proposal::{Outcome, Proposal};

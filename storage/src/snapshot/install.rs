@@ -69,6 +69,7 @@ impl Engine {
         self.log.save_membership(&meta.last_membership)?;
         self.log.forget_checkpoints_except(staged.generation.0)?;
         remains.remove()?;
+        self.signals.announce_all(last.index);
         self.publish(Some(last), Some(meta.last_membership.clone()), &[]);
         self.note_system_change();
         drop(generation_turn);

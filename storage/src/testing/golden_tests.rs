@@ -85,7 +85,13 @@ fn records_of_version_one_are_still_read_and_written() {
     check("database", &DatabaseRecord { format: 1, id: 5, name: "shop".to_owned() });
     check(
         "collection",
-        &CollectionRecord { format: 1, id: 2, name: "orders".to_owned(), documents: 77, next_sequence: 0 },
+        &CollectionRecord {
+            format: 1,
+            id: 2,
+            name: "orders".to_owned(),
+            documents: 77,
+            ..Default::default()
+        },
     );
     let peer = PeerRecord {
         format: 1,
@@ -187,7 +193,7 @@ fn options() -> Option<CollectionOptions> {
         validator: empty_document(),
         validation_level: ValidationLevel::Moderate.into(),
         validation_action: ValidationAction::Warn.into(),
-        collation: Default::default(),
+        ..Default::default()
     })
 }
 
@@ -231,6 +237,7 @@ fn records_and_commands_of_feature_version_four_are_still_read_and_written() {
         collections: 3,
         documents: 9,
         size_on_disk: 4096,
+        ..Default::default()
     };
     check(
         "checkpoint_at_rest",
@@ -269,6 +276,7 @@ fn commands_of_feature_version_three_are_still_read_and_written() {
         validation_action: Some(ValidationAction::Error.into()),
         index: Some(by_keys.clone()),
         index_options: empty_document(),
+        ..Default::default()
     };
     check("modify_collection", Action::ModifyCollection(modify));
     let to = "archive".to_owned();
@@ -359,9 +367,41 @@ fn records_of_feature_version_seven_are_still_read_and_written() {
         database_id: 5,
         ranges: vec![DeletedRange { from: bytes("a"), to: bytes("b") }],
         changes: changes.map(|value| KeyChange { key: bytes("k"), value }).into(),
+        events: None,
     };
     let effects = Effects { sections: vec![section], kind: 6, cause: Some(Box::default()) };
     check("effects_7", &command(command::Action::Effects(Box::new(effects))));
     check("collection_7", &CollectionRecord { format: 2, next_sequence: 78, ..Default::default() });
     check("result_7", &CommandResult { ids_ms: 1, ids_number: 2, ..Default::default() });
+}
+
+#[test]
+fn records_of_feature_version_nine_are_still_read_and_written() {
+    let bytes = |text: &'static str| bytes::Bytes::from(text);
+    let last = Some(LastChange { log_index: 1, number: 2, wall_ms: 3 });
+    let event = Event {
+        number: 1,
+        kind: EventKind::Rename.into(),
+        name: "c".to_owned(),
+        collection_id: 2,
+        document: bytes("d"),
+        document_change: 3,
+        key: bytes("k"),
+        before: bytes("b"),
+        description: bytes("e"),
+        to: "t".to_owned(),
+        last,
+    };
+    let events = Some(Events { events: vec![event], transaction: bytes("x") });
+    let lost = Some(LostEvents { format: 1, log_index: 4, wall_ms: 5 });
+    check("section_9", &Section { events: events.clone(), ..Default::default() });
+    check("events_9", &EventsRecord { format: 1, wall_ms: 6, offset: 7, events });
+    check("event_log_9", &EventLogRecord { format: 1, end: 8, bytes: 9, unrecorded: lost, last });
+    check("retention_9", &RetentionRecord { format: 1, seconds: 2, bytes: 3 });
+    let trim = command(command::Action::TrimEvents(TrimEvents { database_id: 1, through: lost }));
+    check("trim_events_9", &Command { skips_events: true, ..trim });
+    let cap = Some(Cap { bytes: 1, documents: 2 });
+    check("collection_options_9", &CollectionOptions { cap, keeps_images: true, ..Default::default() });
+    let capped = Some(CappedState { bytes: 1, evicted_through: bytes("s"), is_overfull: true });
+    check("collection_9", &CollectionRecord { capped, ..Default::default() });
 }

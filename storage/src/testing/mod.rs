@@ -25,6 +25,7 @@ mod rotation_tests;
 mod rules_tests;
 mod seen_metrics;
 mod sequencer_tests;
+mod stream_tests;
 mod system_record_tests;
 mod taking_tests;
 mod transaction_tests;

@@ -16,6 +16,7 @@ use async_trait::async_trait;
 pub use coffer::Coffer;
 pub use echo::{Echo, serve as serve_echo};
 pub use etcd::Etcd;
+pub(super) use mongo_wire::DATABASE as WIRE_DATABASE;
 pub use mongo_wire::MongoWire;
 pub use mongodb::MongoDb;
 pub use sql::Sql;

@@ -16,7 +16,7 @@ use super::System;
 use super::coffer::{Coffer, binary, record, size};
 use crate::mongo_connection::{MongoConnection, Refusal, Sequence};
 
-const DATABASE: &str = "bench";
+pub(in crate::bench) const DATABASE: &str = "bench";
 
 // How drivers' `withTransaction` repeats a transaction: after a random part of a growing backoff, up to a time limit.
 const BASE_BACKOFF: Duration = Duration::from_millis(5);
@@ -37,6 +37,11 @@ impl MongoWire {
     pub async fn start() -> anyhow::Result<Self> {
         Ok(Self { coffer: Coffer::start(true, 3).await? })
     }
+
+    /// The address of the current leader.
+    pub(in crate::bench) async fn leader_address(&self) -> anyhow::Result<String> {
+        self.coffer.leader_address().await
+    }
 }
 
 #[async_trait]
@@ -46,7 +51,7 @@ impl System for MongoWire {
     }
 
     async fn targets(&self, clients: usize, records: &str) -> anyhow::Result<Vec<Arc<dyn Target>>> {
-        connect(&self.coffer.leader_address().await?, clients, records).await
+        connect(&self.leader_address().await?, clients, records).await
     }
 
     async fn stop(self: Box<Self>) -> anyhow::Result<()> {

@@ -94,7 +94,7 @@ impl MongoDb {
     }
 
     /// The address of the primary, if both other members follow it.
-    async fn primary(&self) -> anyhow::Result<String> {
+    pub(in crate::bench) async fn primary(&self) -> anyhow::Result<String> {
         let mut primary = None;
         for address in &self.addresses {
             let hello = administer(address, doc! { "hello": 1 }).await?;

@@ -31,6 +31,8 @@ pub enum Command {
     Protocols(Out),
     /// Compare transactions with MongoDB (the program in MONGOD, or mongod), which takes two minutes
     Transactions(Out),
+    /// Compare change streams with MongoDB's, and measure their cost for writes, which takes six minutes
+    Streams(Out),
     /// Measure latency with and without 200 wrong passwords per second
     Guessing(Out),
     /// Compare systems with selected workloads

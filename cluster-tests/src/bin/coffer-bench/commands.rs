@@ -11,9 +11,10 @@ use coffer_cluster_tests::bench::experiments::{
 use coffer_cluster_tests::bench::floors::Floors;
 use coffer_cluster_tests::bench::load::Arrivals;
 use coffer_cluster_tests::bench::report::{Report, replace, tables};
-use coffer_cluster_tests::bench::systems::{Kind, MongoDb, System, serve_echo};
-use coffer_cluster_tests::bench::{Freshness, Workload, guessing};
+use coffer_cluster_tests::bench::systems::{Kind, MongoDb, MongoWire, System, serve_echo};
+use coffer_cluster_tests::bench::{Freshness, Workload, guessing, streams};
 use coffer_cluster_tests::machine_lock::MachineLock;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::args::{Command, Compare};
 
@@ -40,6 +41,7 @@ pub async fn run(command: Command) -> anyhow::Result<()> {
         Command::Short(out) => short(&out.out).await,
         Command::Protocols(out) => protocols(&out.out).await,
         Command::Transactions(out) => transactions(&out.out).await,
+        Command::Streams(out) => change_streams(&out.out).await,
         Command::Guessing(out) => {
             finish(&Report { cells: guessing::run().await?, ..Report::new("guessing") }, &out.out)
         }
@@ -107,6 +109,17 @@ async fn start(kinds: &[Kind]) -> anyhow::Result<Vec<Box<dyn System>>> {
         systems.push(kind.start().await?);
     }
     Ok(systems)
+}
+
+async fn start_mongodb() -> anyhow::Result<Option<MongoDb>> {
+    let mongodb = MongoDb::start().await?;
+    if mongodb.is_none() {
+        eprintln!(
+            "MongoDB is skipped, because its server was not found. Install it with `micromamba create -p DIR -c \
+             conda-forge mongodb=7.0.34`, and set MONGOD to DIR/bin/mongod."
+        );
+    }
+    Ok(mongodb)
 }
 
 async fn stop(systems: Vec<Box<dyn System>>) -> anyhow::Result<()> {
@@ -193,12 +206,8 @@ async fn protocols(out: &Path) -> anyhow::Result<()> {
 async fn transactions(out: &Path) -> anyhow::Result<()> {
     let mut report = Report::new("transactions");
     let mut systems = start(&[Kind::Wire]).await?;
-    match MongoDb::start().await? {
-        Some(mongodb) => systems.push(Box::new(mongodb)),
-        None => eprintln!(
-            "MongoDB is skipped, because its server was not found. Install it with `micromamba create -p DIR -c \
-             conda-forge mongodb=7.0.34`, and set MONGOD to DIR/bin/mongod."
-        ),
+    if let Some(mongodb) = start_mongodb().await? {
+        systems.push(Box::new(mongodb));
     }
     let loads =
         [(Workload::Transfer, 1, ACCOUNTS), (Workload::Transfer, 64, ACCOUNTS), (Workload::Hot, 16, 1)];
@@ -216,6 +225,20 @@ async fn transactions(out: &Path) -> anyhow::Result<()> {
         add(&mut report, plan.run(&systems).await?);
     }
     stop(systems).await?;
+    finish(&report, out)
+}
+
+/// Six minutes: change streams beside MongoDB's, through the same client.
+async fn change_streams(out: &Path) -> anyhow::Result<()> {
+    // For a thousand connections, here and in MongoDB, which inherits the limit.
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum })?;
+    let (coffer, mongodb) = (MongoWire::start().await?, start_mongodb().await?);
+    let report = streams::run(&coffer, mongodb.as_ref()).await?;
+    Box::new(coffer).stop().await?;
+    if let Some(mongodb) = mongodb {
+        Box::new(mongodb).stop().await?;
+    }
     finish(&report, out)
 }
 

@@ -7,6 +7,7 @@
 mod mistake;
 mod simulation;
 mod stores;
+mod streams;
 
 use std::collections::BTreeSet;
 
@@ -43,6 +44,11 @@ const UNSEEN: &[(&str, Mistake, &str)] = &[
     ("insert-race", Mistake::UnknownDoneTwice, "the same"),
 ];
 
+/// All workloads but the one of [`streams`].
+fn simulated() -> impl Iterator<Item = &'static str> {
+    WORKLOADS.into_iter().filter(|workload| *workload != "streams")
+}
+
 /// Whether the bug is found in one of several histories; `None` if it could not happen in any.
 fn found(workload: &str, mistake: Mistake, rng: &mut ChaCha8Rng) -> Option<bool> {
     let mut histories = (0..SEARCHED).filter_map(|_| history_of(workload, Some(mistake), rng)).peekable();
@@ -77,7 +83,7 @@ fn history_of(workload: &str, mistake: Option<Mistake>, rng: &mut ChaCha8Rng) ->
 #[test]
 fn histories_without_a_mistake_hold() {
     let mut rng = seeded();
-    for workload in WORKLOADS {
+    for workload in simulated() {
         for _ in 0..GOOD {
             let history = history_of(workload, None, &mut rng).expect("a history");
             for checker in for_workload(workload) {
@@ -97,7 +103,7 @@ fn every_kind_of_mistake_is_found_in_every_workload() {
     let mut rng = seeded();
     let unseen: BTreeSet<_> = UNSEEN.iter().map(|(workload, mistake, _)| (*workload, *mistake)).collect();
     let (mut missed, mut kinds) = (Vec::new(), 0);
-    for workload in WORKLOADS {
+    for workload in simulated() {
         for mistake in MISTAKES {
             if unseen.contains(&(workload, mistake)) {
                 continue;

@@ -3,8 +3,11 @@
 use std::sync::Arc;
 
 use coffer_access::Right;
+use coffer_replica::Refusal;
+use coffer_storage::Cancel;
+use tokio_util::sync::CancellationToken;
 
-use super::{Batches, Cursors, Opened};
+use super::{Cursors, Opened, Reader};
 
 /// A cursor in use for one batch. Dropping it closes the cursor: its client has disconnected, or the batch failed, and
 /// documents already read would be missing from the next batch.
@@ -12,17 +15,18 @@ pub struct Lease {
     cursors: Arc<Cursors>,
     id: i64,
     cursor: Option<Opened>,
+    ended: CancellationToken,
 }
 
 impl Lease {
-    pub(super) fn new(cursors: Arc<Cursors>, id: i64, cursor: Opened) -> Self {
-        Self { cursors, id, cursor: Some(cursor) }
+    pub(super) fn new(cursors: Arc<Cursors>, id: i64, cursor: Opened, ended: CancellationToken) -> Self {
+        Self { cursors, id, cursor: Some(cursor), ended }
     }
 
     /// Keeps the cursor for what is left of it.
-    pub fn put_back(mut self, batches: Batches) {
+    pub fn put_back(mut self, reader: impl Into<Reader>) {
         if let Some(cursor) = self.cursor.take() {
-            self.cursors.put_back(self.id, cursor, batches);
+            self.cursors.put_back(self.id, cursor, reader.into());
         }
     }
 
@@ -41,9 +45,15 @@ impl Lease {
         self.cursor.as_ref().map_or(Right::Read, |cursor| cursor.right)
     }
 
-    #[cfg(test)]
-    pub(super) fn is_cancelled(&self) -> bool {
-        self.cursor.as_ref().is_some_and(|cursor| cursor.given_up.flag().is_cancelled())
+    /// What is set when the cursor is closed.
+    pub fn cancel(&self) -> Cancel {
+        self.cursor.as_ref().map(|cursor| cursor.given_up.flag()).unwrap_or_default()
+    }
+
+    /// Resolves when the cursor is closed.
+    pub async fn killed(&self) -> Refusal {
+        self.ended.cancelled().await;
+        Refusal::named(237, "CursorKilled", "the cursor was killed while it waited")
     }
 }
 

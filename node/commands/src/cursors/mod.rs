@@ -1,7 +1,7 @@
 //! Open cursors: those for `getMore`, and streamed results.
 //!
 //! Invariants:
-//! - A cursor reads one snapshot of its database, and returns each document once.
+//! - A cursor returns each document once. It reads one snapshot of its database, or holds none if it follows new writes.
 //! - Its id is unguessable, and the only way to access it.
 //! - Other clients' open cursors never cause an error: at the limit, the least recently used cursor is closed, and its
 //!   owner gets the reason. A result that fits into one batch needs no cursor.
@@ -17,16 +17,19 @@ mod lease;
 mod limits;
 mod open;
 mod queues;
+mod reader;
 mod rows;
 mod store;
 mod stream;
 
-use lease::Lease;
 use metrics::gauge;
 
 pub use batches::Batches;
+pub(crate) use batches::MAX_BATCH_BYTES;
 pub use client::Client;
+pub(crate) use lease::Lease;
 pub use limits::CursorLimits;
+pub use reader::{Reader, Tailing};
 pub use rows::{Listed, Rows};
 pub use store::{Cursors, Opened};
 pub use stream::StreamPlace;

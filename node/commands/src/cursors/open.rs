@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 use super::client::Owner;
 use super::ended::{Ended, Why};
 use super::queues::Queues;
-use super::{Batches, Client, Counted, CursorLimits, Opened};
+use super::{Client, Counted, CursorLimits, Opened, Reader};
 
 /// Cursors that hold more than this in memory are ended where all of them hold too much.
 pub(super) const LARGE_BYTES: usize = 16 << 10;
@@ -56,6 +56,8 @@ pub(super) enum Kind {
         namespace: String,
         /// To end a batch that is being read.
         cancel: Cancel,
+        /// To end one that waits.
+        ended: CancellationToken,
         /// Absent while a batch is read.
         idle: Option<Idle>,
     },
@@ -66,7 +68,7 @@ pub(super) enum Kind {
 /// A cursor that waits for `getMore`.
 pub(super) struct Idle {
     pub(super) cursor: Opened,
-    pub(super) batches: Batches,
+    pub(super) reader: Reader,
     pub(super) until: Instant,
 }
 
@@ -163,9 +165,10 @@ impl Open {
         let Some(slot) = self.by_id.remove(&id) else { return };
         self.hosts.close(slot.client.host(), None);
         match &slot.kind {
-            Kind::Command { cancel, .. } => {
+            Kind::Command { cancel, ended, .. } => {
                 self.owners.close(slot.client.owner(), None);
                 cancel.cancel();
+                ended.cancel();
             }
             Kind::Stream(ended) => {
                 self.streams -= 1;

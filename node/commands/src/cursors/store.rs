@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::ended::Why;
 use super::open::{Idle, Kind, LARGE_BYTES, Open, Slot};
-use super::{Batches, Client, CursorLimits, Lease, StreamPlace};
+use super::{Batches, Client, CursorLimits, Lease, Reader, StreamPlace};
 
 /// Cursors are looked through this often within the time that they may be idle.
 const LOOKS: u32 = 8;
@@ -79,13 +79,13 @@ impl Cursors {
     ///
     /// # Errors
     /// All cursors are being read just now, or the member stops.
-    pub fn keep(&self, cursor: Opened, batches: Batches) -> Result<i64, ServiceError> {
+    pub fn keep(&self, cursor: Opened, reader: impl Into<Reader>) -> Result<i64, ServiceError> {
         let id = new_id()?;
-        let kind =
-            Kind::Command { namespace: cursor.namespace.clone(), cancel: cursor.given_up.flag(), idle: None };
+        let (namespace, cancel) = (cursor.namespace.clone(), cursor.given_up.flag());
+        let kind = Kind::Command { namespace, cancel, ended: CancellationToken::new(), idle: None };
         self.change(|open| {
             open.insert(id, cursor.client, kind, &self.limits)?;
-            self.set_idle(open, id, cursor, batches);
+            self.set_idle(open, id, cursor, reader.into());
             Ok(id)
         })
     }
@@ -127,11 +127,11 @@ impl Cursors {
         id: i64,
         namespace: &str,
         client: &Client,
-    ) -> Result<(Lease, Batches), Refusal> {
-        let idle = self.change(|open| {
+    ) -> Result<(Lease, Reader), Refusal> {
+        let (idle, ended) = self.change(|open| {
             // Those of other users don't exist.
             let slot = open.by_id.get_mut(&id).filter(|slot| slot.client.user == client.user);
-            let Some((Kind::Command { namespace: of, idle, .. }, opener)) =
+            let Some((Kind::Command { namespace: of, idle, ended, .. }, opener)) =
                 slot.map(|slot| (&mut slot.kind, slot.client))
             else {
                 return Err(not_found(id, open.ended.why(id)));
@@ -145,10 +145,11 @@ impl Cursors {
             let idle = idle.take().ok_or_else(|| {
                 Refusal::named(12051, "CursorInUse", format!("cursor id {id} is already in use"))
             })?;
+            let ended = ended.clone();
             open.go_on(id);
-            Ok(idle)
+            Ok((idle, ended))
         })?;
-        Ok((Lease::new(self.clone(), id, idle.cursor), idle.batches))
+        Ok((Lease::new(self.clone(), id, idle.cursor, ended), idle.reader))
     }
 
     /// Closes a cursor, even while it is being read; false if `user` has none with this id.
@@ -194,8 +195,8 @@ impl Cursors {
         not_found(id, self.change(|open| open.ended.why(id)))
     }
 
-    pub(super) fn put_back(&self, id: i64, cursor: Opened, batches: Batches) {
-        self.change(|open| self.set_idle(open, id, cursor, batches));
+    pub(super) fn put_back(&self, id: i64, cursor: Opened, reader: Reader) {
+        self.change(|open| self.set_idle(open, id, cursor, reader));
     }
 
     pub(super) fn forget(&self, id: i64) {
@@ -210,14 +211,14 @@ impl Cursors {
         self.change(|open| open.go_on(id));
     }
 
-    fn set_idle(&self, open: &mut Open, id: i64, cursor: Opened, batches: Batches) {
+    fn set_idle(&self, open: &mut Open, id: i64, cursor: Opened, reader: Reader) {
         // It may have been killed concurrently.
         let Some(Kind::Command { idle, .. }) = open.by_id.get_mut(&id).map(|slot| &mut slot.kind) else {
             return;
         };
-        let held_bytes = batches.held_bytes() + batches.query_bytes();
+        let held_bytes = reader.memory_bytes();
         let until = self.until(cursor.is_patient);
-        *idle = Some(Idle { cursor, batches, until });
+        *idle = Some(Idle { cursor, reader, until });
         open.wait(id, held_bytes, &self.limits);
     }
 
@@ -231,7 +232,7 @@ impl Cursors {
         self.change(|open| {
             open.end_where(|slot| {
                 let Kind::Command { idle: Some(idle), .. } = &slot.kind else { return None };
-                if idle.batches.is_gone() {
+                if idle.reader.is_gone() {
                     return Some(Why::Database);
                 }
                 (idle.until <= now).then_some(Why::Idle(max_idle))
@@ -360,7 +361,7 @@ mod tests {
         let (lease, batches) = cursors.lease(id, "shop.rows", &client(1)).unwrap();
         assert!(cursors.kill(id, None));
         assert!(!cursors.kill(id, None));
-        assert!(lease.is_cancelled());
+        assert!(lease.cancel().is_cancelled());
         lease.put_back(batches);
         assert_eq!(error(&cursors, id).code, 43);
     }

@@ -7,6 +7,7 @@ use coffer_replica::{GivenUp, Refusal, ServiceError};
 use coffer_storage::AggregateQuery;
 use coffer_storage::transaction::not_supported;
 
+use super::change_stream;
 use super::explain::explain;
 use super::operations::expand_stage;
 use crate::arguments::{Arguments, whole};
@@ -69,6 +70,7 @@ pub fn read(call: &Call, mut arguments: Arguments<'_>) -> Result<Aggregation, Se
 /// Runs a pipeline, and answers with its rows or writes them where its last stage says.
 pub async fn run(call: &Call, arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
     let Aggregation { query, first, explain: explains, bypass_validation } = read(call, arguments)?;
+    let is_stream = query.pipeline.first().is_some_and(|stage| stage.contains_key(change_stream::STAGE));
     if explains {
         return explain(call, coffer_storage::Operation::Aggregate(query), Default::default()).await;
     }
@@ -79,6 +81,9 @@ pub async fn run(call: &Call, arguments: Arguments<'_>) -> Result<Reply, Service
     })?;
     let namespace = call.namespace(query.collection.as_deref().unwrap_or("$cmd.aggregate"));
 
+    if is_stream {
+        return change_stream::run(call, query, first, namespace).await;
+    }
     let (database, scope) = (call.database.clone(), call.scope());
     // Only the engine can parse the pipeline, because that depends on the default collation.
     if !query.pipeline.last().is_some_and(|stage| stage.contains_key("$out") || stage.contains_key("$merge"))
@@ -124,12 +129,11 @@ pub async fn run(call: &Call, arguments: Arguments<'_>) -> Result<Reply, Service
         write_rows(&mut write, rows, &output, &database, bypass_validation).await
     });
     let page = Page {
-        id: 0,
         namespace,
         is_first: true,
-        documents: Vec::new(),
         applied_index: written.await?,
         at_cluster_time: call.at_cluster_time(),
+        ..Page::default()
     };
     Reply::cursor(&page, Document::new())
 }

@@ -226,6 +226,9 @@ fn result(kind: Kind, outcome: &Outcome, messages: &mut Messages) -> Result<Byte
             };
             document.extend(messages.show(refusal));
             document.insert("n", 0);
+            if kind == Kind::Update {
+                document.insert("nModified", 0);
+            }
             document
         }
         Ok(done) => {

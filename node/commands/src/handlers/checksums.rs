@@ -27,7 +27,7 @@ pub async fn db_hash(call: &Call, arguments: Arguments<'_>) -> Result<Reply, Ser
     let cancel = given_up.flag();
     let hashed = call.read("the collections were hashed", move |serving| {
         in_database(serving, &database, "hash collections", |database| {
-            let (mut hashes, mut of_all) = (Document::new(), Md5::new());
+            let (mut hashes, mut capped, mut of_all) = (Document::new(), Vec::new(), Md5::new());
             for collection in serving.engine.list_collections(database)? {
                 if wanted.is_empty() || wanted.iter().any(|name| name.as_str() == Some(&collection.name)) {
                     let mut hash = Md5::new();
@@ -43,17 +43,18 @@ pub async fn db_hash(call: &Call, arguments: Arguments<'_>) -> Result<Reply, Ser
                     )?;
                     let hash = hex::encode(hash.finalize());
                     of_all.update(&hash);
+                    capped.extend(collection.options.cap.map(|_| collection.name.clone()));
                     hashes.insert(collection.name, hash);
                 }
             }
-            Ok((hashes, hex::encode(of_all.finalize())))
+            Ok((hashes, capped, hex::encode(of_all.finalize())))
         })
     });
-    let (collections, of_all) = hashed.await?;
+    let (collections, capped, of_all) = hashed.await?;
     let reply = doc! {
         "host": &call.context.member.identity().address,
         "collections": collections,
-        "capped": [],
+        "capped": capped,
         "md5": of_all,
         "timeMillis": long(started.elapsed().as_millis()),
     };

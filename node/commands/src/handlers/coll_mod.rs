@@ -9,13 +9,14 @@ use coffer_replica::{Refusal, ServiceError};
 
 use crate::arguments::Arguments;
 use crate::call::{Call, collection};
+use crate::capped::{read_bytes, read_documents, read_images};
 use crate::reply::{Reply, only};
 use crate::validation::Validation;
 
 /// What can be changed of an index.
 const OPTIONS: [&str; 2] = ["expireAfterSeconds", "hidden"];
 
-/// Changes the validator, the TTL of an index, or whether an index is hidden.
+/// Changes the validator, the cap, whether images are kept, the TTL of an index, or whether an index is hidden.
 pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
     let name = collection(call, &mut arguments)?;
     let Validation { validator, level, action } = Validation::read(&mut arguments)?;
@@ -23,7 +24,6 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
         None => (None, Bytes::new()),
         Some(index) => read_index(&index).map(|(reference, options)| (Some(reference), options))?,
     };
-    arguments.finish()?;
     let change = ModifyCollection {
         database_id: 0,
         name,
@@ -32,7 +32,12 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
         validation_action: action.map(Into::into),
         index,
         index_options,
+        cap_bytes: read_bytes(&mut arguments, "cappedSize")?,
+        cap_documents: read_documents(&mut arguments, "cappedMax")?,
+        converts: false,
+        keeps_images: read_images(&mut arguments)?,
     };
+    arguments.finish()?;
     let database = call.database.clone();
     let result = call.write(0, move |mut write| async move {
         let modify =

@@ -9,13 +9,14 @@ use coffer_replica::{Refusal, ServiceError};
 
 use crate::arguments::Arguments;
 use crate::call::{Call, collection};
+use crate::capped::{read_cap, read_images};
 use crate::query::{collation_bytes, read_collation};
 use crate::read::in_database;
 use crate::reply::Reply;
 use crate::validation::Validation;
 
 /// What other kinds of collections are refused with.
-const PLAIN_ONLY: &str = "only plain collections are supported";
+const PLAIN_ONLY: &str = "only plain and capped collections are supported";
 
 /// Creates a collection, and its database if missing. As in MongoDB since 7.0, this succeeds if the collection exists
 /// with the same options.
@@ -29,12 +30,14 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
     {
         return Err(Refusal::argument("'idIndex' must have the collation of the collection").into());
     }
-    let options = validation.into_options(if collation.is_simple() {
-        Bytes::new()
-    } else {
-        collation_bytes(&collation)?
-    });
-    for option in ["capped", "size", "max", "timeseries", "clusteredIndex", "expireAfterSeconds"] {
+    let options = CollectionOptions {
+        collation: if collation.is_simple() { Bytes::new() } else { collation_bytes(&collation)? },
+        cap: read_cap(&mut arguments)?,
+        keeps_images: read_images(&mut arguments)?.unwrap_or(false),
+        ..validation.into_options()
+    };
+    let options = Some(options).filter(|options| *options != CollectionOptions::default());
+    for option in ["timeseries", "clusteredIndex", "expireAfterSeconds"] {
         arguments.refuse(option, PLAIN_ONLY)?;
     }
     for option in ["viewOn", "pipeline"] {
@@ -44,7 +47,6 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
         "encryptedFields",
         "Coffer encrypts all data at rest, but doesn't support queries on client-encrypted fields",
     )?;
-    arguments.refuse("changeStreamPreAndPostImages", "change streams are not supported")?;
     // What tunes MongoDB's own storage means nothing here.
     arguments.ignore(&["storageEngine", "indexOptionDefaults", "autoIndexId", "flags"]);
     arguments.finish()?;

@@ -1,15 +1,20 @@
 //! `find`.
 
+use std::sync::Arc;
+
 use coffer_document::{DocumentError, Hint, Projection};
-use coffer_replica::ServiceError;
-use coffer_storage::FindQuery;
+use coffer_replica::{ServiceError, Serving};
+use coffer_storage::streams::Tail;
+use coffer_storage::{FindQuery, TailableCursor};
 
 use crate::arguments::Arguments;
 use crate::call::Call;
 use crate::cursors::Batches;
 use crate::first_batch::First;
 use crate::query::read_query;
+use crate::read::in_database;
 use crate::reply::Reply;
+use crate::tail::Rights;
 
 /// The parsed arguments of a find, and the size of its first batch.
 pub fn read(call: &Call, mut arguments: Arguments<'_>) -> Result<(FindQuery, First), ServiceError> {
@@ -39,9 +44,16 @@ pub fn read(call: &Call, mut arguments: Arguments<'_>) -> Result<(FindQuery, Fir
         is_patient: arguments.flag("noCursorTimeout")?,
         ..First::of_size(arguments.count("batchSize")?)
     };
-    if arguments.flag("tailable")? || arguments.flag("awaitData")? {
-        let message = "error processing query: tailable cursor requested on non capped collection";
-        return Err(DocumentError::bad_value(message).into());
+    let (is_tailable, awaits) = (arguments.flag("tailable")?, arguments.flag("awaitData")?);
+    if awaits && !is_tailable {
+        return Err(DocumentError::failed_to_parse("'awaitData' requires 'tailable'").into());
+    }
+    if is_tailable && first.is_single {
+        return Err(DocumentError::bad_value("a tailable cursor can't have 'singleBatch'").into());
+    }
+    if is_tailable && call.needs_scope() {
+        let message = "a transaction or a snapshot session can't have a tailable cursor";
+        return Err(DocumentError::invalid_options(message).into());
     }
     // Nothing is answered in parts.
     arguments.ignore(&["allowPartialResults", "oplogReplay"]);
@@ -51,9 +63,20 @@ pub fn read(call: &Call, mut arguments: Arguments<'_>) -> Result<(FindQuery, Fir
 
 /// Finds documents; those beyond the first batch wait for `getMore`.
 pub async fn run(call: &Call, arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
+    let (is_tailable, awaits) =
+        (arguments.only("tailable").flag("tailable")?, arguments.only("awaitData").flag("awaitData")?);
     let (query, first) = read(call, arguments)?;
     let (database, namespace, scope) =
         (call.database.clone(), call.namespace(&query.collection), call.scope());
+    if is_tailable {
+        let open = move |serving: &Arc<Serving>, _: &Rights| {
+            let cursor = in_database(serving, &database, "open a cursor", |id| {
+                TailableCursor::open(&serving.engine, &database, FindQuery { database: id, ..query })
+            });
+            Ok(cursor?.map(|cursor| Box::new(cursor) as Box<dyn Tail>))
+        };
+        return first.of_tail(call, namespace, awaits, open).await;
+    }
     first
         .of_read(call, namespace, move |serving, cancel| {
             let cursor = scope.query(serving, &database, "open a cursor", |database, state| {

@@ -6,7 +6,9 @@ use coffer_replica::{ServiceError, blocking};
 
 use crate::arguments::Arguments;
 use crate::call::Call;
+use crate::cursors::Reader;
 use crate::reply::{Page, Reply};
+use crate::tail::await_batch;
 
 /// Returns the next batch of a cursor. If it fails or the client has disconnected, the cursor is closed, since the
 /// documents already read would be missing.
@@ -22,27 +24,41 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
     let documents = arguments.count("batchSize")?.filter(|size| *size > 0);
     let documents = documents.map_or(usize::MAX, |size| usize::try_from(size).unwrap_or(usize::MAX));
     arguments.finish()?;
-    // Get a read slot first: otherwise a cursor would be closed if there is none, although the error says that nothing
-    // was done.
-    let place = call.context.reads.enter(0, &call.deadline).await?;
     let (cursors, serving) = (call.context.open_cursors.clone(), call.context.serving()?);
-    let (lease, mut batches) = call.context.open_cursors.lease(id, &namespace, &call.client)?;
+    let (lease, reader) = call.context.open_cursors.lease(id, &namespace, &call.client)?;
     call.require(lease.right(), &call.database).await?;
     let (applied_index, at_cluster_time) = (lease.applied_index(), lease.at_cluster_time());
-    // The snapshot is as fresh as it was when the cursor was opened.
-    let (batches, documents) = blocking("the next documents were found", place, &call.deadline, move || {
-        coffer_memory::adopt((batches.query_bytes() + batches.held_bytes()).cast_signed());
-        let documents = batches.next(documents)?;
-        cursors.prepare(&mut batches, &serving.engine);
-        Ok((batches, documents))
-    })
-    .await?;
-    let id = if batches.is_done() { 0 } else { id };
-    if id != 0 {
-        lease.put_back(batches);
+    let mut page = Page { namespace, applied_index, at_cluster_time, ..Page::default() };
+    let rest = match reader {
+        Reader::Tail(tailing) => {
+            let (tailing, documents) = await_batch(call, &lease, tailing, documents).await?;
+            (page.documents, page.resume_token) = (documents, tailing.tail.resume_token());
+            (!tailing.tail.is_done()).then_some(Reader::Tail(tailing))
+        }
+        Reader::Batches(mut batches) => {
+            let place = match call.context.reads.enter(0, &call.deadline).await {
+                Ok(place) => place,
+                // The error says that nothing was done, so the cursor stays.
+                Err(error) => {
+                    lease.put_back(batches);
+                    return Err(error);
+                }
+            };
+            // The snapshot is as fresh as it was when the cursor was opened.
+            (batches, page.documents) =
+                blocking("the next documents were found", place, &call.deadline, move || {
+                    coffer_memory::adopt((batches.query_bytes() + batches.held_bytes()).cast_signed());
+                    let documents = batches.next(documents)?;
+                    cursors.prepare(&mut batches, &serving.engine);
+                    Ok((batches, documents))
+                })
+                .await?;
+            (!batches.is_done()).then(|| batches.into())
+        }
+    };
+    if let Some(rest) = rest {
+        page.id = id;
+        lease.put_back(rest);
     }
-    Reply::cursor(
-        &Page { id, namespace, is_first: false, documents, applied_index, at_cluster_time },
-        Document::new(),
-    )
+    Reply::cursor(&page, Document::new())
 }

@@ -1,11 +1,9 @@
 //! `listCollections`.
 
-use bson::spec::BinarySubtype;
-use bson::{Binary, Document, doc};
-use coffer_document::{Collation, Filter, IndexSpec, decode_document};
-use coffer_proto::internal::v1::{CollectionOptions, ValidationAction, ValidationLevel};
+use bson::{Document, doc};
+use coffer_document::{Collation, Filter, IndexSpec};
 use coffer_replica::ServiceError;
-use coffer_storage::CollectionSummary;
+use coffer_storage::{CollectionSummary, options_document};
 
 use crate::arguments::Arguments;
 use crate::call::Call;
@@ -46,40 +44,12 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
 }
 
 fn show(collection: &CollectionSummary) -> Result<Document, ServiceError> {
-    let uuid = Binary { subtype: BinarySubtype::Uuid, bytes: collection.uuid.as_bytes().to_vec() };
     let collation = Collation::parse(&optional(&collection.options.collation)?.unwrap_or_default())?;
-    let mut options = show_validation(&collection.options)?;
-    if !collation.is_simple() {
-        options.insert("collation", collation.to_document());
-    }
     Ok(doc! {
         "name": collection.name.as_str(),
         "type": "collection",
-        "options": options,
-        "info": { "readOnly": false, "uuid": uuid },
+        "options": options_document(&collection.options)?,
+        "info": { "readOnly": false, "uuid": collection.uuid.clone() },
         "idIndex": IndexSpec::id_index_with(collation).to_document(),
     })
-}
-
-fn show_validation(options: &CollectionOptions) -> Result<Document, ServiceError> {
-    if *options
-        == (CollectionOptions { collation: options.collation.clone(), ..CollectionOptions::default() })
-    {
-        return Ok(Document::new());
-    }
-    let mut shown = Document::new();
-    if !options.validator.is_empty() {
-        shown.insert("validator", decode_document(&options.validator)?);
-    }
-    let level = match options.validation_level() {
-        ValidationLevel::Strict => "strict",
-        ValidationLevel::Moderate => "moderate",
-        ValidationLevel::Off => "off",
-    };
-    let action = match options.validation_action() {
-        ValidationAction::Error => "error",
-        ValidationAction::Warn => "warn",
-    };
-    shown.extend(doc! { "validationLevel": level, "validationAction": action });
-    Ok(shown)
 }

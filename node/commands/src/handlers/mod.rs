@@ -4,9 +4,12 @@
 pub mod aggregate;
 pub mod build_info;
 pub mod bulk_write;
+pub mod change_stream;
 pub mod checksums;
+pub mod cluster_parameters;
 pub mod coll_mod;
 pub mod coll_stats;
+pub mod convert_to_capped;
 pub mod count;
 pub mod create;
 pub mod create_indexes;

@@ -1,4 +1,5 @@
-//! Background work of the leader: builds indexes, deletes expired documents, and drops collections left by an
+//! Background work of the leader: builds indexes, deletes expired documents and events, evicts from capped
+//! collections, and drops collections left by an
 //! interrupted `$out`.
 //!
 //! Invariants:
@@ -8,6 +9,7 @@
 mod builds;
 mod expiry;
 mod index_builds;
+mod limits;
 mod temporary;
 
 use std::convert::Infallible;
@@ -39,6 +41,8 @@ pub fn work(context: &Context, expiry_interval: Duration) -> coffer_replica::Box
         tokio::select! {
             never = builds::build_indexes(context) => never,
             never = expiry::delete_expired(&context.member, expiry_interval) => never,
+            never = limits::trim_events(&context.member) => never,
+            never = limits::evict(&context.member) => never,
             never = temporary::drop_left_behind(&context.member) => never,
         }
     })

@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use coffer_document::DocumentError;
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::command::Action;
 use coffer_proto::internal::v1::{
@@ -53,6 +54,11 @@ async fn fill(
     let definition =
         definition.map_err(|error| ServiceError::from_storage("look up a collection", &error))?;
     let CollectionDefinition { options, indexes, .. } = definition.clone();
+    if options.as_ref().is_some_and(|options| options.cap.is_some()) {
+        return Err(
+            DocumentError::location(17152, "$out can't replace a capped collection: use $merge").into()
+        );
+    }
     let options = options.filter(|options| *options != CollectionOptions::default());
     write
         .put(Action::CreateCollection(CreateCollection { database_id, name: temporary.to_owned(), options }))

@@ -23,7 +23,8 @@ const STATEMENTS: [&str; 11] = [
 ];
 
 /// Stages that write, or that read something else than documents.
-const OTHER_STAGES: [&str; 5] = ["$collStats", "$currentOp", "$indexStats", "$merge", "$out"];
+const OTHER_STAGES: [&str; 6] =
+    ["$changeStream", "$collStats", "$currentOp", "$indexStats", "$merge", "$out"];
 
 /// What a command is to its transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -15,6 +15,9 @@ mod statement;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bson::spec::BinarySubtype;
+use bson::{Binary, rawdoc};
+use bytes::Bytes;
 use coffer_memory::Budget;
 use coffer_replica::{
     Deadline, Limits, Member, NO_SUCH_TRANSACTION, Refusal, RetryToken, ServiceError, Serving, agreed,
@@ -23,6 +26,7 @@ use coffer_replica::{
 use coffer_storage::transaction::{Isolation, Transaction};
 use coffer_storage::{ReadSnapshot, TRANSACTIONS_FEATURE};
 use openraft::async_runtime::watch::WatchReceiver;
+use sha2::{Digest, Sha256};
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
@@ -30,7 +34,7 @@ pub(crate) use self::arguments::Step;
 pub use self::arguments::{check_pipeline, ends_transaction};
 pub use self::open::{Abort, SessionTransaction};
 use self::open::{Stage, Totals};
-pub(crate) use self::parameter::{get_parameter, level_name, set_parameter};
+pub(crate) use self::parameter::{ISOLATION_PARAMETER, level_name, stored_isolation};
 use self::sessions::Sessions;
 pub use self::statement::Statement;
 use crate::context::Context;
@@ -127,7 +131,8 @@ impl Transactions {
         };
         self.last_of_session(context, &serving, id, term, deadline).await?;
         // No read index: a commit proves that this member still leads, and a leader has applied all that it has acknowledged.
-        let transaction = Transaction::begin(&serving.engine, isolation, start.at.clone());
+        let transaction = Transaction::begin(&serving.engine, isolation, start.at.clone())
+            .named(name_in_events(id, &client, &start));
         let begun = SessionTransaction::begin(
             (id.clone(), term),
             client,
@@ -243,6 +248,14 @@ fn leading_term(serving: &Serving) -> Option<u64> {
     let metrics = serving.raft.metrics();
     let metrics = metrics.borrow_watched();
     leads(&metrics).then_some(metrics.current_term)
+}
+
+/// The fields of a transaction's events. MongoDB's `uid` is the hash of the user's name.
+fn name_in_events(id: &RetryToken, client: &Client, start: &Start) -> Bytes {
+    let binary = |subtype, bytes: &[u8]| Binary { subtype, bytes: bytes.to_vec() };
+    let user = client.user.unwrap_or_else(|| Sha256::digest([]).into());
+    let lsid = rawdoc! { "id": binary(BinarySubtype::Uuid, &start.session), "uid": binary(BinarySubtype::Generic, &user) };
+    rawdoc! { "txnNumber": id.sequence().cast_signed(), "lsid": lsid }.into_bytes().into()
 }
 
 fn no_such_transaction(message: impl Into<String>) -> ServiceError {

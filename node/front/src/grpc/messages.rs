@@ -1,4 +1,4 @@
-//! Counts the large messages of `coffer.v1.Documents` while they are received and sent.
+//! Counts the large messages of `coffer.v1.Documents` and `ChangeStreams` while they are received and sent.
 //!
 //! A request without room is refused. It can't wait as MongoDB's do: its unread bytes would fill the window of its
 //! connection, and stall the calls that have room.

@@ -7,6 +7,7 @@
 mod admin;
 mod backups;
 mod call;
+mod change_streams;
 mod documents;
 mod guard;
 mod key_admin;
@@ -17,12 +18,14 @@ mod refusal_details;
 mod status;
 mod stream;
 mod transactions;
+mod watch_commands;
 mod weight;
 mod writes;
 
 pub use admin::AdminService;
 pub use backups::BackupsService;
 pub use call::{REQUEST_SECONDS, REQUESTS};
+pub use change_streams::ChangeStreamsService;
 pub use documents::DocumentsService;
 pub(crate) use guard::guard;
 pub use key_admin::KeyAdminService;
@@ -38,6 +41,7 @@ use coffer_commands::Context;
 use coffer_keys::rotation::Rotator;
 use coffer_proto::internal::v1::members_server::MembersServer;
 use coffer_proto::v1::admin_server::AdminServer;
+use coffer_proto::v1::change_streams_server::ChangeStreamsServer;
 use coffer_proto::v1::documents_server::DocumentsServer;
 use coffer_proto::v1::transactions_server::TransactionsServer;
 use coffer_proto::wire::MAX_CLIENT_MESSAGE_BYTES;
@@ -56,6 +60,18 @@ pub fn documents(context: Context, room: Arc<Semaphore>) -> Counted<DocumentsSer
 /// The service that begins and ends transactions. Its messages have some dozen bytes.
 pub fn transactions(context: Context) -> TransactionsServer<TransactionsService> {
     TransactionsServer::new(TransactionsService::new(context)).max_decoding_message_size(4096)
+}
+
+/// The service that streams changes, with the same limits as [`documents()`].
+pub fn change_streams(
+    context: Context,
+    room: Arc<Semaphore>,
+) -> Counted<ChangeStreamsServer<ChangeStreamsService>> {
+    let memory = context.member.requests().memory().clone();
+    let inner = ChangeStreamsServer::new(ChangeStreamsService::new(context))
+        .max_decoding_message_size(MAX_CLIENT_MESSAGE_BYTES)
+        .max_encoding_message_size(MAX_CLIENT_MESSAGE_BYTES);
+    Counted { inner, room, memory }
 }
 
 /// The service that answers operators.

@@ -15,7 +15,7 @@ use bytes::Bytes;
 use coffer_commands::{Caller, Context, Reply, cluster_time, is_write};
 use coffer_replica::ServiceError;
 use coffer_wire::{Compressor, ErrorKind, Refusal, Request, Responder};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::errors::error_reply;
 use super::execute::argument;
@@ -24,6 +24,9 @@ use super::socket::{INLINE_BYTES, Socket};
 
 /// The shortest heartbeat interval of drivers. Without it, one request could cause replies without a pause.
 const MIN_STREAM_INTERVAL_MS: i64 = 500;
+
+/// How long a cursor must have waited for an empty batch to be followed by another without a request.
+const MIN_EMPTY_BATCH: Duration = Duration::from_millis(10);
 
 /// How long a stopping member still refuses commands. Closing at once would reset those that a driver sent before it
 /// learned of the stop, and leave their outcome unknown.
@@ -113,6 +116,7 @@ impl<'a> Conversation<'a> {
             };
         };
         loop {
+            let began = Instant::now();
             #[cfg(feature = "chaos")]
             let executed =
                 super::fail_point::execute(self.context, &self.caller, &mut self.application, &request);
@@ -130,33 +134,58 @@ impl<'a> Conversation<'a> {
                 result.unwrap_or_else(|error| error_reply(self.context, &request, error));
             if !is_hello(&request) {
                 let times = self.times(applied_index);
+                if self.streams_cursor(&request, &bytes, began) {
+                    responder = self.reply(responder, bytes, times, true).await?;
+                    continue;
+                }
                 drop(request);
                 self.socket.release();
-                return self.reply(responder, bytes, times).await;
+                return self.reply(responder, bytes, times, false).await.map(drop);
             }
             let Some(next) = self.next_hello(&request, &bytes) else {
-                return self.reply(responder, bytes, compression(&request)).await;
+                return self.reply(responder, bytes, compression(&request), false).await.map(drop);
             };
-            let (mut out, reply) = (Vec::new(), RawDocument::from_bytes(&bytes).map_err(io::Error::other)?);
-            responder.write_more(&mut out, self.next_id(), &[reply]).map_err(io::Error::other)?;
-            self.socket.send(&out).await?;
+            responder = self.reply(responder, bytes, RawDocumentBuf::new(), true).await?;
             request.command = next;
         }
     }
 
-    /// Sends one document with the fields of `reply` and `further`.
-    async fn reply(&mut self, responder: Responder, reply: Bytes, further: RawDocumentBuf) -> io::Result<()> {
+    /// Sends one document with the fields of `reply` and `further`. Returns the responder for the next, if it `has_more`.
+    async fn reply(
+        &mut self,
+        mut responder: Responder,
+        reply: Bytes,
+        further: RawDocumentBuf,
+        has_more: bool,
+    ) -> io::Result<Responder> {
         let (id, blocks) = (self.next_id(), responder.compresses() && reply.len() > INLINE_BYTES);
         let encode = move || {
             let (mut out, reply) = (Vec::new(), RawDocument::from_bytes(&reply).map_err(io::Error::other)?);
-            responder.write(&mut out, id, &[reply, &further]).map_err(io::Error::other)?;
-            io::Result::Ok(out)
+            let written = match has_more {
+                true => responder.write_more(&mut out, id, &[reply, &further]),
+                false => responder.write(&mut out, id, &[reply, &further]),
+            };
+            written.map(|()| (out, responder)).map_err(io::Error::other)
         };
         let out = if blocks { tokio::task::spawn_blocking(encode).await? } else { encode() };
-        let out = out?;
+        let (out, responder) = out?;
         let _held =
             (out.len() > INLINE_BYTES).then(|| self.context.member.requests().memory().hold(out.len()));
-        self.socket.send(&out).await
+        self.socket.send(&out).await.map(|()| responder)
+    }
+
+    /// Whether `request` is a `getMore` whose client takes the batch after `reply` without asking.
+    fn streams_cursor(&self, request: &Request, reply: &Bytes, began: Instant) -> bool {
+        let has_more = || {
+            let cursor = RawDocument::from_bytes(reply).ok()?.get_document("cursor").ok()?;
+            // A cursor that doesn't wait would send empty batches without a pause.
+            let is_empty = cursor.get_array("nextBatch").ok()?.is_empty();
+            Some(cursor.get_i64("id").ok()? != 0 && (!is_empty || began.elapsed() >= MIN_EMPTY_BATCH))
+        };
+        request.exhaust_allowed
+            && request.name() == "getMore"
+            && !self.context.member.draining().is_cancelled()
+            && has_more() == Some(true)
     }
 
     /// For a client that streams `hello`: the request that waits for the change after `reply`.

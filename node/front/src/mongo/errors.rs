@@ -8,6 +8,7 @@ use bson::{RawArrayBuf, RawDocument, RawDocumentBuf, rawdoc};
 use coffer_commands::transactions::ends_transaction;
 use coffer_commands::{Context, Reply, is_write};
 use coffer_replica::{MemberState, ServiceError, Uncertainty};
+use coffer_storage::streams::{FATAL_ERROR, HISTORY_LOST};
 use coffer_wire::Request;
 
 use super::execute::argument;
@@ -18,6 +19,8 @@ const NO_WRITES: &str = "NoWritesPerformed";
 const TRANSIENT: &str = "TransientTransactionError";
 const OVERLOADED: &str = "SystemOverloadedError";
 const RETRYABLE: &str = "RetryableError";
+const RESUMABLE: &str = "ResumableChangeStreamError";
+const NOT_RESUMABLE: &str = "NonResumableChangeStreamError";
 
 /// The codes after which drivers check the state of the member.
 const STATE_CHANGES: [i32; 5] = [91, 10107, 11602, 13435, 13436];
@@ -36,6 +39,8 @@ struct Attempt {
     is_statement: bool,
     /// It commits or aborts a transaction, and may be a retry.
     is_end: bool,
+    /// It is a `getMore`, whose cursor may be a change stream.
+    continues: bool,
 }
 
 /// The reply to a request that failed.
@@ -61,6 +66,7 @@ fn reply(context: &Context, request: &Request, error: ServiceError, with_topolog
     let attempt = Attempt {
         is_statement: is_in_transaction && !is_end,
         is_end,
+        continues: request.name() == "getMore",
         writes: is_write(request.name()) || is_in_transaction,
         is_retryable: argument(request, "txnNumber").is_some(),
         is_limited: argument(request, "maxTimeMS").is_some(),
@@ -95,6 +101,7 @@ fn classify(error: &ServiceError, attempt: Attempt) -> (i32, &str, &'static [&'s
         Attempt { is_end: true, .. } => {
             (&[RETRYABLE_WRITE], &[RETRYABLE_WRITE], &[OVERLOADED, RETRYABLE, RETRYABLE_WRITE])
         }
+        Attempt { continues: true, .. } => (&[RESUMABLE], &[RESUMABLE], &[OVERLOADED, RETRYABLE, RESUMABLE]),
         Attempt { is_retryable: true, .. } => {
             (&[RETRYABLE_WRITE, NO_WRITES], &[RETRYABLE_WRITE], &[OVERLOADED, RETRYABLE])
         }
@@ -124,6 +131,9 @@ fn classify(error: &ServiceError, attempt: Attempt) -> (i32, &str, &'static [&'s
         ServiceError::Overloaded { .. } => (462, "IngressRequestRateLimitExceeded", overloaded),
         ServiceError::Transaction(refusal) if refusal.is_transient() => {
             (refusal.code, &refusal.code_name, &[TRANSIENT])
+        }
+        ServiceError::Refused(refusal) if [HISTORY_LOST, FATAL_ERROR].contains(&refusal.code) => {
+            (refusal.code, &refusal.code_name, &[NOT_RESUMABLE])
         }
         ServiceError::Refused(refusal) | ServiceError::Transaction(refusal) => {
             (refusal.code, &refusal.code_name, &[])
@@ -168,6 +178,7 @@ mod tests {
             (conflict(), statement, 112, &[TRANSIENT]),
             (conflict(), end, 112, &[TRANSIENT]),
             (not_leader(), read, 13435, &[]),
+            (not_serving(MemberState::Stopping), Attempt { continues: true, ..read }, 91, &[RESUMABLE]),
             (not_serving(MemberState::Sealed), retryable, 13436, both),
             (not_serving(MemberState::Stopping), retryable, 91, both),
             (interrupted, retryable, 11602, &[RETRYABLE_WRITE]),

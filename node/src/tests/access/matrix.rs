@@ -88,8 +88,8 @@ async fn over_grpc(visitor: Visitor, login: Option<(&str, &str)>) -> Calls {
         return passed;
     }
     for path in paths() {
-        // Calls of `Documents` have their database in field 1. The others can't decode a float there, so they do no harm.
-        let passes = match path.contains("Documents/") {
+        // These services have their database in field 1. The others can't decode a float there, so they do no harm.
+        let passes = match path.contains("Documents/") || path.contains("ChangeStreams/") {
             true => grpc.passes(&path, "shop".to_owned()).await,
             false => grpc.passes(&path, 1.0_f32).await,
         };

@@ -371,6 +371,7 @@ fn commands() -> Vec<(Document, Vec<(&'static str, Takes)>)> {
                 ("index.expireAfterSeconds", Number),
             ],
         ),
+        (doc! { "convertToCapped": "rows", "size": 4096 }, vec![("convertToCapped", Collection)]),
         (doc! { "drop": "rows" }, vec![("drop", Collection)]),
         (doc! { "dropDatabase": 1 }, vec![]),
         (

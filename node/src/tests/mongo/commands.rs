@@ -52,7 +52,6 @@ async fn what_is_missing_has_the_code_that_clients_expect() {
     let strict = |command| with(command, doc! { "apiVersion": "1", "apiStrict": true });
     for (command, expected) in [
         (doc! { "atlasVersion": 1 }, 59),
-        (pipeline(doc! { "$changeStream": {} }), 40573),
         (doc! { "ping": 1, "apiVersion": "2" }, 322),
         (doc! { "ping": 1, "apiStrict": true }, 4886600),
         (doc! { "dbStats": 1, "apiVersion": "1" }, 0),

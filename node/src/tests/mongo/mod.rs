@@ -1,5 +1,6 @@
 //! MongoDB's wire protocol, message by message. Stock clients are in the process tests.
 
+mod change_streams;
 mod commands;
 mod connections;
 mod topology;

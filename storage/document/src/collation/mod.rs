@@ -14,8 +14,9 @@ use bson::{Bson, Document, doc};
 use icu_collator::CollatorBorrowed;
 
 use crate::{
-    DocumentError, MAX_KEY_BYTES, MAX_NESTING, Rules,
+    DocumentError, MAX_KEY_BYTES, Rules,
     compare::{compare, compare_by},
+    event_limits::max_nesting,
     key_encoding::KeyWriter,
     work,
 };
@@ -150,7 +151,7 @@ impl Collation {
     }
 
     fn key_within(&self, value: &Bson, max_bytes: usize) -> Result<Vec<u8>, DocumentError> {
-        let mut writer = KeyWriter::new(max_bytes, MAX_NESTING).with_collation(self);
+        let mut writer = KeyWriter::new(max_bytes, max_nesting()).with_collation(self);
         writer.write(value)?;
         Ok(writer.finish())
     }

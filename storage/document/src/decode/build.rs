@@ -3,7 +3,7 @@
 
 use bson::{Bson, Document, JavaScriptCodeWithScope, RawArray, RawBsonRef, RawDocument};
 
-use crate::{DocumentError, limits::MAX_NESTING, memory};
+use crate::{DocumentError, event_limits::is_too_deep, memory};
 
 /// Decodes the top-level fields that `is_wanted` accepts.
 ///
@@ -44,7 +44,7 @@ fn array(raw: &RawArray, level: usize) -> Result<Vec<Bson>, DocumentError> {
 
 /// Decodes a value that lies `level` levels deep.
 pub(crate) fn value(raw: RawBsonRef<'_>, level: usize) -> Result<Bson, DocumentError> {
-    if level > MAX_NESTING {
+    if is_too_deep(level) {
         return Err(malformed(()));
     }
     memory::check()?;

@@ -2,7 +2,7 @@
 
 use bson::{Bson, Document, spec::BinarySubtype};
 
-use crate::{DocumentError, db_pointer, limits::MAX_NESTING};
+use crate::{DocumentError, db_pointer, event_limits::is_too_deep, limits::MAX_NESTING};
 
 /// The BSON length of `document`.
 ///
@@ -68,7 +68,7 @@ fn measure_value(value: &Bson, level: usize) -> Result<usize, DocumentError> {
 }
 
 fn check_level(level: usize) -> Result<(), DocumentError> {
-    if level > MAX_NESTING {
+    if is_too_deep(level) {
         return Err(DocumentError::overflow(format!(
             "the document is nested deeper than {MAX_NESTING} levels"
         )));

@@ -20,7 +20,7 @@ pub(crate) use measure::{check_nesting, measure, value_length};
 pub(crate) use storable::check_storable;
 
 use crate::{
-    DocumentError, code,
+    DocumentError, code, event_limits,
     limits::{MAX_DOCUMENT_BYTES, MAX_NESTING},
 };
 
@@ -67,6 +67,15 @@ fn decode_within(bytes: &[u8], limit: usize) -> Result<Document, DocumentError> 
 /// `InvalidBSON` if the bytes are not well-formed: the store is corrupted.
 pub fn decode_stored(bytes: &[u8]) -> Result<Document, DocumentError> {
     decode_fields(bytes, |_| true)
+}
+
+/// As [`decode_stored`], for a change event: it can be nested [`crate::MAX_EVENT_NESTING`] deep.
+///
+/// # Errors
+///
+/// As [`decode_stored`].
+pub fn decode_event(bytes: &[u8]) -> Result<Document, DocumentError> {
+    event_limits::for_event(|| decode_stored(bytes))
 }
 
 /// As [`decode_stored`], but decodes only the top-level fields that `is_wanted` accepts, which is cheap.

@@ -11,6 +11,7 @@ use bson::{Bson, Document};
 use super::Value;
 use crate::{
     Collation, DocumentError, Rules, Variables,
+    event_limits::max_nesting,
     limits::{MAX_EXPRESSION_BYTES, MAX_EXPRESSION_STEPS, MAX_NESTING},
     memory,
     pattern::{Pattern, RecentPatterns},
@@ -104,7 +105,7 @@ impl Meter {
     pub(super) fn read(&self, values: &[Value<'_>]) -> Result<(), DocumentError> {
         for value in values.iter().flatten() {
             if matches!(**value, Bson::Array(_) | Bson::Document(_) | Bson::String(_)) {
-                self.work(size(value, MAX_NESTING)? / size_of::<Bson>() + self.collation.steps(value))?;
+                self.work(size(value, max_nesting())? / size_of::<Bson>() + self.collation.steps(value))?;
             }
         }
         Ok(())
@@ -124,7 +125,7 @@ impl Meter {
     pub(super) fn keep<'v>(&self, mark: usize, value: Value<'v>) -> Result<Value<'v>, DocumentError> {
         self.release(mark);
         if let Some(Cow::Owned(value)) = &value {
-            self.hold(size(value, MAX_NESTING)?)?;
+            self.hold(size(value, max_nesting())?)?;
         }
         Ok(value)
     }
@@ -132,7 +133,7 @@ impl Meter {
     /// Converts `value` to an owned one, to be stored in another value: a copy is counted before it is made.
     pub(super) fn own(&self, value: Cow<'_, Bson>) -> Result<Bson, DocumentError> {
         match value {
-            Cow::Borrowed(value) => self.hold(size(value, MAX_NESTING)?).and_then(|()| memory::copy(value)),
+            Cow::Borrowed(value) => self.hold(size(value, max_nesting())?).and_then(|()| memory::copy(value)),
             Cow::Owned(value) => Ok(value),
         }
     }

@@ -19,6 +19,7 @@ use bson::Bson;
 use crate::{
     DocumentError,
     compare::TypeClass,
+    event_limits::max_nesting,
     limits::{MAX_KEY_BYTES, MAX_NESTING},
 };
 
@@ -59,7 +60,7 @@ pub fn decode_key(key: &[u8]) -> Option<Bson> {
 ///
 /// `Overflow` if the value is nested deeper than [`crate::MAX_NESTING`].
 pub(crate) fn unbounded_key(value: &Bson) -> Result<Vec<u8>, DocumentError> {
-    let mut writer = KeyWriter::new(usize::MAX, MAX_NESTING);
+    let mut writer = KeyWriter::new(usize::MAX, max_nesting());
     writer.write(value)?;
     Ok(writer.finish())
 }

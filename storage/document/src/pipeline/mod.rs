@@ -22,11 +22,13 @@
 //! | `stages/` | one file or more for each stage |
 //! | `memory`, `sorter`, `buffer`, `merge`, `record` | data that exceeds the memory limit |
 //! | `foreign_table` | an in-memory table of another collection |
+//! | `events` | the stages after `$changeStream` |
 //! | `output/` | `$out` and `$merge`, which the caller executes |
 
 mod buffer;
 mod chain;
 mod context;
+mod events;
 mod execution;
 mod foreign_table;
 mod host;
@@ -51,6 +53,7 @@ use std::{borrow::Cow, fmt, sync::Arc};
 
 use bson::{Bson, Document, doc};
 
+pub use events::EventPipeline;
 pub use execution::{Execution, ExecutionOptions};
 pub use host::{Host, Lent, ScanRows, Temporary};
 pub use leading::Leading;

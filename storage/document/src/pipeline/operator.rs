@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bson::Document;
 
 use super::{Host, context::Context, sink::Sink};
-use crate::{DocumentError, Variables, decode::measure, limits::MAX_COMPUTED_BYTES};
+use crate::{DocumentError, Variables, decode::measure, event_limits::max_computed_bytes};
 
 /// A running stage: rows go in and come out one at a time. The caller takes all finished rows before it adds more, so
 /// that a stage buffers only what its semantics require.
@@ -45,25 +45,39 @@ pub(super) trait Transform: Send + Sync {
 
 impl<H: Host, T: Transform> Operator<H> for Arc<T> {
     fn push(&mut self, row: Document, context: &Context<H>) -> Result<Option<Document>, H::Error> {
-        let row = self.apply(row, &context.variables)?;
-        if T::BUILDS
-            && let Some(row) = &row
-        {
-            check_row(row)?;
-        }
-        Ok(row)
+        Ok(transform(&**self, row, &context.variables)?)
     }
+}
+
+/// Applies `stage` to `row` and checks the result.
+///
+/// # Errors
+///
+/// Those of the stage and of [`check_row`].
+pub(super) fn transform<T: Transform>(
+    stage: &T,
+    row: Document,
+    variables: &Variables,
+) -> Result<Option<Document>, DocumentError> {
+    let row = stage.apply(row, variables)?;
+    if T::BUILDS
+        && let Some(row) = &row
+    {
+        check_row(row)?;
+    }
+    Ok(row)
 }
 
 /// Checks whether a row can be passed to the next stage.
 ///
 /// # Errors
 ///
-/// `BSONObjectTooLarge` past [`MAX_COMPUTED_BYTES`]; `Overflow` if it is nested deeper than a document may be.
+/// `BSONObjectTooLarge` past [`crate::MAX_COMPUTED_BYTES`]; `Overflow` if it is nested deeper than a document may be.
 pub(super) fn check_row(row: &Document) -> Result<(), DocumentError> {
-    if measure(row)? > MAX_COMPUTED_BYTES {
+    let limit = max_computed_bytes();
+    if measure(row)? > limit {
         return Err(DocumentError::bson_object_too_large(format!(
-            "a document between two stages exceeds {MAX_COMPUTED_BYTES} bytes: use $unwind earlier, or \
+            "a document between two stages exceeds {limit} bytes: use $unwind earlier, or \
              $project fewer fields"
         )));
     }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bson::{Bson, Document};
 
 use super::{
+    events,
     output::{MergeStage, Output, parse_out},
     source::Source,
     stages::{PipelineKind, Scope, Stage},
@@ -95,18 +96,26 @@ impl Written {
 fn check_place(name: &str, place: PipelineKind, index: usize, count: usize) -> Result<(), DocumentError> {
     let writes = matches!(name, "$out" | "$merge");
     let begins = matches!(name, "$documents" | "$collStats" | "$indexStats");
+    let (streams, splits) = (name == "$changeStream", name == "$changeStreamSplitLargeEvent");
     let wrong = |code, text: String| Err(DocumentError::location(code, text));
     match place {
-        PipelineKind::Facet if writes || begins || name == "$facet" => {
+        PipelineKind::Facet if writes || begins || streams || splits || name == "$facet" => {
             wrong(40600, format!("{name} is not allowed to be used within a $facet stage"))
         }
-        PipelineKind::Lookup if writes => {
+        PipelineKind::Lookup if writes || streams => {
             wrong(51047, format!("{name} is not allowed within a $lookup's sub-pipeline"))
         }
-        PipelineKind::Union if writes => {
+        PipelineKind::Union if writes || streams => {
             wrong(31441, format!("{name} is not allowed within a $unionWith's sub-pipeline"))
         }
-        _ if begins && index > 0 => {
+        PipelineKind::Events if writes || begins || matches!(name, "$geoNear" | "$planCacheStats") => {
+            Err(events::not_permitted(name))
+        }
+        PipelineKind::Events if splits => {
+            wrong(7182802, format!("{name} must be the last stage in the pipeline"))
+        }
+        _ if splits => Err(events::split_without_stream()),
+        _ if (begins || streams) && (index > 0 || place == PipelineKind::Events) => {
             wrong(40602, format!("{name} is only valid as the first stage in a pipeline"))
         }
         _ if writes && index + 1 < count => {

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, btree_map::Entry};
 use bson::{Bson, Document};
 
 use super::computed::Computed;
-use crate::{DocumentError, MAX_COMPUTED_BYTES, Variables, decode::value_length};
+use crate::{DocumentError, Variables, decode::value_length, event_limits::max_computed_bytes};
 
 /// The original document, and the values computed from it.
 ///
@@ -31,7 +31,7 @@ impl<'a> Evaluation<'a> {
             including,
             arrays: 0,
             kept: BTreeMap::new(),
-            bytes_left: MAX_COMPUTED_BYTES,
+            bytes_left: max_computed_bytes(),
         }
     }
 
@@ -64,7 +64,7 @@ impl<'a> Evaluation<'a> {
     ///
     /// # Errors
     ///
-    /// 10334 past [`MAX_COMPUTED_BYTES`].
+    /// 10334 past [`crate::MAX_COMPUTED_BYTES`].
     pub(super) fn spend(&mut self, bytes: usize) -> Result<(), DocumentError> {
         spend(&mut self.bytes_left, bytes)
     }
@@ -84,7 +84,8 @@ fn evaluate(
 fn spend(left: &mut usize, bytes: usize) -> Result<(), DocumentError> {
     *left = left.checked_sub(bytes + 2).ok_or_else(|| {
         DocumentError::bson_object_too_large(format!(
-            "the computed fields of one document exceed {MAX_COMPUTED_BYTES} bytes"
+            "the computed fields of one document exceed {} bytes",
+            max_computed_bytes()
         ))
     })?;
     Ok(())

@@ -5,7 +5,8 @@ use std::fmt;
 use bson::{Bson, Document};
 
 use crate::{
-    DocumentError, Expression, MAX_COMPUTED_BYTES, Variables, compare::type_name, decode::value_length,
+    DocumentError, Expression, Variables, compare::type_name, decode::value_length,
+    event_limits::max_computed_bytes,
 };
 
 /// `$replaceRoot` of a pipeline: replaces the document with a computed one.
@@ -54,13 +55,14 @@ impl ReplaceRoot {
     ///
     /// # Errors
     ///
-    /// 40228 if the expression doesn't return a document, 10334 if it is larger than [`MAX_COMPUTED_BYTES`]; those of
+    /// 40228 if the expression doesn't return a document, 10334 if it is larger than [`crate::MAX_COMPUTED_BYTES`]; those of
     /// the expression.
     pub fn apply(&self, document: &Document, variables: &Variables) -> Result<Document, DocumentError> {
         let value = self.new_root.evaluate(document, variables)?;
-        if value.as_ref().map_or(Ok(0), value_length)? > MAX_COMPUTED_BYTES {
+        if value.as_ref().map_or(Ok(0), value_length)? > max_computed_bytes() {
             return Err(DocumentError::bson_object_too_large(format!(
-                "the document of 'newRoot' exceeds {MAX_COMPUTED_BYTES} bytes"
+                "the document of 'newRoot' exceeds {} bytes",
+                max_computed_bytes()
             )));
         }
         match value {

@@ -16,6 +16,7 @@
 //! | `change`, `modifier` and the files of single operators | the operations at the end of a path |
 //! | `array_filters` | the elements selected by `$[identifier]` |
 //! | `pipeline` | updates with aggregation stages |
+//! | `delta`, `diff`, `description` | what changed, for change events |
 //! | `upsert` | the document to insert if none matched |
 
 mod add_to_set;
@@ -26,6 +27,9 @@ mod bits;
 mod budget;
 mod change;
 mod current_path;
+mod delta;
+mod description;
+mod diff;
 mod element_sort;
 mod modifier;
 mod node;
@@ -51,6 +55,7 @@ use crate::{
     compare::{compare, identical, identical_documents},
     decode::check_storable,
     insert::with_id_first,
+    path::Component,
     work,
 };
 use array_filters::ArrayFilters;
@@ -181,29 +186,60 @@ impl Update {
     /// is too far past the end; 17419 if the result is too large, `Overflow` if it is nested too deep,
     /// `DollarPrefixedFieldName` and `InvalidIdField` if it can't be stored; those of expressions.
     pub fn apply(&self, document: &Document, filter: &Filter) -> Result<Updated, DocumentError> {
-        work::for_document(|| self.apply_to(document, filter))
+        work::for_document(|| self.apply_to(document, filter, false)).map(|(updated, _)| updated)
     }
 
-    fn apply_to(&self, document: &Document, filter: &Filter) -> Result<Updated, DocumentError> {
+    /// As [`Update::apply`], and returns the BSON of the change event's `updateDescription`: `updatedFields`,
+    /// `removedFields`, `truncatedArrays`, and `disambiguatedPaths` unless that is empty. There is none if the document
+    /// is unchanged or the event is a `replace`: for a replacement, for a pipeline that changes most of the document,
+    /// and if the description would exceed the size of a document.
+    ///
+    /// # Errors
+    ///
+    /// Exactly those of [`Update::apply`].
+    pub fn apply_described(
+        &self,
+        document: &Document,
+        filter: &Filter,
+    ) -> Result<(Updated, Option<Vec<u8>>), DocumentError> {
+        work::for_document(|| self.apply_to(document, filter, true))
+    }
+
+    fn apply_to(
+        &self,
+        document: &Document,
+        filter: &Filter,
+        describes: bool,
+    ) -> Result<(Updated, Option<Vec<u8>>), DocumentError> {
         // MongoDB compares a replacement before it puts the `_id` first.
         let replaced = |new: Document| {
             let counts = !identical_documents(document, &new);
             replace(document, new).map(|new| (new, counts))
         };
+        let matched;
+        let (mut delta, mut id_position) = (None, None);
         let (updated, counts) = match &self.kind {
             Kind::Replacement(replacement) => replaced(replacement.clone())?,
-            Kind::Pipeline(pipeline) => replaced(pipeline.apply(document)?)?,
+            Kind::Pipeline(pipeline) => {
+                let new = pipeline.apply(document)?;
+                if describes {
+                    id_position = new.keys().position(|name| name == "_id");
+                }
+                replaced(new)?
+            }
             Kind::Operators(operators) => {
                 let position =
                     if operators.is_positional() { filter.array_position(document)? } else { None };
                 let mut updated = crate::memory::copy_document(document)?;
-                let counts = operators.apply(&mut updated, position, false)?;
+                matched = position.map(Component::element);
+                let (counts, changed) = operators.apply(&mut updated, matched.as_ref(), false, describes)?;
+                delta = changed;
                 check_id_kept(operators, document, &updated)?;
                 (updated, counts)
             }
         };
         if !(counts && self.rules >= Rules::Feature6) && identical_documents(document, &updated) {
-            return Ok(Updated::Unchanged);
+            return Ok((Updated::Unchanged, None));
         }
         // As in MongoDB, only a pipeline can write a top-level name with `$`; operators can leave one as it is.
         let allows_dollar = |name: &str, value: &Bson| {
@@ -212,7 +248,11 @@ impl Update {
                     || document.get(name).is_some_and(|old| identical(old, value)))
         };
         check_storable(&updated, allows_dollar, DocumentError::updated_too_large)?;
-        Ok(Updated::Changed(updated))
+        if describes && matches!(self.kind, Kind::Pipeline(_)) {
+            delta = diff::diff(document, &updated, id_position);
+        }
+        let description = delta.and_then(|delta| description::describe(&delta, &updated));
+        Ok((Updated::Changed(updated), description))
     }
 
     /// The document to insert if `filter` matched none: the fields that the filter defines, then the update, then

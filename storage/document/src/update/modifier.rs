@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     Collation, DocumentError, Rules,
-    compare::{compare, type_name},
+    compare::{compare, identical, type_name},
     number::Number,
 };
 
@@ -37,6 +37,26 @@ pub(super) enum Modifier {
     Pull(Pull),
 }
 
+/// What an operator did to a value.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Effect {
+    /// Nothing.
+    Kept,
+    /// It is reported whole.
+    Replaced,
+    /// It was computed anew, which counts as a modification even if it is the same.
+    Rewritten,
+    /// Elements were appended from this index on; the others are as before.
+    Appended(usize),
+}
+
+impl Effect {
+    /// Of an operator that only removes elements.
+    pub(super) fn of_removal(before: usize, after: usize) -> Self {
+        if after == before { Self::Kept } else { Self::Replaced }
+    }
+}
+
 impl Modifier {
     /// The value for a missing path; None if nothing is to be done.
     pub(super) fn create(&self) -> Option<Bson> {
@@ -58,62 +78,82 @@ impl Modifier {
         }
     }
 
-    /// Changes the value at `place`. Returns whether it counts as a modification even if the value stays the same.
+    /// Changes the value at `place`.
     pub(super) fn modify(
         &self,
         value: &mut Bson,
         place: &CurrentPath<'_>,
         budget: &mut Budget,
-    ) -> Result<bool, DocumentError> {
-        let mut counts = false;
+    ) -> Result<Effect, DocumentError> {
+        let mut effect = Effect::Kept;
         match (self, value) {
-            (Self::Set(new), value) => *value = new.clone(),
+            (Self::Set(new), value) => {
+                if !identical(new, value) {
+                    (*value, effect) = (new.clone(), Effect::Replaced);
+                }
+            }
             (Self::Least(new, collation), value) => {
                 if collation.compare(new, value).is_lt() {
-                    *value = new.clone();
+                    (*value, effect) = (new.clone(), Effect::Replaced);
                 }
             }
             (Self::Greatest(new, collation), value) => {
                 if collation.compare(new, value).is_gt() {
-                    *value = new.clone();
+                    (*value, effect) = (new.clone(), Effect::Replaced);
                 }
             }
             (Self::Arithmetic(arithmetic), value) => {
                 let result = arithmetic.apply(value, place)?;
-                counts = Number::of(&result).is_some_and(Number::is_nan);
+                let is_nan = Number::of(&result).is_some_and(Number::is_nan);
                 // An equal number keeps its sign and its digits.
                 let is_equal =
                     result.element_type() == value.element_type() && compare(&result, value).is_eq();
-                if !(is_equal && Rules::Feature6.apply()) {
-                    *value = result;
+                if !(is_equal && (Rules::Feature6.apply() || identical(&result, value))) {
+                    (*value, effect) = (result, Effect::Replaced);
+                }
+                if is_nan {
+                    effect = Effect::Rewritten;
                 }
             }
             (Self::Bits(bits), value) => {
-                *value = bits.apply(value).ok_or_else(|| {
+                let result = bits.apply(value).ok_or_else(|| {
                     DocumentError::bad_value(format!(
                         "Cannot apply $bit to a value of non-integral type. The document has the field '{place}' of \
                          non-integer type {}",
                         type_name(value)
                     ))
                 })?;
+                if result != *value {
+                    (*value, effect) = (result, Effect::Replaced);
+                }
             }
-            (Self::Push(push), Bson::Array(elements)) => {
-                counts = push.touches(elements);
-                push.apply(elements);
+            (Self::Push(push), Bson::Array(elements)) => effect = push.apply(elements),
+            (Self::AddToSet(values), Bson::Array(elements)) => {
+                let length = elements.len();
+                values.apply(elements);
+                if elements.len() > length {
+                    effect = Effect::Appended(length);
+                }
             }
-            (Self::AddToSet(values), Bson::Array(elements)) => values.apply(elements),
-            (Self::Pull(pull), Bson::Array(elements)) => pull.apply(elements, budget)?,
+            (Self::Pull(pull), Bson::Array(elements)) => {
+                let length = elements.len();
+                pull.apply(elements, budget)?;
+                effect = Effect::of_removal(length, elements.len());
+            }
             (Self::PopFirst, Bson::Array(elements)) => {
                 if !elements.is_empty() {
                     elements.remove(0);
+                    effect = Effect::Replaced;
                 }
             }
             (Self::PopLast, Bson::Array(elements)) => {
-                elements.pop();
+                if elements.pop().is_some() {
+                    effect = Effect::Replaced;
+                }
             }
             (operator, other) => return Err(operator.needs_array(other, place)),
         }
-        Ok(counts)
+        Ok(effect)
     }
 
     /// The error of an array operator on another value.

@@ -5,6 +5,7 @@ use bson::{Bson, Document};
 use super::{
     array_filters::ArrayFilters,
     change::Change,
+    delta::Delta,
     node::{Names, Node},
     rename::Rename,
     update_path::{Step, UpdatePath},
@@ -83,24 +84,24 @@ impl Operators {
         self.root.meets(&names)
     }
 
-    /// Applies all operators to `document`; `position` is that of `$`, and `inserting` whether it is the new document
-    /// of an upsert. After an error the document may be partly changed. Returns whether it counts as modified even if it
-    /// stays the same.
+    /// Applies all operators to `document`; `matched` is the element of `$`, and `inserting` whether it is the new
+    /// document of an upsert. After an error the document may be partly changed. Returns whether it counts as modified
+    /// even if it stays the same, and what changed if `describes` is set.
     ///
     /// # Errors
     ///
     /// See [`crate::Update::apply`].
-    pub(super) fn apply(
-        &self,
+    pub(super) fn apply<'a>(
+        &'a self,
         document: &mut Document,
-        position: Option<usize>,
+        matched: Option<&'a Component>,
         inserting: bool,
-    ) -> Result<bool, DocumentError> {
-        let matched = position.map(Component::element);
+        describes: bool,
+    ) -> Result<(bool, Option<Delta<'a>>), DocumentError> {
         let renamed =
             self.renames.iter().map(|rename| rename.value(document)).collect::<Result<Vec<_>, _>>()?;
-        let mut walk = Walk::new(&self.filters, matched.as_ref(), renamed, inserting);
-        walk.document(document, &[&self.root])?;
-        Ok(walk.counts)
+        let mut walk = Walk::new(&self.filters, matched, renamed, inserting, describes);
+        let delta = walk.document(document, &[&self.root])?;
+        Ok((walk.counts, delta))
     }
 }

@@ -2,7 +2,7 @@
 
 use bson::{Bson, Document};
 
-use super::element_sort::ElementSort;
+use super::{element_sort::ElementSort, modifier::Effect};
 use crate::{Collation, DocumentError, compare::type_name, number::Number};
 
 /// Values to insert into an array, and the steps that follow.
@@ -57,8 +57,9 @@ impl Push {
     }
 
     /// Inserts the values into `elements`, sorts, and then truncates.
-    pub(super) fn apply(&self, elements: &mut Vec<Bson>) {
+    pub(super) fn apply(&self, elements: &mut Vec<Bson>) -> Effect {
         let length = elements.len();
+        let touches = self.touches(elements);
         let at = match self.position {
             None => length,
             Some(position) if position < 0 => length.saturating_sub(distance(position)),
@@ -75,10 +76,26 @@ impl Push {
             }
             Some(slice) => elements.truncate(distance(slice)),
         }
+        if !touches {
+            // Sorting an empty array is no modification, but MongoDB reports it beside others.
+            return if self.sort.is_some() {
+                Effect::Replaced
+            } else {
+                Effect::of_removal(length, elements.len())
+            };
+        }
+        // MongoDB reports the whole array if it was empty, and for a `$position` that is exactly its length.
+        let is_past_end = self.position.is_none_or(|position| position > 0 && distance(position) > length);
+        let is_sliced = elements.len() < length + self.values.len();
+        if length > 0 && is_past_end && self.sort.is_none() && !is_sliced {
+            Effect::Appended(length)
+        } else {
+            Effect::Rewritten
+        }
     }
 
     /// Whether it adds to `elements` or sorts them, whatever is left afterwards.
-    pub(super) fn touches(&self, elements: &[Bson]) -> bool {
+    fn touches(&self, elements: &[Bson]) -> bool {
         !self.values.is_empty() || (self.sort.is_some() && !elements.is_empty())
     }
 }

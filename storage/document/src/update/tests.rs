@@ -1,6 +1,7 @@
 //! Tables of documents, updates and their results: a document, which is the same if nothing changes, or an error code.
 
 mod arrays;
+mod descriptions;
 mod dollar_names;
 mod every_operator;
 mod fields;

@@ -30,7 +30,7 @@ pub(super) fn by_replacement(replacement: &Document, filter: &Filter) -> Result<
 pub(super) fn by_operators(operators: &Operators, filter: &Filter) -> Result<Document, DocumentError> {
     let fixed = fixed_fields(filter)?;
     let mut document = fixed.clone();
-    operators.apply(&mut document, None, true)?;
+    operators.apply(&mut document, None, true, false)?;
     check_id_kept(operators, &fixed, &document)?;
     Ok(document)
 }

@@ -12,6 +12,8 @@ use super::{
     budget::Budget,
     change::Change,
     current_path::CurrentPath,
+    delta::Delta,
+    modifier::Effect,
     node::{Names, Node},
     update_path::Selector,
 };
@@ -25,6 +27,8 @@ pub(super) struct Walk<'a> {
     /// The values moved by renames.
     renamed: Vec<Option<Bson>>,
     inserting: bool,
+    /// Whether changes are reported. If not, the only [`Delta`] is `Removed`.
+    describes: bool,
     place: CurrentPath<'a>,
     budget: Budget,
     /// Whether the document counts as modified even if it stays the same.
@@ -37,12 +41,14 @@ impl<'a> Walk<'a> {
         matched: Option<&'a Component>,
         renamed: Vec<Option<Bson>>,
         inserting: bool,
+        describes: bool,
     ) -> Self {
         Self {
             filters,
             matched,
             renamed,
             inserting,
+            describes,
             place: CurrentPath::root(),
             budget: Budget::new(),
             counts: false,
@@ -54,21 +60,26 @@ impl<'a> Walk<'a> {
         &mut self,
         document: &mut Document,
         nodes: &[&'a Node],
-    ) -> Result<(), DocumentError> {
+    ) -> Result<Option<Delta<'a>>, DocumentError> {
+        let mut changed = Vec::new();
         // Removed together at the end: removing them individually would move the rest of the document each time.
         let mut removed = BTreeSet::new();
         self.each_name(nodes, |walk, component, nodes| {
             walk.place.enter(&component.name);
-            match document.get_mut(&component.name) {
+            let name = component.name.as_str();
+            match document.get_mut(name) {
                 Some(value) => {
-                    if !walk.value(value, nodes)? {
-                        removed.insert(component.name.as_str());
+                    let delta = walk.value(value, nodes)?;
+                    if matches!(delta, Some(Delta::Removed)) {
+                        removed.insert(name);
                     }
+                    walk.report(&mut changed, name, delta);
                 }
                 None => {
                     if let Some(value) = walk.create(nodes)? {
                         walk.budget.grow(component.name.len() + 2)?;
                         document.insert(component.name.clone(), value);
+                        walk.report(&mut changed, name, Some(Delta::Inserted));
                     }
                 }
             }
@@ -81,7 +92,15 @@ impl<'a> Walk<'a> {
                 .filter(|(name, _)| !removed.contains(name.as_str()))
                 .collect();
         }
-        Ok(())
+        Ok(Delta::of_fields(changed))
+    }
+
+    fn report<K>(&self, changed: &mut Vec<(K, Delta<'a>)>, key: K, delta: Option<Delta<'a>>) {
+        if self.describes
+            && let Some(delta) = delta
+        {
+            changed.push((key, delta));
+        }
     }
 
     /// Calls `visit` for each name under `nodes`, in the order of updates, with everything below it.
@@ -120,15 +139,15 @@ impl<'a> Walk<'a> {
         Ok(())
     }
 
-    /// Changes a value, or its content. Returns whether it remains.
-    fn value(&mut self, value: &mut Bson, nodes: &[&'a Node]) -> Result<bool, DocumentError> {
+    /// Changes a value, or its content. The caller removes it if that is the result.
+    fn value(&mut self, value: &mut Bson, nodes: &[&'a Node]) -> Result<Option<Delta<'a>>, DocumentError> {
         if let [Node::Change(change)] = nodes {
             return self.change(change, value);
         }
         if nodes.iter().any(|node| matches!(node, Node::Change(_))) {
             return Err(self.conflict());
         }
-        match value {
+        Ok(match value {
             Bson::Array(elements) => self.array(elements, nodes)?,
             other if nodes.iter().any(|node| matches!(node, Node::Elements(_))) => {
                 return Err(DocumentError::bad_value(format!(
@@ -143,42 +162,67 @@ impl<'a> Walk<'a> {
                 self.each_name(nodes, |walk, component, nodes| {
                     walk.check_not_needed(component, nodes, found)
                 })?;
+                None
             }
-        }
-        Ok(true)
+        })
     }
 
-    fn array(&mut self, elements: &mut Vec<Bson>, nodes: &[&'a Node]) -> Result<(), DocumentError> {
+    /// Changes an element of an array.
+    fn element(
+        &mut self,
+        element: &mut Bson,
+        nodes: &[&'a Node],
+    ) -> Result<Option<Delta<'a>>, DocumentError> {
+        let delta = self.value(element, nodes)?;
+        if !matches!(delta, Some(Delta::Removed)) {
+            return Ok(delta);
+        }
+        // Removing an element would move the others.
+        *element = Bson::Null;
+        Ok(Some(Delta::Replaced))
+    }
+
+    fn array(
+        &mut self,
+        elements: &mut Vec<Bson>,
+        nodes: &[&'a Node],
+    ) -> Result<Option<Delta<'a>>, DocumentError> {
         if nodes.iter().any(|node| matches!(node, Node::Elements(_))) {
             return self.selected_elements(elements, nodes);
         }
+        let mut changed = Vec::new();
         self.each_name(nodes, |walk, component, nodes| {
             let Some(index) = component.index else {
                 return walk.check_not_needed(component, nodes, "array");
             };
             walk.place.enter(&component.name);
             match elements.get_mut(index) {
-                // Removing an element would move the others.
                 Some(value) => {
-                    if !walk.value(value, nodes)? {
-                        *value = Bson::Null;
-                    }
+                    let delta = walk.element(value, nodes)?;
+                    walk.report(&mut changed, index, delta);
                 }
                 None => {
                     if let Some(value) = walk.create(nodes)? {
                         walk.budget.pad(index - elements.len(), &walk.place)?;
                         elements.resize(index, Bson::Null);
                         elements.push(value);
+                        walk.report(&mut changed, index, Some(Delta::Inserted));
                     }
                 }
             }
             walk.place.leave();
             Ok(())
-        })
+        })?;
+        Ok(Delta::of_elements(changed, false))
     }
 
     /// Changes the elements that the selectors under `nodes` select.
-    fn selected_elements(&mut self, elements: &mut [Bson], nodes: &[&'a Node]) -> Result<(), DocumentError> {
+    fn selected_elements(
+        &mut self,
+        elements: &mut [Bson],
+        nodes: &[&'a Node],
+    ) -> Result<Option<Delta<'a>>, DocumentError> {
+        let (mut selected, mut changed, mut last) = (0usize, 0usize, None);
         let mut chosen: Vec<&'a Node> = Vec::new();
         for (index, element) in elements.iter_mut().enumerate() {
             chosen.clear();
@@ -199,29 +243,42 @@ impl<'a> Walk<'a> {
                 continue;
             }
             self.place.enter_element(index);
-            if !self.value(element, &chosen)? {
-                *element = Bson::Null;
+            selected += 1;
+            if let Some(delta) = self.element(element, &chosen)? {
+                changed += 1;
+                last = Some((index, delta));
             }
             self.place.leave();
         }
-        Ok(())
+        // MongoDB reports the changes within the only selected element, else the only changed element whole, else the
+        // whole array.
+        Ok(last.filter(|_| self.describes).and_then(|(index, delta)| match (selected, changed) {
+            (1, _) => Delta::of_elements(vec![(index, delta)], false),
+            (_, 1) => Delta::of_elements(vec![(index, Delta::Replaced)], false),
+            _ => Some(Delta::Replaced),
+        }))
     }
 
-    /// Changes a value at the end of a path. Returns whether it remains.
-    fn change(&mut self, change: &'a Change, value: &mut Bson) -> Result<bool, DocumentError> {
-        match change {
-            Change::Unset | Change::Moved => return Ok(false),
-            Change::SetOnInsert(_) | Change::Renamed(_) => {
-                if let Some(new) = self.create_leaf(change)? {
-                    *value = new;
-                }
-            }
+    /// Changes a value at the end of a path.
+    fn change(&mut self, change: &'a Change, value: &mut Bson) -> Result<Option<Delta<'a>>, DocumentError> {
+        let delta = match change {
+            Change::Unset | Change::Moved => return Ok(Some(Delta::Removed)),
+            Change::SetOnInsert(_) | Change::Renamed(_) => self.create_leaf(change)?.map(|new| {
+                *value = new;
+                Delta::Replaced
+            }),
             Change::Modify { modifier, growth } => {
                 self.budget.grow(*growth)?;
-                self.counts |= modifier.modify(value, &self.place, &mut self.budget)?;
+                let effect = modifier.modify(value, &self.place, &mut self.budget)?;
+                self.counts |= matches!(effect, Effect::Rewritten | Effect::Appended(_));
+                match effect {
+                    Effect::Kept => None,
+                    Effect::Replaced | Effect::Rewritten => Some(Delta::Replaced),
+                    Effect::Appended(from) => Some(Delta::Appended(from)),
+                }
             }
-        }
-        Ok(true)
+        };
+        Ok(delta.filter(|_| self.describes))
     }
 
     /// The value for a missing name; None if nothing is to be added.

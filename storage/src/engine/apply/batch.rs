@@ -6,13 +6,14 @@
 use std::sync::{Arc, atomic::Ordering};
 
 use coffer_keyring::DatabaseId;
-use coffer_proto::internal::v1::CommandResult;
+use coffer_proto::internal::v1::{CommandResult, Events};
 use prost::Message;
 
 use crate::{
     engine::{
         ADMIN, Engine,
         state::{Changes, State},
+        streams::{Touched, log::EventLog},
     },
     error::StorageError,
     instance::{DatabaseInstance, Key},
@@ -28,6 +29,8 @@ pub struct Batch<'a> {
     /// The databases of the entries since the last write. That of [`Batch::state_before`] is the last.
     unwritten: Vec<Unwritten>,
     unpublished: Vec<Arc<DatabaseInstance>>,
+    /// What waiting readers are told when it is published.
+    pub touched: Touched,
 }
 
 struct Unwritten {
@@ -39,7 +42,7 @@ struct Unwritten {
 
 impl<'a> Batch<'a> {
     pub fn new(engine: &'a Engine) -> Self {
-        Self { engine, unwritten: Vec::new(), unpublished: Vec::new() }
+        Self { engine, unwritten: Vec::new(), unpublished: Vec::new(), touched: Touched::default() }
     }
 
     /// The state of a database before the entry `log_id`; `None` if it already has that entry.
@@ -55,15 +58,26 @@ impl<'a> Batch<'a> {
         Ok(self.unwritten.last().map(|last| &last.state).filter(|state| !state.instance.has(log_id.index)))
     }
 
-    /// Adds the changes of the entry `log_id` to the database of [`Batch::state_before`].
+    /// Adds the changes of the entry `log_id` to the database of [`Batch::state_before`], and its `events` with their
+    /// wall time if it has recorded them.
     ///
     /// # Errors
     /// The disk fails, or a stored result is unreadable.
-    pub fn add(&mut self, mut changes: Changes, log_id: &LogId) -> Result<(), StorageError> {
+    pub fn add(
+        &mut self,
+        mut changes: Changes,
+        events: Option<(i64, Events)>,
+        log_id: &LogId,
+    ) -> Result<(), StorageError> {
         let Some(Unwritten { state, through }) = self.unwritten.last_mut() else {
             unreachable!("changes are made of a state")
         };
         add_index_to_results(&mut changes, &state.instance, log_id.index)?;
+        self.touched.add(state.instance.id(), events.as_ref().map(|(_, events)| events));
+        if let Some((wall_ms, events)) = events {
+            let writes_end = through.map_or(state.writes_end(), |last| last.index + 1);
+            EventLog::with_writes(state, writes_end)?.append(&mut changes, log_id.index, wall_ms, events);
+        }
         // Every commit of a transaction writes there, and must not wake all who watch the system records.
         if state.instance.id() == ADMIN && changes.get(Key::LAST_COMMIT).is_none() {
             self.engine.has_system_change.store(true, Ordering::Relaxed);
@@ -105,6 +119,7 @@ impl<'a> Batch<'a> {
         membership: Option<StoredMembership>,
     ) -> Result<(), StorageError> {
         self.write()?;
+        self.engine.signals.announce(self.engine, log_id.index, std::mem::take(&mut self.touched));
         self.engine.publish(Some(log_id), membership, &self.unpublished);
         self.unpublished.clear();
         Ok(())

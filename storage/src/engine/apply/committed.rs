@@ -70,6 +70,8 @@ pub fn databases_of(command: &Command) -> Vec<DatabaseId> {
         Action::Insert(action) => action.database_id,
         Action::Update(action) => action.database_id,
         Action::Delete(action) => action.database_id,
+        Action::TrimEvents(action) => action.database_id,
+        Action::Evict(action) => action.database_id,
     };
     vec![DatabaseId(id)]
 }
@@ -77,11 +79,11 @@ pub fn databases_of(command: &Command) -> Vec<DatabaseId> {
 /// What backups say of a command.
 pub fn kind_of(command: &Command) -> EntryKind {
     match &command.action {
-        None | Some(Action::PutSystemRecord(_)) => EntryKind::Internal,
+        None | Some(Action::PutSystemRecord(_) | Action::TrimEvents(_)) => EntryKind::Internal,
         Some(Action::Effects(effects)) => EntryKind::try_from(effects.kind).unwrap_or(EntryKind::Catalog),
         Some(Action::Insert(_)) => EntryKind::Insert,
         Some(Action::Update(_)) => EntryKind::Update,
-        Some(Action::Delete(_)) => EntryKind::Delete,
+        Some(Action::Delete(_) | Action::Evict(_)) => EntryKind::Delete,
         Some(Action::CreateDatabase(_)) => EntryKind::CreateDatabase,
         Some(Action::DropDatabase(_)) => EntryKind::DropDatabase,
         Some(Action::DropCollection(_)) => EntryKind::DropCollection,

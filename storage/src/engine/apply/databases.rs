@@ -8,7 +8,7 @@ use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::{Command, CommandResult, CreateDatabase, DatabaseRecord, DropDatabase};
 use prost::Message;
 
-use super::batch::Batch;
+use super::{batch::Batch, numbered};
 use crate::{
     engine::{
         ADMIN, DatabaseSlot, catalog_entry,
@@ -36,11 +36,11 @@ pub fn create(
     // entry may have found another database of this name, or may have been refused.
     let Some(admin) = batch.state_before(ADMIN, log_id)? else { return Ok(CommandResult::default()) };
     if let Some(existing) = id_of(admin, &action.name)? {
-        batch.add(changes, log_id)?;
+        batch.add(changes, None, log_id)?;
         return Ok(CommandResult { database_id: existing.0, ..CommandResult::default() });
     }
     if engine.database_count() >= MAX_DATABASES {
-        batch.add(changes, log_id)?;
+        batch.add(changes, None, log_id)?;
         return Ok(refused(DocumentError::illegal_operation(format!(
             "the limit of {MAX_DATABASES} databases has been reached: drop one, or use collections"
         ))));
@@ -54,7 +54,7 @@ pub fn create(
     }
     let record = DatabaseRecord { format: wire::FORMAT, id: id.0, name: action.name.clone() };
     changes.put(Key::database(&action.name), record.encode_to_vec());
-    batch.add(changes, log_id)?;
+    batch.add(changes, None, log_id)?;
     batch.write()?;
     engine.names_index.store(log_id.index, Ordering::Release);
     engine.databases_mut().enter(action.name.clone(), id);
@@ -82,8 +82,10 @@ pub fn drop(
     };
     let dropped = (id_of(admin, &action.name)? == Some(id)).then_some(|| engine.state(id));
     let effect = drop_database(admin, command, action, log_id.index, dropped)?;
-    batch.add(effect.changes, log_id)?;
+    let is_recorded = effect.events.is_some();
+    batch.add(effect.changes, effect.events.map(|events| (command.now_ms, numbered(events))), log_id)?;
     if effect.result.deleted > 0 && !effect.result.replayed {
+        batch.touched.add_drop(&action.name, id, engine.state(id)?.collections()?, is_recorded);
         batch.write()?;
         engine.admin()?.flush()?;
         engine.names_index.store(log_id.index, Ordering::Release);

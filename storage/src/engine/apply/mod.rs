@@ -12,7 +12,7 @@ mod section;
 
 use coffer_document::DocumentError;
 use coffer_keyring::{DatabaseId, planted};
-use coffer_proto::internal::v1::{Command, CommandResult, command::Action};
+use coffer_proto::internal::v1::{Command, CommandResult, Event, Events, command::Action};
 use prost::Message;
 
 use self::{batch::Batch, committed::Content, section::from_section};
@@ -86,7 +86,7 @@ fn apply_membership(
     if batch.state_before(ADMIN, log_id)?.is_some() {
         let mut changes = Changes::default();
         changes.put(Key::MEMBERSHIP, wire::stored_membership_to_pb(&stored).encode_to_vec());
-        batch.add(changes, log_id)?;
+        batch.add(changes, None, log_id)?;
         batch.write()?;
     }
     batch.engine.log.save_membership(&stored)?;
@@ -109,17 +109,16 @@ fn apply_command(
                     continue;
                 }
                 let database_id = section.database_id;
-                result = within(batch, log_id, DatabaseId(database_id), |state| {
-                    Ok((
-                        from_section(section, state)?,
-                        CommandResult { database_id, ..CommandResult::default() },
-                    ))
+                result = within(batch, (log_id, command), DatabaseId(database_id), |state| {
+                    let (changes, events) = from_section(section, state)?;
+                    Ok((changes, events, CommandResult { database_id, ..CommandResult::default() }))
                 })?;
             }
             result
         }
-        _ => within(batch, log_id, databases_of(command).pop().unwrap_or(ADMIN), |state| {
-            evaluate(state, command, log_id.index).map(|effect| (effect.changes, effect.result))
+        _ => within(batch, (log_id, command), databases_of(command).pop().unwrap_or(ADMIN), |state| {
+            evaluate(state, command, log_id.index)
+                .map(|effect| (effect.changes, effect.events.map(numbered), effect.result))
         })?,
     };
     result.format = wire::FORMAT;
@@ -133,11 +132,11 @@ fn apply_command(
 /// Adds the changes that `effect` makes of a database's state, unless it has them or was dropped.
 fn within(
     batch: &mut Batch<'_>,
-    log_id: &LogId,
+    (log_id, command): (&LogId, &Command),
     database: DatabaseId,
-    effect: impl FnOnce(&State) -> Result<(Changes, CommandResult), StorageError>,
+    effect: impl FnOnce(&State) -> Result<(Changes, Option<Events>, CommandResult), StorageError>,
 ) -> Result<CommandResult, StorageError> {
-    let (changes, result) = match batch.state_before(database, log_id) {
+    let (changes, events, result) = match batch.state_before(database, log_id) {
         Ok(Some(state)) => effect(state)?,
         Ok(None) => return Ok(CommandResult::default()),
         // Dropped, or never created: the leader looks the name up again.
@@ -147,6 +146,12 @@ fn within(
         // The other members have it: this one must not continue without it.
         Err(error) => return Err(error),
     };
-    batch.add(changes, log_id)?;
+    batch.add(changes, events.map(|events| (command.now_ms, events)), log_id)?;
     Ok(result)
+}
+
+/// All events of an entry that is no transaction.
+pub fn numbered(mut events: Vec<Event>) -> Events {
+    (0..).zip(&mut events).for_each(|(number, event)| event.number = number);
+    Events { events, ..Events::default() }
 }

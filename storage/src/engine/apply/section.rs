@@ -1,20 +1,26 @@
 //! The changes of a database in the format of log entries.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 
 use bytes::Bytes;
 use coffer_keyring::DatabaseId;
-use coffer_proto::internal::v1::{DeletedRange, KeyChange, Section, key_change::Value};
+use coffer_proto::internal::v1::{DeletedRange, Events, KeyChange, Section, key_change::Value};
 
 use super::delta;
 use crate::{
     engine::state::{Changes, State},
     error::StorageError,
+    instance::Key,
     raft_types::wire::WireError,
 };
 
-/// Encodes changes. `replaced` has the values before them, of the keys for which a delta may be shorter.
-pub fn to_section(database: DatabaseId, changes: &Changes, replaced: &BTreeMap<Bytes, Vec<u8>>) -> Section {
+/// Encodes changes and their events. `replaced` has the values before them, of the keys for which a delta may be shorter.
+pub fn to_section(
+    database: DatabaseId,
+    changes: &Changes,
+    replaced: &BTreeMap<Bytes, Vec<u8>>,
+    events: Option<Events>,
+) -> Section {
     let change = |(key, value): (&Bytes, &Option<Bytes>)| {
         let encode = |new: &Bytes| match replaced.get(key).and_then(|old| delta::between(old, new)) {
             Some(delta) => Value::Delta(delta),
@@ -28,14 +34,33 @@ pub fn to_section(database: DatabaseId, changes: &Changes, replaced: &BTreeMap<B
         database_id: database.0,
         ranges: ranges.collect(),
         changes: changes.keys().map(change).collect(),
+        events: events.map(|events| without_copies(events, changes)),
     }
 }
 
-/// Decodes the changes of `state`.
+/// Lets events refer to the changes that have their documents, so that the log has these once.
+fn without_copies(mut events: Events, changes: &Changes) -> Events {
+    let mut with_document = events.events.iter_mut().filter(|event| !event.document.is_empty()).peekable();
+    if with_document.peek().is_some() {
+        // An event shares its bytes with the change that it was made for, unless a later one has replaced that.
+        let address = |bytes: &Bytes| (bytes.as_ptr(), bytes.len());
+        let documents = (1..).zip(changes.keys()).filter(|(_, (key, _))| key.starts_with(Key::DOCUMENTS));
+        let places: HashMap<_, u32> =
+            documents.filter_map(|(place, (_, value))| Some((address(value.as_ref()?), place))).collect();
+        for event in with_document {
+            if let Some(place) = places.get(&address(&event.document)) {
+                (event.document, event.document_change) = (Bytes::new(), *place);
+            }
+        }
+    }
+    events
+}
+
+/// Decodes the changes of `state`, and their events.
 ///
 /// # Errors
 /// The disk fails, or this member's data differs from the leader's.
-pub fn from_section(section: &Section, state: &State) -> Result<Changes, StorageError> {
+pub fn from_section(section: &Section, state: &State) -> Result<(Changes, Option<Events>), StorageError> {
     let differs = || {
         let why = "it differs from the one that the leader has changed".to_owned();
         state.instance.record(WireError::Inconsistent { what: "a document", why })
@@ -51,5 +76,13 @@ pub fn from_section(section: &Section, state: &State) -> Result<Changes, Storage
         Ok::<_, StorageError>((key.clone(), value))
     };
     let ranges = section.ranges.iter().map(|range| range.from.clone()..range.to.clone()).collect();
-    Ok(Changes::new(ranges, section.changes.iter().map(change).collect::<Result<_, _>>()?))
+    let changes: Vec<(Bytes, Option<Bytes>)> =
+        section.changes.iter().map(change).collect::<Result<_, _>>()?;
+    let mut events = section.events.clone();
+    for event in events.iter_mut().flat_map(|events| &mut events.events) {
+        if let Some(place) = (std::mem::take(&mut event.document_change) as usize).checked_sub(1) {
+            event.document = changes.get(place).and_then(|(_, value)| value.clone()).ok_or_else(differs)?;
+        }
+    }
+    Ok((Changes::new(ranges, changes.into_iter().collect()), events))
 }

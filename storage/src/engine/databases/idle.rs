@@ -9,8 +9,12 @@ use crate::{
     engine::{
         ADMIN, Engine,
         log_time::newest_time_of,
-        query::listing::{collections_of, summary},
+        query::{
+            listing::{collections_of, summary},
+            maintenance::overfull_collections,
+        },
         state::State,
+        streams::log::EventLog,
     },
     error::StorageError,
     instance::DatabaseInstance,
@@ -62,11 +66,16 @@ pub fn note_of(instance: &Arc<DatabaseInstance>) -> Result<CheckpointDatabase, S
     let collections = collections_of(&state)?;
     let mut indexes = state.catalog().iter().flat_map(|(_, collection)| &collection.indexes);
     let has_work = indexes.any(|index| !index.is_ready() || index.spec.expire_after_seconds().is_some())
-        || collections.iter().any(|collection| collection.name.starts_with(TEMPORARY_PREFIX));
+        || collections.iter().any(|collection| collection.name.starts_with(TEMPORARY_PREFIX))
+        || !overfull_collections(&state)?.is_empty();
+    let events = EventLog::of(&state)?;
+    let oldest = events.oldest()?.map(|(_, record)| record);
     let closed_stats = match has_work || instance.id() == ADMIN {
         true => None,
         false => Some(ClosedDatabaseStats {
             newest_time_ms: newest_time_of(instance)?,
+            oldest_event_ms: oldest.as_ref().map(|oldest| oldest.wall_ms),
+            event_bytes: oldest.map_or(0, |oldest| events.end_offset() - oldest.offset),
             ..summary(instance, &collections)
         }),
     };

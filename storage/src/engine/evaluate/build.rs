@@ -6,7 +6,9 @@
 use std::sync::Arc;
 
 use coffer_document::{Direction, Source};
-use coffer_proto::internal::v1::{BuildIndex, CommandResult, IndexBuild, IndexRecord, IndexesResult};
+use coffer_proto::internal::v1::{
+    BuildIndex, CommandResult, EventKind, IndexBuild, IndexRecord, IndexesResult,
+};
 
 use super::{
     Evaluation,
@@ -70,7 +72,8 @@ fn enter_stretch(
     let state = evaluation.state;
     // The command has only the id, and a database has far fewer collections than a part has documents.
     let record = state.collections()?.into_iter().find(|record| record.id == collection.0);
-    let view = CollectionReader::new(state, &record.unwrap_or_default(), Vec::new());
+    let record = record.unwrap_or_default();
+    let view = CollectionReader::new(state, &record, Vec::new());
     let mut rest = view.records();
     if !build.built_through.is_empty() {
         // No key is a prefix of another: this is the first possible next key.
@@ -119,6 +122,13 @@ fn enter_stretch(
         if let Some(old) = index.replaces().filter(|_| is_done) {
             evaluation.remove_index(collection, old);
         }
+    }
+    if is_done && build.replaces == 0 {
+        evaluation.record_indexes(
+            &record,
+            EventKind::CreateIndexes,
+            indexes.iter().map(|index| &index.spec),
+        )?;
     }
     Ok(is_done)
 }

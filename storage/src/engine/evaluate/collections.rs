@@ -1,14 +1,24 @@
 //! Commands on the collections of a database.
 
+use bson::{Bson, Document, doc};
 use coffer_document::{DocumentError, IndexSpec, decode_document};
 use coffer_proto::internal::v1::{
-    CollectionOptions, CollectionRecord, CommandResult, CreateCollection, DropCollection, IndexesResult,
-    ModifyCollection, RenameCollection,
+    CappedState, CollectionOptions, CollectionRecord, CommandResult, CreateCollection, DropCollection, Event,
+    EventKind, IndexesResult, ModifyCollection, RenameCollection,
 };
 
-use super::{Evaluation, indexes::add_index, indexes::count_indexes, indexes::modify_index};
+use super::{
+    Evaluation,
+    capped::modify_cap,
+    events::event_of,
+    indexes::{add_index, count_indexes, modify_index},
+    update::to_bytes,
+};
 use crate::{
-    engine::query::definition::collection_definition,
+    engine::query::{
+        definition::collection_definition,
+        listing::{action_name, level_name, options_document, uuid},
+    },
     error::StorageError,
     instance::{CollectionId, Validator},
 };
@@ -20,15 +30,20 @@ pub fn create_collection(
     if evaluation.state.collection(&action.name)?.is_some() {
         return Err(already_there().into());
     }
-    let record = evaluation.create(&action.name)?;
-    if let Some(options) = &action.options {
-        set_options(evaluation, &record, options.clone())?;
+    let mut record = evaluation.new_record(&action.name)?;
+    record.capped = action.options.as_ref().and_then(|options| options.cap).map(|_| CappedState::default());
+    evaluation.save(&record);
+    let (mut options, mut id_index) = (CollectionOptions::default(), IndexSpec::id_index());
+    if let Some(given) = &action.options {
+        options = set_options(evaluation, &record, given.clone())?;
         if let Some(collation) =
             evaluation.collation(&options.collation)?.filter(|collation| !collation.is_simple())
         {
-            add_index(evaluation, CollectionId(record.id), &IndexSpec::id_index_with(collation), None)?;
+            id_index = IndexSpec::id_index_with(collation);
+            add_index(evaluation, CollectionId(record.id), &id_index, None)?;
         }
     }
+    evaluation.record_creation(&record, &options, &id_index)?;
     Ok(CommandResult::default())
 }
 
@@ -39,6 +54,7 @@ pub fn drop_collection(
     let record = named(evaluation, &action.name)?;
     let before = count_indexes(evaluation, CollectionId(record.id));
     evaluation.remove_collection(&record);
+    evaluation.record(|| Ok(event_of(&record, EventKind::Drop)))?;
     Ok(CommandResult {
         deleted: record.documents,
         indexes: Some(IndexesResult { before, ..IndexesResult::default() }),
@@ -59,7 +75,7 @@ pub fn rename_collection(
     {
         return Err(target_changed().into());
     }
-    let mut result = CommandResult::default();
+    let (mut result, mut description) = (CommandResult::default(), Document::new());
     if let Some(target) = evaluation.state.collection(&action.to)? {
         if !action.drop_target {
             return Err(DocumentError::namespace_exists(
@@ -69,7 +85,12 @@ pub fn rename_collection(
         }
         result.deleted = target.documents;
         evaluation.remove_collection(&target);
+        description.insert("dropTarget", uuid(evaluation.state.instance.id(), CollectionId(target.id)));
     }
+    evaluation.record(|| {
+        let (to, description) = (action.to.clone(), to_bytes(&description)?.into());
+        Ok(Event { to, description, ..event_of(&record, EventKind::Rename) })
+    })?;
     evaluation.changes.delete(crate::instance::Key::collection(&record.name));
     // After the removal of the target, which has this key: a batch is applied in order.
     evaluation.save(&CollectionRecord { name: action.to.clone(), ..record });
@@ -92,15 +113,61 @@ pub fn modify_collection(
     if let Some(change) = action.validation_action {
         options.validation_action = change;
     }
+    options.keeps_images = action.keeps_images.unwrap_or(options.keeps_images);
+    options.cap = modify_cap(evaluation, &record, options.cap, action)?;
     if options != catalog.options {
         set_options(evaluation, &record, options)?;
     }
-    let mut result = CommandResult::default();
+    let (mut result, mut index) = (CommandResult::default(), None);
     if let Some(reference) = &action.index {
-        result.document =
-            modify_index(evaluation, &record, &catalog, reference, &action.index_options)?.into();
+        let (name, answer) = modify_index(evaluation, &record, &catalog, reference, &action.index_options)?;
+        result.document = to_bytes(&answer)?.into();
+        index = Some((name, answer)).filter(|(_, answer)| !answer.is_empty());
     }
+    let id = uuid(evaluation.state.instance.id(), CollectionId(record.id));
+    evaluation.record_catalog(&record, EventKind::Modify, || {
+        let mut options = doc! { "uuid": id };
+        options.extend(options_document(&catalog.options)?);
+        describe_modification(action, options, index)
+    })?;
     Ok(result)
+}
+
+/// The fields of a `modify` event. `index` is the name of a changed index with what [`modify_index`] has answered.
+fn describe_modification(
+    action: &ModifyCollection,
+    options_before: Document,
+    index: Option<(String, Document)>,
+) -> Result<Document, DocumentError> {
+    let (mut given, mut before) = (Document::new(), doc! { "collectionOptions": options_before });
+    if let Some(validator) = &action.validator {
+        given.insert("validator", decode_document(validator)?);
+    }
+    let (level, how) = (action.validation_level(), action.validation_action());
+    let long = |number: u64| Bson::Int64(number.cast_signed());
+    let others = [
+        ("validationLevel", action.validation_level.map(|_| level_name(level).into())),
+        ("validationAction", action.validation_action.map(|_| action_name(how).into())),
+        ("changeStreamPreAndPostImages", action.keeps_images.map(|keeps| doc! { "enabled": keeps }.into())),
+        ("cappedSize", action.cap_bytes.map(long)),
+        ("cappedMax", action.cap_documents.map(long)),
+    ];
+    given.extend(others.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))));
+    if let Some((name, answer)) = index {
+        let with = |suffix: &str| -> Document {
+            let widened =
+                |value: &Bson| value.as_i32().map_or_else(|| value.clone(), |n| Bson::Int64(n.into()));
+            answer
+                .iter()
+                .filter_map(|(key, value)| Some((key.strip_suffix(suffix)?.to_owned(), widened(value))))
+                .collect()
+        };
+        let mut changed = doc! { "name": name };
+        changed.extend(with("_new"));
+        given.insert("index", changed);
+        before.insert("indexOptions", with("_old"));
+    }
+    Ok(doc! { "operationDescription": given, "stateBeforeChange": before })
 }
 
 /// The record of an existing collection.
@@ -113,19 +180,19 @@ pub fn named(evaluation: &Evaluation<'_>, name: &str) -> Result<CollectionRecord
     })
 }
 
-/// Saves valid options.
+/// Saves valid options, and returns them as they are saved.
 fn set_options(
     evaluation: &mut Evaluation<'_>,
     record: &CollectionRecord,
     mut options: CollectionOptions,
-) -> Result<(), StorageError> {
+) -> Result<CollectionOptions, StorageError> {
     // An empty filter removes the validator.
     if !options.validator.is_empty() && decode_document(&options.validator)?.is_empty() {
         options.validator.clear();
     }
     Validator::check_options(&options, evaluation.variables.rules())?;
-    evaluation.save_options(CollectionId(record.id), options);
-    Ok(())
+    evaluation.save_options(CollectionId(record.id), options.clone());
+    Ok(options)
 }
 
 fn target_changed() -> DocumentError {

@@ -7,15 +7,18 @@
 use std::collections::BTreeMap;
 
 use coffer_document::Direction;
-use coffer_proto::internal::v1::{Command, CommandResult, DropDatabase, DroppedSession, LastDrop};
+use coffer_proto::internal::v1::{
+    Command, CommandResult, DropDatabase, DroppedSession, Event, EventKind, LastDrop,
+};
 use prost::Message;
 
 use super::{
     Effect, Evaluation,
+    events::records_events,
     retry::{SESSION_MS, once},
 };
 use crate::{
-    engine::{Engine, state::State},
+    engine::{Engine, state::State, streams::log::EventLog},
     error::StorageError,
     instance::Key,
     raft_types::wire,
@@ -67,10 +70,21 @@ pub fn drop_database(
     once(Evaluation::new(admin, command), command, |evaluation| {
         let deleted = dropped.is_some().into();
         if let Some(dropped) = dropped {
+            let dropped = dropped()?;
+            if records_events(&dropped, command)? {
+                let (name, last) =
+                    (action.name.clone(), Some(EventLog::of(&dropped)?.last_change(command.now_ms)));
+                evaluation.events = Some(vec![Event {
+                    kind: EventKind::DropDatabase.into(),
+                    name,
+                    last,
+                    ..Event::default()
+                }]);
+            }
             evaluation.changes.delete(Key::database(&action.name));
             let mut newest_ms = command.time_ms;
             if action.keep_sessions {
-                newest_ms = keep_sessions(evaluation, &dropped()?, newest_ms)?;
+                newest_ms = keep_sessions(evaluation, &dropped, newest_ms)?;
             }
             note_drop(evaluation, index, newest_ms)?;
         }

@@ -3,9 +3,11 @@
 use std::sync::Arc;
 
 use bson::DateTime;
-use coffer_document::{Collation, DocumentError, Rules, Variables, count_patterns_anew, decode_document};
+use coffer_document::{
+    Collation, DocumentError, IndexSpec, Rules, Variables, count_patterns_anew, decode_document,
+};
 use coffer_proto::internal::v1::{
-    CollectionOptions, CollectionOptionsRecord, CollectionRecord, Command, IndexRecord,
+    CollectionOptions, CollectionOptionsRecord, CollectionRecord, Command, Event, IndexRecord,
 };
 use prost::Message;
 
@@ -22,6 +24,8 @@ pub struct Evaluation<'a> {
     /// The database before the command.
     pub state: &'a State,
     pub changes: Changes,
+    /// See [`Effect::events`](super::Effect::events).
+    pub events: Option<Vec<Event>>,
     /// The values that the leader set in the command: its timestamp and its random seed.
     pub variables: Arc<Variables>,
     /// The command's feature version.
@@ -41,7 +45,7 @@ impl<'a> Evaluation<'a> {
             variables = cluster_time::define(variables, command.cluster_index);
         }
         let (changes, variables) = (Changes::default(), Arc::new(variables));
-        Self { state, changes, variables, feature: command.feature, refused_document: None }
+        Self { state, changes, events: None, variables, feature: command.feature, refused_document: None }
     }
 
     /// Reads a key, after the changes so far.
@@ -55,6 +59,7 @@ impl<'a> Evaluation<'a> {
     /// Discards the changes so far.
     pub fn revert(&mut self) {
         self.changes = Changes::default();
+        self.events.iter_mut().for_each(Vec::clear);
     }
 
     /// The command's variables and those that its caller defines: a document of names and expressions, which may use
@@ -93,17 +98,23 @@ impl<'a> Evaluation<'a> {
             .map(Some)
     }
 
-    /// Makes a collection.
+    /// Makes a collection without options.
     pub fn create(&mut self, name: &str) -> Result<CollectionRecord, StorageError> {
+        let record = self.new_record(name)?;
+        self.save(&record);
+        self.record_creation(&record, &CollectionOptions::default(), &IndexSpec::id_index())?;
+        Ok(record)
+    }
+
+    /// The record for a new collection, which is not saved yet.
+    pub fn new_record(&mut self, name: &str) -> Result<CollectionRecord, StorageError> {
         let id = self.new_id()?;
         let (format, next_sequence) = if self.feature >= INSERTION_ORDER_FEATURE {
             (wire::SEQUENCED_FORMAT, 1)
         } else {
             (wire::FORMAT, 0)
         };
-        let record = CollectionRecord { format, id, name: name.to_owned(), documents: 0, next_sequence };
-        self.save(&record);
-        Ok(record)
+        Ok(CollectionRecord { format, id, name: name.to_owned(), documents: 0, next_sequence, capped: None })
     }
 
     /// The record of a collection, which is created if needed.

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use bson::{Bson, Document};
 use coffer_document::{DocumentError, IndexSpec, decode_document};
 use coffer_proto::internal::v1::{
-    CollectionRecord, CommandResult, CreateIndexes, DropIndexes, IndexBuild, IndexRecord, IndexReference,
-    IndexesResult,
+    CollectionRecord, CommandResult, CreateIndexes, DropIndexes, EventKind, IndexBuild, IndexRecord,
+    IndexReference, IndexesResult,
 };
 
 use super::{Evaluation, collections::named, rebuild::stands_for, update::to_bytes};
@@ -46,6 +46,9 @@ pub fn create_indexes(
         }
 
         let build = (record.documents > 0).then(|| IndexBuild { id: log_index, ..IndexBuild::default() });
+        if build.is_none() {
+            evaluation.record_indexes(&record, EventKind::CreateIndexes, [&spec])?;
+        }
         add_index(evaluation, id, &spec, build)?;
         specs.push(spec);
     }
@@ -82,7 +85,8 @@ pub fn drop_indexes(
     evaluation: &mut Evaluation<'_>,
     action: &DropIndexes,
 ) -> Result<CommandResult, StorageError> {
-    let id = CollectionId(named(evaluation, &action.collection)?.id);
+    let record = named(evaluation, &action.collection)?;
+    let id = CollectionId(record.id);
     let catalog = evaluation.state.catalog().collection(id);
     let before = count(catalog.secondary_indexes().count() + 1);
     let dropped: Vec<IndexId> = if action.all {
@@ -93,19 +97,23 @@ pub fn drop_indexes(
     };
     for index in catalog.indexes.iter().filter(|index| dropped.iter().any(|id| stands_for(index, *id))) {
         evaluation.remove_index(id, index.id);
+        // Streams hear of an index when it is ready.
+        if index.is_ready() {
+            evaluation.record_indexes(&record, EventKind::DropIndexes, [&index.spec])?;
+        }
     }
     let indexes = IndexesResult { before, ..IndexesResult::default() };
     Ok(CommandResult { indexes: Some(indexes), ..CommandResult::default() })
 }
 
-/// Changes options of an index. Returns the old and new values, in the format of the command `collMod`.
+/// Changes options of an index. Returns its name, and the old and new values in the format of the command `collMod`.
 pub fn modify_index(
     evaluation: &mut Evaluation<'_>,
     collection: &CollectionRecord,
     catalog: &CollectionCatalog,
     reference: &IndexReference,
     options: &[u8],
-) -> Result<Vec<u8>, StorageError> {
+) -> Result<(String, Document), StorageError> {
     let index = find(catalog, reference)?;
     let options = decode_document(options)?;
     let spec = index.spec.with_options(&options)?;
@@ -126,7 +134,7 @@ pub fn modify_index(
         let record = IndexRecord { specification: to_bytes(&after)?.into(), ..index.record.clone() };
         evaluation.save_index(CollectionId(collection.id), index.id, &record);
     }
-    Ok(to_bytes(&answer)?)
+    Ok((spec.name().to_owned(), answer))
 }
 
 /// The number of a collection's indexes, including that of `_id`.

@@ -25,8 +25,9 @@ pub fn insert(
     let collection = CollectionId(record.id);
     let catalog = evaluation.state.catalog().collection(collection);
     // The work of a validator is limited over all documents, in their order.
-    let is_bulk =
-        action.documents.len() >= MIN_DOCUMENTS && (action.bypass_validation || catalog.validator.is_none());
+    let is_bulk = action.documents.len() >= MIN_DOCUMENTS
+        && record.capped.is_none()
+        && (action.bypass_validation || catalog.validator.is_none());
     let mut prepared = match is_bulk {
         true => prepared::for_insert(evaluation.state, &record, &catalog.indexes, &action.documents),
         false => Vec::new(),

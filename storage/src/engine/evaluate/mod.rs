@@ -8,11 +8,13 @@
 //! the whole command.
 
 mod build;
+mod capped;
 mod check;
 mod collections;
 mod delete;
 mod dropped_sessions;
 mod evaluation;
+mod events;
 mod explain;
 mod explanation;
 mod index_changes;
@@ -30,7 +32,7 @@ mod update;
 mod window;
 mod writer;
 
-use coffer_proto::internal::v1::{Command, CommandResult, command::Action};
+use coffer_proto::internal::v1::{Command, CommandResult, Event, command::Action};
 
 use self::evaluation::Evaluation;
 pub use self::{
@@ -42,13 +44,18 @@ pub use self::{
     retry::SESSION_MS,
     update::to_bytes,
 };
-use super::state::{Changes, State};
+use super::{
+    ADMIN,
+    state::{Changes, State},
+};
 use crate::{error::StorageError, raft_types::FEATURE};
 
 /// What a command does.
 pub struct Effect {
     /// Its changes. The stored result among them lacks its log index.
     pub changes: Changes,
+    /// Its events without their numbers; `None` if they are not recorded.
+    pub events: Option<Vec<Event>>,
     /// Its result, which has a log index only if it is that of an earlier try.
     pub result: CommandResult,
     /// The [identity](crate::instance::Key::identity) of the last document that an index has refused.
@@ -61,11 +68,14 @@ pub struct Effect {
 /// # Errors
 /// Those of this member: the disk, corruption, a command of a newer version.
 pub fn evaluate(state: &State, command: &Command, index: u64) -> Result<Effect, StorageError> {
-    let mut effect = retry::once(Evaluation::new(state, command), command, |evaluation| {
-        let rules = evaluation.variables.rules();
-        rules.enforce(|| run(evaluation, command, index))
-    })?;
+    let events = events::records_events(state, command)?.then(Vec::new);
+    let mut effect =
+        retry::once(Evaluation { events, ..Evaluation::new(state, command) }, command, |evaluation| {
+            let rules = evaluation.variables.rules();
+            rules.enforce(|| run(evaluation, command, index))
+        })?;
     effect.result.database_id = state.instance.id().0;
+    effect.events.take_if(|_| state.instance.id() == ADMIN);
     Ok(effect)
 }
 
@@ -88,6 +98,8 @@ fn run(
         Some(Action::Insert(action)) => insert::insert(evaluation, action),
         Some(Action::Update(action)) => update::update(evaluation, action),
         Some(Action::Delete(action)) => delete::delete(evaluation, action),
+        Some(Action::Evict(action)) => capped::evict(evaluation, action),
+        Some(Action::TrimEvents(action)) => events::trim(evaluation, action),
         Some(Action::PutSystemRecord(action)) => system::put_system_record(evaluation, index, action),
         Some(Action::CreateDatabase(_) | Action::DropDatabase(_) | Action::Effects(_)) => {
             unreachable!("they are applied without an evaluation")

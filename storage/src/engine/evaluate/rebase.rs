@@ -85,7 +85,9 @@ fn create(
     written: &CollectionRecord,
 ) -> Result<CollectionRecord, StorageError> {
     let (record, catalog) =
-        (evaluation.create(&written.name)?, own.catalog().collection(CollectionId(written.id)));
+        (evaluation.new_record(&written.name)?, own.catalog().collection(CollectionId(written.id)));
+    let record = CollectionRecord { capped: written.capped.clone(), ..record };
+    evaluation.save(&record);
     if catalog.options != CollectionOptions::default() {
         evaluation.save_options(CollectionId(record.id), catalog.options.clone());
     }
@@ -124,7 +126,9 @@ fn write_documents(
     for (key, bytes) in documents.filter_map(|(key, after)| Some((key, after.as_ref()?))) {
         let (record_key, after) = (Key::rest_of(key), decode(bytes)?);
         match stored(record_key)? {
-            Some(before) => drop(writer.replace(record_key, &decode(&before)?, &after, bytes.clone())?),
+            Some(before) => {
+                drop(writer.replace(record_key, &decode(&before)?, &after, bytes.clone(), None)?)
+            }
             None => writer.insert(split_record_key(record_key).1, &after, bytes.clone())?,
         }
     }

@@ -63,7 +63,8 @@ pub fn once(
             result
         }
     };
-    Ok(Effect { changes: evaluation.changes, result, refused_document: evaluation.refused_document })
+    let Evaluation { changes, events, refused_document, .. } = evaluation;
+    Ok(Effect { changes, events, result, refused_document })
 }
 
 /// The result of an earlier attempt of the same write, if any. `session` is the stored session.

@@ -126,10 +126,15 @@ impl Request {
         let before = &found.document;
         // Counted even if it fails, as in MongoDB.
         result.matched += 1;
-        let (after, written) = match self.update.apply(before, &self.wanted.filter)? {
+        let (updated, description) = match writer.records_events() {
+            true => self.update.apply_described(before, &self.wanted.filter)?,
+            false => (self.update.apply(before, &self.wanted.filter)?, None),
+        };
+        let (after, written) = match updated {
             Updated::Unchanged => (None, 0),
             Updated::Changed(after) => {
-                let written = writer.replace(&found.id, before, &after, to_bytes(&after)?.into());
+                let written =
+                    writer.replace(&found.id, before, &after, to_bytes(&after)?.into(), description);
                 let written = written.map_err(|error| writer.explained(error, &after))?;
                 result.modified += 1;
                 (Some(after), written)

@@ -1,4 +1,5 @@
-//! Writes documents of one collection with everything that depends on them: the validator, index entries, the count.
+//! Writes documents of one collection with everything that depends on them: the validator, index entries, the count,
+//! events, and the evictions from a capped collection.
 //!
 //! Invariant: a rejected document leaves nothing in the batch.
 
@@ -10,14 +11,17 @@ use coffer_document::{
     DocumentError, IndexSpec, MAX_EXPRESSION_STEPS, MAX_INDEX_BYTES, sequence_key, split_record_key,
     steps_taken,
 };
-use coffer_proto::internal::v1::CollectionRecord;
+use coffer_proto::internal::v1::{CappedState, CollectionRecord, Event, EventKind};
 
 use super::{
     Evaluation,
+    capped::{self, DOCUMENT_COST, EVICTION_BYTES},
+    events::{event_of, key_of},
     explanation::explained,
     index_changes::IndexChanges,
     prepared::NewDocument,
     refusal::{duplicate, separate},
+    update::to_bytes,
 };
 use crate::{
     error::StorageError,
@@ -28,8 +32,10 @@ use crate::{
 pub struct Writer<'a, 's> {
     evaluation: &'a mut Evaluation<'s>,
     record: CollectionRecord,
-    /// The count and the next sequence number at the start of the command.
-    before: (u64, u64),
+    /// What it changes of the record, at the start of the command.
+    before: (u64, u64, Option<CappedState>),
+    /// The bytes that the command may still evict.
+    evictable: usize,
     catalog: Arc<CollectionCatalog>,
     validates: bool,
     indexes: IndexChanges,
@@ -50,7 +56,8 @@ impl<'a, 's> Writer<'a, 's> {
         Self {
             indexes: IndexChanges::new(&catalog.indexes),
             validates: !bypass_validation && catalog.validator.is_some(),
-            before: (record.documents, record.next_sequence),
+            before: (record.documents, record.next_sequence, record.capped.clone()),
+            evictable: EVICTION_BYTES,
             warned: 0,
             validation: 0,
             evaluation,
@@ -78,9 +85,37 @@ impl<'a, 's> Writer<'a, 's> {
         }
         let record_key = self.new_record_key(id);
         self.change_indexes(&record_key, None, Some(document))?;
-        self.put_new(&record_key, bytes);
+        self.evictable += bytes.len() + DOCUMENT_COST;
+        self.put_new(&record_key, bytes)?;
         self.warned += warned;
-        Ok(())
+        self.evict().map(drop)
+    }
+
+    /// Deletes the oldest documents of a capped collection until it fits, or the command has done enough. Returns their
+    /// number.
+    ///
+    /// # Errors
+    /// The disk fails.
+    pub fn evict(&mut self) -> Result<u64, StorageError> {
+        let Some(cap) = self.catalog.options.cap else { return Ok(0) };
+        let mut evicted = 0;
+        while self.evictable > 0
+            && capped::exceeds(&self.record, &cap)
+            && let Some((record_key, bytes)) = capped::oldest(self.evaluation, &self.record)?
+        {
+            self.delete(&record_key, &self.evaluation.state.instance.decode_document(&bytes)?)?;
+            self.record.capped.get_or_insert_default().evicted_through =
+                split_record_key(&record_key).0.to_vec().into();
+            self.evictable = self.evictable.saturating_sub(bytes.len() + DOCUMENT_COST);
+            evicted += 1;
+        }
+        self.record.capped.get_or_insert_default().is_overfull = capped::exceeds(&self.record, &cap);
+        Ok(evicted)
+    }
+
+    /// Whether [`Writer::replace`] wants to know how a document has changed.
+    pub fn records_events(&self) -> bool {
+        self.evaluation.events.is_some()
     }
 
     /// Inserts a document that needs no validation. False if it is refused: [`Writer::insert`] says why.
@@ -95,7 +130,7 @@ impl<'a, 's> Writer<'a, 's> {
             && separate(self.indexes.add(state, batch, &self.catalog.indexes, &record_key, new.entries))?
                 .is_ok();
         if is_accepted {
-            self.put_new(&record_key, bytes.clone());
+            self.put_new(&record_key, bytes.clone())?;
         }
         Ok(is_accepted)
     }
@@ -116,7 +151,10 @@ impl<'a, 's> Writer<'a, 's> {
         Ok([&sequence.expect("the match is in this state"), found].concat())
     }
 
-    fn put_new(&mut self, record_key: &[u8], bytes: Bytes) {
+    fn put_new(&mut self, record_key: &[u8], bytes: Bytes) -> Result<(), StorageError> {
+        self.evaluation
+            .record(|| Ok(Event { document: bytes.clone(), ..event_of(&self.record, EventKind::Insert) }))?;
+        self.record.capped.iter_mut().for_each(|capped| capped.bytes += bytes.len() as u64);
         self.evaluation.changes.put(self.key(record_key), bytes);
         if self.record.next_sequence > 0 {
             let (sequence, id) = split_record_key(record_key);
@@ -124,9 +162,41 @@ impl<'a, 's> Writer<'a, 's> {
             self.record.next_sequence += 1;
         }
         self.record.documents += 1;
+        Ok(())
     }
 
-    /// Replaces `before` with `after`. Returns the number of bytes written.
+    /// Notes that a stored document of a capped collection gets `length` bytes.
+    fn resize(&mut self, key: &[u8], length: usize) -> Result<(), StorageError> {
+        if let Some(capped) = &mut self.record.capped {
+            let before = self.evaluation.get(key)?.map_or(0, |bytes| bytes.len());
+            capped.bytes = (capped.bytes + length as u64).saturating_sub(before as u64);
+        }
+        Ok(())
+    }
+
+    /// Adds the event of a change of the document `before`. Returns its size.
+    fn record(
+        &mut self,
+        kind: EventKind,
+        before: &Document,
+        after: &Bytes,
+        description: Bytes,
+    ) -> Result<usize, DocumentError> {
+        let keeps_images = self.catalog.options.keeps_images;
+        self.evaluation.record(|| {
+            let document =
+                if keeps_images || kind == EventKind::Replace { after.clone() } else { Bytes::new() };
+            Ok(Event {
+                key: if document.is_empty() { key_of(before)? } else { Bytes::new() },
+                before: if keeps_images { to_bytes(before)?.into() } else { Bytes::new() },
+                document,
+                description,
+                ..event_of(&self.record, kind)
+            })
+        })
+    }
+
+    /// Replaces `before` with `after`; the event is an update if it has a `description`. Returns the number of bytes written.
     ///
     /// # Errors
     /// As [`Writer::insert`].
@@ -136,11 +206,16 @@ impl<'a, 's> Writer<'a, 's> {
         before: &Document,
         after: &Document,
         bytes: Bytes,
+        description: Option<Vec<u8>>,
     ) -> Result<usize, StorageError> {
         let warned = self.validate(Some(before), after)?;
         let id = &self.record_key(id)?;
         let written = self.change_indexes(id, Some(before), Some(after))? + bytes.len();
-        self.evaluation.changes.put(self.key(id), bytes);
+        let (key, kind) =
+            (self.key(id), if description.is_some() { EventKind::Update } else { EventKind::Replace });
+        let written = written + self.record(kind, before, &bytes, description.unwrap_or_default().into())?;
+        self.resize(&key, bytes.len())?;
+        self.evaluation.changes.put(key, bytes);
         self.warned += warned;
         Ok(written)
     }
@@ -167,7 +242,9 @@ impl<'a, 's> Writer<'a, 's> {
             self.evaluation.changes.delete(Key::by_id(&self.record, split_record_key(id).1));
         }
         let key = self.key(id);
-        let written = written + key.len();
+        let written =
+            written + key.len() + self.record(EventKind::Delete, before, &Bytes::new(), Bytes::new())?;
+        self.resize(&key, 0)?;
         self.evaluation.changes.delete(key);
         self.record.documents = self.record.documents.saturating_sub(1);
         Ok(written)
@@ -185,7 +262,7 @@ impl<'a, 's> Writer<'a, 's> {
         for (index, record) in self.indexes.changed_records(&self.catalog.indexes) {
             self.evaluation.save_index(collection, index, &record);
         }
-        if (self.record.documents, self.record.next_sequence) != self.before {
+        if (self.record.documents, self.record.next_sequence, self.record.capped.clone()) != self.before {
             self.evaluation.save(&self.record);
         }
         self.warned

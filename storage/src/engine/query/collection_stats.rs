@@ -3,7 +3,7 @@
 use bson::{DateTime, Document, doc};
 use coffer_document::{Direction, IndexSpec, Source, int_or_long};
 use coffer_keyring::DatabaseId;
-use coffer_proto::internal::v1::CollectionRecord;
+use coffer_proto::internal::v1::{Cap, CollectionRecord};
 
 use crate::engine::state::State;
 use crate::{
@@ -28,6 +28,8 @@ pub struct CollectionStats {
     pub scans: u64,
     /// Its indexes, starting with that of `_id`.
     pub indexes: Vec<IndexStats>,
+    /// What it holds at most, if it is capped.
+    pub cap: Option<Cap>,
 }
 
 /// The statistics of an index on this member.
@@ -71,7 +73,12 @@ impl CollectionStats {
             "numOrphanDocs": 0,
             "storageSize": scaled(self.storage_size),
             "freeStorageSize": 0,
-            "capped": false,
+            "capped": self.cap.is_some(),
+        });
+        if let Some(cap) = self.cap {
+            shown.extend(doc! { "max": number(cap.documents), "maxSize": scaled(cap.bytes) });
+        }
+        shown.extend(doc! {
             "nindexes": number(self.indexes.len() as u64),
             "indexBuilds": building.map(|index| index.name.clone()).collect::<Vec<_>>(),
             "totalIndexSize": scaled(self.index_size()),
@@ -137,10 +144,14 @@ pub(super) fn collection_stats(
         storage_size: size_of(&Key::documents(id))?,
         scans: usage.scans.operations(),
         indexes,
+        cap: catalog.options.cap,
     })
 }
 
 fn documents_size(database: &State, record: &CollectionRecord, cancel: &Cancel) -> Result<u64, StorageError> {
+    if let Some(capped) = &record.capped {
+        return Ok(capped.bytes);
+    }
     let view = CollectionReader::new(database, record, Vec::new());
     let view = view.cancelled_by(cancel);
     let all = vec![view.records()];

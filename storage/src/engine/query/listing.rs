@@ -1,9 +1,11 @@
 //! Lists databases, collections and indexes.
 
-use bson::Document;
+use bson::{Binary, Document, doc, spec::BinarySubtype};
+use coffer_document::{Collation, DocumentError, decode_document, int_or_long};
 use coffer_keyring::DatabaseId;
-use coffer_proto::internal::v1::{ClosedDatabaseStats, CollectionOptions, CollectionRecord};
-use uuid::Uuid;
+use coffer_proto::internal::v1::{
+    ClosedDatabaseStats, CollectionOptions, CollectionRecord, ValidationAction, ValidationLevel,
+};
 
 use crate::{
     engine::{Engine, state::State},
@@ -34,8 +36,8 @@ pub struct CollectionSummary {
     /// The number of documents.
     pub documents: u64,
     /// Unchanged by a rename, and never reused by another collection of this or an earlier database.
-    pub uuid: Uuid,
-    /// Its validation options and its default collation.
+    pub uuid: Binary,
+    /// Its options.
     pub options: CollectionOptions,
 }
 
@@ -132,10 +134,10 @@ impl Engine {
 /// The list entry of an open database, with its `collections`.
 pub fn summary(instance: &DatabaseInstance, collections: &[CollectionSummary]) -> ClosedDatabaseStats {
     ClosedDatabaseStats {
-        newest_time_ms: None,
         collections: collections.len() as u64,
         documents: collections.iter().map(|collection| collection.documents).sum(),
         size_on_disk: instance.size_on_disk(),
+        ..ClosedDatabaseStats::default()
     }
 }
 
@@ -157,11 +159,58 @@ pub fn collections_of(state: &State) -> Result<Vec<CollectionSummary>, StorageEr
 }
 
 /// Derived from the two ids, which are never reused: it is the same on every member and need not be stored.
-fn uuid(database: DatabaseId, collection: CollectionId) -> Uuid {
+pub fn uuid(database: DatabaseId, collection: CollectionId) -> Binary {
     let mut bytes = [0; 16];
     // The log will not reach 2^48 entries; the version and the variant are between the two ids.
     bytes[..6].copy_from_slice(&database.0.to_be_bytes()[2..]);
     bytes[12..].copy_from_slice(&collection.0.to_be_bytes());
     // MongoDB's tools only accept version 4.
-    uuid::Builder::from_random_bytes(bytes).into_uuid()
+    let bytes = uuid::Builder::from_random_bytes(bytes).into_uuid().as_bytes().to_vec();
+    Binary { subtype: BinarySubtype::Uuid, bytes }
+}
+
+/// The options of a collection as `listCollections` and events show them.
+///
+/// # Errors
+/// None for stored options.
+pub fn options_document(options: &CollectionOptions) -> Result<Document, DocumentError> {
+    let mut shown = Document::new();
+    if let Some(cap) = options.cap {
+        shown.extend(doc! { "capped": true, "size": int_or_long(cap.bytes.cast_signed()) });
+        shown.extend(
+            (cap.documents > 0).then(|| ("max".to_owned(), int_or_long(cap.documents.cast_signed()))),
+        );
+    }
+    if options.keeps_images {
+        shown.insert("changeStreamPreAndPostImages", doc! { "enabled": true });
+    }
+    if !options.validator.is_empty() {
+        shown.insert("validator", decode_document(&options.validator)?);
+    }
+    let (level, action) = (options.validation_level(), options.validation_action());
+    if !options.validator.is_empty() || (level, action) != Default::default() {
+        shown.extend(doc! { "validationLevel": level_name(level), "validationAction": action_name(action) });
+    }
+    if !options.collation.is_empty() {
+        let collation = Collation::parse(&decode_document(&options.collation)?)?;
+        shown.extend(
+            (!collation.is_simple()).then(|| ("collation".to_owned(), collation.to_document().into())),
+        );
+    }
+    Ok(shown)
+}
+
+pub fn level_name(level: ValidationLevel) -> &'static str {
+    match level {
+        ValidationLevel::Strict => "strict",
+        ValidationLevel::Moderate => "moderate",
+        ValidationLevel::Off => "off",
+    }
+}
+
+pub fn action_name(action: ValidationAction) -> &'static str {
+    match action {
+        ValidationAction::Error => "error",
+        ValidationAction::Warn => "warn",
+    }
 }

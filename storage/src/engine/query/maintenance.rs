@@ -1,10 +1,14 @@
-//! Finds the leader's background work for indexes: builds, and expired documents.
+//! Finds the leader's background work in collections: builds, expired documents, and evictions.
 
 use coffer_document::IndexSpec;
 use coffer_keyring::DatabaseId;
-use coffer_proto::internal::v1::BuildIndex;
+use coffer_proto::internal::v1::{BuildIndex, EvictDocuments};
 
-use crate::{engine::Engine, error::StorageError, instance::CollectionId};
+use crate::{
+    engine::{Engine, state::State},
+    error::StorageError,
+    instance::CollectionId,
+};
 
 /// A TTL index.
 pub struct TtlIndex {
@@ -56,6 +60,21 @@ impl Engine {
         builds.any(|index| index.record.build.as_ref().is_some_and(|under_way| under_way.id == build))
     }
 
+    /// The proposals for the capped collections that have more to evict. Blocks.
+    ///
+    /// # Errors
+    /// The disk fails.
+    pub fn due_evictions(&self) -> Result<Vec<EvictDocuments>, StorageError> {
+        let mut due = Vec::new();
+        // A closed database has nothing to evict.
+        for instance in self.open_instances() {
+            let database_id = instance.id().0;
+            let overfull = overfull_collections(&self.published(instance))?;
+            due.extend(overfull.into_iter().map(|collection| EvictDocuments { database_id, collection }));
+        }
+        Ok(due)
+    }
+
     /// The TTL indexes that are ready. Blocks.
     ///
     /// # Errors
@@ -89,4 +108,16 @@ impl Engine {
         }
         Ok(found)
     }
+}
+
+/// The names of the capped collections that have more to evict.
+///
+/// # Errors
+/// The disk fails.
+pub fn overfull_collections(state: &State) -> Result<Vec<String>, StorageError> {
+    if state.catalog().iter().all(|(_, collection)| collection.options.cap.is_none()) {
+        return Ok(Vec::new());
+    }
+    let records = state.collections()?.into_iter();
+    Ok(records.filter_map(|record| record.capped?.is_overfull.then_some(record.name)).collect())
 }

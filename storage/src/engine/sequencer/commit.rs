@@ -102,7 +102,12 @@ impl Commit {
         for (id, (changes, state)) in effects {
             let mut replaced = BTreeMap::new();
             note_replaced(&mut replaced, state, changes, None)?;
-            sections.push(to_section(*id, changes, &replaced));
+            sections.push(to_section(
+                *id,
+                changes,
+                &replaced,
+                self.transaction.events_in(*id, state, changes)?,
+            ));
         }
         let Command { format, feature, now_ms, seed, time_ms, .. } = self.command;
         let id = self.command.retry.as_ref().expect("a transaction has a session");
@@ -110,6 +115,7 @@ impl Commit {
             ADMIN,
             &commit_record(&engine.state(ADMIN)?, id, time_ms)?,
             &BTreeMap::new(),
+            None,
         ));
         let effects = Effects { sections, kind: EntryKind::Transaction.into(), cause: None };
         let action = Some(Action::Effects(Box::new(effects)));

@@ -9,21 +9,23 @@ use std::{
 use bytes::Bytes;
 use coffer_keyring::DatabaseId;
 use coffer_proto::{
-    internal::v1::{Command, CommandResult, Effects, EntryKind, command::Action},
+    internal::v1::{Command, CommandResult, Effects, EntryKind, Event, command::Action},
     wire::{ENTRY_TARGET_BYTES, MAX_COMMAND_BYTES},
 };
+
+use prost::Message;
 
 use super::Grouping;
 use crate::{
     engine::{
-        apply::{MIN_DELTA_BYTES, kind_of, to_section},
+        apply::{MIN_DELTA_BYTES, kind_of, numbered, to_section},
         evaluate::Effect,
         state::{Changes, State},
         transaction::{Conflicts, Holder, Queued, Written},
     },
     error::StorageError,
     instance::Key,
-    raft_types::{EFFECTS_FEATURE, Link, wire},
+    raft_types::{EFFECTS_FEATURE, Link, STREAMS_FEATURE, wire},
 };
 
 /// How long the commands of one entry hold up other writes: about the time of a few commits.
@@ -53,6 +55,8 @@ pub struct Draft {
     changes: Option<Arc<Changes>>,
     /// The large documents that it replaces.
     replaced: BTreeMap<Bytes, Vec<u8>>,
+    /// Absent once a command has recorded none.
+    events: Option<Vec<Event>>,
     results: Vec<CommandResult>,
     kind: EntryKind,
     bytes: usize,
@@ -66,6 +70,7 @@ impl Draft {
             link: Link::new(),
             changes: None,
             replaced: BTreeMap::new(),
+            events: Some(Vec::new()),
             results: Vec::new(),
             kind: EntryKind::Internal,
             bytes: HEADER_BYTES,
@@ -97,8 +102,11 @@ impl Draft {
         effect: Effect,
         (conflicts, turn): (&Conflicts, Option<&Holder>),
     ) -> Result<Added, StorageError> {
-        let Effect { changes, result, .. } = effect;
+        let Effect { changes, events, result, .. } = effect;
         let bytes = changes.size_in_bytes() + FRAME_BYTES * (changes.keys().count() + changes.ranges().len());
+        // Their documents are among the changes, until a later command of the entry replaces one: those count twice.
+        let further = |event: &Event| event.encoded_len() - event.document.len() + 2 * FRAME_BYTES;
+        let bytes = bytes + events.iter().flatten().map(further).sum::<usize>();
         if self.bytes + bytes > MAX_COMMAND_BYTES {
             return Ok(Added::LeftToMembers);
         }
@@ -120,6 +128,10 @@ impl Draft {
         self.bytes += bytes;
         self.is_barrier = changes.is_barrier();
         self.results.push(result);
+        self.events = self.events.take().zip(events).map(|(mut all, events)| {
+            all.extend(events);
+            all
+        });
         if !self.is_barrier {
             state.add(changes.clone());
         }
@@ -134,13 +146,14 @@ impl Draft {
         first: &Command,
     ) -> (Command, Link, Option<Arc<Changes>>, Vec<CommandResult>) {
         let changes = self.changes.unwrap_or_default();
-        let sections = vec![to_section(database, &changes, &self.replaced)];
+        let feature = if self.events.is_some() { STREAMS_FEATURE } else { EFFECTS_FEATURE };
+        let sections = vec![to_section(database, &changes, &self.replaced, self.events.map(numbered))];
         let names_collection =
             matches!(first.action, Some(Action::DropCollection(_) | Action::RenameCollection(_)));
         let cause = names_collection.then(|| Box::new(first.clone()));
         let entry = Command {
             format: wire::FORMAT,
-            feature: EFFECTS_FEATURE,
+            feature,
             now_ms: first.now_ms,
             seed: first.seed,
             action: Some(Action::Effects(Box::new(Effects { sections, kind: self.kind.into(), cause }))),

@@ -125,6 +125,11 @@ impl State {
         }
     }
 
+    /// One more than the index of the last entry that has changed its version; 0 for none.
+    pub(super) fn writes_end(&self) -> u64 {
+        self.version.writes_end
+    }
+
     /// The options and indexes of the collections.
     pub fn catalog(&self) -> &Catalog {
         self.catalog.as_ref().unwrap_or(&self.version.catalog)

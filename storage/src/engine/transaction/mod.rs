@@ -17,9 +17,11 @@ use std::{
     sync::Arc,
 };
 
+use bytes::Bytes;
 use coffer_document::DocumentError;
 use coffer_keyring::DatabaseId;
-use coffer_proto::internal::v1::{Command, CommandResult, command::Action};
+use coffer_proto::internal::v1::{Command, CommandResult, Event, EventKind, Events, command::Action};
+use prost::Message;
 
 pub use self::conflicts::{Conflict, Holder, Queued};
 pub(super) use self::{
@@ -30,7 +32,7 @@ pub(super) use self::{
 use super::{
     Engine,
     apply::databases_of,
-    evaluate::{Effect, check_unchanged, evaluate},
+    evaluate::{Effect, check_unchanged, evaluate, refused},
     state::{Changes, ReadSet, ReadSnapshot, ReadState, SNAPSHOT_TOO_OLD, State},
 };
 use crate::{contain_panic, error::StorageError, instance::Key};
@@ -68,6 +70,10 @@ pub struct Transaction {
     is_historic: bool,
     /// The bytes and the number of its changed keys.
     size: (usize, usize),
+    /// The number and the bytes of its events.
+    events: (u32, usize),
+    /// The fields by which these name it.
+    name: Bytes,
 }
 
 /// A transaction within one database.
@@ -79,6 +85,8 @@ pub(super) struct Part {
     pub reads: Option<Arc<ReadSet>>,
     /// The collections that it has changed.
     pub written: BTreeSet<String>,
+    /// Absent once a statement has recorded none.
+    events: Option<Vec<Event>>,
 }
 
 impl Transaction {
@@ -95,7 +103,15 @@ impl Transaction {
             parts: BTreeMap::new(),
             absent: BTreeSet::new(),
             size: (0, 0),
+            events: (0, 0),
+            name: Bytes::new(),
         }
+    }
+
+    /// The same, whose events begin with the fields of the document `name`.
+    #[must_use]
+    pub fn named(self, name: Bytes) -> Self {
+        Self { name, ..self }
     }
 
     /// The log index of its snapshot.
@@ -115,7 +131,7 @@ impl Transaction {
 
     /// About the memory that its changes need.
     pub fn memory_bytes(&self) -> usize {
-        self.size.0 + self.size.1 * KEY_OVERHEAD_BYTES
+        self.size.0 + self.size.1 * KEY_OVERHEAD_BYTES + self.events.1
     }
 
     /// Whether it can still [take a new snapshot](Transaction::restart) unnoticed.
@@ -173,8 +189,11 @@ impl Transaction {
     ) -> Result<Result<CommandResult, Conflict>, StorageError> {
         let (name, id) = (collection_of(command)?, databases_of(command)[0]);
         let part = self.part(engine, id)?;
+        if let Some(refusal) = refuse_capped(&part.own, command, name)? {
+            return Ok(Ok(refused(refusal)));
+        }
         let effect = contain_panic(|| evaluate(&part.own, command, part.own.index + 1));
-        let Effect { changes, result, refused_document } = effect?.map_err(lost_database)?;
+        let Effect { changes, events, result, refused_document } = effect?.map_err(lost_database)?;
         let mut keys = Vec::new();
         if part.base.collection(name)?.is_some() {
             if !changes.is_empty() && !part.written.contains(name) {
@@ -191,8 +210,44 @@ impl Transaction {
             return Ok(Err(conflict));
         }
         self.has_answered = true;
+        self.add_events(id, events);
         self.add(id, name, changes)?;
         Ok(Ok(result))
+    }
+
+    /// The events of its commit in a database, which makes `changes` of `newest`.
+    pub(super) fn events_in(
+        &self,
+        id: DatabaseId,
+        newest: &State,
+        changes: &Changes,
+    ) -> Result<Option<Events>, StorageError> {
+        let Some(mut events) = self.parts.get(&id).and_then(|part| part.events.clone()) else {
+            return Ok(None);
+        };
+        // The commit gives new collections their ids.
+        let mut ids = BTreeMap::new();
+        for event in &mut events {
+            if event.kind() == EventKind::Create
+                && let Some(Some(record)) = changes.get(&Key::collection(&event.name))
+            {
+                ids.insert(event.collection_id, newest.instance.decode_collection(record)?.id);
+            }
+            event.collection_id = ids.get(&event.collection_id).copied().unwrap_or(event.collection_id);
+        }
+        Ok(Some(Events { events, transaction: self.name.clone() }))
+    }
+
+    fn add_events(&mut self, id: DatabaseId, events: Option<Vec<Event>>) {
+        let Some(part) = self.parts.get_mut(&id) else { return };
+        part.events.take_if(|_| events.is_none());
+        let (Some(all), (count, bytes)) = (&mut part.events, &mut self.events) else { return };
+        for event in events.unwrap_or_default() {
+            // Its document is counted among the changes.
+            *bytes += event.encoded_len() - event.document.len() + size_of::<Event>();
+            all.push(Event { number: *count, ..event });
+            *count += 1;
+        }
     }
 
     /// Whether a database that it didn't find must not be created until it has committed.
@@ -224,6 +279,7 @@ impl Transaction {
                     base,
                     reads,
                     written: BTreeSet::new(),
+                    events: Some(Vec::new()),
                 })
             }
         })
@@ -235,7 +291,11 @@ impl Transaction {
         for (key, value) in changes.keys() {
             self.size.0 += length(value.as_ref());
             match part.own.overlay().and_then(|overlay| overlay.get(key)) {
-                Some(replaced) => self.size.0 -= length(replaced),
+                Some(replaced) => {
+                    self.size.0 -= length(replaced);
+                    // An event may still hold it.
+                    self.events.1 += length(replaced.filter(|bytes| !bytes.is_unique()));
+                }
                 None => self.size = (self.size.0 + key.len(), self.size.1 + 1),
             }
         }
@@ -266,6 +326,21 @@ fn collection_of(command: &Command) -> Result<&str, DocumentError> {
         Some(Action::CreateIndexes(action)) => Ok(&action.collection),
         _ => Err(not_supported("a transaction can't drop, rename or modify anything but documents")),
     }
+}
+
+/// Its evictions would conflict with every other insert.
+fn refuse_capped(
+    state: &State,
+    command: &Command,
+    name: &str,
+) -> Result<Option<DocumentError>, StorageError> {
+    let is_capped = state.collection(name)?.is_some_and(|record| record.capped.is_some());
+    let message = "a transaction can't write to a capped collection";
+    Ok(match &command.action {
+        Some(Action::Insert(_) | Action::Update(_)) if is_capped => Some(not_supported(message)),
+        Some(Action::Delete(_)) if is_capped => Some(DocumentError::illegal_operation(message)),
+        _ => None,
+    })
 }
 
 /// A build can't be part of a transaction.

@@ -10,6 +10,7 @@ mod kms;
 mod members;
 mod policy;
 mod queries;
+mod watch;
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -28,6 +29,7 @@ pub use self::kms::{Change, Kms, SetPolicy, SetRegion};
 pub use self::members::Members;
 pub use self::policy::Policy;
 pub use self::queries::{Aggregate, Bulk, Distinct, Explain, FindAndModify, RunCommand};
+pub use self::watch::{Watch, Watched};
 use crate::namespace::Namespace;
 use crate::output::Format;
 
@@ -143,6 +145,12 @@ pub enum Command {
     Aggregate(Aggregate),
     /// Print the distinct values of a field.
     Distinct(Distinct),
+    /// Print the changes of a collection, a database or all databases as they happen.
+    ///
+    /// Each event is one line of extended JSON, in every output format. If a member fails, the command continues on
+    /// another one, without losing or repeating an event. It ends with Ctrl-C, or when what it watches is dropped or
+    /// renamed.
+    Watch(Watch),
     /// Manage indexes.
     #[command(subcommand)]
     Index(Index),

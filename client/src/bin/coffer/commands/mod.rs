@@ -25,6 +25,7 @@ mod queries;
 mod reach;
 mod status;
 mod users;
+mod watch;
 
 use std::io::Write;
 use std::time::Duration;
@@ -124,6 +125,7 @@ pub async fn run(args: Args) -> Result<(), Failure> {
         Command::Bulk(bulk) => bulk::run(cx, bulk).await,
         Command::Aggregate(aggregate) => queries::aggregate(cx, aggregate).await,
         Command::Distinct(distinct) => queries::distinct(cx, distinct).await,
+        Command::Watch(args) => watch::run(cx, args).await,
         Command::Index(index) => indexes::run(cx, index).await,
         Command::Stats { name } => queries::stats(cx, &name).await,
         Command::Validate { namespace } => queries::validate(cx, &namespace).await,

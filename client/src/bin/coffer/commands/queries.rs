@@ -13,7 +13,7 @@ use crate::input::read_argument;
 use crate::namespace::Namespace;
 
 /// Parses an argument that holds pipeline stages.
-fn stages(text: &str) -> Result<Vec<Document>, Failure> {
+pub fn stages(text: &str) -> Result<Vec<Document>, Failure> {
     parse_array("the pipeline", &read_argument("the pipeline", text)?)
 }
 

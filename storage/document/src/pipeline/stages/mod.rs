@@ -47,6 +47,8 @@ pub(super) enum PipelineKind {
     Union,
     /// One of a `$facet`.
     Facet,
+    /// The stages after `$changeStream`.
+    Events,
 }
 
 /// The context for parsing a stage.

@@ -3,7 +3,7 @@
 use bson::{Bson, Document, bson};
 
 use super::Scope;
-use crate::{DocumentError, Variables, expression::Expression, pipeline::operator::Transform};
+use crate::{DocumentError, Variables, expression::Expression, pipeline::operator::Transform, work};
 
 /// The values of the stage's three variables.
 const DECISIONS: [(&str, &str); 3] = [("DESCEND", "descend"), ("PRUNE", "prune"), ("KEEP", "keep")];
@@ -37,6 +37,8 @@ impl Redact {
         root: Option<&Document>,
         variables: &Variables,
     ) -> Result<Option<Document>, DocumentError> {
+        // Each level has its own limit of steps; a change event also has one for all of them.
+        work::spend(0)?;
         let decision = match (&self.with_root, root) {
             (Some(expression), Some(root)) => {
                 let level = variables.clone().with(LEVEL, Some(Bson::Document(document.clone())));

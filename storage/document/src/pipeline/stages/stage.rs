@@ -54,8 +54,7 @@ pub(in crate::pipeline) enum Stage {
 }
 
 /// Stages that MongoDB supports and Coffer doesn't.
-const REFUSED: [&str; 13] = [
-    "$changeStreamSplitLargeEvent",
+const REFUSED: [&str; 12] = [
     "$currentOp",
     "$geoNear",
     "$listLocalSessions",
@@ -108,11 +107,11 @@ impl Stage {
             "$facet" => Self::Facet(Arc::new(Facet::parse(argument, scope)?)),
             "$setWindowFields" => Self::WindowFields(Arc::new(WindowFields::parse(argument, scope)?)),
             "$densify" => Self::Densify(Arc::new(Densify::parse(argument)?)),
-            // Frameworks fall back to polling on this code.
+            // The caller opens streams itself where it can. Frameworks fall back to polling on this code.
             "$changeStream" => {
                 return Err(DocumentError::location(
                     40573,
-                    "the stage $changeStream is not supported by Coffer",
+                    "the stage $changeStream is not supported here: open a change stream with watch",
                 ));
             }
             _ if REFUSED.contains(&name) => {

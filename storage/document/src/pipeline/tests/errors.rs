@@ -20,6 +20,13 @@ fn places_of_stages() {
         (bson!([{}]), 40323),
         (bson!([{"match": {}}]), 40324),
         (bson!([{"$changeStream": {}}]), 40573),
+        (bson!([{"$match": {}}, {"$changeStream": {}}]), 40602),
+        (bson!([{"$facet": {"a": [{"$changeStream": {}}]}}]), 40600),
+        (bson!([{"$lookup": {"from": "c", "as": "a", "pipeline": [{"$changeStream": {}}]}}]), 51047),
+        (bson!([{"$unionWith": {"coll": "c", "pipeline": [{"$changeStream": {}}]}}]), 31441),
+        (bson!([{"$changeStreamSplitLargeEvent": {}}]), 20),
+        (bson!([{"$facet": {"a": [{"$changeStreamSplitLargeEvent": {}}]}}]), 40600),
+        (bson!([{"$unionWith": {"coll": "c", "pipeline": [{"$changeStreamSplitLargeEvent": {}}]}}]), 20),
         (bson!([{"$geoNear": {}}]), 40324),
     ] {
         assert_eq!(code(pipeline.clone()), Some(expected), "{pipeline}");

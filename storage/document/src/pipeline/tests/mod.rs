@@ -3,6 +3,7 @@
 mod bucket;
 mod densify;
 mod errors;
+mod events;
 mod facet;
 mod group;
 mod join;

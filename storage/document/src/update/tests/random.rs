@@ -12,7 +12,7 @@ use crate::{
 };
 
 /// Operators with an argument that each accepts; None for any value.
-fn random_operation(random: &mut impl RngExt) -> (&'static str, Bson) {
+pub(super) fn random_operation(random: &mut impl RngExt) -> (&'static str, Bson) {
     let any = random_value(random, 1);
     let number = Bson::Int32(random.random_range(-3..4));
     match random.random_range(0..15) {
@@ -37,7 +37,7 @@ fn random_operation(random: &mut impl RngExt) -> (&'static str, Bson) {
     }
 }
 
-fn random_path(random: &mut impl RngExt) -> String {
+pub(super) fn random_path(random: &mut impl RngExt) -> String {
     let names = ["a", "b", "c", "0", "1", "$", "$[]", "$[x]"];
     let mut path = vec![names[random.random_range(0..3)]];
     for _ in 0..random.random_range(0..3) {

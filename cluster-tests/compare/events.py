@@ -1,0 +1,76 @@
+"""What of a change event is the same on any two servers, and whether it agrees with itself."""
+
+import json
+from copy import deepcopy
+from typing import Any
+
+from bson import UUID_SUBTYPE, Binary, DatetimeMS, Int64, Timestamp
+
+from case import Document, text
+
+# These hold the user's values, whose dates and UUIDs must be equal.
+_CONTENTS = ("fullDocument", "fullDocumentBeforeChange", "documentKey", "updateDescription")
+
+
+def comparable(event: Document, first_number: int) -> Document:
+    """With the names of their types in place of tokens, times and ids."""
+    event = {name: value if name in _CONTENTS else _masked(value) for name, value in event.items()}
+    if isinstance(event.get("txnNumber"), Int64):
+        event["txnNumber"] = Int64(event["txnNumber"] - first_number)
+    return event
+
+
+def _masked(value: object) -> object:
+    match value:
+        case {"_data": str()}:
+            return "token"
+        case dict():
+            return {name: _masked(inner) for name, inner in value.items()}
+        case Timestamp():
+            return "timestamp"
+        case DatetimeMS():
+            return "date"
+        case bytes():
+            return "uuid" if isinstance(value, Binary) and value.subtype == UUID_SUBTYPE else "binary"
+    return value
+
+
+def has_images(event: Document) -> bool:
+    return all(event.get(name) for name in ("updateDescription", "fullDocumentBeforeChange", "fullDocument"))
+
+
+def describes_its_update(event: Document) -> bool:
+    """Whether `updateDescription` leads from one image to the other. It can't tell the order of fields."""
+    try:
+        result = _applied(event["fullDocumentBeforeChange"], event["updateDescription"])
+    except (LookupError, TypeError, ValueError):
+        return False
+    return _by_name(result) == _by_name(event["fullDocument"])
+
+
+def _by_name(document: Document) -> str:
+    return json.dumps(json.loads(text(document)), sort_keys=True)
+
+
+def _applied(old: Document, description: Document) -> Document:
+    document = deepcopy(old)
+
+    def place(path: str) -> tuple[Any, Any]:
+        *parents, last = description.get("disambiguatedPaths", {}).get(path) or path.split(".")
+        parent: Any = document
+        for name in parents:
+            parent = parent[int(name) if isinstance(parent, list) else name]
+        return parent, int(last) if isinstance(parent, list) else last
+
+    for truncated in description["truncatedArrays"]:
+        parent, key = place(truncated["field"])
+        del parent[key][truncated["newSize"] :]
+    for path in description["removedFields"]:
+        parent, key = place(path)
+        del parent[key]
+    for path, value in description["updatedFields"].items():
+        parent, key = place(path)
+        if isinstance(parent, list):
+            parent.extend([None] * (key + 1 - len(parent)))
+        parent[key] = value
+    return document

@@ -1,0 +1,44 @@
+//! What a cursor has left to read.
+
+use coffer_storage::streams::Tail;
+
+use super::Batches;
+
+/// See the module.
+pub enum Reader {
+    /// The rest of one snapshot.
+    Batches(Batches),
+    /// Whatever will be written.
+    Tail(Tailing),
+}
+
+/// A change stream, or a tailable cursor.
+pub struct Tailing {
+    /// What it reads.
+    pub tail: Box<dyn Tail>,
+    /// Whether `getMore` waits for more.
+    pub awaits: bool,
+    /// The bytes of its parsed query.
+    pub query_bytes: usize,
+}
+
+impl Reader {
+    /// The bytes that it holds while it is idle.
+    pub(super) fn memory_bytes(&self) -> usize {
+        match self {
+            Self::Batches(batches) => batches.held_bytes() + batches.query_bytes(),
+            Self::Tail(tailing) => tailing.query_bytes,
+        }
+    }
+
+    /// Whether it holds a snapshot of a database that is gone.
+    pub(super) fn is_gone(&self) -> bool {
+        matches!(self, Self::Batches(batches) if batches.is_gone())
+    }
+}
+
+impl From<Batches> for Reader {
+    fn from(batches: Batches) -> Self {
+        Self::Batches(batches)
+    }
+}

@@ -1,0 +1,104 @@
+//! The events that a command has for change streams.
+
+use bson::{Document, doc};
+use bytes::Bytes;
+use coffer_document::{DocumentError, IndexSpec};
+use coffer_proto::internal::v1::{
+    CollectionOptions, CollectionRecord, Command, CommandResult, Event, EventKind, LostEvents, TrimEvents,
+};
+use prost::Message;
+
+use super::{Evaluation, update::to_bytes};
+use crate::{
+    engine::{query::listing::options_document, state::State, streams::log::EventLog},
+    error::StorageError,
+    instance::Key,
+    raft_types::STREAMS_FEATURE,
+};
+
+/// Whether a command records its events in `state`.
+///
+/// # Errors
+/// The disk fails.
+pub fn records_events(state: &State, command: &Command) -> Result<bool, StorageError> {
+    // Commands have a lower version while a new member has not told its own, and streams must not end for that. No
+    // member without events can have got past those that are there.
+    Ok(!command.skips_events && (command.feature >= STREAMS_FEATURE || state.get(Key::EVENT_LOG)?.is_some()))
+}
+
+/// An event of a collection, without its details.
+pub fn event_of(collection: &CollectionRecord, kind: EventKind) -> Event {
+    Event {
+        kind: kind.into(),
+        name: collection.name.clone(),
+        collection_id: collection.id,
+        ..Event::default()
+    }
+}
+
+/// The `key` of a document's event.
+pub fn key_of(document: &Document) -> Result<Bytes, DocumentError> {
+    Ok(to_bytes(&doc! { "_id": document.get("_id") })?.into())
+}
+
+impl Evaluation<'_> {
+    /// Adds an event if the command records them. Returns its size.
+    pub fn record(
+        &mut self,
+        event: impl FnOnce() -> Result<Event, DocumentError>,
+    ) -> Result<usize, DocumentError> {
+        let Some(events) = &mut self.events else { return Ok(0) };
+        events.push(event()?);
+        Ok(events.last().map_or(0, Message::encoded_len))
+    }
+
+    /// Adds the event of a change of the catalog, with the further `fields` that it has when expanded.
+    pub fn record_catalog(
+        &mut self,
+        collection: &CollectionRecord,
+        kind: EventKind,
+        fields: impl FnOnce() -> Result<Document, DocumentError>,
+    ) -> Result<(), DocumentError> {
+        self.record(|| Ok(Event { description: to_bytes(&fields()?)?.into(), ..event_of(collection, kind) }))
+            .map(drop)
+    }
+
+    /// Adds the event of a new collection.
+    pub fn record_creation(
+        &mut self,
+        collection: &CollectionRecord,
+        options: &CollectionOptions,
+        id_index: &IndexSpec,
+    ) -> Result<(), DocumentError> {
+        self.record_catalog(collection, EventKind::Create, || {
+            let mut description = options_document(options)?;
+            description.insert("idIndex", id_index.to_document());
+            Ok(doc! { "operationDescription": description, "nsType": "collection" })
+        })
+    }
+
+    /// Adds the event of indexes that were created or dropped together.
+    pub fn record_indexes<'i>(
+        &mut self,
+        collection: &CollectionRecord,
+        kind: EventKind,
+        indexes: impl IntoIterator<Item = &'i IndexSpec>,
+    ) -> Result<(), DocumentError> {
+        self.record_catalog(collection, kind, || {
+            let indexes: Vec<Document> = indexes.into_iter().map(IndexSpec::to_document).collect();
+            Ok(doc! { "operationDescription": { "indexes": indexes } })
+        })
+    }
+}
+
+/// Deletes the oldest events, and notes how far.
+pub fn trim(evaluation: &mut Evaluation<'_>, action: &TrimEvents) -> Result<CommandResult, StorageError> {
+    let before = EventLog::of(evaluation.state)?.trimmed()?.unwrap_or_default();
+    if let Some(through) = action.through.filter(|through| through.log_index > before.log_index) {
+        let [from, to] = [before, through].map(|lost| Key::events(lost.log_index + 1, 0));
+        evaluation.changes.delete_range(from, to);
+        let through = LostEvents { wall_ms: through.wall_ms.max(before.wall_ms), ..through };
+        evaluation.changes.put(Key::TRIMMED, through.encode_to_vec());
+    }
+    Ok(CommandResult::default())
+}

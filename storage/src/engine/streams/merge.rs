@@ -1,0 +1,245 @@
+//! The events of the databases that a stream covers, in the order of their positions.
+
+use std::{collections::BTreeMap, sync::Arc, vec};
+
+use bytes::Bytes;
+use coffer_keyring::DatabaseId;
+use coffer_proto::internal::v1::{Event, EventKind, LastChange};
+
+use super::{
+    Position, Watched, Watcher, history_lost,
+    log::{EventLog, Records},
+};
+use crate::{
+    engine::{ADMIN, Engine, state::State},
+    error::StorageError,
+};
+
+/// The number of `dropDatabase`, after the drops of its collections.
+const LAST_NUMBER: u32 = u32::MAX - 1;
+
+/// An event, with what its record says of it.
+pub struct Found {
+    pub position: Position,
+    pub database: Arc<str>,
+    pub database_id: DatabaseId,
+    pub wall_ms: i64,
+    pub transaction: Bytes,
+    pub event: Event,
+}
+
+/// The states that have the events after a position.
+pub struct Covered<'a> {
+    /// They have all up to this entry.
+    pub through: u64,
+    pub databases: Vec<(Arc<str>, State)>,
+    /// It has every drop of a database that the others lack, also beyond `through`. Absent if there was none.
+    pub admin: Option<State>,
+    watched: &'a Watched,
+    may_read: &'a dyn Fn(&str) -> bool,
+}
+
+/// The events of one database.
+struct Source<'a> {
+    name: &'a Arc<str>,
+    id: DatabaseId,
+    records: Records<'a>,
+    /// The log index, the wall time and the transaction of the current record.
+    entry: (u64, i64, Bytes),
+    events: vec::IntoIter<Event>,
+}
+
+/// See the module.
+pub struct Merge<'a> {
+    from: Position,
+    through: u64,
+    sources: Vec<Source<'a>>,
+    /// The next event of each source with its place, and all drops of databases.
+    next: BTreeMap<Position, (Found, Option<usize>)>,
+    /// The source of the event that was taken last.
+    taken: Option<usize>,
+}
+
+impl<'a> Covered<'a> {
+    /// Opens the databases with writes from the entry `from` on. Blocks.
+    ///
+    /// # Errors
+    /// `DatabaseNotFound` if one is dropped or replaced just now; the disk fails.
+    pub fn new(
+        engine: &Engine,
+        watched: &'a Watched,
+        may_read: &'a dyn Fn(&str) -> bool,
+        from: u64,
+    ) -> Result<Self, StorageError> {
+        let through = engine.published_index();
+        let names: Vec<(Arc<str>, DatabaseId)> = match watched.database() {
+            Some(name) => engine.database_id(name).map(|id| (name.into(), id)).into_iter().collect(),
+            None => engine.databases().names().map(|(name, id)| (name.into(), id)).collect(),
+        };
+        // Its id is the index of its creation: no other has had its name since.
+        let is_older = watched.database().is_some() && names.first().is_some_and(|(_, id)| id.0 <= from);
+        let mut databases = Vec::new();
+        for (name, id) in names {
+            let slot = engine.databases().get(id)?;
+            let writes_end = slot.instance().map_or_else(|| slot.note().writes_end, |open| open.writes_end());
+            if writes_end > from && may_read(&name) {
+                databases.push((name, engine.state(id)?));
+            }
+        }
+        // Last, and as it is written: a name goes after the record of its drop, but before that is published.
+        let admin = if is_older { None } else { Some(State::written(engine.admin()?)) };
+        Ok(Self { through, databases, admin, watched, may_read })
+    }
+
+    /// The states of all, including the admin database.
+    pub fn states(&self) -> impl Iterator<Item = &State> {
+        self.databases.iter().map(|(_, state)| state).chain(&self.admin)
+    }
+
+    /// The drops of covered databases from the entry `from` on: its index, its wall time and its event.
+    ///
+    /// # Errors
+    /// The disk fails.
+    pub fn drops(&self, from: u64) -> Result<Vec<(u64, i64, Event)>, StorageError> {
+        let (start, mut drops) = (Position::of_event(from, 0), Vec::new());
+        let Some(log) = self.admin.as_ref().map(EventLog::of).transpose()?.filter(|log| log.reaches(start))
+        else {
+            return Ok(drops);
+        };
+        for record in log.records(start) {
+            let (index, record) = record?;
+            let events = record.events.unwrap_or_default().events.into_iter();
+            let covered = events.filter(|event| {
+                self.watched.database().is_none_or(|name| name == event.name) && (self.may_read)(&event.name)
+            });
+            drops.extend(covered.map(|event| (index, record.wall_ms, event)));
+        }
+        Ok(drops)
+    }
+
+    /// The events from the position of `watcher` on, including the one that it is at.
+    ///
+    /// # Errors
+    /// `ChangeStreamHistoryLost`; the disk fails.
+    pub fn merge(&self, watcher: &Watcher) -> Result<Merge<'_>, StorageError> {
+        let from = watcher.position;
+        let mut merge =
+            Merge { from, through: self.through, sources: Vec::new(), next: BTreeMap::new(), taken: None };
+        for (name, state) in &self.databases {
+            let log = complete_from(state, from)?;
+            if log.reaches(from) {
+                let (id, records, events) = (state.instance.id(), log.records(from), Vec::new().into_iter());
+                merge.sources.push(Source { name, id, records, entry: Default::default(), events });
+                merge.advance(merge.sources.len() - 1)?;
+            }
+        }
+        self.admin.iter().try_for_each(|admin| complete_from(admin, from).map(drop))?;
+        for (index, wall_ms, event) in self.drops(from.index)? {
+            self.add_drop(&mut merge, watcher, (index, wall_ms), event)?;
+        }
+        Ok(merge)
+    }
+
+    fn add_drop(
+        &self,
+        merge: &mut Merge<'_>,
+        watcher: &Watcher,
+        (index, wall_ms): (u64, i64),
+        event: Event,
+    ) -> Result<(), StorageError> {
+        let (LastChange { log_index, number, .. }, seen) =
+            (event.last.unwrap_or_default(), watcher.seen_drop(index));
+        let last = Position::of_event(log_index, number);
+        if log_index > 0
+            && merge.from < seen.as_ref().map_or(last, |seen| last.min(Position::end_of(seen.last)))
+        {
+            return Err(history_lost("a database was dropped, with events that it had not read").into());
+        }
+        let database: Arc<str> = event.name.as_str().into();
+        let database_id = seen.as_ref().map_or(ADMIN, |seen| seen.id);
+        let mut add = |number: u32, event: Event| {
+            let (position, database) = (Position::of_event(index, number), database.clone());
+            merge.add(
+                Found { position, database, database_id, wall_ms, transaction: Bytes::new(), event },
+                None,
+            );
+        };
+        let drop_of = |name: &str, collection_id: u32| Event {
+            kind: EventKind::Drop.into(),
+            name: name.to_owned(),
+            collection_id,
+            ..Event::default()
+        };
+        match (self.watched, &seen) {
+            // It may not have existed, which only its shredded database could tell.
+            (Watched::Collection(_, name), None) => add(0, drop_of(name, 0)),
+            (Watched::Collection(_, name), Some(seen)) => {
+                let own = seen.collections.iter().find(|collection| collection.name == *name);
+                own.into_iter().for_each(|own| add(0, drop_of(name, own.id)));
+            }
+            (Watched::Database(_) | Watched::Set, _) => {
+                for (number, collection) in (0..).zip(seen.iter().flat_map(|seen| seen.collections.iter())) {
+                    add(number, drop_of(&collection.name, collection.id));
+                }
+                add(LAST_NUMBER, event);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The log of a state, if it lacks nothing after `position`.
+fn complete_from(state: &State, position: Position) -> Result<EventLog<'_>, StorageError> {
+    let log = EventLog::of(state)?;
+    let trimmed = "events that it needs are older or more than the parameter changeStreamRetention keeps";
+    let unrecorded =
+        "a write has recorded no events: before all members were upgraded, or while recording was off";
+    for (lost, why) in [(log.unrecorded(0), unrecorded), (log.trimmed()?, trimmed)] {
+        if lost.is_some_and(|lost| position < Position::end_of(lost.log_index)) {
+            return Err(history_lost(why).into());
+        }
+    }
+    Ok(log)
+}
+
+impl Merge<'_> {
+    /// # Errors
+    /// The disk fails.
+    pub fn next_event(&mut self) -> Result<Option<Found>, StorageError> {
+        self.taken.take().into_iter().try_for_each(|place| self.advance(place))?;
+        Ok(self.next.pop_first().map(|(_, (found, source))| {
+            self.taken = source;
+            found
+        }))
+    }
+
+    /// Takes an event in, unless it is too early or too late.
+    fn add(&mut self, found: Found, source: Option<usize>) {
+        if found.position >= self.from.with_part(0) && found.position.index <= self.through {
+            self.next.insert(found.position, (found, source));
+        }
+    }
+
+    fn advance(&mut self, place: usize) -> Result<(), StorageError> {
+        let (source, from) = (&mut self.sources[place], self.from.with_part(0));
+        loop {
+            let index = source.entry.0;
+            if let Some(event) = source.events.find(|event| Position::of_event(index, event.number) >= from) {
+                let found = Found {
+                    position: Position::of_event(index, event.number),
+                    database: source.name.clone(),
+                    database_id: source.id,
+                    wall_ms: source.entry.1,
+                    transaction: source.entry.2.clone(),
+                    event,
+                };
+                self.add(found, Some(place));
+                return Ok(());
+            }
+            let Some((index, record)) = source.records.next().transpose()? else { return Ok(()) };
+            let events = record.events.unwrap_or_default();
+            (source.entry, source.events) =
+                ((index, record.wall_ms, events.transaction), events.events.into_iter());
+        }
+    }
+}

@@ -1,0 +1,139 @@
+//! Change streams, and tailable cursors on capped collections.
+//!
+//! An evaluation says which events a write has. Apply stores them with its changes, in the same database and the same
+//! batch. So they are sealed, rotated, shredded, backed up and sent in snapshots as its documents are, and every member
+//! has the same ones under the same log indexes. That a database was dropped is an event of the admin database.
+//!
+//! Invariants:
+//! - A reader never passes a position behind which events are missing: trimmed, dropped, or not recorded.
+//! - Between two batches it holds only its position.
+//!
+//! | file | content |
+//! | --- | --- |
+//! | `log` | the events of one database: appending, reading, and which are missing |
+//! | `retention` | how long they are kept |
+//! | `position`, `token` | a place among the events of all databases, and its name for clients |
+//! | `signals` | tells readers whether anything has changed for them |
+//! | `merge` | the events of several databases, in order |
+//! | `start` | where a stream begins |
+//! | `change_stream`, `show`, `split` | from stored events to the documents that clients get |
+
+mod change_stream;
+pub(super) mod log;
+mod merge;
+mod position;
+mod retention;
+mod show;
+mod signals;
+mod split;
+mod start;
+mod token;
+
+use bson::RawDocumentBuf;
+use bytes::Bytes;
+use coffer_document::DocumentError;
+
+pub use self::{
+    change_stream::{ChangeStream, StreamRequest},
+    retention::{RETENTION_PARAMETER, Retention},
+    show::{FullDocument, Image, Shape},
+    signals::{Watched, Watcher},
+    start::Start,
+};
+pub(super) use self::{
+    position::Position,
+    retention::CachedRetention,
+    signals::{Signals, Touched},
+};
+use super::{Cancel, Engine};
+use crate::error::StorageError;
+
+/// MongoDB's code for a stream that would miss events.
+pub const HISTORY_LOST: i32 = 286;
+
+/// MongoDB's code for a stream that can't continue for another reason.
+pub const FATAL_ERROR: i32 = 280;
+
+/// A reader that has no end of its own: it waits for what is written next.
+pub trait Tail: Send {
+    /// Its position, and what tells whether there is more.
+    fn watcher(&mut self) -> &mut Watcher;
+
+    /// What follows its position. It can be nothing although there is more, if much was filtered out. Blocks.
+    ///
+    /// # Errors
+    /// It can't continue without a gap; those of its query; the disk fails.
+    fn next_batch(&mut self, engine: &Engine, wanted: &Wanted<'_>) -> Result<Vec<Bytes>, StorageError>;
+
+    /// Whether nothing will follow.
+    fn is_done(&self) -> bool;
+
+    /// The token of its position, if it is a change stream.
+    fn resume_token(&self) -> Option<RawDocumentBuf> {
+        None
+    }
+}
+
+/// What a client wants of a batch.
+pub struct Wanted<'a> {
+    /// At most so many documents.
+    pub documents: usize,
+    /// At most so many bytes, unless the first document has more.
+    pub bytes: usize,
+    /// Whether it may read the database with this name.
+    pub may_read: &'a dyn Fn(&str) -> bool,
+    /// Ends the read.
+    pub cancel: &'a Cancel,
+}
+
+/// The documents that a tail has found so far.
+pub(super) struct Batch<'a> {
+    wanted: &'a Wanted<'a>,
+    documents: Vec<Bytes>,
+    bytes: usize,
+    begun: std::time::Instant,
+}
+
+impl<'a> Batch<'a> {
+    /// After this time of searching, its client gets what there is, and others get the read slot.
+    const LONGEST: std::time::Duration = std::time::Duration::from_millis(100);
+
+    pub fn new(wanted: &'a Wanted<'a>) -> Self {
+        Self { wanted, documents: Vec::new(), bytes: 0, begun: std::time::Instant::now() }
+    }
+
+    /// Whether the search should end.
+    pub fn is_complete(&self) -> bool {
+        self.documents.len() >= self.wanted.documents
+            || self.wanted.cancel.is_cancelled()
+            || self.begun.elapsed() >= Self::LONGEST
+    }
+
+    /// Adds a document if there is room for it.
+    pub fn add(&mut self, document: Bytes) -> bool {
+        let fits = self.documents.is_empty()
+            || (self.documents.len() < self.wanted.documents
+                && self.bytes + document.len() <= self.wanted.bytes);
+        if fits {
+            self.bytes += document.len();
+            self.documents.push(document);
+        }
+        fits
+    }
+
+    /// Its documents. An error after them is met again by the next batch.
+    pub fn finish(self, filled: Result<(), StorageError>) -> Result<Vec<Bytes>, StorageError> {
+        match filled {
+            Err(error) if self.documents.is_empty() => Err(error),
+            _ => Ok(self.documents),
+        }
+    }
+}
+
+/// The error of a stream that would miss events, because of `why`.
+pub fn history_lost(why: &str) -> DocumentError {
+    let message = format!(
+        "the change stream can't continue without a gap, because {why}: copy the data again, and start a new stream"
+    );
+    DocumentError::named(HISTORY_LOST, "ChangeStreamHistoryLost", message)
+}

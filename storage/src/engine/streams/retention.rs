@@ -1,0 +1,119 @@
+//! How long events are kept, and which of them the leader must trim.
+
+use std::sync::{Mutex, PoisonError};
+
+use coffer_proto::internal::v1::{EventsRecord, LostEvents, RetentionRecord, TrimEvents};
+use prost::Message;
+
+use super::log::EventLog;
+use crate::{
+    engine::{Engine, SystemKind},
+    error::StorageError,
+    raft_types::wire,
+};
+
+/// The name of the parameter, and the id of its system record.
+pub const RETENTION_PARAMETER: &str = "changeStreamRetention";
+
+/// The longest that events outlive their time, so that a trim has something to do.
+const MAX_SLACK_MS: i64 = 60_000;
+
+/// The limits of each database's events.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Retention {
+    /// Their age; 0: none are recorded.
+    pub seconds: u64,
+    /// Their size before compression.
+    pub bytes: u64,
+}
+
+/// The parameter, with the number of changes to system records at which it was read.
+#[derive(Default)]
+pub struct CachedRetention(Mutex<Option<(u64, Retention)>>);
+
+impl Default for Retention {
+    fn default() -> Self {
+        Self { seconds: 24 * 60 * 60, bytes: 1 << 30 }
+    }
+}
+
+impl Retention {
+    /// Whether writes record events.
+    pub fn records(self) -> bool {
+        self.seconds > 0
+    }
+
+    /// The value of its system record.
+    pub fn to_record(self) -> Vec<u8> {
+        RetentionRecord { format: wire::FORMAT, seconds: self.seconds, bytes: self.bytes }.encode_to_vec()
+    }
+
+    fn ms(self) -> i64 {
+        i64::try_from(self.seconds.saturating_mul(1000)).unwrap_or(i64::MAX)
+    }
+
+    /// Whether events of this size, of which the oldest has this age, must be trimmed.
+    fn is_exceeded(self, age_ms: i64, bytes: u64) -> bool {
+        let slack = (self.ms() / 10).min(MAX_SLACK_MS);
+        !self.records() || age_ms > self.ms().saturating_add(slack) || bytes > self.bytes
+    }
+}
+
+impl Engine {
+    /// The setting of the replica set.
+    ///
+    /// # Errors
+    /// The engine is closing, or the disk fails.
+    pub fn retention(&self) -> Result<Retention, StorageError> {
+        let cached = || self.retention.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let changes = *self.system_changes.borrow();
+        if let Some((_, retention)) = cached().filter(|(then, _)| *then == changes) {
+            return Ok(retention);
+        }
+        let retention = match self.system_record(SystemKind::Parameter, RETENTION_PARAMETER)? {
+            None => Retention::default(),
+            Some(record) => wire::decode("retention", &record.value, |r: &RetentionRecord| r.format)
+                .map(|record| Retention { seconds: record.seconds, bytes: record.bytes })
+                .map_err(|source| StorageError::Record { instance: "admin".to_owned(), source })?,
+        };
+        *cached() = Some((changes, retention));
+        Ok(retention)
+    }
+
+    /// The proposals that bring all databases within the retention at the time `now_ms`. Blocks.
+    ///
+    /// # Errors
+    /// As [`Engine::retention`].
+    pub fn due_trims(&self, now_ms: i64) -> Result<Vec<TrimEvents>, StorageError> {
+        let (retention, mut trims) = (self.retention()?, Vec::new());
+        let is_exceeded =
+            |oldest_ms: i64, bytes| retention.is_exceeded(now_ms.saturating_sub(oldest_ms), bytes);
+        for slot in self.slots() {
+            let closed = slot.note().closed_stats.unwrap_or_default();
+            let state = match slot.instance() {
+                // Not a use, which would keep it open.
+                Some(instance) => self.published(instance),
+                None if closed.oldest_event_ms.is_some_and(|ms| is_exceeded(ms, closed.event_bytes)) => {
+                    self.state(slot.id())?
+                }
+                None => continue,
+            };
+            let log = EventLog::of(&state)?;
+            let bytes_from = |record: &EventsRecord| log.end_offset() - record.offset;
+            if !log.oldest()?.is_some_and(|(_, oldest)| is_exceeded(oldest.wall_ms, bytes_from(&oldest))) {
+                continue;
+            }
+            let last = log.last_early(|record| {
+                !retention.records()
+                    || now_ms.saturating_sub(record.wall_ms) > retention.ms()
+                    // An eighth less, so that a steady load is not trimmed at every look.
+                    || bytes_from(record) > retention.bytes - retention.bytes / 8
+            })?;
+            trims.extend(last.map(|(log_index, record)| TrimEvents {
+                database_id: slot.id().0,
+                through: Some(LostEvents { format: wire::FORMAT, log_index, wall_ms: record.wall_ms }),
+            }));
+        }
+        Ok(trims)
+    }
+}

@@ -1,0 +1,248 @@
+//! Tells readers whether anything has changed for them. A write wakes only those that watch its collection, and the
+//! others move on without reading anything.
+//!
+//! Invariant: an entry is announced before it is published. So a signal that is not ahead of a reader proves that no
+//! published entry has anything for it.
+
+use std::{
+    collections::{BTreeMap, VecDeque},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
+
+use bson::DateTime;
+use coffer_keyring::DatabaseId;
+use coffer_proto::internal::v1::{CollectionRecord, EventKind, Events};
+use tokio::sync::watch;
+
+use super::Position;
+use crate::engine::{ADMIN, Engine};
+
+/// The drops of databases that a signal remembers for its slow readers.
+const KEPT_DROPS: usize = 16;
+
+/// What a reader follows.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Watched {
+    /// All databases.
+    Set,
+    /// The database with this name.
+    Database(String),
+    /// The collection with the second name in the database with the first.
+    Collection(String, String),
+}
+
+/// See the module.
+pub struct Signals(Arc<Mutex<Table>>);
+
+struct Table {
+    /// By [`Watched::key`].
+    signals: BTreeMap<String, watch::Sender<Signal>>,
+    announced: u64,
+    /// No write that has recorded nothing is later.
+    unrecorded_ms: i64,
+}
+
+#[derive(Default)]
+struct Signal {
+    /// No later entry has anything for its readers.
+    last: u64,
+    drops: VecDeque<SeenDrop>,
+}
+
+/// What only the readers know of a database's drop that were open at the time: the rest is shredded.
+#[derive(Clone)]
+pub struct SeenDrop {
+    index: u64,
+    /// No later entry before the drop had anything for them.
+    pub last: u64,
+    pub id: DatabaseId,
+    pub collections: Arc<[CollectionRecord]>,
+}
+
+/// What the entries since the last announcement have changed.
+#[derive(Default)]
+pub struct Touched {
+    /// Without a collection if the write has recorded nothing.
+    collections: Vec<(DatabaseId, Option<String>)>,
+    dropped: Option<(String, DatabaseId, Arc<[CollectionRecord]>)>,
+    has_unrecorded: bool,
+}
+
+/// A reader's position, and its signal.
+pub struct Watcher {
+    pub(in crate::engine) position: Position,
+    /// What was announced when it began.
+    since: u64,
+    /// Absent only while it is dropped.
+    signal: Option<watch::Receiver<Signal>>,
+    key: String,
+    signals: Signals,
+}
+
+impl Watched {
+    /// The name of its database, if it has one.
+    pub fn database(&self) -> Option<&str> {
+        match self {
+            Self::Set => None,
+            Self::Database(database) | Self::Collection(database, _) => Some(database),
+        }
+    }
+
+    /// No database has a dot in its name, and no collection has an empty one.
+    fn key(&self) -> String {
+        match self {
+            Self::Set => String::new(),
+            Self::Database(database) => format!("{database}."),
+            Self::Collection(database, collection) => format!("{database}.{collection}"),
+        }
+    }
+}
+
+impl Touched {
+    /// Notes a write, with its events if it has recorded them.
+    pub fn add(&mut self, database: DatabaseId, events: Option<&Events>) {
+        let mut add = |name: Option<&str>| {
+            if self.collections.last().is_none_or(|(id, last)| (*id, last.as_deref()) != (database, name)) {
+                self.collections.push((database, name.map(str::to_owned)));
+            }
+        };
+        match events {
+            _ if database == ADMIN => {}
+            Some(events) => events.events.iter().for_each(|event| {
+                add(Some(&event.name));
+                if event.kind() == EventKind::Rename {
+                    add(Some(&event.to));
+                }
+            }),
+            None => {
+                add(None);
+                self.has_unrecorded = true;
+            }
+        }
+    }
+
+    /// Notes the drop of a database, which is announced alone.
+    pub fn add_drop(
+        &mut self,
+        name: &str,
+        id: DatabaseId,
+        collections: Vec<CollectionRecord>,
+        is_recorded: bool,
+    ) {
+        self.dropped = Some((name.to_owned(), id, collections.into()));
+        self.has_unrecorded |= !is_recorded;
+    }
+}
+
+impl Signals {
+    pub fn new() -> Self {
+        Self(Arc::new(Mutex::new(Table { signals: BTreeMap::new(), announced: 0, unrecorded_ms: now_ms() })))
+    }
+
+    /// Announces the entries up to `index`.
+    pub fn announce(&self, engine: &Engine, index: u64, touched: Touched) {
+        let mut table = self.table();
+        table.announced = index;
+        if touched.has_unrecorded {
+            table.unrecorded_ms = now_ms();
+        }
+        if table.signals.is_empty() {
+            return;
+        }
+        let wake = |signal: &watch::Sender<Signal>| signal.send_modify(|signal| signal.last = index);
+        for (id, collection) in touched.collections {
+            let Some(database) = engine.database_name(id) else { continue };
+            match collection {
+                Some(name) => [String::new(), format!("{database}."), format!("{database}.{name}")]
+                    .iter()
+                    .filter_map(|key| table.signals.get(key))
+                    .for_each(wake),
+                None => table.covering(&database).for_each(wake),
+            }
+        }
+        let Some((database, id, collections)) = touched.dropped else { return };
+        for signal in table.covering(&database) {
+            signal.send_modify(|Signal { last, drops }| {
+                drops.drain(..drops.len().saturating_sub(KEPT_DROPS - 1));
+                let last = std::mem::replace(last, index);
+                drops.push_back(SeenDrop { index, last, id, collections: collections.clone() });
+            });
+        }
+    }
+
+    /// Announces a snapshot, in which anything may have changed.
+    pub fn announce_all(&self, index: u64) {
+        let mut table = self.table();
+        (table.announced, table.unrecorded_ms) = (index, now_ms());
+        table.signals.values().for_each(|signal| signal.send_modify(|signal| signal.last = index));
+    }
+
+    /// No write that has recorded nothing is later than this wall time.
+    pub fn unrecorded_ms(&self) -> i64 {
+        self.table().unrecorded_ms
+    }
+
+    fn table(&self) -> MutexGuard<'_, Table> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Table {
+    /// The signals of all who watch something of a database.
+    fn covering(&self, database: &str) -> impl Iterator<Item = &watch::Sender<Signal>> {
+        let own = self.signals.range(format!("{database}.")..format!("{database}/"));
+        self.signals.get("").into_iter().chain(own.map(|(_, signal)| signal))
+    }
+}
+
+impl Watcher {
+    pub(in crate::engine) fn new(engine: &Engine, watched: &Watched, position: Position) -> Self {
+        let (key, published) = (watched.key(), engine.published_index());
+        let mut table = engine.signals.table();
+        let since = table.announced.max(published);
+        let new = || watch::Sender::new(Signal { last: since, ..Signal::default() });
+        let signal = Some(table.signals.entry(key.clone()).or_insert_with(new).subscribe());
+        Self { position, since, signal, key, signals: Signals(engine.signals.0.clone()) }
+    }
+
+    /// Whether a published entry may have something for it. If not, it moves past them all.
+    pub fn is_due(&mut self, engine: &Engine) -> bool {
+        let published = Position::end_of(engine.published_index());
+        let last = self.signal.as_ref().map_or(0, |signal| signal.borrow().last);
+        if Position::end_of(last) <= self.position {
+            self.position = self.position.max(published);
+        }
+        self.position < published
+    }
+
+    /// Waits until it [is due](Watcher::is_due).
+    pub async fn due(&mut self, engine: &Engine) {
+        let position = self.position;
+        let is_ahead = |index: &u64| Position::end_of(*index) > position;
+        // Both senders live as long as the engine.
+        if let Some(signal) = &mut self.signal {
+            drop(signal.wait_for(|signal| is_ahead(&signal.last)).await);
+        }
+        drop(engine.applied_index().wait_for(is_ahead).await);
+    }
+
+    /// What it knows of the drop in the entry `index`.
+    pub(super) fn seen_drop(&self, index: u64) -> Option<SeenDrop> {
+        let signal = self.signal.as_ref().filter(|_| self.since < index)?.borrow();
+        signal.drops.iter().find(|seen| seen.index == index).cloned()
+    }
+}
+
+impl Drop for Watcher {
+    fn drop(&mut self) {
+        let mut table = self.signals.table();
+        self.signal = None;
+        if table.signals.get(&self.key).is_some_and(watch::Sender::is_closed) {
+            table.signals.remove(&self.key);
+        }
+    }
+}
+
+fn now_ms() -> i64 {
+    DateTime::now().timestamp_millis()
+}

@@ -1,0 +1,78 @@
+//! Resume tokens: `{_data: HEX}`, which compare as strings in the order of their positions.
+//!
+//! ```text
+//! 0x82  cluster time (8)  number (4)  part (2)  version (1)  cluster id (16)
+//! ```
+//!
+//! They begin as MongoDB's do, because connectors read the cluster time from there.
+
+use bson::{Document, RawDocumentBuf, Timestamp, rawdoc};
+use coffer_document::DocumentError;
+
+use super::{Position, history_lost};
+use crate::cluster_time;
+
+const TIMESTAMP: u8 = 0x82;
+const VERSION: u8 = 1;
+
+/// The tokens of one replica set. A restored one has another id, because it uses log indexes again.
+#[derive(Clone, Copy)]
+pub struct Tokens(pub [u8; 16]);
+
+impl Tokens {
+    pub fn of(self, position: Position) -> RawDocumentBuf {
+        let Timestamp { time, increment } = cluster_time::of_index(position.index);
+        let numbers = [time, increment, position.number].map(u32::to_be_bytes);
+        let bytes = [&[TIMESTAMP], numbers.as_flattened(), &position.part.to_be_bytes(), &[VERSION], &self.0];
+        rawdoc! { "_data": hex::encode_upper(bytes.concat()) }
+    }
+
+    /// # Errors
+    /// It is no token; it is one of another replica set, or of MongoDB.
+    pub fn position(self, token: &Document) -> Result<Position, DocumentError> {
+        let malformed = "Bad resume token: pass the `_id` of an event or a postBatchResumeToken, unchanged";
+        let data = token.get_str("_data").map_err(|_| DocumentError::location(40647, malformed))?;
+        let bytes = hex::decode(data).map_err(|_| DocumentError::failed_to_parse(malformed))?;
+        let Some((&TIMESTAMP, rest)) = bytes.split_first().filter(|(_, rest)| rest.len() >= 8) else {
+            return Err(DocumentError::location(if bytes.is_empty() { 40649 } else { 50811 }, malformed));
+        };
+        let own = || {
+            let (numbers, rest) = rest.split_first_chunk::<12>()?;
+            let (part, rest) = rest.split_first_chunk()?;
+            let &[time, increment, number] = numbers.as_chunks().0 else { return None };
+            let [time, increment, number] = [time, increment, number].map(u32::from_be_bytes);
+            let index = cluster_time::to_index(Timestamp { time, increment })?;
+            (rest.split_first()? == (&VERSION, &self.0[..])).then_some(Position {
+                index,
+                number,
+                part: u16::from_be_bytes(*part),
+            })
+        };
+        own().ok_or_else(|| history_lost("its token is from another replica set, or from before a restore"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bson::doc;
+
+    use super::*;
+
+    #[test]
+    fn tokens_are_ordered_like_positions_and_good_only_in_their_replica_set() {
+        let first = Position::of_event(9, 0);
+        let positions = [
+            first.with_part(1),
+            first,
+            first.with_part(Position::INVALIDATED),
+            Position::of_event(9, 256),
+            Position::end_of(9),
+            Position::of_event(1 << 32, 0),
+        ];
+        let tokens = positions.map(|position| Document::try_from(Tokens([1; 16]).of(position)).unwrap());
+        assert!(tokens.iter().map(|token| token.get_str("_data").unwrap()).is_sorted_by(|a, b| a < b));
+        assert_eq!(tokens.each_ref().map(|token| Tokens([1; 16]).position(token).unwrap()), positions);
+        let code = |token: &Document| Tokens([2; 16]).position(token).unwrap_err().code;
+        assert_eq!([&tokens[0], &doc! {}, &doc! { "_data": "xy" }].map(code), [286, 40647, 9]);
+    }
+}
