@@ -98,8 +98,8 @@ pub use pipeline::{
     Target, Temporary, WhenMatched, WhenNotMatched,
 };
 pub use plan::{
-    CountKeys, Direction, Hint, IndexCandidate, IndexRange, Match, Matches, Plan, PlanRequest,
-    ReadCollection, Scan, Source, Stored, Stream, plan,
+    CountKeys, Direction, GroupEnds, Hint, IndexCandidate, IndexRange, Match, Matches, Plan, PlanRequest,
+    ReadCollection, Scan, Source, Stored, Stream, best_by_trial, plan, plans,
 };
 pub use projection::{AddFields, ProjectStage, Projection, ReplaceRoot};
 pub use record_key::{sequence_key, split_record_key};

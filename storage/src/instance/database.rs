@@ -22,8 +22,8 @@ use prost::Message;
 use rocksdb::{DB, FlushOptions, IteratorMode, ReadOptions, WriteBatch, WriteOptions, properties};
 
 use super::{
-    Catalog, CollectionId, Key, OpenDb, Pinned, Remains, live::end_manual_compactions, opener::instance_name,
-    usage::Usage,
+    Catalog, CollectionId, Key, OpenDb, Pinned, Remains, gaps::Gaps, live::end_manual_compactions,
+    opener::instance_name, usage::Usage,
 };
 use crate::{
     error::StorageError,
@@ -41,6 +41,7 @@ pub struct DatabaseInstance {
     closed: AtomicBool,
     versions: Mutex<Versions>,
     usage: Usage,
+    gaps: Gaps,
     /// One more than the index of the last entry written here; 0 for none.
     writes_end: AtomicU64,
     /// The same, as far as known to be flushed.
@@ -78,6 +79,7 @@ impl DatabaseInstance {
             closed: AtomicBool::new(false),
             versions: Mutex::new(Versions { written: unread.clone(), published: unread }),
             usage: Usage::default(),
+            gaps: Gaps::default(),
             writes_end: AtomicU64::new(0),
             flushed_end: AtomicU64::new(0),
         };
@@ -85,6 +87,7 @@ impl DatabaseInstance {
         instance.writes_end.store(applied, Ordering::Release);
         // After opening, everything is in files, since there is no WAL to replay.
         instance.flushed_end.store(applied, Ordering::Release);
+        instance.gaps.reach(applied);
         instance.pin_written(Arc::new(Catalog::read(&instance)?), applied);
         instance.publish();
         Ok(instance)
@@ -260,6 +263,11 @@ impl DatabaseInstance {
         &self.usage
     }
 
+    /// Where it has only deleted keys.
+    pub fn gaps(&self) -> &Gaps {
+        &self.gaps
+    }
+
     /// The catalog of the published version.
     pub fn catalog(&self) -> Arc<Catalog> {
         self.versions().published.catalog.clone()
@@ -281,6 +289,7 @@ impl DatabaseInstance {
         batch.put(Key::APPLIED, record.encode_to_vec());
         let mut options = WriteOptions::default();
         options.disable_wal(true);
+        self.gaps.reach(log_id.index + 1);
         self.db.write_opt(batch, &options).map_err(|e| self.engine(e))?;
         let mut catalog = self.written().catalog.clone();
         collections.iter().try_for_each(|id| Arc::make_mut(&mut catalog).refresh(self, *id))?;

@@ -2,6 +2,7 @@
 
 mod catalog;
 mod database;
+mod gaps;
 mod keys;
 mod layout;
 pub mod live;

@@ -45,13 +45,11 @@ impl Pinned {
         self.snapshot.get_opt(key, options)
     }
 
-    /// Whether one quick search shows that there is no key in `range`.
-    pub fn has_surely_none(&self, range: Range<Vec<u8>>) -> bool {
-        /// Deleted keys to pass before the search gives up.
-        const MAX_SKIPPED: u64 = 1000;
+    /// Whether one quick search shows that there is no key in `range`. It gives up after `max_skipped` deleted ones.
+    pub fn has_surely_none(&self, range: Range<Vec<u8>>, max_skipped: u64) -> bool {
         let mut options = ReadOptions::default();
         options.set_iterate_range(range);
-        options.set_max_skippable_internal_keys(MAX_SKIPPED);
+        options.set_max_skippable_internal_keys(max_skipped);
         let mut iterator = self.snapshot.raw_iterator_opt(options);
         iterator.seek_to_first();
         !iterator.valid() && iterator.status().is_ok()
@@ -67,7 +65,7 @@ impl Pinned {
             options.set_iterate_upper_bound(upper);
         }
         if scan {
-            // A collection scan must not evict frequently used blocks from the cache.
+            // What is read once must not evict frequently used blocks from the cache.
             options.fill_cache(false);
         }
         self.snapshot.raw_iterator_opt(options)

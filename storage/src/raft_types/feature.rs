@@ -10,8 +10,11 @@ use coffer_proto::internal::v1::command::Action;
 /// and updates. 4: renames that specify what they replace, and drops that record sessions. 5: other
 /// [rules](coffer_document::Rules) of evaluation, collations, users, backups, and filters and updates above 16 MiB.
 /// 6: other rules of evaluation. 7: effects, and collections in insertion order. 8: transactions. 9: events of change
-/// streams, and capped collections.
+/// streams, capped collections, and plans by trial.
 pub const FEATURE: u32 = 9;
+
+/// The first feature version whose members can continue a command with whichever plan a leader has begun it.
+pub const TRIALS_FEATURE: u32 = 9;
 
 /// The first feature version with events, images and capped collections.
 pub const STREAMS_FEATURE: u32 = 9;

@@ -18,7 +18,7 @@ pub use feature::{
     PRIVATE_NETWORK_FEATURE, STATE_FEATURE, STREAMS_FEATURE, TRANSACTIONS_FEATURE, USERS_FEATURE,
     required_feature,
 };
-pub(crate) use feature::{BACKUP_RECORDS, PARAMETER_RECORDS, USER_RECORDS};
+pub(crate) use feature::{BACKUP_RECORDS, PARAMETER_RECORDS, TRIALS_FEATURE, USER_RECORDS};
 pub use proposal::{Outcome, Proposal};
 pub use types::{Entry, LeaderId, LogId, Membership, SnapshotMeta, StoredMembership, TypeConfig, Vote};
 pub use write_answer::{WriteAnswer, WriteResponder};

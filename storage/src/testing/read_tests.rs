@@ -4,6 +4,7 @@ mod agreement;
 mod aside;
 mod cancelled;
 mod explain;
+mod plans;
 mod scans;
 mod spill;
 mod values;

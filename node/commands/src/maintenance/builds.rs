@@ -1,7 +1,7 @@
 //! Continues index builds, a range of documents at a time.
 
 use std::convert::Infallible;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use coffer_document::Rules;
 use coffer_keyring::DatabaseId;
@@ -19,25 +19,42 @@ use crate::context::Context;
 /// MongoDB's code for a build that did not come to its end.
 const ABORTED: i32 = 276;
 
+/// The documents and bytes of a step while nobody else writes. A write that comes meanwhile waits some tens of milliseconds.
+const LONG_STEP: (u32, u64) = (8000, 8 << 20);
+
+/// How long nobody else must have written for that.
+const QUIET: Duration = Duration::from_millis(50);
+
 /// Builds while this member leads.
 pub(super) async fn build_indexes(context: &Context) -> Infallible {
     loop {
+        let (mut last_index, mut others_wrote) = (0, Instant::now());
         while let Some(serving) = leading(&context.member)
-            && let Some(stretch) = serving.engine.next_build_stretch().or_else(|| {
+            && let Some(mut stretch) = serving.engine.next_build_stretch().or_else(|| {
                 // Only with collation data that all members have.
                 serving.engine.next_rebuild(Rules::of_feature(shared_feature(&serving)).collation_version())
             })
         {
-            let began = Instant::now();
+            let (began, is_alone) = (Instant::now(), others_wrote.elapsed() >= QUIET);
+            if is_alone {
+                (stretch.max_documents, stretch.max_bytes) = LONG_STEP;
+            }
             match propose_system(&serving, Action::BuildIndex(stretch), ENTRY_LIMIT).await {
-                Ok(result) => context.index_builds.note(result),
+                Ok(result) => {
+                    if std::mem::replace(&mut last_index, result.applied_index) + 1 != result.applied_index {
+                        others_wrote = Instant::now();
+                    }
+                    context.index_builds.note(result);
+                }
                 Err(error) => {
                     tracing::debug!(%error, "an index build step failed and will be retried");
                     break;
                 }
             }
             drop(serving);
-            rest(began.elapsed()).await;
+            if !is_alone {
+                rest(began.elapsed()).await;
+            }
         }
         tokio::select! {
             () = context.index_builds.wanted() => {}

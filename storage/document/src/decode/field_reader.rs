@@ -7,10 +7,13 @@
 
 use std::{collections::BTreeSet, fmt};
 
-use bson::{Bson, DateTime, Document, oid::ObjectId, spec::ElementType};
+use bson::{Bson, DateTime, Document, RawDocument, oid::ObjectId, spec::ElementType};
 
-use super::decode_fields;
-use crate::DocumentError;
+use super::{Element, Elements, decode_fields, decode_value};
+use crate::{DocumentError, MAX_NESTING};
+
+/// Larger documents and arrays are left to the decoder, which asks the memory budget.
+const MAX_NESTED_BYTES: usize = 4 << 10;
 
 /// See the module.
 pub struct FieldReader {
@@ -48,10 +51,15 @@ impl FieldReader {
     ///
     /// As [`decode_fields`].
     pub fn read(&mut self, bytes: &[u8]) -> Result<&Document, DocumentError> {
+        self.read_mut(bytes).map(|document| &*document)
+    }
+
+    /// As [`FieldReader::read`]. Changes don't affect later results.
+    pub(crate) fn read_mut(&mut self, bytes: &[u8]) -> Result<&mut Document, DocumentError> {
         if self.overwrite(bytes).is_none() {
             self.last = self.decode(bytes)?;
         }
-        Ok(&self.last)
+        Ok(&mut self.last)
     }
 
     /// Frees the last result, which an idle cursor would hold without counting it.
@@ -68,20 +76,16 @@ impl FieldReader {
         decode_fields(bytes, |name| self.names.as_ref().is_none_or(|names| has(names, name.as_bytes())))
     }
 
-    /// `None` unless `bytes` have the same wanted fields as the last result, with simple values.
+    /// `None` unless `bytes` have the same wanted fields as the last result, with common types.
     fn overwrite(&mut self, bytes: &[u8]) -> Option<()> {
         let names = self.names.as_ref()?;
-        let mut rest = bytes.get(4..).filter(|_| length(bytes) == Some(bytes.len()))?;
+        let mut elements = Elements::of(bytes)?;
         let (mut slots, mut missing) = (self.last.iter_mut(), names.len());
-        while missing > 0 && rest != [0] {
-            let (kind, after_kind) = rest.split_first()?;
-            let kind = ElementType::from(*kind)?;
-            let (name, after_name) = after_kind.split_at(after_kind.iter().position(|byte| *byte == 0)?);
-            let value;
-            (value, rest) = after_name[1..].split_at_checked(value_length(kind, &after_name[1..])?)?;
-            if has(names, name) {
-                let (_, slot) = slots.next().filter(|(before, _)| before.as_bytes() == name)?;
-                set(slot, kind, value)?;
+        while missing > 0 && !elements.is_empty() {
+            let element = elements.take()?;
+            if has(names, element.name) {
+                let (_, slot) = slots.next().filter(|(before, _)| before.as_bytes() == element.name)?;
+                set(slot, element, 1)?;
                 missing -= 1;
             }
         }
@@ -98,28 +102,31 @@ fn has(names: &[String], name: &[u8]) -> bool {
     names.binary_search_by(|known| rank(known.as_bytes()).cmp(&rank(name))).is_ok()
 }
 
-/// The length at the start of `bytes`.
-fn length(bytes: &[u8]) -> Option<usize> {
-    usize::try_from(i32::from_le_bytes(*bytes.first_chunk()?)).ok()
+/// Overwrites a document that has the same names.
+fn set_fields(document: &mut Document, bytes: &[u8], level: usize) -> Option<()> {
+    let mut elements = Elements::of(bytes)?;
+    for (name, slot) in document.iter_mut() {
+        set(slot, elements.take().filter(|element| element.name == name.as_bytes())?, level)?;
+    }
+    elements.is_empty().then_some(())
 }
 
-/// The bytes of the value at the start of `bytes` (bsonspec.org/spec.html); `None` for rare types.
-fn value_length(kind: ElementType, bytes: &[u8]) -> Option<usize> {
-    Some(match kind {
-        ElementType::Null => 0,
-        ElementType::Boolean => 1,
-        ElementType::Int32 => 4,
-        ElementType::Double | ElementType::Int64 | ElementType::DateTime | ElementType::Timestamp => 8,
-        ElementType::ObjectId => 12,
-        ElementType::Decimal128 => 16,
-        ElementType::String => 4 + length(bytes)?,
-        ElementType::Binary => 5 + length(bytes)?,
-        ElementType::EmbeddedDocument | ElementType::Array => length(bytes)?,
-        _ => return None,
-    })
+fn set_elements(array: &mut Vec<Bson>, bytes: &[u8], level: usize) -> Option<()> {
+    let (mut elements, mut length) = (Elements::of(bytes)?, 0);
+    while !elements.is_empty() {
+        if array.len() == length {
+            // The copy of a document has its names hashed already.
+            array.push(array.last().cloned().unwrap_or(Bson::Null));
+        }
+        set(&mut array[length], elements.take()?, level)?;
+        length += 1;
+    }
+    array.truncate(length);
+    Some(())
 }
 
-fn set(slot: &mut Bson, kind: ElementType, value: &[u8]) -> Option<()> {
+/// Overwrites a value that lies `level` levels deep.
+fn set(slot: &mut Bson, Element { kind, value, .. }: Element<'_>, level: usize) -> Option<()> {
     *slot = match (kind, value) {
         (ElementType::Null, _) => Bson::Null,
         (ElementType::Boolean, [byte @ (0 | 1)]) => Bson::Boolean(*byte == 1),
@@ -135,6 +142,14 @@ fn set(slot: &mut Bson, kind: ElementType, value: &[u8]) -> Option<()> {
                 return Some(());
             }
             text.into()
+        }
+        _ if value.len() > MAX_NESTED_BYTES || level >= MAX_NESTING => return None,
+        (ElementType::Array, _) => return set_elements(slot.as_array_mut()?, value, level + 1),
+        (ElementType::EmbeddedDocument, _) => {
+            if slot.as_document_mut().and_then(|before| set_fields(before, value, level + 1)).is_some() {
+                return Some(());
+            }
+            decode_value(RawDocument::from_bytes(value).ok()?.into(), level).ok()?
         }
         _ => return None,
     };
@@ -172,6 +187,10 @@ mod tests {
             doc! {"a": 1}.into(),
             vec![Bson::Null].into(),
             Bson::MinKey,
+            doc! {"a": {"b": [1, "x"]}, "c": 2}.into(),
+            vec![doc! {"a": 1}, doc! {"a": "x"}, doc! {"b": [[], [1]]}].into(),
+            vec![doc! {"a": 2, "b": Bson::MaxKey}].into(),
+            Bson::Array(Vec::new()),
             Bson::Symbol("s".to_owned()),
         ]
     }

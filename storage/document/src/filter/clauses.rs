@@ -2,7 +2,7 @@
 //!
 //! Invariant: every match satisfies the conditions. Unknown operators add none.
 
-use std::{cmp::Ordering, collections::BTreeSet};
+use std::cmp::Ordering;
 
 use bson::{
     Binary, Bson, DateTime, Decimal128, Document, JavaScriptCodeWithScope, Regex, Timestamp, oid::ObjectId,
@@ -37,12 +37,6 @@ impl Filter {
     /// The paths that are needed to evaluate the filter; None if it may need any.
     pub(crate) fn paths(&self) -> Option<Vec<&FieldPath>> {
         paths_of(&self.root)
-    }
-
-    /// The top-level fields in which [`Filter::paths`] start.
-    pub(crate) fn top_level_fields(&self) -> Option<BTreeSet<String>> {
-        let names = self.paths()?.into_iter().filter_map(|path| path.components().first());
-        Some(names.map(|first| first.name.clone()).collect())
     }
 
     /// A reader of the fields that the filter tests; None if it may need any.

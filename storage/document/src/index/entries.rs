@@ -10,7 +10,9 @@ use super::{
     spec::IndexSpec,
 };
 use crate::{
-    DocumentError, encode_key,
+    DocumentError, FieldReader,
+    compare::identical,
+    encode_key,
     key_encoding::KeyWriter,
     limits::{MAX_INDEX_BYTES, MAX_INDEX_KEYS, MAX_KEY_BYTES, MAX_NESTING},
 };
@@ -69,9 +71,40 @@ impl IndexSpec {
             return Ok(IndexEntries { multikey, ..IndexEntries::default() });
         };
         let id = encode_key(document.get("_id").unwrap_or(&Bson::Null))?;
-        let value = self.value_of(document, &[first.as_slice(), &id].concat(), multikey)?;
+        let value = match self.has_plain_values(document, multikey) {
+            true => Vec::new(),
+            false => self.value_of(document, &[first.as_slice(), &id].concat(), multikey)?,
+        };
         self.check_size(keys.len(), bytes + keys.len() * (id.len() + value.len()))?;
         Ok(IndexEntries { keys, value, multikey })
+    }
+
+    /// A reader of the fields on which the entries in `indexes` depend.
+    pub fn field_reader<'i>(indexes: impl IntoIterator<Item = &'i Self>) -> FieldReader {
+        let mut paths = vec!["_id"];
+        for index in indexes {
+            let Some(tested) = index.partial().map_or(Some(Vec::new()), |filter| filter.paths()) else {
+                return FieldReader::of_needed(None);
+            };
+            paths.extend(index.fields.iter().map(|field| &field.path).chain(tested).map(|path| path.text()));
+        }
+        FieldReader::of_paths(paths)
+    }
+
+    /// Whether a quick look shows that an update leaves the entries of a document as they are.
+    pub fn ignores_change(&self, before: &Document, after: &Document) -> bool {
+        let is_indexed = |(name, _): &(&String, &Bson)| {
+            *name == "_id" || self.fields.iter().any(|field| field.path.components()[0].name == **name)
+        };
+        let mut new = after.iter().filter(is_indexed);
+        // Filters and collations count evaluation steps, on which the windows of logged commands depend.
+        self.partial.is_none()
+            && self.collation.is_simple()
+            && before
+                .iter()
+                .filter(is_indexed)
+                .all(|old| new.next().is_some_and(|new| old.0 == new.0 && identical(old.1, new.1)))
+            && new.next().is_none()
     }
 
     /// The values of `document` that have `key`, by the paths of the key pattern; `None` if it has no such key. Unlike

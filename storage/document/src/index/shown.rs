@@ -14,6 +14,28 @@ use super::{
 use crate::{DocumentError, compare::identical, key_encoding::KeyReader, path::Component, split_record_key};
 
 impl IndexSpec {
+    /// Whether all shown fields have types that their keys give back, so that [`IndexSpec::value_of`] is empty.
+    pub(super) fn has_plain_values(&self, document: &Document, multikey: u64) -> bool {
+        let is_plain = |field: &IndexField| {
+            let mut names = field.path.components().iter().map(|component| &component.name);
+            let first = names.next().and_then(|name| document.get(name));
+            let value =
+                first.and_then(|first| names.try_fold(first, |value, name| value.as_document()?.get(name)));
+            matches!(
+                value,
+                Some(
+                    Bson::String(_)
+                        | Bson::Int32(_)
+                        | Bson::ObjectId(_)
+                        | Bson::DateTime(_)
+                        | Bson::Boolean(_)
+                )
+            )
+        };
+        self.shown_fields(multikey).all(|(_, field)| is_plain(field))
+            && is_plain(&Self::shared_id_index().fields[0])
+    }
+
     /// The value stored with the keys of `document`: empty if `entry`, one of them followed by the key of `_id`,
     /// suffices.
     pub(super) fn value_of(
@@ -132,5 +154,43 @@ fn same(a: &Bson, b: &Bson) -> bool {
                 && a.iter().all(|(name, value)| b.get(name).is_some_and(|other| same(value, other)))
         }
         _ => identical(a, b),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bson::doc;
+    use coffer_testkit::seeded;
+
+    use super::*;
+    use crate::{encode_key, testing::random_value};
+
+    #[test]
+    fn shortcuts_give_the_entries_of_the_long_way() {
+        let mut random = seeded();
+        let specs = [doc! {"a": 1}, doc! {"a": -1, "b.c": 1}, doc! {"b": 1, "b.c": -1}, doc! {"a": "hashed"}]
+            .map(|key| IndexSpec::parse(&doc! {"key": key}).unwrap());
+        let (mut plain, mut ignored) = (0, 0);
+        for id in 0..5000 {
+            let mut value = || random_value(&mut random, 1);
+            let before = doc! {"_id": id, "a": value(), "b": {"c": value()}, "d": value()};
+            let mut after = before.clone();
+            after.insert(["a", "b", "d"][id as usize % 3], value());
+            for spec in &specs {
+                let Ok(entries) = spec.entries(&before) else { continue };
+                let entry = [entries.keys[0].clone(), encode_key(&id.into()).unwrap()].concat();
+                assert_eq!(
+                    spec.value_of(&before, &entry, entries.multikey).unwrap(),
+                    entries.value,
+                    "{before}"
+                );
+                plain += usize::from(spec.has_plain_values(&before, entries.multikey));
+                if spec.ignores_change(&before, &after) {
+                    assert_eq!(spec.entries(&after).unwrap(), entries, "{before} {after}");
+                    ignored += 1;
+                }
+            }
+        }
+        assert!(plain > 1000 && ignored > 1000, "{plain} {ignored}");
     }
 }

@@ -43,6 +43,13 @@ pub trait Host: Clone + Send + 'static {
         take: impl FnMut(Lent<'_>) -> Result<(), Self::Error>,
     ) -> Result<(), Self::Error>;
 
+    /// Passes the first `most` of `rows`, from which none was taken yet. Returns how many there were.
+    ///
+    /// # Errors
+    ///
+    /// Those of the rows.
+    fn pass(rows: &mut Self::Rows, most: u64) -> Result<u64, Self::Error>;
+
     /// The result of `stage` (`$collStats` or `$indexStats`) for `collection`.
     ///
     /// # Errors

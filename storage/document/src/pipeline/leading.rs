@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, fmt};
 
-use crate::{Filter, Sort};
+use crate::{Filter, GroupEnds, Sort};
 
 /// Allows a store to find the documents of a pipeline faster: its first `$match`es as one filter, and the requirements
 /// of the following stages.
@@ -16,6 +16,8 @@ pub struct Leading {
     pub rows: Option<u64>,
     /// Dotted paths of the required fields, none of which lies within another; others can be omitted. `None` for all.
     pub fields: Option<BTreeSet<String>>,
+    /// If only one document of each group is needed. Those can come in any order.
+    pub ends: Option<GroupEnds>,
 }
 
 impl fmt::Debug for Leading {

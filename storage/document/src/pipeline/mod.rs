@@ -17,7 +17,7 @@
 //! | file | content |
 //! | --- | --- |
 //! | `parse`, `reorder` | allowed positions of stages, and their optimization |
-//! | `host`, `leading` | the interface to a store |
+//! | `host`, `leading`, `shortcuts` | the interface to a store |
 //! | `execution`, `chain`, `operator`, `sink` | running a pipeline |
 //! | `stages/` | one file or more for each stage |
 //! | `memory`, `sorter`, `buffer`, `merge`, `record` | data that exceeds the memory limit |
@@ -42,6 +42,7 @@ mod plain_path;
 mod random;
 mod record;
 mod reorder;
+mod shortcuts;
 mod sink;
 mod sorter;
 mod source;
@@ -109,6 +110,7 @@ impl Pipeline {
                 sort: Sort::parse(&Document::new())?,
                 rows: None,
                 fields: None,
+                ends: None,
             },
             filters: Vec::new(),
             written: Vec::new(),
@@ -117,7 +119,9 @@ impl Pipeline {
         };
         let mut stages = parsed.stages;
         // The rows of a facet and of `$documents` don't come from a collection.
-        if place != PipelineKind::Facet && pipeline.reads_collection() {
+        if place == PipelineKind::Facet {
+            pipeline.leading.fields = reorder::needed_fields(&stages);
+        } else if pipeline.reads_collection() {
             pipeline.take_leading(&mut stages);
         }
         for Written { name, argument, stage } in stages {
@@ -142,6 +146,8 @@ impl Pipeline {
             stages.remove(0);
         }
         self.leading.rows = reorder::first_rows(stages);
+        self.leading.ends =
+            stages.first().and_then(|first| shortcuts::group_ends(&first.name, &first.argument));
     }
 
     /// The requirements that a store can use. The same are passed to [`Host::scan`].
@@ -204,11 +210,6 @@ impl Pipeline {
         usize::from(!self.leading.sort.is_empty()) + self.stages.iter().map(Stage::holders).sum::<usize>()
     }
 
-    /// The stages of a facet.
-    fn into_stages(self) -> Vec<Stage> {
-        self.stages
-    }
-
     /// Starts the pipeline over the documents that also match `filter`.
     fn start<H: Host>(
         &self,
@@ -218,7 +219,7 @@ impl Pipeline {
     ) -> Result<Execution<H>, H::Error> {
         let variables = &context.variables;
         let mut operators: Vec<Box<dyn Operator<H>>> = Vec::with_capacity(self.stages.len() + 1);
-        let mut reads_all = false;
+        let (mut reads_all, mut done) = (false, 0);
         let feed = match &self.source {
             Source::Collection => {
                 let mut leading = Cow::Borrowed(&self.leading);
@@ -231,7 +232,7 @@ impl Pipeline {
                         // early.
                         let rest = std::mem::replace(&mut leading.filter, filter);
                         operators.push(Box::new(Arc::new(Match::from(rest))));
-                        (leading.fields, leading.rows) = (None, None);
+                        (leading.fields, leading.rows, leading.ends) = (None, None, None);
                     }
                 }
                 let scan = context.host.scan(collection, &leading, variables)?;
@@ -239,7 +240,13 @@ impl Pipeline {
                 if !scan.sorted && !leading.sort.is_empty() {
                     operators.push(Box::new(Sorting::new(leading.sort.clone(), leading.rows, &context)));
                 }
-                Feed::Rows(scan.rows)
+                let feed;
+                (feed, done) = if operators.is_empty() {
+                    self.pass_unread(scan.rows)?
+                } else {
+                    (Feed::Rows(scan.rows), 0)
+                };
+                feed
             }
             other => {
                 if let Some(filter) = filter {
@@ -256,7 +263,7 @@ impl Pipeline {
                 }
             }
         };
-        operators.extend(self.stages.iter().map(|stage| stage.operator(&context)));
+        operators.extend(Stage::operators(&self.stages[done..], &context));
         let mut chain = Chain::new(operators);
         let feed = match feed {
             Feed::Rows(rows) if chain.sink().is_some() => {

@@ -180,7 +180,13 @@ fn top_level(path: &str) -> &str {
 /// The fields that the stages read; `None` for all.
 pub(super) fn needed_fields(stages: &[Written]) -> Option<BTreeSet<String>> {
     let mut used = UsedFields::default();
-    for Written { name, argument, .. } in stages {
+    for Written { name, argument, stage } in stages {
+        if let Stage::Facet(facet) = stage {
+            for (_, pipeline) in &facet.pipelines {
+                pipeline.leading.fields.as_ref()?.iter().for_each(|path| used.add_path(path));
+            }
+            return used.into_paths();
+        }
         match (name.as_str(), argument) {
             ("$limit" | "$skip" | "$sample", _) => {}
             ("$match", Bson::Document(filter)) => used.add_filter(filter),

@@ -1,7 +1,7 @@
 //! One way to execute a request, and its cost.
 
 use super::{
-    KeyRange, PlanRequest, Source, access::Access, conjunction::Conjunction, order::Order, ranges::ranges,
+    CountKeys, PlanRequest, Source, access::Access, conjunction::Conjunction, order::Order, ranges::ranges,
 };
 
 /// Limit on the keys that the planner counts in an index.
@@ -25,6 +25,16 @@ impl Choice<'_> {
     /// Whether the matches come in the order of the sort.
     pub(super) fn is_ordered(&self) -> bool {
         self.accesses.iter().all(|(_, order)| order.is_some())
+    }
+
+    /// Whether its matches still have to be sorted.
+    pub(super) fn sorts(&self, request: &PlanRequest<'_>) -> bool {
+        request.sort.is_some_and(|sort| !sort.is_empty()) && !self.is_ordered()
+    }
+
+    /// The number of ranges that it reads.
+    pub(super) fn ranges(&self) -> usize {
+        self.accesses.iter().map(|(access, _)| access.combinations(access.bounds.len())).sum()
     }
 
     /// Whether every document that is found is a match.
@@ -73,8 +83,7 @@ impl Choice<'_> {
             cost += found * if is_in_place { PASS } else { 1.0 + fetch };
         }
         let matches = (conjunction.share() * documents).min(rows).max(1.0);
-        let sorts = request.sort.is_some_and(|sort| !sort.is_empty()) && !self.is_ordered();
-        if sorts {
+        if self.sorts(request) {
             return cost + matches * f64::from((matches as u64).ilog2() + 1);
         }
         // It ends when there are enough.
@@ -92,13 +101,15 @@ fn looked_up(access: &Access<'_>, request: &PlanRequest<'_>) -> f64 {
     {
         return guess;
     }
-    let mut seen = 0;
-    let all: Vec<KeyRange> = ranges(access, 0).into_iter().flat_map(|(_, ranges)| ranges).collect();
-    for range in &all {
-        seen += count(access.index.source, range, LOOKED_AT - seen);
-        if seen >= LOOKED_AT {
-            return guess.max(LOOKED_AT as f64);
-        }
+    counted(access, count, LOOKED_AT).map_or(guess.max(LOOKED_AT as f64), |keys| keys as f64)
+}
+
+/// The number of keys of an access; `None` from `limit` on, or if it has more ranges than that.
+pub(super) fn counted(access: &Access<'_>, count: &CountKeys<'_>, limit: usize) -> Option<usize> {
+    if access.combinations(access.bounds.len()) > limit {
+        return None;
     }
-    seen as f64
+    ranges(access, 0).iter().flat_map(|(_, ranges)| ranges).try_fold(0, |seen, range| {
+        Some(seen + count(access.index.source, range, limit - seen)).filter(|seen| *seen < limit)
+    })
 }

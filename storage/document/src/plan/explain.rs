@@ -102,7 +102,7 @@ impl Plan {
                 index_bounds.insert(path, intervals(keys, reversed, spec.collation()));
             }
         }
-        let mut stage = doc! {"stage": "IXSCAN"};
+        let mut stage = doc! {"stage": if self.passes_groups() { "DISTINCT_SCAN" } else { "IXSCAN" }};
         if self.covered {
             self.add_filter(&mut stage, filter);
         }

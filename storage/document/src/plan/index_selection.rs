@@ -6,7 +6,7 @@
 use super::{
     Clause, Direction, Hint, IndexCandidate, KeyRange, Plan, PlanRequest, Source,
     access::Access,
-    choice::Choice,
+    choice::{Choice, counted},
     conjunction::Conjunction,
     indexed::Indexed,
     order::{Order, order},
@@ -19,36 +19,65 @@ const MAX_SCANS: usize = 200;
 /// Number of choices for which the planner counts keys in the indexes.
 const MAX_COMPARED: usize = 8;
 
-/// Creates the plan for `request`.
+/// The most ranges of a plan that is built only to be tried.
+const MAX_TRIED_RANGES: usize = 100_000;
+
+/// The limits up to which the keys of an `$or`'s branch are counted, until an index has fewer.
+const BRANCH_COUNTS: [usize; 4] = [16, 128, 1024, 8192];
+
+/// Creates the plan for `request` by estimates.
 ///
 /// # Errors
 ///
 /// `BadValue` for a hint that names no index, `IndexNotFound` for a key pattern of several indexes.
 pub fn plan(request: &PlanRequest<'_>, candidates: &[IndexCandidate<'_>]) -> Result<Plan, DocumentError> {
+    Ok(select(request, candidates, false)?.swap_remove(0))
+}
+
+/// The plans that are worth a trial, the most promising first. There is at least one.
+///
+/// # Errors
+///
+/// As [`plan`].
+pub fn plans(
+    request: &PlanRequest<'_>,
+    candidates: &[IndexCandidate<'_>],
+) -> Result<Vec<Plan>, DocumentError> {
+    select(request, candidates, true)
+}
+
+fn select(
+    request: &PlanRequest<'_>,
+    candidates: &[IndexCandidate<'_>],
+    for_trial: bool,
+) -> Result<Vec<Plan>, DocumentError> {
     let asked = request.filter.collation();
     let partials: Vec<Option<Clause>> =
         candidates.iter().map(|candidate| partial_clause(candidate.spec, asked)).collect();
     let sources = sources(request.hint, request, candidates, &partials)?;
     if let Some(Hint::Range(range)) = request.hint {
         // A hint leaves a single source.
-        return range.plan(request, sources[0]);
+        return Ok(vec![range.plan(request, sources[0])?]);
     }
     let clause = request.filter.clause();
     let conjunction = Conjunction::new(&clause);
     let sort = request.sort.map_or_else(Vec::new, |sort| sort.fields().collect());
-    let planner = Planner { request, sources, sort };
+    let planner = Planner { request, sources, sort, for_trial };
     if conjunction.is_impossible() {
-        return Ok(Plan::nothing());
+        return Ok(vec![Plan::nothing()]);
     }
     if request.has_insertion_order && matches!(request.hint, Some(Hint::Natural(_))) {
-        return Ok(planner.in_insertion_order());
+        return Ok(vec![planner.in_insertion_order()]);
     }
-    let Some(choices) = planner.choices(&conjunction) else { return Ok(Plan::nothing()) };
-    Ok(match cheapest(choices, request, &conjunction) {
-        Some(choice) => Plan::new(choice, request),
-        None if request.has_insertion_order => planner.in_insertion_order(),
-        None => Plan::new(planner.whole(&conjunction), request),
-    })
+    let Some(choices) = planner.choices(&conjunction) else { return Ok(vec![Plan::nothing()]) };
+    let chosen = match choices.len() {
+        0 if request.has_insertion_order => return Ok(vec![planner.in_insertion_order()]),
+        0 => vec![planner.whole(&conjunction)],
+        1 => choices,
+        _ if for_trial => contenders(by_cost(choices, request, &conjunction, false), request),
+        _ => vec![cheapest(choices, request, &conjunction)],
+    };
+    Ok(chosen.into_iter().map(|choice| Plan::new(choice, request)).collect())
 }
 
 /// The condition of a partial index, as far as it is known in the collation of the request.
@@ -62,19 +91,43 @@ fn cheapest<'c>(
     choices: Vec<Choice<'c>>,
     request: &PlanRequest<'_>,
     conjunction: &Conjunction<'_>,
-) -> Option<Choice<'c>> {
-    let by_cost = |choices: Vec<Choice<'c>>, looks| {
-        let cost = |choice: Choice<'c>| (choice.cost(request, conjunction, looks), choice);
-        let mut costs: Vec<(f64, Choice<'c>)> = choices.into_iter().map(cost).collect();
-        costs.sort_by(|(a, _), (b, _)| a.total_cmp(b));
-        costs.into_iter().map(|(_, choice)| choice)
-    };
-    let mut guessed = by_cost(choices, false);
-    let first = guessed.next()?;
-    if request.count_keys.is_none() || first.is_unique() || guessed.len() == 0 {
-        return Some(first);
+) -> Choice<'c> {
+    let mut choices = by_cost(choices, request, conjunction, false);
+    if request.count_keys.is_some() && !choices[0].is_unique() {
+        choices.truncate(MAX_COMPARED);
+        choices = by_cost(choices, request, conjunction, true);
     }
-    by_cost(std::iter::once(first).chain(guessed).take(MAX_COMPARED).collect(), true).next()
+    choices.swap_remove(0)
+}
+
+/// Sorts by [`Choice::cost`].
+fn by_cost<'c>(
+    choices: Vec<Choice<'c>>,
+    request: &PlanRequest<'_>,
+    conjunction: &Conjunction<'_>,
+    looks: bool,
+) -> Vec<Choice<'c>> {
+    let cost = |choice: Choice<'c>| (choice.cost(request, conjunction, looks), choice);
+    let mut costs: Vec<(f64, Choice<'c>)> = choices.into_iter().map(cost).collect();
+    costs.sort_by(|(a, _), (b, _)| a.total_cmp(b));
+    costs.into_iter().map(|(_, choice)| choice).collect()
+}
+
+/// Those of the sorted `choices` that can be the best. One that reads only what it returns has no rival.
+fn contenders<'c>(mut choices: Vec<Choice<'c>>, request: &PlanRequest<'_>) -> Vec<Choice<'c>> {
+    let is_ideal = |choice: &Choice<'_>| {
+        choice.is_unique() || (choice.is_exact() && !choice.sorts(request) && !choice.repeats())
+    };
+    if let Some(place) = choices.iter().position(is_ideal) {
+        return vec![choices.swap_remove(place)];
+    }
+    let mut choices = choices.into_iter();
+    let first = choices.next();
+    first
+        .into_iter()
+        .chain(choices.filter(|choice| choice.ranges() <= MAX_TRIED_RANGES))
+        .take(MAX_COMPARED)
+        .collect()
 }
 
 /// The available sources, the collection first.
@@ -123,6 +176,7 @@ struct Planner<'r, 'c> {
     request: &'r PlanRequest<'r>,
     sources: Vec<Indexed<'c>>,
     sort: Vec<(&'r FieldPath, bool)>,
+    for_trial: bool,
 }
 
 impl<'c> Planner<'_, 'c> {
@@ -214,7 +268,7 @@ impl<'c> Planner<'_, 'c> {
             return Some(Vec::new());
         }
         let documents = self.request.documents as f64;
-        let mut best: Option<(f64, Access<'c>, Option<Order>)> = None;
+        let mut usable = Vec::new();
         for index in &self.sources {
             let access = Access::new(conjunction, *index);
             if access.bounds.is_empty() || !access.is_complete(conjunction) {
@@ -224,18 +278,30 @@ impl<'c> Planner<'_, 'c> {
                 return Some(Vec::new());
             }
             let order = if ordered { self.order(&access, conjunction, false) } else { None };
-            let rows = access.rows(documents);
-            if (order.is_some() || !ordered) && best.as_ref().is_none_or(|(least, _, _)| rows < *least) {
-                best = Some((rows, access, order));
+            if order.is_some() || !ordered {
+                usable.push((access, order));
             }
         }
-        match best {
-            Some((_, access, order)) => Some(vec![(access, order)]),
-            None => {
-                let mut inner = conjunction.alternatives.iter();
-                inner.find_map(|branches| self.union(conjunction, branches, ordered))
-            }
+        if usable.is_empty() {
+            let mut inner = conjunction.alternatives.iter();
+            return inner.find_map(|branches| self.union(conjunction, branches, ordered));
         }
+        usable.sort_by(|(a, _), (b, _)| a.rows(documents).total_cmp(&b.rows(documents)));
+        let place = self.with_fewest_keys(&usable).unwrap_or(0);
+        Some(vec![usable.swap_remove(place)])
+    }
+
+    /// The place of the access with the fewest keys, if they may be counted and the first is not plainly the best.
+    fn with_fewest_keys(&self, usable: &[(Access<'c>, Option<Order>)]) -> Option<usize> {
+        let first = &usable[0].0;
+        if !self.for_trial || usable.len() == 1 || first.exact || first.is_unique() {
+            return None;
+        }
+        let count = self.request.count_keys?;
+        BRANCH_COUNTS.into_iter().find_map(|limit| {
+            let counts = usable.iter().take(MAX_COMPARED).map(|(access, _)| counted(access, count, limit));
+            counts.enumerate().filter_map(|(place, keys)| Some((keys?, place))).min().map(|(_, place)| place)
+        })
     }
 }
 

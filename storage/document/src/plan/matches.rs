@@ -12,7 +12,7 @@ use super::{
     Direction, IndexCandidate, KeyRange, Match, Plan, ReadCollection, Scan, Source, Stored,
     read_collection::Stream,
 };
-use crate::{DocumentError, Filter, encode_key, split_record_key};
+use crate::{DocumentError, FieldReader, Filter, IndexSpec, encode_key, split_record_key};
 
 /// Memory for the `_id`s of documents already found. An array has an entry for each element, each of which would read
 /// the document again.
@@ -24,8 +24,10 @@ pub struct Matches<'v, V: ReadCollection> {
     view: &'v V,
     filter: &'v Filter,
     candidates: &'v [IndexCandidate<'v>],
-    /// The top-level fields that the filter reads; `None` if it can read any.
-    tested: Option<BTreeSet<String>>,
+    /// Of the fields that the filter reads; `None` if it can read any.
+    tested: Option<FieldReader>,
+    /// Of the fields that the scanned indexes read, once it is needed.
+    indexed: Option<FieldReader>,
     /// The open scans: all merged ones, otherwise one.
     open: Vec<Open<'v, V>>,
     next_scan: usize,
@@ -90,7 +92,8 @@ impl<'v, V: ReadCollection> Matches<'v, V> {
             view,
             filter,
             candidates,
-            tested: if plan.filters { filter.top_level_fields() } else { None },
+            tested: if plan.filters { filter.field_reader() } else { None },
+            indexed: None,
             open: Vec::new(),
             next_scan: 0,
             failed: None,
@@ -109,6 +112,12 @@ impl<'v, V: ReadCollection> Matches<'v, V> {
     /// Documents read so far: `totalDocsExamined`.
     pub fn documents_examined(&self) -> u64 {
         self.documents_examined
+    }
+
+    /// Passes the next key, and if it `tests`, says whether that is a match. `None` at the end.
+    pub(super) fn probe(&mut self, tests: bool) -> Result<Option<bool>, V::Error> {
+        let Some((scan, (key, content))) = self.next_entry()? else { return Ok(None) };
+        Ok(Some(tests && self.examine(scan, key, content)?.is_some()))
     }
 
     fn open(&self, scan: usize) -> Open<'v, V> {
@@ -166,6 +175,29 @@ impl<'v, V: ReadCollection> Matches<'v, V> {
             Err(error) => self.failed = Some(error),
         }
         Ok(entry.map(|entry| (scan, entry)))
+    }
+
+    /// As [`Matches::is_first`], decoding as little as possible.
+    fn is_first_stored(
+        &mut self,
+        scan: usize,
+        key: &[u8],
+        document: &mut V::Document,
+    ) -> Result<bool, DocumentError> {
+        let Some(bytes) = document.encoded() else { return self.is_first(scan, key, document.document()?) };
+        let index_of = |scan: &Scan| match scan.source {
+            Source::Index(index) => Some(self.candidates[index]),
+            Source::Collection => None,
+        };
+        if scan == 0 && index_of(&self.plan.scans[0]).is_none_or(|index| index.multikey == 0) {
+            return Ok(true);
+        }
+        let mut fields = self.indexed.take().unwrap_or_else(|| {
+            IndexSpec::field_reader(self.plan.scans.iter().filter_map(index_of).map(|index| index.spec))
+        });
+        let is_first = self.is_first(scan, key, fields.read(bytes)?);
+        self.indexed = Some(fields);
+        is_first
     }
 
     /// Whether no earlier key of the plan belongs to `document`.
@@ -246,7 +278,7 @@ impl<'v, V: ReadCollection> Matches<'v, V> {
             // The document doesn't know its sequence number.
             let (fields, record_key) = key.split_at(id_start);
             let own = [fields, split_record_key(record_key).1].concat();
-            let is_first = self.is_first(scan, &own, document.document()?)?;
+            let is_first = self.is_first_stored(scan, &own, &mut document)?;
             // Merged scans can reach a document before the key at which it counts.
             if (is_first || !self.plan.merged) && self.met_bytes < MAX_MET_BYTES {
                 self.met_bytes += key.len() - id_start;
@@ -257,11 +289,9 @@ impl<'v, V: ReadCollection> Matches<'v, V> {
             }
         }
         if self.plan.filters {
-            let large = document.encoded().filter(|bytes| bytes.len() >= Filter::LARGE_DOCUMENT_BYTES);
-            let is_match = match (&self.tested, large) {
-                (Some(_), Some(bytes)) => self.filter.matches_encoded(bytes)?,
-                (Some(fields), None) => self.filter.matches(&*document.fields(fields)?)?,
-                (None, _) => self.filter.matches(document.document()?)?,
+            let is_match = match (&mut self.tested, document.encoded()) {
+                (Some(fields), Some(bytes)) => self.filter.matches_stored(bytes, fields)?,
+                _ => self.filter.matches(document.document()?)?,
             };
             if !is_match {
                 return Ok(None);

@@ -1,8 +1,8 @@
 //! The query planner: selects an index, and the ranges of its keys to scan.
 //!
 //! Invariants:
-//! - A plan is a pure function of the request and the catalog: members that evaluate a command from the log find
-//!   the same documents. For collections without sequence numbers, old logs and backups depend on today's choices.
+//! - Members that evaluate a command from the log use [`plan`] and must find the same documents, so its choices never
+//!   change. Reads and the leader choose among [`plans`] by [`best_by_trial`], which is free to improve.
 //! - Its ranges can include more than the matches, never less; the filter is then evaluated again.
 //! - Each match is returned once, however many keys it has, without storing earlier ones.
 //!
@@ -12,7 +12,8 @@
 //! | `conjunction`, `implication` | conditions that hold together, and what follows from them |
 //! | `indexed`, `bound`, `access`, `order` | what one index can do for them |
 //! | `index_selection`, `choice`, `ranges` | which indexes are taken, and what is read of them |
-//! | `planned`, `explain` | the plan |
+//! | `trial` | which of several plans does the least work |
+//! | `planned`, `groups`, `explain` | the plan |
 //! | `read_collection`, `matches`, `returned_key` | its execution |
 
 mod access;
@@ -20,6 +21,7 @@ mod bound;
 mod choice;
 mod conjunction;
 mod explain;
+mod groups;
 mod hint;
 mod implication;
 mod index_range;
@@ -33,15 +35,18 @@ mod read_collection;
 mod request;
 mod returned_key;
 mod scan;
+mod trial;
 
+pub use groups::GroupEnds;
 pub use hint::Hint;
 pub use index_range::IndexRange;
-pub use index_selection::plan;
+pub use index_selection::{plan, plans};
 pub use matches::Matches;
 pub use planned::Plan;
 pub use read_collection::{Match, ReadCollection, Stored, Stream};
 pub use request::{CountKeys, IndexCandidate, PlanRequest};
 pub use scan::{Direction, Scan, Source};
+pub use trial::best_by_trial;
 
 use crate::clause::{Clause, Edge, FieldClause, FieldKeys, Intervals, KeyRange, point};
 

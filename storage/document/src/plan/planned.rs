@@ -24,6 +24,8 @@ pub struct Plan {
     /// Whether a hint or the sort selected the source: the collection then counts as the index of `_id`.
     pub(super) asks_for_index: bool,
     pub(super) bounds: Vec<Bounds>,
+    /// Whether each field descends that [`Plan::group_of`] covers.
+    pub(super) group_fields: Vec<bool>,
 }
 
 /// The key bounds of an index scan, field by field, for explanations.
@@ -47,7 +49,16 @@ impl Plan {
             ranged: false,
             asks_for_index: false,
             bounds: Vec::new(),
+            group_fields: Vec::new(),
         }
+    }
+
+    /// The plan that tests the documents with these record keys, which ascend.
+    pub fn of_records(keys: Vec<Vec<u8>>) -> Self {
+        let (source, direction) = (Source::Collection, Direction::Forward);
+        let ranges = keys.into_iter().map(KeyRange::starting_with).collect();
+        let scan = Scan { source, ranges, direction, fixed: 0, entry_filter: None };
+        Self { scans: vec![scan], filters: true, ..Self::nothing() }
     }
 
     pub(super) fn new(choice: Choice<'_>, request: &PlanRequest<'_>) -> Self {
@@ -81,6 +92,7 @@ impl Plan {
             ranged: false,
             asks_for_index: is_ordered || !matches!(request.hint, None | Some(Hint::Natural(_))),
             bounds,
+            group_fields: Vec::new(),
         }
     }
 

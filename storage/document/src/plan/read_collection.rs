@@ -1,6 +1,6 @@
 //! The interface of a plan to a store.
 
-use std::{borrow::Cow, collections::BTreeSet, fmt};
+use std::fmt;
 
 use bson::Document;
 
@@ -18,15 +18,6 @@ pub trait Stored: From<Document> {
     ///
     /// `InvalidBSON` if the store is corrupted.
     fn document(&mut self) -> Result<&Document, DocumentError>;
-
-    /// The document; the caller reads no other top-level fields than `fields`.
-    ///
-    /// # Errors
-    ///
-    /// As [`Stored::document`].
-    fn fields(&mut self, _fields: &BTreeSet<String>) -> Result<Cow<'_, Document>, DocumentError> {
-        self.document().map(Cow::Borrowed)
-    }
 
     /// Its BSON, if it has not been decoded.
     fn encoded(&self) -> Option<&[u8]> {

@@ -9,12 +9,14 @@
 //! | --- | --- |
 //! | `parse` | the syntax of projections, of a find and of `$project` |
 //! | `shape`, `tree` | a parsed projection and its application |
+//! | `encoded` | the same on stored bytes |
 //! | `computed`, `evaluation` | computed fields, each evaluated once per document |
 //! | `slice`, `positional` | operators that only a find supports |
 //! | `project_stage`, `add_fields`, `replace_root` | the stages |
 
 mod add_fields;
 mod computed;
+mod encoded;
 mod evaluation;
 mod parse;
 mod positional;

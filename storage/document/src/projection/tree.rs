@@ -86,6 +86,16 @@ impl Tree {
         self.names.contains_key(name)
     }
 
+    /// The specification of the top-level `name`.
+    pub(super) fn node(&self, name: &str) -> Option<&Node> {
+        self.names.get(name)
+    }
+
+    /// Whether it contains computed fields.
+    pub(super) fn computes(&self) -> bool {
+        self.computes
+    }
+
     /// Whether it is empty.
     pub(super) fn is_empty(&self) -> bool {
         self.names.is_empty()

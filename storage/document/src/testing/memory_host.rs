@@ -99,6 +99,10 @@ impl Host for MemoryHost {
         Ok(())
     }
 
+    fn pass(rows: &mut Self::Rows, most: u64) -> Result<u64, DocumentError> {
+        Ok(rows.take(most as usize).count() as u64)
+    }
+
     fn statistics(&self, collection: &str, stage: &str, _: &Document) -> Result<Self::Rows, DocumentError> {
         let count = self.collections.get(collection).map_or(0, Vec::len) as i64;
         Ok(vec![Ok(bson::doc! {"stage": stage, "count": count})].into_iter())

@@ -132,6 +132,7 @@ impl<'a> Batch<'a> {
         log_id: &LogId,
     ) -> Result<(), StorageError> {
         let collections = changes.catalog_changes();
+        instance.gaps().announce(log_id.index + 1, |keys| changes.put_in(keys));
         instance.write(changes.to_batch(), log_id, &collections)?;
         // Only a drop deletes options.
         let dropped = collections.into_iter().filter(|id| changes.get(&Key::options(*id)) == Some(None));

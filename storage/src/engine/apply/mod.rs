@@ -23,7 +23,7 @@ pub use self::{
 };
 use super::{
     ADMIN, Engine,
-    evaluate::{evaluate, refused},
+    evaluate::{Evaluator, evaluate, refused},
     state::{Changes, State},
 };
 use crate::{
@@ -117,7 +117,7 @@ fn apply_command(
             result
         }
         _ => within(batch, (log_id, command), databases_of(command).pop().unwrap_or(ADMIN), |state| {
-            evaluate(state, command, log_id.index)
+            evaluate(state, command, log_id.index, Evaluator::Members)
                 .map(|effect| (effect.changes, effect.events.map(numbered), effect.result))
         })?,
     };

@@ -22,7 +22,7 @@ pub fn delete(
         parse(action, evaluation.variables_with(&action.r#let, &action.collation, &action.collection)?)?;
     let mut result = CommandResult::default();
     let Some(collection) = evaluation.state.collection(&action.collection)? else { return Ok(result) };
-    let searched = Searched { state: evaluation.state, record: &collection, feature: evaluation.feature };
+    let searched = Searched::new(evaluation, &collection);
     let mut writer = Writer::new(evaluation, collection.clone(), true);
     let taken = searched.take(&wanted, None, |found| {
         if action.return_document && !action.multi {

@@ -11,6 +11,7 @@ use coffer_proto::internal::v1::{
 };
 use prost::Message;
 
+use super::Evaluator;
 use crate::{
     cluster_time,
     engine::state::{Changes, State},
@@ -30,6 +31,7 @@ pub struct Evaluation<'a> {
     pub variables: Arc<Variables>,
     /// The command's feature version.
     pub feature: u32,
+    pub evaluator: Evaluator,
     /// See [`Effect::refused_document`](super::Effect::refused_document).
     pub refused_document: Option<Vec<u8>>,
 }
@@ -45,7 +47,15 @@ impl<'a> Evaluation<'a> {
             variables = cluster_time::define(variables, command.cluster_index);
         }
         let (changes, variables) = (Changes::default(), Arc::new(variables));
-        Self { state, changes, events: None, variables, feature: command.feature, refused_document: None }
+        Self {
+            state,
+            changes,
+            events: None,
+            variables,
+            feature: command.feature,
+            evaluator: Evaluator::Leader,
+            refused_document: None,
+        }
     }
 
     /// Reads a key, after the changes so far.

@@ -9,7 +9,7 @@ use coffer_proto::internal::v1::{Command, command::Action};
 
 use super::{
     Evaluation,
-    selection::{Searched, Selection, Trial},
+    selection::{DryRun, Searched, Selection},
     update::Request,
 };
 use crate::{
@@ -53,9 +53,9 @@ impl WritePlan {
                 )?;
                 let (mut modified, mut matched) = (0_i64, 0_i64);
                 let may_change = |path: &str| request.update.may_change(path);
-                let trial = Trial { changes: Some(&may_change), runs, cancel };
+                let dry_run = DryRun { changes: Some(&may_change), runs, cancel };
                 let mut plan =
-                    Self::of(&evaluation, &action.collection, &request.wanted, &trial, &mut |found| {
+                    Self::of(&evaluation, &action.collection, &request.wanted, &dry_run, &mut |found| {
                         matched += 1;
                         let updated = request.update.apply(&found.document, &request.wanted.filter)?;
                         modified += i64::from(!matches!(updated, Updated::Unchanged));
@@ -80,8 +80,8 @@ impl WritePlan {
                 )?;
                 let wanted = Selection::new(parsed, &action.sort, action.hint.as_ref(), action.multi, None)?;
                 let mut deleted = 0_i64;
-                let trial = Trial { changes: None, runs, cancel };
-                let plan = Self::of(&evaluation, &action.collection, &wanted, &trial, &mut |_| {
+                let dry_run = DryRun { changes: None, runs, cancel };
+                let plan = Self::of(&evaluation, &action.collection, &wanted, &dry_run, &mut |_| {
                     deleted += 1;
                     Ok(())
                 })?;
@@ -99,7 +99,7 @@ impl WritePlan {
         evaluation: &Evaluation<'_>,
         collection: &str,
         wanted: &Selection,
-        trial: &Trial<'_>,
+        dry_run: &DryRun<'_>,
         seen: &mut dyn FnMut(Match) -> Result<(), StorageError>,
     ) -> Result<Self, StorageError> {
         let mut plan = Self {
@@ -107,15 +107,15 @@ impl WritePlan {
             filter: Document::new(),
             collation: wanted.filter.collation().clone(),
             tree: doc! {"stage": "EOF"},
-            executed: trial.runs.then(Executed::default),
+            executed: dry_run.runs.then(Executed::default),
         };
         if let Some(record) = evaluation.state.collection(collection)? {
             let begun = Instant::now();
-            let searched = Searched { state: evaluation.state, record: &record, feature: evaluation.feature };
-            let (tree, keys, documents) = searched.explain(wanted, trial, seen)?;
+            let searched = Searched::new(evaluation, &record);
+            let (tree, keys, documents) = searched.explain(wanted, dry_run, seen)?;
             plan.tree = tree;
             let millis = u64::try_from(begun.elapsed().as_millis()).unwrap_or(u64::MAX);
-            plan.executed = trial.runs.then(|| Executed { keys, documents, millis, ..Executed::default() });
+            plan.executed = dry_run.runs.then(|| Executed { keys, documents, millis, ..Executed::default() });
         }
         Ok(plan)
     }

@@ -50,7 +50,12 @@ impl IndexChanges {
             let of = |document: Option<&Document>| {
                 document.map_or_else(|| Ok(IndexEntries::default()), |document| index.spec.entries(document))
             };
-            (index, of(before), of(after))
+            match before.zip(after) {
+                Some((before, after)) if index.is_ready() && index.spec.ignores_change(before, after) => {
+                    (index, of(None), of(None))
+                }
+                _ => (index, of(before), of(after)),
+            }
         });
         self.change(state, batch, id, entries, after)
     }

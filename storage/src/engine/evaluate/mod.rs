@@ -20,6 +20,7 @@ mod explanation;
 mod index_changes;
 mod indexes;
 mod insert;
+mod narrowing;
 mod position;
 mod prepared;
 mod rebase;
@@ -62,18 +63,35 @@ pub struct Effect {
     pub refused_document: Option<Vec<u8>>,
 }
 
+/// Who evaluates a command.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Evaluator {
+    /// Alone, so it is free in its choice of a plan.
+    Leader,
+    /// Each for itself, from the log: all versions must choose the same.
+    Members,
+}
+
 /// Evaluates a command within its database. `index` is the revision of a system record and the id of an index build: it
 /// is greater than the indexes of all entries in `state`.
 ///
 /// # Errors
 /// Those of this member: the disk, corruption, a command of a newer version.
-pub fn evaluate(state: &State, command: &Command, index: u64) -> Result<Effect, StorageError> {
+pub fn evaluate(
+    state: &State,
+    command: &Command,
+    index: u64,
+    evaluator: Evaluator,
+) -> Result<Effect, StorageError> {
     let events = events::records_events(state, command)?.then(Vec::new);
-    let mut effect =
-        retry::once(Evaluation { events, ..Evaluation::new(state, command) }, command, |evaluation| {
+    let mut effect = retry::once(
+        Evaluation { events, evaluator, ..Evaluation::new(state, command) },
+        command,
+        |evaluation| {
             let rules = evaluation.variables.rules();
             rules.enforce(|| run(evaluation, command, index))
-        })?;
+        },
+    )?;
     effect.result.database_id = state.instance.id().0;
     effect.events.take_if(|_| state.instance.id() == ADMIN);
     Ok(effect)

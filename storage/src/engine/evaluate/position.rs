@@ -32,6 +32,7 @@ pub fn encode(position: &ScanPosition) -> Vec<u8> {
     if let ([ScanPlace { index_id: 0, after, done: false, with: false }], []) =
         (&position.scans[..], &position.first[..])
         && !after.is_empty()
+        && !position.in_record_order
     {
         return after.to_vec();
     }
@@ -66,7 +67,13 @@ mod tests {
         assert_eq!(encode(&by_id), id);
         let others = [
             ScanPosition { scans: vec![place(3, &id)], ..ScanPosition::default() },
-            ScanPosition { scans: vec![place(0, &id)], first: vec![id.clone().into()], ranges: 7 },
+            ScanPosition {
+                scans: vec![place(0, &id)],
+                first: vec![id.clone().into()],
+                ranges: 7,
+                in_record_order: false,
+            },
+            ScanPosition { in_record_order: true, ..by_id.clone() },
             ScanPosition { scans: vec![place(0, &id), place(3, &[])], ..ScanPosition::default() },
             ScanPosition {
                 scans: vec![ScanPlace { done: true, ..place(0, &id) }],

@@ -11,7 +11,7 @@ use std::{
 
 use bson::{Bson, Document};
 use bytes::Bytes;
-use coffer_document::{DocumentError, IndexEntries, decode_document, decode_stored, encode_key};
+use coffer_document::{DocumentError, IndexEntries, IndexSpec, decode_document, encode_key};
 use coffer_proto::internal::v1::CollectionRecord;
 
 use crate::{
@@ -79,8 +79,9 @@ pub fn for_insert(
 pub fn for_build(indexes: &[Arc<Index>], documents: &[Vec<u8>]) -> Vec<Option<Vec<IndexEntries>>> {
     in_parts(documents, |part| {
         let mut room = MAX_BYTES;
+        let mut fields = IndexSpec::field_reader(indexes.iter().map(|index| &index.spec));
         part.iter()
-            .map_while(|bytes| entries(indexes, &decode_stored(bytes).ok()?, &mut room).map(Some))
+            .map_while(|bytes| entries(indexes, fields.read(bytes).ok()?, &mut room).map(Some))
             .collect()
     })
 }

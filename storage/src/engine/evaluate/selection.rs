@@ -5,11 +5,14 @@
 
 use bson::Document;
 use coffer_document::{
-    DocumentError, Filter, Hint, Match, Plan, PlanRequest, ReadCollection as _, Sort, SortKey, code,
+    Direction, DocumentError, Filter, Hint, Match, Plan, PlanRequest, ReadCollection as _, Sort, SortKey,
+    Source, code,
 };
 use coffer_proto::internal::v1::{CollectionRecord, IndexReference, ScanPosition, ScanWindow};
 
 use super::{
+    Evaluation, Evaluator,
+    narrowing::in_record_order,
     position,
     window::{Pause, Window},
 };
@@ -17,11 +20,11 @@ use crate::{
     engine::{
         Cancel,
         query::requested_sort::read_sort,
-        state::{CollectionReader, State},
+        state::{CollectionReader, Effort, State},
     },
     error::StorageError,
     instance::{CollectionCatalog, CollectionId, Index},
-    raft_types::{EFFECTS_FEATURE, wire::WireError},
+    raft_types::{EFFECTS_FEATURE, TRIALS_FEATURE, wire::WireError},
 };
 
 /// How many candidates a sort over several windows keeps, in case the first ones are deleted before the end. If all
@@ -71,7 +74,7 @@ fn parse_hint(hint: &IndexReference) -> Result<Option<Hint>, DocumentError> {
 }
 
 /// How the search of a command is explained.
-pub struct Trial<'a> {
+pub struct DryRun<'a> {
     /// The paths that it changes: see [`Searched::take`].
     pub changes: Option<&'a dyn Fn(&str) -> bool>,
     /// Whether it is executed.
@@ -82,18 +85,32 @@ pub struct Trial<'a> {
 
 /// The collection in which a command searches.
 pub struct Searched<'a> {
-    pub state: &'a State,
-    pub record: &'a CollectionRecord,
+    state: &'a State,
+    record: &'a CollectionRecord,
     /// The command's feature version.
-    pub feature: u32,
+    feature: u32,
+    /// Whether plans are chosen by trial.
+    tries: bool,
 }
 
-impl Searched<'_> {
+/// The plan of an update by an index whose keys it changes, and the same in the order of the record keys.
+struct Narrowed<'c> {
+    view: CollectionReader<'c>,
+    by_index: Plan,
+    by_record: Plan,
+}
+
+impl<'a> Searched<'a> {
+    pub fn new(evaluation: &Evaluation<'a>, record: &'a CollectionRecord) -> Self {
+        let Evaluation { state, feature, evaluator, .. } = *evaluation;
+        Self { state, record, feature, tries: evaluator == Evaluator::Leader && feature >= TRIALS_FEATURE }
+    }
+
     /// Passes the documents selected by `wanted` to `take`, which returns the number of written bytes: all in the
     /// window, or one. Returns where the next window starts, if there are more.
     ///
     /// `changes` says whether taking a document may change a path; `None` if taken documents are deleted. A command
-    /// that changes many documents never uses an index on changed fields, because it could find a document again.
+    /// that changes many documents never follows an index on changed fields, because it could find a document again.
     ///
     /// # Errors
     /// Those of `take` and of the filter's expressions; earlier changes remain. `BadValue` for a hint without an index;
@@ -111,7 +128,17 @@ impl Searched<'_> {
         let indexes = usable_indexes(&catalog, &usable, begun.as_ref());
         let hint = hint(wanted, &catalog, &indexes, begun.as_ref());
         let view = CollectionReader::new(self.state, self.record, indexes);
-        let plan = self.plan(wanted, hint.as_ref(), begun.as_ref(), &view)?;
+        let narrowed = self.narrowed(wanted, &catalog, &usable, begun.as_ref())?;
+        let in_record_order = narrowed.is_some() || begun.as_ref().is_some_and(|begun| begun.in_record_order);
+        let plan = match narrowed {
+            Some(Narrowed { view, by_index, by_record }) => {
+                if begun.is_none() {
+                    view.count_usage(&by_index);
+                }
+                by_record
+            }
+            None => self.plan(wanted, hint.as_ref(), begun.as_ref(), &view)?,
+        };
         if let Some(position) = &begun
             && !follows(&plan, &view, position)
         {
@@ -121,7 +148,7 @@ impl Searched<'_> {
             // Nothing was taken, or it no longer exists: restarting the search is safe.
             begun = None;
         }
-        if begun.is_none() {
+        if begun.is_none() && !in_record_order {
             view.count_usage(&plan);
         }
         let mut first = FirstDocuments::default();
@@ -163,6 +190,7 @@ impl Searched<'_> {
                     return Ok(position::encode(&ScanPosition {
                         first,
                         ranges: checksum(&plan),
+                        in_record_order,
                         ..window.position(again)
                     }));
                 }
@@ -176,7 +204,7 @@ impl Searched<'_> {
         Ok(Vec::new())
     }
 
-    /// The stages of the plan with which a command starts. With [`Trial::runs`], the search is executed: the documents
+    /// The stages of the plan with which a command starts. With [`DryRun::runs`], the search is executed: the documents
     /// go to `seen`, and the numbers of examined index entries and documents are returned.
     ///
     /// # Errors
@@ -184,16 +212,19 @@ impl Searched<'_> {
     pub fn explain(
         &self,
         wanted: &Selection,
-        trial: &Trial<'_>,
+        dry_run: &DryRun<'_>,
         seen: &mut dyn FnMut(Match) -> Result<(), StorageError>,
     ) -> Result<(Document, u64, u64), StorageError> {
         let id = CollectionId(self.record.id);
         let catalog = self.state.catalog().collection(id);
-        let usable = |path: &str| !(wanted.multi && trial.changes.is_some_and(|changes| changes(path)));
+        let usable = |path: &str| !(wanted.multi && dry_run.changes.is_some_and(|changes| changes(path)));
         let indexes = usable_indexes(&catalog, &usable, None);
         let hint = hint(wanted, &catalog, &indexes, None);
-        let view = CollectionReader::new(self.state, self.record, indexes).cancelled_by(trial.cancel);
-        let plan = self.plan(wanted, hint.as_ref(), None, &view)?;
+        let view = CollectionReader::new(self.state, self.record, indexes).cancelled_by(dry_run.cancel);
+        let (plan, view) = match self.narrowed(wanted, &catalog, &usable, None)? {
+            Some(Narrowed { view, by_index, .. }) => (by_index, view.cancelled_by(dry_run.cancel)),
+            None => (self.plan(wanted, hint.as_ref(), None, &view)?, view),
+        };
         let candidates = view.candidates();
         let request = PlanRequest {
             sort: wanted.sort.as_ref(),
@@ -202,7 +233,7 @@ impl Searched<'_> {
         let tree = plan.explain(&request, &candidates, &Document::new(), &Document::new());
         let mut matches = plan.matches(&view, &wanted.filter, &candidates);
         let mut first: Option<(SortKey, Match)> = None;
-        while trial.runs
+        while dry_run.runs
             && let Some(found) = matches.next().transpose()?
         {
             match wanted.sort.as_ref().filter(|_| plan.needs_sort()) {
@@ -232,14 +263,50 @@ impl Searched<'_> {
         begun: Option<&ScanPosition>,
         view: &CollectionReader<'_>,
     ) -> Result<Plan, StorageError> {
-        view.plan(&PlanRequest {
+        let request = PlanRequest {
             sort: wanted.sort.as_ref(),
             hint,
             limit: (!wanted.multi).then_some(1),
             // A single scan in the first window stays one.
             one_scan: begun.is_some_and(|position| position.scans.len() == 1),
             ..PlanRequest::new(&wanted.filter, self.record.documents)
-        })
+        };
+        match begun {
+            None if self.tries => view.best_plan(&request, Effort::Write),
+            Some(position) if self.feature >= TRIALS_FEATURE => {
+                let same = view.plans(&request)?.into_iter().find(|plan| follows(plan, view, position));
+                same.map_or_else(|| view.agreed_plan(&request), Ok)
+            }
+            _ => view.agreed_plan(&request),
+        }
+    }
+
+    /// If the best plan has an index with fields that are not `usable`, and finds few enough documents.
+    fn narrowed<'c>(
+        &'c self,
+        wanted: &Selection,
+        catalog: &'c CollectionCatalog,
+        usable: &dyn Fn(&str) -> bool,
+        begun: Option<&ScanPosition>,
+    ) -> Result<Option<Narrowed<'c>>, StorageError> {
+        if !self.tries || !wanted.multi || begun.is_some_and(|begun| !begun.in_record_order) {
+            return Ok(None);
+        }
+        let indexes = usable_indexes(catalog, &|_| true, None);
+        let changes: Vec<bool> = indexes.iter().map(|index| !has_only(index, usable)).collect();
+        if !changes.contains(&true) {
+            return Ok(None);
+        }
+        let view = CollectionReader::new(self.state, self.record, indexes);
+        let by_index = self.plan(wanted, wanted.hint.as_ref(), None, &view)?;
+        let is_changed =
+            by_index.scans().iter().any(|scan| matches!(scan.source, Source::Index(index) if changes[index]));
+        // Later windows may find another index better.
+        if by_index.reads_all() || (begun.is_none() && !is_changed) {
+            return Ok(None);
+        }
+        let from = begun.and_then(|begun| begun.scans.first()).map_or(&[][..], |place| &place.after);
+        Ok(in_record_order(&view, &by_index, from)?.map(|by_record| Narrowed { view, by_index, by_record }))
     }
 
     /// An unreadable entry is corrupted: that is an error of this member, whose result must not differ from the
@@ -262,6 +329,9 @@ fn hint(
     begun: Option<&ScanPosition>,
 ) -> Option<Hint> {
     if let Some(position) = begun {
+        if position.in_record_order {
+            return Some(Hint::Natural(Direction::Forward));
+        }
         // The position alone doesn't define the direction of the scan.
         if let Some(Hint::Natural(_)) = &wanted.hint {
             return wanted.hint.clone();
@@ -289,6 +359,11 @@ fn is_shown(index: &Index) -> bool {
     index.is_ready() && !index.spec.is_hidden()
 }
 
+/// Whether all its fields are `usable`. No update changes an `_id`.
+fn has_only(index: &Index, usable: &dyn Fn(&str) -> bool) -> bool {
+    index.spec.is_id_index() || index.spec.key_pattern().keys().all(|path| usable(path))
+}
+
 /// The indexes available to a plan: ready and visible, with only `usable` fields, and in later windows only those that
 /// the first one used.
 fn usable_indexes<'c>(
@@ -298,8 +373,7 @@ fn usable_indexes<'c>(
 ) -> Vec<&'c Index> {
     let is_usable = |index: &&Index| {
         is_shown(index)
-            // No update changes an `_id`.
-&& (index.spec.is_id_index() || index.spec.key_pattern().keys().all(|path| usable(path)))
+            && has_only(index, usable)
             && begun.is_none_or(|position| position.scans.iter().any(|scan| scan.index_id == index.id.0))
     };
     catalog.indexes.iter().map(|index| &**index).filter(is_usable).collect()

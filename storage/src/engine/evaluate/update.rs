@@ -37,7 +37,7 @@ pub fn update(
     let mut result = CommandResult::default();
     let mut failure = None;
     if let Some(collection) = evaluation.state.collection(&action.collection)? {
-        let searched = Searched { state: evaluation.state, record: &collection, feature: evaluation.feature };
+        let searched = Searched::new(evaluation, &collection);
         let mut writer = Writer::new(evaluation, collection.clone(), action.bypass_validation);
         let may_change = |path: &str| request.update.may_change(path);
         let taken = searched.take(&request.wanted, Some(&may_change), |found| {

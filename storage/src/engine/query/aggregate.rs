@@ -48,7 +48,10 @@ impl Engine {
         ReadHost {
             database,
             reader: Reader { cancel: reader.cancel.clone(), ..Reader::default() },
-            first: Arc::new(Mutex::new(Some(FirstScan { hint: query.hint.clone(), reader: reader.clone() }))),
+            first: Arc::new(Mutex::new(Some(FirstScan::Unplanned {
+                hint: query.hint.clone(),
+                reader: reader.clone(),
+            }))),
             spill: Arc::new(Spill::new(&self.spill)),
             name: self.database_name(query.database).unwrap_or_default().into(),
             observer: query.observer.clone(),

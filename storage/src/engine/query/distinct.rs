@@ -14,13 +14,12 @@ use coffer_document::{
 use super::{
     FindQuery,
     search::{Reader, Search, SearchRequest},
-    stored_document::StoredDocument,
 };
 use crate::engine::state::State;
 use crate::{
     engine::{
         Engine,
-        state::{CollectionReader, as_it_is},
+        state::{CollectionReader, StoredDocument, as_it_is},
     },
     error::StorageError,
 };
@@ -152,7 +151,9 @@ impl ReadCollection for SkippingReader<'_> {
                 let known = self.values.borrow().known_start(candidates[index].spec, key);
                 let Some(length) = known else { return Some(entry) };
                 self.passed.set(self.passed.get() + 1);
-                entries.pass(&key[..length]);
+                if let Err(error) = entries.pass(&key[..length]) {
+                    return Some(Err(error));
+                }
             }
         }))
     }

@@ -3,24 +3,21 @@
 use std::sync::{Arc, Mutex};
 
 use bson::{Bson, Document, doc};
-use coffer_document::{
-    Collation, DocumentError, Filter, Hint, Pipeline, Projection, Sort, Stored as _, encode_key,
-};
+use coffer_document::{Collation, DocumentError, Filter, Hint, Pipeline, Projection, Sort, encode_key};
 use coffer_keyring::DatabaseId;
 
 use super::{
     FindQuery,
     cursor::{Cursor, Rows},
     find_rows::FindRows,
-    find_shape::FindShape,
+    find_shape::{FindShape, project},
     pipeline_rows::PipelineRows,
     read_host::{FirstScan, ReadHost},
-    search::{Reader, Search, SearchRequest},
-    stored_document::StoredDocument,
+    search::{Reader, Search, SearchRequest, count_all},
 };
-use crate::engine::state::State;
+use crate::engine::state::{State, StoredDocument};
 use crate::{
-    engine::{Engine, evaluate::to_bytes, query::requested_sort::read_sort, query::spill::Spill},
+    engine::{Engine, query::requested_sort::read_sort, query::spill::Spill},
     error::StorageError,
     instance::{CollectionId, Key},
 };
@@ -132,14 +129,14 @@ impl Engine {
         let host = ReadHost {
             database: database.clone(),
             reader: reader.clone(),
-            first: Arc::new(Mutex::new(Some(FirstScan { hint: parsed.hint, reader: reader.clone() }))),
+            first: Arc::new(Mutex::new(Some(FirstScan::Planned(Box::new(search))))),
             spill: Arc::new(Spill::new(&self.spill)),
             name: Arc::from(""),
             observer: None,
             demand: Arc::default(),
         };
         // The pipeline makes its own.
-        drop((search, parsed.filter));
+        drop(parsed.filter);
         let options = self.execution_options(query.allow_disk_use);
         let execution = Pipeline::parse(&sorting_stages(query), &query.variables)?.execute(
             host,
@@ -176,21 +173,9 @@ pub(super) fn count(database: &State, query: &FindQuery, reader: &Reader) -> Res
     let most = wanted.limit.unwrap_or(u64::MAX);
     let all = if wanted.filter.is_empty() && wanted.hint.is_none() {
         let Some(record) = database.collection(&query.collection)? else { return Ok(0) };
-        let documents = Key::documents(CollectionId(record.id));
-        database.note_read(&documents..&Key::after_prefix(&documents));
-        record.documents.min(most)
+        count_all(database, &record).min(most)
     } else if let Some(mut search) = Search::new(database, &query.collection, wanted, reader)? {
-        match search.count_keys(most)? {
-            Some(count) => count,
-            None => {
-                let mut count = 0;
-                search.run(|_| {
-                    count += 1;
-                    Ok(count < most)
-                })?;
-                count
-            }
-        }
+        search.pass(most)?
     } else {
         0
     };
@@ -252,7 +237,7 @@ fn find_by_id(
     let Some(mut found) = bytes.map(StoredDocument::new) else { return Ok(Some(Cursor::empty(state.index))) };
     let bytes = match parsed {
         Some(ParsedFind { projection: Some(projection), filter, .. }) => {
-            to_bytes(&projection.apply_matched(found.document()?, &filter)?)?.into()
+            project(&projection, &filter, &mut found)?
         }
         _ => found.into_bytes()?,
     };

@@ -1,10 +1,8 @@
 //! The results of a find.
 
-use coffer_document::Stored as _;
-
 use super::{cursor::Batch, find_shape::FindShape, search::Search};
 use crate::engine::state::State;
-use crate::{engine::evaluate::to_bytes, error::StorageError};
+use crate::error::StorageError;
 
 /// A search with a projection.
 pub struct FindRows {
@@ -40,15 +38,11 @@ impl FindRows {
             return Ok(());
         }
         let Self { search, shape, skip, left } = self;
-
+        search.pass(std::mem::take(skip))?;
         search.run(|mut found| {
-            if *skip > 0 {
-                *skip -= 1;
-                return Ok(true);
-            }
             // Without a projection, the stored bytes are returned unchanged.
             let shown = match shape {
-                Some(shape) => to_bytes(&shape.apply(found.document()?)?)?.into(),
+                Some(shape) => shape.apply_stored(&mut found)?,
                 None => found.into_bytes()?,
             };
             let wants_more = batch.push(shown);

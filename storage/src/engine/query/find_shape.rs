@@ -3,10 +3,14 @@
 use std::sync::Arc;
 
 use bson::{Binary, Bson, Document, spec::BinarySubtype};
-use coffer_document::{DocumentError, Filter, IndexCandidate, Plan, Projection, encode_key};
+use bytes::Bytes;
+use coffer_document::{DocumentError, Filter, IndexCandidate, Plan, Projection, Stored as _, encode_key};
 
 use super::{FindQuery, search::Search};
-use crate::instance::Index;
+use crate::{
+    engine::{evaluate::to_bytes, state::StoredDocument},
+    instance::Index,
+};
 
 /// See the module.
 pub struct FindShape {
@@ -32,6 +36,19 @@ impl FindShape {
         Some(Self { fields, show_record_id: query.show_record_id })
     }
 
+    /// As [`FindShape::apply`], from bytes to bytes where that is possible.
+    ///
+    /// # Errors
+    /// The same.
+    pub fn apply_stored(&self, found: &mut StoredDocument<'_>) -> Result<Bytes, DocumentError> {
+        match &self.fields {
+            Fields::Projected(projection, filter) if !self.show_record_id => {
+                project(projection, filter, found)
+            }
+            _ => Ok(to_bytes(&self.apply(found.document()?)?)?.into()),
+        }
+    }
+
     /// The result for a match.
     ///
     /// # Errors
@@ -53,5 +70,20 @@ impl FindShape {
             shown.insert("$recordId", Binary { subtype: BinarySubtype::Generic, bytes });
         }
         Ok(shown)
+    }
+}
+
+/// The projection of a document that `filter` has found.
+///
+/// # Errors
+/// Those of the projection.
+pub fn project(
+    projection: &Projection,
+    filter: &Filter,
+    found: &mut StoredDocument<'_>,
+) -> Result<Bytes, DocumentError> {
+    match found.encoded().and_then(|bytes| projection.apply_encoded(bytes)) {
+        Some(shown) => Ok(shown.into()),
+        None => Ok(to_bytes(&projection.apply_matched(found.document()?, filter)?)?.into()),
     }
 }

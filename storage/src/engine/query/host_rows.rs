@@ -58,6 +58,22 @@ impl HostRows {
         Self::Search(Box::new(SearchRows { search, fields, read, chunk, demand, given }))
     }
 
+    /// See [`coffer_document::Host::pass`].
+    ///
+    /// # Errors
+    /// Those of the search.
+    pub fn pass(&mut self, most: u64) -> Result<u64, StorageError> {
+        let rows = match self {
+            Self::Ready(rows) => return Ok((0..most).zip(rows).count() as u64),
+            Self::Search(rows) => rows,
+        };
+        if most > 0 {
+            // It was sized for the passed rows too.
+            rows.chunk = rows.chunk.min(CHUNK.0);
+        }
+        rows.search.pass(most).inspect(|passed| rows.search.reader().examined.found(*passed))
+    }
+
     /// Lends all remaining rows to `take`.
     ///
     /// # Errors

@@ -34,7 +34,6 @@ mod search;
 mod set_aside;
 pub(super) mod spill;
 mod statistics;
-mod stored_document;
 mod tailable;
 mod validate;
 

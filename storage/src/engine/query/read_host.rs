@@ -2,8 +2,8 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
-use bson::Document;
-use coffer_document::{Hint, Host, Leading, Lent, ScanRows, Variables};
+use bson::{Document, doc};
+use coffer_document::{Hint, Host, Leading, Lent, ScanRows, Sort, Variables};
 
 use super::{
     demand::Demand,
@@ -37,11 +37,11 @@ pub struct ReadHost {
 }
 
 /// The settings of the pipeline's own scan, which don't apply to its joins.
-pub struct FirstScan {
-    /// The index to use.
-    pub hint: Option<Hint>,
-    /// Where it is counted.
-    pub reader: Reader,
+pub enum FirstScan {
+    /// With the index to use, and where it is counted.
+    Unplanned { hint: Option<Hint>, reader: Reader },
+    /// That of a find that has turned out to need a sort.
+    Planned(Box<Search>),
 }
 
 impl ReadHost {
@@ -56,14 +56,27 @@ impl ReadHost {
     ) -> Result<Option<Search>, StorageError> {
         let needed: Option<Vec<String>> =
             leading.fields.as_ref().map(|fields| fields.iter().cloned().collect());
-        let wanted = SearchRequest {
-            sort: Some(&leading.sort).filter(|sort| !sort.is_empty()),
-            needed: needed.as_deref(),
-            hint,
-            limit: leading.rows,
-            ..SearchRequest::new(filter)
+        let search = |sort: Option<&Sort>| {
+            let (needed, limit) = (needed.as_deref(), leading.rows);
+            let wanted = SearchRequest { filter: filter.clone(), sort, needed, hint, limit };
+            Search::new(&self.database, collection, wanted, reader)
         };
-        Search::new(&self.database, collection, wanted, reader)
+        let sort = Some(&leading.sort).filter(|sort| !sort.is_empty());
+        let Some(ends) = &leading.ends else { return search(sort) };
+        // Any order will do, so also that of the groups.
+        if sort.is_none()
+            && let Ok(by_group) = Sort::parse_with(&doc! {&ends.path: 1}, filter.collation())
+            && let Some(mut search) = search(Some(&by_group))?
+            && !search.plan().needs_filter()
+            && search.keep_to_ends(ends)
+        {
+            return Ok(Some(search));
+        }
+        let mut search = search(sort)?;
+        if let Some(search) = &mut search {
+            search.keep_to_ends(ends);
+        }
+        Ok(search)
     }
 }
 
@@ -79,10 +92,15 @@ impl Host for ReadHost {
         variables: &Arc<Variables>,
     ) -> Result<ScanRows<HostRows>, StorageError> {
         let first = self.first.lock().unwrap_or_else(PoisonError::into_inner).take();
-        let FirstScan { hint, reader } =
-            first.unwrap_or_else(|| FirstScan { hint: None, reader: self.reader.clone() });
         let filter = leading.filter.with_variables(variables);
-        let Some(search) = self.search(collection, leading, filter, hint.as_ref(), &reader)? else {
+        let search = match first {
+            Some(FirstScan::Planned(search)) => Some(*search),
+            Some(FirstScan::Unplanned { hint, reader }) => {
+                self.search(collection, leading, filter, hint.as_ref(), &reader)?
+            }
+            None => self.search(collection, leading, filter, None, &self.reader)?,
+        };
+        let Some(search) = search else {
             let rows = HostRows::Ready(Vec::new().into_iter());
             return Ok(ScanRows { rows, sorted: true, reads_all: false });
         };
@@ -97,6 +115,10 @@ impl Host for ReadHost {
         take: impl FnMut(Lent<'_>) -> Result<(), StorageError>,
     ) -> Result<(), StorageError> {
         rows.lend(take)
+    }
+
+    fn pass(rows: &mut HostRows, most: u64) -> Result<u64, StorageError> {
+        rows.pass(most)
     }
 
     fn statistics(

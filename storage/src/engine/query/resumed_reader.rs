@@ -3,17 +3,17 @@
 //! An idle read therefore holds no iterators, which would keep memory and files in use; the snapshot alone does not.
 
 use std::{
+    borrow::Cow,
     cell::{Cell, RefCell},
     iter,
 };
 
-use coffer_document::{Direction, KeyRange, Plan, ReadCollection, Source, Stream};
+use coffer_document::{Direction, KeyRange, Plan, ReadCollection, Source, Stream, split_record_key};
 
-use super::stored_document::StoredDocument;
 use crate::{
     engine::{
         state::Progress,
-        state::{CollectionReader, as_it_is},
+        state::{CollectionReader, Lookup, StoredDocument, as_it_is},
     },
     error::StorageError,
     instance::DatabaseInstance,
@@ -22,6 +22,10 @@ use crate::{
 /// See the module.
 pub struct ResumedReader<'a> {
     view: &'a CollectionReader<'a>,
+    plan: &'a Plan,
+    lookup: RefCell<Lookup<'a>>,
+    /// Whether the rest of the last entry's group must be passed.
+    ends_group: Cell<bool>,
     begun: &'a [Progress],
     /// For each scan of the plan.
     scans: Vec<ScanState>,
@@ -40,13 +44,20 @@ struct ScanState {
 
 impl<'a> ResumedReader<'a> {
     /// A view for `plan`, whose scans continue at `begun`; empty if none has started.
-    pub fn new(view: &'a CollectionReader<'a>, plan: &Plan, begun: &'a [Progress]) -> Self {
+    pub fn new(view: &'a CollectionReader<'a>, plan: &'a Plan, begun: &'a [Progress]) -> Self {
         let scans = plan.scans().iter().map(|_| ScanState::default()).collect();
-        Self { view, begun, scans, next_scan: Cell::new(0) }
+        let lookup = RefCell::new(view.lookup());
+        Self { view, plan, lookup, ends_group: Cell::new(false), begun, scans, next_scan: Cell::new(0) }
+    }
+
+    /// Notes that the last entry was a match.
+    pub fn note_match(&self) {
+        self.ends_group.set(self.plan.passes_groups());
     }
 
     /// The positions of the scans after the plan returned a match.
-    pub fn progress(&self, plan: &Plan) -> Vec<Progress> {
+    pub fn progress(&self) -> Vec<Progress> {
+        let plan = self.plan;
         let of_scan = |(number, scan): (usize, &ScanState)| {
             let last = scan.last.borrow();
             match (scan.is_done.get(), last.is_empty()) {
@@ -54,7 +65,13 @@ impl<'a> ResumedReader<'a> {
                 (false, true) => self.begun.get(number).cloned().unwrap_or_default(),
                 // Each merged scan has one entry waiting to be compared with those of the others.
                 (false, false) if plan.is_merged() && !scan.has_failed.get() => Progress::With(last.clone()),
-                (false, false) => Progress::Behind(last.clone()),
+                (false, false) => {
+                    Progress::Behind(match (plan.group_of(&last), plan.scans()[number].direction) {
+                        (None, _) => last.clone(),
+                        (Some(group), Direction::Forward) => [group, &[u8::MAX]].concat(),
+                        (Some(group), Direction::Backward) => group.to_vec(),
+                    })
+                }
             }
         };
         self.scans.iter().enumerate().map(of_scan).collect()
@@ -75,6 +92,12 @@ impl<'a> ResumedReader<'a> {
         let scan = &self.scans[number];
         let mut entries = self.view.read(source, rest, direction, decode);
         Box::new(iter::from_fn(move || {
+            if self.ends_group.take()
+                && let Some(Err(error)) =
+                    self.plan.group_of(&scan.last.borrow()).map(|group| entries.pass(group))
+            {
+                return Some(Err(error));
+            }
             let next = entries.next();
             match &next {
                 Some(Ok((key, _))) => {
@@ -112,7 +135,8 @@ impl ReadCollection for ResumedReader<'_> {
     }
 
     fn document(&self, id: &[u8]) -> Result<Self::Document, StorageError> {
-        let value = self.view.value(id)?.ok_or_else(|| self.view.without_document())?;
-        Ok(StoredDocument::new(value))
+        let (sequence, id) = split_record_key(id);
+        let value = self.lookup.borrow_mut().document(sequence, id)?.map(Cow::into_owned);
+        value.map(StoredDocument::new).ok_or_else(|| self.view.without_document())
     }
 }

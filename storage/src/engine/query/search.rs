@@ -5,18 +5,20 @@
 use std::sync::Arc;
 
 use bson::Document;
-use coffer_document::{FieldReader, Filter, Hint, Plan, PlanRequest, Scan, Sort, Source, code};
+use coffer_document::{
+    Direction, FieldReader, Filter, GroupEnds, Hint, Plan, PlanRequest, Scan, Sort, Source, code,
+};
 use coffer_proto::internal::v1::CollectionRecord;
 
-use super::{
-    document_scan::scan_documents, examined::Examined, resumed_reader::ResumedReader,
-    stored_document::StoredDocument,
-};
+use super::{document_scan::scan_documents, examined::Examined, resumed_reader::ResumedReader};
 use crate::engine::state::State;
 use crate::{
-    engine::{Cancel, state::CollectionReader, state::Progress},
+    engine::{
+        Cancel,
+        state::{CollectionReader, Effort, Progress, StoredDocument},
+    },
     error::StorageError,
-    instance::{CollectionId, Index},
+    instance::{CollectionId, Index, Key},
     raft_types::wire::WireError,
 };
 
@@ -91,7 +93,7 @@ impl Search {
         let indexes: Vec<Arc<Index>> =
             catalog.indexes.iter().filter(|index| index.is_ready()).cloned().collect();
         let view = view(database, &record, &indexes, reader);
-        let plan = view.plan(&wanted.request(&wanted.filter, record.documents))?;
+        let plan = view.best_plan(&wanted.request(&wanted.filter, record.documents), Effort::Read)?;
         Ok(Some(Self {
             is_done: plan.scans().is_empty(),
             database: database.clone(),
@@ -102,6 +104,12 @@ impl Search {
             progress: Vec::new(),
             reader: reader.clone(),
         }))
+    }
+
+    /// See [`Plan::keep_to_ends`]; before the search begins.
+    pub fn keep_to_ends(&mut self, ends: &GroupEnds) -> bool {
+        let candidates = view(&self.database, &self.collection, &self.indexes, &self.reader).candidates();
+        self.plan.keep_to_ends(ends, self.filter.collation(), &candidates)
     }
 
     /// The plan.
@@ -211,7 +219,7 @@ impl Search {
                 None => break Ok(true),
                 Some(Err(error)) => break Err(self.damaged(error)),
                 Some(Ok(found)) => match take(found.document) {
-                    Ok(true) => {}
+                    Ok(true) => resumed.note_match(),
                     Ok(false) => break Ok(false),
                     Err(error) => break Err(error),
                 },
@@ -219,35 +227,59 @@ impl Search {
         };
         self.reader.examined.add(matches.keys_examined(), matches.documents_examined());
         drop(matches);
-        Ok((!result?).then(|| resumed.progress(&self.plan)))
+        Ok((!result?).then(|| resumed.progress()))
     }
 
-    /// The number of matches, up to `limit`, if keys alone determine it; `None` if documents must be read.
+    /// Passes the first `most` matches, before any was taken. Returns how many there were.
     ///
     /// # Errors
     /// As [`Search::run`].
-    pub fn count_keys(&self, limit: u64) -> Result<Option<u64>, StorageError> {
-        if !self.plan.counts_by_keys() {
-            return Ok(None);
+    pub fn pass(&mut self, most: u64) -> Result<u64, StorageError> {
+        let mut passed = 0;
+        if most == 0 || self.is_done {
+            return Ok(0);
         }
-        let view = self.view();
-        view.count_usage(&self.plan);
-        let (mut count, mut keys) = (0, 0);
+        if !self.plan.counts_by_keys() || self.plan.is_merged() {
+            self.run(|_| {
+                passed += 1;
+                Ok(passed < most)
+            })?;
+            return Ok(passed);
+        }
+        self.view().count_usage(&self.plan);
+        if self.plan.collection_scan().is_some() && self.plan.reads_all() && self.collection.documents <= most
+        {
+            self.is_done = true;
+            return Ok(count_all(&self.database, &self.collection));
+        }
         for scan in self.plan.scans() {
-            let before = count;
-            for range in &scan.ranges {
-                view.each_key(scan.source, range, &mut || {
-                    if count == limit {
-                        return Ok(false);
-                    }
-                    count += 1;
-                    Ok(true)
-                })?;
-            }
-            keys += if scan.source == Source::Collection { 0 } else { count - before };
+            let (keys, progress) = self.pass_keys(scan, most - passed)?;
+            passed += keys;
+            self.progress.push(progress);
         }
-        self.reader.examined.add(keys, count - keys);
-        Ok(Some(count))
+        self.is_done = passed < most;
+        Ok(passed)
+    }
+
+    /// Passes at most `most` keys of a scan. Returns their number, and where it continues.
+    fn pass_keys(&self, scan: &Scan, most: u64) -> Result<(u64, Progress), StorageError> {
+        let (view, mut ranges) = (self.view(), scan.ranges.iter());
+        let (mut keys, mut progress) = (0, if most == 0 { Progress::Beginning } else { Progress::End });
+        while keys < most
+            && let Some(range) =
+                if scan.direction == Direction::Forward { ranges.next() } else { ranges.next_back() }
+        {
+            view.each_key(scan.source, range, scan.direction, |key, _| {
+                keys += 1;
+                if keys == most {
+                    progress = Progress::Behind(key.to_vec());
+                }
+                Ok(keys < most)
+            })?;
+        }
+        let entries = if scan.source == Source::Collection { 0 } else { keys };
+        self.reader.examined.add(entries, keys - entries);
+        Ok((keys, progress))
     }
 
     /// The stages of the plan in MongoDB's format: see [`Plan::explain`]. `sort` is that of the request, `limit` the
@@ -263,6 +295,13 @@ impl Search {
             PlanRequest { sort, limit, ..PlanRequest::new(&self.filter, self.collection.documents) };
         self.plan.explain(&request, &self.view().candidates(), filter, projection)
     }
+}
+
+/// The number of a collection's documents, as if they had all been read.
+pub fn count_all(database: &State, collection: &CollectionRecord) -> u64 {
+    let documents = Key::documents(CollectionId(collection.id));
+    database.note_read(&documents..&Key::after_prefix(&documents));
+    collection.documents
 }
 
 fn view<'a>(

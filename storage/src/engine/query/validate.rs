@@ -182,7 +182,7 @@ impl<'a> Validation<'a> {
     /// Counts the entries of an index, and searches for entries without a document if there are too many.
     fn read_index(&mut self, place: usize) -> Result<(), StorageError> {
         let mut entries = 0;
-        self.view.each_key(Source::Index(place), &KeyRange::full(), &mut || {
+        self.view.each_key(Source::Index(place), &KeyRange::full(), Direction::Forward, |_, _| {
             entries += 1;
             Ok(true)
         })?;

@@ -26,7 +26,7 @@ use super::{
     ADMIN, Engine, SHORT_BYTES,
     apply::databases_of,
     cost_of_byte,
-    evaluate::{Effect, evaluate},
+    evaluate::{Effect, Evaluator, evaluate},
     state::{Changes, State},
     transaction::{Holder, Queued},
 };
@@ -275,5 +275,5 @@ fn stop_on_fault(engine: &Engine, step: Result<Step, StorageError>) -> Result<St
 
 /// Index builds get an id above those of all earlier ones, which were barriers and so are in the published state.
 fn evaluate_contained(state: &State, command: &Command) -> Result<Effect, StorageError> {
-    contain_panic(|| evaluate(state, command, state.index + 1))?
+    contain_panic(|| evaluate(state, command, state.index + 1, Evaluator::Leader))?
 }

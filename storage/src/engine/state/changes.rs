@@ -2,7 +2,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet, btree_map},
-    ops::{Bound, Range},
+    ops::{Bound, Range, RangeInclusive},
     sync::Arc,
 };
 
@@ -90,6 +90,14 @@ impl Changes {
     /// Those in `from..to`.
     pub fn range(&self, from: &[u8], to: &[u8]) -> ChangedKeys<'_> {
         self.keys.range::<[u8], _>((Bound::Included(from), Bound::Excluded(to.max(from))))
+    }
+
+    /// The first and the last of `keys` that get a value.
+    pub fn put_in(&self, keys: &Range<Vec<u8>>) -> Option<RangeInclusive<&[u8]>> {
+        let mut put =
+            self.range(&keys.start, &keys.end).filter(|(_, value)| value.is_some()).map(|(key, _)| &key[..]);
+        let first = put.next()?;
+        Some(first..=put.next_back().unwrap_or(first))
     }
 
     /// Those whose keys start with the one byte of `prefix`, to change their values.

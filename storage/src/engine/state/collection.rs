@@ -2,15 +2,11 @@
 //!
 //! Invariant: long scans check regularly whether the database was dropped or the caller has gone.
 
-use std::{
-    cell::{Cell, RefCell},
-    vec,
-};
+use std::{borrow::Cow, cell::Cell, vec};
 
 use bson::Document;
 use coffer_document::{
-    Direction, IndexCandidate, KeyRange, Plan, PlanRequest, ReadCollection, Source, Stream, plan,
-    split_record_key,
+    Direction, IndexCandidate, KeyRange, Plan, ReadCollection, Source, Stream, split_record_key,
 };
 use coffer_proto::internal::v1::CollectionRecord;
 
@@ -26,10 +22,10 @@ const KEYS_A_LOOK: u32 = 1024;
 
 /// See the module.
 pub struct CollectionReader<'a> {
-    state: &'a State,
+    pub(super) state: &'a State,
     collection: CollectionId,
     /// Whether its record keys have sequence numbers.
-    is_sequenced: bool,
+    pub(super) is_sequenced: bool,
     indexes: Vec<&'a Index>,
     bytes_read: Cell<u64>,
     /// `None` while a write is evaluated: its window limits it.
@@ -41,6 +37,19 @@ impl<'a> CollectionReader<'a> {
     pub fn new(state: &'a State, record: &CollectionRecord, indexes: Vec<&'a Index>) -> Self {
         let (collection, is_sequenced) = (CollectionId(record.id), record.next_sequence > 0);
         Self { state, collection, is_sequenced, indexes, bytes_read: Cell::new(0), cancel: None }
+    }
+
+    /// The same collection in an equal state.
+    pub(super) fn on<'s>(&self, state: &'s State) -> CollectionReader<'s>
+    where
+        'a: 's,
+    {
+        CollectionReader { state, indexes: self.indexes.clone(), bytes_read: Cell::new(0), ..*self }
+    }
+
+    /// For the documents of many index entries.
+    pub fn lookup(&self) -> Lookup<'a> {
+        Lookup::new(self.state, self.collection)
     }
 
     /// For a read that `cancel` can end.
@@ -92,14 +101,14 @@ impl<'a> CollectionReader<'a> {
     /// The read was cancelled, the database was dropped, or the disk fails.
     pub fn count_keys(&self, source: Source, range: &KeyRange, limit: usize) -> Result<usize, StorageError> {
         let mut count = 0;
-        self.each_key(source, range, &mut || {
+        self.each_key(source, range, Direction::Forward, |_, _| {
             count += usize::from(count < limit);
             Ok(count < limit)
         })?;
         Ok(count)
     }
 
-    /// Calls `seen` for each key in `range` until it returns false.
+    /// Calls `seen` with each key in `range` and its value, until it returns false.
     ///
     /// # Errors
     /// Those of `seen`; the read was cancelled, the database was dropped, or the disk fails.
@@ -107,13 +116,14 @@ impl<'a> CollectionReader<'a> {
         &self,
         source: Source,
         range: &KeyRange,
-        seen: &mut dyn FnMut() -> Result<bool, StorageError>,
+        direction: Direction,
+        mut seen: impl FnMut(&[u8], &[u8]) -> Result<bool, StorageError>,
     ) -> Result<(), StorageError> {
         self.check()?;
-        let mut keys = self.open(source, range, Direction::Forward);
+        let mut keys = self.open(source, range, direction);
         let mut until_look = KEYS_A_LOOK;
-        while keys.item()?.is_some() {
-            if !seen()? {
+        while let Some((key, value)) = keys.item()? {
+            if !seen(Key::rest_of(key), value)? {
                 return Ok(());
             }
             keys.advance();
@@ -124,31 +134,6 @@ impl<'a> CollectionReader<'a> {
             }
         }
         Ok(())
-    }
-
-    /// Plans `request`. The planner may read the indexes: all members that must get the same plan have the same state.
-    ///
-    /// # Errors
-    /// Those of the request, and the disk fails.
-    pub fn plan(&self, request: &PlanRequest<'_>) -> Result<Plan, StorageError> {
-        let failed = RefCell::new(None);
-        let count_keys = |source, range: &KeyRange, limit| {
-            self.count_keys(source, range, limit).unwrap_or_else(|error| {
-                failed.borrow_mut().get_or_insert(error);
-                limit
-            })
-        };
-        let request = PlanRequest {
-            count_keys: Some(&count_keys),
-            has_insertion_order: self.is_sequenced,
-            ..request.clone()
-        };
-        let plan = plan(&request, &self.candidates())?;
-        // After a read error, this member's plan could differ from that of the others.
-        match failed.into_inner() {
-            Some(error) => Err(error),
-            None => Ok(plan),
-        }
     }
 
     /// Counts an operation for each index that `plan` uses.
@@ -181,6 +166,7 @@ impl<'a> CollectionReader<'a> {
             ranges: ranges.into_iter(),
             direction,
             iterator: None,
+            is_taken: false,
             lookup: None,
             decode,
         }
@@ -200,11 +186,10 @@ impl<'a> CollectionReader<'a> {
     }
 
     fn open(&self, source: Source, range: &KeyRange, direction: Direction) -> KeyScan<'_> {
-        // Index ranges are usually short, and likely to be read again.
         let is_indirect = self.is_indirect(source, range);
-        let is_long = source == Source::Collection && !is_indirect;
         let key = |rest| self.key(source, is_indirect, rest);
-        self.state.scan(key(&range.lower)..key(&range.upper), direction, is_long)
+        // RocksDB keeps half of its cache for blocks that were hit again, so a long scan evicts none of those.
+        self.state.scan(key(&range.lower)..key(&range.upper), direction, false)
     }
 
     fn count_bytes(&self, key: &[u8], value: &[u8]) {
@@ -285,16 +270,32 @@ pub struct Entries<'v, T> {
     ranges: vec::IntoIter<KeyRange>,
     direction: Direction,
     iterator: Option<KeyScan<'v>>,
+    /// Whether the iterator is still at the last key: the step to one that nobody wants can pass many deleted ones.
+    is_taken: bool,
     /// If the iterator's values are sequence numbers.
     lookup: Option<Lookup<'v>>,
     decode: fn(&DatabaseInstance, &[u8]) -> Result<T, StorageError>,
 }
 
 impl<T> Entries<'_, T> {
-    /// Skips all keys in the current range that start with `start`; forward only.
-    pub fn pass(&mut self, start: &[u8]) {
-        if let Some(iterator) = &mut self.iterator {
-            iterator.seek(&Key::after_prefix(&self.view.key(self.source, self.lookup.is_some(), start)));
+    /// Skips the keys that have this `start` in common with the last one, which is an index entry.
+    ///
+    /// # Errors
+    /// The disk fails.
+    pub fn pass(&mut self, start: &[u8]) -> Result<(), StorageError> {
+        // Later fields can split them over several ranges.
+        let is_passed = |range: &KeyRange| range.lower.starts_with(start) && range.upper.starts_with(start);
+        while self.ranges.as_slice().first().is_some_and(is_passed) {
+            self.ranges.next();
+        }
+        self.is_taken = false;
+        let prefix = self.view.key(self.source, false, start);
+        self.iterator.as_mut().map_or(Ok(()), |iterator| iterator.pass_prefix(&prefix))
+    }
+
+    fn leave_taken(&mut self) {
+        if let (true, Some(iterator)) = (std::mem::take(&mut self.is_taken), &mut self.iterator) {
+            iterator.advance();
         }
     }
 
@@ -306,6 +307,7 @@ impl<T> Entries<'_, T> {
         &mut self,
         mut skips: impl FnMut(&[u8]) -> bool,
     ) -> Result<Option<Vec<u8>>, StorageError> {
+        self.leave_taken();
         let (Some(iterator), None) = (&mut self.iterator, &self.lookup) else { return Ok(None) };
         let mut last = None::<Vec<u8>>;
         while let Some((key, value)) = iterator.item()?
@@ -327,6 +329,7 @@ impl<T> Entries<'_, T> {
         see: impl FnOnce(&[u8], &[u8]) -> Result<R, StorageError>,
     ) -> Result<Option<R>, StorageError> {
         let view = self.view;
+        self.leave_taken();
         loop {
             view.check()?;
             let Some(iterator) = &mut self.iterator else {
@@ -337,8 +340,7 @@ impl<T> Entries<'_, T> {
                     return see(id, &value).map(Some);
                 }
                 self.iterator = Some(view.open(self.source, &range, self.direction));
-                self.lookup =
-                    view.is_indirect(self.source, &range).then(|| Lookup::new(view.state, view.collection));
+                self.lookup = view.is_indirect(self.source, &range).then(|| view.lookup());
                 continue;
             };
             let Some((key, value)) = iterator.item()? else {
@@ -349,8 +351,9 @@ impl<T> Entries<'_, T> {
                 Some(lookup) => {
                     lookup.document(value, Key::rest_of(key))?.ok_or_else(|| view.without_document())?
                 }
-                None => value,
+                None => Cow::Borrowed(value),
             };
+            let value = &*value;
             view.count_bytes(key, value);
             // RocksDB holds a block of at least this size for the iterator.
             coffer_memory::adopt(value.len().cast_signed());
@@ -358,7 +361,7 @@ impl<T> Entries<'_, T> {
                 coffer_memory::check().map_err(Into::into).and_then(|()| see(Key::rest_of(key), value));
             coffer_memory::adopt(-value.len().cast_signed());
             let seen = seen?;
-            iterator.advance();
+            self.is_taken = true;
             return Ok(Some(seen));
         }
     }

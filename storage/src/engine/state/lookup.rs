@@ -1,18 +1,23 @@
-//! Reads the documents of a scan by `_id`, in a collection that stores them in insertion order.
+//! Reads the documents that the entries of an index name, in a collection that stores them in insertion order.
 //!
-//! Most `_id`s ascend, so the next document is often the neighbour of the last, and an iterator has it for a fraction of
-//! the cost of a lookup.
+//! Equal keys, dates and most `_id`s follow that order. So the next document is often near the last, and an iterator has it
+//! for a fraction of the cost of a lookup.
+
+use std::{borrow::Cow, cmp::Ordering};
 
 use coffer_document::Direction;
 
-use super::{KeyScan, State};
+use super::{KeyScan, State, scan::STEPS_IN_SEEK};
 use crate::{
     error::StorageError,
     instance::{CollectionId, Key},
 };
 
-/// Neighbours in a row after which an iterator is opened, which costs some lookups.
-const RUN: u32 = 3;
+/// Near documents in a row after which an iterator is opened, which costs some lookups.
+const RUN: i64 = 3;
+
+/// Far ones in a row after which it is closed.
+const MAX_JUMPS: u32 = 8;
 
 /// See the module.
 pub struct Lookup<'a> {
@@ -20,50 +25,54 @@ pub struct Lookup<'a> {
     collection: CollectionId,
     /// At the last document.
     neighbours: Option<KeyScan<'a>>,
-    /// The last byte of the last sequence number, and how many in a row differed by one.
-    last: (u8, u32),
-    fetched: Option<Vec<u8>>,
+    last_sequence: u64,
+    /// How many documents in a row were near; negative while they descend.
+    run: i64,
+    jumps: u32,
 }
 
 impl<'a> Lookup<'a> {
     pub fn new(state: &'a State, collection: CollectionId) -> Self {
-        Self { state, collection, neighbours: None, last: (0, 0), fetched: None }
+        Self { state, collection, neighbours: None, last_sequence: 0, run: 0, jumps: 0 }
     }
 
     /// The document whose record key has these two parts.
     ///
     /// # Errors
     /// The database was dropped, or the disk fails.
-    pub fn document(&mut self, sequence: &[u8], id: &[u8]) -> Result<Option<&[u8]>, StorageError> {
+    pub fn document(&mut self, sequence: &[u8], id: &[u8]) -> Result<Option<Cow<'_, [u8]>>, StorageError> {
         let mut key = Key::document(self.collection, sequence);
         key.extend_from_slice(id);
-        let low = sequence.last().copied().unwrap_or(0);
-        let step = low.wrapping_sub(self.last.0).cast_signed();
-        self.last = (low, if step.unsigned_abs() == 1 { self.last.1 + 1 } else { 0 });
-        match &mut self.neighbours {
-            Some(neighbours) => neighbours.advance(),
-            None if self.last.1 >= RUN => self.neighbours = Some(self.scan_from(&key, step > 0)),
-            None => {}
+        let number = sequence.iter().skip(1).fold(0, |number, byte| number << 8 | u64::from(*byte));
+        let step = number.wrapping_sub(std::mem::replace(&mut self.last_sequence, number)).cast_signed();
+        let is_near = step.unsigned_abs() <= STEPS_IN_SEEK;
+        self.jumps = if is_near { 0 } else { self.jumps.saturating_add(1) };
+        let allowed_jumps = if self.neighbours.is_some() { MAX_JUMPS } else { 0 };
+        if step.signum() != self.run.signum() || self.jumps > allowed_jumps {
+            (self.neighbours, self.run) = (None, 0);
         }
-        if let Some(neighbours) = &self.neighbours
-            && neighbours.item()?.is_none_or(|(found, _)| found != key)
-        {
-            (self.neighbours, self.last.1) = (None, 0);
+        self.run += step.signum();
+        if self.run.abs() <= RUN {
+            return Ok(self.state.get(&key)?.map(Cow::Owned));
         }
-        match &self.neighbours {
-            Some(neighbours) => Ok(neighbours.item()?.map(|(_, document)| document)),
-            None => {
-                self.fetched = self.state.get(&key)?;
-                Ok(self.fetched.as_deref())
-            }
+        self.state.note_key(&key);
+        let (state, collection) = (self.state, self.collection);
+        let neighbours = self.neighbours.get_or_insert_with(|| scan_from(state, collection, &key, step > 0));
+        if !is_near {
+            neighbours.seek(&key);
         }
+        let early = if step > 0 { Ordering::Less } else { Ordering::Greater };
+        while neighbours.item()?.is_some_and(|(found, _)| found.cmp(&key[..]) == early) {
+            neighbours.advance();
+        }
+        Ok(neighbours.item()?.filter(|(found, _)| *found == key).map(|(_, document)| Cow::Borrowed(document)))
     }
+}
 
-    fn scan_from(&self, key: &[u8], ascends: bool) -> KeyScan<'a> {
-        let all = Key::documents(self.collection);
-        match ascends {
-            true => self.state.scan_unnoted(key.to_vec()..Key::after_prefix(&all), Direction::Forward, true),
-            false => self.state.scan_unnoted(all..[key, &[0]].concat(), Direction::Backward, true),
-        }
+fn scan_from<'a>(state: &'a State, collection: CollectionId, key: &[u8], ascends: bool) -> KeyScan<'a> {
+    let all = Key::documents(collection);
+    match ascends {
+        true => state.scan_unnoted(key.to_vec()..Key::after_prefix(&all), Direction::Forward, false),
+        false => state.scan_unnoted(all..[key, &[0]].concat(), Direction::Backward, false),
     }
 }

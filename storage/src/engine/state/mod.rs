@@ -8,10 +8,13 @@ mod cancel;
 mod changes;
 mod collection;
 mod lookup;
+mod planning;
 mod progress;
 mod read_set;
 mod scan;
+mod seek;
 mod snapshot;
+mod stored_document;
 
 use std::{ops::Range, sync::Arc};
 
@@ -25,15 +28,21 @@ pub use self::{
     cancel::Cancel,
     changes::Changes,
     collection::{CollectionReader, Entries, as_it_is},
+    lookup::Lookup,
+    planning::Effort,
     progress::Progress,
     read_set::ReadSet,
     scan::KeyScan,
     snapshot::{ReadSnapshot, ReadSnapshots, SNAPSHOT_TOO_OLD},
+    stored_document::StoredDocument,
 };
 use crate::{
     error::StorageError,
     instance::{Catalog, DatabaseInstance, Key, Version},
 };
+
+/// Deleted keys that a quick search passes before it gives up.
+const MAX_SKIPPED: u64 = 1000;
 
 /// See the module. Cheap to clone.
 #[derive(Clone)]
@@ -125,6 +134,12 @@ impl State {
         }
     }
 
+    fn note_key(&self, key: &[u8]) {
+        if let Some(reads) = &self.reads {
+            reads.note_key(key);
+        }
+    }
+
     /// One more than the index of the last entry that has changed its version; 0 for none.
     pub(super) fn writes_end(&self) -> u64 {
         self.version.writes_end
@@ -141,9 +156,7 @@ impl State {
     /// The database was dropped, or the disk fails.
     pub fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
         self.instance.check_open()?;
-        if let Some(reads) = &self.reads {
-            reads.note_key(key);
-        }
+        self.note_key(key);
         match self.changed(key) {
             Some(value) => Ok(value.map(|value| value.to_vec())),
             None => self.version.data.get(key).map_err(|error| self.instance.engine(error)),
@@ -174,7 +187,7 @@ impl State {
 
     /// As [`State::scan`], for a caller that uses only keys whose reading is noted otherwise.
     fn scan_unnoted(&self, range: Range<Vec<u8>>, direction: Direction, is_long: bool) -> KeyScan<'_> {
-        KeyScan::new(&self.instance, &self.version.data, self.overlay.as_deref(), range, direction, is_long)
+        KeyScan::new(&self.instance, &self.version, self.overlay.as_deref(), range, direction, is_long)
     }
 
     /// The keys with this `prefix`, in order.
@@ -187,7 +200,7 @@ impl State {
         last.push(0);
         self.note_read(&first..&last);
         self.overlay.as_ref().is_none_or(|overlay| overlay.range(&first, &last).next().is_none())
-            && self.version.data.has_surely_none(first..last)
+            && self.version.data.has_surely_none(first..last, MAX_SKIPPED)
     }
 
     /// The record of a collection, if it exists.

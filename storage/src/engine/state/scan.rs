@@ -6,11 +6,17 @@ use bytes::Bytes;
 use coffer_document::Direction;
 use rocksdb::DBRawIterator;
 
-use super::changes::{ChangedKeys, Changes};
+use super::{
+    changes::{ChangedKeys, Changes},
+    seek::seek_first,
+};
 use crate::{
     error::StorageError,
-    instance::{DatabaseInstance, Pinned},
+    instance::{DatabaseInstance, Key, Version},
 };
+
+/// Steps from key to key that take as long as a seek.
+pub(super) const STEPS_IN_SEEK: u64 = 12;
 
 /// A key and its value.
 type Item<'a> = (&'a [u8], &'a [u8]);
@@ -30,18 +36,14 @@ pub struct KeyScan<'a> {
 impl<'a> KeyScan<'a> {
     pub(super) fn new(
         instance: &'a DatabaseInstance,
-        data: &'a Pinned,
+        version: &'a Version,
         overlay: Option<&'a Changes>,
         range: Range<Vec<u8>>,
         direction: Direction,
         is_long: bool,
     ) -> Self {
         let changes = overlay.map(|overlay| overlay.range(&range.start, &range.end)).unwrap_or_default();
-        let mut stored = data.iterate(Some(range.start), Some(range.end), is_long);
-        match direction {
-            Direction::Forward => stored.seek_to_first(),
-            Direction::Backward => stored.seek_to_last(),
-        }
+        let stored = seek_first(instance, version, range, direction, is_long);
         let mut scan = Self { instance, direction, stored, changes, next_change: None };
         scan.advance_changes();
         scan.pass_hidden();
@@ -74,10 +76,35 @@ impl<'a> KeyScan<'a> {
         self.pass_hidden();
     }
 
-    /// Moves forward to the first key from `key` on, which is not before the current one.
+    /// Moves past the keys that start with `prefix`, if the current one does. No key is that prefix.
+    ///
+    /// # Errors
+    /// The disk fails.
+    pub fn pass_prefix(&mut self, prefix: &[u8]) -> Result<(), StorageError> {
+        for _ in 0..STEPS_IN_SEEK {
+            if !self.item()?.is_some_and(|(key, _)| key.starts_with(prefix)) {
+                return Ok(());
+            }
+            self.advance();
+        }
+        match self.direction {
+            Direction::Forward => self.seek(&Key::after_prefix(prefix)),
+            Direction::Backward => self.seek(prefix),
+        }
+        Ok(())
+    }
+
+    /// Moves on to `key`, or to the first one beyond it.
     pub fn seek(&mut self, key: &[u8]) {
-        self.stored.seek(key);
-        while self.next_change.is_some_and(|(changed, _)| **changed < *key) {
+        let early = if self.direction == Direction::Forward { Ordering::Less } else { Ordering::Greater };
+        // Otherwise it would return to keys that the passed changes hide.
+        if self.compare(key).is_gt() {
+            match self.direction {
+                Direction::Forward => self.stored.seek(key),
+                Direction::Backward => self.stored.seek_for_prev(key),
+            }
+        }
+        while self.next_change.is_some_and(|(changed, _)| changed[..].cmp(key) == early) {
             self.advance_changes();
         }
         self.pass_hidden();

@@ -32,7 +32,7 @@ pub(super) use self::{
 use super::{
     Engine,
     apply::databases_of,
-    evaluate::{Effect, check_unchanged, evaluate, refused},
+    evaluate::{Effect, Evaluator, check_unchanged, evaluate, refused},
     state::{Changes, ReadSet, ReadSnapshot, ReadState, SNAPSHOT_TOO_OLD, State},
 };
 use crate::{contain_panic, error::StorageError, instance::Key};
@@ -192,7 +192,7 @@ impl Transaction {
         if let Some(refusal) = refuse_capped(&part.own, command, name)? {
             return Ok(Ok(refused(refusal)));
         }
-        let effect = contain_panic(|| evaluate(&part.own, command, part.own.index + 1));
+        let effect = contain_panic(|| evaluate(&part.own, command, part.own.index + 1, Evaluator::Leader));
         let Effect { changes, events, result, refused_document } = effect?.map_err(lost_database)?;
         let mut keys = Vec::new();
         if part.base.collection(name)?.is_some() {

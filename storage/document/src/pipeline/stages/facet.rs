@@ -6,20 +6,25 @@ use bson::{Bson, Document};
 
 use super::{PipelineKind, Scope, Stage};
 use crate::{
-    DocumentError,
+    DocumentError, FieldReader,
     accumulator::Packed,
     limits::MAX_COMPUTED_BYTES,
     memory::copy_document,
     path::check_field_name,
     pipeline::{
-        Host, Pipeline, chain::Chain, context::Context, operator::Operator, operator::check_row,
+        Host, Lent, Pipeline,
+        chain::Chain,
+        context::Context,
+        operator::Operator,
+        operator::check_row,
+        sink::{LentRow, Sink},
         specification::stages,
     },
 };
 
 /// Passes each row through several pipelines, and returns one row with all their results.
 pub(in crate::pipeline) struct Facet {
-    pub(super) pipelines: Vec<(String, Vec<Stage>)>,
+    pub(in crate::pipeline) pipelines: Vec<(String, Pipeline)>,
 }
 
 impl Facet {
@@ -47,7 +52,7 @@ impl Facet {
             })?;
             let pipeline =
                 Pipeline::parse_within(&stages, scope.variables, PipelineKind::Facet, scope.depth + 1)?;
-            pipelines.push((name.clone(), pipeline.into_stages()));
+            pipelines.push((name.clone(), pipeline));
         }
         Ok(Self { pipelines })
     }
@@ -64,6 +69,7 @@ pub(super) struct Faceting<H: Host> {
 /// One of the pipelines with its results.
 struct Branch<H: Host> {
     chain: Chain<H>,
+    needed: FieldReader,
     rows: Vec<Packed>,
 }
 
@@ -104,8 +110,9 @@ impl<H: Host> Faceting<H> {
         let branches = stage
             .pipelines
             .iter()
-            .map(|(_, stages)| Branch {
-                chain: Chain::new(stages.iter().map(|stage| stage.operator(context))),
+            .map(|(_, pipeline)| Branch {
+                chain: Chain::new(Stage::operators(&pipeline.stages, context)),
+                needed: FieldReader::of_needed(pipeline.leading.fields.as_ref()),
                 rows: Vec::new(),
             })
             .collect();
@@ -113,7 +120,35 @@ impl<H: Host> Faceting<H> {
     }
 }
 
+impl<H: Host> Sink<H> for Faceting<H> {
+    fn take_lent(
+        &mut self,
+        LentRow { stored, .. }: LentRow<'_>,
+        context: &Context<H>,
+    ) -> Result<(), H::Error> {
+        for branch in self.branches.iter_mut().filter(|branch| branch.chain.is_open()) {
+            let row = match (branch.chain.sink(), stored) {
+                (Some(sink), _) => {
+                    sink.take_lent(LentRow { stored, needed: &mut branch.needed }, context)?;
+                    continue;
+                }
+                (None, Lent::Encoded(bytes)) => branch.needed.decode(bytes)?,
+                (None, Lent::Decoded(row)) => copy_document(row)?,
+            };
+            let first = branch.chain.push(row, context)?;
+            branch.gather(first, &mut self.bytes, context)?;
+        }
+        Ok(())
+    }
+}
+
 impl<H: Host> Operator<H> for Faceting<H> {
+    fn sink(&mut self) -> Option<&mut dyn Sink<H>> {
+        // Otherwise all of its pipelines may end early.
+        let reads_all = self.branches.iter_mut().any(|branch| branch.chain.sink().is_some());
+        if reads_all { Some(self) } else { None }
+    }
+
     fn push(&mut self, row: Document, context: &Context<H>) -> Result<Option<Document>, H::Error> {
         for branch in &mut self.branches {
             if branch.chain.is_open() {

@@ -15,11 +15,12 @@ use std::{
 
 use bson::{Bson, Document};
 
-use super::{accumulation::Accumulation, group_syntax::Group};
+use super::{accumulation::Accumulation, group_syntax::Group, unwind::Unwind};
 use crate::{
     accumulator::Packed,
+    memory::copy_document,
     pipeline::{
-        Host,
+        Host, Lent,
         context::Context,
         memory::Reservation,
         merge::Merge,
@@ -35,6 +36,8 @@ const GROUP_BYTES: usize = 64;
 /// [`Group`] at work.
 pub(super) struct Grouping<H: Host> {
     stage: Arc<Group>,
+    /// The stage before it, whose rows are then never copied.
+    unwind: Option<Arc<Unwind>>,
     held: Reservation,
     /// Whether accumulators can grow after their first input.
     grows: bool,
@@ -67,7 +70,21 @@ impl<H: Host> Grouping<H> {
     pub(super) fn new(stage: Arc<Group>, context: &Context<H>) -> Self {
         let grows = stage.fields.iter().any(|(_, accumulator)| accumulator.grows());
         let state = GroupPhase::Taking(BTreeMap::new(), None);
-        Self { stage, held: context.memory.reserve(), grows, state }
+        Self { stage, unwind: None, held: context.memory.reserve(), grows, state }
+    }
+
+    /// The same, which also does the work of an `$unwind` without options.
+    pub(super) fn after(self, unwind: Arc<Unwind>) -> Self {
+        Self { unwind: Some(unwind), ..self }
+    }
+
+    fn take_unwound(&mut self, row: &mut Document, context: &Context<H>) -> Result<(), H::Error> {
+        match self.unwind.clone() {
+            Some(unwind) => {
+                unwind.lend(row, |row| context.host.check().and_then(|()| self.take(row, context)))
+            }
+            None => self.take(row, context),
+        }
     }
 
     fn take(&mut self, row: &Document, context: &Context<H>) -> Result<(), H::Error> {
@@ -146,13 +163,17 @@ impl<H: Host> Grouping<H> {
 
 impl<H: Host> Sink<H> for Grouping<H> {
     fn take_lent(&mut self, row: LentRow<'_>, context: &Context<H>) -> Result<(), H::Error> {
-        self.take(row.document()?, context)
+        match row.stored {
+            Lent::Encoded(bytes) => self.take_unwound(row.needed.read_mut(bytes)?, context),
+            Lent::Decoded(row) if self.unwind.is_none() => self.take(row, context),
+            Lent::Decoded(row) => self.take_unwound(&mut copy_document(row)?, context),
+        }
     }
 }
 
 impl<H: Host> Operator<H> for Grouping<H> {
-    fn push(&mut self, row: Document, context: &Context<H>) -> Result<Option<Document>, H::Error> {
-        self.take(&row, context)?;
+    fn push(&mut self, mut row: Document, context: &Context<H>) -> Result<Option<Document>, H::Error> {
+        self.take_unwound(&mut row, context)?;
         Ok(None)
     }
 

@@ -161,6 +161,27 @@ impl Stage {
         }
     }
 
+    /// Begins the work of consecutive stages.
+    pub(in crate::pipeline) fn operators<H: Host>(
+        mut stages: &[Self],
+        context: &Context<H>,
+    ) -> Vec<Box<dyn Operator<H>>> {
+        let mut operators: Vec<Box<dyn Operator<H>>> = Vec::with_capacity(stages.len());
+        loop {
+            stages = match stages {
+                [] => return operators,
+                [Self::Unwind(unwind), Self::Group(group), rest @ ..] if unwind.has_no_options() => {
+                    operators.push(Box::new(Grouping::new(group.clone(), context).after(unwind.clone())));
+                    rest
+                }
+                [first, rest @ ..] => {
+                    operators.push(first.operator(context));
+                    rest
+                }
+            };
+        }
+    }
+
     /// Begins to work.
     pub(in crate::pipeline) fn operator<H: Host>(&self, context: &Context<H>) -> Box<dyn Operator<H>> {
         match self {
@@ -196,9 +217,7 @@ impl Stage {
             // A table of documents.
             Self::GraphLookup(_) => 1,
             Self::UnionWith(stage) => stage.other.holders(),
-            Self::Facet(stage) => {
-                stage.pipelines.iter().flat_map(|(_, stages)| stages).map(Self::holders).sum()
-            }
+            Self::Facet(stage) => stage.pipelines.iter().map(|(_, pipeline)| pipeline.holders()).sum(),
             _ => 0,
         }
     }

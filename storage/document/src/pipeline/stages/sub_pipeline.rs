@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bson::{Bson, Document};
 
-use super::{Match, PipelineKind, Scope, Sorting};
+use super::{Match, PipelineKind, Scope, Sorting, Stage};
 use crate::{
     DocumentError, Filter, Sort, Variables,
     compare::type_name,
@@ -80,7 +80,7 @@ impl SubPipeline {
     ) -> Result<Option<ForeignTable>, H::Error> {
         let mut leading = self.pipeline.leading.clone();
         leading.sort = Sort::parse(&Document::new())?;
-        leading.rows = None;
+        (leading.rows, leading.ends) = (None, None);
         if !is_fixed {
             leading.filter = Filter::parse(&Document::new())?;
             leading.fields = None;
@@ -110,7 +110,7 @@ impl SubPipeline {
         if !leading.sort.is_empty() {
             operators.push(Box::new(Sorting::new(leading.sort.clone(), leading.rows, &context)));
         }
-        operators.extend(stages.iter().map(|stage| stage.operator(&context)));
+        operators.extend(Stage::operators(stages, &context));
         let places = Feed::Table(table.clone(), places.into_iter());
         Execution::new(context, places, Chain::new(operators))
     }

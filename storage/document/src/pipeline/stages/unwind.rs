@@ -77,6 +77,34 @@ impl Unwind {
         Ok(Self { path: PlainPath::parse(path)?, index, preserve })
     }
 
+    pub(super) fn has_no_options(&self) -> bool {
+        self.index.is_none() && !self.preserve
+    }
+
+    /// Shows each output row of a stage without options to `take`, by swapping the elements into `row`.
+    pub(super) fn lend<E>(
+        &self,
+        row: &mut Document,
+        mut take: impl FnMut(&Document) -> Result<(), E>,
+    ) -> Result<(), E> {
+        let mut elements = match self.path.get_mut(row) {
+            Some(Bson::Array(elements)) => std::mem::take(elements),
+            None | Some(Bson::Null | Bson::Undefined) => return Ok(()),
+            Some(_) => return take(row),
+        };
+        let swap = |row: &mut Document, value: &mut Bson| {
+            self.path.get_mut(row).into_iter().for_each(|place| std::mem::swap(place, value));
+        };
+        for element in &mut elements {
+            swap(row, element);
+            take(row)?;
+            swap(row, element);
+        }
+        // The reader of the next document reuses their memory.
+        swap(row, &mut Bson::Array(elements));
+        Ok(())
+    }
+
     /// Creates an output row from `row`, with the index of its element if it has one.
     fn row(&self, mut row: Document, index: Option<usize>) -> Document {
         if let Some(place) = &self.index {

@@ -93,6 +93,7 @@ fn verbatim(stages: &[Document]) -> Pipeline {
         sort: Sort::parse(&doc! {}).unwrap(),
         rows: None,
         fields: None,
+        ends: None,
     };
     Pipeline {
         source: parsed.source,

@@ -228,7 +228,7 @@ pub enum Operation {
     Write(Box<Command>, Cancel),
 }
 
-/// MongoDB's verbosity levels. `allPlansExecution` is the same as `executionStats`: there are no trial runs of plans.
+/// MongoDB's verbosity levels. `allPlansExecution` is the same as `executionStats`: trials are not reported.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Verbosity {
     /// The plan.

@@ -30,7 +30,6 @@ impl Planned {
                 "maxIndexedAndSolutionsReached": false,
                 "maxScansToExplodeReached": false,
                 "winningPlan": self.tree.clone(),
-                // The planner compares indexes by their statistics, and doesn't run trial plans.
                 "rejectedPlans": [],
             },
         };

@@ -1,12 +1,12 @@
 //! A document between the store and its reader.
 
-use std::{borrow::Cow, collections::BTreeSet};
+use std::borrow::Cow;
 
 use bson::Document;
 use bytes::Bytes;
-use coffer_document::{DocumentError, FieldReader, Lent, Stored, decode_fields, decode_stored};
+use coffer_document::{DocumentError, FieldReader, Lent, Stored, decode_stored};
 
-use crate::{engine::evaluate::to_bytes, error::StorageError, instance::DatabaseInstance};
+use crate::{error::StorageError, instance::DatabaseInstance};
 
 /// An encoded document that is decoded on demand, or one from a covered index.
 #[derive(Default)]
@@ -51,7 +51,10 @@ impl<'a> StoredDocument<'a> {
     pub fn into_bytes(self) -> Result<Bytes, DocumentError> {
         match self.bytes {
             Some(bytes) => Ok(bytes.into_owned().into()),
-            None => to_bytes(&self.decoded.unwrap_or_default()).map(Bytes::from),
+            None => match self.decoded.unwrap_or_default().to_vec() {
+                Ok(bytes) => Ok(bytes.into()),
+                Err(_) => Err(DocumentError::invalid_bson("an index entry can't be encoded as BSON")),
+            },
         }
     }
 
@@ -76,13 +79,6 @@ impl Stored for StoredDocument<'_> {
         match decoded {
             Some(document) => Ok(document),
             None => Ok(decoded.insert(decode_stored(bytes.as_deref().unwrap_or_default())?)),
-        }
-    }
-
-    fn fields(&mut self, fields: &BTreeSet<String>) -> Result<Cow<'_, Document>, DocumentError> {
-        match (&self.bytes, &self.decoded) {
-            (Some(bytes), None) => decode_fields(bytes, |name| fields.contains(name)).map(Cow::Owned),
-            _ => self.document().map(Cow::Borrowed),
         }
     }
 

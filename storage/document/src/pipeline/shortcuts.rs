@@ -1,0 +1,71 @@
+//! First stages that need few of their documents, or none: skips, counts, and groups that look at one end.
+
+use bson::{Bson, Document};
+
+use super::{Host, Pipeline, execution::Feed, stages::Stage};
+use crate::{GroupEnds, int_or_long};
+
+impl Pipeline {
+    /// Lets the store pass the `rows` that are only skipped or counted. Returns what follows, and the number of stages
+    /// that are done.
+    pub(super) fn pass_unread<H: Host>(&self, mut rows: H::Rows) -> Result<(Feed<H>, usize), H::Error> {
+        let (skip, rest) = match &self.stages[..] {
+            [Stage::Skip(skip), rest @ ..] => (*skip, rest),
+            all => (0, all),
+        };
+        let skips = self.stages.len() - rest.len();
+        let (limit, place) = match rest {
+            [Stage::Limit(limit), ..] => (*limit, skips + 1),
+            _ => (u64::MAX, skips),
+        };
+        let Some((mut row, names)) =
+            self.written.get(place).and_then(|(name, argument)| counts(name, argument))
+        else {
+            H::pass(&mut rows, skip)?;
+            return Ok((Feed::Rows(rows), skips));
+        };
+        let count = H::pass(&mut rows, skip.saturating_add(limit))?.saturating_sub(skip);
+        row.extend(names.into_iter().map(|name| (name.clone(), int_or_long(count.cast_signed()))));
+        Ok((Feed::Documents(Vec::from_iter((count > 0).then_some(row)).into_iter()), place + 1))
+    }
+}
+
+/// For a stage that only counts, as the drivers' `countDocuments` does: the start of its row, and the fields with the count.
+fn counts<'a>(name: &str, argument: &'a Bson) -> Option<(Document, Vec<&'a String>)> {
+    let group = match (name, argument) {
+        ("$count", Bson::String(field)) => return Some((Document::new(), vec![field])),
+        ("$group", Bson::Document(group)) => group,
+        _ => return None,
+    };
+    let id = group.get("_id").filter(|id| match id {
+        Bson::String(text) => !text.starts_with('$'),
+        other => matches!(other, Bson::Null | Bson::Int32(_) | Bson::Int64(_) | Bson::Double(_)),
+    })?;
+    let names = accumulators(group).map(|(field, operator, input)| {
+        matches!((operator, input), ("$sum", Bson::Int32(1)) | ("$count", _)).then_some(field)
+    });
+    Some((bson::doc! {"_id": id}, names.collect::<Option<_>>()?))
+}
+
+/// Which documents a stage needs, if it groups by one field and has only `$first` or only `$last`.
+pub(super) fn group_ends(name: &str, argument: &Bson) -> Option<GroupEnds> {
+    let group = argument.as_document().filter(|_| name == "$group")?;
+    // With several fields, null and a missing value are different groups, but have the same index key.
+    let id = match group.get("_id")? {
+        Bson::Document(fields) if fields.len() == 1 => {
+            fields.iter().find(|(name, _)| !name.starts_with('$'))?.1
+        }
+        id => id,
+    };
+    let path = id.as_str()?.strip_prefix('$').filter(|path| !path.starts_with('$'))?.to_owned();
+    let are_all = |end: &str| accumulators(group).all(|(_, operator, _)| operator == end);
+    (are_all("$first") || are_all("$last")).then(|| GroupEnds { path, is_last: !are_all("$first") })
+}
+
+/// The fields of a valid `$group`, each with its operator and its input.
+fn accumulators(group: &Document) -> impl Iterator<Item = (&String, &str, &Bson)> {
+    group.iter().filter(|(field, _)| *field != "_id").filter_map(|(field, accumulator)| {
+        let (operator, input) = accumulator.as_document()?.iter().next()?;
+        Some((field, operator.as_str(), input))
+    })
+}

@@ -1,0 +1,103 @@
+//! Chooses among plans by evidence. They advance in step, always the one that would have worked least so far, and the
+//! first to finish wins.
+//!
+//! A trial costs a fraction of its winner, because it mostly passes keys. Documents are read only where the filter decides
+//! how far a plan must go, and then soon only a sample of them.
+
+use super::{IndexCandidate, Matches, Plan, PlanRequest, ReadCollection, Source};
+
+/// What a plan pays, in steps from one key to the next: for a document of an index, one of a range of `_id`s, the start
+/// of a range, and a document in a sort.
+const FETCH: u64 = 8;
+const PASS: u64 = 3;
+const SEEK: u64 = 6;
+const SORT: u64 = 2;
+
+/// The first keys of a plan, which are all tested.
+const UNSAMPLED: u64 = 64;
+
+/// One in so many of the later ones is.
+const STRIDE: u64 = 8;
+
+struct Contender<'v, V: ReadCollection> {
+    plan: &'v Plan,
+    matches: Matches<'v, V>,
+    /// The matches after which it would stop.
+    wanted: Option<u64>,
+    /// Whether some documents are rejected by their index entries.
+    filters_entries: bool,
+    fetch: u64,
+    keys: u64,
+    /// Estimates of its matches and its cost so far.
+    found: u64,
+    cost: u64,
+}
+
+/// The place of the cheapest of `plans`, which are those of [`super::plans`]. None of them passes more than `max_keys`.
+///
+/// # Errors
+///
+/// Those of the store and of the filter.
+pub fn best_by_trial<V: ReadCollection>(
+    plans: &[Plan],
+    view: &V,
+    request: &PlanRequest<'_>,
+    candidates: &[IndexCandidate<'_>],
+    max_keys: u64,
+) -> Result<usize, V::Error> {
+    let mut contenders: Vec<_> = plans
+        .iter()
+        .map(|plan| Contender::new(plan, plan.matches(view, request.filter, candidates), request.limit))
+        .collect();
+    while let Some((place, next)) = contenders
+        .iter_mut()
+        .enumerate()
+        .filter(|(_, one)| one.keys < max_keys)
+        .min_by_key(|(_, one)| one.cost)
+    {
+        if !next.advance()? {
+            return Ok(place);
+        }
+    }
+    Ok(0)
+}
+
+impl<'v, V: ReadCollection> Contender<'v, V> {
+    fn new(plan: &'v Plan, matches: Matches<'v, V>, limit: Option<u64>) -> Self {
+        let is_by_id = plan.scans.iter().all(|scan| scan.source == Source::Collection);
+        Self {
+            plan,
+            matches,
+            wanted: limit.filter(|_| !plan.sorts),
+            filters_entries: plan.scans.iter().any(|scan| scan.entry_filter.is_some()),
+            fetch: if is_by_id { PASS } else { FETCH * u64::from(!plan.covered) },
+            keys: 0,
+            found: 0,
+            cost: plan.scans.iter().map(|scan| SEEK * scan.ranges.len() as u64).sum(),
+        }
+    }
+
+    /// Passes a key. False if the plan would have finished.
+    fn advance(&mut self) -> Result<bool, V::Error> {
+        if self.wanted.is_some_and(|wanted| self.found >= wanted) {
+            return Ok(false);
+        }
+        let tests = self.filters_entries || (self.wanted.is_some() && !self.plan.counts_by_keys());
+        let weight = if tests { sample_weight(self.keys) } else { 0 };
+        let read = self.matches.documents_examined();
+        let Some(is_match) = self.matches.probe(weight > 0)? else { return Ok(false) };
+        let fetched =
+            if self.filters_entries { weight * (self.matches.documents_examined() - read) } else { 1 };
+        self.keys += 1;
+        self.found += if tests { weight * u64::from(is_match) } else { 1 };
+        self.cost += 1 + fetched * (self.fetch + SORT * u64::from(self.plan.sorts));
+        Ok(true)
+    }
+}
+
+/// For how many keys the one with this number stands; 0 if it is not in the sample.
+fn sample_weight(number: u64) -> u64 {
+    // Multiples of the golden ratio are spread evenly, and have no period that the data could share.
+    let is_drawn = number.wrapping_mul(0x9E37_79B9_7F4A_7C15) < u64::MAX / STRIDE;
+    if number < UNSAMPLED { 1 } else { STRIDE * u64::from(is_drawn) }
+}

@@ -1,0 +1,116 @@
+//! Lets the planner look into the indexes of a collection.
+
+use std::cell::RefCell;
+
+use coffer_document::{
+    Direction, KeyRange, Plan, PlanRequest, ReadCollection, Source, Stream, best_by_trial, plan, plans,
+};
+
+use super::{CollectionReader, StoredDocument, as_it_is};
+use crate::error::StorageError;
+
+/// The keys that a plan may always pass in a trial, which takes some milliseconds, and the most.
+const TRIAL_KEYS: (u64, u64) = (32 << 10, 512 << 10);
+
+/// Between these it may pass this part of the collection. So a trial that stays undecided errs by no greater factor.
+const TRIAL_SHARE: u64 = 8;
+
+/// How hard the best plan is looked for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Effort {
+    /// Only its own client waits.
+    Read,
+    /// Other writes wait too, and its later windows must find the plan among [`CollectionReader::plans`].
+    Write,
+}
+
+impl CollectionReader<'_> {
+    /// Plans `request` as every member of any version does that has the same state.
+    ///
+    /// # Errors
+    /// Those of the request, and the disk fails.
+    pub fn agreed_plan(&self, request: &PlanRequest<'_>) -> Result<Plan, StorageError> {
+        let failed = RefCell::new(None);
+        let count_keys = |source, range: &KeyRange, limit| {
+            self.count_keys(source, range, limit).unwrap_or_else(|error| {
+                failed.borrow_mut().get_or_insert(error);
+                limit
+            })
+        };
+        let request = PlanRequest {
+            count_keys: Some(&count_keys),
+            has_insertion_order: self.is_sequenced,
+            ..request.clone()
+        };
+        let plan = plan(&request, &self.candidates())?;
+        // After a read error, this member's plan could differ from that of the others.
+        match failed.into_inner() {
+            Some(error) => Err(error),
+            None => Ok(plan),
+        }
+    }
+
+    /// The plans that `request` could have.
+    ///
+    /// # Errors
+    /// Those of the request.
+    pub fn plans(&self, request: &PlanRequest<'_>) -> Result<Vec<Plan>, StorageError> {
+        Ok(plans(
+            &PlanRequest { has_insertion_order: self.is_sequenced, ..request.clone() },
+            &self.candidates(),
+        )?)
+    }
+
+    /// The one of them that wins a trial.
+    ///
+    /// # Errors
+    /// Those of the request. One of the trial is left to the execution, which may never meet it.
+    pub fn best_plan(&self, request: &PlanRequest<'_>, effort: Effort) -> Result<Plan, StorageError> {
+        // What only a trial reads causes no conflict of a transaction, and ends no window.
+        let state = self.state.clone().noting(None);
+        let tried = Undecoded(self.on(&state));
+        let count_keys =
+            |source, range: &KeyRange, limit| tried.0.count_keys(source, range, limit).unwrap_or(limit);
+        let (mut plans, max_keys) = match effort {
+            Effort::Read => (
+                self.plans(&PlanRequest { count_keys: Some(&count_keys), ..request.clone() })?,
+                (request.documents / TRIAL_SHARE).clamp(TRIAL_KEYS.0, TRIAL_KEYS.1),
+            ),
+            Effort::Write => (self.plans(request)?, TRIAL_KEYS.0),
+        };
+        let best = match plans.len() {
+            1 => 0,
+            _ => best_by_trial(&plans, &tried, request, &self.candidates(), max_keys).unwrap_or(0),
+        };
+        Ok(plans.swap_remove(best))
+    }
+}
+
+/// A collection whose documents stay encoded.
+struct Undecoded<'a>(CollectionReader<'a>);
+
+impl ReadCollection for Undecoded<'_> {
+    type Error = StorageError;
+    type Document = StoredDocument<'static>;
+
+    fn entries<'v>(
+        &'v self,
+        index: usize,
+        ranges: &'v [KeyRange],
+        direction: Direction,
+    ) -> Stream<'v, Vec<u8>, StorageError> {
+        Box::new(self.0.read(Source::Index(index), ranges.to_vec(), direction, as_it_is))
+    }
+
+    fn documents<'v>(
+        &'v self,
+        ranges: &'v [KeyRange],
+        direction: Direction,
+    ) -> Stream<'v, Self::Document, StorageError> {
+        Box::new(self.0.read(Source::Collection, ranges.to_vec(), direction, StoredDocument::copied))
+    }
+
+    fn document(&self, id: &[u8]) -> Result<Self::Document, StorageError> {
+        self.0.value(id)?.map(StoredDocument::new).ok_or_else(|| self.0.without_document())
+    }
+}
