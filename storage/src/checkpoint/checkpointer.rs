@@ -31,6 +31,9 @@ const MAX_AGE: Duration = Duration::from_secs(300);
 /// How often to check which databases are in use.
 const IDLE_INTERVAL: Duration = Duration::from_secs(60);
 
+/// How often the space of dropped data is looked for.
+const RECLAIM_INTERVAL: Duration = Duration::from_secs(2);
+
 /// Databases closed at a time: each takes some milliseconds, during which no checkpoint starts.
 const REST_AT_ONCE: usize = 4;
 
@@ -51,17 +54,19 @@ pub struct CheckpointerHandle {
     stop: watch::Sender<bool>,
     task: JoinHandle<()>,
     keys: JoinHandle<()>,
+    space: JoinHandle<()>,
 }
 
 impl Checkpointer {
-    /// Starts this task, and the one for key maintenance.
+    /// Starts this task, and those for keys and free space.
     pub fn spawn(engine: Arc<Engine>, log: LogStore, raft: Raft) -> CheckpointerHandle {
         let (stop, stopped) = watch::channel(false);
         let keys = KeyMaintenance::spawn(engine.clone(), log.clone(), raft.clone(), stopped.clone());
+        let space = tokio::spawn(reclaim_space(engine.clone(), stopped.clone()));
         let now = Instant::now();
         let watch = Self { engine, log, raft, looked: now, clean: now, idle: Vec::new() };
         let task = tokio::spawn(watch.run(stopped));
-        CheckpointerHandle { stop, task, keys }
+        CheckpointerHandle { stop, task, keys, space }
     }
 
     async fn run(mut self, mut stopped: watch::Receiver<bool>) {
@@ -162,12 +167,21 @@ impl Checkpointer {
     }
 }
 
+/// A task of its own, because a compaction can take minutes. The task for keys aborts it at a stop.
+async fn reclaim_space(engine: Arc<Engine>, mut stopped: watch::Receiver<bool>) {
+    while tokio::time::timeout(RECLAIM_INTERVAL, stopped.changed()).await.is_err() {
+        let engine = engine.clone();
+        drop(tokio::task::spawn_blocking(move || engine.reclaim_space()).await);
+    }
+}
+
 impl CheckpointerHandle {
-    /// Stops both tasks, after a checkpoint in progress; a rewrite under a new key is aborted.
+    /// Stops the tasks, after a checkpoint in progress; a rewrite under a new key is aborted.
     pub async fn stop(self) {
         self.stop.send_replace(true);
         // A task that panicked has ended too.
         drop(self.keys.await);
+        drop(self.space.await);
         drop(self.task.await);
     }
 }

@@ -42,6 +42,8 @@ pub struct DatabaseInstance {
     versions: Mutex<Versions>,
     usage: Usage,
     gaps: Gaps,
+    /// Also when it is opened, for those from before.
+    has_deleted_ranges: AtomicBool,
     /// One more than the index of the last entry written here; 0 for none.
     writes_end: AtomicU64,
     /// The same, as far as known to be flushed.
@@ -80,6 +82,7 @@ impl DatabaseInstance {
             versions: Mutex::new(Versions { written: unread.clone(), published: unread }),
             usage: Usage::default(),
             gaps: Gaps::default(),
+            has_deleted_ranges: AtomicBool::new(true),
             writes_end: AtomicU64::new(0),
             flushed_end: AtomicU64::new(0),
         };
@@ -261,6 +264,16 @@ impl DatabaseInstance {
     /// How its collections were searched.
     pub fn usage(&self) -> &Usage {
         &self.usage
+    }
+
+    /// Notes that a write has deleted ranges of keys.
+    pub fn note_deleted_ranges(&self) {
+        self.has_deleted_ranges.store(true, Ordering::Release);
+    }
+
+    /// Whether one may have since the last call.
+    pub fn take_deleted_ranges(&self) -> bool {
+        self.has_deleted_ranges.swap(false, Ordering::AcqRel)
     }
 
     /// Where it has only deleted keys.

@@ -3,7 +3,7 @@
 //! New files use the newest key, so RocksDB only has to replace all its files: tables by a full compaction, the others
 //! by [`begin_new_files`].
 
-use std::{collections::BTreeSet, path::PathBuf};
+use std::{collections::BTreeSet, ops::Range, path::PathBuf};
 
 use rocksdb::{BottommostLevelCompaction, CompactOptions, DB, WriteBatch};
 
@@ -49,10 +49,19 @@ pub fn begin_new_files(
 /// Rewrites all tables without deleted data, unless a view needs it. Blocks; other compactions continue. The files show
 /// the result.
 pub fn compact(db: &DB) {
+    db.compact_range_opt::<&[u8], &[u8]>(None, None, &thorough());
+}
+
+/// The same for the tables with keys in `range`.
+pub fn compact_range(db: &DB, range: &Range<Vec<u8>>) {
+    db.compact_range_opt(Some(&range.start), Some(&range.end), &thorough());
+}
+
+fn thorough() -> CompactOptions {
     let mut options = CompactOptions::default();
     options.set_exclusive_manual_compaction(false);
     options.set_bottommost_level_compaction(BottommostLevelCompaction::ForceOptimized);
-    db.compact_range_opt::<&[u8], &[u8]>(None, None, &options);
+    options
 }
 
 /// Deletes obsolete files, such as the previous MANIFEST.

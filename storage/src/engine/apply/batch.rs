@@ -134,6 +134,9 @@ impl<'a> Batch<'a> {
         let collections = changes.catalog_changes();
         instance.gaps().announce(log_id.index + 1, |keys| changes.put_in(keys));
         instance.write(changes.to_batch(), log_id, &collections)?;
+        if !changes.ranges().is_empty() {
+            instance.note_deleted_ranges();
+        }
         // Only a drop deletes options.
         let dropped = collections.into_iter().filter(|id| changes.get(&Key::options(*id)) == Some(None));
         dropped.for_each(|id| instance.usage().forget(id));

@@ -2,6 +2,7 @@
 
 mod idle;
 mod names;
+mod reclaim;
 mod recovery;
 mod slot;
 

@@ -1,0 +1,123 @@
+//! Gives the space of dropped collections, dropped indexes and trimmed events back to the disk. RocksDB would only do so when
+//! enough later writes cause a compaction.
+//!
+//! What is dead follows from the catalog, so work that a stop has interrupted is found again.
+
+use std::{collections::BTreeSet, ops::Range, sync::Arc};
+
+use crate::{
+    engine::{Engine, state::State, streams::log::EventLog},
+    error::StorageError,
+    instance::{DatabaseInstance, Key, live::approximate_size, rewrite::compact_range},
+};
+
+/// Less is not worth a compaction.
+const MIN_BYTES: u64 = 1 << 20;
+
+/// Nor is less than this part of a database, because its live neighbours are rewritten too.
+const MIN_SHARE: u64 = 16;
+
+impl Engine {
+    /// Compacts the dead ranges of the databases that may have new ones. Blocks, until [`Engine::end_rewrites`].
+    pub(crate) fn reclaim_space(&self) {
+        for slot in self.slots() {
+            if let Some(instance) = slot.instance().filter(|instance| instance.take_deleted_ranges())
+                && let Err(error) = self.reclaim(&instance)
+            {
+                // A failing disk also fails the next write, which stops the member.
+                tracing::debug!(%error, "the space of dropped data was not reclaimed");
+            }
+        }
+    }
+
+    fn reclaim(&self, instance: &Arc<DatabaseInstance>) -> Result<(), StorageError> {
+        if instance.size_on_disk() < MIN_BYTES {
+            return Ok(());
+        }
+        // Released before the compactions.
+        let ranges = dead_ranges(&State::written(instance.clone()))?;
+        for range in ranges {
+            let bytes = approximate_size(instance.db(), &range.start, &range.end)
+                .map_err(|error| StorageError::io("measure dropped data", error))?;
+            if bytes >= MIN_BYTES.max(instance.size_on_disk() / MIN_SHARE) && !self.is_stopping() {
+                compact_range(instance.db(), &range);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The ranges of keys that belong to no collection, no index and no event that is kept.
+fn dead_ranges(state: &State) -> Result<Vec<Range<Vec<u8>>>, StorageError> {
+    let collections: BTreeSet<u32> = state.collections()?.iter().map(|record| record.id).collect();
+    let indexes = state
+        .catalog()
+        .iter()
+        .flat_map(|(_, collection)| &collection.indexes)
+        .map(|index| index.id.0)
+        .collect();
+    let mut ranges = Vec::new();
+    for (kind, live) in
+        [(Key::DOCUMENTS, &collections), (Key::ENTRIES, &indexes), (Key::SEQUENCES, &collections)]
+    {
+        let (key, mut from) = (|id: u32| [kind, &id.to_be_bytes()].concat(), 0);
+        for &id in live.iter().chain(&[u32::MAX]) {
+            ranges.extend((from < id).then(|| key(from)..key(id)));
+            from = id.saturating_add(1);
+        }
+    }
+    let trimmed = EventLog::of(state)?.trimmed()?;
+    ranges.extend(trimmed.map(|trimmed| Key::events(0, 0)..Key::events(trimmed.log_index + 1, 0)));
+    Ok(ranges)
+}
+
+#[cfg(test)]
+mod tests {
+    use bson::{Binary, doc, spec::BinarySubtype};
+    use coffer_keyring::DatabaseId;
+    use coffer_proto::internal::v1::{DropCollection, command::Action};
+    use rand::RngExt;
+
+    use crate::{
+        FindQuery,
+        testing::{
+            TestNode,
+            commands::{create_database, insert},
+        },
+    };
+
+    #[test]
+    fn a_dropped_collection_frees_its_space_also_after_a_restart() {
+        let (dir, mut random) = (tempfile::tempdir().unwrap(), coffer_testkit::seeded());
+        let mut node = TestNode::open(dir.path(), 1);
+        node.append(openraft::EntryPayload::Blank);
+        let db = node.run(create_database("shop")).database_id;
+        for (id, name) in (0..60).zip(["a", "b", "c"].into_iter().cycle()) {
+            let mut bytes = vec![0_u8; 100_000];
+            random.fill(&mut bytes[..]);
+            node.run(insert(
+                db,
+                name,
+                &[doc! {"_id": id, "noise": Binary { subtype: BinarySubtype::Generic, bytes }}],
+            ));
+        }
+        node.engine.checkpoint().unwrap();
+        node.engine.reclaim_space();
+        let size = |node: &TestNode| node.engine.state(DatabaseId(db)).unwrap().instance.size_on_disk();
+        for (name, restarts) in [("a", false), ("c", true)] {
+            node.run(Action::DropCollection(DropCollection { database_id: db, name: name.into() }));
+            if restarts {
+                node.commit();
+                node.engine.checkpoint().unwrap();
+                node.crash();
+                node = TestNode::open(dir.path(), 1);
+            }
+            let before = size(&node);
+            node.engine.reclaim_space();
+            assert!(size(&node) + 1_900_000 < before, "{} of {before} bytes are left", size(&node));
+        }
+        let kept =
+            FindQuery { filter: doc! {"noise": {"$exists": true}}, ..FindQuery::new(DatabaseId(db), "b") };
+        assert_eq!(node.engine.count(kept).unwrap().0, 20);
+    }
+}
