@@ -78,4 +78,4 @@ pub use op_msg::{Documents, MsgError, Sequence};
 pub use op_query::QueryError;
 pub use protocol::{MAX_BYTES_BEFORE_LOGIN, Protocol};
 pub use request::Request;
-pub use responder::{ReplyTooLong, Responder};
+pub use responder::{ReplyTooLong, Responder, fields};

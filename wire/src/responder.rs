@@ -20,6 +20,9 @@ const AWAIT_CAPABLE: u32 = 1 << 3;
 /// The fields of `OP_REPLY` after the flags: no cursor, starting from 0, one document.
 const REPLY_FIELDS: [u8; 16] = [0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0];
 
+/// More than a reply has besides its fields.
+const FRAME_BYTES: usize = 48;
+
 /// Smaller replies fit into one packet anyway.
 const MIN_COMPRESSED_BYTES: usize = 1024;
 
@@ -105,6 +108,14 @@ impl Responder {
         Ok(())
     }
 
+    /// What [`write`](Self::write) would put before the fields of `parts`, for a caller that sends them and a final zero
+    /// without a copy. `None` if the whole reply is needed: for compression, a checksum or an error.
+    pub fn head(&self, id: i32, parts: &[&RawDocument]) -> Option<Vec<u8>> {
+        let mut out = Vec::new();
+        let is_plain = self.format == (Format::Msg { checksum: false }) && !self.compresses();
+        (is_plain && self.append_head(&mut out, id, parts, 0).is_ok()).then_some(out)
+    }
+
     /// Like [`write`](Self::write), for a rejected message.
     pub(crate) fn write_refusal(
         &self,
@@ -116,15 +127,19 @@ impl Responder {
         self.append(out, id, &[error], flags)
     }
 
-    fn append(
+    /// A checksum covers the header, which compression replaces.
+    fn has_checksum(&self) -> bool {
+        self.format == (Format::Msg { checksum: true }) && self.compressor.is_none()
+    }
+
+    fn append_head(
         &self,
         out: &mut Vec<u8>,
         id: i32,
         parts: &[&RawDocument],
         flags: u32,
-    ) -> Result<(), ReplyTooLong> {
-        // A checksum covers the header, which compression replaces.
-        let checksum = self.format == (Format::Msg { checksum: true }) && self.compressor.is_none();
+    ) -> Result<Header, ReplyTooLong> {
+        let checksum = self.has_checksum();
         let (op_code, flags, between) = match self.format {
             Format::Msg { .. } if checksum => (op_code::MSG, flags | CHECKSUM_PRESENT, &[0][..]),
             Format::Msg { .. } => (op_code::MSG, flags, &[0][..]),
@@ -137,18 +152,29 @@ impl Responder {
             return Err(ReplyTooLong(length));
         };
 
-        let start = out.len();
-        out.reserve(length as usize);
         let header = Header { id, response_to: self.response_to, op_code };
         out.extend_from_slice(&header.to_bytes(length));
         out.extend_from_slice(&flags.to_le_bytes());
         out.extend_from_slice(between);
         out.extend_from_slice(&document.to_le_bytes());
+        Ok(header)
+    }
+
+    fn append(
+        &self,
+        out: &mut Vec<u8>,
+        id: i32,
+        parts: &[&RawDocument],
+        flags: u32,
+    ) -> Result<(), ReplyTooLong> {
+        let start = out.len();
+        out.reserve(FRAME_BYTES + parts.iter().map(|part| fields(part).len()).sum::<usize>());
+        let header = self.append_head(out, id, parts, flags)?;
         for part in parts {
             out.extend_from_slice(fields(part));
         }
         out.push(0);
-        if checksum {
+        if self.has_checksum() {
             let checksum = crc32c::crc32c(&out[start..]);
             out.extend_from_slice(&checksum.to_le_bytes());
         }
@@ -162,7 +188,7 @@ impl Responder {
 }
 
 /// The bytes of a document without its length and terminator.
-fn fields(document: &RawDocument) -> &[u8] {
+pub fn fields(document: &RawDocument) -> &[u8] {
     let bytes = document.as_bytes();
     &bytes[size_of::<i32>()..bytes.len() - 1]
 }

@@ -14,7 +14,7 @@ use bson::{RawArrayBuf, RawDocument, RawDocumentBuf, rawdoc};
 use bytes::Bytes;
 use coffer_commands::{Caller, Context, Reply, cluster_time, is_write};
 use coffer_replica::ServiceError;
-use coffer_wire::{Compressor, ErrorKind, Refusal, Request, Responder};
+use coffer_wire::{Compressor, ErrorKind, Refusal, Request, Responder, fields};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::errors::error_reply;
@@ -159,6 +159,17 @@ impl<'a> Conversation<'a> {
         has_more: bool,
     ) -> io::Result<Responder> {
         let (id, blocks) = (self.next_id(), responder.compresses() && reply.len() > INLINE_BYTES);
+        if reply.len() > INLINE_BYTES
+            && !has_more
+            && let Ok(document) = RawDocument::from_bytes(&reply)
+            && let Some(head) = responder.head(id, &[document, &further])
+        {
+            let _held = self.context.member.requests().memory().hold(reply.len());
+            for part in [&head[..], fields(document), &[fields(&further), &[0]].concat()] {
+                self.socket.send(part).await?;
+            }
+            return Ok(responder);
+        }
         let encode = move || {
             let (mut out, reply) = (Vec::new(), RawDocument::from_bytes(&reply).map_err(io::Error::other)?);
             let written = match has_more {
