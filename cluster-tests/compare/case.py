@@ -93,6 +93,12 @@ class Server:
             answer["writeErrors"] = [error["code"] for error in reply["writeErrors"]]
         return answer
 
+    def examined(self, command: Document) -> int:
+        """The keys and documents that the winning plan of a command reads. Nothing is written."""
+        reply = self._database.command({"explain": command, "verbosity": "executionStats"})
+        statistics = (reply["stages"][0]["$cursor"] if "stages" in reply else reply)["executionStats"]
+        return int(statistics["totalKeysExamined"] + statistics["totalDocsExamined"])
+
     def _drain(self, cursor: Document) -> list[Document]:
         documents: list[Document] = cursor["firstBatch"]
         while cursor["id"]:

@@ -18,12 +18,14 @@ from case import Case, Document, Server, text
 from generate.commands import Commands
 from interleaving import Sessions
 from known import Difference, explain
+from plans import PlanComparison
 from shrink import shrink
 from streams import StreamComparison
 from transactions import TransactionComparison
 
 # Commands on the same documents and indexes.
 ROUND = 200
+PLANS_ROUND = 50
 
 
 class Comparison:
@@ -93,6 +95,7 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--commands", type=int, default=100_000, help="from all seeds together")
     parser.add_argument("--interleavings", type=int, help="of transactions; default: one per 100 commands")
     parser.add_argument("--histories", type=int, help="of watched writes; default: one per 500 commands")
+    parser.add_argument("--plans", type=int, help="queries of skewed data; default: one per 200 commands")
     parser.add_argument("--seeds", nargs="+", default=["1", "2", "3"])
     parser.add_argument("--mongod", default="mongod", help="the program, or the URI of a running server")
     parser.add_argument("--coffer", default="bin", help="the directory of the programs, or a URI")
@@ -104,6 +107,8 @@ def parse_arguments() -> argparse.Namespace:
         arguments.interleavings = arguments.commands // 100
     if arguments.histories is None:
         arguments.histories = arguments.commands // 500
+    if arguments.plans is None:
+        arguments.plans = arguments.commands // 200
     if "://" not in arguments.mongod and not shutil.which(arguments.mongod):
         parser.error(
             f"{arguments.mongod} is missing: install MongoDB 8.3, as cluster-tests/compare/README.md says"
@@ -123,6 +128,17 @@ def compare_commands(mongodb: str, coffer: str, arguments: argparse.Namespace) -
         print(f"{count:6} documented: {kind}")
     print(f"{run.unexplained:6} not documented" + (f": see {arguments.out}" if run.unexplained else ""))
     return run.unexplained
+
+
+def compare_plans(mongodb: str, coffer: str, arguments: argparse.Namespace) -> int:
+    run = PlanComparison(Server(mongodb), Server(coffer))
+    for number, start in enumerate(range(0, arguments.plans, PLANS_ROUND)):
+        turn, seed = divmod(number, len(arguments.seeds))
+        run.run_round(f"seed {arguments.seeds[seed]}, plans {turn}", min(PLANS_ROUND, arguments.plans - start))
+        if run.worse + run.different >= arguments.max_found:
+            break
+    print(run)
+    return run.worse + run.different
 
 
 def compare_transactions(mongodb: str, coffer: str, arguments: argparse.Namespace) -> int:
@@ -169,9 +185,9 @@ def main() -> int:
         coffer = arguments.coffer
         if "://" not in coffer:
             coffer = stack.enter_context(servers.coffer(Path(coffer), directory))
-        if arguments.commands:
+        if arguments.commands or arguments.plans:
             with mongodb(replica_set=False) as uri:
-                found += compare_commands(uri, coffer, arguments)
+                found += compare_commands(uri, coffer, arguments) + compare_plans(uri, coffer, arguments)
         if arguments.interleavings or arguments.histories:
             # Only replica sets have transactions and streams, but their writes wait for the disk.
             with mongodb(replica_set=True) as uri:
