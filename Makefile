@@ -34,7 +34,7 @@ CHAOS_FEATURES := coffer-cluster-tests/chaos
 
 # coffer-bench, which links RocksDB and is built only for benchmarks.
 BENCH_FEATURES := coffer-cluster-tests/bench
-BENCH ?= short protocols
+BENCH ?= short protocols mongodb
 MINUTES ?= 60
 MEMBERS ?= 3
 SEED ?=
@@ -159,7 +159,7 @@ idle: build ## Measure memory and startup time of an idle member with ten databa
 	@scripts/idle.sh
 
 # The whole workspace and a test are selected, so that most dependencies have the features that they have for `make test`.
-bench: needs-build ## Benchmark replica sets and etcd for twelve minutes: BENCH='short protocols' OUT=bench-out
+bench: needs-build ## Benchmark Coffer, etcd and MongoDB for a quarter of an hour: BENCH='short protocols mongodb' MONGOD=mongod OUT=bench-out
 	@scripts/need.sh etcd $(if $(filter queries,$(BENCH)),sql)
 	$(CARGO) build --locked --workspace --bin cofferd --bin coffer --bin coffer-bench --test released_data --features "$(BENCH_FEATURES)" \
 		--config profile.dev.package.coffer-cluster-tests.opt-level=2 --config profile.dev.package.coffer-client.opt-level=2

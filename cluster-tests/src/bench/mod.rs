@@ -25,6 +25,7 @@ pub mod report;
 pub mod streams;
 pub mod systems;
 pub mod target;
+pub mod tickets;
 pub mod workload;
 
 pub use cell::{Cell, Round};

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use anyhow::{Context as _, bail};
 
 use super::super::cell::{Cell, Round, Spread};
-use super::Report;
+use super::{Ratio, Report};
 
 /// The tables of a report.
 pub fn tables(report: &Report) -> String {
@@ -45,6 +45,9 @@ pub fn tables(report: &Report) -> String {
         }
         text.push('\n');
     }
+    if !report.ratios.is_empty() {
+        write_ratios(&mut text, &report.ratios);
+    }
     for finding in &report.findings {
         let _ = writeln!(text, "{}: {}.\n\n| | |\n| --- | ---: |", finding.experiment, finding.what);
         for number in &finding.numbers {
@@ -53,6 +56,18 @@ pub fn tables(report: &Report) -> String {
         text.push('\n');
     }
     text
+}
+
+fn write_ratios(text: &mut String, ratios: &[Ratio]) {
+    let _ =
+        writeln!(text, "| work | Coffer ms | MongoDB ms | Coffer / MongoDB |\n| --- | ---: | ---: | ---: |");
+    for ratio in ratios {
+        let [coffer, mongodb] = [ratio.coffer_ms, ratio.mongodb_ms].map(digits);
+        let _ = writeln!(text, "| {} | {coffer} | {mongodb} | {} |", ratio.work, digits(ratio.value()));
+    }
+    // Unlike a mean, it is not ruled by a count that needs no work.
+    let median = Spread::of(ratios.iter().map(Ratio::value)).map_or(0.0, |spread| spread.median);
+    let _ = writeln!(text, "| **median** | | | **{}** |\n", digits(median));
 }
 
 fn write_cell(text: &mut String, cell: &Cell) {
@@ -90,7 +105,7 @@ fn spread(spread: Spread) -> String {
 }
 
 /// Three digits that count.
-fn digits(value: f64) -> String {
+pub(super) fn digits(value: f64) -> String {
     match value.abs() {
         size if size >= 100.0 || value == 0.0 => format!("{value:.0}"),
         size if size >= 10.0 => format!("{value:.1}"),

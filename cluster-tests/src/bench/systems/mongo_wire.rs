@@ -199,9 +199,9 @@ impl Target for WireDriver {
     async fn read(&self, key: u64, freshness: Freshness) -> anyhow::Result<Option<usize>> {
         let filter = doc! { "_id": text(key) };
         let mut find = doc! { "find": &self.collection, "filter": filter, "limit": 1, "singleBatch": true };
-        if freshness == Freshness::Local {
-            find.insert("readConcern", doc! { "level": "local" });
-        }
+        // Always named, because MongoDB's default is the other one.
+        let level = if freshness == Freshness::Local { "local" } else { "linearizable" };
+        find.insert("readConcern", doc! { "level": level });
         Ok(self.find(find).await?.first().and_then(Bson::as_document).map(size))
     }
 

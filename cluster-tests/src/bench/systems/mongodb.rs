@@ -1,6 +1,4 @@
 //! MongoDB with its default settings, through the client that Coffer is measured with.
-//!
-//! It is only for writes: that client's reads would not be linearizable here.
 
 use std::io::ErrorKind;
 use std::process::{Child, Command, Stdio};
@@ -36,7 +34,7 @@ impl MongoDb {
     /// Starts the members with the program in `MONGOD`, or else `mongod`. `None` if there is no such program.
     ///
     /// # Errors
-    /// If they don't become ready.
+    /// If they don't become ready, or are a debug build.
     pub async fn start() -> anyhow::Result<Option<Self>> {
         let program = std::env::var_os("MONGOD").unwrap_or_else(|| "mongod".into());
         if Command::new(&program)
@@ -70,8 +68,11 @@ impl MongoDb {
         }
         system.initiate().await?;
         let build = administer(&system.addresses[0], doc! { "buildInfo": 1 }).await?;
-        let caveat = if build.get_bool("debug")? { ", a slow debug build" } else { "" };
-        system.name = format!("MongoDB {}{caveat}", build.get_str("version")?);
+        ensure!(
+            !build.get_bool("debug")?,
+            "this mongod is a debug build, which is several times slower: set MONGOD to another"
+        );
+        system.name = format!("MongoDB {}", build.get_str("version")?);
         Ok(Some(system))
     }
 

@@ -29,6 +29,8 @@ pub enum Command {
     Short(Out),
     /// Compare gRPC with MongoDB's wire protocol and with TLS, which takes two minutes
     Protocols(Out),
+    /// Compare queries, pipelines and writes with MongoDB (the program in MONGOD, or mongod), which takes four minutes
+    Mongodb(Tickets),
     /// Compare transactions with MongoDB (the program in MONGOD, or mongod), which takes two minutes
     Transactions(Out),
     /// Compare change streams with MongoDB's, and measure their cost for writes, which takes six minutes
@@ -71,6 +73,17 @@ pub struct Out {
     /// Output directory of the report
     #[arg(long, default_value = "bench-out")]
     pub out: PathBuf,
+}
+
+/// The size of the data.
+#[derive(Debug, ClapArgs)]
+pub struct Tickets {
+    /// Documents in the largest collection
+    #[arg(long, default_value_t = 300_000, value_parser = clap::value_parser!(i32).range(250_000..=10_000_000))]
+    pub records: i32,
+    /// The output directory.
+    #[command(flatten)]
+    pub out: Out,
 }
 
 /// Workloads and systems.

@@ -12,7 +12,7 @@ use coffer_cluster_tests::bench::floors::Floors;
 use coffer_cluster_tests::bench::load::Arrivals;
 use coffer_cluster_tests::bench::report::{Report, replace, tables};
 use coffer_cluster_tests::bench::systems::{Kind, MongoDb, MongoWire, System, serve_echo};
-use coffer_cluster_tests::bench::{Freshness, Workload, guessing, streams};
+use coffer_cluster_tests::bench::{Freshness, Workload, guessing, streams, tickets};
 use coffer_cluster_tests::machine_lock::MachineLock;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
@@ -40,6 +40,12 @@ pub async fn run(command: Command) -> anyhow::Result<()> {
         Command::ServeEcho { .. } | Command::Report(_) => Ok(()),
         Command::Short(out) => short(&out.out).await,
         Command::Protocols(out) => protocols(&out.out).await,
+        Command::Mongodb(args) => match start_mongodb().await? {
+            Some(mongodb) => {
+                finish(&tickets::run(MongoWire::start().await?, mongodb, args.records).await?, &args.out.out)
+            }
+            None => Ok(()),
+        },
         Command::Transactions(out) => transactions(&out.out).await,
         Command::Streams(out) => change_streams(&out.out).await,
         Command::Guessing(out) => {
