@@ -134,7 +134,9 @@ def compare_plans(mongodb: str, coffer: str, arguments: argparse.Namespace) -> i
     run = PlanComparison(Server(mongodb), Server(coffer))
     for number, start in enumerate(range(0, arguments.plans, PLANS_ROUND)):
         turn, seed = divmod(number, len(arguments.seeds))
-        run.run_round(f"seed {arguments.seeds[seed]}, plans {turn}", min(PLANS_ROUND, arguments.plans - start))
+        run.run_round(
+            f"seed {arguments.seeds[seed]}, plans {turn}", min(PLANS_ROUND, arguments.plans - start)
+        )
         if run.worse + run.different >= arguments.max_found:
             break
     print(run)

@@ -38,6 +38,6 @@ class PlanComparison:
 
     def __str__(self) -> str:
         return (
-            f"{self.sent} queries of skewed data, {self.different} with different answers; over {FACTOR} times "
-            f"the other's keys and documents: Coffer in {self.worse}, MongoDB in {self.better}"
+            f"{self.sent} queries of skewed data, {self.different} with different answers; "
+            f"examined over {FACTOR} times as much: Coffer in {self.worse}, MongoDB in {self.better}"
         )

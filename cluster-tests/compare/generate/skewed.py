@@ -39,7 +39,10 @@ class Skewed:
             for number, size in enumerate(sizes)
         ]
         indexes = [{"key": key, "name": "_".join(key)} for key in self.indexes]
-        return [{"insert": COLLECTION, "documents": documents}, {"createIndexes": COLLECTION, "indexes": indexes}]
+        return [
+            {"insert": COLLECTION, "documents": documents},
+            {"createIndexes": COLLECTION, "indexes": indexes},
+        ]
 
     def _condition(self, field: str) -> object:
         if field in _MEASURES:
@@ -50,7 +53,9 @@ class Skewed:
         return self.random.choice([one, one, one, {"$in": [one, other]}, {"$gte": one}])
 
     def _filter(self, fields: int) -> Document:
-        return {field: self._condition(field) for field in self.random.sample([*_CATEGORIES, *_MEASURES], fields)}
+        return {
+            field: self._condition(field) for field in self.random.sample([*_CATEGORIES, *_MEASURES], fields)
+        }
 
     def command(self) -> Document:
         """Its answer is defined but for its order, because sorted fields are unique."""

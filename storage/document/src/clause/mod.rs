@@ -9,6 +9,7 @@ use std::cell::OnceCell;
 
 pub(crate) use edge::Edge;
 pub(crate) use intervals::{Intervals, point};
+pub(crate) use key_range::AFTER;
 pub use key_range::KeyRange;
 pub(crate) use values::{FieldKeys, Values};
 

@@ -1,11 +1,14 @@
 //! The keys of one index that can contain matches.
 
+use std::sync::Arc;
+
 use super::{
     FieldClause, Source,
     bound::Bound,
     conjunction::{Conjunction, Group},
     implication::{field_implies, implies},
     indexed::Indexed,
+    jumps::Jumps,
 };
 use crate::{Filter, compare::TypeClass, index::FieldKind, limits::MAX_DOCUMENT_BYTES, path::FieldPath};
 
@@ -19,6 +22,7 @@ pub(super) struct Access<'c> {
     pub(super) bounds: Vec<Bound<'c>>,
     /// Whether every document with one of the keys is a match.
     pub(super) exact: bool,
+    pub(super) jumps: Option<Arc<Jumps>>,
 }
 
 impl<'c> Access<'c> {
@@ -46,9 +50,15 @@ impl<'c> Access<'c> {
                 break;
             }
         }
-        let mut access = Self { index, bounds, exact: false };
+        let mut access = Self { index, bounds, exact: false, jumps: None };
         access.exact = access.answers(conjunction);
         access
+    }
+
+    /// The same, with [`Jumps`] if it `may_jump`.
+    pub(super) fn jumping(self, conjunction: &Conjunction<'c>, may_jump: bool) -> Self {
+        let jumps = if may_jump && !self.exact { Jumps::new(&self, conjunction).map(Arc::new) } else { None };
+        Self { jumps, ..self }
     }
 
     /// Whether nothing can match.

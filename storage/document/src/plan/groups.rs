@@ -1,7 +1,7 @@
 //! Plans for a `$group` that looks only at one end of each group: an index can pass the rest.
 
-use super::{Direction, IndexCandidate, Plan, Source, point};
-use crate::{Collation, index::FieldKind, key_encoding::KeyReader};
+use super::{Direction, IndexCandidate, Plan, Source, jumps::first_fields, point};
+use crate::{Collation, index::FieldKind};
 
 /// Of the documents with the same value of a field, only one is needed.
 #[derive(Clone)]
@@ -54,8 +54,6 @@ impl Plan {
 
     /// The start of the entries that must be passed after the match with this one.
     pub fn group_of<'k>(&self, entry: &'k [u8]) -> Option<&'k [u8]> {
-        let mut reader = KeyReader::new(entry);
-        self.group_fields.iter().try_for_each(|is_descending| reader.skip(*is_descending))?;
-        self.passes_groups().then(|| &entry[..entry.len() - reader.rest().len()])
+        first_fields(entry, &self.group_fields).filter(|_| self.passes_groups())
     }
 }

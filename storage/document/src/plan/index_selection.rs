@@ -194,7 +194,7 @@ impl<'c> Planner<'_, 'c> {
             let order = self.order(&access, conjunction, true);
             let is_ordered = order.is_some() && !self.sort.is_empty();
             if !access.bounds.is_empty() || is_ordered || self.request.hint.is_some() {
-                choices.push(Choice { accesses: vec![(access, order)] });
+                choices.push(Choice { accesses: vec![(access.jumping(conjunction, self.for_trial), order)] });
             }
         }
         if !self.request.one_scan && !matches!(self.request.hint, Some(Hint::Natural(_))) {
@@ -217,8 +217,12 @@ impl<'c> Planner<'_, 'c> {
 
     /// The scan of all documents by their sequence numbers, which no condition narrows.
     fn in_insertion_order(&self) -> Plan {
-        let access =
-            Access { index: self.sources[0], bounds: Vec::new(), exact: self.request.filter.is_empty() };
+        let access = Access {
+            index: self.sources[0],
+            bounds: Vec::new(),
+            exact: self.request.filter.is_empty(),
+            jumps: None,
+        };
         let mut plan = Plan::new(Choice { accesses: vec![(access, None)] }, self.request);
         // An access without bounds is a single scan.
         plan.scans[0].ranges = vec![KeyRange::insertion_order()];
@@ -279,7 +283,11 @@ impl<'c> Planner<'_, 'c> {
             }
             let order = if ordered { self.order(&access, conjunction, false) } else { None };
             if order.is_some() || !ordered {
-                usable.push((access, order));
+                // They decide in which branch a document counts, and a write's next window may be planned without them.
+                usable.push((
+                    access.jumping(conjunction, self.for_trial && self.request.count_keys.is_some()),
+                    order,
+                ));
             }
         }
         if usable.is_empty() {

@@ -121,9 +121,9 @@ impl<'v, V: ReadCollection> Matches<'v, V> {
     }
 
     fn open(&self, scan: usize) -> Open<'v, V> {
-        let Scan { source, ranges, direction, .. } = &self.plan.scans[scan];
+        let planned @ Scan { source, ranges, direction, .. } = &self.plan.scans[scan];
         let entries = match source {
-            Source::Index(index) => Entries::Index(self.view.entries(*index, ranges, *direction)),
+            Source::Index(_) => Entries::Index(self.view.entries(planned)),
             Source::Collection => Entries::Collection(self.view.documents(ranges, *direction)),
         };
         Open { scan, entries, head: None, order: Vec::new() }
@@ -203,7 +203,9 @@ impl<'v, V: ReadCollection> Matches<'v, V> {
     /// Whether no earlier key of the plan belongs to `document`.
     fn is_first(&self, scan: usize, key: &[u8], document: &Document) -> Result<bool, DocumentError> {
         let mut known: Vec<(Source, Vec<Vec<u8>>)> = Vec::new();
-        for (number, Scan { source, ranges, direction, .. }) in self.plan.scans[..=scan].iter().enumerate() {
+        for (number, earlier @ Scan { source, ranges, direction, .. }) in
+            self.plan.scans[..=scan].iter().enumerate()
+        {
             let position = match known.iter().position(|(known, _)| known == source) {
                 Some(position) => position,
                 None => {
@@ -211,7 +213,8 @@ impl<'v, V: ReadCollection> Matches<'v, V> {
                     known.len() - 1
                 }
             };
-            let mut found = known[position].1.iter().filter(|key| contain(ranges, key));
+            let mut found =
+                known[position].1.iter().filter(|key| contain(ranges, key) && !earlier.excludes(key));
             let first = match direction {
                 Direction::Forward => found.next(),
                 Direction::Backward => found.next_back(),
@@ -251,7 +254,7 @@ impl<'v, V: ReadCollection> Matches<'v, V> {
                 self.keys_examined += 1;
                 let IndexCandidate { spec, multikey, .. } = self.candidates[index];
                 let id = spec.id_of_entry(&key).ok_or_else(damaged)?;
-                if self.met.contains(id) {
+                if self.met.contains(id) || self.plan.scans[scan].excludes(&key) {
                     return Ok(None);
                 }
                 let shown = || spec.shown(&key, &value, multikey).ok_or_else(damaged);

@@ -11,7 +11,7 @@
 //! | `request`, `hint`, `index_range` | what is asked for |
 //! | `conjunction`, `implication` | conditions that hold together, and what follows from them |
 //! | `indexed`, `bound`, `access`, `order` | what one index can do for them |
-//! | `index_selection`, `choice`, `ranges` | which indexes are taken, and what is read of them |
+//! | `index_selection`, `choice`, `ranges`, `jumps` | which indexes are taken, and what is read of them |
 //! | `trial` | which of several plans does the least work |
 //! | `planned`, `groups`, `explain` | the plan |
 //! | `read_collection`, `matches`, `returned_key` | its execution |
@@ -27,6 +27,7 @@ mod implication;
 mod index_range;
 mod index_selection;
 mod indexed;
+mod jumps;
 mod matches;
 mod order;
 mod planned;

@@ -57,7 +57,7 @@ impl Plan {
     pub fn of_records(keys: Vec<Vec<u8>>) -> Self {
         let (source, direction) = (Source::Collection, Direction::Forward);
         let ranges = keys.into_iter().map(KeyRange::starting_with).collect();
-        let scan = Scan { source, ranges, direction, fixed: 0, entry_filter: None };
+        let scan = Scan { source, ranges, direction, fixed: 0, entry_filter: None, jumps: None };
         Self { scans: vec![scan], filters: true, ..Self::nothing() }
     }
 
@@ -78,6 +78,7 @@ impl Plan {
                 direction,
                 fixed,
                 entry_filter: entry_filter.clone(),
+                jumps: access.jumps.clone(),
             }));
             let fields = access.bounds.iter().map(|bound| bound.keys.intervals.clone()).collect();
             bounds.push(Bounds { source, direction, fields });

@@ -26,7 +26,8 @@ pub(super) fn ranges(access: &Access<'_>, fixed: usize) -> Vec<(usize, Vec<KeyRa
     grouped.collect()
 }
 
-fn ranges_after(start: Vec<u8>, bounds: &[Bound<'_>], fields: &[IndexField]) -> Vec<KeyRange> {
+/// The ranges of the keys that continue `start` within `bounds`.
+pub(super) fn ranges_after(start: Vec<u8>, bounds: &[Bound<'_>], fields: &[IndexField]) -> Vec<KeyRange> {
     let Some((last, points)) = bounds.split_last() else {
         return vec![if start.is_empty() { KeyRange::full() } else { KeyRange::starting_with(start) }];
     };

@@ -4,7 +4,7 @@ use std::fmt;
 
 use bson::Document;
 
-use super::{Direction, KeyRange};
+use super::{Direction, KeyRange, Scan};
 use crate::DocumentError;
 
 /// Keys, or documents by key, in the order of a scan.
@@ -40,14 +40,9 @@ pub trait ReadCollection {
     /// A document in this store's form.
     type Document: Stored;
 
-    /// The entries of an index, identified by its position among the candidates, in each of `ranges` in order, or
-    /// backward from the last: the key, which is the fields' keys followed by the record key, and the value.
-    fn entries<'v>(
-        &'v self,
-        index: usize,
-        ranges: &'v [KeyRange],
-        direction: Direction,
-    ) -> Stream<'v, Vec<u8>, Self::Error>;
+    /// The entries of a scan of an index: the key, which is the fields' keys followed by the record key, and the value.
+    /// Those that [`Scan::jump_from`] leads past can be left out.
+    fn entries<'v>(&'v self, scan: &'v Scan) -> Stream<'v, Vec<u8>, Self::Error>;
 
     /// The documents whose `_id` has a key in one of `ranges`, in order, or backward from the last, with that key.
     /// For a part of [`KeyRange::insertion_order`], the same with record keys.

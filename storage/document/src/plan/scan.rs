@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::KeyRange;
+use super::{KeyRange, jumps::Jumps};
 use crate::Filter;
 
 /// Where keys are read.
@@ -27,6 +27,7 @@ pub struct Scan {
     pub(super) fixed: usize,
     /// The condition on an entry before its document is read.
     pub(super) entry_filter: Option<Arc<Filter>>,
+    pub(super) jumps: Option<Arc<Jumps>>,
 }
 
 /// The direction of a scan.

@@ -69,7 +69,10 @@ impl<'v, V: ReadCollection> Contender<'v, V> {
             plan,
             matches,
             wanted: limit.filter(|_| !plan.sorts),
-            filters_entries: plan.scans.iter().any(|scan| scan.entry_filter.is_some()),
+            filters_entries: plan
+                .scans
+                .iter()
+                .any(|scan| scan.entry_filter.is_some() || scan.jumps.is_some()),
             fetch: if is_by_id { PASS } else { FETCH * u64::from(!plan.covered) },
             keys: 0,
             found: 0,

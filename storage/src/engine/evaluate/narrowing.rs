@@ -3,7 +3,7 @@
 //! A scan of that index could meet a document again in a later window. So the command follows the record keys, which never
 //! change, and the index only tells each window which of them to look at.
 
-use coffer_document::{Direction, KeyRange, Plan, Source};
+use coffer_document::{Direction, KeyRange, Plan, ReadCollection as _, Scan, Source};
 
 use crate::{engine::state::CollectionReader, error::StorageError};
 
@@ -22,31 +22,48 @@ pub fn in_record_order(
     by_index: &Plan,
     from: &[u8],
 ) -> Result<Option<Plan>, StorageError> {
-    let (candidates, is_sequenced) = (view.candidates(), view.records() == KeyRange::insertion_order());
-    let (mut keys, mut entries, mut bytes) = (Vec::new(), 0, 0);
+    let (mut keys, mut bytes) = (Vec::new(), 0);
+    let mut entries: usize = by_index.scans().iter().map(|scan| scan.ranges.len()).sum();
+    let mut add = |key: Option<Vec<u8>>| {
+        (entries, bytes) = (entries + 1, bytes + key.as_ref().map_or(0, Vec::len));
+        keys.extend(key.filter(|key| **key >= *from));
+        entries <= MAX_ENTRIES && bytes <= MAX_BYTES
+    };
     for scan in by_index.scans() {
-        for range in &scan.ranges {
-            entries += 1;
-            view.each_key(scan.source, range, Direction::Forward, |key, value| {
-                let key = match scan.source {
-                    Source::Index(index) => candidates[index]
-                        .spec
-                        .id_of_entry(key)
-                        .ok_or_else(|| view.without_document())?
-                        .to_vec(),
-                    Source::Collection if is_sequenced => [value, key].concat(),
-                    Source::Collection => key.to_vec(),
-                };
-                (entries, bytes) = (entries + 1, bytes + key.len());
-                keys.extend(Some(key).filter(|key| **key >= *from));
-                Ok(entries <= MAX_ENTRIES && bytes <= MAX_BYTES)
-            })?;
-            if entries > MAX_ENTRIES || bytes > MAX_BYTES {
-                return Ok(None);
-            }
+        if add(None) {
+            each_record_key(view, scan, &mut add)?;
         }
+    }
+    if !add(None) {
+        return Ok(None);
     }
     keys.sort_unstable();
     keys.dedup();
     Ok(Some(Plan::of_records(keys)))
+}
+
+/// Calls `add` for each entry of a scan until it returns false; without a key for one that the scan excludes.
+fn each_record_key(
+    view: &CollectionReader<'_>,
+    scan: &Scan,
+    add: &mut impl FnMut(Option<Vec<u8>>) -> bool,
+) -> Result<(), StorageError> {
+    let Source::Index(index) = scan.source else {
+        let is_sequenced = view.records() == KeyRange::insertion_order();
+        let mut add =
+            |id: &[u8], value: &[u8]| Ok(add(Some([if is_sequenced { value } else { &[] }, id].concat())));
+        return scan
+            .ranges
+            .iter()
+            .try_for_each(|range| view.each_key(scan.source, range, Direction::Forward, &mut add));
+    };
+    let spec = view.candidates()[index].spec;
+    for entry in view.entries(scan) {
+        let (entry, _) = entry?;
+        let key = spec.id_of_entry(&entry).ok_or_else(|| view.without_document())?;
+        if !add((!scan.excludes(&entry)).then(|| key.to_vec())) {
+            break;
+        }
+    }
+    Ok(())
 }

@@ -273,7 +273,7 @@ impl<'a> Searched<'a> {
         };
         match begun {
             None if self.tries => view.best_plan(&request, Effort::Write),
-            Some(position) if self.feature >= TRIALS_FEATURE => {
+            Some(position) if self.tries => {
                 let same = view.plans(&request)?.into_iter().find(|plan| follows(plan, view, position));
                 same.map_or_else(|| view.agreed_plan(&request), Ok)
             }

@@ -4,7 +4,7 @@ use std::cell::{Cell, RefCell};
 
 use bson::Document;
 use coffer_document::{
-    Direction, DocumentError, FieldReader, Filter, KeyRange, Plan, ReadCollection, Source, Stream,
+    Direction, DocumentError, FieldReader, Filter, KeyRange, Plan, ReadCollection, Scan, Source, Stream,
     steps_taken,
 };
 use coffer_proto::internal::v1::{ScanPlace, ScanPosition, ScanWindow};
@@ -49,8 +49,9 @@ impl From<DocumentError> for Pause {
 /// A view of a collection with limits on what a plan can read.
 pub struct Window<'a> {
     view: &'a CollectionReader<'a>,
+    plan: &'a Plan,
     /// The start and the current position of each scan in the plan.
-    scans: Vec<Scan>,
+    scans: Vec<ScanState>,
     /// The next scan: a plan opens them in order.
     next_scan: Cell<usize>,
     /// Remaining conditions to test, and the cost of a key in conditions.
@@ -67,7 +68,7 @@ pub struct Window<'a> {
     filter: Option<(&'a Filter, RefCell<FieldReader>)>,
 }
 
-struct Scan {
+struct ScanState {
     begin: ScanPlace,
     /// The current position, and the one before the last key.
     last: RefCell<(ScanPlace, ScanPlace)>,
@@ -78,7 +79,7 @@ impl<'a> Window<'a> {
     /// A window for `plan`, whose scans start at `places`, or at the beginning if that is empty.
     pub fn new(
         view: &'a CollectionReader<'a>,
-        plan: &Plan,
+        plan: &'a Plan,
         places: &[ScanPlace],
         window: &ScanWindow,
         conditions: usize,
@@ -87,12 +88,13 @@ impl<'a> Window<'a> {
             let begin = places.get(number).cloned().unwrap_or_default();
             let begin = ScanPlace { index_id: view.index_id(scan.source), ..begin };
             let last = (begin.clone(), begin.clone());
-            Scan { done: Cell::new(begin.done), last: RefCell::new(last), begin }
+            ScanState { done: Cell::new(begin.done), last: RefCell::new(last), begin }
         });
         let documents = if window.max_documents > 0 { window.max_documents } else { DEFAULT_DOCUMENTS };
         let bytes = if window.max_bytes > 0 { window.max_bytes } else { DEFAULT_BYTES };
         Self {
             view,
+            plan,
             scans: scans.collect(),
             next_scan: Cell::new(0),
             work: Cell::new(u64::from(documents) * FREE_CONDITIONS),
@@ -148,7 +150,7 @@ impl<'a> Window<'a> {
         direction: Direction,
         decode: fn(&DatabaseInstance, &[u8]) -> Result<T, StorageError>,
     ) -> Stream<'_, T, Pause> {
-        let scan = &self.scans[self.next_scan.get()];
+        let (scan, planned) = (&self.scans[self.next_scan.get()], &self.plan.scans()[self.next_scan.get()]);
         self.next_scan.set(self.next_scan.get() + 1);
         let mut left = position::left_of(ranges, direction, &scan.begin);
         if direction == Direction::Backward {
@@ -156,7 +158,7 @@ impl<'a> Window<'a> {
         }
         let mut left = left.into_iter();
         let read = move |range: Option<KeyRange>| {
-            self.view.read(source, range.into_iter().collect(), direction, decode)
+            self.view.read(source, range.into_iter().collect(), direction, decode).jumping(planned)
         };
         let mut entries = read(left.next());
         let mut next = move || loop {
@@ -175,7 +177,7 @@ impl<'a> Window<'a> {
     }
 
     /// The next key of a range.
-    fn next<T>(&self, scan: &Scan, range: &mut Entries<'_, T>) -> Result<Option<(Vec<u8>, T)>, Pause> {
+    fn next<T>(&self, scan: &ScanState, range: &mut Entries<'_, T>) -> Result<Option<(Vec<u8>, T)>, Pause> {
         if let Some((filter, fields)) = &self.filter {
             let fields = &mut *fields.borrow_mut();
             let passed = range.pass_while(|document| {
@@ -195,7 +197,7 @@ impl<'a> Window<'a> {
     }
 }
 
-impl Scan {
+impl ScanState {
     fn reach(&self, key: Vec<u8>) {
         let mut last = self.last.borrow_mut();
         let place = ScanPlace { after: key.into(), with: false, ..last.0.clone() };
@@ -218,13 +220,8 @@ impl ReadCollection for Window<'_> {
     type Error = Pause;
     type Document = Document;
 
-    fn entries<'v>(
-        &'v self,
-        index: usize,
-        ranges: &'v [KeyRange],
-        direction: Direction,
-    ) -> Stream<'v, Vec<u8>, Pause> {
-        self.open(Source::Index(index), ranges, direction, as_it_is)
+    fn entries<'v>(&'v self, scan: &'v Scan) -> Stream<'v, Vec<u8>, Pause> {
+        self.open(scan.source, &scan.ranges, scan.direction, as_it_is)
     }
 
     fn documents<'v>(&'v self, ranges: &'v [KeyRange], direction: Direction) -> Stream<'v, Document, Pause> {

@@ -7,7 +7,7 @@ use std::{
 
 use bson::{Bson, Document, doc};
 use coffer_document::{
-    Direction, DistinctValues, Filter, IndexCandidate, KeyRange, Plan, ReadCollection, Sort, Source,
+    Direction, DistinctValues, Filter, IndexCandidate, KeyRange, Plan, ReadCollection, Scan, Sort, Source,
     Stored as _, Stream,
 };
 
@@ -137,17 +137,17 @@ impl ReadCollection for SkippingReader<'_> {
     type Error = StorageError;
     type Document = StoredDocument<'static>;
 
-    fn entries<'v>(
-        &'v self,
-        index: usize,
-        ranges: &'v [KeyRange],
-        direction: Direction,
-    ) -> Stream<'v, Vec<u8>, StorageError> {
-        let mut entries = self.view.read(Source::Index(index), ranges.to_vec(), direction, as_it_is);
+    fn entries<'v>(&'v self, scan: &'v Scan) -> Stream<'v, Vec<u8>, StorageError> {
+        let mut entries =
+            self.view.read(scan.source, scan.ranges.clone(), scan.direction, as_it_is).jumping(scan);
         Box::new(iter::from_fn(move || {
             loop {
                 let entry = entries.next()?;
-                let (Some(candidates), Ok((key, _))) = (self.candidates, &entry) else { return Some(entry) };
+                let (Some(candidates), Source::Index(index), Ok((key, _))) =
+                    (self.candidates, scan.source, &entry)
+                else {
+                    return Some(entry);
+                };
                 let known = self.values.borrow().known_start(candidates[index].spec, key);
                 let Some(length) = known else { return Some(entry) };
                 self.passed.set(self.passed.get() + 1);

@@ -8,7 +8,7 @@ use std::{
     iter,
 };
 
-use coffer_document::{Direction, KeyRange, Plan, ReadCollection, Source, Stream, split_record_key};
+use coffer_document::{Direction, KeyRange, Plan, ReadCollection, Scan, Source, Stream, split_record_key};
 
 use crate::{
     engine::{
@@ -90,7 +90,7 @@ impl<'a> ResumedReader<'a> {
             None => ranges.to_vec(),
         };
         let scan = &self.scans[number];
-        let mut entries = self.view.read(source, rest, direction, decode);
+        let mut entries = self.view.read(source, rest, direction, decode).jumping(&self.plan.scans()[number]);
         Box::new(iter::from_fn(move || {
             if self.ends_group.take()
                 && let Some(Err(error)) =
@@ -117,13 +117,8 @@ impl ReadCollection for ResumedReader<'_> {
     type Error = StorageError;
     type Document = StoredDocument<'static>;
 
-    fn entries<'v>(
-        &'v self,
-        index: usize,
-        ranges: &'v [KeyRange],
-        direction: Direction,
-    ) -> Stream<'v, Vec<u8>, StorageError> {
-        self.open(Source::Index(index), ranges, direction, as_it_is)
+    fn entries<'v>(&'v self, scan: &'v Scan) -> Stream<'v, Vec<u8>, StorageError> {
+        self.open(scan.source, &scan.ranges, scan.direction, as_it_is)
     }
 
     fn documents<'v>(

@@ -6,7 +6,7 @@ use std::{borrow::Cow, cell::Cell, vec};
 
 use bson::Document;
 use coffer_document::{
-    Direction, IndexCandidate, KeyRange, Plan, ReadCollection, Source, Stream, split_record_key,
+    Direction, IndexCandidate, KeyRange, Plan, ReadCollection, Scan, Source, Stream, split_record_key,
 };
 use coffer_proto::internal::v1::CollectionRecord;
 
@@ -167,6 +167,7 @@ impl<'a> CollectionReader<'a> {
             direction,
             iterator: None,
             is_taken: false,
+            scan: None,
             lookup: None,
             decode,
         }
@@ -201,13 +202,8 @@ impl ReadCollection for CollectionReader<'_> {
     type Error = StorageError;
     type Document = Document;
 
-    fn entries<'v>(
-        &'v self,
-        index: usize,
-        ranges: &'v [KeyRange],
-        direction: Direction,
-    ) -> Stream<'v, Vec<u8>, StorageError> {
-        Box::new(self.read(Source::Index(index), ranges.to_vec(), direction, as_it_is))
+    fn entries<'v>(&'v self, scan: &'v Scan) -> Stream<'v, Vec<u8>, StorageError> {
+        Box::new(self.read(scan.source, scan.ranges.clone(), scan.direction, as_it_is).jumping(scan))
     }
 
     fn documents<'v>(
@@ -272,12 +268,20 @@ pub struct Entries<'v, T> {
     iterator: Option<KeyScan<'v>>,
     /// Whether the iterator is still at the last key: the step to one that nobody wants can pass many deleted ones.
     is_taken: bool,
+    /// For its jumps.
+    scan: Option<&'v Scan>,
     /// If the iterator's values are sequence numbers.
     lookup: Option<Lookup<'v>>,
     decode: fn(&DatabaseInstance, &[u8]) -> Result<T, StorageError>,
 }
 
-impl<T> Entries<'_, T> {
+impl<'v, T> Entries<'v, T> {
+    /// The same, with the [jumps](Scan::jump_from) of the scan that it belongs to.
+    #[must_use]
+    pub fn jumping(self, scan: &'v Scan) -> Self {
+        Self { scan: Some(scan), ..self }
+    }
+
     /// Skips the keys that have this `start` in common with the last one, which is an index entry.
     ///
     /// # Errors
@@ -290,13 +294,20 @@ impl<T> Entries<'_, T> {
         }
         self.is_taken = false;
         let prefix = self.view.key(self.source, false, start);
-        self.iterator.as_mut().map_or(Ok(()), |iterator| iterator.pass_prefix(&prefix))
+        let target = if self.direction == Direction::Forward { Key::after_prefix(&prefix) } else { prefix };
+        self.iterator.as_mut().map_or(Ok(()), |iterator| iterator.move_to(&target))
     }
 
-    fn leave_taken(&mut self) {
-        if let (true, Some(iterator)) = (std::mem::take(&mut self.is_taken), &mut self.iterator) {
-            iterator.advance();
-        }
+    fn leave_taken(&mut self) -> Result<(), StorageError> {
+        let (true, Some(iterator)) = (std::mem::take(&mut self.is_taken), &mut self.iterator) else {
+            return Ok(());
+        };
+        let target = match self.scan.filter(|scan| scan.has_jumps()) {
+            Some(scan) => iterator.item()?.and_then(|(key, _)| scan.jump_from(Key::rest_of(key))),
+            None => None,
+        };
+        iterator.advance();
+        target.map_or(Ok(()), |target| iterator.move_to(&self.view.key(self.source, false, &target)))
     }
 
     /// Skips the keys of the current range while `skips` accepts their values. Returns the last one.
@@ -307,7 +318,7 @@ impl<T> Entries<'_, T> {
         &mut self,
         mut skips: impl FnMut(&[u8]) -> bool,
     ) -> Result<Option<Vec<u8>>, StorageError> {
-        self.leave_taken();
+        self.leave_taken()?;
         let (Some(iterator), None) = (&mut self.iterator, &self.lookup) else { return Ok(None) };
         let mut last = None::<Vec<u8>>;
         while let Some((key, value)) = iterator.item()?
@@ -329,7 +340,7 @@ impl<T> Entries<'_, T> {
         see: impl FnOnce(&[u8], &[u8]) -> Result<R, StorageError>,
     ) -> Result<Option<R>, StorageError> {
         let view = self.view;
-        self.leave_taken();
+        self.leave_taken()?;
         loop {
             view.check()?;
             let Some(iterator) = &mut self.iterator else {

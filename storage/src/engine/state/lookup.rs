@@ -3,7 +3,7 @@
 //! Equal keys, dates and most `_id`s follow that order. So the next document is often near the last, and an iterator has it
 //! for a fraction of the cost of a lookup.
 
-use std::{borrow::Cow, cmp::Ordering};
+use std::borrow::Cow;
 
 use coffer_document::Direction;
 
@@ -58,12 +58,10 @@ impl<'a> Lookup<'a> {
         self.state.note_key(&key);
         let (state, collection) = (self.state, self.collection);
         let neighbours = self.neighbours.get_or_insert_with(|| scan_from(state, collection, &key, step > 0));
-        if !is_near {
-            neighbours.seek(&key);
-        }
-        let early = if step > 0 { Ordering::Less } else { Ordering::Greater };
-        while neighbours.item()?.is_some_and(|(found, _)| found.cmp(&key[..]) == early) {
-            neighbours.advance();
+        if is_near {
+            neighbours.move_to(&key)?
+        } else {
+            neighbours.seek(&key)
         }
         Ok(neighbours.item()?.filter(|(found, _)| *found == key).map(|(_, document)| Cow::Borrowed(document)))
     }

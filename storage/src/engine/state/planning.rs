@@ -3,10 +3,10 @@
 use std::cell::RefCell;
 
 use coffer_document::{
-    Direction, KeyRange, Plan, PlanRequest, ReadCollection, Source, Stream, best_by_trial, plan, plans,
+    Direction, KeyRange, Plan, PlanRequest, ReadCollection, Scan, Source, Stream, best_by_trial, plan, plans,
 };
 
-use super::{CollectionReader, StoredDocument, as_it_is};
+use super::{CollectionReader, StoredDocument};
 use crate::error::StorageError;
 
 /// The keys that a plan may always pass in a trial, which takes some milliseconds, and the most.
@@ -93,13 +93,8 @@ impl ReadCollection for Undecoded<'_> {
     type Error = StorageError;
     type Document = StoredDocument<'static>;
 
-    fn entries<'v>(
-        &'v self,
-        index: usize,
-        ranges: &'v [KeyRange],
-        direction: Direction,
-    ) -> Stream<'v, Vec<u8>, StorageError> {
-        Box::new(self.0.read(Source::Index(index), ranges.to_vec(), direction, as_it_is))
+    fn entries<'v>(&'v self, scan: &'v Scan) -> Stream<'v, Vec<u8>, StorageError> {
+        self.0.entries(scan)
     }
 
     fn documents<'v>(

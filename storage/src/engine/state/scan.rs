@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     error::StorageError,
-    instance::{DatabaseInstance, Key, Version},
+    instance::{DatabaseInstance, Version},
 };
 
 /// Steps from key to key that take as long as a seek.
@@ -76,27 +76,23 @@ impl<'a> KeyScan<'a> {
         self.pass_hidden();
     }
 
-    /// Moves past the keys that start with `prefix`, if the current one does. No key is that prefix.
+    /// As [`KeyScan::seek`], for a key that may be near.
     ///
     /// # Errors
     /// The disk fails.
-    pub fn pass_prefix(&mut self, prefix: &[u8]) -> Result<(), StorageError> {
+    pub fn move_to(&mut self, key: &[u8]) -> Result<(), StorageError> {
         for _ in 0..STEPS_IN_SEEK {
-            if !self.item()?.is_some_and(|(key, _)| key.starts_with(prefix)) {
+            if !self.item()?.is_some_and(|(found, _)| self.precedes(found, key)) {
                 return Ok(());
             }
             self.advance();
         }
-        match self.direction {
-            Direction::Forward => self.seek(&Key::after_prefix(prefix)),
-            Direction::Backward => self.seek(prefix),
-        }
+        self.seek(key);
         Ok(())
     }
 
     /// Moves on to `key`, or to the first one beyond it.
     pub fn seek(&mut self, key: &[u8]) {
-        let early = if self.direction == Direction::Forward { Ordering::Less } else { Ordering::Greater };
         // Otherwise it would return to keys that the passed changes hide.
         if self.compare(key).is_gt() {
             match self.direction {
@@ -104,10 +100,14 @@ impl<'a> KeyScan<'a> {
                 Direction::Backward => self.stored.seek_for_prev(key),
             }
         }
-        while self.next_change.is_some_and(|(changed, _)| changed[..].cmp(key) == early) {
+        while self.next_change.is_some_and(|(changed, _)| self.precedes(changed, key)) {
             self.advance_changes();
         }
         self.pass_hidden();
+    }
+
+    fn precedes(&self, a: &[u8], b: &[u8]) -> bool {
+        if self.direction == Direction::Forward { a < b } else { a > b }
     }
 
     /// Passes deletions, and stored keys that have a change.

@@ -83,6 +83,21 @@ fn finds_take_the_plan_that_reads_least() {
         (doc! {"total": {"$lt": 110}}, newest(), 0, 20, (110, 110)),
         (doc! {"_id": {"$gt": -500}}, newest(), 0, 1, (0, 500)),
         (doc! {"status": "held", "gift": 0}, newest(), 0, 1, (120, 120)),
+        // A later field's bounds repeat for each shop: two keys to find them, and two matches.
+        (
+            doc! {"shop": {"$gte": 3}, "at": {"$gte": 100, "$lt": 110}},
+            Some(doc! {"shop": 1, "at": -1}),
+            0,
+            0,
+            (8, 4),
+        ),
+        (
+            doc! {"shop": {"$gte": 3}, "at": {"$gte": 100, "$lt": 110}},
+            Some(doc! {"shop": -1, "at": 1}),
+            0,
+            0,
+            (8, 4),
+        ),
         // Skipped documents are not read.
         (doc! {"shop": 1}, newest(), 1000, 5, (1005, 5)),
         (doc! {"at": {"$nin": [5990, 5000]}}, newest(), 2000, 5, (2005, 5)),

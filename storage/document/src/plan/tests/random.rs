@@ -340,7 +340,9 @@ fn check(
         candidates.iter().find(|candidate| !candidate.spec.is_sparse() && !candidate.spec.is_partial());
     let hint = whole.map(|candidate| Hint::Name(candidate.spec.name().to_owned()));
     request.hint = hint.as_ref().filter(|_| random.random_range(0..5) == 0);
-    let plan = plan(&request, &candidates).unwrap();
+    let mut plans = crate::plans(&request, &candidates).unwrap();
+    plans.push(plan(&request, &candidates).unwrap());
+    let plan = plans.swap_remove(random.random_range(0..plans.len()));
     let context = || {
         let explained = plan.explain(&request, &candidates, query, &shown);
         format!("{query}, sort {sort}, indexes {specs:?}\n{explained}")

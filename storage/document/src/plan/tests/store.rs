@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use bson::Document;
 
 use crate::{
-    Direction, DocumentError, IndexCandidate, IndexSpec, KeyRange, ReadCollection, Source, Stream, encode_key,
+    Direction, DocumentError, IndexCandidate, IndexSpec, KeyRange, ReadCollection, Scan, Source, Stream,
+    encode_key,
 };
 
 pub(super) struct Store {
@@ -81,13 +82,19 @@ impl ReadCollection for Store {
     type Error = DocumentError;
     type Document = Document;
 
-    fn entries<'v>(
-        &'v self,
-        index: usize,
-        ranges: &'v [KeyRange],
-        direction: Direction,
-    ) -> Stream<'v, Vec<u8>, DocumentError> {
-        read(&self.indexes[index].entries, ranges, direction)
+    fn entries<'v>(&'v self, scan: &'v Scan) -> Stream<'v, Vec<u8>, DocumentError> {
+        let Source::Index(index) = scan.source else { panic!("a scan of documents") };
+        let mut target: Option<Vec<u8>> = None;
+        Box::new(read(&self.indexes[index].entries, &scan.ranges, scan.direction).filter(move |entry| {
+            let key = &entry.as_ref().unwrap().0;
+            let is_passed = target
+                .as_ref()
+                .is_some_and(|target| (key < target) == (scan.direction == Direction::Forward));
+            if !is_passed {
+                target = scan.jump_from(key);
+            }
+            !is_passed
+        }))
     }
 
     fn documents<'v>(
