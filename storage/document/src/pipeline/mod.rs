@@ -242,7 +242,7 @@ impl Pipeline {
                 }
                 let feed;
                 (feed, done) = if operators.is_empty() {
-                    self.pass_unread(scan.rows)?
+                    self.pass_unread::<H>(scan.rows)?
                 } else {
                     (Feed::Rows(scan.rows), 0)
                 };
