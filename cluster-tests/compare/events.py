@@ -2,6 +2,7 @@
 
 import json
 from copy import deepcopy
+from itertools import groupby
 from typing import Any
 
 from bson import UUID_SUBTYPE, Binary, DatetimeMS, Int64, Timestamp
@@ -33,6 +34,20 @@ def _masked(value: object) -> object:
         case bytes():
             return "uuid" if isinstance(value, Binary) and value.subtype == UUID_SUBTYPE else "binary"
     return value
+
+
+def in_defined_order(events: list[Document]) -> list[Document]:
+    """Without two orders that MongoDB leaves open: of one write's deletions, and of a replacement's `_id`."""
+    ordered: list[Document] = []
+    for is_deletion, run in groupby(events, lambda event: event.get("operationType") == "delete"):
+        ordered += sorted(run, key=text) if is_deletion else map(_with_id_first, run)
+    return ordered
+
+
+def _with_id_first(event: Document) -> Document:
+    if event.get("operationType") != "replace" or "_id" not in event.get("fullDocument", {}):
+        return event
+    return event | {"fullDocument": {"_id": None} | event["fullDocument"]}
 
 
 def has_images(event: Document) -> bool:

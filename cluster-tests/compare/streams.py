@@ -6,7 +6,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from case import Document, text
-from events import describes_its_update, has_images
+from events import describes_its_update, has_images, in_defined_order
 from generate.histories import ORDERS_SESSION, Histories, History
 from interleaving import Divergence, Interleaving, Sessions
 
@@ -33,7 +33,11 @@ class StreamComparison:
             self.cut_short += expected.answers() != got.answers()
 
     def _answers(self, history: History) -> tuple[Interleaving, Interleaving]:
-        return self.mongodb.run(history.interleaving()), self.coffer.run(history.interleaving())
+        expected, got = (server.run(history.interleaving()) for server in (self.mongodb, self.coffer))
+        for step in (*expected.steps, *got.steps):
+            if "stream" in step.expected:
+                step.expected["documents"] = in_defined_order(step.expected["documents"])
+        return expected, got
 
     def _divergence(self, expected: Interleaving, got: Interleaving) -> Divergence | None:
         divergence = self.coffer.divergence(expected, got)

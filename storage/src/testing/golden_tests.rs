@@ -217,7 +217,7 @@ fn records_of_feature_version_three_are_still_read_and_written() {
     );
     let first = vec![vec![5, 6].into(), vec![7].into()];
     let scans = vec![ScanPlace { index_id: 3, after: vec![5, 6].into(), done: true, with: false }];
-    check("scan_position", &ScanPosition { scans, first, ranges: 0 });
+    check("scan_position", &ScanPosition { scans, first, ranges: 0, in_record_order: false });
     let indexes = Some(IndexesResult { before: 1, after: 3, created_collection: true, build: 1234 });
     let shown = CommandResult { document: empty_document(), warned: 2, indexes, ..result() };
     check("result_3", &shown);

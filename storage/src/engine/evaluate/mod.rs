@@ -27,6 +27,7 @@ mod rebase;
 mod rebuild;
 mod refusal;
 mod retry;
+mod scouting;
 mod selection;
 mod system;
 mod update;
@@ -68,6 +69,8 @@ pub struct Effect {
 pub enum Evaluator {
     /// Alone, so it is free in its choice of a plan.
     Leader,
+    /// The leader outside its sequencer, to find the next window with a match. The effect is discarded.
+    Scout,
     /// Each for itself, from the log: all versions must choose the same.
     Members,
 }

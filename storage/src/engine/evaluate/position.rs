@@ -43,13 +43,17 @@ pub fn encode(position: &ScanPosition) -> Vec<u8> {
 
 /// The remaining ranges of a scan.
 pub fn left_of(ranges: &[KeyRange], direction: Direction, place: &ScanPlace) -> Vec<KeyRange> {
-    let progress = match place {
+    progress(place).rest_of(ranges, direction)
+}
+
+/// Where a scan continues.
+pub fn progress(place: &ScanPlace) -> Progress {
+    match place {
         ScanPlace { done: true, .. } => Progress::End,
         ScanPlace { after, .. } if after.is_empty() => Progress::Beginning,
         ScanPlace { with: true, after, .. } => Progress::With(after.to_vec()),
         ScanPlace { after, .. } => Progress::Behind(after.to_vec()),
-    };
-    progress.rest_of(ranges, direction)
+    }
 }
 
 #[cfg(test)]

@@ -127,7 +127,7 @@ fn write_documents(
         let (record_key, after) = (Key::rest_of(key), decode(bytes)?);
         match stored(record_key)? {
             Some(before) => {
-                drop(writer.replace(record_key, &decode(&before)?, &after, bytes.clone(), None)?)
+                writer.replace(record_key, &decode(&before)?, &after, bytes.clone(), None)?;
             }
             None => writer.insert(split_record_key(record_key).1, &after, bytes.clone())?,
         }

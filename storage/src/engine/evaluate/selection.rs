@@ -13,7 +13,7 @@ use coffer_proto::internal::v1::{CollectionRecord, IndexReference, ScanPosition,
 use super::{
     Evaluation, Evaluator,
     narrowing::in_record_order,
-    position,
+    position, scouting,
     window::{Pause, Window},
 };
 use crate::{
@@ -91,6 +91,7 @@ pub struct Searched<'a> {
     feature: u32,
     /// Whether plans are chosen by trial.
     tries: bool,
+    evaluator: Evaluator,
 }
 
 /// The plan of an update by an index whose keys it changes, and the same in the order of the record keys.
@@ -103,7 +104,7 @@ struct Narrowed<'c> {
 impl<'a> Searched<'a> {
     pub fn new(evaluation: &Evaluation<'a>, record: &'a CollectionRecord) -> Self {
         let Evaluation { state, feature, evaluator, .. } = *evaluation;
-        Self { state, record, feature, tries: evaluator == Evaluator::Leader && feature >= TRIALS_FEATURE }
+        Self { state, record, feature, evaluator, tries: evaluator != Evaluator::Members && feature >= TRIALS_FEATURE }
     }
 
     /// Passes the documents selected by `wanted` to `take`, which returns the number of written bytes: all in the
@@ -128,7 +129,7 @@ impl<'a> Searched<'a> {
         let indexes = usable_indexes(&catalog, &usable, begun.as_ref());
         let hint = hint(wanted, &catalog, &indexes, begun.as_ref());
         let view = CollectionReader::new(self.state, self.record, indexes);
-        let narrowed = self.narrowed(wanted, &catalog, &usable, begun.as_ref())?;
+        let narrowed = self.narrowed(wanted, &catalog, changes, begun.as_ref())?;
         let in_record_order = narrowed.is_some() || begun.as_ref().is_some_and(|begun| begun.in_record_order);
         let plan = match narrowed {
             Some(Narrowed { view, by_index, by_record }) => {
@@ -137,7 +138,7 @@ impl<'a> Searched<'a> {
                 }
                 by_record
             }
-            None => self.plan(wanted, hint.as_ref(), begun.as_ref(), &view)?,
+            None => self.plan(wanted, hint.as_ref(), begun.as_ref(), &view, changes.is_some())?,
         };
         if let Some(position) = &begun
             && !follows(&plan, &view, position)
@@ -166,6 +167,11 @@ impl<'a> Searched<'a> {
             }
         }
         let places = begun.map(|position| position.scans).unwrap_or_default();
+        if let (Evaluator::Scout, None, Some(scan), [from]) = (self.evaluator, sort, plan.collection_scan(), &places[..])
+            && let Some(place) = scouting::next_place(self.state, self.record, scan, &wanted.filter, from)?
+        {
+            return Ok(position::encode(&ScanPosition { scans: vec![place], in_record_order, ..ScanPosition::default() }));
+        }
         let mut window = Window::new(&view, &plan, &places, &wanted.window, wanted.filter.conditions());
         // Matches are then tested twice, which would move the ends of windows in older logs.
         if self.feature >= EFFECTS_FEATURE && plan.collection_scan().is_some() && plan.needs_filter() {
@@ -221,9 +227,9 @@ impl<'a> Searched<'a> {
         let indexes = usable_indexes(&catalog, &usable, None);
         let hint = hint(wanted, &catalog, &indexes, None);
         let view = CollectionReader::new(self.state, self.record, indexes).cancelled_by(dry_run.cancel);
-        let (plan, view) = match self.narrowed(wanted, &catalog, &usable, None)? {
+        let (plan, view) = match self.narrowed(wanted, &catalog, dry_run.changes, None)? {
             Some(Narrowed { view, by_index, .. }) => (by_index, view.cancelled_by(dry_run.cancel)),
-            None => (self.plan(wanted, hint.as_ref(), None, &view)?, view),
+            None => (self.plan(wanted, hint.as_ref(), None, &view, dry_run.changes.is_some())?, view),
         };
         let candidates = view.candidates();
         let request = PlanRequest {
@@ -262,6 +268,7 @@ impl<'a> Searched<'a> {
         hint: Option<&Hint>,
         begun: Option<&ScanPosition>,
         view: &CollectionReader<'_>,
+        updates: bool,
     ) -> Result<Plan, StorageError> {
         let request = PlanRequest {
             sort: wanted.sort.as_ref(),
@@ -272,6 +279,7 @@ impl<'a> Searched<'a> {
             ..PlanRequest::new(&wanted.filter, self.record.documents)
         };
         match begun {
+            None if self.tries && updates && wanted.multi => view.best_plan(&request, Effort::Repeatable),
             None if self.tries => view.best_plan(&request, Effort::Write),
             Some(position) if self.tries => {
                 let same = view.plans(&request)?.into_iter().find(|plan| follows(plan, view, position));
@@ -281,28 +289,29 @@ impl<'a> Searched<'a> {
         }
     }
 
-    /// If the best plan has an index with fields that are not `usable`, and finds few enough documents.
+    /// For an update of many documents: if its best plan has several scans or an index that it `changes`, and finds few enough.
     fn narrowed<'c>(
         &'c self,
         wanted: &Selection,
         catalog: &'c CollectionCatalog,
-        usable: &dyn Fn(&str) -> bool,
+        changes: Option<&dyn Fn(&str) -> bool>,
         begun: Option<&ScanPosition>,
     ) -> Result<Option<Narrowed<'c>>, StorageError> {
-        if !self.tries || !wanted.multi || begun.is_some_and(|begun| !begun.in_record_order) {
+        let Some(changes) = changes.filter(|_| self.tries && wanted.multi) else { return Ok(None) };
+        if begun.is_some_and(|begun| !begun.in_record_order) {
             return Ok(None);
         }
         let indexes = usable_indexes(catalog, &|_| true, None);
-        let changes: Vec<bool> = indexes.iter().map(|index| !has_only(index, usable)).collect();
-        if !changes.contains(&true) {
+        let changes: Vec<bool> = indexes.iter().map(|index| !has_only(index, &|path| !changes(path))).collect();
+        if indexes.is_empty() {
             return Ok(None);
         }
         let view = CollectionReader::new(self.state, self.record, indexes);
-        let by_index = self.plan(wanted, wanted.hint.as_ref(), None, &view)?;
+        let by_index = self.plan(wanted, wanted.hint.as_ref(), None, &view, false)?;
         let is_changed =
             by_index.scans().iter().any(|scan| matches!(scan.source, Source::Index(index) if changes[index]));
         // Later windows may find another index better.
-        if by_index.reads_all() || (begun.is_none() && !is_changed) {
+        if by_index.reads_all() || (begun.is_none() && !is_changed && by_index.scans().len() < 2) {
             return Ok(None);
         }
         let from = begun.and_then(|begun| begun.scans.first()).map_or(&[][..], |place| &place.after);
@@ -392,6 +401,10 @@ fn checksum(plan: &Plan) -> u32 {
         return 0;
     }
     for scan in plan.scans() {
+        // They decide in which scan a document counts.
+        if scan.has_jumps() {
+ hasher.update(b"jumps");
+}
         hasher.update(&(scan.ranges.len() as u64).to_be_bytes());
         for bound in scan.ranges.iter().flat_map(|range| [&range.lower, &range.upper]) {
             hasher.update(&(bound.len() as u64).to_be_bytes());

@@ -15,7 +15,6 @@ mod database_stats;
 pub(super) mod definition;
 mod demand;
 mod distinct;
-mod document_scan;
 mod examined;
 mod explain;
 mod find;

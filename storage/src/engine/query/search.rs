@@ -10,12 +10,12 @@ use coffer_document::{
 };
 use coffer_proto::internal::v1::CollectionRecord;
 
-use super::{document_scan::scan_documents, examined::Examined, resumed_reader::ResumedReader};
+use super::{examined::Examined, resumed_reader::ResumedReader};
 use crate::engine::state::State;
 use crate::{
     engine::{
         Cancel,
-        state::{CollectionReader, Effort, Progress, StoredDocument},
+        state::{CollectionReader, Effort, Progress, StoredDocument, scan_documents},
     },
     error::StorageError,
     instance::{CollectionId, Index, Key},
@@ -194,7 +194,7 @@ impl Search {
     ) -> Result<Option<Vec<Progress>>, StorageError> {
         let (filters, mut examined) = (self.plan.needs_filter(), 0);
         let progress = self.progress.first().unwrap_or(&Progress::Beginning);
-        let examine = |bytes: &[u8]| {
+        let examine = |_: &[u8], bytes: &[u8]| {
             examined += 1;
             let is_match = if filters { self.filter.matches_stored(bytes, &mut tested) } else { Ok(true) };
             let is_match = is_match.map_err(|error| self.damaged(error.into()))?;

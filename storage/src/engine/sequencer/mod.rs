@@ -189,7 +189,7 @@ impl Sequencer {
     ) -> Result<Step, StorageError> {
         let mut draft = Draft::new();
         for command in &request.commands {
-            let added = evaluate_contained(state, command).and_then(|effect| match request.grouping {
+            let added = evaluate_contained(state, command, Evaluator::Leader).and_then(|effect| match request.grouping {
                 // The first try is pending: only the members will know the log index that it got.
                 _ if effect.result.replayed && effect.result.applied_index == 0 => Ok(Added::LeftToMembers),
                 Grouping::Shared { .. } if !effect.result.resume_after.is_empty() => {
@@ -274,6 +274,6 @@ fn stop_on_fault(engine: &Engine, step: Result<Step, StorageError>) -> Result<St
 }
 
 /// Index builds get an id above those of all earlier ones, which were barriers and so are in the published state.
-fn evaluate_contained(state: &State, command: &Command) -> Result<Effect, StorageError> {
-    contain_panic(|| evaluate(state, command, state.index + 1, Evaluator::Leader))?
+fn evaluate_contained(state: &State, command: &Command, evaluator: Evaluator) -> Result<Effect, StorageError> {
+    contain_panic(|| evaluate(state, command, state.index + 1, evaluator))?
 }

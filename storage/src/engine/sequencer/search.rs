@@ -9,7 +9,7 @@ use bytes::Bytes;
 use coffer_proto::internal::v1::{Command, CommandResult, command::Action};
 
 use super::evaluate_contained;
-use crate::engine::state::State;
+use crate::engine::{evaluate::Evaluator, state::State};
 
 /// See the module.
 pub struct Search {
@@ -37,7 +37,7 @@ impl Search {
     pub fn advance(&mut self, time: Duration) -> bool {
         let begun = Instant::now();
         while begun.elapsed() < time {
-            match evaluate_contained(&self.state, &self.command).map(|effect| effect.result) {
+            match evaluate_contained(&self.state, &self.command, Evaluator::Scout).map(|effect| effect.result) {
                 Ok(result) if found_nothing(&result) => self.move_to(result.resume_after),
                 Ok(_) | Err(_) => return true,
             }

@@ -189,8 +189,9 @@ impl<'a> CollectionReader<'a> {
     fn open(&self, source: Source, range: &KeyRange, direction: Direction) -> KeyScan<'_> {
         let is_indirect = self.is_indirect(source, range);
         let key = |rest| self.key(source, is_indirect, rest);
-        // RocksDB keeps half of its cache for blocks that were hit again, so a long scan evicts none of those.
-        self.state.scan(key(&range.lower)..key(&range.upper), direction, false)
+        // Reads are often repeated, and evict nothing from the half of RocksDB's cache for blocks that were hit again.
+        let is_long = source == Source::Collection && !is_indirect && self.cancel.is_none();
+        self.state.scan(key(&range.lower)..key(&range.upper), direction, is_long)
     }
 
     fn count_bytes(&self, key: &[u8], value: &[u8]) {

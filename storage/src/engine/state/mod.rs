@@ -7,6 +7,7 @@
 mod cancel;
 mod changes;
 mod collection;
+mod document_scan;
 mod lookup;
 mod planning;
 mod progress;
@@ -28,6 +29,7 @@ pub use self::{
     cancel::Cancel,
     changes::Changes,
     collection::{CollectionReader, Entries, as_it_is},
+    document_scan::scan_documents,
     lookup::Lookup,
     planning::Effort,
     progress::Progress,

@@ -20,8 +20,10 @@ const TRIAL_SHARE: u64 = 8;
 pub enum Effort {
     /// Only its own client waits.
     Read,
-    /// Other writes wait too, and its later windows must find the plan among [`CollectionReader::plans`].
+    /// Other writes wait too.
     Write,
+    /// The same, for a write that can't start again: its later windows must find the plan among [`CollectionReader::plans`].
+    Repeatable,
 }
 
 impl CollectionReader<'_> {
@@ -71,12 +73,13 @@ impl CollectionReader<'_> {
         let tried = Undecoded(self.on(&state));
         let count_keys =
             |source, range: &KeyRange, limit| tried.0.count_keys(source, range, limit).unwrap_or(limit);
-        let (mut plans, max_keys) = match effort {
-            Effort::Read => (
-                self.plans(&PlanRequest { count_keys: Some(&count_keys), ..request.clone() })?,
-                (request.documents / TRIAL_SHARE).clamp(TRIAL_KEYS.0, TRIAL_KEYS.1),
-            ),
-            Effort::Write => (self.plans(request)?, TRIAL_KEYS.0),
+        let mut plans = match effort {
+            Effort::Repeatable => self.plans(request)?,
+            Effort::Read | Effort::Write => self.plans(&PlanRequest { count_keys: Some(&count_keys), ..request.clone() })?,
+        };
+        let max_keys = match effort {
+            Effort::Read => (request.documents / TRIAL_SHARE).clamp(TRIAL_KEYS.0, TRIAL_KEYS.1),
+            Effort::Write | Effort::Repeatable => TRIAL_KEYS.0,
         };
         let best = match plans.len() {
             1 => 0,

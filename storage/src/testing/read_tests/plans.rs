@@ -8,8 +8,8 @@ use openraft::EntryPayload;
 
 use super::Reads;
 use crate::{
-    AggregateQuery, Cancel, Cursor, FEATURE, FindQuery, Operation, Proposal, Verbosity,
-    raft_types::wire,
+    AggregateQuery, Cancel, Cursor, FEATURE, FindQuery, Operation, Verbosity,
+    raft_types::{Proposal, wire},
     testing::commands::{update, window},
 };
 
@@ -155,6 +155,7 @@ fn updates_use_indexes_whose_keys_they_change_and_meet_no_document_twice() {
         (doc! {"total": {"$gte": ORDERS - 300}, "_id": {"$lte": 0}}, 300, (300, 300)),
         (doc! {"$or": [{"total": {"$gte": ORDERS - 300}}, {"_id": 0}]}, 301, (300, 301)),
         (doc! {"status": "sent", "country": "IS"}, 200, (200, 200)),
+        (doc! {"$or": [{"status": "sent", "country": "IS"}, {"at": 1}]}, 201, (201, 201)),
         (doc! {"total": {"$gte": 0}}, 6000, (0, 6000)),
     ]
     .into_iter()

@@ -12,13 +12,8 @@ use std::{
 
 use coffer_document::{KeyRange, Scan, Source};
 
-use crate::{
-    engine::{
-        state::Progress,
-        state::{CollectionReader, as_it_is},
-    },
-    error::StorageError,
-};
+use super::{CollectionReader, Progress, as_it_is};
+use crate::error::StorageError;
 
 /// Documents before a thread is started: more than a batch of a cursor takes.
 const LONG: usize = if cfg!(test) { 40 } else { 16_384 };
@@ -34,7 +29,7 @@ struct Block {
     lengths: Vec<(usize, usize)>,
 }
 
-/// Passes the documents of `scan` after `progress` to `take` until it returns false. Returns where to continue; `None`
+/// Passes the keys and documents of `scan` after `progress` to `take` until it returns false. Returns where to continue; `None`
 /// at the end. `view` returns views of one state.
 ///
 /// # Errors
@@ -43,12 +38,12 @@ pub fn scan_documents<'a>(
     view: impl Fn() -> CollectionReader<'a> + Sync,
     scan: &Scan,
     progress: &Progress,
-    mut take: impl FnMut(&[u8]) -> Result<bool, StorageError>,
+    mut take: impl FnMut(&[u8], &[u8]) -> Result<bool, StorageError>,
 ) -> Result<Option<Progress>, StorageError> {
     let (own, rest) = (view(), |progress: &Progress| progress.rest_of(&scan.ranges, scan.direction));
     let (mut read, mut pauses) = (0, false);
-    let last = each(&own, scan, rest(progress), |_, document| {
-        (read, pauses) = (read + 1, !take(document)?);
+    let last = each(&own, scan, rest(progress), |key, document| {
+        (read, pauses) = (read + 1, !take(key, document)?);
         Ok(!pauses && read < LONG)
     })?;
     let Some(progress) = last.as_ref().filter(|_| !pauses) else { return Ok(last) };
@@ -57,7 +52,7 @@ pub fn scan_documents<'a>(
         let (view, ranges) = (&view, rest(progress));
         let reader = move || read_ahead(&view(), scan, ranges, &sender);
         if thread::Builder::new().name("read-ahead".to_owned()).spawn_scoped(scope, reader).is_err() {
-            return each(&own, scan, rest(progress), |_, document| take(document));
+            return each(&own, scan, rest(progress), take);
         }
         for block in blocks {
             let block: Block = block?;
@@ -69,7 +64,7 @@ pub fn scan_documents<'a>(
                 own.check()?;
                 let (key, document) = bytes[..key_length + length].split_at(key_length);
                 bytes = &bytes[key_length + length..];
-                if !take(document)? {
+                if !take(key, document)? {
                     return Ok(Some(Progress::Behind(key.to_vec())));
                 }
             }
@@ -106,7 +101,7 @@ fn read_ahead(
     }
 }
 
-/// As [`scan_documents`] on this thread, with the keys.
+/// As [`scan_documents`] on this thread.
 fn each(
     view: &CollectionReader<'_>,
     scan: &Scan,
