@@ -25,8 +25,13 @@ def _masked(value: object) -> object:
     match value:
         case {"_data": str()}:
             return "token"
+        case {"v": version, "key": key, "name": name, **options}:
+            # MongoDB orders the options of an index differently in each event.
+            return {"v": version, "key": key, "name": name, **options}
         case dict():
             return {name: _masked(inner) for name, inner in value.items()}
+        case list():
+            return [_masked(inner) for inner in value]
         case Timestamp():
             return "timestamp"
         case DatetimeMS():
@@ -37,17 +42,17 @@ def _masked(value: object) -> object:
 
 
 def in_defined_order(events: list[Document]) -> list[Document]:
-    """Without two orders that MongoDB leaves open: of one write's deletions, and of a replacement's `_id`."""
+    """Without two orders that MongoDB leaves open: of one write's deletions, and of a new image's fields."""
     ordered: list[Document] = []
     for is_deletion, run in groupby(events, lambda event: event.get("operationType") == "delete"):
-        ordered += sorted(run, key=text) if is_deletion else map(_with_id_first, run)
+        ordered += sorted(run, key=text) if is_deletion else map(_with_sorted_image, run)
     return ordered
 
 
-def _with_id_first(event: Document) -> Document:
-    if event.get("operationType") != "replace" or "_id" not in event.get("fullDocument", {}):
+def _with_sorted_image(event: Document) -> Document:
+    if event.get("operationType") not in ("update", "replace") or not event.get("fullDocument"):
         return event
-    return event | {"fullDocument": {"_id": None} | event["fullDocument"]}
+    return event | {"fullDocument": dict(sorted(event["fullDocument"].items()))}
 
 
 def has_images(event: Document) -> bool:

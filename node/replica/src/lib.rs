@@ -48,7 +48,8 @@ pub use log_clock::{LogClock, term_that_has_begun};
 pub use member::{Limits, Member, MemberIdentity, Recall, Serving, has_cluster};
 pub use peer_calls::{MAX_MESSAGE_BYTES, PeerCall, PeerCallError, call_peer, call_sealed_peer, introduce};
 pub use propose::{
-    Begun, Proposer, RetryToken, agreed, check, database_is_gone, detached, propose_system, shared_feature,
+    Begun, Proposer, RetryToken, agreed, check, database_is_gone, detached, propose_system, reported_feature,
+    shared_feature,
 };
 pub use refusal::{NO_SUCH_TRANSACTION, Refusal, RefusalKind};
 pub use requests::{Requests, Weight};

@@ -388,6 +388,12 @@ pub fn shared_feature(serving: &Serving) -> u32 {
     serving.log.peer_memory().shared_feature(metrics.id, metrics.membership_config.membership())
 }
 
+/// As [`shared_feature`], without the members that this one has not heard from: for what proposes nothing.
+pub fn reported_feature(serving: &Serving) -> u32 {
+    let metrics = serving.raft.metrics();
+    serving.log.peer_memory().reported_feature(metrics.borrow_watched().membership_config.membership())
+}
+
 /// The feature version of a command that needs at least version `needed`, where all members know `shared`.
 ///
 /// # Errors

@@ -11,6 +11,15 @@ impl PeerMemory {
         let least = others.map(|id| self.feature(id)).min().unwrap_or(FEATURE);
         least.clamp(OLDEST_FEATURE, FEATURE)
     }
+
+    /// The same among those that have reported one.
+    pub fn reported_feature(&self, membership: &Membership) -> u32 {
+        membership
+            .nodes()
+            .map(|(id, _)| self.feature(*id))
+            .filter(|feature| *feature > 0)
+            .fold(FEATURE, u32::min)
+    }
 }
 
 #[cfg(test)]

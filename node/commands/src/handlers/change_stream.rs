@@ -6,8 +6,10 @@ use bson::raw::RawBsonRef;
 use bson::{Bson, Document};
 use bytes::Bytes;
 use coffer_access::Right;
-use coffer_document::{DocumentError, Variables, validate_database_name, validate_namespace};
-use coffer_replica::{Refusal, ServiceError, agreed, shared_feature};
+use coffer_document::{
+    DocumentError, RESERVED_DATABASES, Variables, validate_database_name, validate_namespace,
+};
+use coffer_replica::{Refusal, ServiceError, agreed, refuse_unless_leader, reported_feature};
 use coffer_storage::streams::{
     ChangeStream, FullDocument, Image, Shape, Start, StreamRequest, Watched, history_lost,
 };
@@ -49,7 +51,10 @@ pub async fn run(
     }
     let request = read(call, query)?;
     let serving = call.context.serving()?;
-    agreed(STREAMS_FEATURE, shared_feature(&serving))?;
+    // Only a leader hears from all. Elsewhere the stream ends with the first write that records nothing.
+    if refuse_unless_leader(&serving.raft).is_ok() {
+        agreed(STREAMS_FEATURE, reported_feature(&serving))?;
+    }
     first
         .of_tail(call, namespace, true, move |serving, rights| {
             if !serving.engine.retention().map_err(failed)?.records() {
@@ -93,6 +98,9 @@ fn watched(call: &Call, collection: Option<String>, is_set: bool) -> Result<Watc
         None if is_set && database == "admin" => Ok(Watched::Set),
         _ if is_set || call.right == Right::Login => Err(DocumentError::invalid_options(
             "allChangesForCluster needs the database admin, and {aggregate: 1} instead of a collection",
+        )),
+        _ if RESERVED_DATABASES.contains(&database.as_str()) => Err(DocumentError::invalid_namespace(
+            "an internal database can't be watched: watch another one, or the whole replica set",
         )),
         None => validate_database_name(&database).map(|()| Watched::Database(database)),
         Some(name) => validate_namespace(&database, &name).map(|()| Watched::Collection(database, name)),

@@ -42,7 +42,7 @@ pub async fn set(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
     refuse_unless_leader(&serving.raft)?;
     agreed(feature, shared_feature(&serving))?;
     let kind = SystemKind::Parameter.number();
-    let index = put(&serving.raft, kind, name, Expect::Anything, value.into(), call.deadline.left()).await?;
+    let index = put(&serving.raft, kind, name, Expect::Anything, value, call.deadline.left()).await?;
     Reply::new(doc! {}, index)
 }
 

@@ -2,7 +2,7 @@
 
 use bson::Document;
 use bson::raw::RawBsonRef;
-use coffer_replica::{ServiceError, blocking};
+use coffer_replica::{Refusal, ServiceError, blocking};
 
 use crate::arguments::Arguments;
 use crate::call::Call;
@@ -30,6 +30,10 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
     let (applied_index, at_cluster_time) = (lease.applied_index(), lease.at_cluster_time());
     let mut page = Page { namespace, applied_index, at_cluster_time, ..Page::default() };
     let rest = match reader {
+        Reader::Tail(tailing) if !tailing.awaits && call.max_time.is_some() => {
+            lease.put_back(Reader::Tail(tailing));
+            return Err(Refusal::argument("a tailable cursor takes maxTimeMS only with awaitData").into());
+        }
         Reader::Tail(tailing) => {
             let (tailing, documents) = await_batch(call, &lease, tailing, documents).await?;
             (page.documents, page.resume_token) = (documents, tailing.tail.resume_token());

@@ -147,7 +147,7 @@ async fn write_skew_needs_snapshot_isolation_in_the_transaction_and_in_the_repli
         [("snapshot", "majority", 0), ("snapshot", "serializable", 112), ("serializable", "snapshot", 112)];
     for (number, (least, level, code)) in (1..).zip(cases) {
         wire.ok(doc! { "setClusterParameter": { "transactionIsolation": { "level": least } } }).await;
-        let shown = wire.ok(doc! { "getClusterParameter": "*" }).await;
+        let shown = wire.ok(doc! { "getClusterParameter": "transactionIsolation" }).await;
         assert_eq!(
             shown.get_array("clusterParameters").unwrap(),
             &[doc! { "_id": "transactionIsolation", "level": least }.into()]

@@ -11,6 +11,9 @@ use crate::{
     instance::{CollectionId, Key},
 };
 
+/// A record key and its document.
+type Record = (Vec<u8>, Vec<u8>);
+
 /// The bytes that one command evicts beyond those that it inserts. The leader proposes the rest by and by.
 pub const EVICTION_BYTES: usize = 4 << 20;
 
@@ -27,7 +30,7 @@ pub fn exceeds(record: &CollectionRecord, cap: &Cap) -> bool {
 pub fn oldest(
     evaluation: &Evaluation<'_>,
     record: &CollectionRecord,
-) -> Result<Option<(Vec<u8>, Vec<u8>)>, StorageError> {
+) -> Result<Option<Record>, StorageError> {
     let all = Key::documents(CollectionId(record.id));
     // Not over the tombstones of those before it.
     let from = match record.capped.as_ref().filter(|capped| !capped.evicted_through.is_empty()) {

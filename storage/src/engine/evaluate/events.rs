@@ -72,6 +72,12 @@ impl Evaluation<'_> {
     ) -> Result<(), DocumentError> {
         self.record_catalog(collection, EventKind::Create, || {
             let mut description = options_document(options)?;
+            // MongoDB shows only those that were given.
+            for (name, default) in [("validationLevel", "strict"), ("validationAction", "error")] {
+                if description.get_str(name).is_ok_and(|value| value == default) {
+                    description.remove(name);
+                }
+            }
             description.insert("idIndex", id_index.to_document());
             Ok(doc! { "operationDescription": description, "nsType": "collection" })
         })

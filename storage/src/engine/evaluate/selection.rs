@@ -104,7 +104,13 @@ struct Narrowed<'c> {
 impl<'a> Searched<'a> {
     pub fn new(evaluation: &Evaluation<'a>, record: &'a CollectionRecord) -> Self {
         let Evaluation { state, feature, evaluator, .. } = *evaluation;
-        Self { state, record, feature, evaluator, tries: evaluator != Evaluator::Members && feature >= TRIALS_FEATURE }
+        Self {
+            state,
+            record,
+            feature,
+            evaluator,
+            tries: evaluator != Evaluator::Members && feature >= TRIALS_FEATURE,
+        }
     }
 
     /// Passes the documents selected by `wanted` to `take`, which returns the number of written bytes: all in the
@@ -167,10 +173,15 @@ impl<'a> Searched<'a> {
             }
         }
         let places = begun.map(|position| position.scans).unwrap_or_default();
-        if let (Evaluator::Scout, None, Some(scan), [from]) = (self.evaluator, sort, plan.collection_scan(), &places[..])
+        if let (Evaluator::Scout, None, Some(scan), [from]) =
+            (self.evaluator, sort, plan.collection_scan(), &places[..])
             && let Some(place) = scouting::next_place(self.state, self.record, scan, &wanted.filter, from)?
         {
-            return Ok(position::encode(&ScanPosition { scans: vec![place], in_record_order, ..ScanPosition::default() }));
+            return Ok(position::encode(&ScanPosition {
+                scans: vec![place],
+                in_record_order,
+                ..ScanPosition::default()
+            }));
         }
         let mut window = Window::new(&view, &plan, &places, &wanted.window, wanted.filter.conditions());
         // Matches are then tested twice, which would move the ends of windows in older logs.
@@ -302,7 +313,8 @@ impl<'a> Searched<'a> {
             return Ok(None);
         }
         let indexes = usable_indexes(catalog, &|_| true, None);
-        let changes: Vec<bool> = indexes.iter().map(|index| !has_only(index, &|path| !changes(path))).collect();
+        let changes: Vec<bool> =
+            indexes.iter().map(|index| !has_only(index, &|path| !changes(path))).collect();
         if indexes.is_empty() {
             return Ok(None);
         }
@@ -403,8 +415,8 @@ fn checksum(plan: &Plan) -> u32 {
     for scan in plan.scans() {
         // They decide in which scan a document counts.
         if scan.has_jumps() {
- hasher.update(b"jumps");
-}
+            hasher.update(b"jumps");
+        }
         hasher.update(&(scan.ranges.len() as u64).to_be_bytes());
         for bound in scan.ranges.iter().flat_map(|range| [&range.lower, &range.upper]) {
             hasher.update(&(bound.len() as u64).to_be_bytes());

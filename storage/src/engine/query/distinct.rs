@@ -73,7 +73,7 @@ impl DistinctSearch {
         {
             return Ok(Some(Self { search, values, skips: true }));
         }
-        Ok(search(None)?.map(|search| Self { search, values, skips: false }))
+        Ok(search(None)?.map(|search| Self { skips: leads_to_next(&search, &values), search, values }))
     }
 
     /// The stages of its plan.

@@ -189,16 +189,20 @@ impl Sequencer {
     ) -> Result<Step, StorageError> {
         let mut draft = Draft::new();
         for command in &request.commands {
-            let added = evaluate_contained(state, command, Evaluator::Leader).and_then(|effect| match request.grouping {
-                // The first try is pending: only the members will know the log index that it got.
-                _ if effect.result.replayed && effect.result.applied_index == 0 => Ok(Added::LeftToMembers),
-                Grouping::Shared { .. } if !effect.result.resume_after.is_empty() => {
-                    Ok(Added::Unfinished(effect.result.resume_after))
+            let added = evaluate_contained(state, command, Evaluator::Leader).and_then(|effect| {
+                match request.grouping {
+                    // The first try is pending: only the members will know the log index that it got.
+                    _ if effect.result.replayed && effect.result.applied_index == 0 => {
+                        Ok(Added::LeftToMembers)
+                    }
+                    Grouping::Shared { .. } if !effect.result.resume_after.is_empty() => {
+                        Ok(Added::Unfinished(effect.result.resume_after))
+                    }
+                    Grouping::Alone if search::found_nothing(&effect.result) => {
+                        Ok(Added::Unfinished(effect.result.resume_after))
+                    }
+                    _ => draft.add(state, command, effect, (&engine.conflicts, request.turn.as_ref())),
                 }
-                Grouping::Alone if search::found_nothing(&effect.result) => {
-                    Ok(Added::Unfinished(effect.result.resume_after))
-                }
-                _ => draft.add(state, command, effect, (&engine.conflicts, request.turn.as_ref())),
             });
             match added {
                 Ok(Added::Yes) if !draft.is_complete(request.grouping) => {}
@@ -274,6 +278,10 @@ fn stop_on_fault(engine: &Engine, step: Result<Step, StorageError>) -> Result<St
 }
 
 /// Index builds get an id above those of all earlier ones, which were barriers and so are in the published state.
-fn evaluate_contained(state: &State, command: &Command, evaluator: Evaluator) -> Result<Effect, StorageError> {
+fn evaluate_contained(
+    state: &State,
+    command: &Command,
+    evaluator: Evaluator,
+) -> Result<Effect, StorageError> {
     contain_panic(|| evaluate(state, command, state.index + 1, evaluator))?
 }

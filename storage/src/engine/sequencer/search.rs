@@ -37,7 +37,8 @@ impl Search {
     pub fn advance(&mut self, time: Duration) -> bool {
         let begun = Instant::now();
         while begun.elapsed() < time {
-            match evaluate_contained(&self.state, &self.command, Evaluator::Scout).map(|effect| effect.result) {
+            match evaluate_contained(&self.state, &self.command, Evaluator::Scout).map(|effect| effect.result)
+            {
                 Ok(result) if found_nothing(&result) => self.move_to(result.resume_after),
                 Ok(_) | Err(_) => return true,
             }

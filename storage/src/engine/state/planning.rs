@@ -75,7 +75,9 @@ impl CollectionReader<'_> {
             |source, range: &KeyRange, limit| tried.0.count_keys(source, range, limit).unwrap_or(limit);
         let mut plans = match effort {
             Effort::Repeatable => self.plans(request)?,
-            Effort::Read | Effort::Write => self.plans(&PlanRequest { count_keys: Some(&count_keys), ..request.clone() })?,
+            Effort::Read | Effort::Write => {
+                self.plans(&PlanRequest { count_keys: Some(&count_keys), ..request.clone() })?
+            }
         };
         let max_keys = match effort {
             Effort::Read => (request.documents / TRIAL_SHARE).clamp(TRIAL_KEYS.0, TRIAL_KEYS.1),

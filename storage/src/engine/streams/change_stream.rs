@@ -71,7 +71,8 @@ impl ChangeStream {
             // Planted: a resumed stream is off by one.
             if planted!(SkippedEvent) {
                 position = Position::end_of(position.index);
-            } else if planted!(RepeatedEvent) {
+            }
+            if planted!(RepeatedEvent) {
                 position.part = 0;
             }
         }

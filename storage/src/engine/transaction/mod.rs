@@ -20,7 +20,9 @@ use std::{
 use bytes::Bytes;
 use coffer_document::DocumentError;
 use coffer_keyring::DatabaseId;
-use coffer_proto::internal::v1::{Command, CommandResult, Event, EventKind, Events, command::Action};
+use coffer_proto::internal::v1::{
+    Command, CommandResult, DocumentFailure, Event, EventKind, Events, command::Action,
+};
 use prost::Message;
 
 pub use self::conflicts::{Conflict, Holder, Queued};
@@ -190,7 +192,12 @@ impl Transaction {
         let (name, id) = (collection_of(command)?, databases_of(command)[0]);
         let part = self.part(engine, id)?;
         if let Some(refusal) = refuse_capped(&part.own, command, name)? {
-            return Ok(Ok(refused(refusal)));
+            let mut result = refused(refusal);
+            if let Some(Action::Insert(_)) = command.action {
+                // As the error of its first document.
+                result.failures.push(DocumentFailure { error: result.error.take(), ..Default::default() });
+            }
+            return Ok(Ok(result));
         }
         let effect = contain_panic(|| evaluate(&part.own, command, part.own.index + 1, Evaluator::Leader));
         let Effect { changes, events, result, refused_document } = effect?.map_err(lost_database)?;
@@ -338,6 +345,7 @@ fn refuse_capped(
     let message = "a transaction can't write to a capped collection";
     Ok(match &command.action {
         Some(Action::Insert(_) | Action::Update(_)) if is_capped => Some(not_supported(message)),
+        Some(Action::Delete(action)) if is_capped && action.return_document => Some(not_supported(message)),
         Some(Action::Delete(_)) if is_capped => Some(DocumentError::illegal_operation(message)),
         _ => None,
     })
