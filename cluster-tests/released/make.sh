@@ -50,6 +50,8 @@ collections=(shop.types shop.orders shop.people late.documents)
 if coffer run-command shop '{"create": "recent", "capped": true, "size": 4096, "max": 3}' &&
     coffer run-command shop '{"create": "watched", "changeStreamPreAndPostImages": {"enabled": true}}'; then
     collections+=(shop.recent shop.watched)
+    # Fifty years, so that the test still finds the events.
+    coffer run-command admin '{"setClusterParameter": {"changeStreamRetention": {"seconds": 1576800000}}}'
     coffer insert shop.watched '[{"_id": 1}, {"_id": 2}]'
 else
     echo "this release has no capped collections or images: continuing without them" >&2

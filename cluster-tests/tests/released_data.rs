@@ -6,6 +6,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
+use bson::{Timestamp, doc};
+use coffer_cluster_tests::change_stream::{ChangeStream, Scope};
 use coffer_cluster_tests::files::{copy_folder, replace_folder};
 use coffer_cluster_tests::keystore_file::KeystoreFile;
 use coffer_cluster_tests::{Cluster, ClusterBuilder};
@@ -75,6 +77,23 @@ async fn is_whole(cluster: &Cluster, release: &Path) -> anyhow::Result<()> {
         collections += 1;
     }
     ensure!(collections > 0, "it has no collection");
+    if release.join("shop.watched.jsonl").exists() {
+        has_its_events(cluster).await?;
+    }
+    Ok(())
+}
+
+/// Those from before the checkpoint, one from the log, and today's.
+async fn has_its_events(cluster: &Cluster) -> anyhow::Result<()> {
+    let start = Timestamp { time: 1, increment: 1 };
+    let options = doc! { "startAtOperationTime": start, "fullDocumentBeforeChange": "required" };
+    let mut stream =
+        ChangeStream::open(cluster.member(1).address(), Scope::Collection("shop", "watched"), options)
+            .await?;
+    let events = stream.take(7).await?;
+    let kinds: Vec<&str> = events.iter().flat_map(|event| event.get_str("operationType")).collect();
+    assert_eq!(kinds, ["insert", "insert", "update", "update", "delete", "update", "insert"]);
+    assert_eq!(events[4].get_document("fullDocumentBeforeChange")?, &doc! { "_id": 2, "version": 1 });
     Ok(())
 }
 
