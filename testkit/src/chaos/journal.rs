@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::content::{Content, Ticket};
 use super::event::Event;
-use crate::power_loss::UnsyncedNames;
+use crate::power_loss::{Named, UnsyncedNames};
 
 /// The unsynced changes.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -54,7 +54,15 @@ impl Journal {
                 self.held.extend(self.names.files().copied());
             }
             Event::DirSynced { dir } => {
+                let mut deleted: BTreeSet<u64> = self.names.files().copied().collect();
+                let seen = self.names.seen();
+                deleted.retain(|inode| !seen.values().any(|named| *named == Some(Named::File(*inode))));
+                self.names.settle_removed(&dir);
                 self.names.sync_dir(&dir);
+                // Nobody syncs a deleted file, and every sync takes as long as the journal is large.
+                self.files.retain(|inode, _| {
+                    !deleted.contains(inode) || self.names.files().any(|named| named == inode)
+                });
                 return self.release();
             }
         }

@@ -303,3 +303,17 @@ fn the_socket_answers_and_is_made_again() {
     assert!(ask("disk heal").starts_with("ok "));
     assert_eq!(disk.faults(), DiskFaults::default());
 }
+
+#[test]
+fn a_directory_whose_removal_is_durable_leaves_nothing_in_the_journal() {
+    let dir = tempfile::tempdir().unwrap();
+    let (disk, gone) = (disk(dir.path()), dir.path().join("gone"));
+    disk.create_dir(&gone).unwrap();
+    write(&disk, &gone.join("file"), b"never synced");
+    disk.sync_dir(&gone).unwrap();
+    disk.remove(&gone.join("file")).unwrap();
+    disk.remove_dir(&gone).unwrap();
+    disk.sync_dir(dir.path()).unwrap();
+    let recorder = disk.recorder().unwrap();
+    assert_eq!((recorder.journal.names.pending(), recorder.journal.held_files()), (0, 0));
+}

@@ -63,6 +63,14 @@ impl<F: Clone + PartialEq> UnsyncedNames<F> {
         self.make_durable(dir.ancestors().map(Path::to_owned).chain(in_it).collect());
     }
 
+    /// Before [`UnsyncedNames::sync_dir`]: also settles what was in the directories that were removed from `dir`, which
+    /// can't be synced any more.
+    pub(crate) fn settle_removed(&mut self, dir: &Path) {
+        let seen = self.seen();
+        let is_removed = |above: &Path| above.parent() == Some(dir) && seen.get(above) == Some(&None);
+        self.make_durable(seen.keys().filter(|path| path.ancestors().any(is_removed)).cloned().collect());
+    }
+
     /// Makes a file's names durable, as syncing a file does.
     pub(crate) fn sync_file(&mut self, file: &F) {
         let names_it =
