@@ -217,7 +217,10 @@ fn plans_of_several_scans_go_on_where_they_were() {
     let expected = find(&node, db, "c", either.clone(), |_| ()).unwrap().len() as u64;
     let many =
         UpdateDocuments { multi: true, ..update(db, "c", either.clone(), doc! {"$inc": {"count": 1}}) };
+    // With trials, so few matches are taken in the order of their records, which is one scan.
+    let newest = std::mem::replace(&mut node.feature, crate::raft_types::TRIALS_FEATURE - 1);
     let (sum, way) = run_parts(&mut node, many, 4);
+    node.feature = newest;
     assert_eq!((code(&sum), sum.modified, way.scans), (0, expected, 2));
     assert!(way.parts > 5 && counts(&node, db) as u64 == expected, "{} parts", way.parts);
     for (direction, best) in [(1, i32::min as fn(i32, i32) -> i32), (-1, i32::max)] {
