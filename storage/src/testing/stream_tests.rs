@@ -325,3 +325,23 @@ fn a_large_event_comes_in_fragments_that_can_be_resumed_or_not_at_all() {
     assert_eq!(numbers, [1, 2, 3].map(|fragment| doc! {"fragment": fragment, "of": 3}));
     assert!(read(Start::ResumeAfter(token(&fragments[0])), true).unwrap() == fragments[1..]);
 }
+
+#[test]
+fn an_event_that_is_rejected_by_other_fields_needs_no_image() {
+    let mut member = Member::new();
+    member.insert(member.a, "c", [1]);
+    member.node.run(Action::Delete(delete(member.a, "c", doc! {"_id": 1})));
+    for (filter, expected) in [
+        (doc! {"operationType": "insert"}, Ok(1)),
+        (doc! {"ns.coll": "d", "fullDocumentBeforeChange.n": 1}, Ok(0)),
+        (doc! {"$or": [{"ns.coll": "d"}, {"fullDocumentBeforeChange.n": 1}]}, Err(47)),
+    ] {
+        let mut request = request(Watched::Set, from_the_start());
+        (request.shape.before, request.pipeline) = (Image::Required, vec![doc! {"$match": &filter}]);
+        assert_eq!(
+            member.read(&mut member.open(request).unwrap()).map(|events| events.len()),
+            expected,
+            "{filter}"
+        );
+    }
+}

@@ -150,7 +150,8 @@ fn describe_modification(
         ("validationAction", action.validation_action.map(|_| action_name(how).into())),
         ("changeStreamPreAndPostImages", action.keeps_images.map(|keeps| doc! { "enabled": keeps }.into())),
         ("cappedSize", action.cap_bytes.map(long)),
-        ("cappedMax", action.cap_documents.map(long)),
+        // No limit is given as 0, and stored as the greatest.
+        ("cappedMax", action.cap_documents.map(|max| long(if max == i32::MAX as u64 { 0 } else { max }))),
     ];
     given.extend(others.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))));
     if let Some((name, answer)) = index {

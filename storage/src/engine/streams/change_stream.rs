@@ -11,6 +11,7 @@ use coffer_proto::internal::v1::EventKind;
 use super::{
     Batch, FATAL_ERROR, Position, Shape, Start, Tail, Wanted, Watched, Watcher,
     merge::{Covered, Found},
+    required::RequiredImages,
     show::invalidate,
     split::{MAX_SENT_BYTES, split, too_large},
     token::Tokens,
@@ -45,6 +46,7 @@ pub struct ChangeStream {
     watcher: Watcher,
     shape: Shape,
     pipeline: EventPipeline,
+    required: RequiredImages,
     splits: bool,
     tokens: Tokens,
     /// Its start time, until an event has reached it.
@@ -64,8 +66,9 @@ impl ChangeStream {
         request: StreamRequest,
         may_read: &dyn Fn(&str) -> bool,
     ) -> Result<Self, StorageError> {
-        let StreamRequest { watched, start, shape, pipeline, variables, splits, cluster } = request;
-        let (pipeline, tokens) = (EventPipeline::parse(&pipeline, &variables)?, Tokens(cluster));
+        let StreamRequest { watched, start, shape, pipeline: stages, variables, splits, cluster } = request;
+        let (pipeline, tokens) = (EventPipeline::parse(&stages, &variables)?, Tokens(cluster));
+        let required = RequiredImages::new(shape, &stages, &variables)?;
         let mut position = start.position(engine, tokens, || Covered::new(engine, &watched, may_read, 0))?;
         if matches!(start, Start::ResumeAfter(_) | Start::After(_)) && position.number < u32::MAX {
             // Planted: a resumed stream is off by one.
@@ -83,6 +86,7 @@ impl ChangeStream {
             watcher,
             shape,
             pipeline,
+            required,
             splits,
             tokens,
             not_before_ms,
@@ -116,6 +120,7 @@ impl ChangeStream {
         if found.position > self.watcher.position {
             if is_own && self.shape.includes(found.event.kind()) {
                 let shown = self.shape.show(engine, found, &self.tokens.of(found.position))?;
+                self.required.check(&shown)?;
                 if !self.deliver(shown, found.position, batch)? {
                     return Ok(false);
                 }

@@ -16,12 +16,13 @@
 //! | `signals` | tells readers whether anything has changed for them |
 //! | `merge` | the events of several databases, in order |
 //! | `start` | where a stream begins |
-//! | `change_stream`, `show`, `split` | from stored events to the documents that clients get |
+//! | `change_stream`, `show`, `required`, `split` | from stored events to the documents that clients get |
 
 mod change_stream;
 pub(super) mod log;
 mod merge;
 mod position;
+mod required;
 mod retention;
 mod show;
 mod signals;

@@ -5,7 +5,7 @@ use bson::{
     raw::{CStr, RawBsonRef, cstr},
     rawdoc,
 };
-use coffer_document::{DocumentError, decode_stored, encode_key};
+use coffer_document::{decode_stored, encode_key};
 use coffer_proto::internal::v1::{Event, EventKind};
 
 use super::merge::Found;
@@ -57,7 +57,7 @@ impl Shape {
     }
 
     /// # Errors
-    /// A required image is missing; the disk fails.
+    /// The disk fails.
     pub(super) fn show(
         self,
         engine: &Engine,
@@ -188,14 +188,7 @@ fn add_image(
     match wanted {
         Image::Off => {}
         _ if !image.is_empty() => shown.append(name, raw(image)?),
-        Image::WhenAvailable => shown.append(name, RawBsonRef::Null),
-        Image::Required => {
-            let message = format!(
-                "the stream requires {name}, but the collection has kept no image of this change: enable \
-                 changeStreamPreAndPostImages with collMod, or use whenAvailable"
-            );
-            return Err(DocumentError::named(47, "NoMatchingDocument", message).into());
-        }
+        Image::WhenAvailable | Image::Required => shown.append(name, RawBsonRef::Null),
     }
     Ok(())
 }
