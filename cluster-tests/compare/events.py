@@ -45,7 +45,8 @@ def in_defined_order(events: list[Document]) -> list[Document]:
     """Without two orders that MongoDB leaves open: of one write's deletions, and of a new image's fields."""
     ordered: list[Document] = []
     for is_deletion, run in groupby(events, lambda event: event.get("operationType") == "delete"):
-        ordered += sorted(run, key=text) if is_deletion else map(_with_sorted_image, run)
+        shown = [_with_sorted_image(event) for event in run]
+        ordered += sorted(shown, key=text) if is_deletion else shown
     return ordered
 
 
