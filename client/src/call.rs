@@ -174,6 +174,7 @@ impl Caller {
             Verdict::NotSent => Standing::Unreachable,
             Verdict::Sealed => Standing::Sealed,
             Verdict::Busy => Standing::Busy,
+            Verdict::Lost if !happened => Standing::Silent,
             Verdict::NotLeader { .. }
             | Verdict::NotServing
             | Verdict::OtherCluster
@@ -316,6 +317,7 @@ impl Caller {
                     let standing = match failure.verdict {
                         // Such as a member that requires TLS: waiting doesn't help.
                         Verdict::NotSent | Verdict::Foreign(_) => Standing::Unreachable,
+                        Verdict::Lost => Standing::Silent,
                         _ => Standing::Other,
                     };
                     standings.push((address, standing, failure.reason));
@@ -324,7 +326,7 @@ impl Caller {
         }
         for address in &addresses {
             if standings.iter().all(|(answered, _, _)| answered != address) {
-                standings.push((address.clone(), Standing::Other, "did not answer in time".to_owned()));
+                standings.push((address.clone(), Standing::Silent, "did not answer in time".to_owned()));
             }
         }
         answers

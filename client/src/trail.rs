@@ -6,6 +6,9 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::{EndpointFailure, Error};
 
+/// How much earlier than the call a try can time out: timeouts are rounded on their way to a member.
+const TIMER_SLACK: Duration = Duration::from_millis(2);
+
 /// The last known state of a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Standing {
@@ -15,7 +18,9 @@ pub(crate) enum Standing {
     Sealed,
     /// It is overloaded.
     Busy,
-    /// It failed otherwise, or did not answer.
+    /// It did not answer.
+    Silent,
+    /// It failed otherwise.
     Other,
 }
 
@@ -52,6 +57,11 @@ impl Trail {
 
     /// Records that a member did not serve the call.
     pub(crate) fn note(&mut self, address: &str, standing: Standing, reason: String) {
+        // Otherwise the error would depend on how little time was left for the last try.
+        let is_known = self.failures.iter().any(|(failure, _)| failure.endpoint == address);
+        if standing == Standing::Silent && is_known && Instant::now() + TIMER_SLACK >= self.deadline {
+            return;
+        }
         self.last = format!("{address}: {reason}");
         self.last_standing = standing;
         let connected = standing != Standing::Unreachable;
@@ -121,7 +131,8 @@ impl Trail {
         }
         let endpoints = self.failures.iter().map(|(failure, _)| failure.clone()).collect();
         let any = |wanted| self.failures.iter().any(|(_, standing)| *standing == wanted);
-        if any(Standing::Sealed) && !any(Standing::Other) && !any(Standing::Busy) {
+        if any(Standing::Sealed) && ![Standing::Silent, Standing::Other, Standing::Busy].into_iter().any(any)
+        {
             return Error::Sealed { endpoints };
         }
         Error::Unreachable { after, endpoints }
@@ -155,6 +166,18 @@ mod tests {
         trail.note("a:1", Standing::Unreachable, "refused".into());
         assert!(trail.left(&["a:1".to_owned()]).is_some(), "it must be tried until the deadline");
         assert!(matches!(trail.end(), Error::OutcomeUnknown { last, .. } if last == "a:1: refused"));
+    }
+
+    #[test]
+    fn a_try_that_the_deadline_cuts_short_changes_no_verdict() {
+        for (seconds, is_sealed) in [(0, true), (60, false)] {
+            let mut trail = Trail::new(Duration::from_secs(seconds), None);
+            trail.note("a:1", Standing::Sealed, "sealed".into());
+            trail.note("a:1", Standing::Silent, "timed out".into());
+            assert_eq!(matches!(trail.end(), Error::Sealed { .. }), is_sealed);
+            trail.note("b:2", Standing::Silent, "timed out".into());
+            assert!(matches!(trail.end(), Error::Unreachable { endpoints, .. } if endpoints.len() == 2));
+        }
     }
 
     #[test]

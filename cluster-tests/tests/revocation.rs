@@ -46,6 +46,8 @@ async fn a_disabled_cmk_stops_all_members_and_an_enabled_one_brings_them_back() 
         let local = CountOptions { read_concern: ReadConcern::Local, ..CountOptions::default() };
         assert!(alone.count(&doc! {}, local).await.is_err(), "a sealed member answered a read");
     }
+    // It ends when all have answered, however slow they are.
+    let impatient = ClientOptions { give_up_after: Some(Duration::ZERO), ..ClientOptions::default() };
     let impatient = cluster.client_with(impatient)?;
     let refused = impatient.database("db").collection("c").insert_one(doc! { "_id": 1 }).await.unwrap_err();
     assert_eq!(refused.kind(), ErrorKind::Sealed, "{refused}");
