@@ -15,14 +15,21 @@ use coffer_testkit::seeds;
 /// The fault duration of one run; recovery, final reads and checks take about twenty seconds more.
 const LENGTH: Duration = Duration::from_secs(45);
 
+const MIN_FAULTS: usize = 5;
+
 /// Executes one run and checks that all invariants hold, that clients made enough progress, and that faults were
 /// installed.
 async fn holds(seed: u64, members: u64, at_once: usize) -> anyhow::Result<()> {
     let seed = seeds::given().unwrap_or(seed);
     // Next to the members' directory, which is kept after a violation.
     let out = std::env::temp_dir().join(format!("coffer-chaos-seed-{seed}-{members}"));
-    let mut options =
-        RunOptions { members, at_once, chaos_build: true, ..RunOptions::new(seed, LENGTH, out.clone()) };
+    let mut options = RunOptions {
+        members,
+        at_once,
+        min_faults: MIN_FAULTS,
+        chaos_build: true,
+        ..RunOptions::new(seed, LENGTH, out.clone())
+    };
     // These would take most of a short run. `heavy_clients` and `make soak` have them.
     options.faults.retain(|name| heavy_faults().iter().all(|heavy| heavy.name() != name));
     eprintln!("repeat with: {}", options.command());
@@ -44,7 +51,7 @@ async fn holds(seed: u64, members: u64, at_once: usize) -> anyhow::Result<()> {
         ensure!(acknowledged > 100, "{}: only {acknowledged} operations were acknowledged", history.workload);
     }
     let installed = done.report.timeline.faults.iter().filter(|span| span.outcome == "installed").count();
-    ensure!(installed >= 5, "only {installed} faults took");
+    ensure!(installed >= MIN_FAULTS, "only {installed} faults took");
     remove(&out)
 }
 

@@ -78,13 +78,14 @@ impl<'a> Nemesis<'a> {
         }
     }
 
-    /// Injects faults by `schedule` for `length`, in rounds; after each round all are lifted and the replica set must
-    /// recover. A violation ends it early.
-    pub async fn run(mut self, schedule: Schedule, length: Duration) -> NemesisReport {
+    /// Injects faults by `schedule` for `length`, and at least `min_faults`, in rounds; after each round all are lifted
+    /// and the replica set must recover. A violation ends it early.
+    pub async fn run(mut self, schedule: Schedule, length: Duration, min_faults: usize) -> NemesisReport {
         let end = Instant::now() + length;
         self.tell_members();
         for step in schedule {
-            if Instant::now() >= end || !self.violations.is_empty() {
+            let installed = self.spans.iter().filter(|span| span.outcome == "installed").count();
+            if (Instant::now() >= end && installed >= min_faults) || !self.violations.is_empty() {
                 break;
             }
             let ends_round = step.ends_round;

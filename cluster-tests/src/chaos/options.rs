@@ -12,6 +12,8 @@ pub struct RunOptions {
     pub seed: u64,
     /// The duration of the fault injection. Recovery, final reads and checks follow.
     pub length: Duration,
+    /// It lasts longer until this many faults were installed, which a slow machine takes longer for.
+    pub min_faults: usize,
     /// Members of the replica set.
     pub members: u64,
     /// Names of the workloads.
@@ -44,6 +46,7 @@ impl RunOptions {
         Self {
             seed,
             length,
+            min_faults: 0,
             members: 3,
             workloads: crate::workloads::names(),
             faults: crate::faults::names(),

@@ -72,7 +72,7 @@ pub async fn run_with(
     let mut field = Battlefield::new(cluster);
     let schedule = Schedule::new(rng.random(), faults.len());
     let nemesis = Nemesis::new(&mut field, faults, (options.at_once, options.recovery), start, &watcher);
-    let faults = nemesis.run(schedule, options.length).await;
+    let faults = nemesis.run(schedule, options.length, options.min_faults).await;
 
     // Stop all of them before the final reads, which take long after a long run, and longer with concurrent writers.
     let stopped = join_all(clients.iter_mut().map(Clients::stop)).await;

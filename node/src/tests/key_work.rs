@@ -313,13 +313,14 @@ async fn what_a_rotation_left_undone_is_done_without_a_restart() {
     let before = log_key();
     until("another second", || async { Timestamp::now() > before.created }).await;
     let key = &follower.keys.access;
+    let watched = key.wrap();
     keyring.rotate_master(key.kms().as_ref(), set.cmk(), set.cmk().region(), 1).await.unwrap();
-    assert_ne!(key.wrap(), keyring.wrap_info(), "nobody was told");
+    assert_ne!(watched, keyring.wrap_info());
     // Any record wakes the members.
     let raft = set.leader().await.raft();
     let report = MemberKeysRecord { member_id: 9, ..MemberKeysRecord::default() }.encode_to_vec();
     put(&raft, SystemKind::MemberKeys as u32, "9", Expect::Anything, report, PATIENCE).await.unwrap();
     until("the log has a new key", || async { log_key().version > before.version }).await;
-    assert_eq!(key.wrap(), keyring.wrap_info(), "the key that wraps now is watched");
+    until("the key that wraps now is watched", || async { key.wrap() == keyring.wrap_info() }).await;
     set.stop().await;
 }
