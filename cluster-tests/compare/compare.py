@@ -6,6 +6,7 @@ import subprocess
 import sys
 import tempfile
 from collections import Counter
+from collections.abc import Iterator
 from contextlib import AbstractContextManager, ExitStack, nullcontext
 from dataclasses import replace
 from pathlib import Path
@@ -116,11 +117,17 @@ def parse_arguments() -> argparse.Namespace:
     return arguments
 
 
+def rounds(seeds: list[str], kind: str, total: int, size: int = 1) -> Iterator[tuple[str, int]]:
+    """The name that seeds each round, and its share of `total`."""
+    for number, start in enumerate(range(0, total, size)):
+        turn, seed = divmod(number, len(seeds))
+        yield f"seed {seeds[seed]}, {kind} {turn}", min(size, total - start)
+
+
 def compare_commands(mongodb: str, coffer: str, arguments: argparse.Namespace) -> int:
     run = Comparison(Server(mongodb), Server(coffer), arguments.out)
-    for number, start in enumerate(range(0, arguments.commands, ROUND)):
-        turn, seed = divmod(number, len(arguments.seeds))
-        run.run_round(f"seed {arguments.seeds[seed]}, round {turn}", min(ROUND, arguments.commands - start))
+    for name, count in rounds(arguments.seeds, "round", arguments.commands, ROUND):
+        run.run_round(name, count)
         if run.unexplained >= arguments.max_found:
             break
     print(f"{run.sent} commands, of which MongoDB refused {run.refused}")
@@ -132,11 +139,8 @@ def compare_commands(mongodb: str, coffer: str, arguments: argparse.Namespace) -
 
 def compare_plans(mongodb: str, coffer: str, arguments: argparse.Namespace) -> int:
     run = PlanComparison(Server(mongodb), Server(coffer))
-    for number, start in enumerate(range(0, arguments.plans, PLANS_ROUND)):
-        turn, seed = divmod(number, len(arguments.seeds))
-        run.run_round(
-            f"seed {arguments.seeds[seed]}, plans {turn}", min(PLANS_ROUND, arguments.plans - start)
-        )
+    for name, count in rounds(arguments.seeds, "plans", arguments.plans, PLANS_ROUND):
+        run.run_round(name, count)
         if run.worse + run.different >= arguments.max_found:
             break
     print(run)
@@ -145,9 +149,8 @@ def compare_plans(mongodb: str, coffer: str, arguments: argparse.Namespace) -> i
 
 def compare_transactions(mongodb: str, coffer: str, arguments: argparse.Namespace) -> int:
     run = TransactionComparison(Sessions(mongodb), Sessions(coffer), arguments.out)
-    for number in range(arguments.interleavings):
-        turn, seed = divmod(number, len(arguments.seeds))
-        run.run(f"seed {arguments.seeds[seed]}, interleaving {turn}")
+    for name, _ in rounds(arguments.seeds, "interleaving", arguments.interleavings):
+        run.run(name)
         if run.different >= arguments.max_found:
             break
     print(run)
@@ -156,9 +159,8 @@ def compare_transactions(mongodb: str, coffer: str, arguments: argparse.Namespac
 
 def compare_streams(mongodb: str, coffer: str, arguments: argparse.Namespace) -> int:
     run = StreamComparison(Sessions(mongodb), Sessions(coffer), arguments.out)
-    for number in range(arguments.histories):
-        turn, seed = divmod(number, len(arguments.seeds))
-        run.run(f"seed {arguments.seeds[seed]}, history {turn}")
+    for name, _ in rounds(arguments.seeds, "history", arguments.histories):
+        run.run(name)
         if run.different >= arguments.max_found:
             break
     print(run)
