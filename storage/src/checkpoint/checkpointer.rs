@@ -1,7 +1,9 @@
 //! The checkpoint task.
 //!
-//! A checkpoint is due when a restart would have to replay more than `max_replay_bytes` of log, or entries older than
-//! some minutes. When the log exceeds `max_log_bytes`, it is purged to three quarters of that: slightly lagging members
+//! A checkpoint is due when a restart would have to replay more than `max_replay_bytes` of log or entries older than
+//! some minutes, or to open many databases.
+//!
+//! When the log exceeds `max_log_bytes`, it is purged to three quarters of that: slightly lagging members
 //! find their entries, others get a snapshot. Entries that backups hold stay. Idle databases are closed, a few at a time.
 
 use std::{
@@ -24,9 +26,14 @@ use crate::{
 /// accurate enough for the limits.
 const INTERVAL: Duration = Duration::from_millis(250);
 
-/// Maximum age of entries that a restart replays. It must open their databases, which dominates its duration if many
-/// are written occasionally; more frequent flushes would cost as much.
+/// Maximum age of entries that a restart replays.
 const MAX_AGE: Duration = Duration::from_secs(300);
+
+/// Databases with unflushed writes, which a restart must open, beyond which a checkpoint is due.
+const MAX_DIRTY: usize = if cfg!(test) { 8 } else { 64 };
+
+/// If more are written all the time, checkpoints pause this many times as long as the last one took.
+const PAUSE_FACTOR: u32 = 9;
 
 /// How often to check which databases are in use.
 const IDLE_INTERVAL: Duration = Duration::from_secs(60);
@@ -45,6 +52,8 @@ pub struct Checkpointer {
     looked: Instant,
     /// The last time without anything to replay, as far as known.
     clean: Instant,
+    /// How long the last checkpoint took.
+    took: Duration,
     /// Databases that were idle at the last check, and are still open.
     idle: Vec<DatabaseId>,
 }
@@ -63,10 +72,13 @@ impl Checkpointer {
         let (stop, stopped) = watch::channel(false);
         let keys = KeyMaintenance::spawn(engine.clone(), log.clone(), raft.clone(), stopped.clone());
         let space = tokio::spawn(reclaim_space(engine.clone(), stopped.clone()));
-        let now = Instant::now();
-        let watch = Self { engine, log, raft, looked: now, clean: now, idle: Vec::new() };
-        let task = tokio::spawn(watch.run(stopped));
+        let task = tokio::spawn(Self::new(engine, log, raft).run(stopped));
         CheckpointerHandle { stop, task, keys, space }
+    }
+
+    fn new(engine: Arc<Engine>, log: LogStore, raft: Raft) -> Self {
+        let now = Instant::now();
+        Self { engine, log, raft, looked: now, clean: now, took: Duration::ZERO, idle: Vec::new() }
     }
 
     async fn run(mut self, mut stopped: watch::Receiver<bool>) {
@@ -101,10 +113,14 @@ impl Checkpointer {
         if unflushed > options.max_replay_bytes
             || (too_long && unflushed > options.max_log_bytes / 4)
             || self.clean.elapsed() > MAX_AGE
+            || (unflushed > 0
+                && self.clean.elapsed() > self.took * PAUSE_FACTOR
+                && self.has_many_dirty().await?)
         {
+            let begun = Instant::now();
             self.blocking(|engine| engine.checkpoint().map(drop)).await?;
             metrics::counter!("coffer_checkpoints_total").increment(1);
-            self.clean = Instant::now();
+            (self.clean, self.took) = (Instant::now(), begun.elapsed());
         } else if self.engine.opener.write_buffer_usage() > options.write_buffer_bytes {
             self.blocking(Engine::flush_largest).await?;
         }
@@ -112,6 +128,12 @@ impl Checkpointer {
             self.purge().await?;
         }
         self.rest_idle().await
+    }
+
+    async fn has_many_dirty(&self) -> Result<bool, StorageError> {
+        let dirty =
+            |engine: &Engine| Ok(engine.open_instances().iter().filter(|open| open.is_dirty()).count());
+        Ok(self.engine.database_count() >= MAX_DIRTY && self.blocking(dirty).await? > MAX_DIRTY)
     }
 
     async fn rest_idle(&mut self) -> Result<(), StorageError> {
@@ -156,10 +178,10 @@ impl Checkpointer {
         self.log.checkpoint_end()
     }
 
-    async fn blocking(
+    async fn blocking<T: Send + 'static>(
         &self,
-        work: impl FnOnce(&Engine) -> Result<(), StorageError> + Send + 'static,
-    ) -> Result<(), StorageError> {
+        work: impl FnOnce(&Engine) -> Result<T, StorageError> + Send + 'static,
+    ) -> Result<T, StorageError> {
         let engine = self.engine.clone();
         tokio::task::spawn_blocking(move || work(&engine))
             .await
@@ -183,5 +205,49 @@ impl CheckpointerHandle {
         drop(self.keys.await);
         drop(self.space.await);
         drop(self.task.await);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bson::doc;
+    use coffer_proto::internal::v1::Command;
+
+    use super::*;
+    use crate::{
+        FEATURE,
+        raft_types::wire,
+        testing::{
+            commands::{create_database, insert},
+            replica_set::ReplicaSet,
+        },
+    };
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn many_written_databases_cause_a_checkpoint_unless_the_last_one_took_long() {
+        let set = ReplicaSet::start().await;
+        let member = &set.members[&1];
+        let engine = &member.node.engine;
+        let mut checkpointer =
+            Checkpointer::new(engine.clone(), member.node.log.clone(), member.raft.clone());
+        let command = |action| Command {
+            format: wire::FORMAT,
+            feature: FEATURE,
+            action: Some(action),
+            ..Command::default()
+        };
+        for number in 0..MAX_DIRTY {
+            checkpointer.tick().await.unwrap();
+            let database = set.write(&command(create_database(&format!("d{number}")))).await.database_id;
+            set.write(&command(insert(database, "c", &[doc! {"_id": 1}]))).await;
+        }
+        set.converge().await;
+        for (took, is_due) in [(MAX_AGE, false), (Duration::ZERO, true)] {
+            checkpointer.took = took;
+            checkpointer.tick().await.unwrap();
+            assert_eq!(engine.checkpoint_index() > 0, is_due);
+        }
+        drop(checkpointer);
+        set.stop().await;
     }
 }

@@ -1,13 +1,14 @@
 //! One checkpoint.
 
-use std::time::Instant;
+use std::{sync::Arc, time::Instant};
 
 use coffer_keyring::planted;
 use coffer_proto::internal::v1::{CheckpointDatabase, CheckpointRecord};
 
 use crate::{
-    engine::{Engine, note_of},
+    engine::{DatabaseSlot, Engine, for_all, note_of},
     error::StorageError,
+    instance::DatabaseInstance,
     raft_types::wire,
 };
 
@@ -30,7 +31,7 @@ impl Engine {
         self.checkpoint_unless(|| Instant::now() >= until)
     }
 
-    fn checkpoint_unless(&self, is_over: impl Fn() -> bool) -> Result<bool, StorageError> {
+    fn checkpoint_unless(&self, is_over: impl Fn() -> bool + Sync) -> Result<bool, StorageError> {
         let _structure = self.structure();
         // After the databases are closed, the flush would cover nothing.
         if self.is_closed() {
@@ -58,29 +59,15 @@ impl Engine {
         open.sort_by_key(|(_, instance)| {
             std::cmp::Reverse(if instance.is_dirty() { instance.memory() } else { 0 })
         });
-        for (slot, instance) in open {
-            if is_over() {
-                return Ok(false);
-            }
-            // Planted: data in memory counts as flushed.
-            let flushed =
-                if planted!(CheckpointBeforeFlush) { Ok(instance.writes_end()) } else { instance.flush() };
-            match flushed {
-                Ok(writes_end) => {
-                    let mut note = slot.note();
-                    if note.writes_end != writes_end {
-                        note = match note_of(&instance) {
-                            Ok(note) => CheckpointDatabase { writes_end, ..note },
-                            Err(_) if instance.is_closed() => continue,
-                            Err(error) => return Err(error),
-                        };
-                        slot.set_note(note);
-                    }
-                    record.databases.push(note);
-                }
-                Err(_) if instance.is_closed() => {}
-                Err(error) => return Err(error),
-            }
+        let notes = for_all(&open, |(slot, instance)| match is_over() {
+            true => Err(StorageError::Cancelled),
+            false => flush_and_note(slot, instance)
+                .map(Some)
+                .or_else(|error| if instance.is_closed() { Ok(None) } else { Err(error) }),
+        });
+        match notes {
+            Err(StorageError::Cancelled) => return Ok(false),
+            notes => record.databases.extend(notes?.into_iter().flatten()),
         }
         record.databases.sort_by_key(|database| database.database_id);
         self.log.write_checkpoint(self.keyring.generation().0, &record)?;
@@ -102,4 +89,19 @@ impl Engine {
             _ => Ok(()),
         }
     }
+}
+
+fn flush_and_note(
+    slot: &DatabaseSlot,
+    instance: &Arc<DatabaseInstance>,
+) -> Result<CheckpointDatabase, StorageError> {
+    // Planted: data in memory counts as flushed.
+    let writes_end =
+        if planted!(CheckpointBeforeFlush) { instance.writes_end() } else { instance.flush()? };
+    let mut note = slot.note();
+    if note.writes_end != writes_end {
+        note = CheckpointDatabase { writes_end, ..note_of(instance)? };
+        slot.set_note(note);
+    }
+    Ok(note)
 }

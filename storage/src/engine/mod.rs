@@ -32,7 +32,7 @@ pub mod transaction;
 pub(crate) use apply::Committed;
 pub(crate) use cost::{SHORT_BYTES, cost_of_byte};
 pub use databases::{
-    ADMIN, DatabaseSlot, Databases, LatePin, TEMPORARY_PREFIX, catalog_entry, note_of, read_catalog,
+    ADMIN, DatabaseSlot, Databases, LatePin, TEMPORARY_PREFIX, catalog_entry, for_all, note_of, read_catalog,
     stored_membership,
 };
 pub use engine::{Engine, database_dir};

@@ -11,13 +11,13 @@ use coffer_proto::internal::v1::{self as pb, command::Action};
 use openraft::EntryPayload;
 use openraft::storage::RaftLogStorage;
 use prost::Message;
-use rocksdb::{DB, WriteBatch, WriteOptions};
+use rocksdb::WriteBatch;
 
-use super::{ADMIN, DatabaseSlot, Engine, SystemKind, database_dir, read_catalog};
+use super::{ADMIN, DatabaseSlot, Engine, SystemKind, read_catalog};
 use crate::{
     LogStore, StorageOptions,
     error::StorageError,
-    instance::{CollectionId, DatabaseInstance, Key, OpenKind, RingKeys},
+    instance::{CollectionId, DatabaseInstance, Key, Loader, RingKeys},
     raft_types::{LogId, Membership, StoredMembership, wire},
 };
 
@@ -44,7 +44,7 @@ pub struct Restoration {
 pub struct DatabaseLoader<'a> {
     engine: &'a Engine,
     id: DatabaseId,
-    db: DB,
+    loader: Loader,
 }
 
 impl Restoration {
@@ -69,8 +69,11 @@ impl Restoration {
         let engine = &self.engine;
         engine.keyring.create_database(id, id.0)?;
         let keys = Arc::new(RingKeys::new(engine.keyring.clone(), KeyOwner::Database(id)));
-        let db = engine.opener.open(OpenKind::Database, &engine.database_dir(id), keys, true)?;
-        Ok(DatabaseLoader { engine, id, db })
+        Ok(DatabaseLoader {
+            engine,
+            id,
+            loader: Loader::create(&engine.opener, &engine.database_dir(id), keys)?,
+        })
     }
 
     /// Moves to a log id without applying anything: that of the backup, or of an entry that is not needed.
@@ -170,15 +173,15 @@ impl Drop for Restoration {
 }
 
 impl DatabaseLoader<'_> {
-    /// Adds keys and values.
+    /// Adds ascending keys and their values.
     ///
     /// # Errors
     /// The disk fails.
-    pub fn write<'e>(&self, entries: impl Iterator<Item = (&'e [u8], &'e [u8])>) -> Result<(), StorageError> {
-        let (mut batch, mut options) = (WriteBatch::default(), WriteOptions::default());
-        entries.for_each(|(key, value)| batch.put(key, value));
-        options.disable_wal(true);
-        self.db.write_opt(batch, &options).map_err(|source| self.failed(source))
+    pub fn write<'e>(
+        &mut self,
+        mut entries: impl Iterator<Item = (&'e [u8], &'e [u8])>,
+    ) -> Result<(), StorageError> {
+        entries.try_for_each(|(key, value)| self.loader.put(key, value))
     }
 
     /// Makes it durable, and closes it until the log needs it.
@@ -186,18 +189,13 @@ impl DatabaseLoader<'_> {
     /// # Errors
     /// The disk fails, or a record is unreadable.
     pub fn finish(self) -> Result<(), StorageError> {
-        self.db.flush().map_err(|source| self.failed(source))?;
-        let Self { engine, id, db } = self;
-        let instance = Arc::new(DatabaseInstance::new(id, &engine.database_dir(id), db)?);
+        let Self { engine, id, loader } = self;
+        let instance = Arc::new(DatabaseInstance::new(id, &engine.database_dir(id), loader.finish()?)?);
         if id == ADMIN {
             engine.databases_mut().enter_all(read_catalog(&instance)?);
         }
         engine.databases_mut().insert(DatabaseSlot::open(instance));
         engine.close_idle(id).map(drop)
-    }
-
-    fn failed(&self, source: rocksdb::Error) -> StorageError {
-        StorageError::Engine { instance: database_dir(self.id), source }
     }
 }
 

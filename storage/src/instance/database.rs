@@ -357,7 +357,7 @@ impl DatabaseInstance {
         self.closed.load(Ordering::Acquire)
     }
 
-    /// RocksDB itself, for ingestion.
+    /// RocksDB itself, for its maintenance.
     pub fn db(&self) -> &DB {
         &self.db
     }

@@ -6,6 +6,7 @@ mod gaps;
 mod keys;
 mod layout;
 pub mod live;
+mod loader;
 mod open_db;
 pub mod opener;
 mod pinned;
@@ -16,6 +17,7 @@ pub use catalog::{Catalog, CollectionCatalog, Index, VALIDATION_FAILURE, Validat
 pub use database::{DatabaseInstance, Version};
 pub use keys::{FixedKey, NoKeys, RingKeys};
 pub use layout::{CollectionId, IndexId, Key};
+pub use loader::Loader;
 pub use open_db::{OpenDb, Remains};
 pub use opener::{OpenKind, Opener};
 pub use pinned::Pinned;

@@ -47,6 +47,13 @@ pub const MANIFEST_BYTES: usize = 4 << 20;
 /// Block size, the unit of reads that miss the cache; a multiple of the 4 KiB chunks that are encrypted together.
 const BLOCK_BYTES: usize = 8 << 10;
 
+/// A lookup steps through this many entries of a block at most, each in another cache line. RocksDB's default is 16.
+const RESTART_INTERVAL: i32 = 4;
+
+/// A memtable remembers where it has last inserted into each collection and index, whose keys share five bytes: most
+/// new keys are next to that place. Only RocksDB's option strings have this.
+const INSERT_HINTS: &str = "memtable_insert_with_hint_prefix_extractor=rocksdb.CappedPrefix.5";
+
 impl Opener {
     /// Creates the shared resources. With `encryption` false files are not encrypted.
     pub fn new(options: &StorageOptions, encryption: bool) -> Self {
@@ -85,11 +92,17 @@ impl Opener {
             self.encryption.then_some(keys),
             self.background_threads,
         )?;
-        let mut options = Options::default();
+        let mut options = Options::default()
+            .get_options_from_string(INSERT_HINTS)
+            .map_err(|source| StorageError::Engine { instance: "options".to_owned(), source })?;
+        if cfg!(test) {
+            options.enable_statistics();
+        }
         options.set_env(&env);
         let mut table = BlockBasedOptions::default();
         table.set_block_cache(&self.cache);
         table.set_block_size(BLOCK_BYTES);
+        table.set_block_restart_interval(RESTART_INTERVAL);
         table.set_cache_index_and_filter_blocks(true);
         table.set_pin_l0_filter_and_index_blocks_in_cache(true);
         table.set_bloom_filter(10.0, false);

@@ -13,20 +13,17 @@ use std::{
 };
 
 use coffer_keyring::{FormChange, Generation, KeyOwner, Keyring, KeystoreError, RaftGeneration};
-use rocksdb::{DB, DBRawIterator, WriteBatch, WriteOptions};
+use rocksdb::{DB, DBRawIterator};
 
 use crate::{
     LogStore, StorageOptions,
     engine::{Engine, database_dir},
     error::StorageError,
-    instance::{FixedKey, NoKeys, OpenKind, Opener, opener::remove_tree},
+    instance::{FixedKey, Loader, NoKeys, Opener, opener::remove_tree},
     log::LogDirectory,
     sealed_fs::KeySource,
     snapshot::DatabaseDigest,
 };
-
-/// Bytes copied per batch.
-const BATCH_BYTES: usize = 1 << 20;
 
 /// Copies all data of a member as prepared by `change`, switches to the copy and deletes the old data. Call it during a
 /// start, before the log is opened, with the data directory locked. Needs free disk space for a copy. Blocks. If
@@ -175,24 +172,17 @@ fn copy(
     mut source: DBRawIterator<'_>,
     stopped: &AtomicBool,
 ) -> Result<(), CopyError> {
-    let target = opener.open(OpenKind::Database, dir, keys, true)?;
-    let mut options = WriteOptions::default();
-    options.disable_wal(true);
+    let mut loader = Loader::create(opener, dir, keys)?;
     let mut written = DatabaseDigest::new(0);
-    let mut batch = WriteBatch::default();
     source.seek_to_first();
     while let Some((key, value)) = source.item() {
         written.add(0, key, value);
-        batch.put(key, value);
-        if batch.size_in_bytes() >= BATCH_BYTES {
-            go_on(stopped)?;
-            target.write_opt(std::mem::take(&mut batch), &options)?;
-        }
+        go_on(stopped)?;
+        loader.put(key, value)?;
         source.next();
     }
     source.status()?;
-    target.write_opt(batch, &options)?;
-    target.flush()?;
+    let target = loader.finish()?;
     let same = written.finish() == digest(&target, stopped)?;
     target.cancel_all_background_work(true);
     go_on(stopped)?;

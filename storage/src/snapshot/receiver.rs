@@ -7,13 +7,12 @@ use std::{
 
 use coffer_keyring::{DatabaseId, Generation, StagedKey};
 use coffer_proto::internal::v1::{SnapshotChunk, SnapshotDatabase, SnapshotHeader, SnapshotTrailer};
-use rocksdb::{DB, WriteBatch, WriteOptions};
 
 use super::{Snapshot, SnapshotSource, StagedGeneration, digest::DatabaseDigest};
 use crate::{
     engine::{ADMIN, Engine, database_dir, note_of, stored_membership},
     error::StorageError,
-    instance::{DatabaseInstance, FixedKey, NoKeys, OpenKind, opener::remove_tree},
+    instance::{DatabaseInstance, FixedKey, Loader, NoKeys, opener::remove_tree},
     raft_types::{FEATURE, SnapshotMeta, Vote, wire},
     sealed_fs::KeySource,
 };
@@ -31,7 +30,7 @@ pub struct SnapshotReceiver {
 }
 
 struct OpenDatabase {
-    db: DB,
+    loader: Loader,
     digest: DatabaseDigest,
     last_key: Option<Vec<u8>>,
 }
@@ -98,20 +97,15 @@ impl SnapshotReceiver {
             self.open_database(chunk.database_id)?;
         }
         let Some(open) = &mut self.open else { return Ok(()) };
-        let mut batch = WriteBatch::default();
         for (key, value) in chunk.keys.iter().zip(&chunk.values) {
             if open.last_key.as_deref().is_some_and(|last| last >= key.as_ref()) {
                 return Err(StorageError::Snapshot("keys are not sorted".to_owned()));
             }
             open.digest.add(0, key, value);
-            batch.put(key, value);
-            open.last_key = Some(key.to_vec());
+            open.loader.put(key, value)?;
+            key[..].clone_into(open.last_key.get_or_insert_default());
         }
-        let mut options = WriteOptions::default();
-        options.disable_wal(true);
-        let engine_error =
-            |source| StorageError::Engine { instance: database_dir(DatabaseId(chunk.database_id)), source };
-        open.db.write_opt(batch, &options).map_err(engine_error)
+        Ok(())
     }
 
     /// Ends with the trailer: the received data must match the sent data. Blocks.
@@ -142,11 +136,11 @@ impl SnapshotReceiver {
         }
         let key = self.engine.keyring.stage_database_key(DatabaseId(id))?;
         let dir: PathBuf = self.staged.dir.join(database_dir(DatabaseId(id)));
-        let db = self.engine.opener.open(OpenKind::Database, &dir, key_source(&key), true)?;
+        let loader = Loader::create(&self.engine.opener, &dir, key_source(&key))?;
         if let Ok(keys) = self.staged.keys.get_mut() {
             keys.get_or_insert_default().push(key);
         }
-        self.open = Some(OpenDatabase { db, digest: DatabaseDigest::new(id), last_key: None });
+        self.open = Some(OpenDatabase { loader, digest: DatabaseDigest::new(id), last_key: None });
         Ok(())
     }
 
@@ -154,9 +148,9 @@ impl SnapshotReceiver {
     fn finish_database(&mut self) -> Result<(), StorageError> {
         let Some(open) = self.open.take() else { return Ok(()) };
         let id = DatabaseId(open.digest.database());
-        open.db.flush().map_err(|source| StorageError::Engine { instance: database_dir(id), source })?;
-        open.db.cancel_all_background_work(true);
-        let instance = Arc::new(DatabaseInstance::new(id, &self.staged.dir.join(database_dir(id)), open.db)?);
+        let db = open.loader.finish()?;
+        db.cancel_all_background_work(true);
+        let instance = Arc::new(DatabaseInstance::new(id, &self.staged.dir.join(database_dir(id)), db)?);
         let label_end = self.meta.last_log_id.map_or(0, |id| id.index + 1);
         if instance.writes_end() > label_end {
             return Err(StorageError::Snapshot(

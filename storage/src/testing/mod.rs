@@ -19,7 +19,7 @@ mod power_loss_tests;
 mod read_tests;
 mod rebuild_tests;
 mod recovery_tests;
-mod replica_set;
+pub mod replica_set;
 mod replica_set_tests;
 mod rotation_tests;
 mod rules_tests;

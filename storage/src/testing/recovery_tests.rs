@@ -47,6 +47,25 @@ fn everything_committed_is_replayed_after_a_crash_and_a_checkpoint_shortens_it()
 }
 
 #[test]
+fn a_start_opens_those_of_many_databases_that_were_written_since_the_checkpoint() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut node = TestNode::open(dir.path(), 1);
+    node.append(EntryPayload::Blank);
+    let ids: Vec<u64> = (0..40).map(|n| node.run(create_database(&format!("d{n}"))).database_id).collect();
+    ids.iter().for_each(|db| fill(&mut node, *db, 0, 1));
+    assert!(node.engine.checkpoint().unwrap());
+    ids[..35].iter().for_each(|db| fill(&mut node, *db, 1, 1));
+    node.commit();
+    assert!(!node.engine.last_checkpoint(std::time::Instant::now()).unwrap());
+    let all = |node: &TestNode| ids.iter().map(|db| hashes(node, *db)).collect::<Vec<_>>();
+    let before = all(&node);
+    node.crash();
+    let node = TestNode::open(dir.path(), 1);
+    assert_eq!(node.engine.open_databases().iter().skip(1).map(|id| id.0).collect::<Vec<_>>(), ids[..35]);
+    assert_eq!(all(&node), before);
+}
+
+#[test]
 fn instances_that_stand_at_different_ids_are_brought_to_one() {
     let dir = tempfile::tempdir().unwrap();
     let mut node = TestNode::open(dir.path(), 1);

@@ -23,8 +23,8 @@ pub(super) async fn take(mut pace: Pace, record: BackupRecord, job: JobRecord) -
         time_ms,
         whole_index: last.index,
         whole_ms: time_ms,
-        // While a member is older, nothing newer is stored.
-        feature: STATE_FEATURE.min(coffer_replica::shared_feature(&pace.serving)),
+        // While a member is older, nothing newer is stored. A follower may never have heard of another one.
+        feature: STATE_FEATURE.min(coffer_replica::reported_feature(&pace.serving)),
         kept_until_ms: job.kept_until_ms,
         on_demand: job.on_demand,
         description: job.description.clone(),

@@ -2,6 +2,7 @@
 
 mod idle;
 mod names;
+mod parallel;
 mod reclaim;
 mod recovery;
 mod slot;
@@ -9,6 +10,7 @@ mod slot;
 pub use self::{
     idle::{TEMPORARY_PREFIX, note_of},
     names::{ADMIN, Databases},
+    parallel::for_all,
     recovery::{catalog_entry, read_catalog, stored_membership},
     slot::{DatabaseSlot, LatePin},
 };

@@ -7,13 +7,14 @@
 //! A database stays closed if the record describes it completely and no later entry may have written to it. Whoever
 //! opens it later checks it against the record.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use coffer_keyring::{DatabaseId, Keyring, planted};
 use coffer_proto::internal::v1::{CheckpointRecord, DatabaseRecord, RecordStoredMembership};
 use openraft::EntryPayload;
 use rocksdb::{Direction, IteratorMode};
 
+use super::parallel::{FEW, for_all};
 use crate::{
     LogStore, StorageOptions,
     engine::{ADMIN, Committed, DatabaseSlot, Engine, apply::databases_of, database_dir},
@@ -82,18 +83,20 @@ impl Engine {
         if checkpoint.through.is_none() {
             self.keyring.create_database(ADMIN, 0)?;
         }
-        for id in self.keyring.databases() {
+        let slots = for_all(&self.keyring.databases(), |&id| {
             let recorded = checkpoint.databases.iter().find(|database| database.database_id == id.0).copied();
             if let Some(note) = recorded.filter(|note| note.closed_stats.is_some()) {
                 self.check_is_there(id)?;
-                self.databases_mut().insert(DatabaseSlot::closed(note));
-                continue;
+                return Ok(DatabaseSlot::closed(note));
             }
             // A database is created by the entry with its id: those before the checkpoint are not created again.
             let is_new = checkpoint.through.as_ref().is_none_or(|through| id.0 > through.index);
             let instance = self.open_instance(id, is_new)?;
             instance.check_reaches(recorded.map_or(0, |database| database.writes_end))?;
-            self.databases_mut().insert(DatabaseSlot::open(instance));
+            Ok(DatabaseSlot::open(instance))
+        })?;
+        for slot in slots {
+            self.databases_mut().insert(slot);
         }
         for recorded in &checkpoint.databases {
             let id = DatabaseId(recorded.database_id);
@@ -122,22 +125,21 @@ impl Engine {
     /// committed.
     fn open_written_from(&self, start: u64) -> Result<(), StorageError> {
         let log_end = self.log.last_log_id().map_or(0, |id| id.index + 1);
-        let mut next = start;
+        let (mut next, mut written) = (start, BTreeSet::new());
         while next < log_end {
             let entries = self.log.read_entries(next, log_end, REPLAY_BUDGET)?;
             for entry in &entries {
                 let EntryPayload::Normal(proposal) = &entry.payload else { continue };
                 // Unreadable entries are reported when they are applied.
-                for database in databases_of(&proposal.decode().unwrap_or_default()) {
-                    match self.instance(database) {
-                        Ok(_) | Err(StorageError::DatabaseNotFound(_)) => {}
-                        Err(error) => return Err(error),
-                    }
-                }
+                written.extend(databases_of(&proposal.decode().unwrap_or_default()));
             }
             next += entries.len() as u64;
         }
-        Ok(())
+        let open = |id: &DatabaseId| match self.instance(*id) {
+            Ok(_) | Err(StorageError::DatabaseNotFound(_)) => Ok(()),
+            Err(error) => Err(error),
+        };
+        for_all(&Vec::from_iter(written), open).map(drop)
     }
 
     /// Compares the end of the log with the record.
@@ -169,8 +171,8 @@ impl Engine {
         let start = through.map_or(0, |id| id.index + 1);
         let start = start.max(self.log.purged().map_or(0, |id| id.index + 1));
         let end = self.log.committed().map_or(0, |id| id.index + 1).max(self.keystore_end());
-        // Databases written by entries before the end are opened when these are applied.
-        self.open_written_from(start.max(end))?;
+        // Applying opens those of the entries before the end one by one. For many, that takes longer than reading twice.
+        self.open_written_from(if self.database_count() > FEW { start } else { start.max(end) })?;
         let ahead = self.open_instances().iter().map(|instance| instance.writes_end()).max();
         let end = end.max(ahead.unwrap_or(0));
         self.check_log_reaches(end, "a database")?;

@@ -11,9 +11,9 @@ use coffer_proto::internal::v1::{Event, EventKind};
 use super::merge::Found;
 use crate::{
     cluster_time,
-    engine::{Engine, query::listing::uuid},
+    engine::{Engine, query::listing::uuid, state::CollectionReader},
     error::StorageError,
-    instance::{CollectionId, Key},
+    instance::CollectionId,
     raft_types::wire::WireError,
 };
 
@@ -198,12 +198,7 @@ fn look_up(engine: &Engine, found: &Found, key: &RawDocument) -> Result<Option<V
     let state = engine.state(found.database_id)?;
     let Some(collection) = state.collection(&found.event.name)? else { return Ok(None) };
     let id = encode_key(decode_stored(key.as_bytes())?.get("_id").unwrap_or(&bson::Bson::Null))?;
-    match state.get(&Key::by_id(&collection, &id))? {
-        Some(sequence) if collection.next_sequence > 0 => {
-            state.get(&Key::document(CollectionId(collection.id), &[sequence, id].concat()))
-        }
-        document => Ok(document),
-    }
+    CollectionReader::new(&state, &collection, Vec::new()).value(&id)
 }
 
 /// Appends the fields of a stored document, if there is one.

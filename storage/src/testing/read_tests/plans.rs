@@ -188,8 +188,16 @@ fn updates_use_indexes_whose_keys_they_change_and_meet_no_document_twice() {
 
 #[test]
 fn the_head_of_a_queue_is_found_without_passing_its_finished_jobs() {
-    use rocksdb::perf::{PerfContext, PerfMetric, PerfStatsLevel, set_perf_stats};
     let mut reads = orders();
+    let instance = reads.node.engine.instance(DatabaseId(reads.db)).unwrap();
+    let skipped = || -> u64 {
+        let all = instance.db().property_value(rocksdb::properties::OPTIONS_STATISTICS).unwrap().unwrap();
+        all.lines()
+            .find_map(|line| line.strip_prefix("rocksdb.number.iter.skip COUNT : "))
+            .unwrap()
+            .parse()
+            .unwrap()
+    };
     let set_shop = |reads: &mut Reads, filter, shop: i32| {
         reads.run(Action::Update(UpdateDocuments {
             multi: true,
@@ -203,11 +211,9 @@ fn the_head_of_a_queue_is_found_without_passing_its_finished_jobs() {
             limit: 1,
             ..reads.query("c")
         };
-        let mut counters = PerfContext::default();
-        set_perf_stats(PerfStatsLevel::EnableCount);
-        counters.reset();
+        let before = skipped();
         let at = rows(reads.node.engine.find(query).unwrap())[0].get_i32("at").unwrap();
-        (at, counters.metric(PerfMetric::InternalDeleteSkippedCount) < 20)
+        (at, skipped() - before < 50)
     };
     for (way, finished, first, returned) in
         [(1, doc! {"$lt": 2000}, 2000, 5), (-1, doc! {"$gt": 4000}, 4000, 5990)]
