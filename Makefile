@@ -119,8 +119,10 @@ compare: build ## Send the same commands to MongoDB and Coffer, and run real app
 	"$(COFFER_CLIENTS_DIR)/python/bin/python" $(COMPARE)/compare.py --mongod "$(MONGOD)" --commands "$(COMMANDS)" --seeds $(SEEDS) \
 		--applications "$(COFFER_CLIENTS_DIR)/applications"
 
-demo: needs-build ## Start three members, kill the leader, revoke the key, restore a backup (KEEP=1 leaves them running)
-	@scripts/need.sh iso-codes curl
+# Unless RocksDB is there already, the demo compiles its own without the optimiser.
+demo: ## Start three members, kill the leader, revoke the key, restore a backup (KEEP=1 leaves them running)
+	@scripts/need.sh rust cxx libclang iso-codes curl
+	if [ -e "$(ROCKSDB_LIB_DIR)/librocksdb.a" ]; then $(MAKE) -s needs-build; else unset ROCKSDB_LIB_DIR ROCKSDB_STATIC; fi; \
 	$(CARGO) build --locked --profile demo $(PROGRAMS)
 	@scripts/install-programs.sh "$(CARGO_TARGET_DIR)/demo" bin/demo cofferd coffer coffer-admin
 	@KEEP="$(KEEP)" PROGRAMS_DIR=bin/demo scripts/demo.sh
