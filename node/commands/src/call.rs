@@ -13,7 +13,7 @@ use bson::spec::BinarySubtype;
 use bytes::Bytes;
 use coffer_access::Right;
 use coffer_document::DocumentError;
-use coffer_replica::{Deadline, Refusal, RetryToken, ServiceError, Serving};
+use coffer_replica::{Deadline, Permit, Refusal, RetryToken, ServiceError, Serving, blocking};
 
 use crate::arguments::Arguments;
 use crate::authorize::right_on_database;
@@ -334,11 +334,19 @@ impl Call {
         what: &'static str,
         run: impl FnOnce(&Arc<Serving>) -> Result<T, ServiceError> + Send + 'static,
     ) -> Result<T, ServiceError> {
+        let (serving, place) = self.begin_read().await?;
+        blocking(what, place, &self.deadline, move || run(&serving)).await
+    }
+
+    /// Waits until this member can serve its read.
+    ///
+    /// # Errors
+    /// As [`read::begin`].
+    pub async fn begin_read(&self) -> Result<(Arc<Serving>, Permit), ServiceError> {
         if self.scope.get().is_none() {
             self.consistency.admit(&self.context.member, &self.deadline).await?;
         }
-        read::run(&self.context, &self.deadline, self.scope().concern(self.consistency.concern), what, run)
-            .await
+        read::begin(&self.context, &self.deadline, self.scope().concern(self.consistency.concern)).await
     }
 }
 

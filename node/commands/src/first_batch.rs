@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bson::Document;
 use bytes::Bytes;
-use coffer_replica::{GivenUp, Refusal, ServiceError, Serving};
+use coffer_replica::{GivenUp, Permit, Refusal, ServiceError, Serving, blocking};
 use coffer_storage::Cancel;
 use coffer_storage::streams::Tail;
 
@@ -78,11 +78,25 @@ impl First {
         namespace: String,
         open: impl FnOnce(&Arc<Serving>, Cancel) -> Result<(Batches, u64), ServiceError> + Send + 'static,
     ) -> Result<Reply, ServiceError> {
+        self.of_begun_read(call, call.begin_read().await?, namespace, open).await
+    }
+
+    /// As [`First::of_read`], after [`Call::begin_read`].
+    ///
+    /// # Errors
+    /// The same.
+    pub async fn of_begun_read(
+        self,
+        call: &Call,
+        (serving, place): (Arc<Serving>, Permit),
+        namespace: String,
+        open: impl FnOnce(&Arc<Serving>, Cancel) -> Result<(Batches, u64), ServiceError> + Send + 'static,
+    ) -> Result<Reply, ServiceError> {
         let given_up = GivenUp::default();
         let cancel = given_up.flag();
         let cursors = call.context.open_cursors.clone();
-        let opened = call.read("the first documents were found", move |serving| {
-            let (mut batches, applied_index) = open(serving, cancel)?;
+        let opened = blocking("the first documents were found", place, &call.deadline, move || {
+            let (mut batches, applied_index) = open(&serving, cancel)?;
             let documents = batches.next(self.documents)?;
             if !self.is_single {
                 cursors.prepare(&mut batches, &serving.engine);
@@ -139,7 +153,21 @@ impl First {
         applied_index: u64,
         further: Document,
     ) -> Result<Reply, ServiceError> {
-        let mut batches = Batches::new(Listed::from(documents));
+        self.of_ready(call, namespace, Batches::new(Listed::from(documents)), applied_index, further)
+    }
+
+    /// As [`First::of_list`], for any rows that need no disk.
+    ///
+    /// # Errors
+    /// The same.
+    pub fn of_ready(
+        self,
+        call: &Call,
+        namespace: String,
+        mut batches: Batches,
+        applied_index: u64,
+        further: Document,
+    ) -> Result<Reply, ServiceError> {
         let documents = batches.next(self.documents)?;
         let page = first_page(call, namespace, documents, applied_index);
         self.reply(call, page, rest(batches), GivenUp::default(), further)

@@ -1,6 +1,6 @@
 //! Runs MongoDB's commands from any source. `docs/commands.md` lists them with their arguments.
 
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::time::Instant;
 
 use bson::raw::RawBsonRef;
@@ -155,66 +155,76 @@ fn check_size(body: &Bytes, sequences: &[Sequence]) -> Result<(), Refusal> {
     Ok(())
 }
 
+/// Otherwise every command would be as large as the largest one, and be copied at that size.
+#[inline(never)]
+fn boxed<'c, 'a, F>(
+    handler: impl FnOnce(&'c Call, Arguments<'a>) -> F,
+    call: &'c Call,
+    arguments: Arguments<'a>,
+) -> Pin<Box<F>> {
+    Box::pin(handler(call, arguments))
+}
+
 async fn dispatch(call: &Call, arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
     match call.name {
-        "abortTransaction" => end_transaction::abort(call, arguments).await,
-        "aggregate" => aggregate::run(call, arguments).await,
+        "abortTransaction" => boxed(end_transaction::abort, call, arguments).await,
+        "aggregate" => boxed(aggregate::run, call, arguments).await,
         "buildInfo" => build_info::run(arguments),
-        "bulkWrite" => bulk_write::run(call, arguments).await,
-        "collMod" => coll_mod::run(call, arguments).await,
-        "collStats" => coll_stats::run(call, arguments).await,
-        "commitTransaction" => end_transaction::commit(call, arguments).await,
+        "bulkWrite" => boxed(bulk_write::run, call, arguments).await,
+        "collMod" => boxed(coll_mod::run, call, arguments).await,
+        "collStats" => boxed(coll_stats::run, call, arguments).await,
+        "commitTransaction" => boxed(end_transaction::commit, call, arguments).await,
         "connectionStatus" => user_info::connection_status(call, arguments),
-        "convertToCapped" => convert_to_capped::run(call, arguments).await,
-        "count" => count::run(call, arguments).await,
-        "create" => create::run(call, arguments).await,
-        "createIndexes" => create_indexes::run(call, arguments).await,
+        "convertToCapped" => boxed(convert_to_capped::run, call, arguments).await,
+        "count" => boxed(count::run, call, arguments).await,
+        "create" => boxed(create::run, call, arguments).await,
+        "createIndexes" => boxed(create_indexes::run, call, arguments).await,
         "createUser" | "dropUser" | "grantRolesToUser" | "revokeRolesFromUser" | "updateUser" => {
-            users::run(call, arguments).await
+            boxed(users::run, call, arguments).await
         }
         "currentOp" => operations::current(call, arguments),
-        "dataSize" => checksums::data_size(call, arguments).await,
-        "dbHash" => checksums::db_hash(call, arguments).await,
-        "dbStats" => db_stats::run(call, arguments).await,
-        "delete" => delete::run(call, arguments).await,
-        "distinct" => distinct::run(call, arguments).await,
-        "drop" => drop::run(call, arguments).await,
-        "dropDatabase" => drop_database::run(call, arguments).await,
-        "dropIndexes" => drop_indexes::run(call, arguments).await,
+        "dataSize" => boxed(checksums::data_size, call, arguments).await,
+        "dbHash" => boxed(checksums::db_hash, call, arguments).await,
+        "dbStats" => boxed(db_stats::run, call, arguments).await,
+        "delete" => boxed(delete::run, call, arguments).await,
+        "distinct" => boxed(distinct::run, call, arguments).await,
+        "drop" => boxed(drop::run, call, arguments).await,
+        "dropDatabase" => boxed(drop_database::run, call, arguments).await,
+        "dropIndexes" => boxed(drop_indexes::run, call, arguments).await,
         "endSessions" => sessions::end(call, arguments),
-        "explain" => explain::run(call, arguments).await,
-        "filemd5" => checksums::file_md5(call, arguments).await,
-        "find" => find::run(call, arguments).await,
-        "findAndModify" => find_and_modify::run(call, arguments).await,
-        "getClusterParameter" => cluster_parameters::get(call, arguments).await,
+        "explain" => boxed(explain::run, call, arguments).await,
+        "filemd5" => boxed(checksums::file_md5, call, arguments).await,
+        "find" => boxed(find::run, call, arguments).await,
+        "findAndModify" => boxed(find_and_modify::run, call, arguments).await,
+        "getClusterParameter" => boxed(cluster_parameters::get, call, arguments).await,
         "getCmdLineOpts" => server::options(call),
         "getLog" => server::log(call, arguments),
-        "getMore" => get_more::run(call, arguments).await,
+        "getMore" => boxed(get_more::run, call, arguments).await,
         "getParameter" => server::parameters(call, arguments),
         "hostInfo" => server::host_info(call),
-        "insert" => insert::run(call, arguments).await,
+        "insert" => boxed(insert::run, call, arguments).await,
         "killAllSessions" => sessions::kill_all(call, arguments),
         "killCursors" => kill_cursors::run(call, arguments),
         "killOp" => operations::kill(call, arguments),
         "killSessions" => sessions::kill(call, arguments),
-        "listCollections" => list_collections::run(call, arguments).await,
+        "listCollections" => boxed(list_collections::run, call, arguments).await,
         "listCommands" => server::list_commands(),
-        "listDatabases" => list_databases::run(call, arguments).await,
-        "listIndexes" => list_indexes::run(call, arguments).await,
+        "listDatabases" => boxed(list_databases::run, call, arguments).await,
+        "listIndexes" => boxed(list_indexes::run, call, arguments).await,
         "logout" => logins::logout(call),
         "ping" => Reply::new(bson::Document::new(), 0),
         "refreshSessions" => sessions::refresh(call, arguments),
-        "renameCollection" => rename_collection::run(call, arguments).await,
+        "renameCollection" => boxed(rename_collection::run, call, arguments).await,
         "replSetGetConfig" => replica_set::config(call),
         "replSetGetStatus" => replica_set::status(call),
         "rolesInfo" => user_info::roles(call, arguments),
         "serverStatus" => server_status::run(call, arguments),
-        "setClusterParameter" => cluster_parameters::set(call, arguments).await,
+        "setClusterParameter" => boxed(cluster_parameters::set, call, arguments).await,
         "startSession" => sessions::start(arguments),
         "top" => operations::top(call),
-        "update" => update::run(call, arguments).await,
-        "usersInfo" => user_info::users(call, arguments).await,
-        "validate" => validate::run(call, arguments).await,
+        "update" => boxed(update::run, call, arguments).await,
+        "usersInfo" => boxed(user_info::users, call, arguments).await,
+        "validate" => boxed(validate::run, call, arguments).await,
         "whatsmyuri" => server::client_address(call),
         other => Err(unknown_command(other).into()),
     }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use bson::Document;
 use coffer_document::{DocumentError, Hint, Projection};
 use coffer_replica::{ServiceError, Serving};
 use coffer_storage::streams::Tail;
@@ -12,7 +13,7 @@ use crate::call::Call;
 use crate::cursors::Batches;
 use crate::first_batch::First;
 use crate::query::read_query;
-use crate::read::in_database;
+use crate::read::{Scope, in_database};
 use crate::reply::Reply;
 use crate::tail::Rights;
 
@@ -77,8 +78,18 @@ pub async fn run(call: &Call, arguments: Arguments<'_>) -> Result<Reply, Service
         };
         return first.of_tail(call, namespace, awaits, open).await;
     }
+    let (serving, place) = call.begin_read().await?;
+    // The way to another thread and back takes longer than a look into memory.
+    if matches!(scope, Scope::Newest)
+        && let Some(cursor) = in_database(&serving, &database, "find a document", |id| {
+            serving.engine.find_in_memory(id, &query)
+        })?
+    {
+        let applied_index = cursor.applied_index();
+        return first.of_ready(call, namespace, Batches::new(cursor), applied_index, Document::new());
+    }
     first
-        .of_read(call, namespace, move |serving, cancel| {
+        .of_begun_read(call, (serving, place), namespace, move |serving, cancel| {
             let cursor = scope.query(serving, &database, "open a cursor", |database, state| {
                 serving.engine.find(FindQuery { database, state, cancel, ..query })
             })?;

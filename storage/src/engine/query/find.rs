@@ -99,7 +99,12 @@ impl Engine {
         database: DatabaseId,
         query: &FindQuery,
     ) -> Result<Option<Cursor>, StorageError> {
-        let Some(id) = only_id(query).filter(|_| query.state.is_none()) else { return Ok(None) };
+        // Expressions can take any time and memory.
+        let mut projected = query.projection.iter().flat_map(Document::values);
+        let is_plain = projected.all(|shown| {
+            matches!(shown, Bson::Boolean(_) | Bson::Int32(_) | Bson::Int64(_) | Bson::Double(_))
+        });
+        let Some(id) = only_id(query).filter(|_| is_plain && query.state.is_none()) else { return Ok(None) };
         let slot = self.databases().get(database)?;
         let Some(instance) = slot.used_instance() else { return Ok(None) };
         let state = self.published(instance);
