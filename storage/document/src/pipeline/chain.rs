@@ -66,6 +66,20 @@ impl<H: Host> Chain<H> {
         }
     }
 
+    /// The next output row, if it comes from a sort and no later stage would decode it.
+    pub(super) fn next_encoded(&mut self, context: &Context<H>) -> Result<Option<Vec<u8>>, H::Error> {
+        while self.operators.iter().skip(1).all(|operator| operator.is_blind())
+            && let Some(sorted) = self.operators.front_mut().and_then(|first| first.sorted())
+            && let Some(record) = sorted.next_record()?
+        {
+            context.host.check()?;
+            if self.carry(1, Document::new(), context)?.is_some() {
+                return Ok(Some(record.into_encoded()));
+            }
+        }
+        Ok(None)
+    }
+
     /// Returns the next finished row. Later stages are polled first, so that earlier ones never buffer more than one
     /// row.
     fn ready(&mut self, context: &Context<H>) -> Result<Option<Document>, H::Error> {

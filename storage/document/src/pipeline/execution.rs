@@ -69,6 +69,18 @@ impl<H: Host> Execution<H> {
         &self.context.host
     }
 
+    /// The next row if it is at hand as BSON; otherwise the iterator has it.
+    ///
+    /// # Errors
+    ///
+    /// Those of the host.
+    pub fn next_encoded(&mut self) -> Result<Option<Vec<u8>>, H::Error> {
+        if self.ended || self.limited {
+            return Ok(None);
+        }
+        self.chain.next_encoded(&self.context).inspect_err(|_| self.ended = true)
+    }
+
     fn advance(&mut self) -> Result<Option<Document>, H::Error> {
         loop {
             if let Some(row) = self.chain.next(&self.context)? {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bson::Document;
 
-use super::{Host, context::Context, sink::Sink};
+use super::{Host, context::Context, merge::Merge, sink::Sink};
 use crate::{DocumentError, Variables, decode::measure, event_limits::max_computed_bytes};
 
 /// A running stage: rows go in and come out one at a time. The caller takes all finished rows before it adds more, so
@@ -16,6 +16,16 @@ pub(super) trait Operator<H: Host>: Send {
     /// The stage as a [`Sink`], if it is one.
     fn sink(&mut self) -> Option<&mut dyn Sink<H>> {
         None
+    }
+
+    /// Its remaining output, if it has sorted its input.
+    fn sorted(&mut self) -> Option<&mut Merge<H>> {
+        None
+    }
+
+    /// Whether it passes or drops rows without looking at them.
+    fn is_blind(&self) -> bool {
+        false
     }
 
     /// Signals the end of the input.

@@ -78,6 +78,12 @@ impl Record {
         decode_own(&self.bytes[self.key_end..])
     }
 
+    /// The document as BSON.
+    pub(super) fn into_encoded(mut self) -> Vec<u8> {
+        self.bytes.drain(..self.key_end);
+        self.bytes
+    }
+
     /// Its memory in bytes.
     pub(super) fn held(&self) -> usize {
         size_of::<Self>() + self.bytes.len()

@@ -19,6 +19,9 @@ const UNSAMPLED: u64 = 64;
 /// One in so many of the later ones is.
 const STRIDE: u64 = 8;
 
+/// The keys for each wanted match that the first plan passes before the others begin.
+const HEAD_START: u64 = 2;
+
 struct Contender<'v, V: ReadCollection> {
     plan: &'v Plan,
     matches: Matches<'v, V>,
@@ -49,6 +52,19 @@ pub fn best_by_trial<V: ReadCollection>(
         .iter()
         .map(|plan| Contender::new(plan, plan.matches(view, request.filter, candidates), request.limit))
         .collect();
+    // If the most promising plan soon has all that is wanted, no other one is worth opening.
+    if let Some(first) = contenders.first_mut()
+        && let Some(wanted) = first.wanted
+    {
+        for _ in 0..wanted.saturating_mul(HEAD_START).min(UNSAMPLED) {
+            if !first.advance()? {
+                break;
+            }
+            if first.found >= wanted {
+                return Ok(0);
+            }
+        }
+    }
     while let Some((place, next)) = contenders
         .iter_mut()
         .enumerate()

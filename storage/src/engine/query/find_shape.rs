@@ -36,10 +36,10 @@ impl FindShape {
         Some(Self { fields, show_record_id: query.show_record_id })
     }
 
-    /// As [`FindShape::apply`], from bytes to bytes where that is possible.
+    /// The result for a match, from bytes to bytes where that is possible.
     ///
     /// # Errors
-    /// The same.
+    /// Those of the projection.
     pub fn apply_stored(&self, found: &mut StoredDocument<'_>) -> Result<Bytes, DocumentError> {
         match &self.fields {
             Fields::Projected(projection, filter) if !self.show_record_id => {
@@ -49,11 +49,7 @@ impl FindShape {
         }
     }
 
-    /// The result for a match.
-    ///
-    /// # Errors
-    /// Those of the projection.
-    pub fn apply(&self, document: &Document) -> Result<Document, DocumentError> {
+    fn apply(&self, document: &Document) -> Result<Document, DocumentError> {
         let mut shown = match &self.fields {
             Fields::All => document.clone(),
             Fields::Projected(projection, filter) => projection.apply_matched(document, filter)?,

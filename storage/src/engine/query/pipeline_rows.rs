@@ -4,8 +4,8 @@ use bytes::Bytes;
 use coffer_document::Execution;
 
 use super::{cursor::Batch, find_shape::FindShape, read_host::ReadHost};
-use crate::engine::state::State;
-use crate::{engine::evaluate::to_bytes, error::StorageError};
+use crate::engine::state::{State, StoredDocument};
+use crate::error::StorageError;
 
 /// A running pipeline; for a find with a sort, with its projection.
 pub struct PipelineRows {
@@ -70,7 +70,11 @@ impl PipelineRows {
     /// Those of the stages.
     pub fn next_row(&mut self) -> Result<Option<Bytes>, StorageError> {
         let Some(execution) = &mut self.execution else { return Ok(None) };
-        let Some(row) = execution.next().transpose()? else {
+        let row = match execution.next_encoded()? {
+            Some(bytes) => Some(StoredDocument::new(bytes)),
+            None => execution.next().transpose()?.map(StoredDocument::from),
+        };
+        let Some(mut row) = row else {
             self.execution = None;
             return Ok(None);
         };
@@ -78,10 +82,9 @@ impl PipelineRows {
         if self.left == Some(0) {
             self.execution = None;
         }
-        let shown = match &self.shape {
-            Some(shape) => shape.apply(&row)?,
-            None => row,
-        };
-        Ok(Some(to_bytes(&shown)?.into()))
+        Ok(Some(match &self.shape {
+            Some(shape) => shape.apply_stored(&mut row)?,
+            None => row.into_bytes()?,
+        }))
     }
 }

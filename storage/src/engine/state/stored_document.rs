@@ -6,7 +6,7 @@ use bson::Document;
 use bytes::Bytes;
 use coffer_document::{DocumentError, FieldReader, Lent, Stored, decode_stored};
 
-use crate::{error::StorageError, instance::DatabaseInstance};
+use crate::{engine::evaluate::to_bytes, error::StorageError, instance::DatabaseInstance};
 
 /// An encoded document that is decoded on demand, or one from a covered index.
 #[derive(Default)]
@@ -51,10 +51,7 @@ impl<'a> StoredDocument<'a> {
     pub fn into_bytes(self) -> Result<Bytes, DocumentError> {
         match self.bytes {
             Some(bytes) => Ok(bytes.into_owned().into()),
-            None => match self.decoded.unwrap_or_default().to_vec() {
-                Ok(bytes) => Ok(bytes.into()),
-                Err(_) => Err(DocumentError::invalid_bson("an index entry can't be encoded as BSON")),
-            },
+            None => Ok(to_bytes(&self.decoded.unwrap_or_default())?.into()),
         }
     }
 

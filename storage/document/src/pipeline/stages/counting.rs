@@ -47,6 +47,10 @@ pub(super) fn parse_count(argument: &Bson) -> Result<String, DocumentError> {
 pub(super) struct Limit(pub(super) u64);
 
 impl<H: Host> Operator<H> for Limit {
+    fn is_blind(&self) -> bool {
+        true
+    }
+
     fn push(&mut self, row: Document, _: &Context<H>) -> Result<Option<Document>, H::Error> {
         if self.0 == 0 {
             return Ok(None);
@@ -64,6 +68,10 @@ impl<H: Host> Operator<H> for Limit {
 pub(super) struct Skip(pub(super) u64);
 
 impl<H: Host> Operator<H> for Skip {
+    fn is_blind(&self) -> bool {
+        true
+    }
+
     fn push(&mut self, row: Document, _: &Context<H>) -> Result<Option<Document>, H::Error> {
         if self.0 == 0 {
             return Ok(Some(row));

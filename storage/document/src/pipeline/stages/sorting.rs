@@ -118,6 +118,10 @@ impl<H: Host> Operator<H> for Sorting<H> {
         Some(self)
     }
 
+    fn sorted(&mut self) -> Option<&mut Merge<H>> {
+        if let SortPhase::Giving(rows) = &mut self.state { Some(rows) } else { None }
+    }
+
     fn end(&mut self, _: &Context<H>) -> Result<(), H::Error> {
         if let Order::Sort(_, fields) = &mut self.order {
             fields.clear();
