@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use coffer_keyring::planted;
 use coffer_proto::{
     internal::v1::{SnapshotChunk, SnapshotHeader, SnapshotMessage, SnapshotTrailer, snapshot_message::Body},
@@ -73,14 +73,14 @@ impl SnapshotSource {
         let is_whole = view.look_at_each(|id, instance, pinned| {
             let mut digest = DatabaseDigest::new(id.0);
             let mut chunk = empty_chunk(id.0);
-            let mut bytes = 0;
+            let (mut bytes, mut buffer) = (0, BytesMut::new());
             let mut iterator = pinned.iterate(None, None, true);
             iterator.seek_to_first();
             while let Some((key, value)) = iterator.item() {
                 digest.add(0, key, value);
                 bytes += key.len() + value.len();
-                chunk.keys.push(Bytes::copy_from_slice(key));
-                chunk.values.push(Bytes::copy_from_slice(value));
+                chunk.keys.push(copied(key, &mut buffer));
+                chunk.values.push(copied(value, &mut buffer));
                 if bytes >= SNAPSHOT_CHUNK_BYTES {
                     bytes = 0;
                     if !send(Body::Chunk(std::mem::replace(&mut chunk, empty_chunk(id.0)))) {
@@ -100,6 +100,15 @@ impl SnapshotSource {
         }
         Ok(())
     }
+}
+
+/// A copy that shares its allocation with its neighbours.
+fn copied(bytes: &[u8], buffer: &mut BytesMut) -> Bytes {
+    if buffer.capacity() < bytes.len() {
+        *buffer = BytesMut::with_capacity(bytes.len().max(SNAPSHOT_CHUNK_BYTES / 16));
+    }
+    buffer.extend_from_slice(bytes);
+    buffer.split().freeze()
 }
 
 fn empty_chunk(database_id: u64) -> SnapshotChunk {

@@ -23,8 +23,8 @@ use super::convert;
 /// How long the next message may take.
 const MESSAGE_LIMIT: Duration = Duration::from_secs(30);
 
-/// Messages that wait for the disk.
-const QUEUE: usize = 2;
+/// Messages that wait for the disk: enough for the sender to go on while a table is synced.
+const QUEUE: usize = 16;
 
 /// Snapshots that were received; label `outcome` (`staged`, `refused`).
 pub const SNAPSHOTS_RECEIVED: &str = "coffer_snapshots_received_total";
