@@ -53,6 +53,11 @@ if coffer run-command shop '{"create": "recent", "capped": true, "size": 4096, "
     # Fifty years, so that the test still finds the events.
     coffer run-command admin '{"setClusterParameter": {"changeStreamRetention": {"seconds": 1576800000}}}'
     coffer insert shop.watched '[{"_id": 1}, {"_id": 2}]'
+    # Large enough to be shared with their events: one changes, and both are dropped.
+    for number in 1 2; do coffer insert shop.large "{\"_id\": $number, \"text\": \"$(printf '%0600d' 0)\"}"; done
+    coffer export shop.large "$work/dropped.jsonl"
+    coffer update shop.large '{"_id": 1}' '{"$unset": {"text": 1}}'
+    coffer run-command shop '{"drop": "large"}'
 else
     echo "this release has no capped collections or images: continuing without them" >&2
 fi
@@ -104,6 +109,7 @@ fi
 # The data must open without its store.
 coffer backup pause
 mkdir -p "$out"
+[ ! -e "$work/dropped.jsonl" ] || cp "$work/dropped.jsonl" "$out/dropped.txt"
 for collection in "${collections[@]}"; do coffer export "$collection" "$out/$collection.jsonl"; done
 coffer --output json hash shop >"$out/hash.json"
 kill -KILL "$member"

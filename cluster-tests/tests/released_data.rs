@@ -80,6 +80,16 @@ async fn is_whole(cluster: &Cluster, release: &Path) -> anyhow::Result<()> {
     if release.join("shop.watched.jsonl").exists() {
         has_its_events(cluster).await?;
     }
+    if let Ok(dropped) = std::fs::read_to_string(release.join("dropped.txt")) {
+        let options = doc! { "startAtOperationTime": Timestamp { time: 1, increment: 1 } };
+        let mut stream =
+            ChangeStream::open(cluster.member(1).address(), Scope::Collection("shop", "large"), options)
+                .await?;
+        for line in dropped.lines() {
+            let inserted = serde_json::to_value(stream.take(1).await?[0].get_document("fullDocument")?)?;
+            assert_eq!(inserted, line.parse::<serde_json::Value>()?);
+        }
+    }
     Ok(())
 }
 

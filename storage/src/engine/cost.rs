@@ -9,13 +9,19 @@ use crate::instance::Key;
 /// Bytes of commands, times their cost, that need no blocking thread: about a millisecond.
 pub const SHORT_BYTES: usize = 128 << 10;
 
+/// Deleted documents may have to be read, and saved for their events.
+const FEW_DELETED: usize = 4;
+
 /// The time for a byte of a command, relative to an insert without indexes. `None` if its size doesn't limit its time:
 /// it searches, runs conditions that a user has defined, reads large values, or its database is closed.
 pub fn cost_of_byte(engine: &Engine, command: &Command) -> Option<usize> {
     let open = |id| engine.databases().get(DatabaseId(id)).ok()?.used_instance();
     let is_plain = |section: &Section| {
         let mut changes = section.changes.iter();
+        let deleted =
+            changes.clone().filter(|change| change.value.is_none() && change.key.starts_with(Key::DOCUMENTS));
         open(section.database_id).is_some()
+            && deleted.count() <= FEW_DELETED
             && changes.all(|change| {
                 !matches!(change.value, Some(Value::Delta(_))) && !Key::is_of_catalog(&change.key)
             })

@@ -406,7 +406,7 @@ impl Engine {
         let dir = self.database_dir(id);
         let keys = Arc::new(RingKeys::new(self.keyring.clone(), KeyOwner::Database(id)));
         let db = self.opener.open(OpenKind::Database, &dir, keys, create)?;
-        Ok(Arc::new(DatabaseInstance::new(id, &dir, db)?))
+        Ok(Arc::new(DatabaseInstance::new(id, &dir, db, &self.opener)?))
     }
 }
 

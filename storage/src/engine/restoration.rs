@@ -11,13 +11,12 @@ use coffer_proto::internal::v1::{self as pb, command::Action};
 use openraft::EntryPayload;
 use openraft::storage::RaftLogStorage;
 use prost::Message;
-use rocksdb::WriteBatch;
 
 use super::{ADMIN, DatabaseSlot, Engine, SystemKind, read_catalog};
 use crate::{
     LogStore, StorageOptions,
     error::StorageError,
-    instance::{CollectionId, DatabaseInstance, Key, Loader, RingKeys},
+    instance::{Changes, CollectionId, DatabaseInstance, Key, Loader, RingKeys},
     raft_types::{LogId, Membership, StoredMembership, wire},
 };
 
@@ -134,7 +133,7 @@ impl Restoration {
         let engine = &self.engine;
         let last = engine.applied().ok_or_else(|| StorageError::Snapshot("it has no log id".to_owned()))?;
         let (term, index) = (*last.leader_id + 1, last.index + 1);
-        let (id, admin, mut batch) = (log_id(term, index), engine.admin()?, WriteBatch::default());
+        let (id, admin, mut batch) = (log_id(term, index), engine.admin()?, Changes::default());
         let membership = StoredMembership::new(Some(id), membership);
         batch.put(Key::MEMBERSHIP, wire::stored_membership_to_pb(&membership).encode_to_vec());
         let kept = [SystemKind::User, SystemKind::Parameter].map(|kind| Key::system(kind.number(), ""));
@@ -151,7 +150,7 @@ impl Restoration {
             engine.database_name(*database).iter().for_each(|name| batch.delete(Key::database(name)));
             engine.end_database(*database, &id)?;
         }
-        admin.write(batch, &id, &BTreeSet::new())?;
+        admin.write(&batch, &id)?;
         engine.log.reset(id)?;
         engine.log.save_membership(&membership)?;
         // Without a vote, the first election would be in a term before that of the log.
@@ -190,7 +189,8 @@ impl DatabaseLoader<'_> {
     /// The disk fails, or a record is unreadable.
     pub fn finish(self) -> Result<(), StorageError> {
         let Self { engine, id, loader } = self;
-        let instance = Arc::new(DatabaseInstance::new(id, &engine.database_dir(id), loader.finish()?)?);
+        let instance =
+            Arc::new(DatabaseInstance::new(id, &engine.database_dir(id), loader.finish()?, &engine.opener)?);
         if id == ADMIN {
             engine.databases_mut().enter_all(read_catalog(&instance)?);
         }

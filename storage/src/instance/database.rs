@@ -5,7 +5,6 @@
 //! read only the [`Version`] that it has published.
 
 use std::{
-    collections::BTreeSet,
     path::Path,
     sync::{
         Arc, Mutex, MutexGuard, PoisonError,
@@ -22,8 +21,8 @@ use prost::Message;
 use rocksdb::{DB, FlushOptions, IteratorMode, ReadOptions, WriteBatch, WriteOptions, properties};
 
 use super::{
-    Catalog, CollectionId, Key, OpenDb, Pinned, Remains, gaps::Gaps, live::end_manual_compactions,
-    opener::instance_name, usage::Usage,
+    Catalog, Changes, Key, OpenDb, Opener, Pinned, Remains, gaps::Gaps, live::end_manual_compactions,
+    opener::instance_name, record_cache::CachedRecords, usage::Usage,
 };
 use crate::{
     error::StorageError,
@@ -42,6 +41,7 @@ pub struct DatabaseInstance {
     versions: Mutex<Versions>,
     usage: Usage,
     gaps: Gaps,
+    records: CachedRecords,
     /// Also when it is opened, for those from before.
     has_deleted_ranges: AtomicBool,
     /// One more than the index of the last entry written here; 0 for none.
@@ -70,7 +70,7 @@ impl DatabaseInstance {
     ///
     /// # Errors
     /// A record is unreadable.
-    pub fn new(id: DatabaseId, dir: &Path, db: DB) -> Result<Self, StorageError> {
+    pub fn new(id: DatabaseId, dir: &Path, db: DB, opener: &Opener) -> Result<Self, StorageError> {
         let db = Arc::new(OpenDb::from(db));
         let unread =
             Arc::new(Version { data: Pinned::new(db.clone()), catalog: Arc::default(), writes_end: 0 });
@@ -82,6 +82,7 @@ impl DatabaseInstance {
             versions: Mutex::new(Versions { written: unread.clone(), published: unread }),
             usage: Usage::default(),
             gaps: Gaps::default(),
+            records: CachedRecords::new(&opener.records),
             has_deleted_ranges: AtomicBool::new(true),
             writes_end: AtomicU64::new(0),
             flushed_end: AtomicU64::new(0),
@@ -90,7 +91,7 @@ impl DatabaseInstance {
         instance.writes_end.store(applied, Ordering::Release);
         // After opening, everything is in files, since there is no WAL to replay.
         instance.flushed_end.store(applied, Ordering::Release);
-        instance.gaps.reach(applied);
+        instance.gaps.announce(applied, |_| None);
         instance.pin_written(Arc::new(Catalog::read(&instance)?), applied);
         instance.publish();
         Ok(instance)
@@ -266,12 +267,12 @@ impl DatabaseInstance {
         &self.usage
     }
 
-    /// Notes that a write has deleted ranges of keys.
-    pub fn note_deleted_ranges(&self) {
-        self.has_deleted_ranges.store(true, Ordering::Release);
+    /// Its part of the member's cache of records.
+    pub fn records(&self) -> &CachedRecords {
+        &self.records
     }
 
-    /// Whether one may have since the last call.
+    /// Whether a write may have deleted ranges of keys since the last call.
     pub fn take_deleted_ranges(&self) -> bool {
         self.has_deleted_ranges.swap(false, Ordering::AcqRel)
     }
@@ -286,30 +287,48 @@ impl DatabaseInstance {
         self.versions().published.catalog.clone()
     }
 
-    /// Writes the effects of the entries up to `log_id`, with the applied record, as one batch and without a WAL. It
-    /// changes the options or indexes of `collections`.
+    /// Writes the effects of the entries up to `log_id`, with the applied record, as one batch and without a WAL.
     ///
     /// # Errors
     /// RocksDB's, or a record can't be read: the member must then stop, since its data would diverge from the others'.
-    pub fn write(
-        &self,
-        mut batch: WriteBatch,
-        log_id: &LogId,
-        collections: &BTreeSet<CollectionId>,
-    ) -> Result<(), StorageError> {
+    pub fn write(&self, changes: &Changes, log_id: &LogId) -> Result<(), StorageError> {
         self.check_open()?;
+        let (mut batch, version) = (changes.to_batch(), log_id.index + 1);
         let record = AppliedRecord { format: wire::FORMAT, log_id: Some(wire::log_id_to_pb(log_id)) };
         batch.put(Key::APPLIED, record.encode_to_vec());
+        self.gaps.announce(version, |keys| changes.put_in(keys));
+        self.records.update(changes, version);
+        self.write_batch(batch)?;
+        let mut catalog = self.written().catalog.clone();
+        for id in changes.catalog_changes() {
+            Arc::make_mut(&mut catalog).refresh(self, id)?;
+            // Only a drop deletes options.
+            if changes.get(&Key::options(id)) == Some(None) {
+                self.usage.forget(id);
+            }
+        }
+        // First, so that the written version is never older than `writes_end` says.
+        self.pin_written(catalog, version);
+        self.writes_end.store(version, Ordering::Release);
+        self.has_deleted_ranges.fetch_or(!changes.ranges().is_empty(), Ordering::AcqRel);
+        Ok(())
+    }
+
+    /// Writes a part of the next [`DatabaseInstance::write`] that changes no answer, under a new key that is never scanned.
+    ///
+    /// # Errors
+    /// The same.
+    pub fn write_ahead(&self, key: &[u8], value: &[u8]) -> Result<(), StorageError> {
+        self.check_open()?;
+        let mut batch = WriteBatch::default();
+        batch.put(key, value);
+        self.write_batch(batch)
+    }
+
+    fn write_batch(&self, batch: WriteBatch) -> Result<(), StorageError> {
         let mut options = WriteOptions::default();
         options.disable_wal(true);
-        self.gaps.reach(log_id.index + 1);
-        self.db.write_opt(batch, &options).map_err(|e| self.engine(e))?;
-        let mut catalog = self.written().catalog.clone();
-        collections.iter().try_for_each(|id| Arc::make_mut(&mut catalog).refresh(self, *id))?;
-        // First, so that the written version is never older than `writes_end` says.
-        self.pin_written(catalog, log_id.index + 1);
-        self.writes_end.store(log_id.index + 1, Ordering::Release);
-        Ok(())
+        self.db.write_opt(batch, &options).map_err(|e| self.engine(e))
     }
 
     /// Flushes and syncs all writes. Returns their end, as `writes_end`.

@@ -51,14 +51,6 @@ impl Gaps {
         known.trim();
     }
 
-    /// Before any write of `version`: one that was not announced can put anything.
-    pub fn reach(&self, version: u64) {
-        let mut known = self.known();
-        if known.newest != version {
-            *known = Known { newest: version, gaps: Vec::new() };
-        }
-    }
-
     /// Notes that `version` has nothing in `keys`.
     pub fn note(&self, keys: Keys, version: u64) {
         let known = &mut *self.known();
@@ -121,12 +113,9 @@ mod tests {
         for version in 1..5000 {
             let put: BTreeSet<Vec<u8>> =
                 (0..random.random_range(0..3)).map(|_| vec![random.random_range(0..200)]).collect();
-            if random.random_ratio(99, 100) {
-                gaps.announce(version as u64, |keys| {
-                    Some(&put.range(keys.clone()).next()?[..]..=&put.range(keys.clone()).next_back()?[..])
-                });
-            }
-            gaps.reach(version as u64);
+            gaps.announce(version as u64, |keys| {
+                Some(&put.range(keys.clone()).next()?[..]..=&put.range(keys.clone()).next_back()?[..])
+            });
             let kept = versions[version - 1].iter().filter(|_| random.random_ratio(4, 5)).cloned();
             versions.push(kept.chain(put).collect());
             // Never the newest, as under a steady load.

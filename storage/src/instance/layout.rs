@@ -6,6 +6,7 @@
 //! 'c' name                              CollectionRecord
 //! 'd' collection id (4, BE) key         a document; key is its record key: see `coffer_document::split_record_key`
 //! 'e' log index (8, BE) number (4, BE)   EventsRecord: the entry's events up to this number
+//! 'h' collection id (4, BE)             SharingRecord: see `streams::shared`
 //! 'i' index id (4, BE) keys key         an index entry; its value is usually empty, or has additional data for
 //!                                       covered queries
 //! 'k' collection id (4, BE) _id         the start of the document's record key, if that has a sequence number
@@ -18,6 +19,8 @@
 //!                                       old ones
 //! 't' period (8, BE) session (16)       number (8, BE) of the session's last transaction that committed in this
 //!                                       half hour of log time         (admin database only)
+//! 'u' collection id (4, BE) key         SharedRun that ends with this record key
+//! 'v' collection id (4, BE) key         a shared document as it was inserted, once it has changed
 //! 'x' collection id (4, BE) index id (4, BE)   IndexRecord
 //! 'D' name                              DatabaseRecord                (admin database only)
 //! 'E'                                   EventLogRecord
@@ -77,6 +80,10 @@ impl Key {
     pub const EVENT_LOG: &'static [u8] = b"E";
     /// How far they were trimmed.
     pub const TRIMMED: &'static [u8] = b"F";
+    /// Prefix of the collections that share documents with events.
+    pub const SHARING: &'static [u8] = b"h";
+    /// Prefix of the originals of such documents.
+    pub const ORIGINALS: &'static [u8] = b"v";
     /// Prefix of the sessions by time.
     pub const SESSIONS_BY_TIME: &'static [u8] = b"s";
     /// Prefix of all collections' options.
@@ -124,7 +131,7 @@ impl Key {
         numbered(b'x', collection.0, &index.0.to_be_bytes())
     }
 
-    /// The collection of an options or index record's key.
+    /// The collection of a key that starts with its id.
     pub fn collection_of(key: &[u8]) -> Option<CollectionId> {
         key.get(1..5)?.try_into().ok().map(u32::from_be_bytes).map(CollectionId)
     }
@@ -173,6 +180,21 @@ impl Key {
     /// The events of the entry `index` that end with `number`.
     pub fn events(index: u64, number: u32) -> Vec<u8> {
         [Self::EVENTS, &index.to_be_bytes(), &number.to_be_bytes()].concat()
+    }
+
+    /// The record of a collection that shares documents with events.
+    pub fn sharing(collection: CollectionId) -> Vec<u8> {
+        numbered(b'h', collection.0, &[])
+    }
+
+    /// The run of shared documents that ends with this record key.
+    pub fn run(collection: CollectionId, last: &[u8]) -> Vec<u8> {
+        numbered(b'u', collection.0, last)
+    }
+
+    /// A shared document as it was inserted.
+    pub fn original(collection: CollectionId, record_key: &[u8]) -> Vec<u8> {
+        numbered(b'v', collection.0, record_key)
     }
 
     /// The log index in a key of events.

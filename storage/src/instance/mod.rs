@@ -1,6 +1,7 @@
 //! An encrypted RocksDB instance of this member: the Raft log, or a database.
 
 mod catalog;
+mod changes;
 mod database;
 mod gaps;
 mod keys;
@@ -10,10 +11,12 @@ mod loader;
 mod open_db;
 pub mod opener;
 mod pinned;
+mod record_cache;
 pub mod rewrite;
 mod usage;
 
 pub use catalog::{Catalog, CollectionCatalog, Index, VALIDATION_FAILURE, Validator};
+pub use changes::{ChangedKeys, Changes};
 pub use database::{DatabaseInstance, Version};
 pub use keys::{FixedKey, NoKeys, RingKeys};
 pub use layout::{CollectionId, IndexId, Key};

@@ -10,6 +10,7 @@ use rocksdb::{
     BlockBasedIndexType, BlockBasedOptions, Cache, DB, DBCompressionType, Options, WriteBufferManager,
 };
 
+use super::record_cache::RecordCache;
 use crate::{
     StorageOptions,
     error::StorageError,
@@ -29,6 +30,7 @@ pub enum OpenKind {
 pub struct Opener {
     disk: Arc<dyn Disk>,
     cache: Cache,
+    pub(super) records: Arc<RecordCache>,
     write_buffers: WriteBufferManager,
     background_threads: i32,
     encryption: bool,
@@ -40,6 +42,9 @@ const DATABASE_MEMTABLE_BYTES: usize = 64 << 20;
 /// Memtables grow in steps of this size. RocksDB's default is an eighth of the memtable, up to 1 MiB, for every idle
 /// database.
 const ARENA_BLOCK_BYTES: usize = 64 << 10;
+
+/// This part of the cache holds single records instead of blocks.
+const RECORD_SHARE: usize = 4;
 
 /// A MANIFEST is replaced beyond this size, since a start reads it completely.
 pub const MANIFEST_BYTES: usize = 4 << 20;
@@ -57,7 +62,7 @@ const INSERT_HINTS: &str = "memtable_insert_with_hint_prefix_extractor=rocksdb.C
 impl Opener {
     /// Creates the shared resources. With `encryption` false files are not encrypted.
     pub fn new(options: &StorageOptions, encryption: bool) -> Self {
-        let cache = Cache::new_lru_cache(options.block_cache_bytes);
+        let record_bytes = options.block_cache_bytes / RECORD_SHARE;
         Self {
             disk: options.disk.clone(),
             // Prevents write stalls, because applying entries must not wait for a flush. Twice our own limit, as a
@@ -66,7 +71,8 @@ impl Opener {
                 options.write_buffer_bytes.saturating_mul(2),
                 false,
             ),
-            cache,
+            cache: Cache::new_lru_cache(options.block_cache_bytes - record_bytes),
+            records: RecordCache::new(record_bytes),
             background_threads: i32::try_from(options.background_threads).unwrap_or(i32::MAX).max(1),
             encryption,
         }

@@ -150,7 +150,12 @@ impl SnapshotReceiver {
         let id = DatabaseId(open.digest.database());
         let db = open.loader.finish()?;
         db.cancel_all_background_work(true);
-        let instance = Arc::new(DatabaseInstance::new(id, &self.staged.dir.join(database_dir(id)), db)?);
+        let instance = Arc::new(DatabaseInstance::new(
+            id,
+            &self.staged.dir.join(database_dir(id)),
+            db,
+            &self.engine.opener,
+        )?);
         let label_end = self.meta.last_log_id.map_or(0, |id| id.index + 1);
         if instance.writes_end() > label_end {
             return Err(StorageError::Snapshot(

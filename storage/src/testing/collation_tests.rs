@@ -10,7 +10,6 @@ use coffer_proto::internal::v1::{
 };
 use openraft::{BasicNode, EntryPayload};
 use prost::Message;
-use rocksdb::WriteBatch;
 
 use super::{
     TestNode,
@@ -48,14 +47,14 @@ fn node(collation_version: u32) -> (tempfile::TempDir, TestNode, u64) {
     let instance = node.engine.instance(DatabaseId(db)).unwrap();
     let catalog = instance.catalog();
     let (id, collection) = catalog.iter().next().unwrap();
-    let mut batch = WriteBatch::default();
+    let mut batch = crate::instance::Changes::default();
     for index in &collection.indexes {
         batch.put(
             Key::index(id, index.id),
             IndexRecord { collation_version, ..index.record.clone() }.encode_to_vec(),
         );
     }
-    instance.write(batch, &node.append(EntryPayload::Blank).log_id, &[id].into()).unwrap();
+    instance.write(&batch, &node.append(EntryPayload::Blank).log_id).unwrap();
     instance.publish();
     instance.flush().unwrap();
     (dir, node, db)

@@ -391,7 +391,11 @@ fn records_of_feature_version_nine_are_still_read_and_written() {
         description: bytes("e"),
         to: "t".to_owned(),
         last,
+        record_key: bytes(""),
     };
+    check("shared_event_9", &Event { record_key: bytes("r"), ..Default::default() });
+    let newest = Some(SharedRun { format: 1, end: bytes("e"), log_index: 2, second: 3 });
+    check("sharing_9", &SharingRecord { format: 1, start: bytes("s"), newest, is_dropped: true });
     let events = Some(Events { events: vec![event], transaction: bytes("x") });
     let lost = Some(LostEvents { format: 1, log_index: 4, wall_ms: 5 });
     check("section_9", &Section { events: events.clone(), ..Default::default() });

@@ -209,9 +209,9 @@ fn a_missing_entry_shows_in_the_hash() {
     let before = hashes(&node, db);
     let instance = node.engine.instance(DatabaseId(db)).unwrap();
     let (entry, _) = instance.with_prefix(b"i").next().unwrap().unwrap();
-    let mut batch = rocksdb::WriteBatch::default();
+    let mut batch = crate::instance::Changes::default();
     batch.delete(entry);
-    instance.write(batch, &node.next_id(), &[].into()).unwrap();
+    instance.write(&batch, &node.next_id()).unwrap();
     instance.publish();
     assert_ne!(hashes(&node, db), before);
     assert!(compare_indexes(&node.engine).is_err());

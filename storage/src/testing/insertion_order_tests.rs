@@ -64,9 +64,9 @@ fn validate_finds_a_lost_id_and_a_drop_leaves_none() {
     let (_dir, mut node, db) = node();
     node.run(insert(db, "c", &documents()));
     let instance = node.engine.instance(DatabaseId(db)).unwrap();
-    let mut batch = rocksdb::WriteBatch::default();
+    let mut batch = crate::instance::Changes::default();
     batch.delete(instance.with_prefix(b"k").next().unwrap().unwrap().0);
-    instance.write(batch, &node.append(openraft::EntryPayload::Blank).log_id, &[].into()).unwrap();
+    instance.write(&batch, &node.append(openraft::EntryPayload::Blank).log_id).unwrap();
     instance.publish();
     let report = node.engine.validate(DatabaseId(db), "c", &Cancel::default()).unwrap().unwrap();
     assert!(!report.get_bool("valid").unwrap() && report.to_string().contains("'_id_' is inconsistent"));

@@ -1,6 +1,7 @@
 //! Change streams on one member: which events they have, where they resume, and when they must refuse to.
 
 mod capped;
+mod shared;
 
 use std::sync::Arc;
 

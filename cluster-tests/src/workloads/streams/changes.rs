@@ -65,7 +65,9 @@ impl Change {
     }
 
     fn document(self) -> Document {
-        doc! { "_id": self.id, "change": self.number }
+        // Only large documents are shared with their events.
+        let padding = "x".repeat(if self.id % 3 == 0 { 0 } else { 512 });
+        doc! { "_id": self.id, "change": self.number, "padding": padding }
     }
 
     fn update(self) -> Document {

@@ -13,7 +13,7 @@ use crate::{
     engine::{
         ADMIN, Engine,
         state::{Changes, State},
-        streams::{Touched, log::EventLog},
+        streams::{Touched, log::EventLog, shared},
     },
     error::StorageError,
     instance::{DatabaseInstance, Key},
@@ -74,9 +74,10 @@ impl<'a> Batch<'a> {
         };
         add_index_to_results(&mut changes, &state.instance, log_id.index)?;
         self.touched.add(state.instance.id(), events.as_ref().map(|(_, events)| events));
+        shared::maintain(state, &mut changes)?;
         if let Some((wall_ms, events)) = events {
             let writes_end = through.map_or(state.writes_end(), |last| last.index + 1);
-            EventLog::with_writes(state, writes_end)?.append(&mut changes, log_id.index, wall_ms, events);
+            EventLog::with_writes(state, writes_end)?.append(&mut changes, log_id.index, wall_ms, events)?;
         }
         // Every commit of a transaction writes there, and must not wake all who watch the system records.
         if state.instance.id() == ADMIN && changes.get(Key::LAST_COMMIT).is_none() {
@@ -131,15 +132,7 @@ impl<'a> Batch<'a> {
         changes: &Changes,
         log_id: &LogId,
     ) -> Result<(), StorageError> {
-        let collections = changes.catalog_changes();
-        instance.gaps().announce(log_id.index + 1, |keys| changes.put_in(keys));
-        instance.write(changes.to_batch(), log_id, &collections)?;
-        if !changes.ranges().is_empty() {
-            instance.note_deleted_ranges();
-        }
-        // Only a drop deletes options.
-        let dropped = collections.into_iter().filter(|id| changes.get(&Key::options(*id)) == Some(None));
-        dropped.for_each(|id| instance.usage().forget(id));
+        instance.write(changes, log_id)?;
         self.unpublished.push(instance);
         Ok(())
     }

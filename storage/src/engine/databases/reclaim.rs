@@ -6,7 +6,11 @@
 use std::{collections::BTreeSet, ops::Range, sync::Arc};
 
 use crate::{
-    engine::{Engine, state::State, streams::log::EventLog},
+    engine::{
+        Engine,
+        state::State,
+        streams::{log::EventLog, shared},
+    },
     error::StorageError,
     instance::{DatabaseInstance, Key, live::approximate_size, rewrite::compact_range},
 };
@@ -56,10 +60,17 @@ fn dead_ranges(state: &State) -> Result<Vec<Range<Vec<u8>>>, StorageError> {
         .flat_map(|(_, collection)| &collection.indexes)
         .map(|index| index.id.0)
         .collect();
-    let mut ranges = Vec::new();
-    for (kind, live) in
-        [(Key::DOCUMENTS, &collections), (Key::ENTRIES, &indexes), (Key::SEQUENCES, &collections)]
-    {
+    let (mut ranges, mut sharing) = (Vec::new(), BTreeSet::new());
+    for collection in shared::sharing_collections(state)? {
+        ranges.extend(shared::released_ranges(state, collection)?);
+        sharing.insert(collection.0);
+    }
+    for (kind, live) in [
+        (Key::DOCUMENTS, &(&collections | &sharing)),
+        (Key::ORIGINALS, &sharing),
+        (Key::ENTRIES, &indexes),
+        (Key::SEQUENCES, &collections),
+    ] {
         let (key, mut from) = (|id: u32| [kind, &id.to_be_bytes()].concat(), 0);
         for &id in live.iter().chain(&[u32::MAX]) {
             ranges.extend((from < id).then(|| key(from)..key(id)));
@@ -101,6 +112,11 @@ mod tests {
                 &[doc! {"_id": id, "noise": Binary { subtype: BinarySubtype::Generic, bytes }}],
             ));
         }
+        // All but one of the documents of `a` outlive their events.
+        for trim in node.engine.due_trims(i64::MAX).unwrap() {
+            node.run(Action::TrimEvents(trim));
+        }
+        node.run(insert(db, "a", &[doc! {"_id": -1, "pad": "x".repeat(40_000)}]));
         node.engine.checkpoint().unwrap();
         node.engine.reclaim_space();
         let size = |node: &TestNode| node.engine.state(DatabaseId(db)).unwrap().instance.size_on_disk();

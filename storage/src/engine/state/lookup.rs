@@ -43,6 +43,11 @@ impl<'a> Lookup<'a> {
     pub fn document(&mut self, sequence: &[u8], id: &[u8]) -> Result<Option<Cow<'_, [u8]>>, StorageError> {
         let mut key = Key::document(self.collection, sequence);
         key.extend_from_slice(id);
+        if self.neighbours.is_none()
+            && let Some(document) = self.state.cached(&key)
+        {
+            return Ok(document.map(Cow::Owned));
+        }
         let number = sequence.iter().skip(1).fold(0, |number, byte| number << 8 | u64::from(*byte));
         let step = number.wrapping_sub(std::mem::replace(&mut self.last_sequence, number)).cast_signed();
         let is_near = step.unsigned_abs() <= STEPS_IN_SEEK;

@@ -5,7 +5,6 @@
 //! the index that it reports.
 
 mod cancel;
-mod changes;
 mod collection;
 mod document_scan;
 mod lookup;
@@ -27,7 +26,6 @@ use rocksdb::ErrorKind;
 
 pub use self::{
     cancel::Cancel,
-    changes::Changes,
     collection::{CollectionReader, Entries, as_it_is},
     document_scan::scan_documents,
     lookup::Lookup,
@@ -38,9 +36,11 @@ pub use self::{
     snapshot::{ReadSnapshot, ReadSnapshots, SNAPSHOT_TOO_OLD},
     stored_document::StoredDocument,
 };
+pub use crate::instance::Changes;
 use crate::{
     error::StorageError,
     instance::{Catalog, DatabaseInstance, Key, Version},
+    raft_types::wire,
 };
 
 /// Deleted keys that a quick search passes before it gives up.
@@ -158,11 +158,38 @@ impl State {
     /// The database was dropped, or the disk fails.
     pub fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
         self.instance.check_open()?;
+        if let Some(value) = self.cached(key) {
+            return Ok(value);
+        }
+        self.note_key(key);
+        let value = self.version.data.get(key).map_err(|error| self.instance.engine(error))?;
+        Ok(self.cache(key, value))
+    }
+
+    /// As [`State::get`], for a value that is not read again.
+    ///
+    /// # Errors
+    /// The same.
+    pub fn get_uncached(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
+        self.instance.check_open()?;
         self.note_key(key);
         match self.changed(key) {
             Some(value) => Ok(value.map(|value| value.to_vec())),
             None => self.version.data.get(key).map_err(|error| self.instance.engine(error)),
         }
+    }
+
+    /// The answer of the overlay or of the cache, if one has it.
+    fn cached(&self, key: &[u8]) -> Option<Option<Vec<u8>>> {
+        let changed = self.changed(key).map(|value| value.map(|value| value.to_vec()));
+        changed
+            .or_else(|| self.instance.records().get(key, self.version.writes_end))
+            .inspect(|_| self.note_key(key))
+    }
+
+    fn cache(&self, key: &[u8], stored: Option<Vec<u8>>) -> Option<Vec<u8>> {
+        self.instance.records().fill(key, stored.as_deref(), self.version.writes_end);
+        stored
     }
 
     /// As [`State::get`] if this needs no disk access; else `None`.
@@ -171,11 +198,12 @@ impl State {
     /// As [`State::get`].
     pub fn get_in_memory(&self, key: &[u8]) -> Result<Option<Option<Vec<u8>>>, StorageError> {
         self.instance.check_open()?;
-        if self.changed(key).is_some() || self.reads.is_some() {
-            return self.get(key).map(Some);
+        if let Some(value) = self.cached(key) {
+            return Ok(Some(value));
         }
+        self.note_key(key);
         match self.version.data.get_in_memory(key) {
-            Ok(value) => Ok(Some(value)),
+            Ok(value) => Ok(Some(self.cache(key, value))),
             Err(error) if error.kind() == ErrorKind::Incomplete => Ok(None),
             Err(error) => Err(self.instance.engine(error)),
         }
@@ -227,6 +255,19 @@ impl State {
     /// As [`State::collection`].
     pub fn session(&self, id: &[u8]) -> Result<Option<RetryRecord>, StorageError> {
         self.get(&Key::session(id))?.map(|bytes| self.instance.decode_session(&bytes)).transpose()
+    }
+
+    /// Decodes one of its records, whose version `format` tells.
+    ///
+    /// # Errors
+    /// It is unreadable.
+    pub fn decode<M: prost::Message + Default>(
+        &self,
+        what: &'static str,
+        bytes: &[u8],
+        format: impl Fn(&M) -> u32,
+    ) -> Result<M, StorageError> {
+        wire::decode(what, bytes, format).map_err(|error| self.instance.record(error))
     }
 
     fn changed(&self, key: &[u8]) -> Option<Option<&Bytes>> {

@@ -6,13 +6,10 @@ use bytes::Bytes;
 use coffer_document::Direction;
 use rocksdb::DBRawIterator;
 
-use super::{
-    changes::{ChangedKeys, Changes},
-    seek::seek_first,
-};
+use super::seek::seek_first;
 use crate::{
     error::StorageError,
-    instance::{DatabaseInstance, Version},
+    instance::{ChangedKeys, Changes, DatabaseInstance, Version},
 };
 
 /// Steps from key to key that take as long as a seek.

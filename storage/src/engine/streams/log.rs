@@ -7,7 +7,7 @@ use coffer_document::Direction;
 use coffer_proto::internal::v1::{EventLogRecord, Events, EventsRecord, LastChange, LostEvents};
 use prost::Message;
 
-use super::Position;
+use super::{Position, shared};
 use crate::{
     engine::{
         ADMIN,
@@ -21,6 +21,9 @@ use crate::{
 
 /// The size from which a record takes no further event: a reader decodes the whole one in which its position is.
 const RECORD_BYTES: usize = 64 << 10;
+
+/// The format of a record with [shared] documents, which programs without them must refuse.
+const SHARING_FORMAT: u32 = 2;
 
 /// See the module.
 pub struct EventLog<'a> {
@@ -56,26 +59,39 @@ impl<'a> EventLog<'a> {
     }
 
     /// Adds to `changes` what stores the events of the entry `index`.
-    pub fn append(self, changes: &mut Changes, index: u64, wall_ms: i64, events: Events) {
+    pub fn append(
+        self,
+        changes: &mut Changes,
+        index: u64,
+        wall_ms: i64,
+        mut events: Events,
+    ) -> Result<(), StorageError> {
+        shared::share(self.state, changes, (index, wall_ms), &mut events.events)?;
         let unrecorded = self.unrecorded(wall_ms);
         let last =
             events.events.last().map(|event| LastChange { log_index: index, number: event.number, wall_ms });
         let (mut bytes, mut rest) = (self.head.bytes, events.events.into_iter().peekable());
         while rest.peek().is_some() {
-            let (mut part, mut size) = (Vec::new(), 0);
-            while let Some(event) = rest.next_if(|_| size < RECORD_BYTES) {
+            let (mut part, mut size, offset) = (Vec::new(), 0, bytes);
+            while let Some(mut event) = rest.next_if(|_| size < RECORD_BYTES) {
                 size += event.encoded_len();
+                if !event.record_key.is_empty() {
+                    // It may yet have to be saved.
+                    bytes += std::mem::take(&mut event.document).len() as u64;
+                }
                 part.push(event);
             }
             let key = Key::events(index, part.last().map_or(0, |event| event.number));
+            let format = if bytes > offset { SHARING_FORMAT } else { wire::FORMAT };
             let events = Some(Events { events: part, transaction: events.transaction.clone() });
-            let value = EventsRecord { format: wire::FORMAT, wall_ms, offset: bytes, events }.encode_to_vec();
+            let value = EventsRecord { format, wall_ms, offset, events }.encode_to_vec();
             bytes += value.len() as u64;
             changes.put(key, value);
         }
         let last = last.or(self.head.last);
         let head = EventLogRecord { format: wire::FORMAT, end: index + 1, bytes, unrecorded, last };
         changes.put(Key::EVENT_LOG, head.encode_to_vec());
+        Ok(())
     }
 
     /// The last write that has recorded nothing. If no other has followed, it was not later than `wall_ms`.
@@ -145,8 +161,11 @@ impl Iterator for Records<'_> {
 
     fn next(&mut self) -> Option<Self::Item> {
         let item = self.scan.item().transpose()?.and_then(|(key, value)| {
-            let record = wire::decode("events", value, |record: &EventsRecord| record.format);
-            Ok((Key::entry_of(key).unwrap_or(0), record.map_err(|error| self.state.instance.record(error))?))
+            let format = |record: &EventsRecord| {
+                if record.format == SHARING_FORMAT { wire::FORMAT } else { record.format }
+            };
+            let record = self.state.decode("events", value, format)?;
+            Ok((Key::entry_of(key).unwrap_or(0), record))
         });
         if item.is_ok() {
             self.scan.advance();
@@ -160,6 +179,5 @@ fn read<M: Message + Default>(
     key: &[u8],
     format: impl Fn(&M) -> u32,
 ) -> Result<Option<M>, StorageError> {
-    let record = state.get(key)?.map(|bytes| wire::decode("event log", &bytes, format));
-    record.transpose().map_err(|error| state.instance.record(error))
+    state.get(key)?.map(|bytes| state.decode("event log", &bytes, format)).transpose()
 }

@@ -9,6 +9,7 @@ use coffer_proto::internal::v1::{Event, EventKind, LastChange};
 use super::{
     Position, Watched, Watcher, history_lost,
     log::{EventLog, Records},
+    shared,
 };
 use crate::{
     engine::{ADMIN, Engine, state::State},
@@ -42,7 +43,7 @@ pub struct Covered<'a> {
 /// The events of one database.
 struct Source<'a> {
     name: &'a Arc<str>,
-    id: DatabaseId,
+    state: &'a State,
     records: Records<'a>,
     /// The log index, the wall time and the transaction of the current record.
     entry: (u64, i64, Bytes),
@@ -51,6 +52,7 @@ struct Source<'a> {
 
 /// See the module.
 pub struct Merge<'a> {
+    watched: &'a Watched,
     from: Position,
     through: u64,
     sources: Vec<Source<'a>>,
@@ -123,13 +125,19 @@ impl<'a> Covered<'a> {
     /// `ChangeStreamHistoryLost`; the disk fails.
     pub fn merge(&self, watcher: &Watcher) -> Result<Merge<'_>, StorageError> {
         let from = watcher.position;
-        let mut merge =
-            Merge { from, through: self.through, sources: Vec::new(), next: BTreeMap::new(), taken: None };
+        let mut merge = Merge {
+            watched: self.watched,
+            from,
+            through: self.through,
+            sources: Vec::new(),
+            next: BTreeMap::new(),
+            taken: None,
+        };
         for (name, state) in &self.databases {
             let log = complete_from(state, from)?;
             if log.reaches(from) {
-                let (id, records, events) = (state.instance.id(), log.records(from), Vec::new().into_iter());
-                merge.sources.push(Source { name, id, records, entry: Default::default(), events });
+                let (records, events) = (log.records(from), Vec::new().into_iter());
+                merge.sources.push(Source { name, state, records, entry: Default::default(), events });
                 merge.advance(merge.sources.len() - 1)?;
             }
         }
@@ -224,11 +232,16 @@ impl Merge<'_> {
         let (source, from) = (&mut self.sources[place], self.from.with_part(0));
         loop {
             let index = source.entry.0;
-            if let Some(event) = source.events.find(|event| Position::of_event(index, event.number) >= from) {
+            if let Some(mut event) =
+                source.events.find(|event| Position::of_event(index, event.number) >= from)
+            {
+                if !matches!(self.watched, Watched::Collection(_, name) if *name != event.name) {
+                    shared::resolve(source.state, &mut event)?;
+                }
                 let found = Found {
                     position: Position::of_event(index, event.number),
                     database: source.name.clone(),
-                    database_id: source.id,
+                    database_id: source.state.instance.id(),
                     wall_ms: source.entry.1,
                     transaction: source.entry.2.clone(),
                     event,

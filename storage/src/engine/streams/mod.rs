@@ -11,6 +11,7 @@
 //! | file | content |
 //! | --- | --- |
 //! | `log` | the events of one database: appending, reading, and which are missing |
+//! | `shared` | documents that events and their collection store once |
 //! | `retention` | how long they are kept |
 //! | `position`, `token` | a place among the events of all databases, and its name for clients |
 //! | `signals` | tells readers whether anything has changed for them |
@@ -24,6 +25,7 @@ mod merge;
 mod position;
 mod required;
 mod retention;
+pub(super) mod shared;
 mod show;
 mod signals;
 mod split;

@@ -212,12 +212,12 @@ fn a_damaged_index_is_reported() {
     let mut extra = key.to_vec();
     // Another `_id`, which no document has.
     *extra.last_mut().unwrap() ^= 0x10;
-    let mut batch = rocksdb::WriteBatch::default();
-    batch.delete(&key);
-    batch.put(&extra, b"");
+    let mut batch = crate::instance::Changes::default();
+    batch.delete(key);
+    batch.put(extra, "");
     let (document, _) = instance.with_prefix(b"d").last().unwrap().unwrap();
-    batch.put(&document, b"no BSON");
-    instance.write(batch, &reads.node.next_id(), &[].into()).unwrap();
+    batch.put(document, "no BSON");
+    instance.write(&batch, &reads.node.next_id()).unwrap();
     instance.publish();
     let (valid, lists, report) = validate();
     // The entries of the unreadable document are surplus too, in each index.

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use prost::length_delimiter_len;
 use rocksdb::WriteBatch;
 
-use crate::instance::{CollectionId, Key};
+use super::{CollectionId, Key};
 
 /// The size of an empty batch of RocksDB.
 const EMPTY_BYTES: usize = 12;
@@ -49,6 +49,13 @@ impl Changes {
         self.remove_range(from.into()..to.into());
     }
 
+    /// Lets the deleted range that begins at `start` end earlier.
+    pub fn shorten_range(&mut self, start: &[u8], end: &[u8]) {
+        for range in self.ranges.iter_mut().filter(|range| range.start == start) {
+            range.end = Bytes::copy_from_slice(end);
+        }
+    }
+
     fn set(&mut self, key: Bytes, value: Option<Bytes>) {
         self.bytes += size_of_change(&key, value.as_deref());
         self.keys.insert(key, value);
@@ -62,10 +69,13 @@ impl Changes {
     /// Adds `later` to `earlier`, without a copy if there are none.
     pub fn merge(earlier: &mut Option<Arc<Self>>, later: Arc<Self>) {
         let Some(earlier) = earlier else { return *earlier = Some(later) };
-        let (earlier, later) = (Arc::make_mut(earlier), Arc::unwrap_or_clone(later));
-        later.ranges.into_iter().for_each(|range| earlier.remove_range(range));
-        earlier.keys.extend(later.keys);
-        earlier.bytes += later.bytes;
+        Arc::make_mut(earlier).append(Arc::unwrap_or_clone(later));
+    }
+
+    pub fn append(&mut self, later: Self) {
+        later.ranges.into_iter().for_each(|range| self.remove_range(range));
+        self.keys.extend(later.keys);
+        self.bytes += later.bytes;
     }
 
     pub fn is_empty(&self) -> bool {
@@ -74,7 +84,10 @@ impl Changes {
 
     /// The changes of the keys that start with `prefix`.
     pub fn with_prefix(&self, prefix: &[u8]) -> ChangedKeys<'_> {
-        self.range(prefix, &Key::after_prefix(prefix))
+        match *prefix {
+            [kind] if kind < u8::MAX => self.range(prefix, &[kind + 1]),
+            _ => self.range(prefix, &Key::after_prefix(prefix)),
+        }
     }
 
     /// The change of a single key, if there is one.
@@ -118,8 +131,17 @@ impl Changes {
 
     /// The collections whose options or indexes change.
     pub fn catalog_changes(&self) -> BTreeSet<CollectionId> {
-        let changed = Key::CATALOG.map(|prefix| self.range(prefix, &[prefix[0] + 1]));
+        let changed = Key::CATALOG.map(|prefix| self.with_prefix(prefix));
         changed.into_iter().flatten().filter_map(|(key, _)| Key::collection_of(key)).collect()
+    }
+
+    /// The collections in which single documents change.
+    pub fn collections_with_documents(&self) -> Vec<CollectionId> {
+        let mut all = Vec::new();
+        for collection in self.with_prefix(Key::DOCUMENTS).filter_map(|(key, _)| Key::collection_of(key)) {
+            all.extend((all.last() != Some(&collection)).then_some(collection));
+        }
+        all
     }
 
     /// Whether later commands must wait until these are written: an overlay has neither ranges nor a catalog.

@@ -1,0 +1,242 @@
+//! Records that were read by their keys. RocksDB needs microseconds to find one even in cached blocks, and its own row
+//! cache doesn't work with deleted ranges.
+//!
+//! Invariant: no write after the version `since` of a cached record has changed it, unless that version is before
+//! `cleared`. Versions are named by their `writes_end`.
+
+use std::{
+    hash::{BuildHasher, RandomState},
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicU64, Ordering},
+    },
+};
+
+use quick_cache::{Weighter, unsync::Cache};
+
+use super::{Changes, Key};
+
+/// The prefixes of the keys that are cached, and whether their absence is too.
+const KINDS: [(&[u8], bool); 8] = [
+    (Key::DOCUMENTS, false),
+    (Key::SEQUENCES, false),
+    (Key::ORIGINALS, false),
+    (Key::COLLECTIONS, false),
+    (Key::SESSIONS, false),
+    (Key::EVENT_LOG, false),
+    (Key::SHARING, true),
+    (Key::DROPPED_SESSIONS, true),
+];
+
+/// Longer records take longer to copy than to find.
+const MAX_BYTES: usize = 8 << 10;
+
+/// The cache's and the allocator's own bytes for a record.
+const OVERHEAD_BYTES: u64 = 128;
+
+const SHARDS: usize = 32;
+
+/// The groups of keys whose last writes are told apart, so that readers fill the cache during writes too.
+const GROUPS: usize = 256;
+
+/// The cache of a member.
+pub struct RecordCache {
+    shards: [Mutex<Shard>; SHARDS],
+    hasher: RandomState,
+    next_owner: AtomicU64,
+}
+
+/// By the hash of the owner and the key.
+type Shard = Cache<u64, Record, ByBytes>;
+
+struct Record {
+    owner: u64,
+    since: u64,
+    exists: bool,
+    key_len: usize,
+    key_and_value: Box<[u8]>,
+}
+
+struct ByBytes;
+
+impl Weighter<u64, Record> for ByBytes {
+    fn weight(&self, _: &u64, record: &Record) -> u64 {
+        OVERHEAD_BYTES + record.key_and_value.len() as u64
+    }
+}
+
+impl RecordCache {
+    pub fn new(bytes: usize) -> Arc<Self> {
+        let shard = |_| Mutex::new(Shard::with_weighter((bytes / SHARDS) as u64, ByBytes));
+        Arc::new(Self {
+            shards: std::array::from_fn(shard),
+            hasher: RandomState::new(),
+            next_owner: AtomicU64::new(0),
+        })
+    }
+}
+
+/// The records of one open instance.
+pub struct CachedRecords {
+    cache: Arc<RecordCache>,
+    owner: u64,
+    /// The last version that has deleted a range of each kind.
+    cleared: [AtomicU64; KINDS.len()],
+    /// The last version that has changed a key of each group. The lock of a key's shard orders the accesses.
+    written: [AtomicU64; GROUPS],
+}
+
+impl CachedRecords {
+    pub fn new(cache: &Arc<RecordCache>) -> Self {
+        Self {
+            cache: cache.clone(),
+            owner: cache.next_owner.fetch_add(1, Ordering::Relaxed),
+            cleared: Default::default(),
+            written: [const { AtomicU64::new(0) }; GROUPS],
+        }
+    }
+
+    /// The value of `key` in `version`, if it is cached.
+    pub fn get(&self, key: &[u8], version: u64) -> Option<Option<Vec<u8>>> {
+        let cleared = self.cleared[kind_of(key)?].load(Ordering::Acquire);
+        let (hash, shard) = self.locate(key);
+        let record = shard.get(&hash)?;
+        let (cached, value) = record.key_and_value.split_at(record.key_len);
+        let is_valid =
+            (cleared..=version).contains(&record.since) && record.owner == self.owner && cached == key;
+        is_valid.then(|| record.exists.then(|| value.to_vec()))
+    }
+
+    /// Keeps the value that `key` has in `version`, unless it may have changed since.
+    pub fn fill(&self, key: &[u8], value: Option<&[u8]>, version: u64) {
+        if is_worth_keeping(key, value) {
+            coffer_memory::exempt(|| {
+                let (hash, mut shard) = self.locate(key);
+                if self.group(hash).load(Ordering::Relaxed) <= version {
+                    shard.insert(hash, self.record(key, value, version));
+                }
+            });
+        }
+    }
+
+    /// Before the write of `version`: the records that are cached get their new values.
+    pub fn update(&self, changes: &Changes, version: u64) {
+        for ((prefix, _), cleared) in KINDS.iter().zip(&self.cleared) {
+            if changes
+                .ranges()
+                .iter()
+                .any(|range| range.end[..] > **prefix && range.start.first() <= prefix.first())
+            {
+                cleared.store(version, Ordering::Release);
+            }
+        }
+        coffer_memory::exempt(|| {
+            for (key, value) in changes.keys().filter(|(key, _)| kind_of(key).is_some()) {
+                let (hash, mut shard) = self.locate(key);
+                self.group(hash).store(version, Ordering::Relaxed);
+                if !is_worth_keeping(key, value.as_deref()) {
+                    shard.remove(&hash);
+                } else if shard.contains_key(&hash) {
+                    shard.insert(hash, self.record(key, value.as_deref(), version));
+                }
+            }
+        });
+    }
+
+    fn record(&self, key: &[u8], value: Option<&[u8]>, since: u64) -> Record {
+        let key_and_value = [key, value.unwrap_or_default()].concat().into();
+        Record { owner: self.owner, since, exists: value.is_some(), key_len: key.len(), key_and_value }
+    }
+
+    fn locate(&self, key: &[u8]) -> (u64, MutexGuard<'_, Shard>) {
+        let hash = self.cache.hasher.hash_one((self.owner, key));
+        (hash, self.cache.shards[hash as usize % SHARDS].lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    fn group(&self, hash: u64) -> &AtomicU64 {
+        &self.written[hash as usize % GROUPS]
+    }
+}
+
+fn kind_of(key: &[u8]) -> Option<usize> {
+    KINDS.iter().position(|(prefix, _)| key.first() == prefix.first())
+}
+
+fn is_worth_keeping(key: &[u8], value: Option<&[u8]>) -> bool {
+    kind_of(key).is_some_and(|kind| value.map_or(KINDS[kind].1, |value| key.len() + value.len() <= MAX_BYTES))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use rand::RngExt;
+
+    use super::*;
+
+    #[test]
+    fn every_version_reads_its_own_values() {
+        let (mut random, records) =
+            (coffer_testkit::seeded(), CachedRecords::new(&RecordCache::new(1 << 20)));
+        let (mut versions, mut hits) = (vec![BTreeMap::<Vec<u8>, Vec<u8>>::new()], 0);
+        for version in 1..5000 {
+            let (mut changes, mut data) = (Changes::default(), versions[version - 1].clone());
+            let key = vec![b"dh"[random.random_range(0..2)], random.random_range(0..10)];
+            match random.random_range(0..100) {
+                0 => {
+                    data.retain(|other, _| *other < key);
+                    changes.delete_range(key, b"i".to_vec());
+                }
+                1..10 => {
+                    data.remove(&key);
+                    changes.delete(key);
+                }
+                _ => {
+                    data.insert(key.clone(), version.to_string().into());
+                    changes.put(key, version.to_string());
+                }
+            }
+            records.update(&changes, version as u64);
+            versions.push(data);
+            for _ in 0..10 {
+                let key = vec![b"dh"[random.random_range(0..2)], random.random_range(0..10)];
+                let read = version.saturating_sub(random.random_range(0..4));
+                match (records.get(&key, read as u64), versions[read].get(&key)) {
+                    (None, stored) => records.fill(&key, stored.map(Vec::as_slice), read as u64),
+                    (Some(cached), stored) => {
+                        assert_eq!(cached.as_ref(), stored);
+                        hits += 1;
+                    }
+                }
+            }
+        }
+        assert!(hits > 20_000, "{hits}");
+    }
+
+    #[test]
+    fn instances_share_the_memory_but_no_records() {
+        let cache = RecordCache::new(1 << 20);
+        let (one, other) = (CachedRecords::new(&cache), CachedRecords::new(&cache));
+        let keys = || (0..10_000).map(|number| format!("d{number}").into_bytes());
+        keys().for_each(|key| one.fill(&key, Some(&[0; 1024]), 1));
+        let mut trim = Changes::default();
+        trim.delete_range(Key::events(0, 0), Key::events(9, 0));
+        one.update(&trim, 2);
+        let cached = |records: &CachedRecords| keys().filter_map(|key| records.get(&key, 2)).count();
+        assert!((512..1024).contains(&cached(&one)));
+        assert_eq!(cached(&other), 0);
+    }
+
+    #[test]
+    fn a_record_that_outgrows_the_cache_leaves_it() {
+        let records = CachedRecords::new(&RecordCache::new(SHARDS * 1000));
+        for (version, length) in [(1, 2000), (2, MAX_BYTES)] {
+            records.fill(b"d", Some(b"old"), version);
+            assert_eq!(records.get(b"d", version), Some(Some(b"old".to_vec())));
+            let mut changes = Changes::default();
+            changes.put("d", vec![0; length]);
+            records.update(&changes, version + 1);
+            assert_eq!(records.get(b"d", version + 1), None);
+        }
+    }
+}
