@@ -21,7 +21,9 @@ use crate::change_stream::set_retention;
 use crate::mongo_connection::MongoConnection;
 
 const ROUNDS: u64 = 5;
-const LENGTH: Duration = Duration::from_secs(2);
+/// Many short ones, because a flush can halve the throughput of one.
+const LOAD_ROUNDS: u64 = 16;
+const LENGTH: Duration = Duration::from_millis(750);
 const RECORDS: u64 = 10_000;
 const VALUE_SIZE: usize = 1024;
 
@@ -115,11 +117,13 @@ async fn alternate(
         };
         Column { system, rounds: Vec::new() }
     });
-    for seed in 0..ROUNDS {
+    for seed in 0..LOAD_ROUNDS {
         let (value_size, arrivals) = (VALUE_SIZE, Arrivals::Closed);
         let load =
             Load { workload, clients, value_size, arrivals, warm_up: LENGTH / 4, length: LENGTH, seed };
-        for (column, condition) in columns.iter_mut().zip(conditions) {
+        // The later one has more data, and the compactions of the earlier one.
+        for place in if seed % 2 == 0 { [0, 1] } else { [1, 0] } {
+            let (column, condition) = (&mut columns[place], conditions[place]);
             let measure = load.run(targets.clone(), &keys);
             let measured = match condition {
                 Condition::Default => measure.await?,
