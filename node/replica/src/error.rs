@@ -47,7 +47,7 @@ pub enum Uncertainty {
 }
 
 /// What a call fails with.
-#[derive(Debug, thiserror::Error)]
+#[derive(Clone, Debug, thiserror::Error)]
 pub enum ServiceError {
     /// The member has no data to answer from.
     #[error(transparent)]

@@ -1,8 +1,8 @@
 //! Passes the writes of many clients to Raft in groups.
 //!
 //! Writes that arrive while a group is being committed form the next one. A group costs each member one sync, one message
-//! and one answer, however large it is; writes that trickle in cost that for every few. Each write stays an entry of its
-//! own, with its retry token, result and index. A lone client never waits: its last write is committed before it is answered.
+//! and one answer, however large it is; writes that trickle in cost that for every few. A lone client never waits:
+//! its last write is committed before it is answered.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -75,6 +75,7 @@ impl Submission {
                 Sequenced::Proposed(answer, results) => {
                     return Ok(confirmed(results, in_time(deadline, applied(answer)).await?));
                 }
+                Sequenced::Applied(results) => return Ok(results),
                 Sequenced::Unshared => return Ok(Vec::new()),
                 Sequenced::Lent(_) => unreachable!("only a commit borrows"),
                 Sequenced::Locked(request, locked) => {

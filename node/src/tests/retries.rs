@@ -281,3 +281,35 @@ async fn so_is_that_of_inserted_documents() {
     assert_eq!(stored, [told(0), told(1), told(2)]);
     set.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn inserts_that_share_an_entry_keep_their_own_results() {
+    let set = ReplicaSet::start().await;
+    let documents = set.leader().await.documents();
+    let mut have_shared = false;
+    for round in 1..=200 {
+        // Two sessions compete for each `_id`.
+        let send = async |session: u8| {
+            let documents_of_call = vec![bson(doc! { "_id": format!("{round} {}", session / 2) })];
+            let request = InsertRequest {
+                database: "shop".to_owned(),
+                collection: "orders".to_owned(),
+                documents: documents_of_call,
+                retry_token: token(session, round),
+                ..InsertRequest::default()
+            };
+            documents.clone().insert(request).await.unwrap().into_inner()
+        };
+        let first = futures::future::join_all((2..34).map(&send)).await;
+        assert!(first.chunks(2).all(|pair| pair[0].inserted + pair[1].inserted == 1));
+        for (session, answer) in (2..).zip(&first) {
+            assert_eq!(send(session).await, *answer);
+        }
+        have_shared = first.windows(2).any(|pair| pair[0].applied_index == pair[1].applied_index);
+        if have_shared {
+            break;
+        }
+    }
+    assert!(have_shared);
+    set.stop().await;
+}

@@ -59,6 +59,8 @@ pub struct Draft {
     events: Option<Vec<Event>>,
     results: Vec<CommandResult>,
     kind: EntryKind,
+    /// That of its latest command: a restore to an earlier moment must leave it out.
+    now_ms: i64,
     bytes: usize,
     is_barrier: bool,
 }
@@ -73,6 +75,7 @@ impl Draft {
             events: Some(Vec::new()),
             results: Vec::new(),
             kind: EntryKind::Internal,
+            now_ms: i64::MIN,
             bytes: HEADER_BYTES,
             is_barrier: false,
         }
@@ -126,6 +129,7 @@ impl Draft {
             self.kind = kind_of(command);
         }
         self.bytes += bytes;
+        self.now_ms = self.now_ms.max(command.now_ms);
         self.is_barrier = changes.is_barrier();
         self.results.push(result);
         self.events = self.events.take().zip(events).map(|(mut all, events)| {
@@ -139,7 +143,7 @@ impl Draft {
         Ok(Added::Yes)
     }
 
-    /// The entry, with the times of its `first` command; its link; its changes unless it is a barrier; and the results.
+    /// The entry, with the seed of its `first` command; its link; its changes unless it is a barrier; and the results.
     pub fn finish(
         self,
         database: DatabaseId,
@@ -154,7 +158,7 @@ impl Draft {
         let entry = Command {
             format: wire::FORMAT,
             feature,
-            now_ms: first.now_ms,
+            now_ms: self.now_ms,
             seed: first.seed,
             action: Some(Action::Effects(Box::new(Effects { sections, kind: self.kind.into(), cause }))),
             ..Command::default()

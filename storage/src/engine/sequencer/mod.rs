@@ -127,7 +127,7 @@ impl Request {
     }
 
     /// Whether all members know effects.
-    fn is_evaluated(&self) -> bool {
+    pub fn is_evaluated(&self) -> bool {
         self.commands.first().is_some_and(|command| command.feature >= EFFECTS_FEATURE)
     }
 }

@@ -6,6 +6,8 @@
 //! The commit of a transaction runs in the task of its last database. The others lend it their sequencers, in the order
 //! of their ids, so that commits can't wait for each other in a circle.
 
+mod joining;
+
 use std::collections::{HashMap, VecDeque};
 use std::num::NonZero;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -48,6 +50,8 @@ const LEADERSHIP_CHECK: Duration = Duration::from_millis(100);
 pub(crate) enum Sequenced {
     /// Raft has its entry. See [`Step::Propose`].
     Proposed(Answer, Vec<CommandResult>),
+    /// Its results, from an entry that it has shared with other calls.
+    Applied(Vec<CommandResult>),
     /// See [`Step::Search`].
     Search(Box<Search>),
     /// See [`Step::Unshared`].
@@ -95,10 +99,14 @@ impl Drop for Loan {
 /// Receives what became of a request. If it is dropped in time, the request is not evaluated.
 pub(crate) type Ticket = oneshot::Receiver<Result<Sequenced, ServiceError>>;
 
+type Caller = oneshot::Sender<Result<Sequenced, ServiceError>>;
+
 struct Job {
     work: Work,
     trace: Option<Arc<WriteTrace>>,
-    caller: oneshot::Sender<Result<Sequenced, ServiceError>>,
+    caller: Caller,
+    /// Those of the later jobs in its entry.
+    joined: Vec<Caller>,
 }
 
 /// See the module.
@@ -137,7 +145,7 @@ impl Sequencers {
             tokio::spawn(Task::new(self.clone(), database).run(jobs));
             queue
         });
-        queue.try_send(Job { work, trace, caller }).map_err(|_| overloaded("writes"))?;
+        queue.try_send(Job { work, trace, caller, joined: Vec::new() }).map_err(|_| overloaded("writes"))?;
         Ok(ticket)
     }
 
@@ -221,6 +229,12 @@ impl Task {
                     }
                 }
             }
+            // Its entry would wait for the earlier ones anyway, so calls that have arrived get the chance to join it.
+            if !self.in_flight.is_closed()
+                && matches!(self.waiting.front(), Some(Job { work: Work::Write(request), .. }) if joining::joinable(request).is_some())
+            {
+                tokio::task::yield_now().await;
+            }
             while self.waiting.len() < MOST_QUEUED
                 && let Ok(job) = jobs.try_recv()
             {
@@ -269,7 +283,13 @@ impl Task {
                     break;
                 }
                 _ if job.caller.is_closed() => continue,
-                Work::Write(request) => self.sequencer.sequence(engine, request),
+                Work::Write(request) => joining::sequence(
+                    &mut self.sequencer,
+                    engine,
+                    request,
+                    &mut self.waiting,
+                    &mut job.joined,
+                ),
                 Work::Commit(commit, loans) => {
                     let borrowed = loans.iter_mut().map(|loan| &mut loan.sequencer);
                     commit.sequence(engine, &mut borrowed.chain([&mut self.sequencer]).collect::<Vec<_>>())
@@ -301,12 +321,21 @@ impl Task {
     async fn pass_on(&self, job: Job, step: Result<Step, StorageError>) {
         let sequenced = match step {
             Ok(Step::Propose(proposal, results)) => {
+                job.trace.iter().for_each(|trace| trace.add_writes(job.joined.len()));
                 let (mut queued, answer) = Queued::new(proposal, job.work.term(), job.trace);
                 queued.count_in(&self.in_flight);
                 if let Work::Commit(_, loans) = &job.work {
                     loans.iter().for_each(|loan| queued.count_in(&loan.in_flight));
                 }
                 self.shared.proposals.push(queued).await;
+                if !job.joined.is_empty() {
+                    tokio::spawn(joining::answer(
+                        answer,
+                        [job.caller].into_iter().chain(job.joined),
+                        results,
+                    ));
+                    return;
+                }
                 Ok(Sequenced::Proposed(answer, results))
             }
             Ok(Step::Search(search)) => Ok(Sequenced::Search(search)),
