@@ -86,8 +86,8 @@ async fn is_whole(cluster: &Cluster, release: &Path) -> anyhow::Result<()> {
             ChangeStream::open(cluster.member(1).address(), Scope::Collection("shop", "large"), options)
                 .await?;
         for line in dropped.lines() {
-            let inserted = serde_json::to_value(stream.take(1).await?[0].get_document("fullDocument")?)?;
-            assert_eq!(inserted, line.parse::<serde_json::Value>()?);
+            let exported: bson::Document = serde_json::from_str(line)?;
+            assert_eq!(stream.take(1).await?[0].get_document("fullDocument")?, &exported);
         }
     }
     Ok(())

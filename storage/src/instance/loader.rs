@@ -114,8 +114,9 @@ mod tests {
         let opener = Opener::new(&StorageOptions::new(root.path()), false);
         for (count, tables) in [(0, 0..1), (1, 1..2), (10_000_u32, 4..12)] {
             let dir = root.path().join(count.to_string());
-            let entries: Vec<(Box<[u8]>, Box<[u8]>)> =
-                (0..count).map(|n| (n.to_be_bytes().into(), random.random::<[u8; 32]>().into())).collect();
+            let boxed = |bytes: &[u8]| Box::<[u8]>::from(bytes);
+            let entries: Vec<_> =
+                (0..count).map(|n| (boxed(&n.to_be_bytes()), boxed(&random.random::<[u8; 32]>()))).collect();
             let mut loader = Loader::create(&opener, &dir, Arc::new(NoKeys)).unwrap();
             entries.iter().for_each(|(key, value)| loader.put(key, value).unwrap());
             drop(loader.finish().unwrap());
