@@ -160,12 +160,11 @@ fix: needs-build ## Format, and apply clippy's automatic fixes
 idle: build ## Measure memory and startup time of an idle member with ten databases
 	@scripts/idle.sh
 
-# The whole workspace and a test are selected, so that most dependencies have the features that they have for `make test`.
-bench: needs-build ## Benchmark Coffer, etcd and MongoDB for a quarter of an hour: BENCH='short protocols mongodb' MONGOD=mongod OUT=bench-out
+bench: needs-build ## Benchmark Coffer's release build, etcd and MongoDB: BENCH='short protocols mongodb' MONGOD=mongod OUT=bench-out
 	@scripts/need.sh etcd $(if $(filter queries,$(BENCH)),sql)
-	$(CARGO) build --locked --workspace --bin cofferd --bin coffer --bin coffer-bench --test released_data --features "$(BENCH_FEATURES)" \
-		--config profile.dev.package.coffer-cluster-tests.opt-level=2 --config profile.dev.package.coffer-client.opt-level=2
-	@scripts/install-programs.sh "$(CARGO_TARGET_DIR)/debug" bin cofferd coffer coffer-bench
+	$(CARGO) build --locked --release -p coffer-node -p coffer-client -p coffer-cluster-tests \
+		--bin cofferd --bin coffer --bin coffer-bench --features "$(BENCH_FEATURES)"
+	@scripts/install-programs.sh "$(RELEASE)" bin cofferd coffer coffer-bench
 	for name in $(BENCH); do bin/coffer-bench "$$name" --out "$(if $(filter file,$(origin OUT)),bench-out,$(OUT))"; done
 
 # With the dev profile, which is already compiled. The pattern selects benchmarks without the tests of every library.

@@ -72,6 +72,8 @@ const PREFACE_LIMIT: Duration = Duration::from_secs(10);
 const STREAM_WINDOW: u32 = 8 << 20;
 /// For all streams of a connection together: some of them at full speed.
 const CONNECTION_WINDOW: u32 = 32 << 20;
+/// With HTTP/2's default of 16 KiB, snapshots and large appends take a system call for each 16 KiB.
+const MAX_FRAME: u32 = 256 << 10;
 
 /// Largest headers of a call, in bytes; a client sends its metadata in far less.
 const MAX_HEADERS: u32 = 16 << 10;
@@ -119,6 +121,7 @@ pub fn spawn(
         .http2_max_pending_accept_reset_streams(Some(MAX_GIVEN_UP))
         .initial_stream_window_size(STREAM_WINDOW)
         .initial_connection_window_size(CONNECTION_WINDOW)
+        .max_frame_size(MAX_FRAME)
         .http2_max_header_list_size(MAX_HEADERS)
         .layer(MapResponseLayer::new(shorten::<tonic::body::Body>))
         .layer(grpc::guard(context.access.clone()))

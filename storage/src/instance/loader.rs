@@ -1,11 +1,13 @@
 //! Fills a new database with sorted entries: of a snapshot, a backup, or a copy under other keys.
 //!
-//! They are written straight to tables of the last level, so they need no memtable and no compaction.
+//! They are written straight to tables of the last level, so they need no memtable and no compaction. A full table
+//! is synced by another thread while the next is written.
 #![allow(unsafe_code)]
 
 use std::{
     path::{Path, PathBuf},
     sync::Arc,
+    thread::JoinHandle,
 };
 
 use rocksdb::{DB, IngestExternalFileOptions, Options, SstFileWriter};
@@ -19,14 +21,34 @@ const TABLE_BYTES: u64 = if cfg!(test) { 64 << 10 } else { 64 << 20 };
 /// See the module.
 ///
 /// # Invariant
-/// `table` borrows `options`; fields are dropped in this order.
+/// `table` and `syncing` borrow `options`; fields are dropped in this order.
 pub struct Loader {
     table: Option<SstFileWriter<'static>>,
+    syncing: Syncing,
     options: Options,
     db: DB,
     dir: PathBuf,
-    /// The number of finished tables.
+    /// The number of tables that were begun.
     tables: u64,
+}
+
+/// The thread that finishes the last full table.
+#[derive(Default)]
+struct Syncing(Option<JoinHandle<Result<(), rocksdb::Error>>>);
+
+impl Syncing {
+    fn wait(&mut self) -> Result<(), rocksdb::Error> {
+        self.0
+            .take()
+            .map_or(Ok(()), |thread| thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+    }
+}
+
+impl Drop for Syncing {
+    fn drop(&mut self) {
+        // The load was given up, so its result doesn't matter.
+        drop(self.0.take().map(JoinHandle::join));
+    }
 }
 
 impl Loader {
@@ -38,6 +60,7 @@ impl Loader {
         let db = opener.open(OpenKind::Database, dir, keys.clone(), true)?;
         Ok(Self {
             table: None,
+            syncing: Syncing::default(),
             options: opener.options(OpenKind::Database, keys)?,
             db,
             dir: dir.to_owned(),
@@ -50,7 +73,14 @@ impl Loader {
     /// # Errors
     /// The disk fails, or the keys of a table don't ascend.
     pub fn put(&mut self, key: &[u8], value: &[u8]) -> Result<(), StorageError> {
-        self.append(key, value).map_err(|source| self.failed(source))
+        self.append(key, value).map_err(|source| self.failed(source))?;
+        if let Some(mut full) = self.table.take_if(|table| table.file_size() >= TABLE_BYTES) {
+            self.syncing.wait().map_err(|source| self.failed(source))?;
+            let thread =
+                std::thread::Builder::new().name("sync-table".to_owned()).spawn(move || full.finish());
+            self.syncing.0 = Some(thread.map_err(|error| StorageError::io("start a thread", error))?);
+        }
+        Ok(())
     }
 
     /// Returns the database, with all entries durable.
@@ -58,7 +88,7 @@ impl Loader {
     /// # Errors
     /// The disk fails.
     pub fn finish(mut self) -> Result<DB, StorageError> {
-        self.end_table().map_err(|source| self.failed(source))?;
+        self.ingest().map_err(|source| self.failed(source))?;
         Ok(self.db)
     }
 
@@ -68,6 +98,7 @@ impl Loader {
             None => {
                 let table = SstFileWriter::create(&self.options);
                 table.open(incoming(&self.dir, self.tables))?;
+                self.tables += 1;
                 // SAFETY: the writer has copied the options. It needs only the environment and the cache that they keep
                 // alive on the heap, is dropped before them, and never leaves this type.
                 self.table.insert(unsafe {
@@ -75,18 +106,19 @@ impl Loader {
                 })
             }
         };
-        table.put(key, value)?;
-        if table.file_size() >= TABLE_BYTES { self.end_table() } else { Ok(()) }
+        table.put(key, value)
     }
 
-    fn end_table(&mut self) -> Result<(), rocksdb::Error> {
-        let Some(mut table) = self.table.take() else { return Ok(()) };
-        table.finish()?;
+    fn ingest(&mut self) -> Result<(), rocksdb::Error> {
+        self.table.take().map_or(Ok(()), |mut table| table.finish())?;
+        self.syncing.wait()?;
+        if self.tables == 0 {
+            return Ok(());
+        }
         let mut options = IngestExternalFileOptions::default();
         options.set_move_files(true);
-        self.db.ingest_external_file_opts(&options, vec![incoming(&self.dir, self.tables)])?;
-        self.tables += 1;
-        Ok(())
+        let tables = (0..self.tables).map(|number| incoming(&self.dir, number)).collect();
+        self.db.ingest_external_file_opts(&options, tables)
     }
 
     fn failed(&self, source: rocksdb::Error) -> StorageError {

@@ -16,6 +16,9 @@ pub const FEATURE: u32 = 9;
 /// The first feature version whose members can continue a command with whichever plan a leader has begun it.
 pub const TRIALS_FEATURE: u32 = 9;
 
+/// The first feature version whose snapshots are checked by CRC-32.
+pub const SNAPSHOT_CRC_FEATURE: u32 = 9;
+
 /// The first feature version with events, images and capped collections.
 pub const STREAMS_FEATURE: u32 = 9;
 

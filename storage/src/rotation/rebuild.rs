@@ -21,6 +21,7 @@ use crate::{
     error::StorageError,
     instance::{FixedKey, Loader, NoKeys, Opener, opener::remove_tree},
     log::LogDirectory,
+    raft_types::FEATURE,
     sealed_fs::KeySource,
     snapshot::DatabaseDigest,
 };
@@ -173,7 +174,7 @@ fn copy(
     stopped: &AtomicBool,
 ) -> Result<(), CopyError> {
     let mut loader = Loader::create(opener, dir, keys)?;
-    let mut written = DatabaseDigest::new(0);
+    let mut written = DatabaseDigest::new(0, FEATURE);
     source.seek_to_first();
     while let Some((key, value)) = source.item() {
         written.add(0, key, value);
@@ -190,7 +191,7 @@ fn copy(
 }
 
 fn digest(db: &DB, stopped: &AtomicBool) -> Result<coffer_proto::internal::v1::SnapshotDatabase, CopyError> {
-    let mut digest = DatabaseDigest::new(0);
+    let mut digest = DatabaseDigest::new(0, FEATURE);
     let mut iterator = db.raw_iterator();
     iterator.seek_to_first();
     while let Some((key, value)) = iterator.item() {

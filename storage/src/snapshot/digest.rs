@@ -1,20 +1,48 @@
-//! The hash of a database in a snapshot: SHA-256 over column family (4, BE), key length (4, BE), key, value length
-//! (4, BE), value of every entry, in key order.
+//! The checksum of a database in a snapshot: over column family (4, BE), key length (4, BE), key, value length (4, BE),
+//! value of every entry, in key order. It finds mistakes; TLS prevents forgery.
 
 use coffer_proto::internal::v1::SnapshotDatabase;
 use sha2::{Digest, Sha256};
+
+use crate::raft_types::SNAPSHOT_CRC_FEATURE;
 
 /// Counts and hashes the entries of one database.
 pub struct DatabaseDigest {
     database: u64,
     entries: u64,
-    hasher: Sha256,
+    hasher: Hasher,
+}
+
+enum Hasher {
+    Crc32(crc32fast::Hasher),
+    /// What older members expect; it takes a tenth of a snapshot's time.
+    Sha256(Sha256),
+}
+
+impl Hasher {
+    fn update(&mut self, bytes: &[u8]) {
+        match self {
+            Self::Crc32(hasher) => hasher.update(bytes),
+            Self::Sha256(hasher) => hasher.update(bytes),
+        }
+    }
+
+    fn finish(self) -> Vec<u8> {
+        match self {
+            Self::Crc32(hasher) => hasher.finalize().to_be_bytes().to_vec(),
+            Self::Sha256(hasher) => hasher.finalize().to_vec(),
+        }
+    }
 }
 
 impl DatabaseDigest {
-    /// Begins with a database.
-    pub fn new(database: u64) -> Self {
-        Self { database, entries: 0, hasher: Sha256::new() }
+    /// Begins with a database of a snapshot that has this `feature` version.
+    pub fn new(database: u64, feature: u32) -> Self {
+        let hasher = match feature >= SNAPSHOT_CRC_FEATURE {
+            true => Hasher::Crc32(crc32fast::Hasher::new()),
+            false => Hasher::Sha256(Sha256::new()),
+        };
+        Self { database, entries: 0, hasher }
     }
 
     /// The database.
@@ -25,10 +53,10 @@ impl DatabaseDigest {
     /// Takes an entry in.
     pub fn add(&mut self, column_family: u32, key: &[u8], value: &[u8]) {
         self.entries += 1;
-        self.hasher.update(column_family.to_be_bytes());
+        self.hasher.update(&column_family.to_be_bytes());
         for part in [key, value] {
             // Keys and values are far smaller than 4 GiB.
-            self.hasher.update((part.len() as u32).to_be_bytes());
+            self.hasher.update(&(part.len() as u32).to_be_bytes());
             self.hasher.update(part);
         }
     }
@@ -38,7 +66,24 @@ impl DatabaseDigest {
         SnapshotDatabase {
             database_id: self.database,
             entries: self.entries,
-            hash: self.hasher.finalize().to_vec().into(),
+            hash: self.hasher.finish().into(),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn older_members_get_the_hash_that_they_know() {
+        let of = |feature| {
+            let mut digest = DatabaseDigest::new(1, feature);
+            digest.add(0, b"k", b"v");
+            digest.finish().hash
+        };
+        let hashed = b"\0\0\0\0\0\0\0\x01k\0\0\0\x01v";
+        assert_eq!(of(8), Sha256::digest(hashed)[..]);
+        assert_eq!(of(9), crc32fast::hash(hashed).to_be_bytes()[..]);
     }
 }

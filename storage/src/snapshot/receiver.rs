@@ -23,6 +23,7 @@ pub struct SnapshotReceiver {
     vote: Vote,
     meta: SnapshotMeta,
     expected: u64,
+    feature: u32,
     // Fields are dropped in this order: a database is closed before its directory is removed.
     open: Option<OpenDatabase>,
     staged: StagedGeneration,
@@ -71,6 +72,7 @@ impl SnapshotReceiver {
             vote,
             meta,
             expected: header.databases,
+            feature: header.feature,
             staged: StagedGeneration {
                 generation,
                 dir,
@@ -140,7 +142,8 @@ impl SnapshotReceiver {
         if let Ok(keys) = self.staged.keys.get_mut() {
             keys.get_or_insert_default().push(key);
         }
-        self.open = Some(OpenDatabase { loader, digest: DatabaseDigest::new(id), last_key: None });
+        self.open =
+            Some(OpenDatabase { loader, digest: DatabaseDigest::new(id, self.feature), last_key: None });
         Ok(())
     }
 

@@ -58,12 +58,13 @@ impl SnapshotSource {
                 Ok(true)
             })?;
         }
+        let feature = view.feature(wire::vote_to_pb(vote).member_id);
         let header = SnapshotHeader {
             format: wire::FORMAT,
             vote: Some(wire::vote_to_pb(vote)),
             last_log_id: last.as_ref().map(wire::log_id_to_pb),
             membership: Some(wire::stored_membership_to_pb(&meta.last_membership)),
-            feature: view.feature(wire::vote_to_pb(vote).member_id),
+            feature,
             databases: view.database_count() as u64,
         };
         if !send(Body::Header(header)) {
@@ -71,7 +72,7 @@ impl SnapshotSource {
         }
         let mut trailer = SnapshotTrailer::default();
         let is_whole = view.look_at_each(|id, instance, pinned| {
-            let mut digest = DatabaseDigest::new(id.0);
+            let mut digest = DatabaseDigest::new(id.0, feature);
             let mut chunk = empty_chunk(id.0);
             let (mut bytes, mut buffer) = (0, BytesMut::new());
             let mut iterator = pinned.iterate(None, None, true);

@@ -21,9 +21,8 @@ use crate::change_stream::set_retention;
 use crate::mongo_connection::MongoConnection;
 
 const ROUNDS: u64 = 5;
-/// Many short ones, because a flush can halve the throughput of one.
-const LOAD_ROUNDS: u64 = 16;
-const LENGTH: Duration = Duration::from_millis(750);
+/// The time of a load under one condition, in all its turns.
+const LOAD_TIME: Duration = Duration::from_secs(12);
 const RECORDS: u64 = 10_000;
 const VALUE_SIZE: usize = 1024;
 
@@ -117,10 +116,15 @@ async fn alternate(
         };
         Column { system, rounds: Vec::new() }
     });
-    for seed in 0..LOAD_ROUNDS {
+    let length = Duration::from_millis(match conditions.contains(&Condition::WaitingStreams) {
+        // Each stream asks again exactly once in it.
+        true => 1000,
+        // Shorter than a flush, which can halve the throughput and should meet both conditions.
+        false => 250,
+    });
+    for seed in 0..LOAD_TIME.div_duration_f64(length) as u64 {
         let (value_size, arrivals) = (VALUE_SIZE, Arrivals::Closed);
-        let load =
-            Load { workload, clients, value_size, arrivals, warm_up: LENGTH / 4, length: LENGTH, seed };
+        let load = Load { workload, clients, value_size, arrivals, warm_up: length / 4, length, seed };
         // The later one has more data, and the compactions of the earlier one.
         for place in if seed % 2 == 0 { [0, 1] } else { [1, 0] } {
             let (column, condition) = (&mut columns[place], conditions[place]);
