@@ -17,6 +17,10 @@ pub(super) fn record(level: u8, message: &[u8]) {
         return;
     }
     let message = redact(message);
+    // Said of every loaded table, and no fault.
+    if message.contains("Tail prefetch size") {
+        return;
+    }
     // If a directory is removed while a reader still uses its instance, closing that later logs errors. They can be
     // ignored: the next open verifies everything.
     let closing = message.contains("MANIFEST verification on Close");
