@@ -59,6 +59,13 @@ const RESTART_INTERVAL: i32 = 4;
 /// new keys are next to that place. Only RocksDB's option strings have this.
 const INSERT_HINTS: &str = "memtable_insert_with_hint_prefix_extractor=rocksdb.CappedPrefix.5";
 
+/// Blocks of a file that a compaction has replaced leave the cache at once. 300 is what RocksDB's documentation suggests.
+const UNCACHING: &str = "uncache_aggressiveness=300";
+
+/// Written blocks enter the cache, so that data which fits into it is not read back and decrypted. They can't evict
+/// the half of it that holds blocks with hits.
+const WARMING: &str = "block_based_table_factory={prepopulate_block_cache=kFlushAndCompaction}";
+
 impl Opener {
     /// Creates the shared resources. With `encryption` false files are not encrypted.
     pub fn new(options: &StorageOptions, encryption: bool) -> Self {
@@ -98,13 +105,6 @@ impl Opener {
             self.encryption.then_some(keys),
             self.background_threads,
         )?;
-        let mut options = Options::default()
-            .get_options_from_string(INSERT_HINTS)
-            .map_err(|source| StorageError::Engine { instance: "options".to_owned(), source })?;
-        if cfg!(test) {
-            options.enable_statistics();
-        }
-        options.set_env(&env);
         let mut table = BlockBasedOptions::default();
         table.set_block_cache(&self.cache);
         table.set_block_size(BLOCK_BYTES);
@@ -118,7 +118,15 @@ impl Opener {
         table.set_partition_filters(true);
         table.set_metadata_block_size(BLOCK_BYTES);
         table.set_pin_top_level_index_and_filter(true);
+        let mut options = Options::default();
         options.set_block_based_table_factory(&table);
+        let mut options = options
+            .get_options_from_string([INSERT_HINTS, UNCACHING, WARMING].join(";"))
+            .map_err(|source| StorageError::Engine { instance: "options".to_owned(), source })?;
+        if cfg!(test) {
+            options.enable_statistics();
+        }
+        options.set_env(&env);
         options.set_compression_type(DBCompressionType::Lz4);
         options.set_arena_block_size(ARENA_BLOCK_BYTES);
         options.set_max_background_jobs(self.background_threads);
