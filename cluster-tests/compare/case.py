@@ -13,6 +13,8 @@ Document = dict[str, Any]
 
 # Dropped before each case.
 DATABASE = "compare"
+# The collections that a case has made itself.
+OWN = {"name": {"$not": {"$regex": r"^system\."}}}
 
 _DATES = DatetimeConversion.DATETIME_MS
 CODEC: CodecOptions[Document] = CodecOptions(datetime_conversion=_DATES)
@@ -109,7 +111,7 @@ class Server:
 
     def set_up(self, commands: list[Document]) -> None:
         # Quicker than dropping the database.
-        for name in self._database.list_collection_names():
+        for name in self._database.list_collection_names(filter=OWN):
             self._database.drop_collection(name)
         for command in commands:
             self.send(command)

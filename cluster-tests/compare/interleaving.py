@@ -8,7 +8,7 @@ from bson import Int64
 from pymongo import MongoClient
 from pymongo.client_session import ClientSession
 
-from case import CODEC, COMPARED, DATABASE, Document, text
+from case import CODEC, COMPARED, DATABASE, OWN, Document, text
 from events import comparable
 
 OTHER_DATABASE = "compare_other"
@@ -143,7 +143,7 @@ class Sessions:
 
     def _collections(self) -> Iterator[tuple[str, str]]:
         for database in DATABASES:
-            for collection in sorted(self._client[database].list_collection_names()):
+            for collection in sorted(self._client[database].list_collection_names(filter=OWN)):
                 yield database, collection
 
     def _abort_open(self, steps: list[Step]) -> None:

@@ -133,12 +133,6 @@ def _sliding_sum(difference: Difference) -> bool:
     return adds and _alike(difference.case.expected, difference.got, close)
 
 
-def _document_as_string(difference: Difference) -> bool:
-    converts = _mentions(difference, '"to": "string"', '"$toString"')
-    is_refused = bool(re.search("from (array|object) to string", difference.coffer_message))
-    return is_refused or (converts and bool(re.search(r'"[\[{]', text(difference.case.expected))))
-
-
 def _is_shrunk(difference: Difference, documents: int) -> bool:
     """For kinds that a larger case could show by chance, beside another fault."""
     return sum(len(command.get("documents", [])) for command in difference.case.setup) <= documents
@@ -232,7 +226,6 @@ KNOWN: dict[str, Callable[[Difference], bool]] = {
     "codes of errors in expressions": _expression_codes,
     "an update with two faults": _two_faults,
     "a sliding sum after a huge number has left": _sliding_sum,
-    "`$convert`": _document_as_string,
     "a null argument beside an invalid one": _null_before_error,
     "null at a path with a position, such as `items.0.qty`": _null_at_position,
     "an invalid constant expression": _unused_constant,

@@ -27,6 +27,11 @@ struct Markers {
     event: String,
     /// Only in the images of events.
     image: String,
+    /// Only in a text index: the document has it in capitals.
+    term: String,
+    /// Only in the definition of a view.
+    stage: String,
+    measurement: String,
 }
 
 impl Markers {
@@ -43,12 +48,30 @@ impl Markers {
             late: marker("La"),
             event: marker("Ev"),
             image: marker("Im"),
+            term: marker("te"),
+            stage: marker("St"),
+            measurement: marker("Me"),
         }
     }
 
     fn all(&self) -> Vec<String> {
-        let Self { database, collection, field, id, value, updated, late, event, image } = self;
-        [database, collection, field, id, value, updated, late, event, image].map(Clone::clone).to_vec()
+        let Self {
+            database,
+            collection,
+            field,
+            id,
+            value,
+            updated,
+            late,
+            event,
+            image,
+            term,
+            stage,
+            measurement,
+        } = self;
+        [database, collection, field, id, value, updated, late, event, image, term, stage, measurement]
+            .map(Clone::clone)
+            .to_vec()
     }
 }
 
@@ -101,6 +124,21 @@ async fn write_events(cluster: &Cluster, markers: &Markers) -> anyhow::Result<St
     Ok(token)
 }
 
+async fn write_other_kinds(cluster: &Cluster, markers: &Markers) -> anyhow::Result<()> {
+    let indexes =
+        vec![doc! { "key": { "text": "text" }, "default_language": "none" }, doc! { "key": { "$**": 1 } }];
+    for command in [
+        doc! { "insert": "texts", "documents": [{ "text": markers.term.to_uppercase(), &markers.field: &markers.value }] },
+        doc! { "createIndexes": "texts", "indexes": indexes },
+        doc! { "create": "view", "viewOn": "texts", "pipeline": [{ "$unset": &markers.stage }] },
+        doc! { "create": "series", "timeseries": { "timeField": "at", "metaField": "of" } },
+        doc! { "insert": "series", "documents": [{ "at": bson::DateTime::now(), "of": &markers.measurement }] },
+    ] {
+        cluster.client()?.database(&markers.database).run_command(&command).await?;
+    }
+    Ok(())
+}
+
 /// Every member has the markers of [`write_events`], and accepts its token.
 async fn read_events(cluster: &Cluster, markers: &Markers, token: &str) -> anyhow::Result<()> {
     let mut options = resume_after(token);
@@ -126,6 +164,7 @@ async fn write_everywhere(
     mut look: impl FnMut(&Cluster, &str) -> anyhow::Result<()>,
 ) -> anyhow::Result<String> {
     let token = write_events(cluster, markers).await?;
+    write_other_kinds(cluster, markers).await?;
     let client = cluster.client()?;
     let collection = client.database(&markers.database).collection(&markers.collection);
     let document = |n: i32| {

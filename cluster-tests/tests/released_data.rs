@@ -15,6 +15,11 @@ use serde_json::Value;
 
 const SOON: Duration = Duration::from_secs(30);
 
+const VIEW: &str = "shop.nearby";
+
+/// Every collection accepts it.
+const NEW_DOCUMENT: &str = r#"{"_id": "today", "age": 1, "made": {"$date": "2100-01-01T00:00:00Z"}}"#;
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn data_of_every_release_opens_whole() -> anyhow::Result<()> {
     let mut releases = 0;
@@ -72,8 +77,11 @@ async fn is_whole(cluster: &Cluster, release: &Path) -> anyhow::Result<()> {
         let Some(collection) = name.strip_suffix(".jsonl") else { continue };
         let held = cluster.coffer(&["export", collection]).await?.succeeded()?;
         assert_eq!(held.stdout, fs::read_to_string(&path)?, "{collection}");
+        if collection == VIEW {
+            continue;
+        }
         cluster.coffer(&["validate", collection]).await?.succeeded()?;
-        cluster.coffer(&["insert", collection, r#"{"_id": "today", "age": 1}"#]).await?.succeeded()?;
+        cluster.coffer(&["insert", collection, NEW_DOCUMENT]).await?.succeeded()?;
         collections += 1;
     }
     ensure!(collections > 0, "it has no collection");

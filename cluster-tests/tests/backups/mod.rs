@@ -2,6 +2,7 @@
 
 mod bucket;
 mod keys;
+mod kinds;
 mod moments;
 mod outage;
 mod partial;

@@ -137,7 +137,7 @@ pub const CALLS: &[(Right, &[&str])] = &[
     ),
     (
         Right::Administer,
-        &["collMod", "convertToCapped", "dropDatabase", "validate", "Documents/DropDatabase"],
+        &["collMod", "compact", "convertToCapped", "dropDatabase", "validate", "Documents/DropDatabase"],
     ),
     (Right::Statistics, &["collStats", "dbStats"]),
     (Right::ListUsers, &["usersInfo"]),

@@ -46,6 +46,8 @@ fn of_statistics(arguments: &Arguments<'_>) -> Option<Right> {
     let right = match names.next()?? {
         "$collStats" | "$indexStats" => Right::Statistics,
         "$currentOp" => Right::Status,
+        // They check the right for the sessions of others themselves.
+        "$listLocalSessions" | "$listSessions" => Right::Login,
         _ => return None,
     };
     names.all(|name| name.is_some_and(|name| RESHAPING.contains(&name))).then_some(right)

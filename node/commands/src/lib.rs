@@ -17,6 +17,7 @@ mod arguments;
 mod authorize;
 mod call;
 mod capped;
+mod collection_kinds;
 mod command;
 mod consistency;
 mod context;

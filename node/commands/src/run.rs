@@ -19,7 +19,7 @@ use crate::command::{Caller, Command, Sequence};
 use crate::context::Context;
 use crate::fields::{is_write, of_command};
 use crate::handlers::{
-    aggregate, build_info, bulk_write, checksums, cluster_parameters, coll_mod, coll_stats,
+    aggregate, build_info, bulk_write, checksums, cluster_parameters, coll_mod, coll_stats, compact,
     convert_to_capped, count, create, create_indexes, db_stats, delete, distinct, drop, drop_database,
     drop_indexes, end_transaction, explain, find, find_and_modify, get_more, hello, insert, kill_cursors,
     list_collections, list_databases, list_indexes, logins, operations, rename_collection, replica_set,
@@ -140,6 +140,11 @@ async fn dispatch_in_scope(call: &Call, arguments: Arguments<'_>) -> Result<Repl
 fn unknown_command(name: &str) -> Refusal {
     match name {
         "" => Refusal::argument("the command is empty: the first field must be the command name"),
+        "mapReduce" | "mapreduce" => Refusal::named(
+            59,
+            "CommandNotFound",
+            "mapReduce is not supported: Coffer runs no JavaScript; use aggregate",
+        ),
         _ => Refusal::named(59, "CommandNotFound", format!("no such command: '{name}'")),
     }
 }
@@ -174,6 +179,7 @@ async fn dispatch(call: &Call, arguments: Arguments<'_>) -> Result<Reply, Servic
         "collMod" => boxed(coll_mod::run, call, arguments).await,
         "collStats" => boxed(coll_stats::run, call, arguments).await,
         "commitTransaction" => boxed(end_transaction::commit, call, arguments).await,
+        "compact" => boxed(compact::run, call, arguments).await,
         "connectionStatus" => user_info::connection_status(call, arguments),
         "convertToCapped" => boxed(convert_to_capped::run, call, arguments).await,
         "count" => boxed(count::run, call, arguments).await,

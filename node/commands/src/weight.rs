@@ -64,7 +64,17 @@ pub(crate) fn of_command(name: &str, bytes: usize, arguments: &Arguments<'_>) ->
     match name {
         "abortTransaction" | "commitTransaction" | "endSessions" | "getMore" | "insert" | "killCursors"
         | "ping" => weight(bytes, None),
-        "aggregate" if arguments.has_stage(&["$currentOp", "$merge", "$out"]) => Weight::Heavy,
+        "aggregate"
+            if arguments.has_stage(&[
+                "$currentOp",
+                "$listLocalSessions",
+                "$listSessions",
+                "$merge",
+                "$out",
+            ]) =>
+        {
+            Weight::Heavy
+        }
         "aggregate" | "count" | "distinct" | "find" => weight(bytes, document("let")),
         "findAndModify" if document("update").is_some() || arguments.peek("update").is_none() => {
             let filters = arguments.peek("arrayFilters").and_then(RawBsonRef::as_array);

@@ -103,6 +103,7 @@ impl DistinctValues {
             !multikey::has_array(candidate.multikey, position) || scan.ranges == [KeyRange::full()]
         };
         scan.direction == Direction::Forward
+            && candidate.spec.is_plain()
             && *candidate.spec.collation() == self.collation
             && self.path.components().iter().all(|name| name.index.is_none())
             && self.position(candidate.spec).is_some_and(has_all)

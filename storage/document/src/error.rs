@@ -58,6 +58,12 @@ pub mod code {
     pub const INDEX_KEY_SPECS_CONFLICT: i32 = 86;
     /// An upsert whose filter defines only a part of `_id`.
     pub const NOT_EXACT_VALUE_FIELD: i32 = 111;
+    /// A command that needs a collection.
+    pub const COMMAND_NOT_SUPPORTED_ON_VIEW: i32 = 166;
+    /// A collation or a stage that a view can't have.
+    pub const OPTION_NOT_SUPPORTED_ON_VIEW: i32 = 167;
+    /// A query that needs an index which it can't use.
+    pub const NO_QUERY_EXECUTION_PLANS: i32 = 291;
     /// An unknown operator or stage of aggregation.
     pub const INVALID_PIPELINE_OPERATOR: i32 = 168;
     /// A document with arrays in two fields of one index.
@@ -216,6 +222,12 @@ constructors! {
     index_key_specs_conflict, INDEX_KEY_SPECS_CONFLICT, "IndexKeySpecsConflict";
     /// [`code::NOT_EXACT_VALUE_FIELD`].
     not_exact_value_field, NOT_EXACT_VALUE_FIELD, "NotExactValueField";
+    /// [`code::COMMAND_NOT_SUPPORTED_ON_VIEW`].
+    command_not_supported_on_view, COMMAND_NOT_SUPPORTED_ON_VIEW, "CommandNotSupportedOnView";
+    /// [`code::OPTION_NOT_SUPPORTED_ON_VIEW`].
+    option_not_supported_on_view, OPTION_NOT_SUPPORTED_ON_VIEW, "OptionNotSupportedOnView";
+    /// [`code::NO_QUERY_EXECUTION_PLANS`].
+    no_query_execution_plans, NO_QUERY_EXECUTION_PLANS, "NoQueryExecutionPlans";
     /// [`code::INVALID_PIPELINE_OPERATOR`].
     invalid_pipeline_operator, INVALID_PIPELINE_OPERATOR, "InvalidPipelineOperator";
     /// [`code::CANNOT_BACKFILL_ARRAY`].

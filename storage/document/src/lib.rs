@@ -23,6 +23,8 @@
 //! | [`Collation`] | language-specific comparison of strings |
 //! | [`IndexSpec`] | index specifications, and the keys of a document |
 //! | [`plan()`] | which index and which of its keys to scan for a filter |
+//! | [`Metadata`] | scores of `$text`, and distances of `$near` |
+//! | [`Views`] | views as pipelines |
 //! | [`Update`] | replacement, operators, pipelines, upsert |
 //! | [`Pattern`] | regular expressions |
 //! | [`Projection`], [`Sort`] | returned fields and their order |
@@ -46,11 +48,13 @@ mod error;
 mod event_limits;
 mod expression;
 mod filter;
+mod geo;
 mod index;
 mod insert;
 mod key_encoding;
 mod limits;
 mod memory;
+mod metadata;
 mod names;
 mod number;
 mod path;
@@ -63,6 +67,7 @@ mod rules;
 mod sort;
 #[cfg(test)]
 mod testing;
+mod text;
 mod truth;
 mod update;
 mod work;
@@ -78,7 +83,7 @@ pub use distinct::DistinctValues;
 pub use error::{DocumentError, code};
 pub use expression::{Expression, Variables};
 pub use filter::{ElementFilter, Filter, IdRange};
-pub use index::{IndexEntries, IndexSpec};
+pub use index::{INDEX_KEY_VERSION, IndexEntries, IndexSpec};
 pub use insert::prepare_insert;
 pub use key_encoding::{decode_key, encode_key};
 pub use limits::{
@@ -90,16 +95,17 @@ pub use limits::{
     MAX_PARTIAL_CONDITIONS, MAX_PATH_INDEXES, MAX_PATTERN_BYTES, MAX_PATTERN_STEPS, MAX_PIPELINE_DEPTH,
     MAX_PIPELINE_STAGES, MAX_SORT_FIELDS, MAX_UPDATE_STEPS, MAX_WRITE_ERROR_BYTES,
 };
+pub use metadata::Metadata;
 pub use names::{RESERVED_DATABASES, validate_collection_name, validate_database_name, validate_namespace};
 pub use number::int_or_long;
 pub use pattern::{Found, Pattern, count_patterns_anew};
 pub use pipeline::{
     EventPipeline, Execution, ExecutionOptions, Host, Leading, Lent, MergeStage, Output, Pipeline, ScanRows,
-    Target, Temporary, WhenMatched, WhenNotMatched,
+    Target, Temporary, View, Views, WhenMatched, WhenNotMatched,
 };
 pub use plan::{
-    CountKeys, Direction, GroupEnds, Hint, IndexCandidate, IndexRange, Match, Matches, Plan, PlanRequest,
-    ReadCollection, Scan, Source, Stored, Stream, best_by_trial, plan, plans,
+    CountKeys, Direction, GroupEnds, Hint, IndexCandidate, IndexRange, Match, Matches, Nearest, Plan,
+    PlanRequest, ReadCollection, Scan, Source, Stored, Stream, best_by_trial, plan, plans,
 };
 pub use projection::{AddFields, ProjectStage, Projection, ReplaceRoot};
 pub use record_key::{sequence_key, split_record_key};

@@ -129,3 +129,18 @@ pub const MAX_EXPRESSION_STEPS: usize = 50_000_000;
 
 /// Longest `chars` of `$trim` and its variants in bytes; MongoDB's limit.
 pub const MAX_TRIMMED_CHARACTERS_BYTES: usize = 4096;
+
+/// The different terms and the phrases of a `$text`. Each term is a scan.
+pub(crate) const MAX_TEXT_TERMS: usize = 1000;
+
+/// Its `$search`.
+pub(crate) const MAX_TEXT_QUERY_BYTES: usize = 64 << 10;
+
+/// The vertices of a geometry: about half of what a document can hold.
+pub(crate) const MAX_GEO_VERTICES: usize = 250_000;
+
+/// The rings of a polygon, each of which is compared with each other.
+pub(crate) const MAX_GEO_RINGS: usize = 5000;
+
+/// Views that read each other, as in MongoDB.
+pub(crate) const MAX_VIEW_DEPTH: usize = 20;

@@ -12,7 +12,7 @@
 use std::cell::Cell;
 
 thread_local! {
-    static IN_FORCE: Cell<Rules> = const { Cell::new(Rules::Feature6) };
+    static IN_FORCE: Cell<Rules> = const { Cell::new(Rules::Feature10) };
 }
 
 /// The rules of a feature version, in ascending order.
@@ -22,21 +22,24 @@ pub enum Rules {
     Feature4,
     /// Those of version 5.
     Feature5,
-    /// Those of version 6.
-    #[default]
+    /// Those of versions 6 to 9.
     Feature6,
+    /// Those of version 10.
+    #[default]
+    Feature10,
 }
 
 impl Rules {
     /// All of them, in ascending order.
-    pub const ALL: [Self; 3] = [Self::Feature4, Self::Feature5, Self::Feature6];
+    pub const ALL: [Self; 4] = [Self::Feature4, Self::Feature5, Self::Feature6, Self::Feature10];
 
     /// The rules for an entry's feature version.
     pub fn of_feature(feature: u32) -> Self {
         match feature {
             ..5 => Self::Feature4,
             5 => Self::Feature5,
-            6.. => Self::Feature6,
+            6..10 => Self::Feature6,
+            10.. => Self::Feature10,
         }
     }
 
@@ -61,7 +64,7 @@ impl Rules {
     /// The version of the collation data for new indexes, and for commands that specify a collation.
     pub fn collation_version(self) -> u32 {
         match self {
-            Self::Feature4 | Self::Feature5 | Self::Feature6 => 1,
+            Self::Feature4 | Self::Feature5 | Self::Feature6 | Self::Feature10 => 1,
         }
     }
 }

@@ -113,7 +113,7 @@ impl Restoration {
         mut take: impl FnMut(Bytes) -> Result<(), E>,
     ) -> Result<(), E> {
         let state = self.engine.state(database)?;
-        let Some(record) = state.collection(collection)? else { return Ok(()) };
+        let Some(record) = state.collection_or_view(collection)? else { return Ok(()) };
         state.with_prefix(&Key::documents(CollectionId(record.id))).try_for_each(|item| take(item?.1.into()))
     }
 

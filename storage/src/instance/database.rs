@@ -196,8 +196,13 @@ impl DatabaseInstance {
     /// # Errors
     /// The record is unreadable.
     pub fn decode_collection(&self, bytes: &[u8]) -> Result<CollectionRecord, StorageError> {
-        let format =
-            |r: &CollectionRecord| if r.format == wire::SEQUENCED_FORMAT { wire::FORMAT } else { r.format };
+        let format = |r: &CollectionRecord| {
+            if matches!(r.format, wire::SEQUENCED_FORMAT | wire::KINDS_FORMAT) {
+                wire::FORMAT
+            } else {
+                r.format
+            }
+        };
         wire::decode("collection record", bytes, format).map_err(|e| self.record(e))
     }
 

@@ -15,7 +15,7 @@ mod record_cache;
 pub mod rewrite;
 mod usage;
 
-pub use catalog::{Catalog, CollectionCatalog, Index, VALIDATION_FAILURE, Validator};
+pub use catalog::{Catalog, CollectionCatalog, Index, TIME_INDEX, VALIDATION_FAILURE, Validator, parse_view};
 pub use changes::{ChangedKeys, Changes};
 pub use database::{DatabaseInstance, Version};
 pub use keys::{FixedKey, NoKeys, RingKeys};

@@ -1,7 +1,7 @@
 //! Feature versions of commands.
 
 use bson::RawDocument;
-use coffer_document::MAX_DOCUMENT_BYTES;
+use coffer_document::{IndexSpec, MAX_DOCUMENT_BYTES, decode_document};
 use coffer_proto::internal::v1::command::Action;
 
 /// The supported feature versions. A command that requires more is not applied, because members would diverge.
@@ -10,8 +10,12 @@ use coffer_proto::internal::v1::command::Action;
 /// and updates. 4: renames that specify what they replace, and drops that record sessions. 5: other
 /// [rules](coffer_document::Rules) of evaluation, collations, users, backups, and filters and updates above 16 MiB.
 /// 6: other rules of evaluation. 7: effects, and collections in insertion order. 8: transactions. 9: events of change
-/// streams, capped collections, and plans by trial.
-pub const FEATURE: u32 = 9;
+/// streams, capped collections, and plans by trial. 10: views, time series and clustered collections; text, geospatial and
+/// wildcard indexes; other rules of evaluation.
+pub const FEATURE: u32 = 10;
+
+/// The first feature version with these kinds of collections and indexes.
+const KINDS_FEATURE: u32 = 10;
 
 /// The first feature version whose members can continue a command with whichever plan a leader has begun it.
 pub const TRIALS_FEATURE: u32 = 9;
@@ -33,7 +37,7 @@ pub const EFFECTS_FEATURE: u32 = 7;
 pub const OLDEST_FEATURE: u32 = 4;
 
 /// The highest feature version that a snapshot or a backup requires: the last one that added to the stored state.
-pub const STATE_FEATURE: u32 = 9;
+pub const STATE_FEATURE: u32 = 10;
 
 /// The first feature version whose new collections keep the order of insertion.
 pub const INSERTION_ORDER_FEATURE: u32 = 7;
@@ -61,6 +65,7 @@ pub(crate) const USER_RECORDS: u32 = 6;
 /// higher, and thereby select newer rules.
 pub fn required_feature(action: &Action) -> u32 {
     match action {
+        _ if needs_kinds(action) => KINDS_FEATURE,
         Action::TrimEvents(_) | Action::Evict(_) => STREAMS_FEATURE,
         _ if needs_streams(action) => STREAMS_FEATURE,
         Action::Effects(effects) if effects.sections.len() > 1 => TRANSACTIONS_FEATURE,
@@ -86,6 +91,29 @@ pub fn required_feature(action: &Action) -> u32 {
         | Action::CreateIndexes(_)
         | Action::BuildIndex(_)
         | Action::DropIndexes(_) => 3,
+    }
+}
+
+fn needs_kinds(action: &Action) -> bool {
+    match action {
+        Action::CreateCollection(action) => action.options.as_ref().is_some_and(|options| {
+            options.view.is_some() || options.time_series.is_some() || options.clustered_index.is_some()
+        }),
+        Action::ModifyCollection(action) => {
+            let options = decode_document(&action.index_options).unwrap_or_default();
+            ["prepareUnique", "unique", "forceNonUnique"].iter().any(|name| options.contains_key(name))
+                || action.view_source.is_some()
+                || action.view_pipeline.is_some()
+                || action.expire_after_seconds.is_some()
+                || action.bucketing.is_some()
+                || action.move_lease.is_some()
+        }
+        Action::CreateIndexes(action) => action.specifications.iter().any(|bytes| {
+            decode_document(bytes)
+                .and_then(|spec| IndexSpec::parse_stored(&spec))
+                .is_ok_and(|spec| spec.needs_feature_10())
+        }),
+        _ => false,
     }
 }
 

@@ -20,6 +20,9 @@ pub const FORMAT: u32 = 1;
 /// That of the record of a collection with sequence numbers, which older programs must refuse.
 pub const SEQUENCED_FORMAT: u32 = 2;
 
+/// That of the records of views and time series.
+pub const KINDS_FORMAT: u32 = 3;
+
 /// Bytes that are not the expected record.
 #[derive(Debug, thiserror::Error)]
 pub enum WireError {

@@ -380,6 +380,7 @@ fn records_of_feature_version_nine_are_still_read_and_written() {
     let bytes = |text: &'static str| bytes::Bytes::from(text);
     let last = Some(LastChange { log_index: 1, number: 2, wall_ms: 3 });
     let event = Event {
+        is_of_view: false,
         number: 1,
         kind: EventKind::Rename.into(),
         name: "c".to_owned(),

@@ -396,7 +396,7 @@ fn an_expiry_is_changed_and_listed_for_the_leader() {
     let changed = node.run(modify(doc! {"expireAfterSeconds": 90}));
     let answer = coffer_document::decode_document(&changed.document).unwrap();
     assert_eq!(answer, doc! {"expireAfterSeconds_old": 60, "expireAfterSeconds_new": 90});
-    assert_eq!(code(&node.run(modify(doc! {"unique": true}))), 197);
+    assert_eq!(code(&node.run(modify(doc! {"unique": true}))), 72);
     let indexes = node.engine.ttl_indexes().unwrap();
     let found: Vec<_> = indexes
         .iter()

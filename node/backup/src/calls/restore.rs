@@ -42,9 +42,11 @@ const MAX_DOCUMENTS: usize = 2000;
 /// Time limit of one entry.
 const ENTRY_LIMIT: Duration = Duration::from_secs(60);
 
+const WITHOUT_EXPIRY: &str = "TTL indexes were restored without expireAfterSeconds: set it with collMod";
+
 /// What the scratch directory sends to the replica set.
 enum Piece {
-    Collection(String, CollectionDefinition),
+    Collection(String, Box<CollectionDefinition>),
     Documents(Vec<Bytes>),
 }
 
@@ -160,7 +162,7 @@ impl Restore {
         let reader = tokio::spawn(in_background(move || read(&backups, &serving, &record, &request, &send)));
         while let Some(piece) = pieces.recv().await {
             match piece {
-                Piece::Collection(name, definition) => self.create(name, definition).await?,
+                Piece::Collection(name, definition) => self.create(name, *definition).await?,
                 Piece::Documents(documents) => self.insert(documents).await?,
             }
         }
@@ -189,7 +191,10 @@ impl Restore {
         let database_id = write::begin(&self.backups.commands, deadline, None, 0, create).await?.0;
         let name = temporary_collection(self.term, rand::random());
         self.filled.push((database_id, name.clone(), to));
-        let options = definition.options.filter(|options| *options != CollectionOptions::default());
+        let mut options = definition.options.filter(|options| *options != CollectionOptions::default());
+        if options.as_mut().and_then(|options| options.expire_after_seconds.take()).is_some() {
+            self.job.notes = vec![WITHOUT_EXPIRY.to_owned()];
+        }
         self.put(Action::CreateCollection(CreateCollection { database_id, name: name.clone(), options }))
             .await?;
         self.job.collections += 1;
@@ -206,8 +211,7 @@ impl Restore {
         if specification.remove("expireAfterSeconds").is_none() {
             return index.clone();
         }
-        self.job.notes =
-            vec!["TTL indexes were restored without expireAfterSeconds: set it with collMod".to_owned()];
+        self.job.notes = vec![WITHOUT_EXPIRY.to_owned()];
         specification.to_vec().map_or_else(|_| index.clone(), Into::into)
     }
 
@@ -272,7 +276,10 @@ fn read(
     let engine = scratch.restoration.engine();
     let send = |piece| -> Result<()> { Ok(send.blocking_send(piece).map_err(|_| ArchiveError::Cancelled)?) };
     for collection in collections {
-        send(Piece::Collection(collection.clone(), engine.collection_definition(database, &collection)?))?;
+        send(Piece::Collection(
+            collection.clone(),
+            Box::new(engine.collection_definition(database, &collection)?),
+        ))?;
         let (mut batch, mut bytes) = (Vec::new(), 0);
         scratch.restoration.documents(database, &collection, |document| {
             bytes += document.len();

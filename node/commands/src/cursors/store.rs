@@ -105,6 +105,11 @@ impl Cursors {
         self.change(|open| open.by_id.len())
     }
 
+    /// Who has cursors.
+    pub fn clients(&self) -> Vec<Client> {
+        self.change(|open| open.by_id.values().map(|slot| slot.client).collect())
+    }
+
     /// How many answers are being streamed.
     pub fn streams(&self) -> usize {
         self.change(|open| open.streams)

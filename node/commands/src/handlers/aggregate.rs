@@ -31,7 +31,7 @@ pub struct Aggregation {
 
 /// Reads the arguments.
 pub fn read(call: &Call, mut arguments: Arguments<'_>) -> Result<Aggregation, ServiceError> {
-    let collection = match arguments.take("aggregate") {
+    let mut collection = match arguments.take("aggregate") {
         Some(RawBsonRef::String(name)) => Some(name.to_owned()),
         Some(other) if whole(other) == Some(1) => None,
         _ => {
@@ -50,6 +50,7 @@ pub fn read(call: &Call, mut arguments: Arguments<'_>) -> Result<Aggregation, Se
         }
     }
     expand_stage(call, &mut pipeline)?;
+    super::sessions::expand_stage(call, &mut collection, &mut pipeline)?;
     let hint = read_hint(hint(&mut arguments, "hint")?)?;
     let definitions = arguments.document("let")?.unwrap_or_default();
     let variables = variables(&call.context, &definitions)?;

@@ -18,6 +18,7 @@ use coffer_storage::{AggregateQuery, STREAMS_FEATURE};
 use crate::arguments::Arguments;
 use crate::call::Call;
 use crate::first_batch::First;
+use crate::read::in_database;
 use crate::reply::Reply;
 use crate::tail::failed;
 
@@ -61,6 +62,20 @@ pub async fn run(
                 return Err(
                     history_lost("the parameter changeStreamRetention has switched recording off").into()
                 );
+            }
+            if let Watched::Collection(database, name) = &request.watched {
+                let found = in_database(serving, database, "look up a collection", |id| {
+                    serving.engine.collection_definition(id, name)
+                })?;
+                if found
+                    .options
+                    .is_some_and(|options| options.view.is_some() || options.time_series.is_some())
+                {
+                    return Err(DocumentError::command_not_supported_on_view(
+                        "views and time series have no change streams",
+                    )
+                    .into());
+                }
             }
             let stream = ChangeStream::open(&serving.engine, request, &|name| rights.may_read(name));
             Ok(Some(Box::new(stream.map_err(failed)?)))

@@ -28,10 +28,16 @@ pub async fn db_hash(call: &Call, arguments: Arguments<'_>) -> Result<Reply, Ser
     let hashed = call.read("the collections were hashed", move |serving| {
         in_database(serving, &database, "hash collections", |database| {
             let (mut hashes, mut capped, mut of_all) = (Document::new(), Vec::new(), Md5::new());
-            for collection in serving.engine.list_collections(database)? {
+            for collection in serving
+                .engine
+                .list_collections(database)?
+                .into_iter()
+                .filter(|listed| listed.options.view.is_none())
+            {
                 if wanted.is_empty() || wanted.iter().any(|name| name.as_str() == Some(&collection.name)) {
                     let mut hash = Md5::new();
-                    let hint = Some(Hint::Keys(doc! { "_id": 1 }));
+                    let hint =
+                        collection.options.time_series.is_none().then(|| Hint::Keys(doc! { "_id": 1 }));
                     scan(
                         &serving.engine,
                         FindQuery { hint, ..FindQuery::new(database, &collection.name) },

@@ -1,28 +1,39 @@
 //! `collMod`.
 
-use bson::{Bson, Document};
+use bson::{Document, doc};
 use bytes::Bytes;
+use coffer_access::Right;
 use coffer_document::{DocumentError, decode_document};
 use coffer_proto::internal::v1::command::Action;
 use coffer_proto::internal::v1::{IndexReference, ModifyCollection};
-use coffer_replica::{Refusal, ServiceError};
+use coffer_replica::{GivenUp, Refusal, ServiceError};
 
 use crate::arguments::Arguments;
 use crate::call::{Call, collection};
 use crate::capped::{read_bytes, read_documents, read_images};
-use crate::reply::{Reply, only};
+use crate::collection_kinds::{read_bucketing, read_expiry, read_view};
+use crate::read::in_database;
+use crate::reply::Reply;
 use crate::validation::Validation;
 
-/// What can be changed of an index.
-const OPTIONS: [&str; 2] = ["expireAfterSeconds", "hidden"];
-
-/// Changes the validator, the cap, whether images are kept, the TTL of an index, or whether an index is hidden.
+/// Changes the options of a collection, of one of its indexes, or of a view.
 pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
     let name = collection(call, &mut arguments)?;
     let Validation { validator, level, action } = Validation::read(&mut arguments)?;
     let (index, index_options) = match arguments.document("index")? {
-        None => (None, Bytes::new()),
+        None => (None, Document::new()),
         Some(index) => read_index(&index).map(|(reference, options)| (Some(reference), options))?,
+    };
+    let (view_source, view_pipeline) = read_view(&mut arguments)?;
+    let bucketing = arguments
+        .document("timeseries")?
+        .map(|options| read_bucketing(Arguments::read("timeseries", &options)?));
+    let (becomes_unique, is_dry_run) = (index_options.contains_key("unique"), arguments.flag("dryRun")?);
+    let index_options = match index {
+        Some(_) => {
+            index_options.to_vec().map_err(|error| ServiceError::internal("write options", &error))?.into()
+        }
+        None => Bytes::new(),
     };
     let change = ModifyCollection {
         database_id: 0,
@@ -35,9 +46,24 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
         cap_bytes: read_bytes(&mut arguments, "cappedSize")?,
         cap_documents: read_documents(&mut arguments, "cappedMax")?,
         converts: false,
+        view_source,
+        view_pipeline,
+        expire_after_seconds: read_expiry(&mut arguments)?,
+        bucketing: bucketing.transpose()?.flatten(),
+        move_lease: None,
         keeps_images: read_images(&mut arguments)?,
     };
     arguments.finish()?;
+    match change.index.clone().filter(|_| becomes_unique) {
+        Some(index) => refuse_duplicates(call, change.name.clone(), index).await?,
+        None if is_dry_run => {
+            return Err(DocumentError::invalid_options("dryRun is for an index that becomes unique").into());
+        }
+        None => {}
+    }
+    if is_dry_run {
+        return Reply::new(Document::new(), 0);
+    }
     let database = call.database.clone();
     let result = call.write(0, move |mut write| async move {
         let modify =
@@ -52,31 +78,55 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
     Reply::new(changed, result.applied_index)
 }
 
+async fn refuse_duplicates(
+    call: &Call,
+    collection: String,
+    index: IndexReference,
+) -> Result<(), ServiceError> {
+    let (database, given_up) = (call.database.clone(), GivenUp::default());
+    let cancel = given_up.flag();
+    let groups = call.read("the index was checked", move |serving| {
+        in_database(serving, &database, "look for duplicates", |database| {
+            serving.engine.duplicates(database, &collection, &index, &cancel)
+        })
+    });
+    let groups = groups.await?;
+    if groups.is_empty() {
+        return Ok(());
+    }
+    let shown =
+        groups.into_iter().filter(|_| call.may(Right::Read, &call.database)).map(|ids| doc! { "ids": ids });
+    let details = doc! { "violations": shown.collect::<Vec<_>>() }.to_vec().unwrap_or_default();
+    let message = "documents share keys of the index: change those in `violations`, and run collMod again";
+    Err(DocumentError::named(359, "CannotConvertIndexToUnique", message).with_details(details).into())
+}
+
 /// Which index is meant, and its options that change.
-fn read_index(index: &Bytes) -> Result<(IndexReference, Bytes), Refusal> {
+fn read_index(index: &Bytes) -> Result<(IndexReference, Document), Refusal> {
     let mut fields = Arguments::read("collMod.index", index)?;
     let (name, keys) = (fields.text("name")?, fields.document("keyPattern")?);
-    for option in ["unique", "prepareUnique", "forceNonUnique"] {
-        fields.refuse(option, "an existing index can't become unique: drop it and create a unique one")?;
+    let mut options = Document::new();
+    if fields.number("expireAfterSeconds")?.is_some() {
+        options.insert("expireAfterSeconds", decode_document(index)?.remove("expireAfterSeconds"));
     }
-    fields.number("expireAfterSeconds")?;
-    let hidden = fields.optional_flag("hidden")?;
+    for option in ["hidden", "prepareUnique", "unique", "forceNonUnique"] {
+        // Members keep a truth value, and refuse a number.
+        options.extend(fields.optional_flag(option)?.map(|flag| (option.to_owned(), flag.into())));
+    }
     fields.finish()?;
     if name.is_some() == keys.is_some() {
         return Err(DocumentError::invalid_options("Must specify either index name or key pattern").into());
     }
-    let given = only(decode_document(index)?, &OPTIONS).into_iter();
-    let mut options: Document = given.filter(|(_, value)| *value != Bson::Null).collect();
-    // Members keep a truth value, and refuse a number.
-    if let Some(hidden) = hidden {
-        options.insert("hidden", hidden);
+    if options.get_bool("unique").is_ok_and(|unique| !unique) {
+        return Err(Refusal::argument("use forceNonUnique to let an index have duplicates"));
     }
     if options.is_empty() {
-        return Err(DocumentError::invalid_options("no expireAfterSeconds or hidden field").into());
+        return Err(DocumentError::invalid_options(
+            "no expireAfterSeconds, hidden, unique or prepareUnique field",
+        )
+        .into());
     }
-    let options =
-        options.to_vec().map_err(|_| DocumentError::invalid_bson("the options are not valid BSON"))?;
     let reference =
         IndexReference { name: name.unwrap_or_default().to_owned(), key_pattern: keys.unwrap_or_default() };
-    Ok((reference, options.into()))
+    Ok((reference, options))
 }

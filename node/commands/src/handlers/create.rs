@@ -10,15 +10,13 @@ use coffer_replica::{Refusal, ServiceError};
 use crate::arguments::Arguments;
 use crate::call::{Call, collection};
 use crate::capped::{read_cap, read_images};
+use crate::collection_kinds::read_kind;
 use crate::query::{collation_bytes, read_collation};
 use crate::read::in_database;
 use crate::reply::Reply;
 use crate::validation::Validation;
 
-/// What other kinds of collections are refused with.
-const PLAIN_ONLY: &str = "only plain and capped collections are supported";
-
-/// Creates a collection, and its database if missing. As in MongoDB since 7.0, this succeeds if the collection exists
+/// Creates a collection or a view, and its database if missing. As in MongoDB since 7.0, this succeeds if the collection exists
 /// with the same options.
 pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
     let name = collection(call, &mut arguments)?;
@@ -36,13 +34,8 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
         keeps_images: read_images(&mut arguments)?.unwrap_or(false),
         ..validation.into_options()
     };
-    let options = Some(options).filter(|options| *options != CollectionOptions::default());
-    for option in ["timeseries", "clusteredIndex", "expireAfterSeconds"] {
-        arguments.refuse(option, PLAIN_ONLY)?;
-    }
-    for option in ["viewOn", "pipeline"] {
-        arguments.refuse(option, "views are not supported")?;
-    }
+    let options =
+        Some(read_kind(&mut arguments, options)?).filter(|options| *options != CollectionOptions::default());
     arguments.refuse(
         "encryptedFields",
         "Coffer encrypts all data at rest, but doesn't support queries on client-encrypted fields",

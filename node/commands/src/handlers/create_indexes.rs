@@ -2,7 +2,7 @@
 
 use bson::{Bson, doc};
 use bytes::Bytes;
-use coffer_document::{DocumentError, IndexSpec, decode_document};
+use coffer_document::{Collation, DocumentError, IndexSpec, decode_document};
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::CreateIndexes;
 use coffer_proto::internal::v1::command::Action;
@@ -12,6 +12,7 @@ use coffer_storage::StorageError;
 use crate::arguments::Arguments;
 use crate::call::{Call, collection};
 use crate::maintenance::Build;
+use crate::read::optional;
 use crate::reply::{Reply, count};
 use crate::write::{Write, in_collection};
 
@@ -84,7 +85,7 @@ fn parse(specification: &[u8]) -> Result<IndexSpec, DocumentError> {
         return Err(DocumentError::type_mismatch("The field 'ns' must be a string"));
     }
     if let Ok(collation) = specification.get_document("collation") {
-        coffer_document::Collation::parse_requested(collation)?;
+        Collation::parse_requested(collation)?;
     }
     IndexSpec::parse(&specification)
 }
@@ -98,17 +99,14 @@ fn refuse_other_options(
     wanted: &[Bytes],
 ) -> Result<(), ServiceError> {
     let engine = &write.serving().engine;
-    let existing = match engine.database_id(database).map(|id| engine.list_indexes(id, collection)) {
-        None | Some(Err(StorageError::DatabaseNotFound(_))) => None,
-        Some(listed) => listed.map_err(|error| ServiceError::from_storage("look up indexes", &error))?,
+    let existing = match engine.database_id(database).map(|id| engine.collection_definition(id, collection)) {
+        None | Some(Err(StorageError::DatabaseNotFound(_))) => Default::default(),
+        Some(found) => found.map_err(|error| ServiceError::from_storage("look up indexes", &error))?,
     };
-    let existing = existing.unwrap_or_default();
-    let mut known = existing
-        .iter()
-        .map(|index| IndexSpec::parse_stored(&index.specification))
-        .collect::<Result<Vec<_>, _>>()?;
-    // The first index is that of `_id`, which has the default collation.
-    let default = known.first().map(|index| index.collation().clone()).unwrap_or_default();
+    let known = existing.indexes.iter().map(|index| IndexSpec::parse_stored(&decode_document(index)?));
+    let mut known = known.collect::<Result<Vec<_>, _>>()?;
+    let default =
+        Collation::parse(&optional(&existing.options.unwrap_or_default().collation)?.unwrap_or_default())?;
     for index in wanted {
         let index = IndexSpec::parse_in(&decode_document(index)?, &default)?;
         for other in &known {

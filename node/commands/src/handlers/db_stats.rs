@@ -29,7 +29,7 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
     let reply = doc! {
         "db": call.database.as_str(),
         "collections": count(stats.collections),
-        "views": 0,
+        "views": crate::reply::count(stats.views),
         "objects": count(stats.documents),
         "avgObjSize": stats.data_size as f64 / stats.documents.max(1) as f64,
         "dataSize": size(stats.data_size),

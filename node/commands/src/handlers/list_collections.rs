@@ -45,11 +45,15 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
 
 fn show(collection: &CollectionSummary) -> Result<Document, ServiceError> {
     let collation = Collation::parse(&optional(&collection.options.collation)?.unwrap_or_default())?;
-    Ok(doc! {
-        "name": collection.name.as_str(),
-        "type": "collection",
-        "options": options_document(&collection.options)?,
-        "info": { "readOnly": false, "uuid": collection.uuid.clone() },
-        "idIndex": IndexSpec::id_index_with(collation).to_document(),
-    })
+    let (options, kind) = (&collection.options, collection.type_name());
+    let info = match options.view {
+        Some(_) => doc! { "readOnly": true },
+        None => doc! { "readOnly": false, "uuid": &collection.uuid },
+    };
+    let mut shown =
+        doc! { "name": &collection.name, "type": kind, "options": options_document(options)?, "info": info };
+    if kind == "collection" && options.clustered_index.is_none() {
+        shown.insert("idIndex", IndexSpec::id_index_with(collation).to_document());
+    }
+    Ok(shown)
 }

@@ -9,6 +9,7 @@ pub mod checksums;
 pub mod cluster_parameters;
 pub mod coll_mod;
 pub mod coll_stats;
+pub mod compact;
 pub mod convert_to_capped;
 pub mod count;
 pub mod create;

@@ -1,6 +1,7 @@
 //! `renameCollection`.
 
 use bson::Document;
+use coffer_access::Right;
 use coffer_document::{DocumentError, validate_namespace};
 use coffer_proto::internal::v1::RenameCollection;
 use coffer_proto::internal::v1::command::Action;
@@ -8,9 +9,10 @@ use coffer_replica::{Refusal, ServiceError};
 
 use crate::arguments::Arguments;
 use crate::call::Call;
+use crate::output::{Namespace, Relocation};
 use crate::reply::Reply;
 
-/// Gives a collection another name in its database.
+/// Gives a collection another name.
 pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
     let (from, to) = (arguments.text("renameCollection")?, arguments.text("to")?);
     let (database, name) = split(arguments.required("renameCollection", from)?)?;
@@ -18,8 +20,28 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
     let drop_target = arguments.flag("dropTarget")?;
     arguments.finish()?;
     if database != target {
-        let message = "a collection can't be moved to another database: copy its documents with $out";
-        return Err(Refusal::named(115, "CommandNotSupported", message).into());
+        // Otherwise who may only define collections could move documents to where they may read.
+        call.require(Right::Read, database).await?;
+        call.require_write(target, false).await?;
+        if call.token.is_some() {
+            return Err(Refusal::named(
+                50768,
+                "NotARetryableWriteCommand",
+                "a rename into another database can't be retried",
+            )
+            .into());
+        }
+        let [source, target] = [(database, name), (target, to)]
+            .map(|(database, name)| Namespace { database: database.to_owned(), collection: name.to_owned() });
+        let relocation = Relocation {
+            source,
+            target,
+            drop_target,
+            context: call.context.clone(),
+            deadline: call.deadline,
+        };
+        let moved = call.write(0, move |mut write| async move { relocation.run(&mut write).await });
+        return Reply::new(Document::new(), moved.await?);
     }
     let (name, to) = (name.to_owned(), to.to_owned());
     let database = database.to_owned();

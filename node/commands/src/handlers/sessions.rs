@@ -1,13 +1,14 @@
-//! `startSession`, `refreshSessions`, `endSessions`, `killSessions` and `killAllSessions`.
+//! `startSession`, `refreshSessions`, `endSessions`, `killSessions`, `killAllSessions`, and the stages that list sessions.
 //!
 //! A session is a user, and an id that its client chose. A member stores its cursors, which end with it. Retry records are kept
 //! for half an hour, regardless of these commands.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 
 use bson::spec::BinarySubtype;
-use bson::{Binary, doc};
-use coffer_access::UserName;
+use bson::{Binary, DateTime, Document, doc};
+use coffer_access::{Right, UserName};
+use coffer_document::DocumentError;
 use coffer_replica::{Refusal, ServiceError};
 
 use super::hello::SESSION_MINUTES;
@@ -64,6 +65,70 @@ pub fn kill_all(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Serv
     let users: HashSet<_> =
         users.into_iter().map(|(database, name)| UserName::new(database, name).fingerprint()).collect();
     kill_sessions(call, |client| users.is_empty() || client.user.is_some_and(|user| users.contains(&user)))
+}
+
+/// Replaces a leading `$listLocalSessions` or `$listSessions` by the sessions that have a command, a cursor or a transaction
+/// on this member. It knows of no others.
+///
+/// # Errors
+/// `InvalidNamespace` in a wrong place; `Unauthorized` for those of other users.
+pub fn expand_stage(
+    call: &Call,
+    collection: &mut Option<String>,
+    pipeline: &mut [Document],
+) -> Result<(), ServiceError> {
+    let Some(stage) = pipeline.first_mut().filter(|stage| stage.len() == 1) else { return Ok(()) };
+    let Some(name) =
+        ["$listLocalSessions", "$listSessions"].into_iter().find(|name| stage.contains_key(name))
+    else {
+        return Ok(());
+    };
+    if !matches!(
+        (name, call.database.as_str(), collection.take().as_deref()),
+        ("$listLocalSessions", _, None) | ("$listSessions", "config", Some("system.sessions"))
+    ) {
+        return Err(DocumentError::invalid_namespace(
+            "run $listLocalSessions with {aggregate: 1}, and $listSessions on config.system.sessions",
+        )
+        .into());
+    }
+    let options = stage.get_document(name).ok().and_then(|options| options.to_vec().ok());
+    let options =
+        options.ok_or_else(|| DocumentError::type_mismatch(format!("{name} takes an object")))?.into();
+    let mut options = Arguments::read(name, &options)?;
+    let named =
+        options.take("users").map(|users| qualified_names(call, "users", "user", users)).transpose()?;
+    let mut users: Vec<_> = named
+        .into_iter()
+        .flatten()
+        .map(|(database, name)| Some(UserName::new(database, name).fingerprint()))
+        .collect();
+    users.extend(users.is_empty().then_some(call.client.user));
+    let takes_all = options.flag("allUsers")?;
+    options.finish()?;
+    if (takes_all || users != [call.client.user]) && !call.may(Right::Status, "") {
+        return Err(Refusal::named(
+            13,
+            "Unauthorized",
+            "the sessions of other users need the role clusterMonitor",
+        )
+        .into());
+    }
+    let mut clients = call.context.open_cursors.clients();
+    clients.extend(call.context.transactions.open().iter().map(|open| open.client));
+    clients.extend(call.context.activity.running().values().map(|command| command.client));
+    clients.retain(|client| takes_all || users.contains(&client.user));
+    let sessions: BTreeSet<_> = clients
+        .iter()
+        .filter_map(|client| Some((client.session?, client.user.unwrap_or_default())))
+        .collect();
+    let binary = |subtype, bytes: &[u8]| Binary { subtype, bytes: bytes.to_vec() };
+    let shown = sessions.iter().map(|(id, user)| {
+        let id = doc! { "id": binary(BinarySubtype::Uuid, id), "uid": binary(BinarySubtype::Generic, user) };
+        doc! { "_id": id, "lastUse": DateTime::now() }
+    });
+    *stage = doc! { "$documents": { "$literal": shown.collect::<Vec<_>>() } };
+    Ok(())
 }
 
 fn kill_sessions(call: &Call, is_meant: impl Fn(&Client) -> bool) -> Result<Reply, ServiceError> {

@@ -200,13 +200,21 @@ async fn check_unique(
     target: &Namespace,
     collation: &Collation,
 ) -> Result<bool, ServiceError> {
-    if stage.on == ["_id"] {
-        return Ok(false);
-    }
     let failed = |error| ServiceError::from_storage("look up indexes", &error);
     let database = write.existing_database(&target.database).await?;
     let indexes = database.map(|id| write.serving().engine.list_indexes(id, &target.collection));
-    let indexes = indexes.transpose().map_err(failed)?.flatten().unwrap_or_default();
+    let indexes = indexes.transpose().map_err(failed)?.flatten();
+    if let Some(database) = database
+        && super::staging::definition(write, database, &target.collection)?
+            .options
+            .is_some_and(|options| options.time_series.is_some())
+    {
+        return Err(DocumentError::location(1074330, "$merge can't write to a time series: use $out").into());
+    }
+    if stage.on == ["_id"] {
+        return Ok(false);
+    }
+    let indexes = indexes.unwrap_or_default();
     let fits = |index: &&Document| {
         let keys = index.get_document("key").map(|keys| keys.keys().collect::<Vec<_>>()).unwrap_or_default();
         index.get_bool("unique").unwrap_or(false)

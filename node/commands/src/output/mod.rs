@@ -7,20 +7,25 @@
 //! - `$merge` writes row by row. An error stops it, and earlier writes remain, as in MongoDB.
 
 mod merge;
+mod relocate;
 mod replace;
 mod rows;
+mod staging;
 
 use coffer_document::{Output, Target};
 use coffer_replica::ServiceError;
 
 use crate::write::{Write, in_collection};
 
+pub use relocate::Relocation;
 pub use rows::OutputRows;
 
 /// A collection with its database.
-struct Namespace {
-    database: String,
-    collection: String,
+pub struct Namespace {
+    /// The name of the database.
+    pub database: String,
+    /// The name within it.
+    pub collection: String,
 }
 
 impl Namespace {
@@ -47,7 +52,9 @@ pub async fn write_rows(
         Output::Merge(stage) => Namespace::of(&stage.into, database),
     };
     let written = match output {
-        Output::Replace(_) => replace::run(write, rows, &target, bypass_validation).await,
+        Output::Replace(out) => {
+            replace::run(write, rows, &target, out.time_series.as_ref(), bypass_validation).await
+        }
         Output::Merge(stage) => merge::run(write, rows, stage, &target, bypass_validation).await,
     };
     written.map_err(|error| in_collection(error, &target.database, &target.collection))

@@ -395,6 +395,7 @@ fn commands() -> Vec<(Document, Vec<(&'static str, Takes)>)> {
         (explain(&modify), vec![("explain.query", Filter), ("explain.update", Change)]),
         (doc! { "collStats": "rows" }, vec![("collStats", Collection), ("scale", Number)]),
         (doc! { "dbStats": 1 }, vec![("scale", Number)]),
+        (doc! { "compact": "rows" }, vec![("compact", Collection)]),
         (doc! { "validate": "rows" }, vec![("validate", Collection)]),
         (doc! { "ping": 1 }, vec![]),
         (doc! { "hello": 1 }, vec![]),

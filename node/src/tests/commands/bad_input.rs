@@ -170,7 +170,7 @@ fn wrong() -> Vec<(Document, i32)> {
         (doc! { "drop": "rows", "extra": 1 }, 40415),
         (doc! { "renameCollection": "shop.rows" }, 40414),
         (doc! { "renameCollection": "rows", "to": "shop.x" }, 73),
-        (doc! { "renameCollection": "shop.rows", "to": "other.rows" }, 115),
+        (doc! { "renameCollection": "shop.none", "to": "other.rows" }, 26),
         (doc! { "renameCollection": "shop.rows", "to": "shop.more", "dropTarget": 1 }, 14),
         (doc! { "renameCollection": "shop.rows", "to": "shop.more", "dropTarget": "true" }, 14),
         (doc! { "renameCollection": "shop.none", "to": "shop.x" }, 26),

@@ -9,6 +9,7 @@ mod cursors;
 mod database_names;
 mod duplicate_keys;
 mod indexes;
+mod kinds;
 mod output;
 mod reads;
 mod stock_clients;

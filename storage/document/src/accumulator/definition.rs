@@ -8,6 +8,7 @@ use super::{
     end::{First, Last},
     end_many::{FirstMany, LastMany},
     extreme::Extreme,
+    flattened::Flattened,
     merged::Merged,
     percentile::Percentile,
     pushed::Pushed,
@@ -81,6 +82,8 @@ pub(super) const DEFINITIONS: &[Definition] = &[
     of("$push", Form::Single, true, |_| Box::<Pushed>::default()),
     of("$addToSet", Form::Single, true, |settings| Box::new(Set::new(&settings.collation)))
         .sliding(|settings| Box::new(SlidingSet::new(&settings.collation))),
+    of("$concatArrays", Form::Single, true, |_| Box::new(Flattened(Pushed::default()))),
+    of("$setUnion", Form::Single, true, |settings| Box::new(Flattened(Set::new(&settings.collation)))),
     Definition {
         name: "$mergeObjects",
         form: Form::Single,

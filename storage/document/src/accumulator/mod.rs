@@ -18,6 +18,7 @@ mod deviation;
 mod end;
 mod end_many;
 mod extreme;
+mod flattened;
 mod footprint;
 mod input;
 mod merged;

@@ -18,11 +18,20 @@ pub(super) fn parse(
     argument: &Bson,
     variables: &Variables,
 ) -> Result<Accumulator, DocumentError> {
+    if operator == "$accumulator" {
+        return Err(DocumentError::location(
+            15952,
+            "$accumulator is not supported: Coffer runs no JavaScript",
+        ));
+    }
     let Some(definition) = definition::find(operator) else {
         return Err(DocumentError::location(15952, format!("unknown group operator '{operator}'")));
     };
     let reader = Reader { definition, variables };
     match definition.form {
+        _ if argument.as_array().is_some_and(|arguments| arguments.len() != 1) => {
+            Err(DocumentError::location(40237, format!("The {operator} accumulator is a unary operator")))
+        }
         Form::Single => reader.single(argument),
         Form::Nothing => match argument {
             Bson::Document(fields) if fields.is_empty() => Ok(reader.accumulator(Input::Nothing)),
@@ -72,18 +81,7 @@ impl Reader<'_> {
     }
 
     fn single(&self, argument: &Bson) -> Result<Accumulator, DocumentError> {
-        let argument = match argument {
-            Bson::Array(arguments) => match arguments.as_slice() {
-                [only] => only,
-                _ => {
-                    return Err(DocumentError::location(
-                        40237,
-                        format!("The {} accumulator is a unary operator", self.definition.name),
-                    ));
-                }
-            },
-            other => other,
-        };
+        let argument = argument.as_array().and_then(|list| list.first()).unwrap_or(argument);
         Ok(self.accumulator(Input::Value(self.expression(argument)?)))
     }
 

@@ -42,7 +42,7 @@ impl Percentile {
         self.centroids.sort_by(|a, b| a.mean.total_cmp(&b.mean));
         let total: f64 = self.centroids.iter().map(|cluster| cluster.weight).sum();
         let place =
-            |before: f64| FINENESS / (2.0 * PI) * (2.0 * before / total - 1.0).clamp(-1.0, 1.0).asin();
+            |before: f64| FINENESS / (2.0 * PI) * pxfm::f_asin((2.0 * before / total - 1.0).clamp(-1.0, 1.0));
         let mut merged: Vec<Centroid> = Vec::with_capacity(FINENESS as usize * 2);
         let mut before = 0.0;
         for next in self.centroids.drain(..) {

@@ -72,6 +72,8 @@ fn results() {
         (of("$last"), vec![bson!(1), none()], bson!(null)),
         (of("$push"), numbers(), bson!([3, "x", 1, 2, null])),
         (of("$push"), vec![], bson!([])),
+        (of("$concatArrays"), vec![bson!([1, 2]), bson!([2])], bson!([1, 2, 2])),
+        (of("$setUnion"), vec![bson!([1, 2]), bson!([2])], bson!([1, 2])),
         // In the order of all values; the first of equal ones.
         (of("$addToSet"), same(), bson!([null, 1, {"a": 1}, [2]])),
         (
@@ -177,8 +179,9 @@ fn wrong_arguments() {
 #[test]
 fn every_accumulator_refuses_other_forms() {
     for definition in DEFINITIONS {
+        assert_eq!(gather(&bson!({definition.name: ["$v", "$v"]}), &[]), Err(40237), "{}", definition.name);
         let code = match (definition.form, definition.name) {
-            (Form::Single, _) => 40237,
+            (Form::Single, _) => continue,
             (Form::Nothing, _) => 14,
             (Form::Many, "$firstN" | "$lastN") => 5787801,
             (Form::Many, _) => 5787900,
@@ -186,7 +189,7 @@ fn every_accumulator_refuses_other_forms() {
             (Form::Median, _) => 7436100,
             (Form::Percentile, _) => 7429703,
         };
-        assert_eq!(gather(&bson!({definition.name: ["$v", "$v"]}), &[]), Err(code), "{}", definition.name);
+        assert_eq!(gather(&bson!({definition.name: "$v"}), &[]), Err(code), "{}", definition.name);
     }
 }
 

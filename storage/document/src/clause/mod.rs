@@ -5,7 +5,7 @@ mod intervals;
 mod key_range;
 mod values;
 
-use std::cell::OnceCell;
+use std::{cell::OnceCell, sync::Arc};
 
 pub(crate) use edge::Edge;
 pub(crate) use intervals::{Intervals, point};
@@ -13,7 +13,7 @@ pub(crate) use key_range::AFTER;
 pub use key_range::KeyRange;
 pub(crate) use values::{FieldKeys, Values};
 
-use crate::path::FieldPath;
+use crate::{geo::Area, path::FieldPath, text::TextSearch};
 
 /// A necessary condition for a match: implied by the filter, but possibly weaker.
 pub(crate) enum Clause {
@@ -23,6 +23,10 @@ pub(crate) enum Clause {
     Any(Vec<Clause>),
     /// A condition on a field.
     Field(FieldClause),
+    /// The document has one of the terms.
+    Text(Arc<TextSearch>),
+    /// A geometry at the path meets the area.
+    Area(FieldPath, Arc<Area>),
     /// A condition that indexes can't support.
     Opaque,
 }
@@ -108,7 +112,7 @@ impl Clause {
         match self {
             Self::All(parts) | Self::Any(parts) => parts.iter().any(Self::depends_on_collation),
             Self::Field(field) => field.values.keys.depends_on_collation(),
-            Self::Opaque => false,
+            Self::Text(_) | Self::Area(..) | Self::Opaque => false,
         }
     }
 

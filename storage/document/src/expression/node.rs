@@ -12,7 +12,7 @@ use super::{
     operators::{MeteredOperator, Operator},
     path,
 };
-use crate::DocumentError;
+use crate::{DocumentError, Metadata};
 
 /// The start of a path.
 #[derive(Clone)]
@@ -133,7 +133,11 @@ pub(super) fn evaluate_all<'e>(
 
 fn follow<'e>(root: &'e Root, path: &[String], environment: &Environment<'e, '_>) -> Value<'e> {
     match root {
-        Root::Document if path.is_empty() => Some(Cow::Owned(Bson::Document(environment.document().clone()))),
+        Root::Document if path.is_empty() => {
+            let mut root = environment.document().clone();
+            root.remove(Metadata::FIELD);
+            Some(Cow::Owned(root.into()))
+        }
         Root::Document => path::in_document(environment.document(), path),
         Root::Bound(frame, index) => path::in_value(environment.bound(*frame, *index)?, path),
         Root::Variable(name) => path::in_value(environment.variables().get(name)?, path),

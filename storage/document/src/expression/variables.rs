@@ -11,7 +11,7 @@ use std::{
 use bson::{Bson, DateTime, Document};
 
 use super::{Environment, Expression, folded::Folded, meter::Meter, parse::check_variable_name};
-use crate::{Collation, DocumentError, Rules};
+use crate::{Collation, DocumentError, Rules, View, Views};
 
 /// The constants of a command: the time and the random seed, which the leader sets, and the variables that its caller
 /// or an outer stage defines (`let`).
@@ -22,6 +22,7 @@ pub struct Variables {
     named: Vec<(String, Option<Bson>)>,
     rules: Rules,
     collation: Collation,
+    views: Option<Arc<Views>>,
     /// The number of `$rand`s parsed with these variables. Each gets its own number, so that two fields of a document
     /// get different values.
     random: Arc<AtomicU64>,
@@ -55,6 +56,17 @@ impl Variables {
     /// How the command compares strings.
     pub fn collation(&self) -> &Collation {
         &self.collation
+    }
+
+    /// Sets the views that stages can join.
+    #[must_use]
+    pub fn with_views(self, views: Views) -> Self {
+        Self { views: Some(Arc::new(views)), ..self }
+    }
+
+    /// The view with this name among them.
+    pub fn view(&self, name: &str) -> Option<&View> {
+        self.views.as_ref()?.get(name)
     }
 
     /// Adds a variable, which hides an older one with its name; `None` is a missing value.

@@ -11,7 +11,7 @@ use bson::{
 
 use super::{
     Filter, comparison::Comparison, condition::Condition, predicate::Predicate, regex_test::RegexTest,
-    type_set::TypeSet, value_set::ValueSet,
+    search::Search, type_set::TypeSet, value_set::ValueSet,
 };
 use crate::{
     Collation, FieldReader, Variables,
@@ -19,7 +19,7 @@ use crate::{
     compare::{TypeClass, compare},
     db_pointer, encode_key,
     expression::{Expression, FieldComparison},
-    path::FieldPath,
+    path::{FieldPath, lies_within},
 };
 
 /// Limit on the comparisons of `$expr`s passed to the planner. One `$expr` can have any number, and the planner checks
@@ -44,15 +44,50 @@ impl Filter {
         Some(FieldReader::of_paths(self.paths()?.into_iter().map(FieldPath::text)))
     }
 
+    /// Its required conditions on the top-level field `name` alone, and the others; `None` if there are none on the field,
+    /// or they can tell equal values apart.
+    pub fn split_on(&self, name: &str) -> Option<(Self, Self)> {
+        let takes = |paths: &[&FieldPath]| {
+            !paths.is_empty() && paths.iter().all(|path| lies_within(path.text(), name))
+        };
+        let part = self.part(takes).filter(|part| !tests_types(&part.root))?;
+        let rest = self.required().iter().filter(|part| !paths_of(part).is_some_and(|paths| takes(&paths)));
+        Some((part, Self::new(Condition::all(rest.cloned().collect()), self.variables.clone())))
+    }
+
+    fn required(&self) -> &[Condition] {
+        match &*self.root {
+            Condition::And(parts) => parts,
+            only => std::slice::from_ref(only),
+        }
+    }
+
+    /// Whether it reads nothing but the top-level field `name`.
+    pub fn reads_only(&self, name: &str) -> bool {
+        self.paths().is_some_and(|paths| paths.iter().all(|path| lies_within(path.text(), name)))
+    }
+
     /// The required conditions whose paths `takes` accepts; None if there are none.
     pub(crate) fn part(&self, takes: impl Fn(&[&FieldPath]) -> bool) -> Option<Self> {
-        let all = match &*self.root {
-            Condition::And(parts) => parts.as_slice(),
-            only => std::slice::from_ref(only),
-        };
-        let parts: Vec<Condition> =
-            all.iter().filter(|part| paths_of(part).is_some_and(|paths| takes(&paths))).cloned().collect();
+        let parts: Vec<Condition> = self
+            .required()
+            .iter()
+            .filter(|part| paths_of(part).is_some_and(|paths| takes(&paths)))
+            .cloned()
+            .collect();
         (!parts.is_empty()).then(|| Self::new(Condition::all(parts), self.variables.clone()))
+    }
+}
+
+fn tests_types(condition: &Condition) -> bool {
+    match condition {
+        Condition::And(parts) | Condition::Or(parts) => parts.iter().any(tests_types),
+        Condition::Not(part)
+        | Condition::Field {
+            predicate: Predicate::ElementWith(part) | Predicate::ElementThat(part), ..
+        } => tests_types(part),
+        Condition::Field { predicate, .. } => matches!(predicate, Predicate::Type(_)),
+        _ => true,
     }
 }
 
@@ -117,6 +152,10 @@ impl Reader<'_> {
             Condition::Not(part) => self.read(part, !negated, place),
             Condition::Field { path, predicate } => self.read_field(path, predicate, negated, place),
             Condition::Computed(expression) if !negated => self.read_expression(expression),
+            Condition::Search(Search::Text { search, .. }) => Clause::Text(search.clone()),
+            Condition::Search(Search::Near(near)) => {
+                near.path.clone().map_or(Clause::Opaque, |path| Clause::Area(path, near.area().into()))
+            }
             _ => Clause::Opaque,
         }
     }
@@ -164,6 +203,8 @@ impl Reader<'_> {
                 );
                 Clause::All(vec![is_array, inner])
             }
+            Predicate::Area(_) if negated => Clause::Opaque,
+            Predicate::Area(area) => Clause::Area(path, area.clone()),
             other => Clause::Field(field(values(other, self.variables.collation()))),
         }
     }

@@ -7,6 +7,7 @@ use bson::Bson;
 use super::{
     predicate::Predicate,
     schema::{Instance, Schema},
+    search::Search,
 };
 use crate::{
     DocumentError, Variables,
@@ -35,6 +36,8 @@ pub(super) enum Condition {
     Computed(Expression),
     /// `$jsonSchema`: the whole document conforms to a schema.
     Schema(Schema),
+    /// `$text` or `$near`.
+    Search(Search),
 }
 
 impl Condition {
@@ -56,7 +59,7 @@ impl Condition {
             Self::And(parts) | Self::Or(parts) => 1 + parts.iter().map(Self::conditions).sum::<usize>(),
             Self::Not(part) => part.conditions(),
             Self::Field { predicate, .. } => predicate.conditions(),
-            Self::Computed(_) => 1,
+            Self::Computed(_) | Self::Search(_) => 1,
             Self::Schema(schema) => schema.conditions(),
         }
     }
@@ -115,6 +118,10 @@ impl Condition {
                 // The parser allows `$expr` only for whole documents.
                 Origin::Array(_) | Origin::Named(_) => Ok(false),
             },
+            Self::Search(search) => match origin {
+                Origin::Document(document) => search.matches(document),
+                Origin::Array(_) | Origin::Named(_) => Ok(false),
+            },
             Self::Schema(schema) => schema.accepts(match origin {
                 Origin::Document(document) => Instance::Document(document),
                 Origin::Array(elements) => Instance::Array(elements),
@@ -146,7 +153,7 @@ impl Condition {
             Self::Not(part) => part.matches_value(value, variables).map(|matches| !matches),
             Self::Field { predicate, .. } => predicate.matches(Some(value), variables, &mut None),
             // These apply to documents; the parser rejects them among the operators of a field.
-            Self::Computed(_) | Self::Schema(_) => Ok(false),
+            Self::Computed(_) | Self::Schema(_) | Self::Search(_) => Ok(false),
         }
     }
 }

@@ -150,7 +150,7 @@ fn identifier<'a>(
                 _ => Ok(Some(first)),
             }
         }
-        Condition::Computed(_) | Condition::Schema(_) => Ok(found),
+        Condition::Computed(_) | Condition::Schema(_) | Condition::Search(_) => Ok(found),
     }
 }
 

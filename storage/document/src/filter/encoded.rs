@@ -61,7 +61,7 @@ fn holds(
             None => Ok(false),
         },
         // Such filters have no list of paths.
-        Condition::Computed(_) | Condition::Schema(_) => Ok(false),
+        Condition::Computed(_) | Condition::Schema(_) | Condition::Search(_) => Ok(false),
     }
 }
 
@@ -141,6 +141,7 @@ impl Test<'_> {
 fn compares_arrays(predicate: &Predicate) -> bool {
     match predicate {
         Predicate::Compare(_, operand) => matches!(operand, Bson::Array(_)),
+        Predicate::Area(_) => true,
         Predicate::In(set) => set.has_arrays(),
         Predicate::Any(predicates) => predicates.iter().any(compares_arrays),
         _ => false,

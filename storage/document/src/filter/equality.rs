@@ -42,7 +42,11 @@ fn collect<'a>(condition: &'a Condition, found: &mut Vec<(&'a FieldPath, &'a Bso
         Condition::Field { path, predicate: Predicate::Compare(Comparison::Equal, value) } => {
             found.push((path, value));
         }
-        Condition::Field { .. } | Condition::Not(_) | Condition::Computed(_) | Condition::Schema(_) => {}
+        Condition::Field { .. }
+        | Condition::Not(_)
+        | Condition::Computed(_)
+        | Condition::Schema(_)
+        | Condition::Search(_) => {}
     }
 }
 
@@ -52,6 +56,6 @@ pub(super) fn computes(condition: &Condition) -> bool {
         Condition::And(parts) | Condition::Or(parts) => parts.iter().any(computes),
         Condition::Not(part) => computes(part),
         Condition::Computed(_) => true,
-        Condition::Field { .. } | Condition::Schema(_) => false,
+        Condition::Field { .. } | Condition::Schema(_) | Condition::Search(_) => false,
     }
 }

@@ -62,6 +62,7 @@ pub(super) fn explain(
             entry
         }
         Condition::Computed(_) => doc! {"operatorName": "$expr", "reason": "expression did not match"},
+        Condition::Search(_) => name(condition),
         Condition::Schema(schema) => {
             let mut entry = doc! {"operatorName": "$jsonSchema"};
             schema.add_annotations(&mut entry, room);
@@ -81,12 +82,14 @@ fn name(condition: &Condition) -> Document {
             doc! {"operatorName": predicate.name(), "path": path.text()}
         }
         Condition::Computed(_) => doc! {"operatorName": "$expr"},
+        Condition::Search(search) => doc! {"operatorName": search.operator()},
         Condition::Schema(_) => doc! {"operatorName": "$jsonSchema"},
     }
 }
 
 fn reason(predicate: &Predicate) -> &'static str {
     match predicate {
+        Predicate::Area(_) => "no geometry matched",
         Predicate::Compare(..) => "comparison failed",
         Predicate::In(_) | Predicate::Any(_) => "no matching value found in array",
         Predicate::Exists => "path does not exist",

@@ -178,9 +178,11 @@ pub(super) fn of(condition: &Condition) -> IdRange {
         Condition::And(parts) => IdRange::all(parts.iter().map(of)),
         Condition::Or(parts) => IdRange::any(parts.iter().map(of)),
         Condition::Field { path, predicate } if path.text() == "_id" => of_predicate(predicate),
-        Condition::Field { .. } | Condition::Not(_) | Condition::Computed(_) | Condition::Schema(_) => {
-            IdRange::full()
-        }
+        Condition::Field { .. }
+        | Condition::Not(_)
+        | Condition::Computed(_)
+        | Condition::Schema(_)
+        | Condition::Search(_) => IdRange::full(),
     }
 }
 
@@ -201,6 +203,7 @@ fn of_predicate(predicate: &Predicate) -> IdRange {
         | Predicate::Modulus(_)
         | Predicate::Bits(_)
         | Predicate::Size(_)
+        | Predicate::Area(_)
         | Predicate::ElementWith(_)
         | Predicate::ElementThat(_) => IdRange::full(),
     }

@@ -107,7 +107,7 @@ impl Influence {
             Condition::And(parts) => ("$and", parts),
             Condition::Or(parts) => ("$or", parts),
             Condition::Not(part) => ("$not", from_ref(part)),
-            Condition::Computed(_) | Condition::Schema(_) => ("$expr", &[]),
+            Condition::Computed(_) | Condition::Schema(_) | Condition::Search(_) => ("$expr", &[]),
             Condition::Field { predicate: Predicate::ElementWith(inner), .. } => {
                 ("$elemMatch with fields", from_ref(inner))
             }

@@ -10,6 +10,7 @@
 //! | `condition`, `predicate` | the tree: conditions on documents, and on one value |
 //! | `parse`, `operators` | from BSON to the tree: top-level operators, and operators on a field |
 //! | `comparison`, `value_set`, `type_set`, `regex_test`, `modulus`, `bit_test` | the predicates |
+//! | `search` | `$text` and `$near`, which depend on an index |
 //! | `schema/` | `$jsonSchema` |
 //! | `id_range`, `equality`, `matched_element`, `explain` | derived from a tree: ranges of `_id`, fields of upserts, the element of `$`, reasons for a mismatch |
 //! | `encoded` | large documents, which are tested without decoding them |
@@ -31,6 +32,7 @@ mod parse;
 mod predicate;
 mod regex_test;
 mod schema;
+mod search;
 mod type_set;
 mod value_set;
 mod whole_number;
@@ -54,7 +56,7 @@ use explain::Room;
 use parse::{Parser, Scope};
 
 /// A query filter with MongoDB's semantics: equality with a value, dotted paths, and all query operators except
-/// geospatial queries, text search and JavaScript.
+/// JavaScript.
 ///
 /// ```
 /// use bson::doc;
@@ -91,6 +93,14 @@ impl Filter {
     ///
     /// As [`Filter::parse`], and those of [`crate::Expression::parse`].
     pub fn parse_with(filter: &Document, variables: Arc<Variables>) -> Result<Self, DocumentError> {
+        Self::parse_query(filter, variables)?.without_search()
+    }
+
+    /// As [`Filter::parse_with`], for a collection: it can have a `$text` or a `$near`. See [`Filter::for_indexes`].
+    ///
+    /// # Errors
+    /// The same.
+    pub fn parse_query(filter: &Document, variables: Arc<Variables>) -> Result<Self, DocumentError> {
         Self::read(filter, variables, Scope::Documents, &Cell::new(0))
     }
 
@@ -118,6 +128,7 @@ impl Filter {
         crate::decode::measure(filter)?;
         let root = Parser::new(&variables, scope, patterns).parse(filter)?;
         check_conditions(&root)?;
+        root.check_searches()?;
         Ok(Self::new(root, variables))
     }
 
@@ -126,7 +137,7 @@ impl Filter {
     /// # Errors
     ///
     /// `BadValue` if they have more than [`MAX_FILTER_CONDITIONS`] together.
-    pub(crate) fn and(&self, other: &Self) -> Result<Self, DocumentError> {
+    pub fn and(&self, other: &Self) -> Result<Self, DocumentError> {
         match (self.is_empty(), other.is_empty()) {
             (_, true) => return Ok(self.clone()),
             (true, false) => return Ok(other.with_variables(&self.variables)),

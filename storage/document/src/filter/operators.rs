@@ -1,5 +1,7 @@
 //! Parses the operators on a field.
 
+use std::sync::Arc;
+
 use bson::{Bson, Document};
 
 use super::{
@@ -7,13 +9,21 @@ use super::{
     comparison::Comparison,
     condition::Condition,
     modulus::Modulus,
-    parse::{Parser, is_top_level, unsupported},
+    parse::{Parser, is_top_level},
     predicate::Predicate,
+    search::Search,
     type_set::TypeSet,
     value_set::ValueSet,
     whole_number,
 };
-use crate::{DocumentError, compare::type_name, memory, path::FieldPath, truth::is_true};
+use crate::{
+    DocumentError,
+    compare::type_name,
+    geo::{Area, Near},
+    memory,
+    path::FieldPath,
+    truth::is_true,
+};
 
 /// Whether a document as the value of a field contains operators instead of being the value to compare with: its first
 /// name starts with `$`, and it is not a DBRef.
@@ -34,6 +44,15 @@ impl Parser<'_> {
         operators: &Document,
         parts: &mut Vec<Condition>,
     ) -> Result<(), DocumentError> {
+        if let Some((operator, argument)) =
+            operators.iter().next().filter(|(name, _)| Near::is_operator(name))
+        {
+            self.check_feature_10(operator)?;
+            parts.push(
+                self.search(Search::Near(Arc::new(Near::parse(path, operator, argument, operators)?)))?,
+            );
+            return Ok(());
+        }
         for (operator, value) in operators {
             parts.push(match operator.as_str() {
                 "$regex" => field(path, self.regex_with_options(operators, value)?),
@@ -75,9 +94,12 @@ impl Parser<'_> {
             "$bitsAnySet" => bits(Wanted::AnySet),
             "$bitsAllClear" => bits(Wanted::AllClear),
             "$bitsAnyClear" => bits(Wanted::AnyClear),
-            "$near" | "$nearSphere" | "$geoNear" | "$geoWithin" | "$within" | "$geoIntersects"
-            | "$maxDistance" | "$minDistance" => {
-                Err(unsupported(operator, "geospatial queries are not supported"))
+            "$near" | "$nearSphere" | "$geoNear" | "$maxDistance" | "$minDistance" => {
+                Err(DocumentError::bad_value("$near or $nearSphere must be the first operator of its field"))
+            }
+            "$geoWithin" | "$within" | "$geoIntersects" => {
+                self.check_feature_10(operator)?;
+                Ok(field(path, Predicate::Area(Arc::new(Area::parse(operator, value)?))))
             }
             "$where" | "$expr" | "$text" => Err(DocumentError::bad_value(format!(
                 "{operator} can only be applied to the top-level document"

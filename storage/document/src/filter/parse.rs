@@ -1,19 +1,21 @@
 //! Parses filters: their fields and their top-level operators.
 
-use std::cell::Cell;
+use std::{cell::Cell, sync::Arc};
 
-use bson::{Bson, Document};
+use bson::{Bson, Document, bson};
 
 use super::{
     comparison::Comparison, condition::Condition, operators::is_operators, predicate::Predicate,
-    regex_test::RegexTest, schema::Schema, whole_number,
+    regex_test::RegexTest, schema::Schema, search::Search, whole_number,
 };
 use crate::{
-    DocumentError, Pattern, Variables,
+    DocumentError, Pattern, Rules, Variables,
     compare::type_name,
     expression::Expression,
     limits::{MAX_FILTER_PATTERNS, MAX_PATH_INDEXES},
+    number::Number,
     path::FieldPath,
+    text::TextQuery,
 };
 
 /// What a filter applies to, which determines the allowed operators.
@@ -107,9 +109,18 @@ impl<'v> Parser<'v> {
             "$alwaysFalse" => always(operator, value, Condition::Or(Vec::new()))?,
             // For readers of the query; without effect.
             "$comment" => return Ok(None),
-            "$where" => return Err(unsupported(operator, "members don't run code; use $expr")),
-            "$text" => return Err(unsupported(operator, "text indexes are not supported; use $regex")),
-            "$sampleRate" => return Err(unsupported(operator, "use the stage $sample")),
+            "$where" => return Err(unsupported(operator, "Coffer runs no JavaScript; use $expr")),
+            "$text" => {
+                self.check_feature_10(operator)?;
+                self.search(Search::Query(Arc::new(TextQuery::parse(value)?)))?
+            }
+            "$sampleRate" => {
+                self.check_feature_10(operator)?;
+                let rate = Number::of(value).map(Number::to_double).filter(|rate| (0.0..=1.0).contains(rate));
+                let rate =
+                    rate.ok_or_else(|| DocumentError::bad_value("$sampleRate must be a number from 0 to 1"))?;
+                return self.top_level("$expr", &bson!({"$lt": [{"$rand": {}}, rate]}));
+            }
             _ => {
                 return Err(DocumentError::bad_value(format!(
                     "unknown top level operator: {operator}. If you have a field name that starts with a '$' symbol, \
@@ -117,6 +128,19 @@ impl<'v> Parser<'v> {
                 )));
             }
         }))
+    }
+
+    /// Older members would refuse `operator`, so all must.
+    pub(super) fn check_feature_10(self, operator: &str) -> Result<(), DocumentError> {
+        match self.variables.rules() >= Rules::Feature10 && Rules::Feature10.apply() {
+            true => Ok(()),
+            false => Err(unsupported(operator, "in a write, it needs feature version 10 on all members")),
+        }
+    }
+
+    /// Searches apply to whole documents only.
+    pub(super) fn search(self, search: Search) -> Result<Condition, DocumentError> {
+        if self.scope == Scope::Documents { Ok(Condition::Search(search)) } else { Err(search.misplaced()) }
     }
 
     /// Rejects an operator that applies to whole documents only.
@@ -222,6 +246,6 @@ fn always(operator: &str, value: &Bson, condition: Condition) -> Result<Conditio
 }
 
 /// The error for an operator that MongoDB supports and Coffer doesn't.
-pub(super) fn unsupported(operator: &str, instead: &str) -> DocumentError {
+fn unsupported(operator: &str, instead: &str) -> DocumentError {
     DocumentError::bad_value(format!("{operator} is not supported: {instead}"))
 }

@@ -1,5 +1,7 @@
 //! Conditions on one value.
 
+use std::sync::Arc;
+
 use bson::Bson;
 
 use super::{
@@ -8,6 +10,7 @@ use super::{
 };
 use crate::{
     DocumentError, Variables,
+    geo::Area,
     path::{FinalArray, Origin},
 };
 
@@ -30,6 +33,8 @@ pub(super) enum Predicate {
     Modulus(Modulus),
     /// It is a number or binary data with these bits.
     Bits(BitTest),
+    /// It is a geometry in an area.
+    Area(Arc<Area>),
     /// It is an array of this length.
     Size(usize),
     /// `$elemMatch` with fields: it is an array with a document or an array that matches the condition.
@@ -67,6 +72,7 @@ impl Predicate {
             Self::Regex(_) => "$regex",
             Self::Modulus(_) => "$mod",
             Self::Bits(test) => test.name(),
+            Self::Area(area) => area.operator(),
             Self::Size(_) => "$size",
             Self::ElementWith(_) | Self::ElementThat(_) => "$elemMatch",
         }
@@ -103,6 +109,7 @@ impl Predicate {
             Self::Regex(test) => return value.map_or(Ok(false), |value| test.matches(value)),
             Self::Modulus(modulus) => value.is_some_and(|value| modulus.matches(value)),
             Self::Bits(test) => value.is_some_and(|value| test.matches(value)),
+            Self::Area(area) => return value.map_or(Ok(false), |value| area.matches(value)),
             Self::Size(size) => matches!(value, Some(Bson::Array(elements)) if elements.len() == *size),
             Self::ElementWith(condition) => {
                 return find_element(value, position, |element| match element {

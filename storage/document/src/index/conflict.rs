@@ -5,7 +5,7 @@
 
 use bson::Document;
 
-use super::spec::IndexSpec;
+use super::{kind::text_pattern, spec::IndexSpec};
 use crate::{DocumentError, compare::compare, limits::MAX_INDEXES};
 
 impl IndexSpec {
@@ -28,6 +28,12 @@ impl IndexSpec {
         }
         for other in existing.clone() {
             self.conflicts_with(other)?;
+            if self.is_text() && other.is_text() {
+                return Err(DocumentError::cannot_create_index(format!(
+                    "a collection can have one text index: drop '{}' first",
+                    other.name
+                )));
+            }
         }
         if existing.filter(|other| !other.is_id_index()).count() + 1 >= MAX_INDEXES {
             return Err(DocumentError::cannot_create_index(format!(
@@ -47,7 +53,10 @@ impl IndexSpec {
     pub fn conflicts_with(&self, existing: &Self) -> Result<bool, DocumentError> {
         let equivalent = self.is_equivalent(existing);
         // Whether it is hidden is ignored.
-        let same_options = self.expire_after_seconds == existing.expire_after_seconds;
+        let same_options = self.expire_after_seconds == existing.expire_after_seconds
+            && ["weights", "default_language", "language_override", "bits", "min", "max"]
+                .iter()
+                .all(|name| self.shares_option(existing, name));
         match (self.name == existing.name, equivalent) {
             (false, false) => Ok(false),
             (true, false) => Err(DocumentError::index_key_specs_conflict(format!(
@@ -76,6 +85,12 @@ impl IndexSpec {
     /// Whether these are its keys, as specified in a hint or `dropIndexes`.
     pub fn has_keys(&self, key_pattern: &Document) -> bool {
         are_equal(&self.key_pattern, key_pattern)
+            || (self.is_text() && are_equal(&self.key_pattern, &text_pattern(key_pattern)))
+    }
+
+    fn shares_option(&self, other: &Self, name: &str) -> bool {
+        let [own, other] = [self, other].map(|spec| spec.options.get(name).unwrap_or(&bson::Bson::Null));
+        compare(own, other).is_eq()
     }
 
     fn is_equivalent(&self, other: &Self) -> bool {
@@ -86,6 +101,7 @@ impl IndexSpec {
         };
         self.has_keys(&other.key_pattern)
             && same_filter
+            && self.shares_option(other, "wildcardProjection")
             && self.collation.has_options_of(&other.collation)
             && self.unique == other.unique
             && self.sparse == other.sparse

@@ -1,11 +1,12 @@
 //! The entries of a document in an index.
 
-use std::fmt;
+use std::{borrow::Cow, fmt};
 
 use bson::{Bson, Document};
 
 use super::{
-    field::{FieldKind, hash_of_key},
+    field::{FieldKind, IndexField, hash_of_key},
+    kind::IndexKind,
     rows,
     spec::IndexSpec,
 };
@@ -15,20 +16,37 @@ use crate::{
     encode_key,
     key_encoding::KeyWriter,
     limits::{MAX_INDEX_BYTES, MAX_INDEX_KEYS, MAX_KEY_BYTES, MAX_NESTING},
+    path::lies_within,
 };
 
 /// The entries of a document in an index. The key of an entry is one of `keys` followed by the document's record
-/// key, its value is `value`.
-#[derive(Clone, Default, PartialEq, Eq)]
+/// key, its value is [`IndexEntries::value_at`].
+#[derive(Clone, Default, PartialEq)]
 pub struct IndexEntries {
     /// Ascending and distinct; empty if the document is not in the index. In a unique index no other document may have
     /// one of them.
     pub keys: Vec<Vec<u8>>,
     /// What covered queries need in addition to the key; usually empty.
     pub value: Vec<u8>,
+    /// In a text index, one for each key.
+    pub scores: Vec<f64>,
     /// A bit for each field whose path traverses arrays; 0 if none does. An index has the union of the bits of all
     /// documents that it ever contained, for [`crate::IndexCandidate`].
     pub multikey: u64,
+}
+
+impl IndexEntries {
+    /// The value of the entry with the key at `place`.
+    pub fn value_at(&self, place: usize) -> Cow<'_, [u8]> {
+        self.scores.get(place).map_or(Cow::Borrowed(&self.value), |score| {
+            [&score.to_be_bytes(), &self.value[..]].concat().into()
+        })
+    }
+
+    /// The score in such a value.
+    pub(crate) fn score_in(value: &[u8]) -> Option<f64> {
+        value.first_chunk().copied().map(f64::from_be_bytes)
+    }
 }
 
 impl fmt::Debug for IndexEntries {
@@ -52,6 +70,15 @@ impl IndexSpec {
         {
             return Ok(IndexEntries::default());
         }
+        match &self.kind {
+            IndexKind::Plain => self.plain_entries(document),
+            IndexKind::Text(text, suffix) => self.text_entries(text, suffix, document),
+            IndexKind::Geo(surface) => self.geo_entries(*surface, document),
+            IndexKind::Wildcard(wildcard) => self.wildcard_entries(wildcard, document),
+        }
+    }
+
+    fn plain_entries(&self, document: &Document) -> Result<IndexEntries, DocumentError> {
         let mut keys = Vec::new();
         let mut bytes = 0;
         let multikey = rows::visit(document, &self.fields, &mut |row| {
@@ -72,30 +99,35 @@ impl IndexSpec {
         };
         let id = encode_key(document.get("_id").unwrap_or(&Bson::Null))?;
         let value = match self.has_plain_values(document, multikey) {
+            // One with several keys is looked up instead.
+            _ if self.holds_documents => {
+                document.to_vec().ok().filter(|_| keys.len() == 1).unwrap_or_default()
+            }
             true => Vec::new(),
             false => self.value_of(document, &[first.as_slice(), &id].concat(), multikey)?,
         };
         self.check_size(keys.len(), bytes + keys.len() * (id.len() + value.len()))?;
-        Ok(IndexEntries { keys, value, multikey })
+        Ok(IndexEntries { keys, value, scores: Vec::new(), multikey })
     }
 
     /// A reader of the fields on which the entries in `indexes` depend.
     pub fn field_reader<'i>(indexes: impl IntoIterator<Item = &'i Self>) -> FieldReader {
         let mut paths = vec!["_id"];
         for index in indexes {
-            let Some(tested) = index.partial().map_or(Some(Vec::new()), |filter| filter.paths()) else {
+            let tested = index.partial().map_or(Some(Vec::new()), |filter| filter.paths());
+            let (Some(own), Some(tested), false) = (index.paths(), tested, index.holds_documents) else {
                 return FieldReader::of_needed(None);
             };
-            paths.extend(index.fields.iter().map(|field| &field.path).chain(tested).map(|path| path.text()));
+            paths.extend(own.into_iter().chain(tested.into_iter().map(|path| path.text())));
         }
         FieldReader::of_paths(paths)
     }
 
     /// Whether a quick look shows that an update leaves the entries of a document as they are.
     pub fn ignores_change(&self, before: &Document, after: &Document) -> bool {
-        let is_indexed = |(name, _): &(&String, &Bson)| {
-            *name == "_id" || self.fields.iter().any(|field| field.path.components()[0].name == **name)
-        };
+        let Some(paths) = self.paths().filter(|_| !self.holds_documents) else { return false };
+        let is_indexed =
+            |(name, _): &(&String, &Bson)| *name == "_id" || paths.iter().any(|path| lies_within(path, name));
         let mut new = after.iter().filter(is_indexed);
         // Filters and collations count evaluation steps, on which the windows of logged commands depend.
         self.partial.is_none()
@@ -110,6 +142,9 @@ impl IndexSpec {
     /// The values of `document` that have `key`, by the paths of the key pattern; `None` if it has no such key. Unlike
     /// [`IndexSpec::key_values`], this also works for sort keys and hashes.
     pub fn values_with_key(&self, document: &Document, key: &[u8]) -> Option<Document> {
+        if !self.is_plain() {
+            return self.key_values(key);
+        }
         let mut found = None;
         let visited = rows::visit(document, &self.fields, &mut |row| {
             if found.is_none() && self.key_of(row)? == key {
@@ -123,12 +158,25 @@ impl IndexSpec {
 
     /// The key of one value per field; `None` is a missing one.
     pub(crate) fn key_of(&self, row: &[Option<&Bson>]) -> Result<Vec<u8>, DocumentError> {
+        self.key_in(&self.fields, row)
+    }
+
+    /// The same for some of its fields.
+    pub(super) fn key_in(
+        &self,
+        fields: &[IndexField],
+        row: &[Option<&Bson>],
+    ) -> Result<Vec<u8>, DocumentError> {
         let mut writer = KeyWriter::new(MAX_KEY_BYTES, MAX_NESTING).with_collation(&self.collation);
-        for (field, value) in self.fields.iter().zip(row) {
+        for (field, value) in fields.iter().zip(row) {
             let value = value.unwrap_or(&Bson::Null);
             let start = writer.len();
             match field.kind {
-                FieldKind::Ascending => writer.write(value)?,
+                FieldKind::Ascending
+                | FieldKind::Term
+                | FieldKind::Cell
+                | FieldKind::LeafPath
+                | FieldKind::Leaf => writer.write(value)?,
                 FieldKind::Descending => {
                     writer.write(value)?;
                     writer.complement_from(start);
@@ -139,7 +187,7 @@ impl IndexSpec {
         Ok(writer.finish())
     }
 
-    fn check_size(&self, keys: usize, bytes: usize) -> Result<(), DocumentError> {
+    pub(super) fn check_size(&self, keys: usize, bytes: usize) -> Result<(), DocumentError> {
         if keys > MAX_INDEX_KEYS || bytes > MAX_INDEX_BYTES {
             return Err(DocumentError::cannot_build_index_keys(format!(
                 "the document has too many keys in the index '{}': the limit is {MAX_INDEX_KEYS} keys and \

@@ -11,7 +11,7 @@ impl IndexSpec {
     /// Only dates expire; for an array the earliest one counts. Documents that a partial index doesn't contain never
     /// expire by it.
     pub fn expired_filter(&self, now: DateTime) -> Option<Document> {
-        let lifetime_ms = i64::from(self.expire_after_seconds?) * 1000;
+        let lifetime_ms = i64::from(self.expire_after_seconds.filter(|_| self.is_plain())?) * 1000;
         let latest = DateTime::from_millis(now.timestamp_millis().saturating_sub(lifetime_ms));
         let path = self.fields.first()?.path.text();
         // A comparison with a date matches only dates, and arrays with a matching element.
@@ -22,7 +22,13 @@ impl IndexSpec {
         })
     }
 
-    /// This index with the options of `collMod`: `hidden` and `expireAfterSeconds`. Neither changes its entries.
+    /// This index with the TTL of its collection.
+    #[must_use]
+    pub fn expiring_after(self, seconds: i32) -> Self {
+        Self { expire_after_seconds: Some(seconds), ..self }
+    }
+
+    /// This index with the options of `collMod`: `hidden`, `expireAfterSeconds` and those of uniqueness. None changes its entries.
     ///
     /// # Errors
     ///
@@ -39,6 +45,26 @@ impl IndexSpec {
                 ("hidden", _) => {
                     return Err(DocumentError::type_mismatch("The field 'hidden' must be a bool"));
                 }
+                ("prepareUnique", _)
+                    if !self.is_plain()
+                        || self.fields.iter().any(|field| field.kind == super::FieldKind::Hashed) =>
+                {
+                    return Err(DocumentError::invalid_options(
+                        "only ascending and descending indexes can become unique",
+                    ));
+                }
+                ("prepareUnique", Bson::Boolean(prepares)) => {
+                    changed.prepare_unique = *prepares && !self.unique
+                }
+                ("unique", Bson::Boolean(true)) if self.refuses_duplicates() => {
+                    (changed.unique, changed.prepare_unique) = (true, false)
+                }
+                ("unique", _) => {
+                    return Err(DocumentError::invalid_options(
+                        "set prepareUnique with collMod before unique",
+                    ));
+                }
+                ("forceNonUnique", Bson::Boolean(true)) if self.is_plain() => changed.unique = false,
                 ("expireAfterSeconds", _) if self.fields.len() > 1 => {
                     return Err(DocumentError::cannot_create_index(
                         "TTL indexes are single-field indexes, compound indexes do not support TTL",
@@ -47,8 +73,7 @@ impl IndexSpec {
                 ("expireAfterSeconds", value) => changed.expire_after_seconds = Some(parse_expiry(value)?),
                 _ => {
                     return Err(DocumentError::invalid_index_specification_option(format!(
-                        "The option '{option}' of an index cannot be changed; only 'hidden' and \
-                         'expireAfterSeconds' can"
+                        "The option '{option}' of an index cannot be changed"
                     )));
                 }
             }

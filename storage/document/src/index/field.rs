@@ -13,6 +13,14 @@ pub(crate) enum FieldKind {
     Descending,
     /// Unordered: by a hash of the value.
     Hashed,
+    /// A term of a text index.
+    Term,
+    /// A cell of the geometry at the path.
+    Cell,
+    /// A path in a wildcard index.
+    LeafPath,
+    /// The value there.
+    Leaf,
 }
 
 /// A path and its order.
@@ -23,6 +31,11 @@ pub(crate) struct IndexField {
 }
 
 impl IndexField {
+    /// Whether its keys are something else than the values at its path.
+    pub(crate) fn is_derived(&self) -> bool {
+        !matches!(self.kind, FieldKind::Ascending | FieldKind::Descending | FieldKind::Hashed)
+    }
+
     /// Whether its parts of keys are complemented.
     pub(crate) fn is_descending(&self) -> bool {
         self.kind == FieldKind::Descending

@@ -6,6 +6,7 @@ use bson::{Bson, Document, doc};
 
 use super::{
     field::{FieldKind, IndexField},
+    kind::IndexKind,
     spec::IndexSpec,
 };
 use crate::{Collation, DocumentError, compare::compare, path::FieldPath};
@@ -19,6 +20,10 @@ static ID_INDEX: LazyLock<IndexSpec> = LazyLock::new(|| {
         name: NAME.to_owned(),
         key_pattern: doc! {"_id": 1},
         fields: vec![IndexField { path, kind: FieldKind::Ascending }],
+        kind: IndexKind::Plain,
+        options: Document::new(),
+        prepare_unique: false,
+        holds_documents: false,
         background: None,
         unique: false,
         sparse: false,

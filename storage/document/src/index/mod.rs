@@ -10,20 +10,31 @@
 #![doc = include_str!("../../docs/index-entries.md")]
 
 mod conflict;
+mod derived;
 mod entries;
 mod expiry;
 mod field;
 mod id_index;
+mod kind;
 pub(crate) mod multikey;
 mod parse;
 mod partial;
 mod rows;
 mod shown;
 mod spec;
+mod wildcard;
 
 pub use entries::IndexEntries;
 pub(crate) use field::{FieldKind, IndexField, hash_of_key};
+pub(crate) use kind::IndexKind;
 pub use spec::IndexSpec;
+pub(crate) use wildcard::Wildcard;
+
+/// The version of the keys of text, geospatial and wildcard indexes, which their records store.
+pub const INDEX_KEY_VERSION: u32 = 1;
+
+/// In a key pattern, it stands for all fields.
+pub(crate) const WILDCARD: &str = "$**";
 
 #[cfg(test)]
 mod tests;

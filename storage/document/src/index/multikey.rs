@@ -18,3 +18,8 @@ pub(crate) fn has_array(bits: u64, position: usize) -> bool {
 pub(crate) fn has_nested_array(bits: u64, position: usize) -> bool {
     bits >> (MAX_INDEX_FIELDS + position) & 1 == 1
 }
+
+/// The bits that allow the field at `position` any arrays.
+pub(crate) fn any_arrays(position: usize) -> u64 {
+    met_array(met_array(0, position), position)
+}

@@ -5,6 +5,7 @@ use bson::{Bson, Document};
 use super::{
     field::{FieldKind, IndexField},
     id_index,
+    kind::{self, IndexKind, Keys},
     partial::PartialFilter,
     spec::IndexSpec,
 };
@@ -12,13 +13,14 @@ use crate::{
     Collation, DocumentError,
     compare::type_name,
     decode::measure,
+    geo::Surface,
     limits::{MAX_INDEX_FIELDS, MAX_INDEX_SPEC_BYTES},
     number::Number,
     path::FieldPath,
     truth::is_true,
 };
 
-/// The known options. The last two are MongoDB's and are refused, because ignoring them would lose a constraint.
+/// The known options. The last is for the index of a clustered collection, as a dump lists it.
 pub(super) const OPTIONS: &[&str] = &[
     "key",
     "ns",
@@ -57,12 +59,18 @@ pub(super) fn read(spec: &Document, default: &Collation) -> Result<IndexSpec, Do
             ));
         }
     };
-    let fields = parse_fields(key_pattern)?;
+    check_count(key_pattern.len())?;
+    let Keys { kind, fields, pattern, options } = Keys::parse(key_pattern, spec)?;
+    check_count(fields.len())?;
     let is_id_index = id_index::is_asked_for(key_pattern)?;
     let mut parsed = IndexSpec {
         name: default_name(key_pattern),
-        key_pattern: key_pattern.clone(),
+        key_pattern: pattern,
         fields,
+        kind,
+        options,
+        prepare_unique: false,
+        holds_documents: false,
         background: None,
         unique: false,
         sparse: false,
@@ -73,6 +81,9 @@ pub(super) fn read(spec: &Document, default: &Collation) -> Result<IndexSpec, Do
         collation: spec.get("collation").map_or_else(|| Ok(default.clone()), parse_collation)?,
         shows_collation: spec.contains_key("collation"),
     };
+    if is_id_index && spec.get("clustered").is_some_and(is_true) && crate::Rules::Feature10.apply() {
+        return Ok(IndexSpec::id_index_with(parsed.collation));
+    }
     for (option, value) in spec {
         if is_id_index && !matches!(option.as_str(), "key" | "name" | "v" | "ns" | "collation" | "background")
         {
@@ -101,6 +112,8 @@ fn parse_option(spec: &mut IndexSpec, option: &str, value: &Bson) -> Result<(), 
         },
         "v" => check_version(value)?,
         "unique" => spec.unique = flag(option, value)?,
+        "prepareUnique" => spec.prepare_unique = flag(option, value)?,
+        _ if kind::OPTIONS.contains(&option) => {}
         "sparse" => spec.sparse = flag(option, value)?,
         "background" => spec.background = Some(flag(option, value)?),
         "dropDups" => {
@@ -197,6 +210,19 @@ fn check_combinations(spec: &IndexSpec) -> Result<(), DocumentError> {
     if spec.sparse && spec.partial.is_some() {
         return refused("cannot mix \"partialFilterExpression\" and \"sparse\" options");
     }
+    match spec.kind {
+        IndexKind::Wildcard(_)
+            if spec.refuses_duplicates() || spec.sparse || spec.expire_after_seconds.is_some() =>
+        {
+            return refused("a wildcard index can't be unique or sparse, or have a TTL");
+        }
+        IndexKind::Text(..) | IndexKind::Geo(Surface::Plane { .. }) if !spec.collation.is_simple() => {
+            return refused(
+                "text and 2d indexes don't support a collation: add collation: {locale: 'simple'}",
+            );
+        }
+        _ => {}
+    }
     if spec.expire_after_seconds.is_some() && spec.fields.len() > 1 {
         return refused("TTL indexes are single-field indexes, compound indexes do not support TTL");
     }
@@ -207,7 +233,7 @@ fn check_combinations(spec: &IndexSpec) -> Result<(), DocumentError> {
             format!("A maximum of one index field is allowed to be hashed but found {hashed} for 'key'"),
         ));
     }
-    if hashed == 1 && spec.unique {
+    if hashed == 1 && spec.refuses_duplicates() {
         return Err(DocumentError::location(
             16764,
             "Currently hashed indexes cannot guarantee uniqueness. Use a regular index.",
@@ -216,32 +242,30 @@ fn check_combinations(spec: &IndexSpec) -> Result<(), DocumentError> {
     Ok(())
 }
 
-fn parse_fields(keys: &Document) -> Result<Vec<IndexField>, DocumentError> {
-    if keys.is_empty() {
-        return Err(DocumentError::cannot_create_index("Index keys cannot be empty."));
+fn check_count(fields: usize) -> Result<(), DocumentError> {
+    match fields {
+        0 => Err(DocumentError::cannot_create_index("Index keys cannot be empty.")),
+        1..=MAX_INDEX_FIELDS => Ok(()),
+        _ => Err(DocumentError::too_many_sort_fields(format!(
+            "too many compound keys: the index has {fields} fields, the limit is {MAX_INDEX_FIELDS}"
+        ))),
     }
-    if keys.len() > MAX_INDEX_FIELDS {
-        return Err(DocumentError::too_many_sort_fields(format!(
-            "too many compound keys: the index has {} fields, the limit is {MAX_INDEX_FIELDS}",
-            keys.len()
-        )));
-    }
-    keys.iter()
-        .map(|(name, value)| {
-            let kind = parse_kind(name, value)?;
-            Ok(IndexField { path: parse_path(name)?, kind })
-        })
-        .collect()
 }
 
-fn parse_kind(name: &str, value: &Bson) -> Result<FieldKind, DocumentError> {
+/// An ascending, descending or hashed field.
+pub(super) fn parse_field(name: &str, value: &Bson) -> Result<IndexField, DocumentError> {
+    let kind = parse_order(name, value)?;
+    Ok(IndexField { path: parse_path(name)?, kind })
+}
+
+pub(super) fn parse_order(name: &str, value: &Bson) -> Result<FieldKind, DocumentError> {
     let refused = |message: String| Err(DocumentError::cannot_create_index(message));
     if let Bson::String(kind) = value {
         return match kind.as_str() {
             "hashed" => Ok(FieldKind::Hashed),
             "" => refused("Values in the index key pattern cannot be empty strings".to_owned()),
-            "text" | "2dsphere" | "2d" | "geoHaystack" | "wildcard" | "columnstore" => refused(format!(
-                "the index type '{kind}' of '{name}' is not supported; use 1, -1 or 'hashed'"
+            "geoHaystack" | "wildcard" | "columnstore" => refused(format!(
+                "the index type '{kind}' of '{name}' is not supported; use 1, -1, 'hashed', 'text', '2dsphere' or '2d'"
             )),
             _ => refused(format!("Unknown index plugin '{kind}'")),
         };
@@ -262,12 +286,7 @@ fn parse_kind(name: &str, value: &Bson) -> Result<FieldKind, DocumentError> {
     Ok(if is_positive { FieldKind::Ascending } else { FieldKind::Descending })
 }
 
-fn parse_path(name: &str) -> Result<FieldPath, DocumentError> {
-    if name == "$**" || name.ends_with(".$**") {
-        return Err(DocumentError::cannot_create_index(
-            "wildcard indexes are not supported; specify the fields to index",
-        ));
-    }
+pub(super) fn parse_path(name: &str) -> Result<FieldPath, DocumentError> {
     let path = FieldPath::parse(name)?;
     for (position, component) in path.components().iter().enumerate() {
         if component.name.is_empty() {

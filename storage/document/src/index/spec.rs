@@ -1,11 +1,16 @@
 //! The specification of an index.
 
-use std::fmt;
+use std::{fmt, sync::Arc};
 
 use bson::{Document, doc};
 
-use super::{field::IndexField, parse, partial::PartialFilter};
-use crate::{Collation, DocumentError, Filter, Rules};
+use super::{
+    field::{FieldKind, IndexField},
+    kind::{self, IndexKind},
+    parse,
+    partial::PartialFilter,
+};
+use crate::{Collation, DocumentError, Filter, Rules, geo::Surface, path::FieldPath, text::TextFields};
 
 /// An index as `createIndexes` takes it in its `indexes` and `listIndexes` returns it.
 ///
@@ -24,6 +29,12 @@ pub struct IndexSpec {
     /// The fields as specified, for lists of indexes.
     pub(super) key_pattern: Document,
     pub(super) fields: Vec<IndexField>,
+    pub(super) kind: IndexKind,
+    /// The options of its kind.
+    pub(super) options: Document,
+    /// Whether writes may add no duplicates, while older ones remain.
+    pub(super) prepare_unique: bool,
+    pub(super) holds_documents: bool,
     /// Only shown: libraries compare it with what they have asked for.
     pub(super) background: Option<bool>,
     pub(super) unique: bool,
@@ -38,7 +49,7 @@ pub struct IndexSpec {
 
 impl IndexSpec {
     /// Parses a specification: `key`, and the options `name`, `unique`, `sparse`, `partialFilterExpression`,
-    /// `expireAfterSeconds`, `hidden`, `v` (1 or 2, without a difference) and `collation`. The default
+    /// `expireAfterSeconds`, `hidden`, `v` (1 or 2, without a difference) `collation`, and those of its kind. The default
     /// `name` is derived from the fields. `background`, `dropDups` and `ns`, sent by older clients, have no effect; the first
     /// is kept.
     ///
@@ -59,13 +70,20 @@ impl IndexSpec {
     /// As [`IndexSpec::parse`].
     pub fn parse_in(spec: &Document, default: &Collation) -> Result<Self, DocumentError> {
         let spec = parse::parse(spec, default)?;
+        if spec.needs_feature_10() && !Rules::Feature10.apply() {
+            return Err(DocumentError::cannot_create_index(
+                "this index needs feature version 10: upgrade all members",
+            ));
+        }
         let background = spec.background.filter(|_| Rules::Feature6.apply());
         Ok(Self { shows_collation: !spec.collation.is_simple() || !default.is_simple(), background, ..spec })
     }
 
     /// A specification without unknown options, for `ignoreUnknownIndexOptions`.
     pub fn without_unknown_options(spec: Document) -> Document {
-        spec.into_iter().filter(|(option, _)| parse::OPTIONS.contains(&option.as_str())).collect()
+        spec.into_iter()
+            .filter(|(option, _)| parse::OPTIONS.iter().chain(&kind::OPTIONS).any(|known| known == option))
+            .collect()
     }
 
     /// The same index with keys of this version of the collation data.
@@ -103,7 +121,12 @@ impl IndexSpec {
         if let Some(background) = self.background {
             shown.insert("background", background);
         }
-        for (option, set) in [("unique", self.unique), ("sparse", self.sparse), ("hidden", self.hidden)] {
+        for (option, set) in [
+            ("unique", self.unique),
+            ("sparse", self.sparse),
+            ("hidden", self.hidden),
+            ("prepareUnique", self.prepare_unique),
+        ] {
             // The index of `_id` is unique without the option.
             if set && !self.is_id_index() {
                 shown.insert(option, true);
@@ -115,6 +138,7 @@ impl IndexSpec {
         if let Some(seconds) = self.expire_after_seconds {
             shown.insert("expireAfterSeconds", seconds);
         }
+        shown.extend(self.options.clone());
         if self.shows_collation {
             shown.insert("collation", self.collation.to_document());
         }
@@ -154,6 +178,76 @@ impl IndexSpec {
     /// The TTL in seconds; None if documents don't expire.
     pub fn expire_after_seconds(&self) -> Option<i32> {
         self.expire_after_seconds
+    }
+
+    /// Whether a write may not give a document the key of another: `unique` or `prepareUnique`.
+    pub fn refuses_duplicates(&self) -> bool {
+        self.unique || self.prepare_unique
+    }
+
+    /// Whether members before feature version 10 couldn't read it.
+    pub fn needs_feature_10(&self) -> bool {
+        !self.is_plain() || !self.options.is_empty() || self.prepare_unique
+    }
+
+    /// Whether its keys are values of fields, or their hashes.
+    pub fn is_plain(&self) -> bool {
+        matches!(self.kind, IndexKind::Plain)
+    }
+
+    /// Whether it is a text index.
+    pub fn is_text(&self) -> bool {
+        self.text().is_some()
+    }
+
+    /// The same index with a copy of each document in its entry, if it `holds`: a range is then read without lookups.
+    #[must_use]
+    pub fn holding_documents(self, holds: bool) -> Self {
+        Self { holds_documents: holds, ..self }
+    }
+
+    /// See [`IndexSpec::holding_documents`].
+    pub fn holds_documents(&self) -> bool {
+        self.holds_documents
+    }
+
+    /// The paths on which its keys depend; `None` for any.
+    pub fn paths(&self) -> Option<Vec<&str>> {
+        let own = self.fields.iter().filter(|field| !field.is_derived() || field.kind == FieldKind::Cell);
+        let mut paths: Vec<&str> = own.map(|field| field.path.text()).collect();
+        match &self.kind {
+            IndexKind::Text(text, suffix) => {
+                paths.extend(text.names()?.chain(suffix.iter().map(|field| field.path.text())))
+            }
+            IndexKind::Wildcard(wildcard) => paths.extend(wildcard.paths()?),
+            IndexKind::Plain | IndexKind::Geo(_) => {}
+        }
+        Some(paths)
+    }
+
+    pub(crate) fn kind(&self) -> &IndexKind {
+        &self.kind
+    }
+
+    /// Whether its entries can cover a query.
+    pub(crate) fn shows_values(&self) -> bool {
+        self.is_plain() && !self.holds_documents
+    }
+
+    pub(crate) fn text(&self) -> Option<&Arc<TextFields>> {
+        if let IndexKind::Text(text, _) = &self.kind { Some(text) } else { None }
+    }
+
+    pub(crate) fn geo_fields(&self) -> impl Iterator<Item = (&FieldPath, Surface)> {
+        self.fields.iter().filter_map(|field| match self.kind {
+            IndexKind::Geo(surface) if field.kind == FieldKind::Cell => Some((&field.path, surface)),
+            _ => None,
+        })
+    }
+
+    /// The number of fields before the first derived one.
+    pub(crate) fn derived_position(&self) -> usize {
+        self.fields.iter().take_while(|field| !field.is_derived()).count()
     }
 
     pub(crate) fn fields(&self) -> &[IndexField] {

@@ -127,7 +127,9 @@ impl<'k> KeyReader<'k> {
             }
             let name = self.text()?;
             let value = self.body(tag, depth + 1)?;
-            document.insert(name, value);
+            if self.build {
+                document.insert(name, value);
+            }
         }
     }
 

@@ -114,6 +114,11 @@ impl PartialOrd for Component {
     }
 }
 
+/// Whether the value at `path` is a part of that at `whole`, or all of it.
+pub(crate) fn lies_within(path: &str, whole: &str) -> bool {
+    path.strip_prefix(whole).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
+}
+
 /// Whether `name` must be an operator where both operators and fields are allowed: it starts with `$` and is not a
 /// DBRef field.
 pub(crate) fn is_operator_name(name: &str) -> bool {

@@ -49,6 +49,7 @@ impl UsedFields {
                         // One names a field without a dollar sign; the other returns a number that depends on the whole
                         // document.
                         ("$getField" | "$rand", _) => self.all = true,
+                        ("$meta", _) => self.add_path(crate::Metadata::FIELD),
                         // Of `$top` and its like.
                         ("sortBy", Bson::Document(sort)) => sort.keys().for_each(|path| self.add_path(path)),
                         _ => {}

@@ -6,7 +6,7 @@ use bson::Document;
 
 use super::{Host, chain::Chain, context::Context, foreign_table::ForeignTable, sink::LentRow};
 use crate::{
-    DocumentError, FieldReader,
+    DocumentError, FieldReader, Metadata,
     decode::measure,
     limits::{DEFAULT_PIPELINE_MEMORY_BYTES, MAX_DOCUMENT_BYTES},
 };
@@ -19,6 +19,8 @@ pub struct Execution<H: Host> {
     /// Whether rows can be larger than a document and must be checked.
     limited: bool,
     reads_all: bool,
+    /// Whether rows have metadata that must be removed.
+    hides_metadata: bool,
     ended: bool,
 }
 
@@ -36,12 +38,18 @@ pub(super) enum Feed<H: Host> {
 
 impl<H: Host> Execution<H> {
     pub(super) fn new(context: Context<H>, feed: Feed<H>, chain: Chain<H>) -> Self {
-        Self { context, feed, chain, limited: false, reads_all: false, ended: false }
+        Self { context, feed, chain, limited: false, reads_all: false, hides_metadata: false, ended: false }
     }
 
     /// Rejects rows that are larger than a document may be.
     pub(super) fn with_limited_rows(self) -> Self {
         Self { limited: true, ..self }
+    }
+
+    /// Sets whether [`Metadata::FIELD`] is removed from its rows. A find still needs it for its projection.
+    #[must_use]
+    pub fn hiding_metadata(self, hides_metadata: bool) -> Self {
+        Self { hides_metadata, ..self }
     }
 
     /// Records whether the store scans the whole collection: [`super::ScanRows::reads_all`].
@@ -75,7 +83,7 @@ impl<H: Host> Execution<H> {
     ///
     /// Those of the host.
     pub fn next_encoded(&mut self) -> Result<Option<Vec<u8>>, H::Error> {
-        if self.ended || self.limited {
+        if self.ended || self.limited || self.hides_metadata {
             return Ok(None);
         }
         self.chain.next_encoded(&self.context).inspect_err(|_| self.ended = true)
@@ -138,8 +146,11 @@ impl<H: Host> Iterator for Execution<H> {
         if self.ended {
             return None;
         }
-        let next = self.advance().and_then(|row| {
-            if let Some(row) = &row {
+        let next = self.advance().and_then(|mut row| {
+            if let Some(row) = &mut row {
+                if self.hides_metadata {
+                    row.remove(Metadata::FIELD);
+                }
                 self.check_size(row)?;
             }
             Ok(row)

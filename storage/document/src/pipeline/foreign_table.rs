@@ -26,7 +26,7 @@ pub(super) struct ForeignTable {
 impl ForeignTable {
     /// Reads all of `rows`; `None` if they exceed the stage's memory.
     pub(super) fn gather<H: Host>(
-        rows: H::Rows,
+        rows: impl Iterator<Item = Result<Document, H::Error>>,
         field: &FieldPath,
         context: &Context<H>,
     ) -> Result<Option<Self>, H::Error> {

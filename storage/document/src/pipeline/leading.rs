@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, fmt};
 
-use crate::{Filter, GroupEnds, Sort};
+use crate::{Filter, GroupEnds, Metadata, Sort};
 
 /// Allows a store to find the documents of a pipeline faster: its first `$match`es as one filter, and the requirements
 /// of the following stages.
@@ -18,6 +18,8 @@ pub struct Leading {
     pub fields: Option<BTreeSet<String>>,
     /// If only one document of each group is needed. Those can come in any order.
     pub ends: Option<GroupEnds>,
+    /// What the store must add to each document.
+    pub metadata: Metadata,
 }
 
 impl fmt::Debug for Leading {

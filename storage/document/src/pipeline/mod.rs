@@ -22,6 +22,7 @@
 //! | `stages/` | one file or more for each stage |
 //! | `memory`, `sorter`, `buffer`, `merge`, `record` | data that exceeds the memory limit |
 //! | `foreign_table` | an in-memory table of another collection |
+//! | `views` | the pipelines behind the names of views |
 //! | `events` | the stages after `$changeStream` |
 //! | `output/` | `$out` and `$merge`, which the caller executes |
 
@@ -49,6 +50,7 @@ mod source;
 mod specification;
 mod stages;
 mod time_unit;
+mod views;
 
 use std::{borrow::Cow, fmt, sync::Arc};
 
@@ -59,8 +61,9 @@ pub use execution::{Execution, ExecutionOptions};
 pub use host::{Host, Lent, ScanRows, Temporary};
 pub use leading::Leading;
 pub use output::{MergeStage, Output, Target, WhenMatched, WhenNotMatched};
+pub use views::{View, Views};
 
-use crate::{DocumentError, FieldReader, Filter, Sort, Variables};
+use crate::{DocumentError, FieldReader, Filter, Metadata, Sort, Variables};
 use chain::Chain;
 use context::Context;
 use execution::Feed;
@@ -92,7 +95,28 @@ impl Pipeline {
     /// [`crate::MAX_PIPELINE_STAGES`]; `MaxSubPipelineDepthExceeded` past [`crate::MAX_PIPELINE_DEPTH`]; those of each
     /// stage.
     pub fn parse(stages: &[Document], variables: &Arc<Variables>) -> Result<Self, DocumentError> {
+        let pipeline = Self::parse_within(stages, variables, PipelineKind::Top, 0)?;
+        pipeline.check_metadata().map(|()| pipeline)
+    }
+
+    /// The stages after a search that the host has planned itself, with the metadata that they need.
+    ///
+    /// # Errors
+    /// Those of each stage.
+    pub fn parse_after_search(
+        stages: &[Document],
+        variables: &Arc<Variables>,
+    ) -> Result<Self, DocumentError> {
         Self::parse_within(stages, variables, PipelineKind::Top, 0)
+    }
+
+    fn check_metadata(&self) -> Result<(), DocumentError> {
+        match self.stages.first() {
+            Some(Stage::GeoNear(_)) => {
+                self.leading.metadata.check_within(Metadata::DISTANCE | Metadata::POINT)
+            }
+            _ => self.leading.filter.check_metadata(self.leading.metadata),
+        }
     }
 
     fn parse_within(
@@ -111,6 +135,10 @@ impl Pipeline {
                 rows: None,
                 fields: None,
                 ends: None,
+                metadata: stages
+                    .iter()
+                    .map(Metadata::used_by)
+                    .fold(Metadata::default(), |all, used| all | used),
             },
             filters: Vec::new(),
             written: Vec::new(),
@@ -124,6 +152,20 @@ impl Pipeline {
         } else if pipeline.reads_collection() {
             pipeline.take_leading(&mut stages);
         }
+        // It passes stages that remove all other fields.
+        if let Some(fields) =
+            pipeline.leading.fields.as_mut().filter(|_| !pipeline.leading.metadata.is_empty())
+        {
+            fields.insert(Metadata::FIELD.to_owned());
+        }
+        if let Some(Written { stage: Stage::Match(stage), .. }) = stages.first()
+            && stage.filter().has_text()
+        {
+            return Err(DocumentError::location(
+                40218,
+                "$text needs the documents of a collection: move it to the first stage",
+            ));
+        }
         for Written { name, argument, stage } in stages {
             pipeline.written.push((name, argument));
             pipeline.stages.push(stage);
@@ -133,8 +175,16 @@ impl Pipeline {
 
     /// Removes the first stages that a store can execute.
     fn take_leading(&mut self, stages: &mut Vec<Written>) {
+        if let Some(Written { stage: Stage::GeoNear(stage), .. }) = stages.first() {
+            self.leading.filter = stage.query.clone();
+            self.leading.metadata = self.leading.metadata | stage.metadata();
+            self.leading.rows = reorder::first_rows(&stages[1..]);
+            return;
+        }
         // Combined, they can exceed the limit on conditions: then the rest remain stages.
-        while let Some(Written { stage: Stage::Match(stage), .. }) = stages.first()
+        while let Some(Written { stage: Stage::Match(stage), argument, .. }) = stages.first()
+            && (self.filters.is_empty()
+                || argument.as_document().is_none_or(|filter| Metadata::used_by(filter).is_empty()))
             && let Ok(filter) = self.leading.filter.and(stage.filter())
         {
             self.leading.filter = filter;
@@ -153,6 +203,20 @@ impl Pipeline {
     /// The requirements that a store can use. The same are passed to [`Host::scan`].
     pub fn leading(&self) -> &Leading {
         &self.leading
+    }
+
+    /// The same with the point of a `$geoNear`, which can depend on the `variables`.
+    ///
+    /// # Errors
+    /// Those of that stage.
+    pub fn leading_for(&self, variables: &Arc<Variables>) -> Result<Cow<'_, Leading>, DocumentError> {
+        let Some(Stage::GeoNear(stage)) = self.stages.first() else {
+            return Ok(Cow::Borrowed(&self.leading));
+        };
+        Ok(Cow::Owned(Leading {
+            filter: stage.search(variables)?.and(&self.leading.filter)?,
+            ..self.leading.clone()
+        }))
     }
 
     /// The filter of [`Pipeline::leading`] as a document.
@@ -222,7 +286,7 @@ impl Pipeline {
         let (mut reads_all, mut done) = (false, 0);
         let feed = match &self.source {
             Source::Collection => {
-                let mut leading = Cow::Borrowed(&self.leading);
+                let mut leading = self.leading_for(variables)?;
                 if let Some(filter) = filter {
                     let leading = leading.to_mut();
                     if let Ok(both) = filter.and(&leading.filter) {
@@ -236,7 +300,8 @@ impl Pipeline {
                     }
                 }
                 let scan = context.host.scan(collection, &leading, variables)?;
-                reads_all = scan.reads_all;
+                // A table of the collection could answer no search.
+                reads_all = scan.reads_all && !leading.filter.searches() && leading.metadata.is_empty();
                 if !scan.sorted && !leading.sort.is_empty() {
                     operators.push(Box::new(Sorting::new(leading.sort.clone(), leading.rows, &context)));
                 }
@@ -271,7 +336,9 @@ impl Pipeline {
             }
             other => other,
         };
-        Ok(Execution::new(context, feed, chain).reading_all(reads_all))
+        Ok(Execution::new(context, feed, chain)
+            .reading_all(reads_all)
+            .hiding_metadata(!self.leading.metadata.is_empty()))
     }
 }
 

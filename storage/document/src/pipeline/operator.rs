@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bson::Document;
 
 use super::{Host, context::Context, merge::Merge, sink::Sink};
-use crate::{DocumentError, Variables, decode::measure, event_limits::max_computed_bytes};
+use crate::{DocumentError, Metadata, Variables, decode::measure, event_limits::max_computed_bytes};
 
 /// A running stage: rows go in and come out one at a time. The caller takes all finished rows before it adds more, so
 /// that a stage buffers only what its semantics require.
@@ -69,7 +69,11 @@ pub(super) fn transform<T: Transform>(
     row: Document,
     variables: &Variables,
 ) -> Result<Option<Document>, DocumentError> {
-    let row = stage.apply(row, variables)?;
+    let metadata = T::BUILDS.then(|| row.get(Metadata::FIELD).cloned()).flatten();
+    let mut row = stage.apply(row, variables)?;
+    if let (Some(row), Some(metadata)) = (&mut row, metadata) {
+        row.insert(Metadata::FIELD, metadata);
+    }
     if T::BUILDS
         && let Some(row) = &row
     {

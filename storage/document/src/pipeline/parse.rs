@@ -99,7 +99,9 @@ fn check_place(name: &str, place: PipelineKind, index: usize, count: usize) -> R
     let (streams, splits) = (name == "$changeStream", name == "$changeStreamSplitLargeEvent");
     let wrong = |code, text: String| Err(DocumentError::location(code, text));
     match place {
-        PipelineKind::Facet if writes || begins || streams || splits || name == "$facet" => {
+        PipelineKind::Facet
+            if writes || begins || streams || splits || matches!(name, "$facet" | "$geoNear") =>
+        {
             wrong(40600, format!("{name} is not allowed to be used within a $facet stage"))
         }
         PipelineKind::Lookup if writes || streams => {
@@ -117,6 +119,9 @@ fn check_place(name: &str, place: PipelineKind, index: usize, count: usize) -> R
         _ if splits => Err(events::split_without_stream()),
         _ if (begins || streams) && (index > 0 || place == PipelineKind::Events) => {
             wrong(40602, format!("{name} is only valid as the first stage in a pipeline"))
+        }
+        _ if name == "$geoNear" && index > 0 => {
+            wrong(40603, format!("{name} is only valid as the first stage in a pipeline"))
         }
         _ if writes && index + 1 < count => {
             wrong(40601, format!("{name} can only be the final stage in the pipeline"))

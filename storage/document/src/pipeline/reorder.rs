@@ -109,7 +109,7 @@ fn match_stage(filter: Document, variables: &Arc<Variables>) -> Result<Written, 
 
 /// Whether a filter that reads `used` can be moved from behind `stage` to before it.
 fn passes(stage: &Written, used: &UsedFields) -> bool {
-    if used.is_all() {
+    if used.is_all() || used.touches(crate::Metadata::FIELD) {
         return false;
     }
     let untouched = |path: &str| !used.touches(path.strip_prefix('$').unwrap_or(path));
@@ -146,10 +146,11 @@ fn flag(value: &Bson) -> Option<bool> {
 /// The top-level fields that an including projection returns unchanged; `None` for an excluding one.
 fn included(projection: &Document) -> Option<BTreeSet<&str>> {
     let id = projection.get("_id").and_then(flag);
-    let mut others = projection.iter().filter(|(name, _)| *name != "_id").peekable();
+    let mut others =
+        projection.iter().filter(|(name, value)| *name != "_id" && !is_metadata(value)).peekable();
     let excludes = match others.peek() {
         Some((_, value)) => is_exclusion(value),
-        None => id == Some(false),
+        None => id == Some(false) && !projection.values().any(is_metadata),
     };
     if excludes {
         return None;
@@ -162,12 +163,18 @@ fn included(projection: &Document) -> Option<BTreeSet<&str>> {
     Some(shown)
 }
 
+/// Whether it is `{$meta: ...}`, which can stand in both kinds of projections.
+fn is_metadata(value: &Bson) -> bool {
+    value.as_document().is_some_and(|inner| inner.contains_key("$meta") || inner.values().all(is_metadata))
+}
+
 /// Whether the first specification of a field, or of one within it, excludes it.
 fn is_exclusion(value: &Bson) -> bool {
     match value {
-        Bson::Document(inner) => {
-            inner.iter().next().is_some_and(|(name, value)| !is_operator_name(name) && is_exclusion(value))
-        }
+        Bson::Document(inner) => inner
+            .iter()
+            .find(|(_, value)| !is_metadata(value))
+            .is_some_and(|(name, value)| !is_operator_name(name) && is_exclusion(value)),
         value => flag(value) == Some(false),
     }
 }
@@ -190,7 +197,10 @@ pub(super) fn needed_fields(stages: &[Written]) -> Option<BTreeSet<String>> {
         match (name.as_str(), argument) {
             ("$limit" | "$skip" | "$sample", _) => {}
             ("$match", Bson::Document(filter)) => used.add_filter(filter),
-            ("$sort", Bson::Document(sort)) => sort.keys().for_each(|path| used.add_path(path)),
+            ("$sort", Bson::Document(sort)) => {
+                sort.keys().for_each(|path| used.add_path(path));
+                used.add_expression(argument);
+            }
             ("$unwind", _) => used.add_expression(argument),
             ("$addFields" | "$set", Bson::Document(fields)) => {
                 // Setting a field within another one keeps that one's other fields.

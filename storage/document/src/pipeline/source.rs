@@ -20,13 +20,16 @@ impl Source {
     pub(super) fn parse(name: &str, argument: &Bson, variables: &Variables) -> Result<Self, DocumentError> {
         match (name, argument) {
             ("$documents", _) => Ok(Self::Documents(Expression::parse(argument, variables)?)),
+            ("$indexStats", _) if argument.as_document().is_none_or(|options| !options.is_empty()) => {
+                Err(DocumentError::location(28803, "$indexStats takes an empty object"))
+            }
             (_, Bson::Document(specification)) => {
                 Ok(Self::Statistics(name.to_owned(), specification.clone()))
             }
-            _ => Err(DocumentError::failed_to_parse(format!(
-                "{name} must take a nested object but found {}",
-                type_name(argument)
-            ))),
+            _ => Err(DocumentError::location(
+                5447000,
+                format!("{name} must take a nested object but found {}", type_name(argument)),
+            )),
         }
     }
 }

@@ -10,7 +10,13 @@ use super::{
     indexed::Indexed,
     jumps::Jumps,
 };
-use crate::{Filter, compare::TypeClass, index::FieldKind, limits::MAX_DOCUMENT_BYTES, path::FieldPath};
+use crate::{
+    Filter,
+    compare::TypeClass,
+    index::FieldKind,
+    limits::MAX_DOCUMENT_BYTES,
+    path::{FieldPath, lies_within},
+};
 
 /// Limit on the ranges from combined lists of values for several fields. Beyond it, the filter tests the later fields.
 const MAX_COMBINATIONS: usize = 10_000;
@@ -31,11 +37,16 @@ impl<'c> Access<'c> {
         let mut bounds: Vec<Bound<'c>> = Vec::new();
         let (mut combinations, mut bytes) = (1, 0);
         for (position, field) in index.fields().iter().enumerate() {
-            let Some(group) = conjunction.on(&field.path) else { break };
-            let Some(bound) = Bound::new(group, index, position, &bounds) else { break };
+            let bound = match field.is_derived() {
+                true => index.derived_keys(conjunction, position).map(Bound::derived),
+                false => {
+                    conjunction.on(&field.path).and_then(|group| Bound::new(group, index, position, &bounds))
+                }
+            };
+            let Some(bound) = bound else { break };
             let (is_points, count) = (bound.keys.is_points, bound.keys.intervals.len());
             if bound.keys.intervals.is_full()
-                || !index.shares(&bound.keys.intervals)
+                || !(field.is_derived() || index.shares(&bound.keys.intervals))
                 || (field.kind == FieldKind::Hashed && !is_points)
             {
                 break;
@@ -57,7 +68,11 @@ impl<'c> Access<'c> {
 
     /// The same, with [`Jumps`] if it `may_jump`.
     pub(super) fn jumping(self, conjunction: &Conjunction<'c>, may_jump: bool) -> Self {
-        let jumps = if may_jump && !self.exact { Jumps::new(&self, conjunction).map(Arc::new) } else { None };
+        let jumps = if may_jump && !self.exact && self.index.spec.is_plain() {
+            Jumps::new(&self, conjunction).map(Arc::new)
+        } else {
+            None
+        };
         Self { jumps, ..self }
     }
 
@@ -74,14 +89,22 @@ impl<'c> Access<'c> {
     /// Whether a document can have several of the keys.
     pub(super) fn repeats(&self) -> bool {
         let fixed = self.bounds.iter().take_while(|bound| bound.keys.is_point()).count();
-        (fixed..self.index.fields().len()).any(|position| self.index.has_array(position))
+        // Without its path, a wildcard index has all fields of a document.
+        let has_many = |position| {
+            self.index.has_array(position) || self.index.fields()[position].kind == FieldKind::LeafPath
+        };
+        (fixed..self.index.fields().len()).any(has_many)
     }
 
     /// Whether the index contains every match.
     pub(super) fn is_complete(&self, conjunction: &Conjunction<'_>) -> bool {
         let spec = self.index.spec;
         let partial = self.index.partial.is_none_or(|partial| implies(conjunction, partial));
-        partial && (!spec.is_sparse() || self.has_all_of_sparse(conjunction))
+        partial
+            && match spec.is_plain() {
+                true => !spec.is_sparse() || self.has_all_of_sparse(conjunction),
+                false => self.index.has_derived_entries(conjunction),
+            }
     }
 
     /// A sparse index lacks documents whose key would be null in all fields.
@@ -108,7 +131,7 @@ impl<'c> Access<'c> {
     }
 
     /// Whether the keys, and the filter of a partial index, imply the whole conjunction.
-    fn answers(&self, conjunction: &Conjunction<'_>) -> bool {
+    pub(super) fn answers(&self, conjunction: &Conjunction<'_>) -> bool {
         let known = self.index.partial.map(Conjunction::new);
         let is_known = |clause: &FieldClause| {
             clause.values.exact
@@ -127,12 +150,18 @@ impl<'c> Access<'c> {
     /// Whether entries suffice, without documents: they contain the values at `needed`, for the result and for the
     /// remaining work.
     pub(super) fn covers<'p>(&self, mut needed: impl Iterator<Item = &'p str>) -> bool {
-        self.index.source != Source::Collection && !self.repeats() && needed.all(|path| self.shows(path))
+        self.index.source != Source::Collection
+            && self.index.spec.shows_values()
+            && !self.repeats()
+            && needed.all(|path| self.shows(path))
     }
 
     /// Whether entries contain the value at `path`.
     fn shows(&self, path: &str) -> bool {
         let mut fields = self.index.fields().iter().enumerate();
+        if !self.index.spec.shows_values() {
+            return false;
+        }
         lies_within(path, "_id")
             || fields.any(|(position, field)| {
                 !self.index.has_array(position)
@@ -163,7 +192,8 @@ impl<'c> Access<'c> {
 
     /// Whether at most one document per list of keys can be found.
     pub(super) fn is_unique(&self) -> bool {
-        (self.index.spec.is_unique() || self.index.source == Source::Collection)
+        ((self.index.spec.is_unique() && self.index.spec.is_plain())
+            || self.index.source == Source::Collection)
             && self.bounds.len() == self.index.fields().len()
             && self.bounds.iter().all(|bound| bound.keys.is_points)
     }
@@ -175,9 +205,4 @@ impl<'c> Access<'c> {
         }
         self.bounds.iter().map(|bound| bound.keys.share).product::<f64>() * documents
     }
-}
-
-/// Whether the value at `path` is a part of that at `whole`, or all of it.
-fn lies_within(path: &str, whole: &str) -> bool {
-    path.strip_prefix(whole).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
 }

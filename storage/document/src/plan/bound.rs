@@ -11,6 +11,11 @@ pub(super) struct Bound<'c> {
 }
 
 impl<'c> Bound<'c> {
+    /// Of a derived field, which shares no array with another.
+    pub(super) fn derived(keys: FieldKeys) -> Self {
+        Self { keys, clauses: Vec::new() }
+    }
+
     /// The restriction of `group` on the field at `position`, combined with the bounds of all fields before it. None if
     /// there is none.
     pub(super) fn new(

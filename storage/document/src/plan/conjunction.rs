@@ -3,7 +3,7 @@
 use std::{cell::OnceCell, collections::BTreeMap};
 
 use super::{Clause, FieldClause, FieldKeys, Intervals};
-use crate::path::FieldPath;
+use crate::{geo::Area, path::FieldPath, text::TextSearch};
 
 /// Most keys of a condition for which it is evaluated again in each branch of a neighbouring `$or`.
 const MAX_REPEATED_KEYS: usize = 100;
@@ -18,7 +18,9 @@ pub(super) struct Conjunction<'c> {
     /// One condition of each of these must hold.
     pub(super) alternatives: Vec<&'c [Clause]>,
     branches: OnceCell<Vec<Vec<Conjunction<'c>>>>,
-    /// Whether there are conditions that indexes can't support.
+    pub(super) text: Option<&'c TextSearch>,
+    pub(super) areas: Vec<(&'c FieldPath, &'c Area)>,
+    /// Whether there are conditions that keys can't decide.
     pub(super) opaque: bool,
 }
 
@@ -49,6 +51,8 @@ impl<'c> Conjunction<'c> {
             groups: BTreeMap::new(),
             alternatives: Vec::new(),
             branches: OnceCell::new(),
+            text: None,
+            areas: Vec::new(),
             opaque: false,
         };
         conjunction.add(clause);
@@ -84,6 +88,11 @@ impl<'c> Conjunction<'c> {
             Clause::All(parts) => parts.iter().for_each(|part| self.add(part)),
             Clause::Any(parts) => self.alternatives.push(parts),
             Clause::Field(field) => self.add_field(field),
+            Clause::Text(search) => (self.text, self.opaque) = (Some(&**search), true),
+            Clause::Area(path, area) => {
+                self.areas.push((path, area));
+                self.opaque = true;
+            }
             Clause::Opaque => self.opaque = true,
         }
     }

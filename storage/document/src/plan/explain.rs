@@ -2,8 +2,16 @@
 
 use bson::{Bson, Document, doc};
 
-use super::{Direction, Edge, IndexCandidate, Intervals, Plan, PlanRequest, Source, planned::Bounds};
-use crate::{Collation, IndexSpec, compare::TypeClass, index::multikey, key_encoding::KeyReader};
+use super::{
+    Direction, Edge, IndexCandidate, Intervals, Plan, PlanRequest, Source, planned::Bounds, ranked::Ranking,
+};
+use crate::{
+    Collation, IndexSpec, Metadata,
+    compare::TypeClass,
+    geo::Surface,
+    index::{IndexKind, multikey},
+    key_encoding::KeyReader,
+};
 
 /// Limit on the intervals shown per field.
 const MAX_INTERVALS: usize = 1000;
@@ -20,7 +28,7 @@ impl Plan {
     ) -> Document {
         let mut stages: Vec<Document> =
             self.bounds.iter().map(|bounds| self.scan_stage(bounds, candidates, filter)).collect();
-        let mut tree = match (stages.len(), self.merged) {
+        let mut tree = match (stages.len(), self.merged && self.ranking.is_none()) {
             (0, _) => return doc! {"stage": "EOF"},
             (1, false) => stages.remove(0),
             (_, true) => {
@@ -34,6 +42,15 @@ impl Plan {
             self.add_filter(&mut fetch, filter);
             fetch.insert("inputStage", tree);
             tree = fetch;
+        }
+        if let (Some((ranking, _)), Source::Index(index)) = (&self.ranking, self.bounds[0].source) {
+            let spec = candidates[index].spec;
+            let stage = match (ranking, spec.kind()) {
+                (Ranking::Scores(_), _) => "TEXT_MATCH",
+                (_, IndexKind::Geo(Surface::Sphere)) => "GEO_NEAR_2DSPHERE",
+                _ => "GEO_NEAR_2D",
+            };
+            tree = doc! {"stage": stage, "keyPattern": spec.key_pattern(), "indexName": spec.name(), "inputStage": tree};
         }
         if self.sorts {
             let mut sort = doc! {"stage": "SORT", "sortPattern": sort_pattern(request)};
@@ -85,7 +102,7 @@ impl Plan {
             return stage;
         }
         let (spec, bits) = match bounds.source {
-            Source::Index(place) => (candidates[place].spec, candidates[place].multikey),
+            Source::Index(place) => (candidates[place].spec, bounds.multikey),
             Source::Collection => (IndexSpec::shared_id_index(), 0),
         };
         let mut multikey_paths = Document::new();
@@ -128,7 +145,10 @@ impl Plan {
 fn sort_pattern(request: &PlanRequest<'_>) -> Document {
     let fields = request.sort.into_iter().flat_map(|sort| sort.fields());
     fields
-        .map(|(path, ascending)| (path.text().to_owned(), Bson::Int32(if ascending { 1 } else { -1 })))
+        .map(|(path, ascending)| match path.text().split_once('.') {
+            Some((Metadata::FIELD, name)) => (format!("${name}"), doc! {"$meta": name}.into()),
+            _ => (path.text().to_owned(), Bson::Int32(if ascending { 1 } else { -1 })),
+        })
         .collect()
 }
 

@@ -33,7 +33,12 @@ impl Plan {
             .fields
             .iter()
             .take_while(|keys| keys.len() == 1 && keys.iter().all(|keys| point(keys).is_some()));
-        if self.sorts || multikey != 0 || spec.collation() != collation || fixed.count() < position {
+        if self.sorts
+            || !spec.is_plain()
+            || multikey != 0
+            || spec.collation() != collation
+            || fixed.count() < position
+        {
             return false;
         }
         if ends.is_last {

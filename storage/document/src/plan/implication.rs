@@ -24,7 +24,7 @@ fn implies_within(asked: &Conjunction<'_>, clause: &Clause, steps: &Cell<usize>)
             let known = asked.on(&wanted.path).map_or(&[][..], |group| &group.clauses);
             known.iter().any(|known| field_implies(known, wanted))
         }
-        Clause::Opaque => false,
+        Clause::Text(_) | Clause::Area(..) | Clause::Opaque => false,
     };
     let in_all =
         |branches: &Vec<Conjunction<'_>>| branches.iter().all(|branch| implies_within(branch, clause, steps));

@@ -76,8 +76,11 @@ fn key(spec: &IndexSpec, bound: &Document) -> Result<Option<Vec<u8>>, DocumentEr
         let message = "min and max must have the fields of the hinted index, in its order";
         return Err(DocumentError::location(51174, message));
     }
-    if spec.fields().iter().any(|field| field.kind == FieldKind::Hashed) {
-        return Err(DocumentError::location(51174, "min and max are not supported with hashed indexes"));
+    if !spec.is_plain() || spec.fields().iter().any(|field| field.kind == FieldKind::Hashed) {
+        return Err(DocumentError::location(
+            51174,
+            "min and max need an index with only ascending and descending fields",
+        ));
     }
     spec.key_of(&bound.values().map(Some).collect::<Vec<_>>()).map(Some)
 }

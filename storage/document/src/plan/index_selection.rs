@@ -10,6 +10,7 @@ use super::{
     conjunction::Conjunction,
     indexed::Indexed,
     order::{Order, order},
+    ranked,
 };
 use crate::{Collation, DocumentError, IndexSpec, path::FieldPath};
 
@@ -55,12 +56,28 @@ fn select(
     let partials: Vec<Option<Clause>> =
         candidates.iter().map(|candidate| partial_clause(candidate.spec, asked)).collect();
     let sources = sources(request.hint, request, candidates, &partials)?;
-    if let Some(Hint::Range(range)) = request.hint {
+    if let Some(Hint::Range(range)) = request.hint
+        && !request.filter.searches()
+    {
         // A hint leaves a single source.
         return Ok(vec![range.plan(request, sources[0])?]);
     }
     let clause = request.filter.clause();
     let conjunction = Conjunction::new(&clause);
+    if request.ranks
+        && let Some(plan) = ranked::plan(request, &conjunction, &sources)?
+    {
+        return Ok(vec![plan]);
+    }
+    let mut sources: Vec<_> = sources.into_iter().flat_map(|index| index.for_each_leaf(&clause)).collect();
+    if request.hint.is_some() {
+        sources.retain(|index| index.leaf.is_none() || index.has_derived_entries(&conjunction));
+    }
+    if sources.is_empty() {
+        return Err(DocumentError::no_query_execution_plans(
+            "the hinted wildcard index has no path that the filter requires",
+        ));
+    }
     let sort = request.sort.map_or_else(Vec::new, |sort| sort.fields().collect());
     let planner = Planner { request, sources, sort, for_trial };
     if conjunction.is_impossible() {
@@ -145,14 +162,15 @@ fn sources<'c>(
         partial: None,
         asked,
         has_insertion_order,
+        leaf: None,
+        finds_nearest: false,
     };
     let indexes = candidates.iter().zip(partials).enumerate().map(|(place, (candidate, partial))| Indexed {
         source: Source::Index(place),
         spec: candidate.spec,
         multikey: candidate.multikey,
         partial: partial.as_ref(),
-        asked,
-        has_insertion_order,
+        ..collection
     });
     let indexes = indexes.filter(|index| !index.spec.is_hidden());
     let all = std::iter::once(collection).chain(indexes);
@@ -164,6 +182,9 @@ fn sources<'c>(
         Some(Hint::Keys(keys)) => all.filter(|index| index.spec.has_keys(keys)).collect(),
     };
     match named.len() {
+        1 if named[0].source == Source::Collection && !request.has_id_index => {
+            Err(DocumentError::bad_value("a time series has no index of _id"))
+        }
         0 => Err(DocumentError::bad_value("hint provided does not correspond to an existing index")),
         1 => Ok(named),
         // With a default collation, the index of `_id` is not the collection itself.
@@ -180,10 +201,15 @@ struct Planner<'r, 'c> {
 }
 
 impl<'c> Planner<'_, 'c> {
+    /// The sources whose keys can be searched.
+    fn indexes(&self) -> impl Iterator<Item = &Indexed<'c>> {
+        self.sources.iter().filter(|index| self.request.has_id_index || index.source != Source::Collection)
+    }
+
     /// The choices that are better than a collection scan; None if nothing can match.
     fn choices(&self, conjunction: &Conjunction<'c>) -> Option<Vec<Choice<'c>>> {
         let mut choices = Vec::new();
-        for index in &self.sources {
+        for index in self.indexes() {
             let access = Access::new(conjunction, *index);
             if self.request.hint.is_none() && !access.is_complete(conjunction) {
                 continue;
@@ -231,6 +257,9 @@ impl<'c> Planner<'_, 'c> {
 
     /// The order of an access, if it is available and matches the sort. Without a sort, any order is accepted.
     fn order(&self, access: &Access<'_>, conjunction: &Conjunction<'_>, alone: bool) -> Option<Order> {
+        if !self.sort.is_empty() && !access.index.spec.is_plain() {
+            return None;
+        }
         let order = order(access, conjunction, &self.sort, alone)?;
         let scans = access.combinations(order.fixed);
         let can_merge = !self.request.one_scan && order.contiguous && scans <= MAX_SCANS;
@@ -273,7 +302,7 @@ impl<'c> Planner<'_, 'c> {
         }
         let documents = self.request.documents as f64;
         let mut usable = Vec::new();
-        for index in &self.sources {
+        for index in self.indexes() {
             let access = Access::new(conjunction, *index);
             if access.bounds.is_empty() || !access.is_complete(conjunction) {
                 continue;

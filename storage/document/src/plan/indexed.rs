@@ -19,6 +19,10 @@ pub(super) struct Indexed<'c> {
     pub(super) asked: &'c Collation,
     /// Whether equal keys are in the order of insertion; else in that of `_id`.
     pub(super) has_insertion_order: bool,
+    /// The path for which a wildcard index is considered. `multikey` is then that of an index on it.
+    pub(super) leaf: Option<&'c FieldPath>,
+    /// Whether its cells are chosen during the search.
+    pub(super) finds_nearest: bool,
 }
 
 impl<'c> Indexed<'c> {

@@ -10,9 +10,10 @@ use bson::Document;
 
 use super::{
     Direction, IndexCandidate, KeyRange, Match, Plan, ReadCollection, Scan, Source, Stored,
+    ranked::{BestScores, Ranking},
     read_collection::Stream,
 };
-use crate::{DocumentError, FieldReader, Filter, IndexSpec, encode_key, split_record_key};
+use crate::{DocumentError, FieldReader, Filter, IndexEntries, IndexSpec, encode_key, split_record_key};
 
 /// Memory for the `_id`s of documents already found. An array has an entry for each element, each of which would read
 /// the document again.
@@ -36,6 +37,7 @@ pub struct Matches<'v, V: ReadCollection> {
     /// The `_id`s of documents whose further entries don't count: a shortcut, limited by memory.
     met: BTreeSet<Vec<u8>>,
     met_bytes: usize,
+    best: BestScores,
     keys_examined: u64,
     documents_examined: u64,
 }
@@ -87,6 +89,7 @@ impl<'v, V: ReadCollection> Matches<'v, V> {
         filter: &'v Filter,
         candidates: &'v [IndexCandidate<'v>],
     ) -> Self {
+        let filter = if let Some((Ranking::Scores(_), rest)) = &plan.ranking { rest } else { filter };
         Self {
             plan,
             view,
@@ -99,6 +102,7 @@ impl<'v, V: ReadCollection> Matches<'v, V> {
             failed: None,
             met: BTreeSet::new(),
             met_bytes: 0,
+            best: BestScores::default(),
             keys_examined: 0,
             documents_examined: 0,
         }
@@ -177,6 +181,21 @@ impl<'v, V: ReadCollection> Matches<'v, V> {
         Ok(entry.map(|entry| (scan, entry)))
     }
 
+    /// The score of the document of the last entry, which had this `value`. Passes its entries for other terms.
+    fn sum_scores(&mut self, id: &[u8], value: &[u8]) -> Result<f64, V::Error> {
+        self.failed.take().map_or(Ok(()), Err)?;
+        let mut sum = IndexEntries::score_in(value).ok_or_else(damaged)?;
+        for open in self.open.iter_mut().filter(|open| open.order == id) {
+            if let Some((_, Content::Value(value))) = &open.head {
+                sum += IndexEntries::score_in(value).ok_or_else(damaged)?;
+            }
+            self.keys_examined += 1;
+            open.advance(&self.plan.scans)?;
+        }
+        self.open.retain(|open| !self.plan.merged || open.head.is_some());
+        Ok(sum)
+    }
+
     /// As [`Matches::is_first`], decoding as little as possible.
     fn is_first_stored(
         &mut self,
@@ -189,7 +208,9 @@ impl<'v, V: ReadCollection> Matches<'v, V> {
             Source::Index(index) => Some(self.candidates[index]),
             Source::Collection => None,
         };
-        if scan == 0 && index_of(&self.plan.scans[0]).is_none_or(|index| index.multikey == 0) {
+        if scan == 0
+            && index_of(&self.plan.scans[0]).is_none_or(|index| index.multikey == 0 && index.spec.is_plain())
+        {
             return Ok(true);
         }
         let mut fields = self.indexed.take().unwrap_or_else(|| {
@@ -248,6 +269,7 @@ impl<'v, V: ReadCollection> Matches<'v, V> {
         mut key: Vec<u8>,
         content: Content<V::Document>,
     ) -> Result<Option<Match<V::Document>>, V::Error> {
+        let mut rank = None;
         // The record key is the end of the key, or all of it.
         let (id_start, mut document) = match (content, self.plan.scans[scan].source) {
             (Content::Value(value), Source::Index(index)) => {
@@ -257,6 +279,12 @@ impl<'v, V: ReadCollection> Matches<'v, V> {
                 if self.met.contains(id) || self.plan.scans[scan].excludes(&key) {
                     return Ok(None);
                 }
+                if let Some((Ranking::Scores(wanted), _)) = self.plan.ranking {
+                    let score = *rank.insert(self.sum_scores(id, &value)?);
+                    if wanted.is_some_and(|wanted| self.best.beat(score, wanted)) {
+                        return Ok(None);
+                    }
+                }
                 let shown = || spec.shown(&key, &value, multikey).ok_or_else(damaged);
                 if let Some(filter) = &self.plan.scans[scan].entry_filter
                     && !filter.matches(&shown()?)?
@@ -264,7 +292,10 @@ impl<'v, V: ReadCollection> Matches<'v, V> {
                     return Ok(None);
                 }
                 let document = if self.plan.covered {
-                    shown()?.into()
+                    if rank.is_some() { Document::new() } else { shown()? }.into()
+                } else if spec.holds_documents() && !value.is_empty() {
+                    self.documents_examined += 1;
+                    Stored::from_encoded(value)?
                 } else {
                     self.documents_examined += 1;
                     self.view.document(id)?
@@ -301,7 +332,10 @@ impl<'v, V: ReadCollection> Matches<'v, V> {
             }
         }
         let id = if id_start == 0 { key } else { key.split_off(id_start) };
-        Ok(Some(Match { id, document }))
+        if let (Some((Ranking::Scores(Some(wanted)), _)), Some(score)) = (&self.plan.ranking, rank) {
+            self.best.add(score, *wanted);
+        }
+        Ok(Some(Match { id, document, rank }))
     }
 }
 
@@ -351,6 +385,6 @@ pub(super) fn contain(ranges: &[KeyRange], key: &[u8]) -> bool {
     ranges.get(before).is_some_and(|range| range.contains(key))
 }
 
-fn damaged() -> DocumentError {
+pub(super) fn damaged() -> DocumentError {
     DocumentError::invalid_bson("an index entry is corrupted: drop the index and create it again")
 }

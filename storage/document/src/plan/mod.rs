@@ -10,8 +10,9 @@
 //! | --- | --- |
 //! | `request`, `hint`, `index_range` | what is asked for |
 //! | `conjunction`, `implication` | conditions that hold together, and what follows from them |
-//! | `indexed`, `bound`, `access`, `order` | what one index can do for them |
+//! | `indexed`, `bound`, `derived`, `access`, `order` | what one index can do for them |
 //! | `index_selection`, `choice`, `ranges`, `jumps` | which indexes are taken, and what is read of them |
+//! | `ranked`, `nearest` | `$text` and `$near` |
 //! | `trial` | which of several plans does the least work |
 //! | `planned`, `groups`, `explain` | the plan |
 //! | `read_collection`, `matches`, `returned_key` | its execution |
@@ -20,6 +21,7 @@ mod access;
 mod bound;
 mod choice;
 mod conjunction;
+mod derived;
 mod explain;
 mod groups;
 mod hint;
@@ -29,9 +31,11 @@ mod index_selection;
 mod indexed;
 mod jumps;
 mod matches;
+mod nearest;
 mod order;
 mod planned;
 mod ranges;
+mod ranked;
 mod read_collection;
 mod request;
 mod returned_key;
@@ -43,7 +47,9 @@ pub use hint::Hint;
 pub use index_range::IndexRange;
 pub use index_selection::{plan, plans};
 pub use matches::Matches;
+pub use nearest::Nearest;
 pub use planned::Plan;
+pub(crate) use ranked::no_near_index;
 pub use read_collection::{Match, ReadCollection, Stored, Stream};
 pub use request::{CountKeys, IndexCandidate, PlanRequest};
 pub use scan::{Direction, Scan, Source};

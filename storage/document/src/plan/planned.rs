@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use super::{
     Direction, Hint, IndexCandidate, Intervals, KeyRange, Matches, PlanRequest, ReadCollection, Scan, Source,
-    choice::Choice, index_selection::natural_direction, ranges::ranges,
+    choice::Choice, index_selection::natural_direction, ranges::ranges, ranked::Ranking,
 };
-use crate::Filter;
+use crate::{Filter, path::lies_within};
 
 /// How to find the matches of a request; executed by [`Plan::matches`].
 #[derive(Clone)]
@@ -26,6 +26,8 @@ pub struct Plan {
     pub(super) bounds: Vec<Bounds>,
     /// Whether each field descends that [`Plan::group_of`] covers.
     pub(super) group_fields: Vec<bool>,
+    /// With what is left of the filter.
+    pub(super) ranking: Option<(Ranking, Filter)>,
 }
 
 /// The key bounds of an index scan, field by field, for explanations.
@@ -34,6 +36,7 @@ pub(super) struct Bounds {
     pub(super) source: Source,
     pub(super) direction: Direction,
     pub(super) fields: Vec<Intervals>,
+    pub(super) multikey: u64,
 }
 
 impl Plan {
@@ -50,6 +53,7 @@ impl Plan {
             asks_for_index: false,
             bounds: Vec::new(),
             group_fields: Vec::new(),
+            ranking: None,
         }
     }
 
@@ -81,7 +85,7 @@ impl Plan {
                 jumps: access.jumps.clone(),
             }));
             let fields = access.bounds.iter().map(|bound| bound.keys.intervals.clone()).collect();
-            bounds.push(Bounds { source, direction, fields });
+            bounds.push(Bounds { source, direction, fields, multikey: access.index.multikey });
         }
         Self {
             merged: is_ordered && scans.len() > 1,
@@ -94,6 +98,7 @@ impl Plan {
             asks_for_index: is_ordered || !matches!(request.hint, None | Some(Hint::Natural(_))),
             bounds,
             group_fields: Vec::new(),
+            ranking: None,
         }
     }
 
@@ -111,6 +116,18 @@ impl Plan {
         }
     }
 
+    /// The plan's only scan, if the value of each of its entries is a copy of a match.
+    pub fn scan_of_copies(&self, candidates: &[IndexCandidate<'_>]) -> Option<&Scan> {
+        let [scan @ Scan { source: Source::Index(index), entry_filter: None, jumps: None, .. }] =
+            &self.scans[..]
+        else {
+            return None;
+        };
+        let IndexCandidate { spec, multikey } = candidates[*index];
+        (spec.holds_documents() && multikey == 0 && !(self.filters || self.merged || self.passes_groups()))
+            .then_some(scan)
+    }
+
     /// Whether the scans are merged, each reading one key ahead; otherwise they are read sequentially.
     pub fn is_merged(&self) -> bool {
         self.merged
@@ -118,7 +135,7 @@ impl Plan {
 
     /// Whether each scanned key is one match: the keys alone then give the count.
     pub fn counts_by_keys(&self) -> bool {
-        !self.filters && !self.repeats
+        !self.filters && !self.repeats && (self.ranking.is_none() || !self.merged)
     }
 
     /// The same plan for callers that accept duplicates, which saves the work of detecting them.
@@ -136,6 +153,16 @@ impl Plan {
     pub fn reads_all(&self) -> bool {
         let is_whole = |range: &KeyRange| *range == KeyRange::full() || *range == KeyRange::insertion_order();
         self.scans.iter().any(|scan| matches!(&scan.ranges[..], [range] if is_whole(range)))
+    }
+
+    /// Whether each scan has bounds for the top-level field `name`, or for a part of it.
+    pub fn is_narrowed_by(&self, name: &str, candidates: &[IndexCandidate<'_>]) -> bool {
+        self.bounds.iter().all(|bounds| match bounds.source {
+            Source::Index(index) => candidates[index].spec.fields()[..bounds.fields.len()]
+                .iter()
+                .any(|field| lies_within(field.path.text(), name)),
+            Source::Collection => false,
+        })
     }
 
     /// Whether the filter must still be evaluated for the results of the scans.

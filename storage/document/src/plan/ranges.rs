@@ -75,12 +75,14 @@ fn parts(bound: &Bound<'_>, field: &IndexField) -> Vec<Part> {
         part
     };
     match field.kind {
-        FieldKind::Ascending => bound
-            .keys
-            .intervals
-            .iter()
-            .map(|range| part(&range.0, &range.1, point(range).is_some()))
-            .collect(),
+        FieldKind::Ascending | FieldKind::Term | FieldKind::Cell | FieldKind::LeafPath | FieldKind::Leaf => {
+            bound
+                .keys
+                .intervals
+                .iter()
+                .map(|range| part(&range.0, &range.1, point(range).is_some()))
+                .collect()
+        }
         FieldKind::Descending => {
             let complemented = bound.keys.intervals.iter().rev().map(|range| match point(range) {
                 Some(key) => {

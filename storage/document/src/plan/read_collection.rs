@@ -19,6 +19,14 @@ pub trait Stored: From<Document> {
     /// `InvalidBSON` if the store is corrupted.
     fn document(&mut self) -> Result<&Document, DocumentError>;
 
+    /// From the BSON in an index entry.
+    ///
+    /// # Errors
+    /// As [`Stored::document`].
+    fn from_encoded(bytes: Vec<u8>) -> Result<Self, DocumentError> {
+        crate::decode_stored(&bytes).map(Self::from)
+    }
+
     /// Its BSON, if it has not been decoded.
     fn encoded(&self) -> Option<&[u8]> {
         None
@@ -67,6 +75,8 @@ pub struct Match<D = Document> {
     pub id: Vec<u8>,
     /// The document; for a covered plan its `_id` and the fields that the request requires, possibly with others.
     pub document: D,
+    /// Its score or its distance, if the plan knows that.
+    pub rank: Option<f64>,
 }
 
 impl<D> fmt::Debug for Match<D> {

@@ -28,6 +28,10 @@ pub struct PlanRequest<'a> {
     pub documents: u64,
     /// Whether its record keys have sequence numbers.
     pub has_insertion_order: bool,
+    /// Whether documents can be found by their `_id`.
+    pub has_id_index: bool,
+    /// Whether `$text` and `$near` get their own plans. Otherwise they are conditions like others, as writes need them.
+    pub ranks: bool,
     /// Lets the planner count the keys in a range. Only allowed if all members that must create the same plan see the
     /// same state.
     pub count_keys: Option<&'a CountKeys<'a>>,
@@ -45,6 +49,8 @@ impl<'a> PlanRequest<'a> {
             one_scan: false,
             documents,
             has_insertion_order: false,
+            has_id_index: true,
+            ranks: false,
             count_keys: None,
         }
     }

@@ -4,4 +4,5 @@ mod choices;
 mod index_ranges;
 mod large;
 mod random;
+mod searches;
 mod store;

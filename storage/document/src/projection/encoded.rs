@@ -37,7 +37,9 @@ impl Projection {
                         self.copy_part(tree, element, out, level + 1)?;
                     }
                     node @ (None | Some(Node::Whole)) if node.is_some() == self.shape.including => {
-                        header(out, element.kind, name)?;
+                        out.push(element.kind as u8);
+                        out.extend_from_slice(element.name);
+                        out.push(0);
                         out.extend_from_slice(element.value);
                     }
                     _ => {}

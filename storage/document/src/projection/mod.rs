@@ -34,7 +34,7 @@ pub use add_fields::AddFields;
 pub use project_stage::ProjectStage;
 pub use replace_root::ReplaceRoot;
 
-use crate::{Collation, DocumentError, Filter, Rules, Variables};
+use crate::{Collation, DocumentError, Filter, Rules, Variables, geo::Near};
 use parse::Language;
 use shape::Shape;
 
@@ -64,8 +64,8 @@ impl Projection {
     /// 31254 and 31253 for inclusion and exclusion mixed, 31252 and 31310 for a computed field in an exclusion; 31249
     /// and 31250 if one path lies within another; 15998, 16410, 40352, 40353 and 51270 for invalid paths and
     /// sub-projections; 31255, 31256, 31271, 31276, 31394 and 31395 for an `a.$` that is not the only one, not at the
-    /// end or not included; 28667, 28724, 31274 and 31275 for arguments of `$slice` and `$elemMatch`; 40218 for
-    /// `$meta`; those of [`crate::Expression::parse`] and [`Filter::parse`]; `Overflow` for a path with more names than
+    /// end or not included; 28667, 28724, 31274 and 31275 for arguments of `$slice` and `$elemMatch`; those
+    /// of [`crate::Expression::parse`] and [`Filter::parse`]; `Overflow` for a path with more names than
     /// documents may be nested.
     pub fn parse(projection: &Document) -> Result<Self, DocumentError> {
         Self::parse_with(projection, &Arc::default())
@@ -88,7 +88,18 @@ impl Projection {
     /// `QueryFeatureNotAllowed`, and those of [`Filter::parse`].
     pub fn check_positional(projection: &Document, filter: &Document) -> Result<(), DocumentError> {
         if projection.keys().any(|path| path.ends_with(".$")) {
-            Filter::parse_for_elements(filter, Collation::SIMPLE, &Cell::new(0))?;
+            // They select no element either, but may stand beside the condition that does.
+            let is_near = |value: &bson::Bson| {
+                value
+                    .as_document()
+                    .is_some_and(|operators| operators.keys().any(|name| Near::is_operator(name)))
+            };
+            let filter = filter
+                .clone()
+                .into_iter()
+                .filter(|(name, value)| name != "$text" && !is_near(value))
+                .collect();
+            Filter::parse_for_elements(&filter, Collation::SIMPLE, &Cell::new(0))?;
         }
         Ok(())
     }

@@ -49,6 +49,7 @@ pub(super) struct Parser<'v> {
     slices: bool,
     /// Whether a field has an `$elemMatch`.
     matches_elements: bool,
+    has_metadata: bool,
     slots: usize,
 }
 
@@ -62,6 +63,7 @@ impl<'v> Parser<'v> {
             positional: None,
             slices: false,
             matches_elements: false,
+            has_metadata: false,
             slots: 0,
         }
     }
@@ -177,11 +179,11 @@ impl<'v> Parser<'v> {
 
     /// `path: {$operator: ...}`.
     fn operator(&mut self, text: &str, name: &str, operator: &Document) -> Result<(), DocumentError> {
+        // It can stand in an exclusion too.
         if name == "$meta" {
-            return Err(DocumentError::location(
-                40218,
-                format!("the projection of '{text}' requires $meta, which is not supported"),
-            ));
+            self.has_metadata = true;
+            let expression = Expression::parse(&operator.into(), self.variables())?;
+            return self.compute(&check_expression_path(text)?, Source::Expression(expression));
         }
         if let Language::Find(variables) = self.language {
             match name {
@@ -265,8 +267,12 @@ impl<'v> Parser<'v> {
     pub(super) fn finish(mut self) -> Result<Shape, DocumentError> {
         // If no other field decides, `_id: 1` and `$elemMatch` include; `$slice` excludes nothing and takes precedence
         // over the latter.
-        let including =
-            self.including.unwrap_or(self.id == Some(true) || (self.matches_elements && !self.slices));
+        let is_stage = matches!(self.language, Language::Stage(_));
+        let including = self.including.unwrap_or(
+            self.id == Some(true)
+                || (self.matches_elements && !self.slices)
+                || (self.has_metadata && is_stage),
+        );
         if self.id.is_some_and(|included| included != including) {
             // In an exclusion, an included `_id` needs no entry; in an inclusion, an excluded one is omitted.
             self.tree.remove("_id");

@@ -280,7 +280,7 @@ fn what_cannot_be_parsed() {
         (doc! {"a.$.b": 1}, 31394),
         (doc! {"a.$.b.$": 1}, 31394),
         (doc! {"a.$": 0}, 31395),
-        (doc! {"a": {"$meta": "textScore"}}, 40218),
+        (doc! {"a": {"$meta": "other"}}, 17308),
         (doc! {"a": "$$none"}, 17276),
         (doc! {"a.".repeat(MAX_NESTING) + "a": 1}, code::OVERFLOW),
         (doc! {"a".repeat(MAX_PATH_BYTES): {"b": 1}}, code::OVERFLOW),

@@ -12,7 +12,7 @@ use bson::{Bson, Document};
 pub use sort_key::SortKey;
 
 use crate::{
-    Collation, DocumentError,
+    Collation, DocumentError, Metadata, Rules,
     compare::type_name,
     limits::MAX_SORT_FIELDS,
     number::{Decimal, Number, compare_numbers},
@@ -67,10 +67,27 @@ impl Sort {
         }
         let mut fields = Vec::with_capacity(sort.len());
         for (name, value) in sort {
+            if let Some(kind) = value.as_document().and_then(|order| order.get("$meta"))
+                && Rules::Feature10.apply()
+            {
+                let kind = Metadata::parse(kind)
+                    .ok()
+                    .filter(|kind| !kind.has_any(Metadata::POINT | Metadata::INDEX_KEY));
+                let kind = kind
+                    .ok_or_else(|| DocumentError::location(31138, "Illegal $meta sort: use 'textScore'"))?;
+                fields.push(SortField { path: kind.path()?, ascending: false });
+                continue;
+            }
             let path = check_expression_path(name)?;
             fields.push(SortField { path, ascending: is_ascending(name, value)? });
         }
         Ok(Self { fields, collation: collation.clone() })
+    }
+
+    /// Nearest first, for rows with [`Metadata`].
+    pub fn by_distance() -> Self {
+        let fields = Metadata::DISTANCE.path().into_iter().map(|path| SortField { path, ascending: true });
+        Self { fields: fields.collect(), collation: Collation::default() }
     }
 
     /// The order of two documents.

@@ -130,7 +130,6 @@ fn what_cannot_be_parsed() {
         (doc! {"a": f64::NAN}, code::SORT_ORDER_VALUE),
         (doc! {"a": "asc"}, code::SORT_ORDER_TYPE),
         (doc! {"a": true}, code::SORT_ORDER_TYPE),
-        (doc! {"a": {"$meta": "textScore"}}, code::SORT_ORDER_TYPE),
         (doc! {"a..b": 1}, code::PATH_EMPTY_COMPONENT),
         (doc! {"": 1}, 40352),
         (doc! {"a.": 1}, 40353),

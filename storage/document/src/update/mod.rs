@@ -168,10 +168,11 @@ impl Update {
 
     /// Whether it can change the value at `path`, or one within or around it. An index on a changed path must not be
     /// used to find the documents to update: the scan could find one twice. True if unknown.
+    /// The empty path is the whole document.
     pub fn may_change(&self, path: &str) -> bool {
         match &self.kind {
             Kind::Replacement(_) | Kind::Pipeline(_) => true,
-            Kind::Operators(operators) => operators.may_change(path),
+            Kind::Operators(operators) => path.is_empty() || operators.may_change(path),
         }
     }
 

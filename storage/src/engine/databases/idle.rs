@@ -66,6 +66,7 @@ pub fn note_of(instance: &Arc<DatabaseInstance>) -> Result<CheckpointDatabase, S
     let collections = collections_of(&state)?;
     let mut indexes = state.catalog().iter().flat_map(|(_, collection)| &collection.indexes);
     let has_work = indexes.any(|index| !index.is_ready() || index.spec.expire_after_seconds().is_some())
+        || state.catalog().iter().any(|(_, collection)| collection.options.expire_after_seconds.is_some())
         || collections.iter().any(|collection| collection.name.starts_with(TEMPORARY_PREFIX))
         || !overfull_collections(&state)?.is_empty();
     let events = EventLog::of(&state)?;

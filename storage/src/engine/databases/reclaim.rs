@@ -5,6 +5,8 @@
 
 use std::{collections::BTreeSet, ops::Range, sync::Arc};
 
+use coffer_keyring::DatabaseId;
+
 use crate::{
     engine::{
         Engine,
@@ -12,7 +14,7 @@ use crate::{
         streams::{log::EventLog, shared},
     },
     error::StorageError,
-    instance::{DatabaseInstance, Key, live::approximate_size, rewrite::compact_range},
+    instance::{CollectionId, DatabaseInstance, Key, live::approximate_size, rewrite::compact_range},
 };
 
 /// Less is not worth a compaction.
@@ -32,6 +34,28 @@ impl Engine {
                 tracing::debug!(%error, "the space of dropped data was not reclaimed");
             }
         }
+    }
+
+    /// Rewrites the files of a collection and its indexes on this member, without what was deleted. Returns the freed bytes;
+    /// `None` if it doesn't exist. Blocks.
+    ///
+    /// # Errors
+    /// The database does not exist, or the disk fails.
+    pub fn compact(&self, database: DatabaseId, collection: &str) -> Result<Option<u64>, StorageError> {
+        let state = self.state(database)?;
+        let Some(id) = state.collection(collection)?.map(|record| CollectionId(record.id)) else {
+            return Ok(None);
+        };
+        let (instance, catalog) = (state.instance.clone(), state.catalog().collection(id));
+        drop(state);
+        let before = instance.size_on_disk();
+        let entries = catalog.indexes.iter().map(|index| Key::entries(index.id));
+        for prefix in
+            entries.chain([Key::documents(id), Key::sequence(id, &[])]).take_while(|_| !self.is_stopping())
+        {
+            compact_range(instance.db(), &(prefix.clone()..Key::after_prefix(&prefix)));
+        }
+        Ok(Some(before.saturating_sub(instance.size_on_disk())))
     }
 
     fn reclaim(&self, instance: &Arc<DatabaseInstance>) -> Result<(), StorageError> {

@@ -95,8 +95,8 @@ pub fn modify_cap(
 /// In place, so that no concurrent write is lost. The database's other writes wait while its documents are measured.
 fn convert(evaluation: &mut Evaluation<'_>, record: &CollectionRecord) -> Result<(), StorageError> {
     if record.next_sequence == 0 {
-        let message = "this collection is from an earlier version, and is stored in the order of _id: rewrite it \
-             first, with aggregate([{$out: its name}])";
+        let message = "this collection is clustered or from an earlier version, and so stored in the order of _id: \
+             rewrite it first, with $out";
         return Err(DocumentError::illegal_operation(message).into());
     }
     let mut capped = record.capped.clone().unwrap_or_default();

@@ -3,42 +3,61 @@
 use bson::{Bson, Document, doc};
 use coffer_document::{DocumentError, IndexSpec, decode_document};
 use coffer_proto::internal::v1::{
-    CappedState, CollectionOptions, CollectionRecord, CommandResult, CreateCollection, DropCollection, Event,
-    EventKind, IndexesResult, ModifyCollection, RenameCollection,
+    CappedState, CollectionKind, CollectionOptions, CollectionRecord, CommandResult, CreateCollection,
+    DropCollection, Event, EventKind, IndexesResult, ModifyCollection, MoveLease, RenameCollection,
 };
 
 use super::{
     Evaluation,
     capped::modify_cap,
+    evaluation::conflicting,
     events::event_of,
     indexes::{add_index, count_indexes, modify_index},
+    time_series,
     update::to_bytes,
+    views::{create_view, modify_view},
 };
 use crate::{
     engine::query::{
         definition::collection_definition,
         listing::{action_name, level_name, options_document, uuid},
     },
+    engine::{TEMPORARY_PREFIX, state::is_a_view},
     error::StorageError,
     instance::{CollectionId, Validator},
+    raft_types::wire,
 };
 
 pub fn create_collection(
     evaluation: &mut Evaluation<'_>,
     action: &CreateCollection,
 ) -> Result<CommandResult, StorageError> {
-    if evaluation.state.collection(&action.name)?.is_some() {
+    if evaluation.state.collection_or_view(&action.name)?.is_some() {
         return Err(already_there().into());
     }
-    let mut record = evaluation.new_record(&action.name)?;
+    let mut record = match &action.options {
+        Some(options) if options.view.is_some() => return create_view(evaluation, &action.name, options),
+        Some(options) if options.time_series.is_some() => {
+            evaluation.new_record_of(&action.name, CollectionKind::TimeSeries)?
+        }
+        Some(options) if options.clustered_index.is_some() => CollectionRecord {
+            format: wire::FORMAT,
+            next_sequence: 0,
+            ..evaluation.new_record(&action.name)?
+        },
+        _ => evaluation.new_record(&action.name)?,
+    };
     record.capped = action.options.as_ref().and_then(|options| options.cap).map(|_| CappedState::default());
     evaluation.save(&record);
     let (mut options, mut id_index) = (CollectionOptions::default(), IndexSpec::id_index());
     if let Some(given) = &action.options {
         options = set_options(evaluation, &record, given.clone())?;
-        if let Some(collation) =
-            evaluation.collation(&options.collation)?.filter(|collation| !collation.is_simple())
-        {
+        let collation = evaluation.collation(&options.collation)?.unwrap_or_default();
+        if let Some(series) = &options.time_series {
+            for spec in time_series::first_indexes(series, &collation)? {
+                add_index(evaluation, CollectionId(record.id), &spec, None)?;
+            }
+        } else if !collation.is_simple() {
             id_index = IndexSpec::id_index_with(collation);
             add_index(evaluation, CollectionId(record.id), &id_index, None)?;
         }
@@ -51,7 +70,7 @@ pub fn drop_collection(
     evaluation: &mut Evaluation<'_>,
     action: &DropCollection,
 ) -> Result<CommandResult, StorageError> {
-    let record = named(evaluation, &action.name)?;
+    let record = named_or_view(evaluation, &action.name)?;
     let before = count_indexes(evaluation, CollectionId(record.id));
     evaluation.remove_collection(&record);
     evaluation.record(|| Ok(event_of(&record, EventKind::Drop)))?;
@@ -66,7 +85,11 @@ pub fn rename_collection(
     evaluation: &mut Evaluation<'_>,
     action: &RenameCollection,
 ) -> Result<CommandResult, StorageError> {
-    let record = named(evaluation, &action.name)?;
+    let record = evaluation.unless_moving(named_or_view(evaluation, &action.name)?)?;
+    // Restores and `$out` give their results their names in this way.
+    if !action.name.starts_with(TEMPORARY_PREFIX) {
+        check_renamable(&record)?;
+    }
     if action.name == action.to {
         return Err(DocumentError::illegal_operation("Can't rename a collection to itself").into());
     }
@@ -76,8 +99,8 @@ pub fn rename_collection(
         return Err(target_changed().into());
     }
     let (mut result, mut description) = (CommandResult::default(), Document::new());
-    if let Some(target) = evaluation.state.collection(&action.to)? {
-        if !action.drop_target {
+    if let Some(target) = evaluation.state.collection_or_view(&action.to)? {
+        if !action.drop_target || target.kind() == CollectionKind::View {
             return Err(DocumentError::namespace_exists(
                 "target namespace exists: drop it first, or rename with dropTarget",
             )
@@ -101,7 +124,17 @@ pub fn modify_collection(
     evaluation: &mut Evaluation<'_>,
     action: &ModifyCollection,
 ) -> Result<CommandResult, StorageError> {
-    let record = named(evaluation, &action.name)?;
+    let record = named_or_view(evaluation, &action.name)?;
+    if let Some(lease) = action.move_lease {
+        return lease_for_move(evaluation, record, lease);
+    }
+    if record.kind() == CollectionKind::View {
+        return modify_view(evaluation, &record, action);
+    }
+    if action.view_source.is_some() || action.view_pipeline.is_some() {
+        return Err(DocumentError::invalid_options("only a view has viewOn and pipeline").into());
+    }
+    let record = evaluation.unless_moving(record)?;
     let catalog = evaluation.state.catalog().collection(CollectionId(record.id));
     let mut options = catalog.options.clone();
     if let Some(validator) = &action.validator {
@@ -114,6 +147,16 @@ pub fn modify_collection(
         options.validation_action = change;
     }
     options.keeps_images = action.keeps_images.unwrap_or(options.keeps_images);
+    options.time_series = time_series::modified(options.time_series, action)?;
+    if let Some(seconds) = action.expire_after_seconds {
+        if options.time_series.is_none() && options.clustered_index.is_none() {
+            return Err(DocumentError::invalid_options(
+                "only time series and clustered collections have expireAfterSeconds: use a TTL index",
+            )
+            .into());
+        }
+        options.expire_after_seconds = (seconds >= 0).then_some(seconds);
+    }
     options.cap = modify_cap(evaluation, &record, options.cap, action)?;
     if options != catalog.options {
         set_options(evaluation, &record, options)?;
@@ -133,6 +176,35 @@ pub fn modify_collection(
     Ok(result)
 }
 
+fn check_renamable(record: &CollectionRecord) -> Result<(), DocumentError> {
+    let refusal = || {
+        DocumentError::command_not_supported_on_view(
+            "views and time series can't be renamed: create a new one",
+        )
+    };
+    (record.kind() == CollectionKind::Plain).then_some(()).ok_or_else(refusal)
+}
+
+fn lease_for_move(
+    evaluation: &mut Evaluation<'_>,
+    record: CollectionRecord,
+    lease: MoveLease,
+) -> Result<CommandResult, StorageError> {
+    check_renamable(&record)?;
+    let record = if lease.held_until_ms == 0 { evaluation.unless_moving(record)? } else { record };
+    if record.moving_until_ms != lease.held_until_ms {
+        return Err(conflicting(
+            "the collection was changed while it was copied, and stays: rename it again, with dropTarget",
+        )
+        .into());
+    }
+    if lease.drops {
+        return drop_collection(evaluation, &DropCollection { database_id: 0, name: record.name });
+    }
+    evaluation.save(&CollectionRecord { moving_until_ms: lease.until_ms, ..record });
+    Ok(CommandResult::default())
+}
+
 /// The fields of a `modify` event. `index` is the name of a changed index with what [`modify_index`] has answered.
 fn describe_modification(
     action: &ModifyCollection,
@@ -149,6 +221,10 @@ fn describe_modification(
         ("validationLevel", action.validation_level.map(|_| level_name(level).into())),
         ("validationAction", action.validation_action.map(|_| action_name(how).into())),
         ("changeStreamPreAndPostImages", action.keeps_images.map(|keeps| doc! { "enabled": keeps }.into())),
+        (
+            "expireAfterSeconds",
+            action.expire_after_seconds.map(|seconds| u64::try_from(seconds).map_or("off".into(), long)),
+        ),
         ("cappedSize", action.cap_bytes.map(long)),
         // No limit is given as 0, and stored as the greatest.
         ("cappedMax", action.cap_documents.map(|max| long(if max == i32::MAX as u64 { 0 } else { max }))),
@@ -175,8 +251,15 @@ fn describe_modification(
 ///
 /// # Errors
 /// `NamespaceNotFound`.
-pub fn named(evaluation: &Evaluation<'_>, name: &str) -> Result<CollectionRecord, StorageError> {
-    evaluation.state.collection(name)?.ok_or_else(|| {
+pub fn named(evaluation: &mut Evaluation<'_>, name: &str) -> Result<CollectionRecord, StorageError> {
+    match named_or_view(evaluation, name)? {
+        record if record.kind() == CollectionKind::View => Err(is_a_view().into()),
+        record => evaluation.unless_moving(record),
+    }
+}
+
+fn named_or_view(evaluation: &Evaluation<'_>, name: &str) -> Result<CollectionRecord, StorageError> {
+    evaluation.state.collection_or_view(name)?.ok_or_else(|| {
         DocumentError::namespace_not_found("ns not found: the collection does not exist").into()
     })
 }

@@ -18,11 +18,12 @@ pub fn delete(
     evaluation: &mut Evaluation<'_>,
     action: &DeleteDocuments,
 ) -> Result<CommandResult, StorageError> {
-    let (wanted, projection) =
+    let (mut wanted, projection) =
         parse(action, evaluation.variables_with(&action.r#let, &action.collation, &action.collection)?)?;
     let mut result = CommandResult::default();
-    let Some(collection) = evaluation.state.collection(&action.collection)? else { return Ok(result) };
+    let Some(collection) = evaluation.writable(&action.collection)? else { return Ok(result) };
     let searched = Searched::new(evaluation, &collection);
+    wanted.filter = searched.bound(&wanted.filter)?;
     let mut writer = Writer::new(evaluation, collection.clone(), true);
     let taken = searched.take(&wanted, None, |found| {
         if action.return_document && !action.multi {
@@ -47,8 +48,8 @@ pub(super) fn parse(
     action: &DeleteDocuments,
     variables: Arc<Variables>,
 ) -> Result<(Selection, Option<Projection>), DocumentError> {
-    let projection = parse_projection(&action.projection, &variables)?;
-    let filter = Filter::parse_with(&decode_argument(&action.filter)?, variables)?;
+    let filter = Filter::parse_query(&decode_argument(&action.filter)?, variables.clone())?;
+    let projection = parse_projection(&action.projection, &filter, &variables)?;
     let window = action.window.as_ref();
     let wanted = Selection::new(filter, &action.sort, action.hint.as_ref(), action.multi, window)?;
     Ok((wanted, projection))

@@ -7,7 +7,7 @@ use coffer_document::{
     Collation, DocumentError, IndexSpec, Rules, Variables, count_patterns_anew, decode_document,
 };
 use coffer_proto::internal::v1::{
-    CollectionOptions, CollectionOptionsRecord, CollectionRecord, Command, Event, IndexRecord,
+    CollectionKind, CollectionOptions, CollectionOptionsRecord, CollectionRecord, Command, Event, IndexRecord,
 };
 use prost::Message;
 
@@ -124,12 +124,47 @@ impl<'a> Evaluation<'a> {
         } else {
             (wire::FORMAT, 0)
         };
-        Ok(CollectionRecord { format, id, name: name.to_owned(), documents: 0, next_sequence, capped: None })
+        Ok(CollectionRecord {
+            format,
+            id,
+            name: name.to_owned(),
+            next_sequence,
+            ..CollectionRecord::default()
+        })
+    }
+
+    /// The same for a view or a time series.
+    pub fn new_record_of(
+        &mut self,
+        name: &str,
+        kind: CollectionKind,
+    ) -> Result<CollectionRecord, StorageError> {
+        Ok(CollectionRecord { format: wire::KINDS_FORMAT, kind: kind.into(), ..self.new_record(name)? })
+    }
+
+    /// The record of a collection that the command changes.
+    pub fn writable(&mut self, name: &str) -> Result<Option<CollectionRecord>, StorageError> {
+        self.state.collection(name)?.map(|record| self.unless_moving(record)).transpose()
+    }
+
+    /// Refuses a write that the copy in another database would lack. After its lease, the write makes the move fail instead.
+    pub fn unless_moving(&mut self, mut record: CollectionRecord) -> Result<CollectionRecord, StorageError> {
+        match std::mem::take(&mut record.moving_until_ms) {
+            0 => {}
+            until if until < self.variables.now().timestamp_millis() => self.save(&record),
+            _ => {
+                return Err(conflicting(
+                    "the collection is being renamed into another database: retry when that has ended",
+                )
+                .into());
+            }
+        }
+        Ok(record)
     }
 
     /// The record of a collection, which is created if needed.
     pub fn existing_or_new(&mut self, name: &str) -> Result<CollectionRecord, StorageError> {
-        match self.state.collection(name)? {
+        match self.writable(name)? {
             Some(record) => Ok(record),
             None => self.create(name),
         }
@@ -186,4 +221,9 @@ impl<'a> Evaluation<'a> {
         self.changes.delete(Key::options(id));
         self.changes.delete(Key::collection(&record.name));
     }
+}
+
+/// The error of a write and a move that meet.
+pub fn conflicting(message: &str) -> DocumentError {
+    DocumentError::named(117, "ConflictingOperationInProgress", message)
 }

@@ -4,13 +4,18 @@ use bson::{Document, doc};
 use bytes::Bytes;
 use coffer_document::{DocumentError, IndexSpec};
 use coffer_proto::internal::v1::{
-    CollectionOptions, CollectionRecord, Command, CommandResult, Event, EventKind, LostEvents, TrimEvents,
+    CollectionKind, CollectionOptions, CollectionRecord, Command, CommandResult, Event, EventKind,
+    LostEvents, TrimEvents,
 };
 use prost::Message;
 
 use super::{Evaluation, update::to_bytes};
 use crate::{
-    engine::{query::listing::options_document, state::State, streams::log::EventLog},
+    engine::{
+        query::listing::{options_document, type_name},
+        state::State,
+        streams::log::EventLog,
+    },
     error::StorageError,
     instance::Key,
     raft_types::STREAMS_FEATURE,
@@ -32,6 +37,7 @@ pub fn event_of(collection: &CollectionRecord, kind: EventKind) -> Event {
         kind: kind.into(),
         name: collection.name.clone(),
         collection_id: collection.id,
+        is_of_view: collection.kind() == CollectionKind::View,
         ..Event::default()
     }
 }
@@ -78,8 +84,10 @@ impl Evaluation<'_> {
                     description.remove(name);
                 }
             }
-            description.insert("idIndex", id_index.to_document());
-            Ok(doc! { "operationDescription": description, "nsType": "collection" })
+            if options.clustered_index.is_none() && options.time_series.is_none() {
+                description.insert("idIndex", id_index.to_document());
+            }
+            Ok(doc! { "operationDescription": description, "nsType": type_name(options) })
         })
     }
 

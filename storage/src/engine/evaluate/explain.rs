@@ -74,7 +74,7 @@ impl WritePlan {
                 let state = engine.state(database)?;
                 let evaluation = Evaluation::new(&state, command);
                 let filter = decode_argument(&action.filter)?;
-                let parsed = Filter::parse_with(
+                let parsed = Filter::parse_query(
                     &filter,
                     evaluation.variables_with(&action.r#let, &action.collation, &action.collection)?,
                 )?;

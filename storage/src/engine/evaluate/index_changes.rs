@@ -98,13 +98,18 @@ impl IndexChanges {
             };
             let old = old.unwrap_or_default();
             multikey.push((place, new.multikey));
-            for fields in &new.keys {
-                let is_new = old.keys.binary_search(fields).is_err();
-                if is_new && index.spec.is_unique() && is_taken(state, batch, index.id, fields, id)? {
-                    return Err(duplicate(&index.spec, fields, after).into());
-                }
-                if is_new || old.value != new.value {
-                    bytes += fields.len() + id.len() + new.value.len();
+            for (number, fields) in new.keys.iter().enumerate() {
+                let (value, old_place) = (new.value_at(number), old.keys.binary_search(fields).ok());
+                if old_place.is_none_or(|old_place| old.value_at(old_place) != value) {
+                    // As in MongoDB, a term is a duplicate only with the same score.
+                    let scored = index.spec.is_text().then_some(&*value);
+                    if (old_place.is_none() || scored.is_some())
+                        && index.refuses_duplicates()
+                        && is_taken(state, batch, index.id, fields, id, scored)?
+                    {
+                        return Err(duplicate(&index.spec, fields, after).into());
+                    }
+                    bytes += fields.len() + id.len() + value.len();
                     // A single index already has this limit.
                     if bytes > MAX_INDEX_BYTES {
                         return Err(DocumentError::cannot_build_index_keys(format!(
@@ -112,7 +117,7 @@ impl IndexChanges {
                         ))
                         .into());
                     }
-                    changes.push((entry(index, fields, id), Some(new.value.clone())));
+                    changes.push((entry(index, fields, id), Some(value.into_owned())));
                 }
             }
             let gone = old.keys.iter().filter(|fields| new.keys.binary_search(fields).is_err());
@@ -160,19 +165,21 @@ fn is_taken(
     index: IndexId,
     fields: &[u8],
     id: &[u8],
+    with_value: Option<&[u8]>,
 ) -> Result<bool, StorageError> {
     // No encoded key is a prefix of another: an entry that starts with these fields has exactly them.
     let prefix = Key::entry(index, fields);
-    let is_other = |key: &[u8]| key[prefix.len()..] != *id;
+    let is_other =
+        |key: &[u8], value: &[u8]| key[prefix.len()..] != *id && with_value.is_none_or(|own| own == value);
     if changes
         .range(&prefix, &Key::after_prefix(&prefix))
-        .any(|(key, value)| value.is_some() && is_other(key))
+        .any(|(key, value)| value.as_ref().is_some_and(|value| is_other(key, value)))
     {
         return Ok(true);
     }
     for item in state.with_prefix(&prefix) {
-        let (key, _) = item?;
-        if is_other(&key) && changes.get(&key).is_none() {
+        let (key, value) = item?;
+        if is_other(&key, &value) && changes.get(&key).is_none() {
             return Ok(true);
         }
     }

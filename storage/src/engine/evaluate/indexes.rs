@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use bson::{Bson, Document};
-use coffer_document::{DocumentError, IndexSpec, decode_document};
+use coffer_document::{DocumentError, INDEX_KEY_VERSION, IndexSpec, decode_document};
 use coffer_proto::internal::v1::{
     CollectionRecord, CommandResult, CreateIndexes, DropIndexes, EventKind, IndexBuild, IndexRecord,
     IndexReference, IndexesResult,
 };
 
-use super::{Evaluation, collections::named, rebuild::stands_for, update::to_bytes};
+use super::{Evaluation, collections::named, rebuild::stands_for, time_series, update::to_bytes};
 use crate::{
     error::StorageError,
     instance::{CollectionCatalog, CollectionId, Index, IndexId},
@@ -23,7 +23,7 @@ pub fn create_indexes(
     log_index: u64,
     action: &CreateIndexes,
 ) -> Result<CommandResult, StorageError> {
-    let existing = evaluation.state.collection(&action.collection)?;
+    let existing = evaluation.writable(&action.collection)?;
     let created_collection = existing.is_none();
     let record = match existing {
         Some(record) => record,
@@ -32,15 +32,26 @@ pub fn create_indexes(
     let id = CollectionId(record.id);
     let catalog = evaluation.state.catalog().collection(id);
     let mut specs: Vec<IndexSpec> = catalog.secondary_indexes().map(|index| index.spec.clone()).collect();
-    let before = specs.len() + 1;
+    let (before, known) = (catalog.counted_indexes(), specs.len());
     for bytes in &action.specifications {
-        let spec = IndexSpec::parse_in(&decode_document(bytes)?, &catalog.collation)?
+        let given = decode_document(bytes)?;
+        let spec = IndexSpec::parse_in(&given, &catalog.collation)?
             .with_collation_version(evaluation.variables.rules().collation_version())?;
         if spec.is_id_index() && !spec.collation().has_options_of(&catalog.collation) {
             return Err(
                 DocumentError::bad_value("the _id index must have the collation of its collection").into()
             );
         }
+        if given.contains_key("clustered") && catalog.options.clustered_index.is_none() {
+            return Err(DocumentError::invalid_index_specification_option(
+                "a collection becomes clustered only by create, with clusteredIndex",
+            )
+            .into());
+        }
+        let spec = match &catalog.options.time_series {
+            Some(series) => time_series::index_of(series, spec)?,
+            None => spec,
+        };
         if !spec.is_new(specs.iter())? {
             continue;
         }
@@ -52,10 +63,10 @@ pub fn create_indexes(
         add_index(evaluation, id, &spec, build)?;
         specs.push(spec);
     }
-    let is_new = specs.len() + 1 > before;
+    let is_new = specs.len() > known;
     let indexes = IndexesResult {
         before: count(before),
-        after: count(specs.len() + 1),
+        after: count(before + specs.len() - known),
         created_collection,
         build: if is_new && record.documents > 0 { log_index } else { 0 },
     };
@@ -75,6 +86,8 @@ pub fn add_index(
         specification: to_bytes(&spec.to_document())?.into(),
         build,
         collation_version: spec.collation().version().unwrap_or(0),
+        key_version: if spec.is_plain() { 0 } else { INDEX_KEY_VERSION },
+        holds_documents: spec.holds_documents(),
         ..IndexRecord::default()
     };
     evaluation.save_index(collection, index, &record);
@@ -88,11 +101,11 @@ pub fn drop_indexes(
     let record = named(evaluation, &action.collection)?;
     let id = CollectionId(record.id);
     let catalog = evaluation.state.catalog().collection(id);
-    let before = count(catalog.secondary_indexes().count() + 1);
+    let before = count(catalog.counted_indexes());
     let dropped: Vec<IndexId> = if action.all {
         catalog.secondary_indexes().map(|index| index.id).collect()
     } else {
-        let found = action.indexes.iter().map(|reference| Ok(find(&catalog, reference)?.id));
+        let found = action.indexes.iter().map(|reference| Ok(find_index(&catalog, reference)?.id));
         found.collect::<Result<_, DocumentError>>()?
     };
     for index in catalog.indexes.iter().filter(|index| dropped.iter().any(|id| stands_for(index, *id))) {
@@ -114,15 +127,18 @@ pub fn modify_index(
     reference: &IndexReference,
     options: &[u8],
 ) -> Result<(String, Document), StorageError> {
-    let index = find(catalog, reference)?;
+    let index = find_index(catalog, reference)?;
     let options = decode_document(options)?;
-    let spec = index.spec.with_options(&options)?;
+    let spec = index.with_options(&options)?;
+    if let Some(series) = &catalog.options.time_series {
+        time_series::index_of(series, spec.clone())?;
+    }
     let (before, after) = (index.spec.to_document(), spec.to_document());
     let mut answer = Document::new();
     for option in options.keys() {
         // Missing options are false or unset.
         let shown = |specification: &Document| match (specification.get(option), option.as_str()) {
-            (None, "hidden") => Some(Bson::Boolean(false)),
+            (None, "hidden" | "prepareUnique") => Some(Bson::Boolean(false)),
             (value, _) => value.cloned(),
         };
         if shown(&before) != shown(&after) {
@@ -139,7 +155,7 @@ pub fn modify_index(
 
 /// The number of a collection's indexes, including that of `_id`.
 pub fn count_indexes(evaluation: &Evaluation<'_>, collection: CollectionId) -> u32 {
-    count(evaluation.state.catalog().collection(collection).secondary_indexes().count() + 1)
+    count(evaluation.state.catalog().collection(collection).counted_indexes())
 }
 
 /// Finds the index that a caller specified.
@@ -147,11 +163,17 @@ pub fn count_indexes(evaluation: &Evaluation<'_>, collection: CollectionId) -> u
 /// # Errors
 /// `IndexNotFound`; `AmbiguousIndexKeyPattern` if several have these keys; `InvalidOptions` for the `_id` index, which
 /// can't be changed.
-fn find<'a>(catalog: &'a CollectionCatalog, reference: &IndexReference) -> Result<&'a Index, DocumentError> {
+pub fn find_index<'a>(
+    catalog: &'a CollectionCatalog,
+    reference: &IndexReference,
+) -> Result<&'a Index, DocumentError> {
     let keys = match reference.key_pattern.is_empty() {
         true => None,
         false => Some(decode_document(&reference.key_pattern)?),
     };
+    if catalog.options.clustered_index.as_ref() == Some(&reference.name) {
+        return Err(DocumentError::location(5979800, "the clustered index can't be dropped or changed"));
+    }
     let id_index = IndexSpec::id_index();
     if keys.as_ref().map_or(reference.name == id_index.name(), |keys| id_index.has_keys(keys)) {
         return Err(DocumentError::invalid_options("cannot drop or change the _id index"));

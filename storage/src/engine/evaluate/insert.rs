@@ -1,6 +1,6 @@
 //! Inserts documents that the leader has prepared: each has an `_id`.
 
-use coffer_document::{MAX_WRITE_ERROR_BYTES, decode_document};
+use coffer_document::{MAX_WRITE_ERROR_BYTES, code, decode_document};
 use coffer_keyring::planted;
 use coffer_proto::internal::v1::{CommandResult, DocumentFailure, InsertDocuments};
 
@@ -21,7 +21,18 @@ pub fn insert(
     if action.documents.is_empty() {
         return Ok(result);
     }
-    let record = evaluation.existing_or_new(&action.collection)?;
+    let record = match separate(evaluation.existing_or_new(&action.collection))? {
+        // MongoDB blames the documents.
+        Err(error) if error.code == code::COMMAND_NOT_SUPPORTED_ON_VIEW => {
+            let (error, refused) =
+                (Some(command_error(error)), if action.ordered { 1 } else { action.documents.len() });
+            result
+                .failures
+                .extend((0..).take(refused).map(|index| DocumentFailure { index, error: error.clone() }));
+            return Ok(result);
+        }
+        record => record?,
+    };
     let collection = CollectionId(record.id);
     let catalog = evaluation.state.catalog().collection(collection);
     // The work of a validator is limited over all documents, in their order.
@@ -29,7 +40,13 @@ pub fn insert(
         && record.capped.is_none()
         && (action.bypass_validation || catalog.validator.is_none());
     let mut prepared = match is_bulk {
-        true => prepared::for_insert(evaluation.state, &record, &catalog.indexes, &action.documents),
+        true => prepared::for_insert(
+            evaluation.state,
+            &record,
+            &catalog.indexes,
+            catalog.options.time_series.as_ref(),
+            &action.documents,
+        ),
         false => Vec::new(),
     }
     .into_iter();

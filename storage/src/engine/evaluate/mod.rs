@@ -30,7 +30,9 @@ mod retry;
 mod scouting;
 mod selection;
 mod system;
+mod time_series;
 mod update;
+mod views;
 mod window;
 mod writer;
 
@@ -41,6 +43,7 @@ pub use self::{
     check::{check_delete, check_update, check_update_and_insert},
     dropped_sessions::{drop_database, last_drop},
     explain::WritePlan,
+    indexes::find_index,
     rebase::{check_unchanged, rebase},
     refusal::refused,
     retry::SESSION_MS,

@@ -12,8 +12,9 @@ use std::{
 use bson::{Bson, Document};
 use bytes::Bytes;
 use coffer_document::{DocumentError, IndexEntries, IndexSpec, decode_document, encode_key};
-use coffer_proto::internal::v1::CollectionRecord;
+use coffer_proto::internal::v1::{CollectionRecord, TimeSeries};
 
+use super::time_series::normalized;
 use crate::{
     contain_panic,
     engine::state::State,
@@ -51,12 +52,16 @@ pub fn for_insert(
     state: &State,
     collection: &CollectionRecord,
     indexes: &[Arc<Index>],
+    series: Option<&TimeSeries>,
     documents: &[Bytes],
 ) -> Vec<Option<NewDocument>> {
     in_parts(documents, |part| {
         let mut room = MAX_BYTES;
         let mut prepare = |bytes: &Bytes| {
             let (id, document) = read(bytes).ok()?;
+            if series.is_some_and(|series| !matches!(normalized(series, &document), Ok(None))) {
+                return None;
+            }
             Some(NewDocument { id, entries: entries(indexes, &document, &mut room)? })
         };
         let mut new: Vec<_> = part.iter().map_while(|bytes| prepare(bytes).map(Some)).collect();

@@ -31,9 +31,11 @@ pub fn rebase(
     let mut creation = Evaluation::new(newest, command);
     let mut pairs = Vec::with_capacity(collections.len());
     for name in collections {
-        let Some(written) = own.collection(name)? else { continue };
+        let Some(written) = own.collection_or_view(name)? else { continue };
         let target = match check_unchanged(base, newest, name)? {
-            Some(target) => target,
+            Some(target) => creation
+                .unless_moving(target)
+                .map_err(|_| write_conflict("a collection that it uses is being renamed"))?,
             None => create(&mut creation, own, &written)?,
         };
         pairs.push((CollectionId(written.id), target));
@@ -63,7 +65,7 @@ pub fn check_unchanged(
     newest: &State,
     name: &str,
 ) -> Result<Option<CollectionRecord>, StorageError> {
-    let (before, now) = (base.collection(name)?, newest.collection(name)?);
+    let (before, now) = (base.collection_or_view(name)?, newest.collection_or_view(name)?);
     let options = |state: &State, id| state.catalog().collection(CollectionId(id)).options.clone();
     match (before, now) {
         (None, None) => Ok(None),
@@ -86,7 +88,12 @@ fn create(
 ) -> Result<CollectionRecord, StorageError> {
     let (record, catalog) =
         (evaluation.new_record(&written.name)?, own.catalog().collection(CollectionId(written.id)));
-    let record = CollectionRecord { capped: written.capped.clone(), ..record };
+    let record = CollectionRecord {
+        format: written.format,
+        next_sequence: written.next_sequence.min(1),
+        capped: written.capped.clone(),
+        ..record
+    };
     evaluation.save(&record);
     if catalog.options != CollectionOptions::default() {
         evaluation.save_options(CollectionId(record.id), catalog.options.clone());
@@ -110,7 +117,7 @@ fn write_documents(
     let decode = |bytes: &[u8]| state.instance.decode_document(bytes);
     let stored = |record_key: &[u8]| state.get(&Key::document(collection, record_key));
     let may_swap_keys = documents.clone().nth(1).is_some()
-        && state.catalog().collection(collection).indexes.iter().any(|index| index.spec.is_unique());
+        && state.catalog().collection(collection).indexes.iter().any(|index| index.refuses_duplicates());
     let mut writer = Writer::new(evaluation, target, true);
     // First all that frees an `_id` or a unique key: the order of the statements is lost.
     for (key, after) in documents.clone().filter(|(_, after)| after.is_none() || may_swap_keys) {

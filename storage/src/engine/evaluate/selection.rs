@@ -5,8 +5,8 @@
 
 use bson::Document;
 use coffer_document::{
-    Direction, DocumentError, Filter, Hint, Match, Plan, PlanRequest, ReadCollection as _, Sort, SortKey,
-    Source, code,
+    Direction, DocumentError, Filter, Hint, Match, Metadata, Plan, PlanRequest, ReadCollection as _, Sort,
+    SortKey, Source, code,
 };
 use coffer_proto::internal::v1::{CollectionRecord, IndexReference, ScanPosition, ScanWindow};
 
@@ -31,12 +31,18 @@ use crate::{
 /// are, the search starts again.
 const FIRST_DOCUMENTS: usize = 16;
 
+/// The cells and documents that the search for the nearest match reads, before windows take over.
+const NEAREST_STEPS: usize = 2048;
+
 /// What a command searches for.
+#[derive(Clone)]
 pub struct Selection {
     /// The filter.
     pub filter: Filter,
     /// The sort order that selects one of several matches.
     pub sort: Option<Sort>,
+    /// Whether that is the order of its `$near`.
+    takes_nearest: bool,
     /// The index that the caller requests.
     pub hint: Option<Hint>,
     /// Whether it takes all.
@@ -60,9 +66,19 @@ impl Selection {
         let mut hint = hint.map(parse_hint).transpose()?.flatten();
         let sort = match sort.is_empty() || multi {
             true => None,
-            false => read_sort(&coffer_document::decode_document(sort)?, filter.collation(), &mut hint)?,
+            false => {
+                let sort = coffer_document::decode_document(sort)?;
+                let parsed = read_sort(&sort, filter.collation(), &mut hint)?;
+                filter.check_metadata(Metadata::used_by(&sort)).map(|()| parsed)?
+            }
         };
-        Ok(Self { filter, sort, hint, multi, window: window.cloned().unwrap_or_default() })
+        let takes_nearest = sort.is_none() && !multi && filter.orders_by_distance();
+        let sort = if takes_nearest { Some(Sort::by_distance()) } else { sort };
+        Ok(Self { filter, sort, takes_nearest, hint, multi, window: window.cloned().unwrap_or_default() })
+    }
+
+    fn sort_key(&self, sort: &Sort, document: &Document) -> SortKey {
+        sort.key(self.filter.with_metadata(document, document).as_ref().unwrap_or(document))
     }
 }
 
@@ -113,6 +129,29 @@ impl<'a> Searched<'a> {
         }
     }
 
+    /// See [`Filter::for_indexes`], which a selection needs before it is searched.
+    pub fn bound(&self, filter: &Filter) -> Result<Filter, DocumentError> {
+        filter.for_indexes(self.state.catalog().collection(CollectionId(self.record.id)).ready_specs())
+    }
+
+    /// The nearest match, if a short search finds it.
+    fn nearest(
+        &self,
+        wanted: &Selection,
+        view: &CollectionReader<'_>,
+    ) -> Result<Option<Match>, StorageError> {
+        let request = PlanRequest {
+            ranks: true,
+            hint: wanted.hint.as_ref(),
+            ..PlanRequest::new(&wanted.filter, self.record.documents)
+        };
+        let (Some(mut nearest), candidates) = (view.agreed_plan(&request)?.nearest(), view.candidates())
+        else {
+            return Ok(None);
+        };
+        (0..NEAREST_STEPS).find_map(|_| nearest.step(view, &candidates).transpose()).transpose()
+    }
+
     /// Passes the documents selected by `wanted` to `take`, which returns the number of written bytes: all in the
     /// window, or one. Returns where the next window starts, if there are more.
     ///
@@ -135,6 +174,12 @@ impl<'a> Searched<'a> {
         let indexes = usable_indexes(&catalog, &usable, begun.as_ref());
         let hint = hint(wanted, &catalog, &indexes, begun.as_ref());
         let view = CollectionReader::new(self.state, self.record, indexes);
+        if wanted.takes_nearest
+            && begun.is_none()
+            && let Some(found) = self.nearest(wanted, &view)?
+        {
+            return take(found).map(|_| Vec::new());
+        }
         let narrowed = self.narrowed(wanted, &catalog, changes, begun.as_ref())?;
         let in_record_order = narrowed.is_some() || begun.as_ref().is_some_and(|begun| begun.in_record_order);
         let plan = match narrowed {
@@ -165,7 +210,7 @@ impl<'a> Searched<'a> {
                 if let Some(document) = view.get(id)?
                     && wanted.filter.matches(&document)?
                 {
-                    first.offer(sort.key(&document), id.to_vec());
+                    first.offer(wanted.sort_key(sort, &document), id.to_vec());
                 }
             }
             if first.0.is_empty() && !position.first.is_empty() {
@@ -192,7 +237,7 @@ impl<'a> Searched<'a> {
         for found in plan.matches(&window, &wanted.filter, &candidates) {
             match found {
                 Ok(found) => match sort {
-                    Some(sort) => first.offer(sort.key(&found.document), found.id),
+                    Some(sort) => first.offer(wanted.sort_key(sort, &found.document), found.id),
                     None => {
                         window.spend(take(found)?);
                         if !wanted.multi {
@@ -216,7 +261,7 @@ impl<'a> Searched<'a> {
         }
         if let Some((_, id)) = first.0.into_iter().next() {
             let document = view.document(&id)?;
-            take(Match { id, document })?;
+            take(Match { id, document, rank: None })?;
         }
         Ok(Vec::new())
     }
@@ -232,6 +277,7 @@ impl<'a> Searched<'a> {
         dry_run: &DryRun<'_>,
         seen: &mut dyn FnMut(Match) -> Result<(), StorageError>,
     ) -> Result<(Document, u64, u64), StorageError> {
+        let wanted = &Selection { filter: self.bound(&wanted.filter)?, ..wanted.clone() };
         let id = CollectionId(self.record.id);
         let catalog = self.state.catalog().collection(id);
         let usable = |path: &str| !(wanted.multi && dry_run.changes.is_some_and(|changes| changes(path)));
@@ -255,7 +301,7 @@ impl<'a> Searched<'a> {
         {
             match wanted.sort.as_ref().filter(|_| plan.needs_sort()) {
                 Some(sort) => {
-                    let key = sort.key(&found.document);
+                    let key = wanted.sort_key(sort, &found.document);
                     if first.as_ref().is_none_or(|(least, _)| key < *least) {
                         first = Some((key, found));
                     }
@@ -382,7 +428,8 @@ fn is_shown(index: &Index) -> bool {
 
 /// Whether all its fields are `usable`. No update changes an `_id`.
 fn has_only(index: &Index, usable: &dyn Fn(&str) -> bool) -> bool {
-    index.spec.is_id_index() || index.spec.key_pattern().keys().all(|path| usable(path))
+    index.spec.is_id_index()
+        || index.spec.paths().map_or_else(|| usable(""), |paths| paths.into_iter().all(usable))
 }
 
 /// The indexes available to a plan: ready and visible, with only `usable` fields, and in later windows only those that

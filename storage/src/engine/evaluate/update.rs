@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use bson::{Bson, Document, oid::ObjectId};
 use coffer_document::{
-    DocumentError, Filter, Match, Projection, Update, Updated, Variables, decode_argument, decode_document,
-    encode_key,
+    DocumentError, Filter, Match, Metadata, Projection, Update, Updated, Variables, decode_argument,
+    decode_document, encode_key,
 };
 use coffer_keyring::planted;
 use coffer_proto::internal::v1::{CommandResult, ReturnDocument, UpdateDocuments};
@@ -14,9 +14,10 @@ use super::{
     Evaluation,
     refusal::{command_error, separate},
     selection::{Searched, Selection},
+    time_series,
     writer::Writer,
 };
-use crate::error::StorageError;
+use crate::{error::StorageError, instance::CollectionId};
 
 /// A parsed command.
 pub(super) struct Request {
@@ -30,14 +31,20 @@ pub fn update(
     evaluation: &mut Evaluation<'_>,
     action: &UpdateDocuments,
 ) -> Result<CommandResult, StorageError> {
-    let request = Request::parse(
+    let mut request = Request::parse(
         action,
         evaluation.variables_with(&action.r#let, &action.collation, &action.collection)?,
     )?;
     let mut result = CommandResult::default();
     let mut failure = None;
-    if let Some(collection) = evaluation.state.collection(&action.collection)? {
+    if let Some(collection) = evaluation.writable(&action.collection)? {
+        if let Some(series) =
+            &evaluation.state.catalog().collection(CollectionId(collection.id)).options.time_series
+        {
+            time_series::check_update(series, action, &request)?;
+        }
         let searched = Searched::new(evaluation, &collection);
+        request.wanted.filter = searched.bound(&request.wanted.filter)?;
         let mut writer = Writer::new(evaluation, collection.clone(), action.bypass_validation);
         let may_change = |path: &str| request.update.may_change(path);
         let taken = searched.take(&request.wanted, Some(&may_change), |found| {
@@ -82,7 +89,7 @@ fn upsert(
 
 impl Request {
     pub(super) fn parse(action: &UpdateDocuments, variables: Arc<Variables>) -> Result<Self, DocumentError> {
-        let filter = Filter::parse_with(&decode_argument(&action.filter)?, variables.clone())?;
+        let filter = Filter::parse_query(&decode_argument(&action.filter)?, variables.clone())?;
         if action.upsert {
             filter.check_upsert()?;
         }
@@ -99,10 +106,10 @@ impl Request {
             update.check_multi()?;
         }
         Ok(Self {
-            wanted,
             update,
             shown: action.return_document(),
-            projection: parse_projection(&action.projection, &variables)?,
+            projection: parse_projection(&action.projection, &wanted.filter, &variables)?,
+            wanted,
         })
     }
 
@@ -175,12 +182,15 @@ fn new_document(action: &UpdateDocuments, request: &Request) -> Result<Document,
 /// Parses the projection of a command; empty for none.
 pub fn parse_projection(
     bytes: &[u8],
+    filter: &Filter,
     variables: &Arc<Variables>,
 ) -> Result<Option<Projection>, DocumentError> {
     if bytes.is_empty() {
         return Ok(None);
     }
-    Projection::parse_with(&decode_document(bytes)?, variables).map(Some)
+    let projection = decode_document(bytes)?;
+    filter.check_metadata(Metadata::used_by(&projection))?;
+    Projection::parse_with(&projection, variables).map(Some)
 }
 
 /// The returned fields of a document that `filter` matched, as `found`.
@@ -192,7 +202,10 @@ pub fn show(
 ) -> Result<Vec<u8>, DocumentError> {
     match projection {
         Some(projection) => {
-            let shown = to_bytes(&projection.apply_updated(document, found, filter)?)?;
+            let ranked = filter.with_metadata(document, found);
+            let mut shown = projection.apply_updated(ranked.as_ref().unwrap_or(document), found, filter)?;
+            shown.remove(Metadata::FIELD);
+            let shown = to_bytes(&shown)?;
             // The caller would reject it, and it is still possible to fail.
             decode_document(&shown)?;
             Ok(shown)

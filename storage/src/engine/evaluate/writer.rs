@@ -21,6 +21,7 @@ use super::{
     index_changes::IndexChanges,
     prepared::NewDocument,
     refusal::{duplicate, separate},
+    time_series,
     update::to_bytes,
 };
 use crate::{
@@ -79,8 +80,11 @@ impl<'a, 's> Writer<'a, 's> {
             ))
             .into());
         }
+        if let Some(sorted) = self.normalized(document)? {
+            return self.insert(id, &sorted, to_bytes(&sorted)?.into());
+        }
         let warned = self.validate(None, document)?;
-        if self.evaluation.get(&Key::by_id(&self.record, id))?.is_some() {
+        if !self.is_time_series() && self.evaluation.get(&Key::by_id(&self.record, id))?.is_some() {
             return Err(duplicate(&IndexSpec::id_index(), id, Some(document)).into());
         }
         let record_key = self.new_record_key(id);
@@ -115,7 +119,20 @@ impl<'a, 's> Writer<'a, 's> {
 
     /// Whether [`Writer::replace`] wants to know how a document has changed.
     pub fn records_events(&self) -> bool {
-        self.evaluation.events.is_some()
+        self.evaluation.events.is_some() && !self.is_time_series()
+    }
+
+    /// As in MongoDB, measurements have no events, and their `_id`s no index.
+    fn is_time_series(&self) -> bool {
+        self.catalog.options.time_series.is_some()
+    }
+
+    fn normalized(&self, document: &Document) -> Result<Option<Document>, DocumentError> {
+        self.catalog
+            .options
+            .time_series
+            .as_ref()
+            .map_or(Ok(None), |series| time_series::normalized(series, document))
     }
 
     /// Inserts a document that needs no validation. False if it is refused: [`Writer::insert`] says why.
@@ -152,13 +169,18 @@ impl<'a, 's> Writer<'a, 's> {
     }
 
     fn put_new(&mut self, record_key: &[u8], bytes: Bytes) -> Result<(), StorageError> {
-        self.evaluation
-            .record(|| Ok(Event { document: bytes.clone(), ..event_of(&self.record, EventKind::Insert) }))?;
+        if self.records_events() {
+            self.evaluation.record(|| {
+                Ok(Event { document: bytes.clone(), ..event_of(&self.record, EventKind::Insert) })
+            })?;
+        }
         self.record.capped.iter_mut().for_each(|capped| capped.bytes += bytes.len() as u64);
         self.evaluation.changes.put(self.key(record_key), bytes);
         if self.record.next_sequence > 0 {
             let (sequence, id) = split_record_key(record_key);
-            self.evaluation.changes.put(Key::by_id(&self.record, id), sequence.to_vec());
+            if !self.is_time_series() {
+                self.evaluation.changes.put(Key::by_id(&self.record, id), sequence.to_vec());
+            }
             self.record.next_sequence += 1;
         }
         self.record.documents += 1;
@@ -182,6 +204,9 @@ impl<'a, 's> Writer<'a, 's> {
         after: &Bytes,
         description: Bytes,
     ) -> Result<usize, DocumentError> {
+        if !self.records_events() {
+            return Ok(0);
+        }
         let keeps_images = self.catalog.options.keeps_images;
         self.evaluation.record(|| {
             let document =
@@ -208,6 +233,9 @@ impl<'a, 's> Writer<'a, 's> {
         bytes: Bytes,
         description: Option<Vec<u8>>,
     ) -> Result<usize, StorageError> {
+        if let Some(sorted) = self.normalized(after)? {
+            return self.replace(id, before, &sorted, to_bytes(&sorted)?.into(), description);
+        }
         let warned = self.validate(Some(before), after)?;
         let id = &self.record_key(id)?;
         let written = self.change_indexes(id, Some(before), Some(after))? + bytes.len();
@@ -222,7 +250,7 @@ impl<'a, 's> Writer<'a, 's> {
 
     /// Frees the unique keys that a document will lose when it is replaced, so that others can take them first.
     pub fn free_unique_keys(&mut self, record_key: &[u8], before: &Document, after: &Document) {
-        let unique = self.catalog.indexes.iter().filter(|index| index.spec.is_unique());
+        let unique = self.catalog.indexes.iter().filter(|index| index.refuses_duplicates());
         for index in unique {
             let [old, new] = [before, after].map(|document| index.spec.entries(document).unwrap_or_default());
             for fields in old.keys.iter().filter(|fields| new.keys.binary_search(fields).is_err()) {
@@ -238,7 +266,7 @@ impl<'a, 's> Writer<'a, 's> {
     pub fn delete(&mut self, id: &[u8], before: &Document) -> Result<usize, StorageError> {
         let id = &self.record_key(id)?;
         let written = self.change_indexes(id, Some(before), None)?;
-        if self.record.next_sequence > 0 {
+        if self.record.next_sequence > 0 && !self.is_time_series() {
             self.evaluation.changes.delete(Key::by_id(&self.record, split_record_key(id).1));
         }
         let key = self.key(id);

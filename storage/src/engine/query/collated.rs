@@ -25,6 +25,7 @@ impl AggregateQuery {
         let collation =
             select(&database, self.collection.as_deref().unwrap_or_default(), self.collation.as_ref())?;
         set(&mut self.variables, collation, &self.definitions)?;
+        self.resolve_views(engine, &database)?;
         Ok(database)
     }
 }
@@ -34,7 +35,7 @@ fn select(database: &State, collection: &str, given: Option<&Collation>) -> Resu
         Some(collation) => Ok(collation.clone()),
         None => database
             .catalog()
-            .default_collation(|| Ok(database.collection(collection)?.map(|record| record.id))),
+            .default_collation(|| Ok(database.collection_or_view(collection)?.map(|record| record.id))),
     }
 }
 

@@ -128,7 +128,8 @@ pub(super) fn collection_stats(
     };
     let catalog = database.catalog().collection(id);
     let stored_id_index = catalog.indexes.iter().find(|index| index.spec.is_id_index());
-    let mut indexes = if stored_id_index.is_some() { Vec::new() } else { vec![id_index] };
+    let mut indexes =
+        if stored_id_index.is_some() || catalog.id_index().is_none() { Vec::new() } else { vec![id_index] };
     for index in stored_id_index.into_iter().chain(catalog.secondary_indexes()) {
         indexes.push(IndexStats {
             name: index.spec.name().to_owned(),

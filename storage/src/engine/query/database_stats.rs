@@ -13,6 +13,8 @@ use crate::{
 pub struct DatabaseStats {
     /// The number of collections.
     pub collections: u64,
+    /// The number of views.
+    pub views: u64,
     /// The number of documents in all collections.
     pub documents: u64,
     /// Total BSON size of the documents, as far as known: see [`super::CollectionStats::size`].
@@ -38,6 +40,10 @@ impl Engine {
         let database = self.state(database)?;
         let mut all = DatabaseStats::default();
         for record in database.collections()? {
+            if record.kind() == coffer_proto::internal::v1::CollectionKind::View {
+                all.views += 1;
+                continue;
+            }
             let stats = collection_stats(&database, &record, cancel)?;
             all.collections += 1;
             all.documents += stats.documents;

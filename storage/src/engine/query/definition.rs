@@ -29,7 +29,7 @@ impl Engine {
 /// # Errors
 /// The record is unreadable.
 pub fn collection_definition(state: &State, name: &str) -> Result<CollectionDefinition, StorageError> {
-    let Some(record) = state.collection(name)? else { return Ok(CollectionDefinition::default()) };
+    let Some(record) = state.collection_or_view(name)? else { return Ok(CollectionDefinition::default()) };
     let catalog = state.catalog().collection(CollectionId(record.id));
     Ok(CollectionDefinition {
         exists: true,

@@ -14,6 +14,7 @@ use coffer_document::{
 use super::{
     FindQuery,
     search::{Reader, Search, SearchRequest},
+    views::ViewRead,
 };
 use crate::engine::state::State;
 use crate::{
@@ -32,6 +33,9 @@ impl Engine {
     /// As [`Engine::find`]; 17217 if the values exceed 16 MiB.
     pub fn distinct(&self, mut query: FindQuery, key: &str) -> Result<(Vec<Bson>, u64), StorageError> {
         let database = query.start(self)?;
+        if let Some(pipeline) = query.on_view(self, &database)? {
+            return Ok((ViewRead(self, database.clone(), pipeline).distinct(key)?, database.index));
+        }
         let reader = Reader { cancel: query.cancel.clone(), ..Reader::default() };
         let found = DistinctSearch::new(&database, &query, key, &reader)?;
         Ok((found.map_or_else(|| Ok(Vec::new()), DistinctSearch::run)?, database.index))
@@ -54,7 +58,7 @@ impl DistinctSearch {
         key: &str,
         reader: &Reader,
     ) -> Result<Option<Self>, StorageError> {
-        let filter = Filter::parse_with(&query.filter, query.variables.clone())?;
+        let filter = Filter::parse_query(&query.filter, query.variables.clone())?;
         let values = DistinctValues::new(key)?.with_collation(filter.collation().clone());
         let needed = [key.to_owned()];
         let search = |sort: Option<&Sort>| {

@@ -3,8 +3,11 @@
 use std::sync::{Arc, Mutex};
 
 use bson::{Bson, Document, doc};
-use coffer_document::{Collation, DocumentError, Filter, Hint, Pipeline, Projection, Sort, encode_key};
+use coffer_document::{
+    Collation, DocumentError, Filter, Hint, Metadata, Pipeline, Projection, Sort, encode_key,
+};
 use coffer_keyring::DatabaseId;
+use coffer_proto::internal::v1::CollectionKind;
 
 use super::{
     FindQuery,
@@ -14,6 +17,7 @@ use super::{
     pipeline_rows::PipelineRows,
     read_host::{FirstScan, ReadHost},
     search::{Reader, Search, SearchRequest, count_all},
+    views::{DEFINITIONS, ViewRead},
 };
 use crate::engine::state::{State, StoredDocument};
 use crate::{
@@ -31,6 +35,7 @@ pub(super) struct ParsedFind {
     /// The returned fields, if an index can cover them.
     needed: Option<Vec<String>>,
     limit: Option<u64>,
+    metadata: Metadata,
 }
 
 impl ParsedFind {
@@ -40,7 +45,7 @@ impl ParsedFind {
     /// Those of the filter, the projection and the sort.
     pub(super) fn new(query: &FindQuery) -> Result<Self, DocumentError> {
         let FindQuery { variables, .. } = query;
-        let filter = Filter::parse_with(&query.filter, variables.clone())?;
+        let filter = Filter::parse_query(&query.filter, variables.clone())?;
         let projection = match &query.projection {
             Some(projection) if !projection.is_empty() => {
                 Some(Projection::parse_with(projection, variables)?)
@@ -54,7 +59,10 @@ impl ParsedFind {
         };
         let needed = projection.as_ref().filter(|_| !query.return_key).and_then(Projection::fields);
         let limit = (query.limit > 0).then(|| query.limit.saturating_add(query.skip));
-        Ok(Self { filter, projection, sort, hint, needed, limit })
+        let used_by = |part: &Option<Document>| part.as_ref().map(Metadata::used_by).unwrap_or_default();
+        let metadata = used_by(&query.projection) | used_by(&query.sort);
+        filter.check_metadata(metadata)?;
+        Ok(Self { filter, projection, sort, hint, needed, limit, metadata })
     }
 
     /// The request of its plan.
@@ -64,6 +72,7 @@ impl ParsedFind {
             needed: self.needed.as_deref(),
             hint: self.hint.as_ref(),
             limit: self.limit,
+            metadata: self.metadata,
             ..SearchRequest::new(self.filter.clone())
         }
     }
@@ -84,7 +93,10 @@ impl Engine {
         let database = query.start(self)?;
         let applied_index = database.index;
         let reader = Reader { cancel: query.cancel.clone(), ..Reader::default() };
-        let rows = self.find_rows(&database, &query, &reader)?;
+        let rows = match query.on_view(self, &database)? {
+            Some(pipeline) => Some(ViewRead(self, database, pipeline).find(&query)?),
+            None => self.find_rows(&database, &query, &reader)?,
+        };
         drop(query);
         Ok(rows
             .map_or_else(|| Cursor::empty(applied_index), |rows| Cursor::new(applied_index, rows).opened()))
@@ -121,11 +133,11 @@ impl Engine {
         query: &FindQuery,
         reader: &Reader,
     ) -> Result<Option<Rows>, StorageError> {
-        let parsed = ParsedFind::new(query)?;
+        let mut parsed = ParsedFind::new(query)?;
         let Some(search) = Search::new(database, &query.collection, parsed.wanted(), reader)? else {
             return Ok(None);
         };
-        let shape = FindShape::new(query, parsed.projection, &search);
+        let shape = FindShape::new(query, parsed.projection.take(), &search);
         if !search.plan().needs_sort() {
             let rows = FindRows::new(search, shape, query.skip, query.limit);
             return Ok(Some(Rows::Find(Box::new(rows))));
@@ -140,16 +152,10 @@ impl Engine {
             observer: None,
             demand: Arc::default(),
         };
-        // The pipeline makes its own.
-        drop(parsed.filter);
         let options = self.execution_options(query.allow_disk_use);
-        let execution = Pipeline::parse(&sorting_stages(query), &query.variables)?.execute(
-            host,
-            &query.collection,
-            &query.variables,
-            options,
-        )?;
-        let rows = PipelineRows::new(execution, shape).with_limit(query.limit);
+        let execution = Pipeline::parse_after_search(&sorting_stages(query, &parsed), &query.variables)?
+            .execute(host, &query.collection, &query.variables, options)?;
+        let rows = PipelineRows::new(execution.hiding_metadata(false), shape).with_limit(query.limit);
         Ok(Some(Rows::Pipeline(Box::new(rows))))
     }
 
@@ -160,6 +166,9 @@ impl Engine {
     /// As [`Engine::find`].
     pub fn count(&self, mut query: FindQuery) -> Result<(u64, u64), StorageError> {
         let database = query.start(self)?;
+        if let Some(pipeline) = query.on_view(self, &database)? {
+            return Ok((ViewRead(self, database.clone(), pipeline).count()?, database.index));
+        }
         let reader = Reader { cancel: query.cancel.clone(), ..Reader::default() };
         Ok((count(&database, &query, &reader)?, database.index))
     }
@@ -173,7 +182,7 @@ pub(super) fn counted<'a>(query: &'a FindQuery, filter: Filter) -> SearchRequest
 
 /// Counts in one state.
 pub(super) fn count(database: &State, query: &FindQuery, reader: &Reader) -> Result<u64, StorageError> {
-    let filter = Filter::parse_with(&query.filter, query.variables.clone())?;
+    let filter = Filter::parse_query(&query.filter, query.variables.clone())?;
     let wanted = counted(query, filter);
     let most = wanted.limit.unwrap_or(u64::MAX);
     let all = if wanted.filter.is_empty() && wanted.hint.is_none() {
@@ -206,7 +215,7 @@ fn only_id(query: &FindQuery) -> Option<Vec<u8>> {
     let has_options = query.return_key
         || query.show_record_id
         || !query.collation.as_ref().is_none_or(Collation::is_simple);
-    if name != "_id" || !is_plain || !is_only || has_options {
+    if name != "_id" || !is_plain || !is_only || has_options || query.collection == DEFINITIONS {
         return None;
     }
     encode_key(value).ok()
@@ -224,6 +233,11 @@ fn find_by_id(
     let Some(record) = get(&Key::collection(&query.collection))? else { return Ok(None) };
     let Some(record) = record else { return Ok(Some(Cursor::empty(state.index))) };
     let record = state.instance.decode_collection(&record)?;
+    if record.kind() != CollectionKind::Plain
+        || parsed.as_ref().is_some_and(|parsed| !parsed.metadata.is_empty())
+    {
+        return Ok(None);
+    }
     let collection = record.id;
     let found = match get(&Key::by_id(&record, id))? {
         Some(Some(sequence)) if record.next_sequence > 0 => {
@@ -249,11 +263,11 @@ fn find_by_id(
     Ok(Some(Cursor::new(state.index, Rows::Ready([bytes].into_iter().collect()))))
 }
 
-/// A find as a pipeline, up to its projection.
-pub(super) fn sorting_stages(query: &FindQuery) -> Vec<Document> {
+/// The stages of a find between its filter and its projection.
+pub(super) fn sorting_stages(query: &FindQuery, parsed: &ParsedFind) -> Vec<Document> {
     let number = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
-    let mut stages = vec![doc! {"$match": query.filter.clone()}];
-    stages.extend(query.sort.as_ref().map(|sort| doc! {"$sort": sort.clone()}));
+    let mut stages =
+        Vec::from_iter(query.sort.iter().filter(|_| parsed.sort.is_some()).map(|sort| doc! {"$sort": sort}));
     if query.skip > 0 {
         stages.push(doc! {"$skip": number(query.skip)});
     }

@@ -4,9 +4,11 @@ use std::sync::Arc;
 
 use bson::{Binary, Bson, Document, spec::BinarySubtype};
 use bytes::Bytes;
-use coffer_document::{DocumentError, Filter, IndexCandidate, Plan, Projection, Stored as _, encode_key};
+use coffer_document::{
+    DocumentError, Filter, IndexCandidate, Metadata, Plan, Projection, Stored as _, encode_key,
+};
 
-use super::{FindQuery, search::Search};
+use super::{FindQuery, find::ParsedFind, search::Search};
 use crate::{
     engine::{evaluate::to_bytes, state::StoredDocument},
     instance::Index,
@@ -16,6 +18,7 @@ use crate::{
 pub struct FindShape {
     fields: Fields,
     show_record_id: bool,
+    hides_metadata: bool,
 }
 
 enum Fields {
@@ -30,10 +33,16 @@ impl FindShape {
         let fields = match projection {
             _ if query.return_key => Fields::Key(search.plan().clone(), search.indexes().to_vec()),
             Some(projection) => Fields::Projected(Box::new(projection), search.filter().clone()),
-            None if query.show_record_id => Fields::All,
+            None if query.show_record_id || search.has_metadata() => Fields::All,
             None => return None,
         };
-        Some(Self { fields, show_record_id: query.show_record_id })
+        Some(Self { fields, show_record_id: query.show_record_id, hides_metadata: search.has_metadata() })
+    }
+
+    /// For the rows of a view.
+    pub(super) fn projecting(find: ParsedFind) -> Option<Self> {
+        let fields = Fields::Projected(Box::new(find.projection?), Arc::new(find.filter));
+        Some(Self { fields, show_record_id: false, hides_metadata: false })
     }
 
     /// The result for a match, from bytes to bytes where that is possible.
@@ -42,7 +51,7 @@ impl FindShape {
     /// Those of the projection.
     pub fn apply_stored(&self, found: &mut StoredDocument<'_>) -> Result<Bytes, DocumentError> {
         match &self.fields {
-            Fields::Projected(projection, filter) if !self.show_record_id => {
+            Fields::Projected(projection, filter) if !self.show_record_id && !self.hides_metadata => {
                 project(projection, filter, found)
             }
             _ => Ok(to_bytes(&self.apply(found.document()?)?)?.into()),
@@ -60,6 +69,9 @@ impl FindShape {
                 plan.returned_key(document, &candidates.collect::<Vec<_>>())?
             }
         };
+        if self.hides_metadata {
+            shown.remove(Metadata::FIELD);
+        }
         if self.show_record_id {
             // The part of the record key that a sort or a projection preserves.
             let bytes = encode_key(document.get("_id").unwrap_or(&Bson::Null))?;

@@ -5,7 +5,7 @@
 //! their lengths in the same format. Members that applied the same entries have the same hashes, whatever their files
 //! look like.
 
-use coffer_document::{Direction, KeyRange, Source};
+use coffer_document::{Direction, Source};
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::CollectionRecord;
 use sha2::{Digest, Sha256};
@@ -76,7 +76,8 @@ impl Hashing<'_> {
     fn hash(&self, record: CollectionRecord) -> Result<CollectionHash, StorageError> {
         let (collection, mut hasher, mut documents) = (CollectionId(record.id), Sha256::new(), 0);
         let view = CollectionReader::new(self.state, &record, Vec::new()).cancelled_by(self.cancel);
-        let mut by_id = view.read(Source::Collection, vec![KeyRange::full()], Direction::Forward, as_it_is);
+        let mut by_id =
+            view.read(Source::Collection, vec![view.by_id_or_record()], Direction::Forward, as_it_is);
         let mut add_document = |id: &[u8], document: &[u8]| {
             add(&mut hasher, id, document);
             Ok(())

@@ -4,13 +4,13 @@ use bson::{Binary, Document, doc, spec::BinarySubtype};
 use coffer_document::{Collation, DocumentError, decode_document, int_or_long};
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::{
-    ClosedDatabaseStats, CollectionOptions, CollectionRecord, ValidationAction, ValidationLevel,
+    ClosedDatabaseStats, CollectionOptions, CollectionRecord, TimeSeries, ValidationAction, ValidationLevel,
 };
 
 use crate::{
     engine::{Engine, state::State},
     error::StorageError,
-    instance::{CollectionId, DatabaseInstance},
+    instance::{CollectionId, DatabaseInstance, parse_view},
 };
 
 /// A database in a list.
@@ -39,6 +39,13 @@ pub struct CollectionSummary {
     pub uuid: Binary,
     /// Its options.
     pub options: CollectionOptions,
+}
+
+impl CollectionSummary {
+    /// Its `type` in `listCollections`.
+    pub fn type_name(&self) -> &'static str {
+        type_name(&self.options)
+    }
 }
 
 /// An index in a list.
@@ -110,7 +117,7 @@ impl Engine {
         let state = self.state(database)?;
         let Some(record) = state.collection(collection)? else { return Ok(None) };
         let catalog = state.catalog().collection(CollectionId(record.id));
-        let of_id = IndexSummary { specification: catalog.id_index().to_document(), progress: None };
+        let of_id = catalog.id_index().map(|specification| IndexSummary { specification, progress: None });
         let others = catalog.secondary_indexes().map(|index| IndexSummary {
             specification: index.spec.to_document(),
             progress: index.record.build.as_ref().map(|build| BuildProgress {
@@ -119,15 +126,15 @@ impl Engine {
                 of: record.documents,
             }),
         });
-        Ok(Some(std::iter::once(of_id).chain(others).collect()))
+        Ok(Some(of_id.into_iter().chain(others).collect()))
     }
 
-    /// Whether a collection exists.
+    /// Whether a collection or a view exists.
     ///
     /// # Errors
     /// The database does not exist, or the disk fails.
     pub fn has_collection(&self, database: DatabaseId, name: &str) -> Result<bool, StorageError> {
-        Ok(self.state(database)?.collection(name)?.is_some())
+        Ok(self.state(database)?.collection_or_view(name)?.is_some())
     }
 }
 
@@ -175,6 +182,18 @@ pub fn uuid(database: DatabaseId, collection: CollectionId) -> Binary {
 /// None for stored options.
 pub fn options_document(options: &CollectionOptions) -> Result<Document, DocumentError> {
     let mut shown = Document::new();
+    if let Some(view) = parse_view(options)? {
+        shown.extend(doc! { "viewOn": view.source, "pipeline": view.stages });
+    }
+    if let Some(name) = &options.clustered_index {
+        shown.insert("clusteredIndex", doc! { "v": 2, "key": { "_id": 1 }, "name": name, "unique": true });
+    }
+    if let Some(seconds) = options.expire_after_seconds {
+        shown.insert("expireAfterSeconds", i64::from(seconds));
+    }
+    if let Some(series) = &options.time_series {
+        shown.insert("timeseries", series_document(series));
+    }
     if let Some(cap) = options.cap {
         shown.extend(doc! { "capped": true, "size": int_or_long(cap.bytes.cast_signed()) });
         shown.extend(
@@ -198,6 +217,28 @@ pub fn options_document(options: &CollectionOptions) -> Result<Document, Documen
         );
     }
     Ok(shown)
+}
+
+fn series_document(series: &TimeSeries) -> Document {
+    let (mut shown, bucketing) =
+        (doc! { "timeField": &series.time_field }, series.bucketing.clone().unwrap_or_default());
+    if !series.meta_field.is_empty() {
+        shown.insert("metaField", &series.meta_field);
+    }
+    match bucketing.granularity.as_str() {
+        "" => shown.insert("bucketRoundingSeconds", bucketing.span_seconds),
+        granularity => shown.insert("granularity", granularity),
+    };
+    shown.insert("bucketMaxSpanSeconds", bucketing.span_seconds);
+    shown
+}
+
+pub fn type_name(options: &CollectionOptions) -> &'static str {
+    match (&options.view, &options.time_series) {
+        (Some(_), _) => "view",
+        (_, Some(_)) => "timeseries",
+        _ => "collection",
+    }
 }
 
 pub fn level_name(level: ValidationLevel) -> &'static str {

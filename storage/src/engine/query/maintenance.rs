@@ -85,14 +85,7 @@ impl Engine {
         for instance in self.open_instances() {
             let state = self.published(instance);
             let catalog = state.catalog();
-            let expire = |id| {
-                let ready = catalog.collection(id);
-                let indexes = ready.indexes.iter().filter(|index| index.is_ready());
-                indexes
-                    .filter(|index| index.spec.expire_after_seconds().is_some())
-                    .map(|i| i.spec.clone())
-                    .collect()
-            };
+            let expire = |id| catalog.collection(id).ttl_indexes().collect();
             // Most databases have none, and then needn't be searched for collection names.
             if catalog.iter().all(|(id, _)| Vec::is_empty(&expire(id))) {
                 continue;

@@ -58,13 +58,21 @@ impl ReadHost {
             leading.fields.as_ref().map(|fields| fields.iter().cloned().collect());
         let search = |sort: Option<&Sort>| {
             let (needed, limit) = (needed.as_deref(), leading.rows);
-            let wanted = SearchRequest { filter: filter.clone(), sort, needed, hint, limit };
+            let wanted = SearchRequest {
+                filter: filter.clone(),
+                sort,
+                needed,
+                hint,
+                limit,
+                metadata: leading.metadata,
+            };
             Search::new(&self.database, collection, wanted, reader)
         };
         let sort = Some(&leading.sort).filter(|sort| !sort.is_empty());
         let Some(ends) = &leading.ends else { return search(sort) };
         // Any order will do, so also that of the groups.
         if sort.is_none()
+            && !filter.searches()
             && let Ok(by_group) = Sort::parse_with(&doc! {&ends.path: 1}, filter.collation())
             && let Some(mut search) = search(Some(&by_group))?
             && !search.plan().needs_filter()

@@ -6,16 +6,21 @@ use std::sync::Arc;
 
 use bson::Document;
 use coffer_document::{
-    Direction, FieldReader, Filter, GroupEnds, Hint, Plan, PlanRequest, Scan, Sort, Source, code,
+    Direction, FieldReader, Filter, GroupEnds, Hint, IndexCandidate, Match, Metadata, Nearest, Plan,
+    PlanRequest, Scan, Sort, Source, code,
 };
 use coffer_proto::internal::v1::CollectionRecord;
 
-use super::{examined::Examined, resumed_reader::ResumedReader};
+use super::{
+    examined::Examined,
+    resumed_reader::ResumedReader,
+    series::{for_series, scan_copies},
+};
 use crate::engine::state::State;
 use crate::{
     engine::{
         Cancel,
-        state::{CollectionReader, Effort, Progress, StoredDocument, scan_documents},
+        state::{CollectionReader, Effort, Progress, StoredDocument, Undecoded, scan_documents},
     },
     error::StorageError,
     instance::{CollectionId, Index, Key},
@@ -34,12 +39,14 @@ pub struct SearchRequest<'a> {
     pub hint: Option<&'a Hint>,
     /// The maximum number of matches, if they are in order.
     pub limit: Option<u64>,
+    /// What is added to each match.
+    pub metadata: Metadata,
 }
 
 impl<'a> SearchRequest<'a> {
     /// All matching documents, whole and in any order.
     pub fn new(filter: Filter) -> Self {
-        Self { filter, sort: None, needed: None, hint: None, limit: None }
+        Self { filter, sort: None, needed: None, hint: None, limit: None, metadata: Metadata::default() }
     }
 
     fn request<'r>(&self, filter: &'r Filter, documents: u64) -> PlanRequest<'r>
@@ -51,6 +58,7 @@ impl<'a> SearchRequest<'a> {
             needed: self.needed,
             hint: self.hint,
             limit: self.limit,
+            ranks: true,
             ..PlanRequest::new(filter, documents)
         }
     }
@@ -72,7 +80,10 @@ pub struct Search {
     indexes: Vec<Arc<Index>>,
     filter: Arc<Filter>,
     plan: Plan,
+    metadata: Metadata,
     progress: Vec<Progress>,
+    /// Instead of the progress, for a `$near`.
+    nearest: Option<Box<Nearest>>,
     is_done: bool,
     reader: Reader,
 }
@@ -85,21 +96,38 @@ impl Search {
     pub fn new(
         database: &State,
         collection: &str,
-        wanted: SearchRequest<'_>,
+        mut wanted: SearchRequest<'_>,
         reader: &Reader,
     ) -> Result<Option<Self>, StorageError> {
-        let Some(record) = database.collection(collection)? else { return Ok(None) };
+        let Some(record) = database.collection(collection)? else {
+            return Ok(wanted.filter.check_without_collection().map(|()| None)?);
+        };
         let catalog = database.catalog().collection(CollectionId(record.id));
         let indexes: Vec<Arc<Index>> =
             catalog.indexes.iter().filter(|index| index.is_ready()).cloned().collect();
         let view = view(database, &record, &indexes, reader);
-        let plan = view.best_plan(&wanted.request(&wanted.filter, record.documents), Effort::Read)?;
+        wanted.filter = wanted.filter.for_indexes(catalog.ready_specs())?;
+        let is_clustered = matches!(wanted.hint, Some(Hint::Name(name)) if catalog.options.clustered_index.as_ref() == Some(name));
+        let mut hint = is_clustered.then(|| Hint::Keys(bson::doc! { "_id": 1 }));
+        if let Some(series) = &catalog.options.time_series
+            && let Some(narrowed) =
+                for_series(&view, series, &wanted.request(&wanted.filter, record.documents))?
+        {
+            (wanted.filter, hint) = narrowed;
+        }
+        let request = PlanRequest {
+            hint: hint.as_ref().or(wanted.hint),
+            ..wanted.request(&wanted.filter, record.documents)
+        };
+        let plan = view.best_plan(&request, Effort::Read)?;
         Ok(Some(Self {
             is_done: plan.scans().is_empty(),
             database: database.clone(),
             collection: record,
             indexes,
             filter: Arc::new(wanted.filter),
+            nearest: plan.nearest().map(Box::new),
+            metadata: wanted.metadata,
             plan,
             progress: Vec::new(),
             reader: reader.clone(),
@@ -171,12 +199,17 @@ impl Search {
         if self.is_done {
             return Ok(());
         }
+        if let Some(mut nearest) = self.nearest.take() {
+            let result = self.follow_distances(&mut nearest, take);
+            (self.is_done, self.nearest) = (result.is_err() || nearest.is_done(), Some(nearest));
+            return result;
+        }
         let view = self.view();
         if self.progress.is_empty() {
             view.count_usage(&self.plan);
         }
         let paused = match self.plan.collection_scan().map(|scan| (scan, self.filter.field_reader())) {
-            Some((scan, Some(tested))) => self.scan_in_place(scan, tested, take),
+            Some((scan, Some(tested))) if self.metadata.is_empty() => self.scan_in_place(scan, tested, take),
             _ => self.follow_plan(&view, take),
         };
         self.is_done = !matches!(paused, Ok(Some(_)));
@@ -211,14 +244,17 @@ impl Search {
         view: &CollectionReader<'_>,
         mut take: impl FnMut(StoredDocument<'_>) -> Result<bool, StorageError>,
     ) -> Result<Option<Vec<Progress>>, StorageError> {
-        let resumed = ResumedReader::new(view, &self.plan, &self.progress);
         let candidates = view.candidates();
+        if let Some(scan) = self.plan.scan_of_copies(&candidates).filter(|_| self.metadata.is_empty()) {
+            return scan_copies(view, scan, &self.progress, &self.reader.examined, take);
+        }
+        let resumed = ResumedReader::new(view, &self.plan, &self.progress);
         let mut matches = self.plan.matches(&resumed, &self.filter, &candidates);
         let result = loop {
             match matches.next() {
                 None => break Ok(true),
                 Some(Err(error)) => break Err(self.damaged(error)),
-                Some(Ok(found)) => match take(found.document) {
+                Some(Ok(found)) => match self.row(found, &candidates).and_then(&mut take) {
                     Ok(true) => resumed.note_match(),
                     Ok(false) => break Ok(false),
                     Err(error) => break Err(error),
@@ -228,6 +264,45 @@ impl Search {
         self.reader.examined.add(matches.keys_examined(), matches.documents_examined());
         drop(matches);
         Ok((!result?).then(|| resumed.progress()))
+    }
+
+    fn follow_distances(
+        &self,
+        nearest: &mut Nearest,
+        mut take: impl FnMut(StoredDocument<'_>) -> Result<bool, StorageError>,
+    ) -> Result<(), StorageError> {
+        let (view, before) = (Undecoded(self.view()), nearest.examined);
+        if before == (0, 0) {
+            view.0.count_usage(&self.plan);
+        }
+        let candidates = view.0.candidates();
+        while !nearest.is_done() {
+            view.0.check()?;
+            if let Some(found) = nearest.step(&view, &candidates).map_err(|error| self.damaged(error))?
+                && !take(self.row(found, &candidates)?)?
+            {
+                break;
+            }
+        }
+        self.reader.examined.add(nearest.examined.0 - before.0, nearest.examined.1 - before.1);
+        Ok(())
+    }
+
+    fn row<'d>(
+        &self,
+        mut found: Match<StoredDocument<'d>>,
+        candidates: &[IndexCandidate<'_>],
+    ) -> Result<StoredDocument<'d>, StorageError> {
+        if self.metadata.is_empty() {
+            return Ok(found.document);
+        }
+        let metadata = self.plan.metadata(&mut found, self.metadata, &self.filter, candidates)?;
+        Ok(found.document.with_metadata(metadata)?)
+    }
+
+    /// Whether its matches have [`Metadata::FIELD`].
+    pub fn has_metadata(&self) -> bool {
+        !self.metadata.is_empty()
     }
 
     /// Passes the first `most` matches, before any was taken. Returns how many there were.

@@ -48,6 +48,9 @@ impl TailableCursor {
             )
             .into());
         }
+        if state.view(&query.collection)?.is_some() {
+            return Err(super::views::unsupported_option().into());
+        }
         let Some(collection) = state.collection(&query.collection)? else { return Ok(None) };
         if collection.capped.is_none() {
             let message = "error processing query: tailable cursor requested on non capped collection";

@@ -120,6 +120,7 @@ impl<'a> Validation<'a> {
 
     fn read_documents(&mut self) -> Result<(), StorageError> {
         let view = view(self.database, self.collection, Vec::new(), self.cancel);
+        let has_id_entries = view.by_id_or_record() != view.records();
         for item in view.read(Source::Collection, vec![view.records()], Direction::Forward, as_it_is) {
             let (record_key, bytes) = item?;
             let (sequence, id) = split_record_key(&record_key);
@@ -131,13 +132,13 @@ impl<'a> Validation<'a> {
                 Ok(document) if id_matches(&document) => self.check_document(&record_key, &document)?,
                 _ => name(&mut self.corrupt, || decode_key(id).unwrap_or(Bson::Null)),
             }
-            if !sequence.is_empty()
+            if has_id_entries
                 && self.database.get(&Key::by_id(self.collection, id))?.as_deref() != Some(sequence)
             {
                 name(&mut self.errors, || WRONG_IDS.to_owned());
             }
         }
-        if self.collection.next_sequence > 0
+        if has_id_entries
             && view.count_keys(Source::Collection, &KeyRange::full(), usize::MAX)? as i64 != self.documents
         {
             name(&mut self.errors, || WRONG_IDS.to_owned());
@@ -163,9 +164,9 @@ impl<'a> Validation<'a> {
             if entries.multikey & !index.record.multikey != 0 {
                 name(errors, || "it does not record that a field contains an array".to_owned());
             }
-            for key in &entries.keys {
+            for (place, key) in entries.keys.iter().enumerate() {
                 let key = Key::entry(index.id, &[key.as_slice(), id].concat());
-                if self.database.get(&key)?.is_some_and(|value| value == entries.value) {
+                if self.database.get(&key)?.is_some_and(|value| value == *entries.value_at(place)) {
                     *found += 1;
                 } else {
                     let id = document.get("_id").cloned().unwrap_or(Bson::Null);

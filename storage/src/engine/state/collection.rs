@@ -8,7 +8,7 @@ use bson::Document;
 use coffer_document::{
     Direction, IndexCandidate, KeyRange, Plan, ReadCollection, Scan, Source, Stream, split_record_key,
 };
-use coffer_proto::internal::v1::CollectionRecord;
+use coffer_proto::internal::v1::{CollectionKind, CollectionRecord};
 
 use super::{Cancel, KeyScan, State, lookup::Lookup};
 use crate::{
@@ -26,6 +26,7 @@ pub struct CollectionReader<'a> {
     collection: CollectionId,
     /// Whether its record keys have sequence numbers.
     pub(super) is_sequenced: bool,
+    pub(super) has_id_index: bool,
     indexes: Vec<&'a Index>,
     bytes_read: Cell<u64>,
     /// `None` while a write is evaluated: its window limits it.
@@ -36,7 +37,16 @@ impl<'a> CollectionReader<'a> {
     /// A collection of `state`, with the indexes available to plans: ready ones, from the catalog of the same state.
     pub fn new(state: &'a State, record: &CollectionRecord, indexes: Vec<&'a Index>) -> Self {
         let (collection, is_sequenced) = (CollectionId(record.id), record.next_sequence > 0);
-        Self { state, collection, is_sequenced, indexes, bytes_read: Cell::new(0), cancel: None }
+        let has_id_index = record.kind() != CollectionKind::TimeSeries;
+        Self {
+            state,
+            collection,
+            is_sequenced,
+            has_id_index,
+            indexes,
+            bytes_read: Cell::new(0),
+            cancel: None,
+        }
     }
 
     /// The same collection in an equal state.
@@ -73,6 +83,11 @@ impl<'a> CollectionReader<'a> {
     /// The range of all record keys, in which documents are read where they are stored.
     pub fn records(&self) -> KeyRange {
         if self.is_sequenced { KeyRange::insertion_order() } else { KeyRange::full() }
+    }
+
+    /// All documents, by their `_id` if they have an index of it.
+    pub fn by_id_or_record(&self) -> KeyRange {
+        if self.has_id_index { KeyRange::full() } else { self.records() }
     }
 
     /// The indexes in the planner's format.

@@ -19,9 +19,9 @@ mod stored_document;
 use std::{ops::Range, sync::Arc};
 
 use bytes::Bytes;
-use coffer_document::Direction;
+use coffer_document::{Direction, DocumentError, View};
 use coffer_keyring::DatabaseId;
-use coffer_proto::internal::v1::{CollectionRecord, RetryRecord};
+use coffer_proto::internal::v1::{CollectionKind, CollectionRecord, RetryRecord};
 use rocksdb::ErrorKind;
 
 pub use self::{
@@ -29,7 +29,7 @@ pub use self::{
     collection::{CollectionReader, Entries, as_it_is},
     document_scan::scan_documents,
     lookup::Lookup,
-    planning::Effort,
+    planning::{Effort, Undecoded},
     progress::Progress,
     read_set::ReadSet,
     scan::KeyScan,
@@ -237,11 +237,33 @@ impl State {
     ///
     /// # Errors
     /// As [`State::get`], or the record is unreadable.
+    /// `CommandNotSupportedOnView` for a view.
     pub fn collection(&self, name: &str) -> Result<Option<CollectionRecord>, StorageError> {
+        match self.collection_or_view(name)? {
+            Some(record) if record.kind() == CollectionKind::View => Err(is_a_view().into()),
+            record => Ok(record),
+        }
+    }
+
+    /// The definition of the view with this name.
+    ///
+    /// # Errors
+    /// As [`State::collection_or_view`].
+    pub fn view(&self, name: &str) -> Result<Option<View>, StorageError> {
+        Ok(self.collection_or_view(name)?.and_then(|record| {
+            self.catalog().collection(crate::instance::CollectionId(record.id)).view.clone()
+        }))
+    }
+
+    /// The record of whatever has this name.
+    ///
+    /// # Errors
+    /// The disk fails, or the record is corrupted.
+    pub fn collection_or_view(&self, name: &str) -> Result<Option<CollectionRecord>, StorageError> {
         self.get(&Key::collection(name))?.map(|bytes| self.instance.decode_collection(&bytes)).transpose()
     }
 
-    /// The records of all collections, sorted by name.
+    /// The records of all collections and views, sorted by name.
     ///
     /// # Errors
     /// As [`State::collection`].
@@ -273,4 +295,11 @@ impl State {
     fn changed(&self, key: &[u8]) -> Option<Option<&Bytes>> {
         self.overlay.as_ref()?.get(key)
     }
+}
+
+/// The error of a command that needs a collection.
+pub fn is_a_view() -> DocumentError {
+    DocumentError::command_not_supported_on_view(
+        "the namespace is a view, not a collection: use the collection that it reads",
+    )
 }

@@ -42,6 +42,7 @@ impl CollectionReader<'_> {
         let request = PlanRequest {
             count_keys: Some(&count_keys),
             has_insertion_order: self.is_sequenced,
+            has_id_index: self.has_id_index,
             ..request.clone()
         };
         let plan = plan(&request, &self.candidates())?;
@@ -58,7 +59,11 @@ impl CollectionReader<'_> {
     /// Those of the request.
     pub fn plans(&self, request: &PlanRequest<'_>) -> Result<Vec<Plan>, StorageError> {
         Ok(plans(
-            &PlanRequest { has_insertion_order: self.is_sequenced, ..request.clone() },
+            &PlanRequest {
+                has_insertion_order: self.is_sequenced,
+                has_id_index: self.has_id_index,
+                ..request.clone()
+            },
             &self.candidates(),
         )?)
     }
@@ -92,7 +97,7 @@ impl CollectionReader<'_> {
 }
 
 /// A collection whose documents stay encoded.
-struct Undecoded<'a>(CollectionReader<'a>);
+pub struct Undecoded<'a>(pub CollectionReader<'a>);
 
 impl ReadCollection for Undecoded<'_> {
     type Error = StorageError;

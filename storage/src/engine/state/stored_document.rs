@@ -2,9 +2,9 @@
 
 use std::borrow::Cow;
 
-use bson::Document;
+use bson::{Document, doc};
 use bytes::Bytes;
-use coffer_document::{DocumentError, FieldReader, Lent, Stored, decode_stored};
+use coffer_document::{DocumentError, FieldReader, Lent, Metadata, Stored, decode_stored};
 
 use crate::{engine::evaluate::to_bytes, error::StorageError, instance::DatabaseInstance};
 
@@ -29,6 +29,25 @@ impl<'a> StoredDocument<'a> {
     /// Wraps a stored value.
     pub fn new(bytes: impl Into<Cow<'a, [u8]>>) -> Self {
         Self { bytes: Some(bytes.into()), decoded: None }
+    }
+
+    /// The same with [`Metadata::FIELD`].
+    ///
+    /// # Errors
+    /// None for documents that come from the store.
+    pub fn with_metadata(mut self, metadata: Document) -> Result<Self, DocumentError> {
+        let field = doc! { Metadata::FIELD: metadata };
+        if let Some(bytes) = self.bytes.as_mut().map(Cow::to_mut) {
+            // In place of the terminator, without the length.
+            bytes.pop();
+            bytes.extend_from_slice(&to_bytes(&field)?[4..]);
+            let length = (bytes.len() as u32).to_le_bytes();
+            bytes[..4].copy_from_slice(&length);
+        }
+        if let Some(document) = &mut self.decoded {
+            document.extend(field);
+        }
+        Ok(self)
     }
 
     /// The document in the form that it has.
@@ -71,6 +90,10 @@ impl From<Document> for StoredDocument<'_> {
 }
 
 impl Stored for StoredDocument<'_> {
+    fn from_encoded(bytes: Vec<u8>) -> Result<Self, DocumentError> {
+        Ok(Self::new(bytes))
+    }
+
     fn document(&mut self) -> Result<&Document, DocumentError> {
         let Self { bytes, decoded } = self;
         match decoded {

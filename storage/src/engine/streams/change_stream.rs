@@ -118,7 +118,7 @@ impl ChangeStream {
         self.not_before_ms.take_if(|wall_ms| found.wall_ms >= *wall_ms);
         let is_own = self.not_before_ms.is_none() && self.covers(found);
         if found.position > self.watcher.position {
-            if is_own && self.shape.includes(found.event.kind()) {
+            if is_own && self.shape.includes(found.event.kind(), found.event.is_of_view) {
                 let shown = self.shape.show(engine, found, &self.tokens.of(found.position))?;
                 self.required.check(&shown)?;
                 if !self.deliver(shown, found.position, batch)? {

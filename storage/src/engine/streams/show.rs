@@ -51,9 +51,9 @@ pub struct Shape {
 
 impl Shape {
     /// Whether there are events of this kind.
-    pub(super) fn includes(self, kind: EventKind) -> bool {
+    pub(super) fn includes(self, kind: EventKind, is_of_view: bool) -> bool {
         use EventKind::{Create, CreateIndexes, DropIndexes, Modify};
-        self.is_expanded || !matches!(kind, Create | CreateIndexes | DropIndexes | Modify)
+        self.is_expanded || !(is_of_view || matches!(kind, Create | CreateIndexes | DropIndexes | Modify))
     }
 
     /// # Errors
@@ -73,7 +73,7 @@ impl Shape {
         shown.append(cstr!("_id"), token);
         shown.append(cstr!("operationType"), name_of(kind));
         shown.append(cstr!("clusterTime"), cluster_time::of_index(found.position.index));
-        if self.is_expanded && event.collection_id != 0 {
+        if self.is_expanded && event.collection_id != 0 && !event.is_of_view {
             shown.append(cstr!("collectionUUID"), uuid_of(found, event.collection_id));
         }
         shown.append(cstr!("wallTime"), DateTime::from_millis(found.wall_ms));
@@ -196,7 +196,7 @@ fn add_image(
 /// The current document with this key, in the collection that has the event's name now.
 fn look_up(engine: &Engine, found: &Found, key: &RawDocument) -> Result<Option<Vec<u8>>, StorageError> {
     let state = engine.state(found.database_id)?;
-    let Some(collection) = state.collection(&found.event.name)? else { return Ok(None) };
+    let Some(collection) = state.collection_or_view(&found.event.name)? else { return Ok(None) };
     let id = encode_key(decode_stored(key.as_bytes())?.get("_id").unwrap_or(&bson::Bson::Null))?;
     CollectionReader::new(&state, &collection, Vec::new()).value(&id)
 }

@@ -126,9 +126,10 @@ impl Touched {
         &mut self,
         name: &str,
         id: DatabaseId,
-        collections: Vec<CollectionRecord>,
+        mut collections: Vec<CollectionRecord>,
         is_recorded: bool,
     ) {
+        collections.retain(|record| record.kind() != coffer_proto::internal::v1::CollectionKind::View);
         self.dropped = Some((name.to_owned(), id, collections.into()));
         self.has_unrecorded |= !is_recorded;
     }

@@ -34,7 +34,7 @@ pub fn locked(database: DatabaseId, changes: &Changes, catalog: &Catalog) -> Vec
         collections.extend(Key::collection_of(key));
     }
     for collection in collections.into_iter().map(|id| catalog.collection(id)) {
-        for index in collection.indexes.iter().filter(|index| index.spec.is_unique()) {
+        for index in collection.indexes.iter().filter(|index| index.refuses_duplicates()) {
             keys.extend(changes.with_prefix(&Key::entries(index.id)).map(|(key, _)| {
                 let record_key = index.spec.id_of_entry(Key::rest_of(key)).unwrap_or_default();
                 in_database(database, &key[..key.len() - record_key.len()])

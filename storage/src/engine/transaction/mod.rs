@@ -191,7 +191,7 @@ impl Transaction {
     ) -> Result<Result<CommandResult, Conflict>, StorageError> {
         let (name, id) = (collection_of(command)?, databases_of(command)[0]);
         let part = self.part(engine, id)?;
-        if let Some(refusal) = refuse_capped(&part.own, command, name)? {
+        if let Some(refusal) = refuse_by_kind(&part.own, command, name)? {
             let mut result = refused(refusal);
             if let Some(Action::Insert(_)) = command.action {
                 // As the error of its first document.
@@ -202,7 +202,7 @@ impl Transaction {
         let effect = contain_panic(|| evaluate(&part.own, command, part.own.index + 1, Evaluator::Leader));
         let Effect { changes, events, result, refused_document } = effect?.map_err(lost_database)?;
         let mut keys = Vec::new();
-        if part.base.collection(name)?.is_some() {
+        if part.base.collection_or_view(name)?.is_some() {
             if !changes.is_empty() && !part.written.contains(name) {
                 check_unchanged(&part.base, &engine.state(id).map_err(lost_database)?, name)?;
             }
@@ -329,19 +329,34 @@ fn collection_of(command: &Command) -> Result<&str, DocumentError> {
         Some(Action::Insert(action)) => Ok(&action.collection),
         Some(Action::Update(action)) => Ok(&action.collection),
         Some(Action::Delete(action)) => Ok(&action.collection),
+        Some(Action::CreateCollection(action))
+            if action
+                .options
+                .as_ref()
+                .is_some_and(|options| options.view.is_some() || options.time_series.is_some()) =>
+        {
+            Err(not_supported("a transaction can't create a view or a time series"))
+        }
         Some(Action::CreateCollection(action)) => Ok(&action.name),
         Some(Action::CreateIndexes(action)) => Ok(&action.collection),
         _ => Err(not_supported("a transaction can't drop, rename or modify anything but documents")),
     }
 }
 
-/// Its evictions would conflict with every other insert.
-fn refuse_capped(
+/// Evictions would conflict with every other insert, and measurements have no unique `_id` to lock.
+fn refuse_by_kind(
     state: &State,
     command: &Command,
     name: &str,
 ) -> Result<Option<DocumentError>, StorageError> {
-    let is_capped = state.collection(name)?.is_some_and(|record| record.capped.is_some());
+    let record = state.collection_or_view(name)?;
+    if record
+        .as_ref()
+        .is_some_and(|record| record.kind() == coffer_proto::internal::v1::CollectionKind::TimeSeries)
+    {
+        return Err(not_supported("a transaction can't write to a time series").into());
+    }
+    let is_capped = record.is_some_and(|record| record.capped.is_some());
     let message = "a transaction can't write to a capped collection";
     Ok(match &command.action {
         Some(Action::Insert(_) | Action::Update(_)) if is_capped => Some(not_supported(message)),

@@ -21,6 +21,7 @@ pub struct Catalog {
     collations: BTreeMap<CollectionId, Collation>,
     /// See [`Catalog::insert_cost`].
     insert_cost: OnceLock<Option<usize>>,
+    has_views: OnceLock<bool>,
 }
 
 impl Catalog {
@@ -60,6 +61,7 @@ impl Catalog {
         options: Option<Vec<u8>>,
     ) -> Result<(), StorageError> {
         self.insert_cost.take();
+        self.has_views.take();
         let before = self.collections.get(&id).map(|collection| &**collection);
         match CollectionCatalog::parse(instance, indexes, options, before)? {
             Some(collection) => self.collections.insert(id, Arc::new(collection)),
@@ -91,12 +93,18 @@ impl Catalog {
         Ok(id()?.and_then(|id| self.collations.get(&CollectionId(id))).cloned().unwrap_or_default())
     }
 
+    /// Whether any of them is a view.
+    pub fn has_views(&self) -> bool {
+        *self.has_views.get_or_init(|| self.collections.values().any(|collection| collection.view.is_some()))
+    }
+
     /// How many times longer an insert can take than one into a collection without indexes; `None` if that has no
-    /// limit, because a collection evaluates conditions.
+    /// limit, because a collection evaluates conditions or derives keys.
     pub fn insert_cost(&self) -> Option<usize> {
         let of_collection = |collection: &Arc<CollectionCatalog>| {
-            let is_partial = collection.indexes.iter().any(|index| index.spec.is_partial());
-            (collection.validator.is_none() && !is_partial).then_some(1 + collection.indexes.len())
+            let computes =
+                collection.indexes.iter().any(|index| index.spec.is_partial() || !index.spec.is_plain());
+            (collection.validator.is_none() && !computes).then_some(1 + collection.indexes.len())
         };
         *self.insert_cost.get_or_init(|| {
             self.collections

@@ -2,19 +2,25 @@
 
 use std::sync::Arc;
 
-use coffer_document::{Collation, IndexSpec};
+use bson::{Document, doc};
+use coffer_document::{Collation, DocumentError, IndexSpec, View, decode_argument, decode_document};
 use coffer_proto::internal::v1::{CollectionOptions, CollectionOptionsRecord, IndexBuild};
 
 use super::{Index, Validator};
 use crate::{error::StorageError, instance::DatabaseInstance, raft_types::wire};
+
+/// The unlisted index of a time series.
+pub const TIME_INDEX: &str = "$time";
 
 /// Options and indexes of a collection.
 #[derive(Default)]
 pub struct CollectionCatalog {
     /// As they were given.
     pub options: CollectionOptions,
-    /// Its default collation. Taken from the index of `_id`, so that both always have the same version.
+    /// Its default collation. Taken from the index of `_id` or of the time, so that both always have the same version.
     pub collation: Collation,
+    /// Its definition, if it is a view.
+    pub view: Option<View>,
     /// Its validator.
     pub validator: Option<Validator>,
     /// Its indexes in the order of their creation. That of `_id` is among them only with a default collation.
@@ -53,25 +59,81 @@ impl CollectionCatalog {
             wire::decode(what, &bytes, |r: &CollectionOptionsRecord| r.format)
                 .map_err(|error| instance.record(error))?;
         let options = record.options.unwrap_or_default();
-        let of_id = indexes.iter().find(|index| index.spec.is_id_index() && index.is_ready());
-        let collation = of_id.map(|index| index.spec.collation().clone()).unwrap_or_default();
+        let view =
+            parse_view(&options).map_err(|error| instance.record(wire::WireError::refused(what, &error)))?;
+        let primary = indexes.iter().find(|index| is_primary(index, &options) && index.is_ready());
+        let collation = primary
+            .map(|index| index.spec.collation())
+            .or(view.as_ref().map(|view| &view.collation))
+            .cloned()
+            .unwrap_or_default();
         let validator = Validator::parse(&options, &collation)
             .map_err(|error| instance.record(wire::WireError::refused(what, &error)))?;
-        Ok(Some(Self { options, collation, validator, indexes }))
+        Ok(Some(Self { options, collation, view, validator, indexes }))
     }
 
-    /// The specification of the index of `_id`.
-    pub fn id_index(&self) -> IndexSpec {
-        IndexSpec::id_index_with(self.collation.clone())
+    /// The index of `_id` as lists show it; a time series has none.
+    pub fn id_index(&self) -> Option<Document> {
+        let mut shown = IndexSpec::id_index_with(self.collation.clone()).to_document();
+        if let Some(name) = &self.options.clustered_index {
+            shown.extend(doc! { "name": name, "unique": true });
+            shown.extend(
+                self.options
+                    .expire_after_seconds
+                    .map(|seconds| ("expireAfterSeconds".to_owned(), seconds.into())),
+            );
+            shown.insert("clustered", true);
+        }
+        self.options.time_series.is_none().then_some(shown)
+    }
+
+    /// The number of indexes in replies, where MongoDB counts no clustered one.
+    pub fn counted_indexes(&self) -> usize {
+        self.secondary_indexes().count()
+            + usize::from(self.options.time_series.is_none() && self.options.clustered_index.is_none())
+    }
+
+    /// The ready indexes by which documents expire.
+    pub fn ttl_indexes(&self) -> impl Iterator<Item = IndexSpec> {
+        let own = self.options.expire_after_seconds.map(|seconds| {
+            let primary = self.indexes.iter().find(|index| is_primary(index, &self.options));
+            primary.map_or_else(IndexSpec::id_index, |index| index.spec.clone()).expiring_after(seconds)
+        });
+        self.ready_specs().filter(|spec| spec.expire_after_seconds().is_some()).cloned().chain(own)
+    }
+
+    /// The specifications of the complete indexes.
+    pub fn ready_specs(&self) -> impl Iterator<Item = &IndexSpec> {
+        self.indexes.iter().filter(|index| index.is_ready()).map(|index| &index.spec)
     }
 
     /// The indexes that users have created.
     pub fn secondary_indexes(&self) -> impl Iterator<Item = &Arc<Index>> {
-        self.indexes.iter().filter(|index| !index.spec.is_id_index() && index.replaces().is_none())
+        self.indexes.iter().filter(|index| !is_primary(index, &self.options) && index.replaces().is_none())
     }
 
     /// The oldest unfinished build.
     pub fn oldest_build(&self) -> Option<&IndexBuild> {
         self.indexes.iter().filter_map(|index| index.record.build.as_ref()).min_by_key(|build| build.id)
     }
+}
+
+fn is_primary(index: &Index, options: &CollectionOptions) -> bool {
+    index.spec.is_id_index() || (options.time_series.is_some() && index.spec.name() == TIME_INDEX)
+}
+
+/// The view that `options` define, if any.
+///
+/// # Errors
+/// None for stored options.
+pub fn parse_view(options: &CollectionOptions) -> Result<Option<View>, DocumentError> {
+    let Some(view) = &options.view else { return Ok(None) };
+    let stages =
+        decode_argument(&view.pipeline)?.values().filter_map(|stage| stage.as_document().cloned()).collect();
+    let collation = if options.collation.is_empty() {
+        Collation::default()
+    } else {
+        Collation::parse(&decode_document(&options.collation)?)?
+    };
+    Ok(Some(View { source: view.source.clone(), stages, collation }))
 }

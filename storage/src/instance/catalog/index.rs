@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use coffer_document::{DocumentError, IndexSpec, decode_document};
+use bson::Document;
+use coffer_document::{DocumentError, INDEX_KEY_VERSION, IndexSpec, decode_document};
 use coffer_proto::internal::v1::IndexRecord;
 
 use super::IndexUsage;
@@ -32,7 +33,14 @@ impl Index {
         let specification = decode_document(&record.specification).map_err(refused)?;
         let spec = IndexSpec::parse_stored(&specification)
             .and_then(|spec| spec.with_collation_version(record.collation_version))
-            .map_err(refused)?;
+            .map_err(refused)?
+            .holding_documents(record.holds_documents);
+        if record.key_version > INDEX_KEY_VERSION {
+            return Err(WireError::Inconsistent {
+                what: WHAT,
+                why: "a later version of Coffer has made its keys".to_owned(),
+            });
+        }
         let id = Key::index_of(key).ok_or(WireError::Missing { what: WHAT, field: "id" })?;
         Ok(Self { id, spec, record, usage: Arc::default() })
     }
@@ -40,6 +48,24 @@ impl Index {
     /// Whether it is complete, so that plans can use it unless it is hidden.
     pub fn is_ready(&self) -> bool {
         self.record.build.is_none()
+    }
+
+    /// Whether a write is checked for duplicates. A build with `prepareUnique` must accept those that it finds.
+    pub fn refuses_duplicates(&self) -> bool {
+        self.spec.is_unique() || (self.spec.refuses_duplicates() && self.is_ready())
+    }
+
+    /// Its specification after a `collMod`.
+    ///
+    /// # Errors
+    /// As [`IndexSpec::with_options`].
+    pub fn with_options(&self, options: &Document) -> Result<IndexSpec, DocumentError> {
+        if options.contains_key("unique") && !self.is_ready() {
+            return Err(DocumentError::index_not_found(
+                "the index is still being built: retry when it is ready",
+            ));
+        }
+        self.spec.with_options(options)
     }
 
     /// The index that this one replaces when its build ends. Until then, users see only that one.

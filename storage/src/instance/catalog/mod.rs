@@ -11,7 +11,7 @@ mod index_usage;
 mod validator;
 
 pub use catalog::Catalog;
-pub use collection::CollectionCatalog;
+pub use collection::{CollectionCatalog, TIME_INDEX, parse_view};
 pub use index::Index;
 pub use index_usage::IndexUsage;
 pub use validator::{VALIDATION_FAILURE, Validator};

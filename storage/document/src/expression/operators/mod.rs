@@ -61,6 +61,7 @@ const FAMILIES: &[&[Operator]] = &[
     bitwise::OPERATORS,
     comparison::OPERATORS,
     convert::OPERATORS,
+    convert::hashed::OPERATORS,
     convert::size::OPERATORS,
     counted::OPERATORS,
     date::arithmetic::OPERATORS,

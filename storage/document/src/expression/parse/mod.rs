@@ -6,7 +6,7 @@ mod variable;
 
 use std::cell::Cell;
 
-use bson::{Bson, Document};
+use bson::{Bson, Document, bson};
 
 pub(super) use named::Named;
 pub(super) use scope::Scope;
@@ -18,7 +18,7 @@ use super::{
     operators::{self, Arguments},
 };
 use crate::{
-    DocumentError, Rules, memory,
+    DocumentError, Metadata, Rules, memory,
     path::{check_expression_path, check_field_name},
 };
 
@@ -67,14 +67,18 @@ pub(super) fn list(
     scope: &Scope<'_>,
 ) -> Result<Vec<Node>, DocumentError> {
     let arguments = match argument {
-        Bson::Array(list) => nodes(list, scope)?,
+        Bson::Array(list) if name != "$toHashedIndexKey" => nodes(list, scope)?,
         single => vec![node(single, scope)?],
     };
     if (least..=most).contains(&arguments.len()) {
         return Ok(arguments);
     }
     let (code, takes) = if least == most {
-        (16020, format!("exactly {least} arguments"))
+        let converts = name.starts_with("$to") && !matches!(name, "$toLower" | "$toUpper");
+        (
+            if converts && scope.variables().rules() >= Rules::Feature10 { 50723 } else { 16020 },
+            format!("exactly {least} arguments"),
+        )
     } else if most == usize::MAX {
         // Only $setEquals has this kind of argument, and its own code.
         (17045, format!("at least {least} arguments"))
@@ -150,6 +154,28 @@ fn operator(
     if matches!(name, "$literal" | "$const") {
         return Ok(Node::Constant(Some(memory::copy(argument)?)));
     }
+    let unknown = || DocumentError::invalid_pipeline_operator(format!("Unrecognized expression '{name}'"));
+    match name {
+        "$meta" | "$sigmoid" | "$toArray" | "$toObject" | "$toHashedIndexKey"
+            if scope.variables().rules() < Rules::Feature10 =>
+        {
+            return Err(unknown());
+        }
+        "$meta" => {
+            let path = [Metadata::FIELD, Metadata::parse(argument)?.name()];
+            return Ok(Node::Path(scope.document(), path.map(str::to_owned).into()));
+        }
+        "$sigmoid" => {
+            let power = bson!({"$exp": {"$multiply": [-1, argument]}});
+            return node(&bson!({"$divide": [1, {"$add": [1, power]}]}), scope);
+        }
+        "$function" => {
+            return Err(DocumentError::invalid_pipeline_operator(
+                "$function is not supported: Coffer runs no JavaScript",
+            ));
+        }
+        _ => {}
+    }
     if let Some(parse) = lazy::find(name) {
         return parse(name, argument, scope);
     }
@@ -168,11 +194,7 @@ fn operator(
             listed => Node::Operator(operator, arguments(listed)?),
         },
         (None, Some(operator)) => Node::Metered(operator, arguments(operator.arguments)?),
-        (None, None) => {
-            return Err(DocumentError::invalid_pipeline_operator(format!(
-                "Unrecognized expression '{name}'"
-            )));
-        }
+        (None, None) => return Err(unknown()),
     };
     // MongoDB ignores a `startOfWeek` for other units, except for a null that is written next to a variable date.
     let lacks_weeks = matches!(name, "$dateDiff" | "$dateTrunc")

@@ -147,12 +147,36 @@ fn families() -> Vec<(&'static [&'static str], [Outcome; 6])> {
         // Conversions. The one with arguments gets an invalid target type.
         (&["$convert"], [null(), null(), Err(2), Err(9), Err(9), Err(9)]),
         (&["$toBool"], [null(), null(), ok(true.into()), ok(true.into()), ok(true.into()), ok(true.into())]),
-        (&["$toDate", "$toObjectId", "$toUUID"], refuses(241)),
+        (&["$toDate", "$toObjectId"], refuses(241)),
+        (&["$toUUID"], of_array(241, bson::Binary { subtype: 9.into(), bytes: vec![3, 0, 3, 1, 2] }.into())),
         (&["$toDecimal"], converts(dec("1"))),
         (&["$toDouble"], converts(bson!(1.0))),
         (&["$toInt"], converts(bson!(1))),
         (&["$toLong"], converts(bson!(1i64))),
-        (&["$toString"], [null(), null(), ok("x".into()), ok("true".into()), Err(241), Err(241)]),
+        (
+            &["$toString"],
+            [
+                null(),
+                null(),
+                ok("x".into()),
+                ok("true".into()),
+                ok("[3,1,2]".into()),
+                ok(r#"{"x":1,"y.z":2,"$w":3}"#.into()),
+            ],
+        ),
+        (&["$toArray", "$toObject"], refuses(241)),
+        (
+            &["$toHashedIndexKey"],
+            [
+                2338878944348059895,
+                2338878944348059895,
+                -5169800095944007213,
+                6405873908747105701,
+                8163724977354184917,
+                -2179660466866749632,
+            ]
+            .map(|hash| ok(Bson::Int64(hash))),
+        ),
         (&["$binarySize"], of_text(51276, bson!(1))),
         (&["$bsonSize"], of_object(31393, bson!(29))),
         // Dates.

@@ -164,19 +164,9 @@ fn constants_and_comments() {
 
 #[test]
 fn what_there_is_not() {
-    for filter in [
-        doc! {"$where": "this.a"},
-        doc! {"$text": {"$search": "x"}},
-        doc! {"$sampleRate": 0.5},
-        doc! {"a": {"$near": [1, 2]}},
-        doc! {"a": {"$geoWithin": {"$box": [[0, 0], [1, 1]]}}},
-        doc! {"a": {"$geoIntersects": {}}},
-        doc! {"a": {"$nearSphere": [1, 2], "$maxDistance": 1}},
-    ] {
-        let error = crate::Filter::parse(&filter).unwrap_err();
-        assert_eq!(error.code, code::BAD_VALUE, "{filter}");
-        assert!(error.message.contains("is not supported: "), "{error}");
-    }
+    let error = crate::Filter::parse(&doc! {"$where": "this.a"}).unwrap_err();
+    assert_eq!(error.code, code::BAD_VALUE);
+    assert!(error.message.contains("JavaScript"), "{error}");
     for filter in [
         doc! {"a": {"$where": "x"}},
         doc! {"a": {"$expr": true}},

@@ -65,14 +65,11 @@ fn what_cannot_be_read() {
         (doc! {"key": {"a": f64::NAN}}, code::CANNOT_CREATE_INDEX),
         (doc! {"key": {"a": true}}, code::CANNOT_CREATE_INDEX),
         (doc! {"key": {"a": ""}}, code::CANNOT_CREATE_INDEX),
-        (doc! {"key": {"a": "text"}}, code::CANNOT_CREATE_INDEX),
-        (doc! {"key": {"a": "2dsphere"}}, code::CANNOT_CREATE_INDEX),
         (doc! {"key": {"a": "foo"}}, code::CANNOT_CREATE_INDEX),
         (doc! {"key": {"": 1}}, code::CANNOT_CREATE_INDEX),
         (doc! {"key": {"a..b": 1}}, code::CANNOT_CREATE_INDEX),
         (doc! {"key": {"$a": 1}}, code::CANNOT_CREATE_INDEX),
         (doc! {"key": {"$id": 1}}, code::CANNOT_CREATE_INDEX),
-        (doc! {"key": {"$**": 1}}, code::CANNOT_CREATE_INDEX),
         (doc! {"key": wide}, 13103),
         (doc! {"key": {"a": "hashed", "b": "hashed"}}, 31303),
         (doc! {"key": {"a": "hashed"}, "unique": true}, 16764),
@@ -80,7 +77,6 @@ fn what_cannot_be_read() {
         (doc! {"key": {"_id": 1}, "hidden": true}, code::BAD_VALUE),
         (doc! {"key": {"_id": 1}, "unique": true}, code::INVALID_INDEX_SPECIFICATION_OPTION),
         (with(doc! {"foo": 1}), code::INVALID_INDEX_SPECIFICATION_OPTION),
-        (with(doc! {"weights": {}}), code::INVALID_INDEX_SPECIFICATION_OPTION),
         (with(doc! {"name": 1}), code::TYPE_MISMATCH),
         (with(doc! {"name": ""}), code::CANNOT_CREATE_INDEX),
         (with(doc! {"name": "*"}), code::BAD_VALUE),
@@ -195,7 +191,7 @@ fn options_can_be_changed() {
     for (options, expected) in [
         (doc! {"hidden": 1}, code::TYPE_MISMATCH),
         (doc! {"expireAfterSeconds": -1}, code::CANNOT_CREATE_INDEX),
-        (doc! {"unique": true}, code::INVALID_INDEX_SPECIFICATION_OPTION),
+        (doc! {"unique": true}, code::INVALID_OPTIONS),
     ] {
         assert_eq!(spec.with_options(&options).unwrap_err().code, expected, "{options}");
     }

@@ -7,12 +7,14 @@ use bson::{Bson, Document};
 use crate::{DocumentError, names::validate_collection_name, names::validate_namespace};
 
 /// The output collection of a pipeline.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq)]
 pub struct Target {
     /// Its database; `None` for that of the pipeline.
     pub database: Option<String>,
     /// Its name.
     pub collection: String,
+    /// The options with which `$out` makes it a time series.
+    pub time_series: Option<Document>,
 }
 
 impl Target {
@@ -34,7 +36,7 @@ impl Target {
             Some(database) => validate_namespace(database, collection)?,
             None => validate_collection_name(collection)?,
         }
-        Ok(Some(Self { database: database.cloned(), collection: collection.clone() }))
+        Ok(Some(Self { database: database.cloned(), collection: collection.clone(), time_series: None }))
     }
 }
 
@@ -64,6 +66,13 @@ pub(in crate::pipeline) fn parse_out(argument: &Bson) -> Result<Target, Document
                 crate::compare::type_name(argument)
             ),
         ));
+    }
+    if let Bson::Document(fields) = argument
+        && let Ok(options) = fields.get_document("timeseries")
+    {
+        let mut names = fields.clone();
+        names.remove("timeseries");
+        return Ok(Target { time_series: Some(options.clone()), ..parse_out(&names.into())? });
     }
     Target::parse(argument)?.ok_or_else(|| {
         DocumentError::location(

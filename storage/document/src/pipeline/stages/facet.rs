@@ -86,7 +86,8 @@ impl<H: Host> Branch<H> {
                 None => self.chain.next(context)?,
                 row => row,
             };
-            let Some(row) = next else { return Ok(()) };
+            let Some(mut row) = next else { return Ok(()) };
+            row.remove(crate::Metadata::FIELD);
             let row = Packed::new(Bson::Document(row))?;
             *bytes += row.held();
             check_results(*bytes)?;

@@ -21,7 +21,14 @@ impl Match {
                 ),
             ));
         };
-        Ok(Self { filter: Filter::parse_with(filter, scope.variables.clone())? })
+        match Filter::parse_query(filter, scope.variables.clone())? {
+            filter if filter.has_text() && scope.index == 0 => Ok(filter.into()),
+            filter if filter.has_text() => Err(DocumentError::location(
+                17313,
+                "$match with $text is only allowed as the first pipeline stage",
+            )),
+            filter => filter.without_search().map(Self::from),
+        }
     }
 }
 

@@ -10,6 +10,7 @@ mod facet;
 mod fill;
 mod filtering;
 mod finder;
+mod geo_near;
 mod granularity;
 mod graph_lookup;
 mod group_key;

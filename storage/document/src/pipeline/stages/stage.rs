@@ -11,6 +11,7 @@ use super::{
     densify_syntax::Densify,
     densifying::Densifying,
     facet::{Facet, Faceting},
+    geo_near::GeoNear,
     graph_lookup::{GraphLookup, Searching},
     group_syntax::Group,
     grouping::Grouping,
@@ -31,6 +32,7 @@ use crate::{
 #[derive(Clone)]
 pub(in crate::pipeline) enum Stage {
     Match(Arc<Match>),
+    GeoNear(Arc<GeoNear>),
     Project(Arc<ProjectStage>),
     AddFields(Arc<AddFields>),
     ReplaceRoot(Arc<ReplaceRoot>),
@@ -54,19 +56,15 @@ pub(in crate::pipeline) enum Stage {
 }
 
 /// Stages that MongoDB supports and Coffer doesn't.
-const REFUSED: [&str; 12] = [
+const REFUSED: [&str; 8] = [
     "$currentOp",
-    "$geoNear",
     "$listLocalSessions",
     "$listSampledQueries",
-    "$listSearchIndexes",
     "$listSessions",
     "$planCacheStats",
+    "$querySettings",
     "$queryStats",
-    "$search",
-    "$searchMeta",
     "$shardedDataDistribution",
-    "$vectorSearch",
 ];
 
 impl Stage {
@@ -82,6 +80,7 @@ impl Stage {
     ) -> Result<Self, DocumentError> {
         Ok(match name {
             "$match" => Self::Match(Arc::new(Match::parse(argument, scope)?)),
+            "$geoNear" => Self::GeoNear(Arc::new(GeoNear::parse(argument, scope.variables)?)),
             "$project" => Self::Project(Arc::new(parse_project(argument, scope)?)),
             "$addFields" | "$set" => Self::AddFields(Arc::new(parse_add_fields(name, argument, scope)?)),
             "$unset" => Self::Project(Arc::new(ProjectStage::parse_unset(argument)?)),
@@ -112,6 +111,14 @@ impl Stage {
                 return Err(DocumentError::location(
                     40573,
                     "the stage $changeStream is not supported here: open a change stream with watch",
+                ));
+            }
+            "$search" | "$searchMeta" | "$vectorSearch" | "$listSearchIndexes" => {
+                return Err(DocumentError::location(
+                    31082,
+                    format!(
+                        "the stage {name} belongs to Atlas Search, and is not supported by Coffer: see $text"
+                    ),
                 ));
             }
             _ if REFUSED.contains(&name) => {
@@ -186,6 +193,7 @@ impl Stage {
     pub(in crate::pipeline) fn operator<H: Host>(&self, context: &Context<H>) -> Box<dyn Operator<H>> {
         match self {
             Self::Match(stage) => Box::new(stage.clone()),
+            Self::GeoNear(stage) => Box::new(stage.clone()),
             Self::Project(stage) => Box::new(stage.clone()),
             Self::AddFields(stage) => Box::new(stage.clone()),
             Self::ReplaceRoot(stage) => Box::new(stage.clone()),

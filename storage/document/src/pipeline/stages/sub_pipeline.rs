@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use bson::{Bson, Document};
+use bson::{Bson, Document, doc};
 
 use super::{Match, PipelineKind, Scope, Sorting, Stage};
 use crate::{
@@ -19,6 +19,32 @@ use crate::{
 pub(super) struct SubPipeline {
     collection: String,
     pipeline: Pipeline,
+    view: Option<Box<JoinedView>>,
+}
+
+/// The condition of a join applies between the stages of the view and its own. So they are parsed with each condition,
+/// which can then move towards an index.
+struct JoinedView {
+    stages: Vec<Document>,
+    own_stages: Vec<Document>,
+    /// Both, for a join without a condition.
+    whole: Pipeline,
+    depth: usize,
+}
+
+impl JoinedView {
+    fn followed_by(
+        &self,
+        stages: &[&[Document]],
+        variables: &Arc<Variables>,
+    ) -> Result<Pipeline, DocumentError> {
+        Pipeline::parse_within(
+            &[&self.stages[..], &stages.concat()].concat(),
+            variables,
+            PipelineKind::Lookup,
+            self.depth,
+        )
+    }
 }
 
 impl SubPipeline {
@@ -51,12 +77,19 @@ impl SubPipeline {
                 "{name} must specify a collection unless its pipeline starts with $documents"
             )));
         }
-        Ok(Self { collection: collection.unwrap_or_default(), pipeline })
+        pipeline.check_metadata()?;
+        let (collection, depth) = (collection.unwrap_or_default(), scope.depth + 1);
+        let Some(view) = variables.view(&collection).filter(|_| pipeline.reads_collection()) else {
+            return Ok(Self { collection, pipeline, view: None });
+        };
+        let whole = Pipeline::parse_within(&[&view.stages[..], &stages].concat(), variables, place, depth)?;
+        let joined = JoinedView { stages: view.stages.clone(), own_stages: stages, whole, depth };
+        Ok(Self { collection: view.source.clone(), pipeline, view: Some(Box::new(joined)) })
     }
 
     /// The number of its stages that can use much memory at the same time.
     pub(super) fn holders(&self) -> usize {
-        self.pipeline.holders()
+        self.view.as_ref().map_or(&self.pipeline, |view| &view.whole).holders()
     }
 
     /// Runs it over the documents that also match `filter`.
@@ -65,6 +98,15 @@ impl SubPipeline {
         filter: Option<&Document>,
         context: Context<H>,
     ) -> Result<Execution<H>, H::Error> {
+        match (&self.view, filter) {
+            (None, _) => {}
+            (Some(view), None) => return view.whole.start(&self.collection, None, context),
+            (Some(view), Some(filter)) => {
+                let pipeline =
+                    view.followed_by(&[&[doc! {"$match": filter}], &view.own_stages], &context.variables)?;
+                return pipeline.start(&self.collection, None, context);
+            }
+        }
         let filter =
             filter.map(|filter| Filter::parse_with(filter, context.variables.clone())).transpose()?;
         self.pipeline.start(&self.collection, filter, context)
@@ -78,6 +120,11 @@ impl SubPipeline {
         is_fixed: bool,
         context: &Context<H>,
     ) -> Result<Option<ForeignTable>, H::Error> {
+        if let Some(view) = &self.view {
+            let rows =
+                view.followed_by(&[], &context.variables)?.start(&self.collection, None, context.clone())?;
+            return ForeignTable::gather(rows, field, context);
+        }
         let mut leading = self.pipeline.leading.clone();
         leading.sort = Sort::parse(&Document::new())?;
         (leading.rows, leading.ends) = (None, None);
@@ -104,7 +151,7 @@ impl SubPipeline {
     ) -> Execution<H> {
         let Pipeline { leading, stages, .. } = &self.pipeline;
         let mut operators: Vec<Box<dyn Operator<H>>> = Vec::with_capacity(stages.len() + 2);
-        if !is_fixed {
+        if !is_fixed || self.view.is_some() {
             operators.push(Box::new(Arc::new(Match::from(leading.filter.clone()))));
         }
         if !leading.sort.is_empty() {

@@ -27,7 +27,7 @@ fn places_of_stages() {
         (bson!([{"$changeStreamSplitLargeEvent": {}}]), 20),
         (bson!([{"$facet": {"a": [{"$changeStreamSplitLargeEvent": {}}]}}]), 40600),
         (bson!([{"$unionWith": {"coll": "c", "pipeline": [{"$changeStreamSplitLargeEvent": {}}]}}]), 20),
-        (bson!([{"$geoNear": {}}]), 40324),
+        (bson!([{"$queryStats": {}}]), 40324),
     ] {
         assert_eq!(code(pipeline.clone()), Some(expected), "{pipeline}");
     }

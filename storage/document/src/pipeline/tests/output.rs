@@ -11,7 +11,7 @@ fn output(stage: Bson) -> Output {
 }
 
 fn target(database: Option<&str>, collection: &str) -> Target {
-    Target { database: database.map(str::to_owned), collection: collection.to_owned() }
+    Target { database: database.map(str::to_owned), collection: collection.to_owned(), time_series: None }
 }
 
 #[test]
@@ -25,7 +25,7 @@ fn out() {
     refused([
         (bson!({"$out": 1}), 16990),
         (bson!({"$out": {"db": "d"}}), 16994),
-        (bson!({"$out": {"db": "d", "coll": "x", "timeseries": {}}}), 16994),
+        (bson!({"$out": {"db": "d", "coll": "x", "other": {}}}), 16994),
         (bson!({"$out": ""}), 73),
         (bson!({"$out": {"db": "admin", "coll": "x"}}), 20),
     ]);

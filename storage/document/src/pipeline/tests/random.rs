@@ -89,6 +89,7 @@ fn pipeline(random: &mut impl RngExt, depth: usize) -> Bson {
 fn verbatim(stages: &[Document]) -> Pipeline {
     let parsed = parse(stages, &variables(), PipelineKind::Top, 0).unwrap();
     let everything = Leading {
+        metadata: Default::default(),
         filter: Filter::parse(&doc! {}).unwrap(),
         sort: Sort::parse(&doc! {}).unwrap(),
         rows: None,

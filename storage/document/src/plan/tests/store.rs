@@ -34,10 +34,10 @@ impl Store {
             self.indexes.iter().map(|index| index.spec.entries(&document)).collect::<Result<_, _>>()?;
         for (index, entries) in self.indexes.iter_mut().zip(entries) {
             index.multikey |= entries.multikey;
-            for key in entries.keys {
-                let key = [key, id.clone()].concat();
+            for (place, key) in entries.keys.iter().enumerate() {
+                let key = [&key[..], &id].concat();
                 assert_eq!(index.spec.id_of_entry(&key), Some(id.as_slice()));
-                index.entries.insert(key, entries.value.clone());
+                index.entries.insert(key, entries.value_at(place).into_owned());
             }
         }
         self.documents.insert(id, document);

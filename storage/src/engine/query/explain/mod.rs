@@ -19,7 +19,7 @@ use super::{
     search::{Reader, Search},
 };
 use crate::{
-    engine::{Cancel, Engine, evaluate::WritePlan},
+    engine::{Cancel, Engine, evaluate::WritePlan, state::State},
     error::StorageError,
 };
 pub use executed::Executed;
@@ -36,11 +36,23 @@ impl Engine {
     /// # Errors
     /// Those of the operation.
     pub fn explain(&self, operation: &Operation, verbosity: Verbosity) -> Result<Document, StorageError> {
+        type Explain<'e> = &'e dyn Fn(&State, &FindQuery) -> Result<Document, StorageError>;
+        let read = |query: &mut FindQuery, of_collection: Explain<'_>| {
+            let state = query.start(self)?;
+            match query.on_view(self, &state)? {
+                Some(pipeline) => self.explain_aggregate(state, &pipeline, verbosity),
+                None => of_collection(&state, query),
+            }
+        };
         match &mut operation.clone() {
-            Operation::Find(query) => self.explain_find(query, verbosity),
-            Operation::Count(query) => self.explain_count(query, verbosity),
-            Operation::Distinct(query, key) => self.explain_distinct(query, key, verbosity),
-            Operation::Aggregate(query) => self.explain_aggregate(query, verbosity),
+            Operation::Find(query) => read(query, &|state, query| self.explain_find(state, query, verbosity)),
+            Operation::Count(query) => {
+                read(query, &|state, query| self.explain_count(state, query, verbosity))
+            }
+            Operation::Distinct(query, key) => {
+                read(query, &|state, query| self.explain_distinct(state, query, key, verbosity))
+            }
+            Operation::Aggregate(query) => self.explain_aggregate(query.start(self)?, query, verbosity),
             Operation::Write(command, cancel) => {
                 let runs = verbosity == Verbosity::ExecutionStats;
                 let (database, plan) = WritePlan::new(self, command, runs, cancel)?;
@@ -66,12 +78,16 @@ impl Engine {
         }
     }
 
-    fn explain_find(&self, query: &mut FindQuery, verbosity: Verbosity) -> Result<Document, StorageError> {
-        let database = query.start(self)?;
+    fn explain_find(
+        &self,
+        database: &State,
+        query: &FindQuery,
+        verbosity: Verbosity,
+    ) -> Result<Document, StorageError> {
         let parsed = ParsedFind::new(query)?;
         let wanted = parsed.wanted();
         let (sort, limit) = (wanted.sort, wanted.limit);
-        let search = Search::new(&database, &query.collection, wanted, &Reader::default())?;
+        let search = Search::new(database, &query.collection, wanted, &Reader::default())?;
         let shown = query.projection.clone().filter(|_| !query.return_key).unwrap_or_default();
         let tree = match &search {
             None => doc! {"stage": "EOF"},
@@ -87,21 +103,25 @@ impl Engine {
         };
         let executed = verbosity.runs().then(|| {
             Executed::run(&query.cancel, |reader| {
-                let rows = self.find_rows(&database, query, reader)?;
+                let rows = self.find_rows(database, query, reader)?;
                 rows.map_or(Ok(0), |rows| drain(Cursor::new(0, rows)))
             })
         });
         Ok(self.planned(query, tree).to_document(executed.transpose()?))
     }
 
-    fn explain_count(&self, query: &mut FindQuery, verbosity: Verbosity) -> Result<Document, StorageError> {
-        let database = query.start(self)?;
+    fn explain_count(
+        &self,
+        database: &State,
+        query: &FindQuery,
+        verbosity: Verbosity,
+    ) -> Result<Document, StorageError> {
         let filter = ParsedFind::new(&FindQuery { projection: None, sort: None, ..query.clone() })?.filter;
         let tree = if filter.is_empty() && query.hint.is_none() {
             doc! {"stage": "RECORD_STORE_FAST_COUNT"}
         } else {
             let search =
-                Search::new(&database, &query.collection, counted(query, filter), &Reader::default())?;
+                Search::new(database, &query.collection, counted(query, filter), &Reader::default())?;
             let input = search.map_or_else(
                 || doc! {"stage": "EOF"},
                 |search| {
@@ -118,7 +138,7 @@ impl Engine {
         };
         let executed = verbosity
             .runs()
-            .then(|| Executed::run(&query.cancel, |reader| count(&database, query, reader)))
+            .then(|| Executed::run(&query.cancel, |reader| count(database, query, reader)))
             .transpose()?
             // A count returns a number, and no documents.
             .map(|executed| Executed { counted: Some(executed.returned), returned: 0, ..executed });
@@ -127,16 +147,16 @@ impl Engine {
 
     fn explain_distinct(
         &self,
-        query: &mut FindQuery,
+        database: &State,
+        query: &FindQuery,
         key: &str,
         verbosity: Verbosity,
     ) -> Result<Document, StorageError> {
-        let database = query.start(self)?;
-        let found = DistinctSearch::new(&database, query, key, &Reader::default())?;
+        let found = DistinctSearch::new(database, query, key, &Reader::default())?;
         let tree = found.map_or_else(|| doc! {"stage": "EOF"}, |found| found.explain(&query.filter));
         let executed = verbosity.runs().then(|| {
             Executed::run(&query.cancel, |reader| {
-                let found = DistinctSearch::new(&database, query, key, reader)?;
+                let found = DistinctSearch::new(database, query, key, reader)?;
                 Ok(found.map_or_else(|| Ok(Vec::new()), DistinctSearch::run)?.len() as u64)
             })
         });
@@ -145,15 +165,15 @@ impl Engine {
 
     fn explain_aggregate(
         &self,
-        query: &mut AggregateQuery,
+        database: State,
+        query: &AggregateQuery,
         verbosity: Verbosity,
     ) -> Result<Document, StorageError> {
-        let database = query.start(self)?;
         let pipeline = parse(query)?;
         let first = Reader { cancel: query.cancel.clone(), ..Reader::default() };
         let collection = query.collection.clone().unwrap_or_default();
         let host = self.host(database, query, &first);
-        let leading = pipeline.leading();
+        let leading = &*pipeline.leading_for(&query.variables)?;
         let filter = leading.filter.with_variables(&query.variables);
         let sort: Option<&Sort> = Some(&leading.sort).filter(|sort| !sort.is_empty());
         let search = match pipeline.reads_collection() {

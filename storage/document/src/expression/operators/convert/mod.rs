@@ -4,10 +4,13 @@
 //! which it doesn't handle.
 
 mod binary;
+pub(super) mod hashed;
+mod json;
 mod number;
 pub(super) mod size;
 mod target;
 mod text;
+mod vector;
 
 use bson::{Bson, DateTime, oid::ObjectId};
 
@@ -58,6 +61,8 @@ pub(super) const OPERATORS: &[Operator] = &[
         arguments: Arguments::Form(&FORM),
         apply: |values, meter| convert(values, meter.rules()),
     },
+    short_form!("$toArray", Target::Other("array"), None),
+    short_form!("$toObject", Target::Other("object"), None),
     short_form!("$toBool", Target::Boolean, None),
     short_form!("$toDate", Target::Date, None),
     short_form!("$toDecimal", Target::Decimal, None),
@@ -101,6 +106,16 @@ fn convert(values: &[Value<'_>], rules: Rules) -> Result<Option<Bson>, DocumentE
 impl Conversion {
     /// Converts a value that is not null.
     fn convert(&self, value: &Bson) -> Result<Bson, DocumentError> {
+        match (self.target, value) {
+            _ if self.rules < Rules::Feature10 => {}
+            (Target::Binary(_), Bson::Array(elements)) => return self.to_vector(elements),
+            (Target::Other("array"), Bson::Binary(vector)) => return self.vector_elements(vector),
+            (Target::Other(name @ ("array" | "object")), Bson::String(text)) => {
+                let parsed = Some(json::parse(text)?).filter(|parsed| type_name(parsed) == name);
+                return parsed.ok_or_else(|| failure(&format!("Input doesn't match expected type '{name}'")));
+            }
+            _ => {}
+        }
         match self.target {
             Target::Boolean => Ok(Bson::Boolean(is_true(value))),
             Target::Int => self.to_int(value).map(Bson::Int32),

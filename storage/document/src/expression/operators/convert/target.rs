@@ -18,7 +18,7 @@ pub(super) enum Target {
     /// With its subtype.
     Binary(u8),
     ObjectId,
-    /// A type without any conversions.
+    /// Any other type, by its name.
     Other(&'static str),
 }
 

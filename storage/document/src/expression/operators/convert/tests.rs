@@ -208,8 +208,8 @@ fn to_the_rest() {
             (DateTime::MAX.into(), Err(18537)),
             (binary(0, b"ab"), ok("YWI=")),
             (binary(4, &uuid), ok("00010203-0405-0607-0809-0a0b0c0d0e0f")),
-            (bson!({}), Err(241)),
-            (bson!([]), Err(241)),
+            (bson!({}), ok("{}")),
+            (bson!([]), ok("[]")),
         ],
     );
     check([
@@ -217,7 +217,7 @@ fn to_the_rest() {
         (bson!({"$toUUID": "000102030405060708090a0b0c0d0e0f"}), Err(241)),
         (bson!({"$toUUID": "$none"}), ok(Bson::Null)),
         (bson!({"$toUUID": 5}), Err(241)),
-        (bson!({"$toInt": [1, 2]}), Err(16020)),
+        (bson!({"$toInt": [1, 2]}), Err(50723)),
     ]);
 }
 

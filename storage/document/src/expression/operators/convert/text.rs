@@ -4,7 +4,7 @@ use bson::{Bson, spec::BinarySubtype};
 
 use super::{Conversion, binary, failure};
 use crate::{
-    DocumentError,
+    DocumentError, Rules,
     calendar::{ISO, Zone, format},
     number::Number,
 };
@@ -20,6 +20,16 @@ impl Conversion {
                 let is_uuid = value.subtype == BinarySubtype::Uuid;
                 binary::write(&value.bytes, is_uuid, binary::required(self.format)?)
             }
+            _ if self.rules < Rules::Feature10 && Number::of(value).is_none() => Err(self.unsupported(value)),
+            Bson::Document(_) | Bson::Array(_) => {
+                let mut json = String::new();
+                self.write_json(value, &mut json).map(|()| json)
+            }
+            Bson::Symbol(text) | Bson::JavaScriptCode(text) => Ok(text.clone()),
+            Bson::RegularExpression(regex) => Ok(format!("/{}/{}", regex.pattern, regex.options)),
+            Bson::Timestamp(time) => Ok(format!("Timestamp({}, {})", time.time, time.increment)),
+            Bson::MinKey => Ok("MinKey".to_owned()),
+            Bson::MaxKey => Ok("MaxKey".to_owned()),
             _ => {
                 let number = Number::of(value).ok_or_else(|| self.unsupported(value))?;
                 match self.base {

@@ -218,7 +218,15 @@ impl Reader<'_> {
             "$covariancePop" | "$covarianceSamp" => {
                 Gather::Covariance(self.expression(argument)?, name == "$covarianceSamp")
             }
-            _ => Gather::Accumulator(Accumulator::parse(name, argument, self.scope.variables)?),
+            _ => {
+                // An array is one value here, and no list of arguments.
+                let listed = argument.as_array().map(|_| Bson::Array(vec![argument.clone()]));
+                Gather::Accumulator(Accumulator::parse(
+                    name,
+                    listed.as_ref().unwrap_or(argument),
+                    self.scope.variables,
+                )?)
+            }
         };
         Ok(Function::Frame(Box::new(gather), bounds.unwrap_or(Bounds::ALL)))
     }

@@ -1,0 +1,124 @@
+//! Renames a collection into another database. That has another key, so the documents are copied.
+//!
+//! Invariant: the source is dropped only if nobody has written to it since the copy began. A lease in its record refuses
+//! writes meanwhile, and runs out by itself if this member dies. After a failure, the source is always there.
+
+use coffer_document::DocumentError;
+use coffer_keyring::DatabaseId;
+use coffer_proto::internal::v1::command::Action;
+use coffer_proto::internal::v1::{ModifyCollection, MoveLease};
+use coffer_replica::{Deadline, GivenUp, ServiceError, now_ms, propose_system};
+use coffer_storage::FindQuery;
+
+use super::staging::{Staging, UNDO_LIMIT, definition};
+use super::{Namespace, OutputRows};
+use crate::context::Context;
+use crate::write::Write;
+
+/// It is renewed when half of it is over.
+const LEASE_MS: i64 = 20_000;
+
+/// A `renameCollection` between databases.
+pub struct Relocation {
+    /// What is moved.
+    pub source: Namespace,
+    /// Where to.
+    pub target: Namespace,
+    /// Whether it may replace a collection.
+    pub drop_target: bool,
+    /// Of the command.
+    pub context: Context,
+    /// From its `maxTimeMS`.
+    pub deadline: Deadline,
+}
+
+struct Lease {
+    database_id: u64,
+    name: String,
+    until_ms: i64,
+}
+
+impl Lease {
+    fn change(&self, until_ms: i64, drops: bool) -> Action {
+        let (database_id, name) = (self.database_id, self.name.clone());
+        let move_lease = Some(MoveLease { held_until_ms: self.until_ms, until_ms, drops });
+        Action::ModifyCollection(ModifyCollection {
+            database_id,
+            name,
+            move_lease,
+            ..ModifyCollection::default()
+        })
+    }
+
+    async fn renew(&mut self, write: &mut Write) -> Result<(), ServiceError> {
+        let until_ms = now_ms() + LEASE_MS;
+        write.put(self.change(until_ms, false)).await?;
+        self.until_ms = until_ms;
+        Ok(())
+    }
+}
+
+impl Relocation {
+    /// Returns the log index of the last change.
+    ///
+    /// # Errors
+    /// Those of a rename; the leader has changed.
+    pub async fn run(self, write: &mut Write) -> Result<u64, ServiceError> {
+        let source = write.existing_database(&self.source.database).await?;
+        let source =
+            source.ok_or_else(|| DocumentError::namespace_not_found("source namespace does not exist"))?;
+        let mut lease = Lease { database_id: source.0, name: self.source.collection.clone(), until_ms: 0 };
+        lease.renew(write).await?;
+        let moved = async {
+            let staging = Staging::new(write, &self.target.database).await?;
+            if let Err(error) = self.copy(write, &mut lease, &staging).await {
+                staging.discard(write).await;
+                return Err(error);
+            }
+            Ok(write.put(lease.change(0, true)).await?.applied_index)
+        };
+        let moved = moved.await;
+        if moved.is_err() {
+            // Where that fails too, it runs out.
+            let _ = propose_system(write.serving(), lease.change(0, false), UNDO_LIMIT).await;
+        }
+        moved
+    }
+
+    async fn copy(
+        &self,
+        write: &mut Write,
+        lease: &mut Lease,
+        staging: &Staging,
+    ) -> Result<u64, ServiceError> {
+        let (source, replaced) =
+            (DatabaseId(lease.database_id), definition(write, staging.database, &self.target.collection)?);
+        if replaced.exists && !self.drop_target {
+            return Err(DocumentError::namespace_exists(
+                "target namespace exists: drop it first, or rename with dropTarget",
+            )
+            .into());
+        }
+        staging.create(write, definition(write, source, &lease.name)?).await?;
+        let cursor = write.serving().engine.find(FindQuery::new(source, &lease.name));
+        let mut rows = OutputRows {
+            cursor: Some(cursor.map_err(|error| ServiceError::from_storage("read a collection", &error))?),
+            context: self.context.clone(),
+            deadline: self.deadline,
+            variables: Default::default(),
+            memory: self.context.member.requests().memory().hold(0),
+            _given_up: GivenUp::default(),
+        };
+        loop {
+            let documents = rows.next().await?;
+            if documents.is_empty() || lease.until_ms - now_ms() < LEASE_MS / 2 {
+                lease.renew(write).await?;
+            }
+            if documents.is_empty() {
+                return staging.publish(write, &self.target.collection, replaced).await;
+            }
+            // They may be older than the validator.
+            staging.insert(write, documents, true).await?.map_or(Ok(()), Err)?;
+        }
+    }
+}

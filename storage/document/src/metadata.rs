@@ -1,0 +1,112 @@
+//! What a search knows about a match besides its fields: `$meta`.
+//!
+//! It travels in a hidden field of the row, and only if the request asks for it. So sorts, temporary files and most stages
+//! carry it without knowing. `$$ROOT` and results never show the field.
+
+use std::ops::BitOr;
+
+use bson::{Bson, Document};
+
+use crate::{DocumentError, path::FieldPath};
+
+/// A set of kinds of metadata.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Metadata(u8);
+
+/// By their bits. No search has the last ones, which belong to Atlas Search.
+const NAMES: [&str; 8] = [
+    "textScore",
+    "geoNearDistance",
+    "geoNearPoint",
+    "indexKey",
+    "searchScore",
+    "vectorSearchScore",
+    "searchHighlights",
+    "searchScoreDetails",
+];
+
+impl Metadata {
+    /// The hidden field: a document by the names of the kinds. No path of a user can name it.
+    pub const FIELD: &str = "$\u{1}meta";
+
+    pub(crate) const SCORE: Self = Self(1);
+    pub(crate) const DISTANCE: Self = Self(2);
+    pub(crate) const POINT: Self = Self(4);
+    pub(crate) const INDEX_KEY: Self = Self(8);
+
+    /// Reads the argument of `$meta`.
+    pub(crate) fn parse(argument: &Bson) -> Result<Self, DocumentError> {
+        let name = argument
+            .as_str()
+            .ok_or_else(|| DocumentError::location(17307, "$meta only supports string arguments"))?;
+        let bit = NAMES.iter().position(|known| *known == name);
+        bit.map(|bit| Self(1 << bit))
+            .ok_or_else(|| DocumentError::location(17308, format!("Unsupported $meta field: {name}")))
+    }
+
+    /// What a projection, a sort or a stage asks for, whose nesting its parser has limited.
+    pub fn used_by(specification: &Document) -> Self {
+        let of_field = |(name, value): (&String, &Bson)| match (name.as_str(), value) {
+            ("$meta", _) => Self::parse(value).unwrap_or_default(),
+            // Their pipelines have rows of their own.
+            ("$lookup", Bson::Document(lookup)) => lookup.get("let").map_or(Self(0), Self::used_in),
+            ("$literal" | "$unionWith", _) => Self(0),
+            _ => Self::used_in(value),
+        };
+        specification.iter().map(of_field).fold(Self(0), Self::bitor)
+    }
+
+    fn used_in(value: &Bson) -> Self {
+        match value {
+            Bson::Document(fields) => Self::used_by(fields),
+            Bson::Array(elements) => elements.iter().map(Self::used_in).fold(Self(0), Self::bitor),
+            _ => Self(0),
+        }
+    }
+
+    /// Whether it has no kind.
+    pub fn is_empty(self) -> bool {
+        self.0 == 0
+    }
+
+    pub(crate) fn has_any(self, kinds: Self) -> bool {
+        self.0 & kinds.0 != 0
+    }
+
+    /// Of its first kind.
+    pub(crate) fn name(self) -> &'static str {
+        NAMES[self.0.trailing_zeros() as usize]
+    }
+
+    /// Where a row has its first kind.
+    pub(crate) fn path(self) -> Result<FieldPath, DocumentError> {
+        FieldPath::parse(&format!("{}.{}", Self::FIELD, self.name()))
+    }
+
+    /// The value of its first kind.
+    pub(crate) fn of(self, row: &Document) -> Option<&Bson> {
+        row.get(Self::FIELD)?.as_document()?.get(self.name())
+    }
+
+    /// Refuses kinds that are not `available`.
+    pub(crate) fn check_within(self, available: Self) -> Result<(), DocumentError> {
+        match Self(self.0 & !available.0) {
+            Self(0) => Ok(()),
+            lacking => Err(DocumentError::location(
+                40218,
+                format!(
+                    "query requires {} metadata, but it is not available: it comes from $text, $near or $geoNear, after the filter",
+                    lacking.name()
+                ),
+            )),
+        }
+    }
+}
+
+impl BitOr for Metadata {
+    type Output = Self;
+
+    fn bitor(self, other: Self) -> Self {
+        Self(self.0 | other.0)
+    }
+}

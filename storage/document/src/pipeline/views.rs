@@ -1,0 +1,127 @@
+//! Resolves the views that a pipeline reads, before it is parsed.
+
+use std::collections::BTreeMap;
+
+use bson::{Bson, Document};
+
+use crate::{Collation, DocumentError, MAX_DOCUMENT_BYTES, decode::measure, limits::MAX_VIEW_DEPTH};
+
+/// What each use of a view counts towards the size limit, besides its stages. Views that each join the next one twice
+/// would otherwise be parsed a million times.
+const USE_BYTES: usize = 4 << 10;
+
+/// The definition of a view.
+#[derive(Clone)]
+pub struct View {
+    /// The collection or view that it reads.
+    pub source: String,
+    /// Its pipeline.
+    pub stages: Vec<Document>,
+    /// Every read of it must have this one.
+    pub collation: Collation,
+}
+
+/// Views by name, each as one pipeline over a collection.
+#[derive(Default)]
+pub struct Views(BTreeMap<String, View>);
+
+type Find<'f, E> = dyn Fn(&str) -> Result<Option<View>, E> + 'f;
+
+impl Views {
+    /// All that `read` needs, from the definitions that `find` has.
+    ///
+    /// # Errors
+    /// Those of `find`; `GraphContainsCycle`, `ViewDepthLimitExceeded`, `ViewPipelineMaxSizeExceeded`; and
+    /// `OptionNotSupportedOnView` for another collation than its own.
+    pub fn resolve<E: From<DocumentError>>(
+        source: &str,
+        stages: &[Document],
+        collation: &Collation,
+        find: &Find<'_, E>,
+    ) -> Result<Self, E> {
+        let mut resolver = Resolver { views: Self::default(), collation, find, trail: Vec::new(), bytes: 0 };
+        resolver.name(source)?;
+        resolver.joins(stages.iter())?;
+        Ok(resolver.views)
+    }
+
+    /// `None` for a collection.
+    pub fn get(&self, name: &str) -> Option<&View> {
+        self.0.get(name)
+    }
+}
+
+struct Resolver<'r, E> {
+    views: Views,
+    collation: &'r Collation,
+    find: &'r Find<'r, E>,
+    /// The views that lead to the current one.
+    trail: Vec<String>,
+    bytes: usize,
+}
+
+impl<E: From<DocumentError>> Resolver<'_, E> {
+    fn name(&mut self, name: &str) -> Result<(), E> {
+        let Some(mut view) = (self.find)(name)? else { return Ok(()) };
+        self.bytes += USE_BYTES + view.stages.iter().map(measure).sum::<Result<usize, _>>()?;
+        self.check(name, &view)?;
+        self.trail.push(name.to_owned());
+        self.name(&view.source)?;
+        self.joins(view.stages.iter())?;
+        self.trail.pop();
+        if let Some(inner) = self.views.get(&view.source) {
+            view.source.clone_from(&inner.source);
+            view.stages.splice(..0, inner.stages.iter().cloned());
+        }
+        self.views.0.insert(name.to_owned(), view);
+        Ok(())
+    }
+
+    fn check(&self, name: &str, view: &View) -> Result<(), DocumentError> {
+        Err(if self.trail.iter().any(|outer| outer == name) {
+            DocumentError::named(
+                5,
+                "GraphContainsCycle",
+                format!("View cycle detected: '{name}' would read itself"),
+            )
+        } else if self.trail.len() >= MAX_VIEW_DEPTH {
+            DocumentError::named(
+                165,
+                "ViewDepthLimitExceeded",
+                format!("views can be nested {MAX_VIEW_DEPTH} deep"),
+            )
+        } else if self.bytes > MAX_DOCUMENT_BYTES {
+            DocumentError::named(
+                195,
+                "ViewPipelineMaxSizeExceeded",
+                "the pipelines of the views exceed 16 MiB together",
+            )
+        } else if !view.collation.has_options_of(self.collation) {
+            DocumentError::option_not_supported_on_view(format!(
+                "the view '{name}' can be read only with its own collation"
+            ))
+        } else {
+            return Ok(());
+        })
+    }
+
+    /// Whatever is malformed is left to the parser.
+    fn joins<'s>(&mut self, stages: impl Iterator<Item = &'s Document>) -> Result<(), E> {
+        for (stage, argument) in stages.flatten() {
+            match (stage.as_str(), argument) {
+                ("$unionWith", Bson::String(name)) => self.name(name)?,
+                ("$lookup" | "$graphLookup" | "$unionWith" | "$facet", Bson::Document(options)) => {
+                    for (option, value) in options {
+                        match value {
+                            Bson::String(name) if option == "from" || option == "coll" => self.name(name)?,
+                            Bson::Array(inner) => self.joins(inner.iter().filter_map(Bson::as_document))?,
+                            _ => {}
+                        }
+                    }
+                }
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,123 @@
+//! The rules of time series collections.
+//!
+//! Measurements are stored in the order of insertion, without an index of `_id`. An unlisted index of their times takes
+//! its place. The default index on the meta field and the time holds copies of them, so that a series is read in one piece.
+
+use bson::{Bson, Document, doc};
+use coffer_document::{Collation, DocumentError, IndexSpec, decode_argument};
+use coffer_proto::internal::v1::{ModifyCollection, TimeSeries, UpdateDocuments};
+
+use super::update::Request;
+use crate::instance::TIME_INDEX;
+
+/// The indexes of a new one.
+pub fn first_indexes(series: &TimeSeries, collation: &Collation) -> Result<Vec<IndexSpec>, DocumentError> {
+    let mut indexes =
+        vec![IndexSpec::parse_in(&doc! { "key": { &series.time_field: 1 }, "name": TIME_INDEX }, collation)?];
+    if !series.meta_field.is_empty() {
+        let spec = IndexSpec::parse_in(
+            &doc! { "key": { &series.meta_field: 1, &series.time_field: 1 } },
+            collation,
+        )?;
+        indexes.push(index_of(series, spec)?);
+    }
+    Ok(indexes)
+}
+
+/// `spec` as an index of a time series.
+pub fn index_of(series: &TimeSeries, spec: IndexSpec) -> Result<IndexSpec, DocumentError> {
+    if spec.refuses_duplicates()
+        || spec.is_text()
+        || spec.name() == TIME_INDEX
+        || (spec.expire_after_seconds().is_some() && !spec.is_partial())
+    {
+        return Err(DocumentError::invalid_options(
+            "a time series can have no unique or text index, and a TTL index only with a partial filter",
+        ));
+    }
+    let is_default =
+        spec.has_keys(&doc! { &series.meta_field: 1, &series.time_field: 1 }) && !spec.is_partial();
+    Ok(spec.holding_documents(is_default))
+}
+
+/// Checks a measurement. Returns it with the fields of its meta value sorted, unless they are: their order makes no other series.
+pub fn normalized(series: &TimeSeries, measurement: &Document) -> Result<Option<Document>, DocumentError> {
+    if !matches!(measurement.get(&series.time_field), Some(Bson::DateTime(_))) {
+        return Err(DocumentError::bad_value(format!(
+            "'{}' must be present and contain a date",
+            series.time_field
+        )));
+    }
+    let meta =
+        measurement.get(&series.meta_field).filter(|meta| !series.meta_field.is_empty() && !is_sorted(meta));
+    Ok(meta.map(|meta| {
+        let mut copy = measurement.clone();
+        copy.insert(&series.meta_field, sorted(meta));
+        copy
+    }))
+}
+
+fn is_sorted(value: &Bson) -> bool {
+    match value {
+        Bson::Document(fields) => fields.keys().is_sorted() && fields.values().all(is_sorted),
+        Bson::Array(elements) => elements.iter().all(is_sorted),
+        _ => true,
+    }
+}
+
+fn sorted(value: &Bson) -> Bson {
+    match value {
+        Bson::Document(fields) => {
+            let mut fields: Vec<_> =
+                fields.iter().map(|(name, value)| (name.clone(), sorted(value))).collect();
+            fields.sort_by(|a, b| a.0.cmp(&b.0));
+            Bson::Document(fields.into_iter().collect())
+        }
+        Bson::Array(elements) => elements.iter().map(sorted).collect(),
+        other => other.clone(),
+    }
+}
+
+/// As in MongoDB, an update can only give whole series another meta value.
+pub(super) fn check_update(
+    series: &TimeSeries,
+    action: &UpdateDocuments,
+    request: &Request,
+) -> Result<(), DocumentError> {
+    let is_meta = |path: &str| path.split('.').next() == Some(&series.meta_field);
+    let changes_meta = |(operator, fields): (&String, &Bson)| {
+        let mut fields = fields.as_document().into_iter().flatten();
+        fields.all(|(path, value)| {
+            is_meta(path) && (operator != "$rename" || value.as_str().is_some_and(is_meta))
+        })
+    };
+    let is_allowed = action.multi
+        && !action.upsert
+        && !action.is_pipeline
+        && request.wanted.filter.reads_only(&series.meta_field)
+        && decode_argument(&action.update)?.iter().all(changes_meta);
+    is_allowed.then_some(()).ok_or_else(|| {
+        DocumentError::invalid_options("an update of a time series must be an updateMany without upsert, whose filter and operators name only the metaField")
+    })
+}
+
+/// The options after a `collMod`.
+pub fn modified(
+    series: Option<TimeSeries>,
+    action: &ModifyCollection,
+) -> Result<Option<TimeSeries>, DocumentError> {
+    let why = match (series, &action.bucketing) {
+        (None, Some(_)) => "the collection is no time series",
+        (Some(_), _) if action.validator.is_some() || action.keeps_images.is_some() || action.converts => {
+            "a time series can have no validator, images or cap"
+        }
+        (series, None) => return Ok(series),
+        (Some(series), Some(new))
+            if series.bucketing.as_ref().is_some_and(|old| old.span_seconds > new.span_seconds) =>
+        {
+            "the granularity can only become coarser"
+        }
+        (Some(series), new) => return Ok(Some(TimeSeries { bucketing: new.clone(), ..series })),
+    };
+    Err(DocumentError::invalid_options(why))
+}
