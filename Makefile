@@ -114,7 +114,7 @@ soak: chaos ## Run the simulations and a long chaos test with random seeds: MINU
 	bin/chaos/coffer-chaos run --minutes "$(MINUTES)" --members "$(MEMBERS)" --out "$(OUT)" $(if $(SEED),--seed "$(SEED)")
 
 compare: build ## Send the same commands to MongoDB and Coffer, and run real applications: MONGOD=mongod COMMANDS=100000 SEEDS='1 2 3'
-	@scripts/need.sh python
+	@scripts/need.sh python prose
 	@scripts/venv.sh cluster-tests/clients/python/requirements.txt "$(COFFER_CLIENTS_DIR)/python/bin/python"
 	"$(COFFER_CLIENTS_DIR)/python/bin/python" $(COMPARE)/compare.py --mongod "$(MONGOD)" --commands "$(COMMANDS)" --seeds $(SEEDS) \
 		--applications "$(COFFER_CLIENTS_DIR)/applications"

@@ -2,7 +2,7 @@
 # Checks and installs system dependencies: need.sh DEPENDENCY...
 #
 # As root on a machine with apt-get, installs missing Debian packages. Otherwise lists the packages and fails.
-# Dependencies: rust, cxx, libclang, python, node, openssl, curl, chromium, iso-codes, etcd, sql, cargo-deb.
+# Dependencies: rust, cxx, libclang, python, node, openssl, curl, chromium, iso-codes, prose, etcd, sql, cargo-deb.
 set -eu
 
 can_install() { [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null; }
@@ -115,6 +115,13 @@ need_sql() {
 # In a directory of its own, so that it doesn't replace another installed version.
 need_cargo-deb() {
     cargo install --quiet --locked --root "$CARGO_TARGET_DIR/tools" cargo-deb@3.8.0
+}
+
+need_prose() {
+    local folder=${FORTUNES:-/usr/share/games/fortunes}
+    if ls "$folder"/{literature,de,es,it,ru} >/dev/null 2>&1; then return; fi
+    missing "prose in five languages" "fortunes fortunes-de fortunes-es fortunes-it fortunes-ru" fortune-mod fortune-mod \
+        "unpack Debian's packages, and set FORTUNES to their directory games/fortunes"
 }
 
 need_iso-codes() {

@@ -51,6 +51,7 @@ const config = buildConfig({
       fields: [
         { name: "title", type: "text", required: true },
         { name: "views", type: "number", index: true },
+        { name: "place", type: "point" },
         { name: "author", type: "relationship", relationTo: "users" },
         { name: "tags", type: "relationship", relationTo: "tags", hasMany: true },
       ],
@@ -79,8 +80,8 @@ await assert.rejects(payload.login({ collection: "users", data: { ...login, pass
 const news = await create("tags", { name: "news" });
 await assert.rejects(payload.create({ collection: "tags", data: { name: "news" } }), { status: 400 });
 const published = { _status: "published", author: ada.id };
-const { id } = await create("posts", { ...published, title: "first", views: 1, tags: [news.id] });
-await create("posts", { ...published, title: "second", views: 2 });
+const { id } = await create("posts", { ...published, title: "first", views: 1, place: [13, 52], tags: [news.id] });
+await create("posts", { ...published, title: "second", views: 2, place: [14, 52] });
 const first = await payload.findByID({ ...posts, id, depth: 1 });
 assert.deepEqual([first.author.name, first.tags[0].name], ["Ada", "news"]);
 assert.deepEqual(await titles({ where: { "author.name": { equals: "Ada" } }, sort: "-views" }), [
@@ -90,6 +91,14 @@ assert.deepEqual(await titles({ where: { "author.name": { equals: "Ada" } }, sor
 assert.deepEqual(await titles({ where: { title: { like: "SEC" } } }), ["second"]);
 assert.deepEqual(await titles({ sort: "views", limit: 1, page: 2 }), ["second"]);
 assert.deepEqual((await payload.findByID({ collection: "tags", id: news.id, depth: 0 })).posts.docs, [id]);
+
+// Places.
+const ring = [[12, 51], [13.5, 51], [13.5, 53], [12, 53], [12, 51]];
+const west = { type: "Polygon", coordinates: [ring] };
+assert.deepEqual(await titles({ where: { place: { near: "12.9,52,900000" } } }), ["first", "second"]);
+assert.deepEqual(await titles({ where: { place: { near: "14.1,52,20000" } } }), ["second"]);
+assert.deepEqual(await titles({ where: { place: { within: west } } }), ["first"]);
+assert.deepEqual(await titles({ where: { place: { intersects: west } } }), ["first"]);
 
 // Updates, drafts and versions.
 const all = await commits(() => payload.update({ ...posts, where: {}, data: { views: 7 } }));

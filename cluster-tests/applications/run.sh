@@ -45,4 +45,5 @@ run better-auth node better_auth_test.mjs
 run Django "$into/python/bin/python" "$here/django_test.py"
 run Socket.IO node socket_io_test.mjs
 run Celery "$into/python/bin/python" "$here/celery_test.py"
+run MongoEngine "$into/python/bin/python" "$here/mongoengine_test.py"
 exit $status

@@ -20,6 +20,7 @@ from generate.commands import Commands
 from interleaving import Sessions
 from known import Difference, explain
 from plans import PlanComparison
+from searches import SearchComparison
 from shrink import shrink
 from streams import StreamComparison
 from transactions import TransactionComparison
@@ -97,6 +98,9 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--interleavings", type=int, help="of transactions; default: one per 100 commands")
     parser.add_argument("--histories", type=int, help="of watched writes; default: one per 500 commands")
     parser.add_argument("--plans", type=int, help="queries of skewed data; default: one per 200 commands")
+    parser.add_argument(
+        "--searches", type=int, help="of text, places and series; default: one per 20 commands"
+    )
     parser.add_argument("--seeds", nargs="+", default=["1", "2", "3"])
     parser.add_argument("--mongod", default="mongod", help="the program, or the URI of a running server")
     parser.add_argument("--coffer", default="bin", help="the directory of the programs, or a URI")
@@ -110,6 +114,8 @@ def parse_arguments() -> argparse.Namespace:
         arguments.histories = arguments.commands // 500
     if arguments.plans is None:
         arguments.plans = arguments.commands // 200
+    if arguments.searches is None:
+        arguments.searches = arguments.commands // 20
     if "://" not in arguments.mongod and not shutil.which(arguments.mongod):
         parser.error(
             f"{arguments.mongod} is missing: install MongoDB 8.3, as cluster-tests/compare/README.md says"
@@ -145,6 +151,16 @@ def compare_plans(mongodb: str, coffer: str, arguments: argparse.Namespace) -> i
             break
     print(run)
     return run.worse + run.different
+
+
+def compare_searches(mongodb: str, coffer: str, arguments: argparse.Namespace) -> int:
+    run = SearchComparison(Server(mongodb), Server(coffer))
+    for name, count in rounds(arguments.seeds, "searches", arguments.searches, PLANS_ROUND):
+        run.run_round(name, count)
+        if run.different >= arguments.max_found:
+            break
+    print(run)
+    return run.different
 
 
 def compare_transactions(mongodb: str, coffer: str, arguments: argparse.Namespace) -> int:
@@ -189,9 +205,10 @@ def main() -> int:
         coffer = arguments.coffer
         if "://" not in coffer:
             coffer = stack.enter_context(servers.coffer(Path(coffer), directory))
-        if arguments.commands or arguments.plans:
+        if arguments.commands or arguments.plans or arguments.searches:
             with mongodb(replica_set=False) as uri:
                 found += compare_commands(uri, coffer, arguments) + compare_plans(uri, coffer, arguments)
+                found += compare_searches(uri, coffer, arguments)
         if arguments.interleavings or arguments.histories:
             # Only replica sets have transactions and streams, but their writes wait for the disk.
             with mongodb(replica_set=True) as uri:
