@@ -1,6 +1,7 @@
 //! An application's queries, pipelines and bulk writes, on Coffer and on MongoDB in turns. Their answers must be equal.
 
 mod data;
+pub mod searches;
 mod work;
 
 use std::time::{Duration, Instant};
@@ -42,8 +43,7 @@ pub async fn run(coffer: MongoWire, mongodb: MongoDb, all: i32) -> anyhow::Resul
     let addresses = [coffer.leader_address().await?, mongodb.primary().await?];
     let systems: [Box<dyn System>; 2] = [Box::new(coffer), Box::new(mongodb)];
     let ratios = single_documents(&systems).await?;
-    let leaders = [MongoConnection::open(&addresses[0]).await?, MongoConnection::open(&addresses[1]).await?];
-    let mut sides = Sides { leaders, ratios };
+    let mut sides = Sides::open(addresses, ratios).await?;
     sides.turn(work::first_indexes(), Duration::ZERO).await?;
     for accounts in inserts(ACCOUNTS, all / data::PER_ACCOUNT, data::account) {
         sides.turn(accounts, Duration::ZERO).await?;
@@ -53,10 +53,7 @@ pub async fn run(coffer: MongoWire, mongodb: MongoDb, all: i32) -> anyhow::Resul
     for (name, command) in work::builds() {
         sides.measure(name, [command], Duration::ZERO).await?;
     }
-    for (name, mut command) in work::reads(all) {
-        command.insert("readConcern", doc! { "level": "local" });
-        sides.measure(name, (0..TURNS).map(|_| command.clone()), READ_TURN).await?;
-    }
+    sides.read(work::reads(all)).await?;
     for (place, (name, _)) in work::writes(all, 0).into_iter().enumerate() {
         sides
             .measure(
@@ -120,6 +117,24 @@ fn ratio(work: &str, turns: &[[f64; 2]]) -> anyhow::Result<Ratio> {
 }
 
 impl Sides {
+    async fn open(addresses: [String; 2], ratios: Vec<Ratio>) -> anyhow::Result<Self> {
+        Ok(Self {
+            leaders: [
+                MongoConnection::open(&addresses[0]).await?,
+                MongoConnection::open(&addresses[1]).await?,
+            ],
+            ratios,
+        })
+    }
+
+    async fn read(&mut self, reads: Vec<(&str, Document)>) -> anyhow::Result<()> {
+        for (name, mut command) in reads {
+            command.insert("readConcern", doc! { "level": "local" });
+            self.measure(name, (0..TURNS).map(|_| command.clone()), READ_TURN).await?;
+        }
+        Ok(())
+    }
+
     /// Takes a turn for each of `commands`.
     async fn measure(
         &mut self,
@@ -157,10 +172,11 @@ impl Sides {
 /// The reply to `request`, and the further batches of its cursor.
 async fn replies(leader: &mut MongoConnection, request: &[u8]) -> anyhow::Result<Vec<RawDocumentBuf>> {
     let mut replies = vec![leader.exchange_raw(request).await?];
-    while let Some(id) = replies.last().and_then(|last| last.get_document("cursor").ok()?.get_i64("id").ok())
+    while let Some(cursor) = replies.last().and_then(|last| last.get_document("cursor").ok())
+        && let (id, Some((_, collection))) = (cursor.get_i64("id")?, cursor.get_str("ns")?.split_once('.'))
         && id != 0
     {
-        let more = message(1, &doc! { "getMore": id, "collection": TICKETS, "$db": DATABASE }, None)?;
+        let more = message(1, &doc! { "getMore": id, "collection": collection, "$db": DATABASE }, None)?;
         replies.push(leader.exchange_raw(&more).await?);
     }
     Ok(replies)

@@ -31,6 +31,8 @@ pub enum Command {
     Protocols(Out),
     /// Compare queries, pipelines and writes with MongoDB (the program in MONGOD, or mongod), which takes four minutes
     Mongodb(Tickets),
+    /// Compare text search, geospatial queries and a time series with MongoDB, which takes two minutes
+    Searches(Tickets),
     /// Compare transactions with MongoDB (the program in MONGOD, or mongod), which takes two minutes
     Transactions(Out),
     /// Compare change streams with MongoDB's, and measure their cost for writes, which takes six minutes

@@ -46,6 +46,13 @@ pub async fn run(command: Command) -> anyhow::Result<()> {
             }
             None => Ok(()),
         },
+        Command::Searches(args) => match start_mongodb().await? {
+            Some(mongodb) => finish(
+                &tickets::searches::run(MongoWire::start().await?, mongodb, args.records).await?,
+                &args.out.out,
+            ),
+            None => Ok(()),
+        },
         Command::Transactions(out) => transactions(&out.out).await,
         Command::Streams(out) => change_streams(&out.out).await,
         Command::Guessing(out) => {
