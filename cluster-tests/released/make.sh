@@ -4,7 +4,8 @@
 # PROGRAMS is the directory with the release's cofferd and coffer; OUT is the directory to create, named after the release's
 # commit. One member gets every BSON type, every kind of index, a validator, rotated keys and a dropped database. It is
 # killed at the end, so that some of the data is only in the log. Its store has a full backup, an increment and their log.
-# If the release has transactions, both logs have one. If it has capped collections and images of events, it gets those too.
+# If the release has transactions, both logs have one. If it has capped collections and images of events, it gets those too;
+# likewise views, time series, and text, geospatial and wildcard indexes.
 set -euo pipefail
 programs=$(realpath "$1")
 out=$2
@@ -69,6 +70,18 @@ evict_and_record() {
     coffer delete shop.watched '{"_id": 2}'
 }
 evict_and_record 1
+if coffer run-command shop '{"create": "places", "clusteredIndex": {"key": {"_id": 1}, "unique": true}}'; then
+    collections+=(shop.places shop.readings shop.nearby)
+    coffer run-command shop '{"createIndexes": "places", "indexes": [
+        {"key": {"text": "text"}}, {"key": {"at": "2dsphere"}}, {"key": {"pair": "2d"}}, {"key": {"$**": 1}}]}'
+    coffer insert shop.places '[{"_id": 2, "text": "Häuser am Fluss", "language": "de", "at": [13.4, 52.5], "pair": [1, 2]},
+        {"_id": 1, "text": "running rivers", "at": {"type": "LineString", "coordinates": [[179, 80], [-179, 81]]}}]'
+    coffer run-command shop '{"create": "nearby", "viewOn": "places", "pipeline": [{"$geoNear": {"near": [0, 0], "distanceField": "d"}}]}'
+    coffer run-command shop '{"create": "readings", "timeseries": {"timeField": "made", "metaField": "of"}}'
+    coffer insert shop.readings '{"_id": 1, "made": {"$date": "2026-12-27T00:00:00Z"}, "of": {"sensor": 7}}'
+else
+    echo "this release has no views or searches: continuing without them" >&2
+fi
 coffer insert gone.documents '{"_id": 1}'
 coffer db drop gone --yes
 coffer keys rotate-master --wait
