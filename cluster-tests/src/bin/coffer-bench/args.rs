@@ -35,7 +35,7 @@ pub enum Command {
     Searches(Tickets),
     /// Compare transactions with MongoDB (the program in MONGOD, or mongod), which takes two minutes
     Transactions(Out),
-    /// Compare change streams with MongoDB's, and measure their cost for writes, which takes six minutes
+    /// Compare change streams with MongoDB's, and measure their cost for writes, which takes nine minutes
     Streams(Out),
     /// Measure latency with and without 200 wrong passwords per second
     Guessing(Out),
