@@ -17,6 +17,7 @@ const INPUTS: [&str; 6] = ["$none", "$null", "$text", "$yes", "$array", "$object
 /// possible.
 fn call(name: &str, arguments: Option<Arguments>, input: &str) -> Bson {
     let argument = match (name, arguments) {
+        ("$toHashedIndexKey", _) => input.into(),
         (_, Some(Arguments::Listed(least, _))) => bson!(vec![input; least.max(1)]),
         (_, Some(Arguments::Form(form))) => {
             let required = form.required.iter().map(|(name, _)| *name);

@@ -31,7 +31,7 @@ fn places_of_stages() {
     ] {
         assert_eq!(code(pipeline.clone()), Some(expected), "{pipeline}");
     }
-    refused([(bson!({"$indexStats": 1}), 9)]);
+    refused([(bson!({"$indexStats": 1}), 28803)]);
 }
 
 #[test]
