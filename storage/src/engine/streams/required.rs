@@ -24,13 +24,16 @@ impl RequiredImages {
             (shape.after == FullDocument::Image(Image::Required)).then_some("fullDocument"),
         ];
         let with_filters = |field: &'static str| {
-            let filters = pipeline.iter().map_while(|stage| stage.get_document("$match").ok());
             let without = |filter: &Document| {
                 let others = filter.clone().into_iter().filter(|(name, value)| !may_read(name, value, field));
                 doc! { "$match": others.collect::<Document>() }
             };
-            EventPipeline::parse(&filters.map(without).collect::<Vec<_>>(), variables)
-                .map(|stages| (field, stages))
+            let filters = pipeline.iter().map_while(|stage| match stage.get_document("$match") {
+                Ok(filter) => Some(without(filter)),
+                // It can't bring the image into another field.
+                Err(_) => stage.contains_key("$unset").then(|| stage.clone()),
+            });
+            EventPipeline::parse(&filters.collect::<Vec<_>>(), variables).map(|stages| (field, stages))
         };
         fields.into_iter().flatten().map(with_filters).collect::<Result<_, _>>().map(Self)
     }
