@@ -4,7 +4,7 @@
 //! elements, unchanged; an array in the middle is traversed, or entered at the index that the path names. Missing
 //! fields contribute nothing.
 
-use std::{collections::BTreeSet, fmt};
+use std::{cmp::Ordering, collections::BTreeSet, fmt};
 
 use bson::{Bson, Document};
 
@@ -30,7 +30,7 @@ pub struct DistinctValues {
     path: FieldPath,
     collation: Collation,
     /// The keys of the values.
-    keys: BTreeSet<Vec<u8>>,
+    keys: KeySet,
     values: Vec<Bson>,
     /// Their size in an array.
     bytes: usize,
@@ -45,7 +45,7 @@ impl DistinctValues {
     pub fn new(key: &str) -> Result<Self, DocumentError> {
         Ok(Self {
             path: FieldPath::parse(key)?,
-            keys: BTreeSet::new(),
+            keys: KeySet::default(),
             values: Vec::new(),
             bytes: 0,
             collation: Collation::default(),
@@ -131,6 +131,34 @@ impl DistinctValues {
 
     fn position(&self, spec: &IndexSpec) -> Option<usize> {
         spec.fields().iter().position(|field| field.path == self.path && field.kind != FieldKind::Hashed)
+    }
+}
+
+/// An index gives its keys in ascending order, and then each needs only one comparison.
+#[derive(Default)]
+struct KeySet {
+    ascending: Vec<Vec<u8>>,
+    /// All below the last of those.
+    others: BTreeSet<Vec<u8>>,
+}
+
+impl KeySet {
+    fn contains(&self, key: &[u8]) -> bool {
+        match self.ascending.last().map_or(Ordering::Greater, |last| key.cmp(last)) {
+            Ordering::Less => {
+                self.others.contains(key) || self.ascending.binary_search_by_key(&key, Vec::as_slice).is_ok()
+            }
+            order => order.is_eq(),
+        }
+    }
+
+    /// Returns whether it is new.
+    fn insert(&mut self, key: Vec<u8>) -> bool {
+        if self.ascending.last().is_some_and(|last| key <= *last) {
+            return self.ascending.binary_search(&key).is_err() && self.others.insert(key);
+        }
+        self.ascending.push(key);
+        true
     }
 }
 
