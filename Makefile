@@ -43,6 +43,8 @@ SIMULATIONS := verdicts storage keystore rotation recall
 
 # `make compare`: MongoDB's server, and what is sent to it.
 MONGOD ?= mongod
+MONGODUMP ?= mongodump
+ORDERS ?= 1000000
 COMMANDS ?= 100000
 SEEDS ?= 1 2 3
 COMPARE := cluster-tests/compare
@@ -113,11 +115,12 @@ soak: chaos ## Run the simulations and a long chaos test with random seeds: MINU
 		bin/chaos/coffer-chaos simulate "$$name" --seeds "$$first..$$((first + 1000000))" --seconds 30; done
 	bin/chaos/coffer-chaos run --minutes "$(MINUTES)" --members "$(MEMBERS)" --out "$(OUT)" $(if $(SEED),--seed "$(SEED)")
 
-compare: build ## Send the same commands to MongoDB and Coffer, and run real applications: MONGOD=mongod COMMANDS=100000 SEEDS='1 2 3'
+compare: build ## Send the same commands to MongoDB and Coffer, run real applications, and move data both ways: MONGOD=mongod MONGODUMP=mongodump COMMANDS=100000 SEEDS='1 2 3'
 	@scripts/need.sh python prose
 	@scripts/venv.sh cluster-tests/clients/python/requirements.txt "$(COFFER_CLIENTS_DIR)/python/bin/python"
 	"$(COFFER_CLIENTS_DIR)/python/bin/python" $(COMPARE)/compare.py --mongod "$(MONGOD)" --commands "$(COMMANDS)" --seeds $(SEEDS) \
 		--applications "$(COFFER_CLIENTS_DIR)/applications"
+	"$(COFFER_CLIENTS_DIR)/python/bin/python" $(COMPARE)/migration.py dumps live --mongod "$(MONGOD)" --mongodump "$(MONGODUMP)" --orders "$(ORDERS)"
 
 # Unless RocksDB is there already, the demo compiles its own without the optimiser.
 demo: ## Start three members, kill the leader, revoke the key, restore a backup (KEEP=1 leaves them running)
@@ -174,5 +177,5 @@ microbench: needs-build ## Run the microbenchmarks: ARGS=--test runs each once, 
 clean: ## Remove ./bin, ./.demo, ./.venv and the workspace's build results (keeps RocksDB)
 	@scripts/demo.sh stop >/dev/null 2>&1 || true
 	rm -rf bin .demo .venv
-	@$(CARGO) clean --locked -p coffer-proto -p coffer-disk -p coffer-memory -p coffer-testkit -p coffer-keyring -p coffer-document -p coffer-storage -p coffer-archive -p coffer-backup -p coffer-wire -p coffer-tls -p coffer-access -p coffer-replica -p coffer-commands -p coffer-keys -p coffer-front -p coffer-node -p coffer-client -p coffer-admin -p coffer-cluster-tests
+	@$(CARGO) clean --locked -p coffer-proto -p coffer-disk -p coffer-memory -p coffer-testkit -p coffer-keyring -p coffer-document -p coffer-storage -p coffer-archive -p coffer-backup -p coffer-wire -p coffer-tls -p coffer-access -p coffer-replica -p coffer-commands -p coffer-keys -p coffer-front -p coffer-node -p coffer-migrate -p coffer-client -p coffer-admin -p coffer-cluster-tests
 	@echo "kept the compiled dependencies in $(CARGO_TARGET_DIR); delete that directory for a clean build"

@@ -13,12 +13,12 @@ from pymongo import MongoClient
 from case import Document
 
 
-def _free_port() -> int:
+def free_port() -> int:
     with socket.create_server(("127.0.0.1", 0)) as listener:
         return int(listener.getsockname()[1])
 
 
-def _environment() -> dict[str, str]:
+def environment() -> dict[str, str]:
     """Without the settings of the user's own members."""
     return {name: value for name, value in os.environ.items() if not name.startswith("COFFER_")}
 
@@ -37,7 +37,7 @@ def _serving(command: list[str], port: int, log: Path) -> Iterator[str]:
     uri = f"mongodb://127.0.0.1:{port}/?directConnection=true"
     with (
         log.open("w") as output,
-        subprocess.Popen(command, stdout=output, stderr=output, env=_environment()) as server,
+        subprocess.Popen(command, stdout=output, stderr=output, env=environment()) as server,
     ):
         try:
             client: MongoClient[Document] = MongoClient(uri, serverSelectionTimeoutMS=60_000)
@@ -52,7 +52,7 @@ def _serving(command: list[str], port: int, log: Path) -> Iterator[str]:
 
 @contextmanager
 def mongodb(program: str, directory: Path, *, replica_set: bool = False) -> Iterator[str]:
-    port, data = _free_port(), directory / ("mongodb-set" if replica_set else "mongodb")
+    port, data = free_port(), directory / ("mongodb-set" if replica_set else "mongodb")
     data.mkdir()
     place = ["--bind_ip", "127.0.0.1", "--port", str(port), "--nounixsocket", "--dbpath", str(data)]
     options = ["--wiredTigerCacheSizeGB", "0.5", *(["--replSet", "compare"] if replica_set else [])]
@@ -63,9 +63,9 @@ def mongodb(program: str, directory: Path, *, replica_set: bool = False) -> Iter
 @contextmanager
 def coffer(programs: Path, directory: Path) -> Iterator[str]:
     def output(*command: object) -> str:
-        return subprocess.check_output([str(part) for part in command], env=_environment(), text=True)
+        return subprocess.check_output([str(part) for part in command], env=environment(), text=True)
 
-    port, kms, cofferd = _free_port(), directory / "kms", programs / "cofferd"
+    port, kms, cofferd = free_port(), directory / "kms", programs / "cofferd"
     created = output(programs / "coffer", "dev-kms", "--dir", kms, "create", "--region", "eu-central-1")
     key = next(word for word in created.split() if word.startswith("arn:"))
     output(

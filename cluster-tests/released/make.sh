@@ -5,7 +5,7 @@
 # commit. One member gets every BSON type, every kind of index, a validator, rotated keys and a dropped database. It is
 # killed at the end, so that some of the data is only in the log. Its store has a full backup, an increment and their log.
 # If the release has transactions, both logs have one. If it has capped collections and images of events, it gets those too;
-# likewise views, time series, and text, geospatial and wildcard indexes.
+# likewise views, time series, and text, geospatial and wildcard indexes, and a custom role with what a dump brings.
 set -euo pipefail
 programs=$(realpath "$1")
 out=$2
@@ -82,6 +82,20 @@ if coffer run-command shop '{"create": "places", "clusteredIndex": {"key": {"_id
 else
     echo "this release has no views or searches: continuing without them" >&2
 fi
+if coffer run-command shop '{"createRole": "clerk", "roles": ["dbAdmin"], "authenticationRestrictions": [{"clientSource": ["10.0.0.0/8"]}],
+    "privileges": [{"resource": {"db": "shop", "collection": "orders"}, "actions": ["find"]}]}'; then
+    collections+=(shop.restored)
+    COFFER_NEW_PASSWORD=released coffer user create ada clerk@shop
+    coffer run-command admin '{"applyOps": [{"op": "c", "ns": "shop.$cmd", "ui": {"$uuid": "c8edabc3-f738-4ca3-b68d-ab92a91478a3"}, "o": {"create": "restored"}},
+        {"op": "i", "ns": "shop.system.buckets.readings", "o": {"_id": 1, "control": {}, "data": {"made": {"0": {"$date": "2026-12-28T00:00:00Z"}}}}},
+        {"op": "d", "ns": "shop.system.buckets.readings", "o": {"_id": 1}}]}'
+    # Each line has a command with its database, and its answer.
+    for asked in 'admin {"find":"system.users"}' 'admin {"find":"system.roles"}' 'shop {"listCollections":1,"filter":{"name":"restored"}}'; do
+        echo "$asked $(coffer run-command "${asked%% *}" "${asked#* }" | tr -d '\n')"
+    done >"$work/answers.txt"
+else
+    echo "this release has no custom roles: continuing without one" >&2
+fi
 coffer insert gone.documents '{"_id": 1}'
 coffer db drop gone --yes
 coffer keys rotate-master --wait
@@ -123,6 +137,7 @@ fi
 coffer backup pause
 mkdir -p "$out"
 [ ! -e "$work/dropped.jsonl" ] || cp "$work/dropped.jsonl" "$out/dropped.txt"
+[ ! -e "$work/answers.txt" ] || cp "$work/answers.txt" "$out"
 for collection in "${collections[@]}"; do coffer export "$collection" "$out/$collection.jsonl"; done
 coffer --output json hash shop >"$out/hash.json"
 kill -KILL "$member"

@@ -17,6 +17,7 @@ use crate::wait::wait_for;
 const SOURCES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/clients");
 
 const REPLAY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/compare/replay.py");
+const MIGRATION: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/compare/migration.py");
 
 /// Programs need seconds on an idle machine. This ends one that hangs before the test runner does, to show its output.
 const DEADLINE: Duration = Duration::from_secs(300);
@@ -40,6 +41,8 @@ pub enum Program {
     Mongosh(&'static str),
     /// `compare/replay.py`, with all recorded cases.
     RecordedCases,
+    /// `compare/migration.py`, from one small set of Coffer to another.
+    Migration,
     /// The crate in `clients/rust`.
     Rust,
 }
@@ -101,6 +104,17 @@ impl StockClient {
             }
             Program::RecordedCases => {
                 ("replay", installed.join("python/bin/python"), vec![REPLAY.to_owned()])
+            }
+            Program::Migration => {
+                let programs = format!(
+                    "--coffer={}",
+                    crate::binaries::Binaries::find()?.cofferd.with_file_name("").display()
+                );
+                (
+                    "migration",
+                    installed.join("python/bin/python"),
+                    [MIGRATION, "live", "--orders=3000", &programs].map(str::to_owned).into(),
+                )
             }
             Program::Rust => ("rust", installed.join("rust/debug/coffer-stock-rust-driver"), Vec::new()),
         };

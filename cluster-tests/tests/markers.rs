@@ -32,6 +32,10 @@ struct Markers {
     /// Only in the definition of a view.
     stage: String,
     measurement: String,
+    /// Only in a restored bucket.
+    bucket: String,
+    /// Only in a privilege of a role.
+    resource: String,
 }
 
 impl Markers {
@@ -51,6 +55,8 @@ impl Markers {
             term: marker("te"),
             stage: marker("St"),
             measurement: marker("Me"),
+            bucket: marker("Bu"),
+            resource: marker("Re"),
         }
     }
 
@@ -68,10 +74,27 @@ impl Markers {
             term,
             stage,
             measurement,
+            bucket,
+            resource,
         } = self;
-        [database, collection, field, id, value, updated, late, event, image, term, stage, measurement]
-            .map(Clone::clone)
-            .to_vec()
+        [
+            database,
+            collection,
+            field,
+            id,
+            value,
+            updated,
+            late,
+            event,
+            image,
+            term,
+            stage,
+            measurement,
+            bucket,
+            resource,
+        ]
+        .map(Clone::clone)
+        .to_vec()
     }
 }
 
@@ -133,6 +156,8 @@ async fn write_other_kinds(cluster: &Cluster, markers: &Markers) -> anyhow::Resu
         doc! { "create": "view", "viewOn": "texts", "pipeline": [{ "$unset": &markers.stage }] },
         doc! { "create": "series", "timeseries": { "timeField": "at", "metaField": "of" } },
         doc! { "insert": "series", "documents": [{ "at": bson::DateTime::now(), "of": &markers.measurement }] },
+        doc! { "insert": "system.buckets.series", "documents": [{ "_id": &markers.bucket, "control": {}, "data": { "at": {} } }] },
+        doc! { "createRole": "clerk", "roles": [], "privileges": [{ "resource": { "db": &markers.database, "collection": &markers.resource }, "actions": ["find"] }] },
     ] {
         cluster.client()?.database(&markers.database).run_command(&command).await?;
     }

@@ -28,6 +28,7 @@ mod leadership;
 mod lost_directory;
 mod markers;
 mod memory;
+mod migration;
 mod mongo_clients;
 mod mongo_connections;
 mod mongo_failover;

@@ -85,6 +85,13 @@ async fn is_whole(cluster: &Cluster, release: &Path) -> anyhow::Result<()> {
         collections += 1;
     }
     ensure!(collections > 0, "it has no collection");
+    for line in fs::read_to_string(release.join("answers.txt")).unwrap_or_default().lines() {
+        let parts: Vec<_> = line.splitn(3, ' ').collect();
+        assert_eq!(
+            cluster.coffer(&["run-command", parts[0], parts[1]]).await?.succeeded()?.stdout.replace('\n', ""),
+            parts[2]
+        );
+    }
     if release.join("shop.watched.jsonl").exists() {
         has_its_events(cluster).await?;
     }

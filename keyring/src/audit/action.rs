@@ -114,6 +114,8 @@ pub enum AuditAction {
     CallAdmitted { address: String, call: String },
     /// A user was created, changed or dropped; `roles` are those that it has afterwards.
     UserChanged { address: String, call: String, user: String, roles: String, password_set: bool },
+    /// A custom role was created, changed or dropped; `grants` are its actions and inherited roles afterwards.
+    RoleChanged { address: String, call: String, role: String, grants: String },
     /// Somebody was given control of the customer key.
     OwnerGranted { detail: String },
     /// A key of backups was created, rewrapped or destroyed, or their settings changed.
@@ -148,6 +150,7 @@ impl AuditAction {
             | Self::CallAdmitted { call: text, .. }
             | Self::OwnerGranted { detail: text } => vec![text],
             Self::UserChanged { user, roles, .. } => vec![user, roles],
+            Self::RoleChanged { role, grants, .. } => vec![role, grants],
             Self::Started { version } => vec![version],
             Self::Unsealed { region } => vec![region],
             Self::Sealed { reason } | Self::Stopped { reason } => vec![reason],

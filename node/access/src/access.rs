@@ -21,8 +21,8 @@ use openraft::async_runtime::watch::WatchReceiver;
 use crate::journal::{Journal, Occurrence};
 use crate::peers::Challenges;
 use crate::remote::{Identity, Remote, Remotes};
-use crate::rights::Right;
-use crate::roles::{ORGANIZATION_OWNER, ROLES, gives};
+use crate::rights::{Resource, Right};
+use crate::roles::{MONITOR, OF_LEADER, OPERATE, ORGANIZATION_OWNER, ROLES, gives};
 use crate::settings::{AccessSettings, IdentityMode, TlsMode};
 use crate::throttle::Throttle;
 use crate::users::{EXTERNAL, UserCache, UserName, Users};
@@ -123,7 +123,7 @@ impl Access {
         self.journal.stragglers()
     }
 
-    /// Admits or refuses `call`, which needs `right` on `database`; that is empty for rights on the replica set.
+    /// Admits or refuses `call`, which needs `right` on a resource.
     ///
     /// # Errors
     /// `Unauthorized`; or this member can't decide, because it doesn't serve, or its users may be outdated.
@@ -132,7 +132,7 @@ impl Access {
         who: &Identity,
         call: &'static str,
         right: Right,
-        database: &str,
+        on: Resource<'_>,
     ) -> Result<(), ServiceError> {
         if right == Right::Anyone || self.settings.identity_mode == IdentityMode::Off {
             return Ok(());
@@ -140,9 +140,9 @@ impl Access {
         if self.is_enforced() && who.login.is_some() {
             self.await_current(right).await?;
         }
-        match self.holds(who, right, database) {
+        match self.holds(who, right, on) {
             Ok(true) => {}
-            Ok(false) => self.refuse(who, call, || refusal(who, call, right, database))?,
+            Ok(false) => self.refuse(who, call, || refusal(who, call, right, on))?,
             Err(error) if self.is_enforced() => return Err(error),
             Err(_) => {}
         }
@@ -153,15 +153,17 @@ impl Access {
         };
         match right {
             Right::OwnKey | Right::Override | Right::ManageBackups => self.keys.audit.record(admitted()),
-            Right::Operate | Right::BackUp => self.keys.audit.record_access(admitted()),
+            _ if right == Right::BackUp || OPERATE.contains(&right) => {
+                self.keys.audit.record_access(admitted())
+            }
             _ => {}
         }
         Ok(())
     }
 
     /// Whether an answer may contain what needs `right`. Nothing is logged.
-    pub fn permits(&self, who: &Identity, right: Right, database: &str) -> bool {
-        !self.is_enforced() || self.holds(who, right, database).unwrap_or(false)
+    pub fn permits(&self, who: &Identity, right: Right, on: Resource<'_>) -> bool {
+        !self.is_enforced() || self.holds(who, right, on).unwrap_or(false)
     }
 
     /// An error for a caller who may not be logged in. Why a member doesn't serve can name the customer key.
@@ -176,7 +178,16 @@ impl Access {
 
     /// Whether a list of databases may contain this one.
     pub fn shows_database(&self, who: &Identity, database: &str) -> bool {
-        [Right::Statistics, Right::ListUsers].into_iter().any(|right| self.permits(who, right, database))
+        let on = Resource::database(database);
+        [Right::DbStats, Right::ViewUser, Right::ListDatabases]
+            .into_iter()
+            .any(|right| self.permits(who, right, on))
+            || self.has_privilege_in(who, on)
+    }
+
+    /// Whether a custom role gives the caller anything on a collection, or on any part of a database.
+    pub fn has_privilege_in(&self, who: &Identity, on: Resource<'_>) -> bool {
+        self.users().is_ok_and(|users| users.roles.touch(self.roles_in(&users, who), on))
     }
 
     /// The roles of a caller; none if this member can't read them.
@@ -292,40 +303,31 @@ impl Access {
         stored_roles(users, who).into_iter().flatten().chain(of_file)
     }
 
-    fn holds(&self, who: &Identity, right: Right, database: &str) -> Result<bool, ServiceError> {
+    fn holds(&self, who: &Identity, right: Right, on: Resource<'_>) -> Result<bool, ServiceError> {
         let Some(login) = &who.login else { return Ok(false) };
         let rescues = right == Right::Override && self.keys.member.state() == MemberState::Sealed;
         if let Some(role) = self.operator_role(&login.name)
-            && (right == Right::Login || rescues || gives(role, right, database))
+            && (right == Right::Login || rescues || gives(role, right, on.database))
         {
             return Ok(true);
         }
+        let is_status = || !right.is_of_database() && MONITOR.contains(&right);
         let users = match self.users() {
-            Err(_) if (rescues || right == Right::Status) && self.is_console(&login.name) => return Ok(true),
+            Err(_) if (rescues || is_status()) && self.is_console(&login.name) => return Ok(true),
             users => users?,
         };
         let roles = stored_roles(&users, who);
-        Ok(roles.is_some_and(|roles| {
-            right == Right::Login || roles.iter().any(|role| gives(role, right, database))
-        }))
+        Ok(roles.is_some_and(|roles| right == Right::Login || users.roles.give(roles, right, on)))
     }
 
     /// Waits until this member's users are current enough to decide on `right`.
     async fn await_current(&self, right: Right) -> Result<(), ServiceError> {
         let Ok(serving) = self.keys.member.serving() else { return Ok(()) };
         let deadline = Deadline::after(self.keys.member.limits().default_deadline);
-        let needs_leader = matches!(
-            right,
-            Right::Write
-                | Right::Define
-                | Right::ManageUsers
-                | Right::OwnKey
-                | Right::BackUp
-                | Right::ManageBackups
-        );
+        let needs_leader = OF_LEADER.iter().any(|rights| rights.contains(&right));
         let leads = serving.raft.metrics().borrow_watched().state.is_leader();
         // The status must be available when nothing else is.
-        if needs_leader || (leads && (right.is_of_database() || right == Right::Operate)) {
+        if needs_leader || (leads && (right.is_of_database() || OPERATE.contains(&right))) {
             match term_that_has_begun(&serving.raft, &deadline).await {
                 Ok(_) => {}
                 Err(ServiceError::NotLeader(_)) if !needs_leader => {}
@@ -369,18 +371,23 @@ fn stored_roles<'a>(users: &'a Users, who: &Identity) -> Option<&'a [GrantedRole
     let login = who.login.as_ref()?;
     let user =
         users.get(&login.name).filter(|user| login.user_id.as_ref().is_none_or(|id| *id == user.id))?;
-    Some(&user.roles)
+    // A member that forwards a command has checked the address at the login.
+    (who.remote.member().is_some() || users.admits(&login.name, &who.remote)).then_some(&user.roles)
 }
 
 /// Tools recognize MongoDB's "requires authentication" and "not authorized".
-fn refusal(who: &Identity, call: &str, right: Right, database: &str) -> String {
+fn refusal(who: &Identity, call: &str, right: Right, on: Resource<'_>) -> String {
     let Some(login) = &who.login else {
         return format!("command {call} requires authentication: log in with a password or a certificate");
     };
-    let (name, place) = (&login.name.name, if right.is_of_database() { database } else { "admin" });
+    let (name, place) = (
+        &login.name.name,
+        if right.is_of_database() && !on.database.is_empty() { on.database } else { "admin" },
+    );
+    let action = right.action().map(|action| format!(", or the action {action}")).unwrap_or_default();
     match ROLES.iter().find(|role| role.has(right)) {
         Some(role) => format!(
-            "not authorized on {place} to execute command {call}: {name} needs a role such as {}",
+            "not authorized on {place} to execute command {call}: {name} needs a role such as {}{action}",
             role.name
         ),
         None => format!("not authorized to execute command {call}: {name} is not a user"),

@@ -1,7 +1,7 @@
 //! Who may do what on a member. `docs/access.md` is the manual.
 //!
-//! A [`Remote`] is the other end of a connection; [`login`] turns it into an [`Identity`]. `rights` has the one table of
-//! calls, `roles` says who has which [`Right`], and [`Access::authorize`] decides. `users` reads the replicated users
+//! A [`Remote`] is the other end of a connection; [`login`] turns it into an [`Identity`]. `calls` has the one table of
+//! calls, `roles` and `grants` say who has which [`Right`], and [`Access::authorize`] decides. `users` reads the replicated users
 //! and [`manage`] changes them. `journal` writes the access log, and [`watch`] reloads certificates and raises alerts.
 //! [`verify_peers`] finds out which members can use the customer key.
 //!
@@ -12,11 +12,14 @@
 //! - Passwords are never stored, replicated or logged. The access log contains no names of databases.
 
 mod access;
+mod calls;
+mod grants;
 mod journal;
 pub mod login;
 pub mod manage;
 mod peers;
 mod remote;
+mod restrictions;
 mod rights;
 mod roles;
 mod scram;
@@ -28,10 +31,13 @@ mod watch;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 pub use access::Access;
+pub use calls::{CALLS, right_of};
+pub use grants::CustomRoles;
 pub use peers::verify_peers;
 pub use remote::{Identity, Login, Remote};
-pub use rights::{CALLS, Right, right_of};
+pub use rights::{Resource, Right};
 pub use roles::{ROLES, Role};
+pub use scram::Mechanism;
 pub use settings::{AccessSettings, IdentityMode, TlsMode};
 pub use users::{EXTERNAL, UserName};
 pub use watch::watch;

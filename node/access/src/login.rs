@@ -1,7 +1,7 @@
-//! Logins: SCRAM-SHA-256 and x.509 for MongoDB clients, certificates and passwords for gRPC.
+//! Logins: SCRAM and x.509 for MongoDB clients, certificates and passwords for gRPC.
 //!
 //! Invariants:
-//! - An unknown name and a wrong password get the same answers, after the same work.
+//! - An unknown name, a wrong password and a restricted address get the same answers, after the same work.
 //! - A name that is not a user's is never logged: it may be a password in the wrong field.
 
 use std::hash::{BuildHasher, RandomState};
@@ -19,12 +19,10 @@ use crate::access::{Access, PASSWORD_QUEUES};
 use crate::journal::Occurrence;
 use crate::lock;
 use crate::remote::{Identity, Login, Remote, ScramStep};
-use crate::scram::{self, ClientFirst};
+use crate::scram::{self, ClientFirst, Mechanism};
 use crate::throttle::{Guesser, origin};
 use crate::users::{EXTERNAL, UserName, Users};
 
-/// The mechanism for passwords.
-pub const SCRAM: &str = "SCRAM-SHA-256";
 /// The mechanism for certificates.
 pub const X509: &str = "MONGODB-X509";
 
@@ -41,6 +39,21 @@ const REST: Duration = Duration::from_millis(250);
 /// How long a password over gRPC waits for the turn of its address.
 const TURN_LIMIT: Duration = Duration::from_secs(1);
 
+/// The mechanisms for passwords that this member accepts.
+pub fn mechanisms(access: &Access) -> &'static [Mechanism] {
+    if access.settings.scram_sha1 { &Mechanism::ALL } else { &[Mechanism::Sha256] }
+}
+
+/// Those from which a driver chooses. They are the same for every name, except for users who have only SCRAM-SHA-1.
+pub fn mechanisms_of(access: &Access, name: &UserName) -> &'static [Mechanism] {
+    let is_old = || {
+        access.users().is_ok_and(|users| {
+            users.get(name).is_some_and(|user| user.scram.is_none() && user.scram_sha1.is_some())
+        })
+    };
+    if access.settings.scram_sha1 && is_old() { &[Mechanism::Sha1] } else { mechanisms(access) }
+}
+
 /// Answers SCRAM's first message. With `skip_empty`, the exchange ends with the proof.
 ///
 /// # Errors
@@ -48,6 +61,7 @@ const TURN_LIMIT: Duration = Duration::from_secs(1);
 pub fn scram_start(
     access: &Access,
     remote: &Remote,
+    mechanism: Mechanism,
     database: &str,
     message: &[u8],
     skip_empty: bool,
@@ -57,8 +71,15 @@ pub fn scram_start(
     }
     let first = ClientFirst::parse(message).ok_or(FAILED)?;
     let name = UserName::new(database, &first.name);
-    let (reply, challenge) =
-        first.challenge(&access.users()?.scram_keys(&name), &BASE64_STANDARD.encode(random::<24>()?));
+    // Drivers speculate on SCRAM-SHA-256, and choose again only if that fails at once.
+    if !mechanisms_of(access, &name).contains(&mechanism) {
+        return Err(FAILED);
+    }
+    let (reply, challenge) = first.challenge(
+        mechanism,
+        &access.users()?.scram_keys(&name, mechanism),
+        &BASE64_STANDARD.encode(random::<24>()?),
+    );
     lock(&remote.progress).scram = Some(ScramStep::Proof { name, challenge, skip_empty });
     Ok(reply)
 }
@@ -85,7 +106,9 @@ pub async fn scram_continue(
         let mut throttle = lock(&access.throttle);
         // Of the guesses that waited together, only the first is checked.
         throttle.delay(&guesser, Instant::now()).is_zero().then(|| {
-            let reply = challenge.verify(&users.scram_keys(&name), message);
+            let reply = challenge
+                .verify(&users.scram_keys(&name, challenge.mechanism), message)
+                .filter(|_| users.admits(&name, remote));
             throttle.note(guesser, reply.is_some(), Instant::now());
             reply
         })
@@ -93,7 +116,7 @@ pub async fn scram_continue(
     let (Some(reply), Some(user)) = (reply.flatten(), users.get(&name)) else {
         return Err(failed(access, remote, &users, &name));
     };
-    enter(access, remote, Login::new(name, Some(user.id.clone())), SCRAM)?;
+    enter(access, remote, Login::new(name, Some(user.id.clone())), challenge.mechanism.name())?;
     lock(&remote.progress).scram = (!skip_empty).then_some(ScramStep::Empty);
     Ok((reply, skip_empty))
 }
@@ -111,8 +134,8 @@ pub fn x509(access: &Access, remote: &Remote, claimed: Option<&str>) -> Result<S
             "the user name is not the subject of the certificate: leave it out",
         ));
     }
-    if !is_user(access, &name)? {
-        let reason = "the subject of the certificate is not a user of $external";
+    if !is_user(access, remote, &name)? {
+        let reason = "the subject of the certificate is not a user of $external, or not at this address";
         access.journal.note(
             name.name,
             remote.address.ip(),
@@ -146,7 +169,7 @@ pub async fn of_call(
             let known = remote.identity().login.filter(|login| login.name == name);
             let login = known.clone().unwrap_or_else(|| Login::new(name, None));
             if known.is_none()
-                && is_user(access, &login.name).unwrap_or_else(|_| access.is_console(&login.name))
+                && is_user(access, remote, &login.name).unwrap_or_else(|_| access.is_console(&login.name))
             {
                 enter(access, remote, login.clone(), "certificate")?;
             }
@@ -168,7 +191,7 @@ async fn by_password(
     }
     let (name, password) = parse_basic(header).ok_or(FAILED)?;
     let users = access.users()?;
-    let keys = users.scram_keys(&name);
+    let keys = users.scram_keys(&name, Mechanism::Sha256);
     let mut hash = Context::new(&SHA256);
     hash.update(&keys.salt);
     hash.update(header);
@@ -197,7 +220,7 @@ async fn by_password(
     let (access, remote) = (access.clone(), remote.clone());
     // A task of its own: cancelling the call must not skip the delays.
     let check = tokio::spawn(async move {
-        let is_right = is_password(&access, keys, password).await;
+        let is_right = is_password(&access, keys, password).await && users.admits(&name, &remote);
         lock(&access.throttle).note(guesser, is_right, Instant::now());
         let Some(user) = users.get(&name).filter(|_| is_right) else {
             lock(&remote.progress).checked = Some((hash, false));
@@ -234,8 +257,8 @@ fn certificate_name(remote: &Remote) -> Option<UserName> {
     Some(UserName::new(EXTERNAL, &certificate.subject))
 }
 
-fn is_user(access: &Access, name: &UserName) -> Result<bool, ServiceError> {
-    Ok(access.operator_role(name).is_some() || access.users()?.get(name).is_some())
+fn is_user(access: &Access, remote: &Remote, name: &UserName) -> Result<bool, ServiceError> {
+    Ok(access.operator_role(name).is_some() || access.users()?.admits(name, remote))
 }
 
 fn guesser(remote: &Remote, name: &UserName) -> Guesser {
@@ -262,6 +285,12 @@ fn enter(
 
 fn failed(access: &Access, remote: &Remote, users: &Users, name: &UserName) -> ServiceError {
     let (who, reason) = match users.get(name) {
+        Some(_) if !users.admits(name, remote) => {
+            (access.qualify(&name.name, &name.database), "authenticationRestrictions")
+        }
+        Some(user) if user.scram.is_none() && !access.settings.scram_sha1 => {
+            (access.qualify(&name.name, &name.database), "no keys for SCRAM-SHA-256")
+        }
         Some(_) => (access.qualify(&name.name, &name.database), "wrong password"),
         None => ("unknown".to_owned(), "no such user"),
     };

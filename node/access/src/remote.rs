@@ -102,6 +102,8 @@ pub(crate) enum ScramStep {
 pub struct Remote {
     /// Its address.
     pub address: SocketAddr,
+    /// The address of this member that it has called.
+    pub called: OnceLock<IpAddr>,
     id: u64,
     /// Set by the TLS handshake.
     tls: OnceLock<Option<Presented>>,
@@ -207,6 +209,7 @@ impl Remotes {
         all.last_id += 1;
         let remote = Arc::new(Remote {
             address,
+            called: OnceLock::new(),
             id: all.last_id,
             tls: OnceLock::new(),
             progress: Mutex::default(),

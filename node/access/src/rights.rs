@@ -1,240 +1,170 @@
-//! The right that each command and each gRPC call needs.
+//! Rights, and what they are needed on.
 
-use std::collections::HashMap;
-use std::sync::LazyLock;
+/// Declares [`Right`]. Custom roles can give those that are one of MongoDB's actions, and none of Coffer's own.
+macro_rules! rights {
+    (
+        on_databases { $($of_database:ident = $database_action:literal,)* }
+        on_the_set { $($of_set:ident = $set_action:literal,)* }
+        own { $($(#[$comment:meta])* $own:ident,)* }
+    ) => {
+        /// What a caller must have.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub enum Right {
+            $(#[doc = concat!("MongoDB's action `", $database_action, "`.")] $of_database,)*
+            $(#[doc = concat!("MongoDB's action `", $set_action, "`.")] $of_set,)*
+            $($(#[$comment])* $own,)*
+        }
 
-/// What a caller must have.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Right {
-    /// Needs no login.
-    Anyone,
-    /// Any login: it affects or shows only what belongs to the caller.
-    Login,
-    /// Read the documents of a database.
-    Read,
-    /// Change them.
-    Write,
-    /// List the collections and indexes of a database.
-    List,
-    /// Create and drop them.
-    Define,
-    /// Change or bypass validators, check collections, and drop the database.
-    Administer,
-    /// See the sizes of a database.
-    Statistics,
-    /// See the users of a database.
-    ListUsers,
-    /// Change them.
-    ManageUsers,
-    /// See the state of members and keys.
-    Status,
-    /// Acknowledge alerts.
-    Acknowledge,
-    /// Change members and the leader, and end others' commands.
-    Operate,
-    /// Change the customer key, its rotation, and encryption itself.
-    OwnKey,
-    /// Choose the Region or the key of one member, or test a role there. On a sealed member, operators and consoles may.
-    Override,
-    /// Take and test backups.
-    BackUp,
-    /// Choose their store and how long they are kept, and restore from them.
-    ManageBackups,
-    /// Verify the audit logs.
-    Audit,
-    /// A member's certificate, also before the member was added.
-    Join,
-    /// The certificate of a current member.
-    Peer,
-    /// That certificate, and a key that only the customer key unseals.
-    UnsealedPeer,
+        const ACTIONS: &[&str] = &[$($database_action,)* $($set_action,)*];
+
+        impl Right {
+            /// The action by which a custom role gives it.
+            pub fn action(self) -> Option<&'static str> {
+                ACTIONS.get(self as usize).copied()
+            }
+
+            /// Whether it is granted on databases or their collections.
+            pub fn is_of_database(self) -> bool {
+                matches!(self, $(Self::$of_database)|*)
+            }
+        }
+    };
 }
 
-/// MongoDB's commands by their names, and gRPC calls as `Service/Method`.
-pub const CALLS: &[(Right, &[&str])] = &[
-    (
-        Right::Anyone,
-        &[
-            "authenticate",
-            "buildInfo",
-            "connectionStatus",
-            "hello",
-            "isMaster",
-            "logout",
-            "ping",
-            "saslContinue",
-            "saslStart",
-            "whatsmyuri",
-            "Admin/Status",
-            "Documents/RunCommand",
-            "Health/Check",
-            "Health/Watch",
-        ],
-    ),
-    (
-        Right::Login,
-        &[
-            "abortTransaction",
-            "commitTransaction",
-            "endSessions",
-            "getMore",
-            "killCursors",
-            "killSessions",
-            "listCommands",
-            "listDatabases",
-            "refreshSessions",
-            "rolesInfo",
-            "startSession",
-            "Documents/ListDatabases",
-            "ServerReflection/ServerReflectionInfo",
-            "Transactions/Abort",
-            "Transactions/Begin",
-            "Transactions/Commit",
-        ],
-    ),
-    (
-        Right::Read,
-        &[
-            "aggregate",
-            "count",
-            "dataSize",
-            "dbHash",
-            "distinct",
-            "explain",
-            "filemd5",
-            "find",
-            "ChangeStreams/Watch",
-            "Documents/Aggregate",
-            "Documents/Count",
-            "Documents/Find",
-        ],
-    ),
-    (
-        Right::Write,
-        &[
-            "bulkWrite",
-            "delete",
-            "findAndModify",
-            "insert",
-            "update",
-            "Documents/Delete",
-            "Documents/Insert",
-            "Documents/Update",
-        ],
-    ),
-    (Right::List, &["listCollections", "listIndexes", "Documents/ListCollections"]),
-    (
-        Right::Define,
-        &[
-            "create",
-            "createIndexes",
-            "drop",
-            "dropIndexes",
-            "renameCollection",
-            "Documents/CreateCollection",
-            "Documents/DropCollection",
-        ],
-    ),
-    (
-        Right::Administer,
-        &["collMod", "compact", "convertToCapped", "dropDatabase", "validate", "Documents/DropDatabase"],
-    ),
-    (Right::Statistics, &["collStats", "dbStats"]),
-    (Right::ListUsers, &["usersInfo"]),
-    (
-        Right::ManageUsers,
-        &["createUser", "dropUser", "grantRolesToUser", "revokeRolesFromUser", "updateUser"],
-    ),
-    (
-        Right::Status,
-        &[
-            "currentOp",
-            "getClusterParameter",
-            "getCmdLineOpts",
-            "getLog",
-            "getParameter",
-            "hostInfo",
-            "replSetGetConfig",
-            "replSetGetStatus",
-            "serverStatus",
-            "top",
-            "Admin/Keys",
-            "Admin/StateHash",
-            "Backups/ListBackupKeys",
-            "Backups/ListBackups",
-            "Backups/ShowBackups",
-            "KeyAdmin/Alerts",
-            "KeyAdmin/KeyWork",
-            "KeyAdmin/KmsShow",
-            "KmsAccess/AwsIdentity",
-            "KmsAccess/ShowAccess",
-        ],
-    ),
-    (Right::Acknowledge, &["KeyAdmin/AcknowledgeAlert"]),
-    (
-        Right::Operate,
-        &[
-            "killAllSessions",
-            "killOp",
-            "setClusterParameter",
-            "Admin/AddMember",
-            "Admin/PromoteMember",
-            "Admin/RemoveMember",
-            "Admin/TransferLeader",
-        ],
-    ),
-    (
-        Right::OwnKey,
-        &[
-            "Backups/RewrapBackups",
-            "Backups/ShredBackups",
-            "KeyAdmin/DeferRotation",
-            "KeyAdmin/KmsChange",
-            "KeyAdmin/RotateDatabaseKey",
-            "KeyAdmin/RotateMasterKey",
-            "KeyAdmin/SetEncryption",
-            "KmsAccess/ChangeAccess",
-        ],
-    ),
-    (Right::Override, &["KeyAdmin/KmsOverride", "KmsAccess/TestRole"]),
-    (Right::BackUp, &["Backups/ShipLog", "Backups/StartBackup", "Backups/StartBackupTest"]),
-    (Right::ManageBackups, &["Backups/AcceptRestore", "Backups/SetBackups", "Backups/StartRestore"]),
-    (Right::Audit, &["KeyAdmin/VerifyAudit"]),
-    (Right::Join, &["BackupPeers/NameOrigin", "Members/Introduce", "Members/NameKey", "Raft/Recall"]),
-    (Right::Peer, &["Members/TellDenied"]),
-    (
-        Right::UnsealedPeer,
-        &[
-            "BackupPeers/ReadLog",
-            "BackupPeers/ReportBackup",
-            "BackupPeers/TryStore",
-            "Members/AwaitApplied",
-            "Members/CheckKms",
-            "Members/DoKeyWork",
-            "Members/Forward",
-            "Members/ReportKeys",
-            "Members/TellStopping",
-            "Raft/Append",
-            "Raft/PreVote",
-            "Raft/Snapshot",
-            "Raft/TransferLeader",
-            "Raft/Vote",
-        ],
-    ),
-];
-
-/// The entry of [`CALLS`] for a call: its name and its right.
-pub fn right_of(call: &str) -> Option<(&'static str, Right)> {
-    static BY_NAME: LazyLock<HashMap<&str, Right>> = LazyLock::new(|| {
-        CALLS.iter().flat_map(|(right, calls)| calls.iter().map(|call| (*call, *right))).collect()
-    });
-    BY_NAME.get_key_value(call).map(|(name, right)| (*name, *right))
+rights! {
+    on_databases {
+        BypassDocumentValidation = "bypassDocumentValidation",
+        ChangeCustomData = "changeCustomData",
+        ChangeOwnCustomData = "changeOwnCustomData",
+        ChangePassword = "changePassword",
+        ChangeStream = "changeStream",
+        CollMod = "collMod",
+        CollStats = "collStats",
+        Compact = "compact",
+        ConvertToCapped = "convertToCapped",
+        CreateCollection = "createCollection",
+        CreateIndex = "createIndex",
+        CreateRole = "createRole",
+        CreateUser = "createUser",
+        DbHash = "dbHash",
+        DbStats = "dbStats",
+        DropCollection = "dropCollection",
+        DropDatabase = "dropDatabase",
+        DropIndex = "dropIndex",
+        DropRole = "dropRole",
+        DropUser = "dropUser",
+        Find = "find",
+        GrantRole = "grantRole",
+        IndexStats = "indexStats",
+        Insert = "insert",
+        ListCollections = "listCollections",
+        ListIndexes = "listIndexes",
+        Remove = "remove",
+        RenameCollection = "renameCollectionSameDB",
+        RevokeRole = "revokeRole",
+        SetAuthenticationRestriction = "setAuthenticationRestriction",
+        Update = "update",
+        Validate = "validate",
+        ViewRole = "viewRole",
+        ViewUser = "viewUser",
+    }
+    on_the_set {
+        GetClusterParameter = "getClusterParameter",
+        GetCmdLineOpts = "getCmdLineOpts",
+        GetLog = "getLog",
+        GetParameter = "getParameter",
+        HostInfo = "hostInfo",
+        Inprog = "inprog",
+        KillAnySession = "killAnySession",
+        KillOp = "killop",
+        ListDatabases = "listDatabases",
+        ListSessions = "listSessions",
+        ReplSetGetConfig = "replSetGetConfig",
+        ReplSetGetStatus = "replSetGetStatus",
+        ServerStatus = "serverStatus",
+        SetClusterParameter = "setClusterParameter",
+        Top = "top",
+    }
+    own {
+        /// Needs no login.
+        Anyone,
+        /// Any login: it affects or shows only what belongs to the caller.
+        Login,
+        /// Grant and revoke rights on the replica set.
+        ManageAllUsers,
+        /// Read the keys of passwords, except those of project owners.
+        DumpUsers,
+        /// See the state of members and keys.
+        Status,
+        /// Acknowledge alerts.
+        Acknowledge,
+        /// Change members and the leader.
+        Operate,
+        /// Change the customer key, its rotation, and encryption itself.
+        OwnKey,
+        /// Choose the Region or the key of one member, or test a role there. On a sealed member, operators and consoles may.
+        Override,
+        /// Take and test backups.
+        BackUp,
+        /// Choose their store and how long they are kept, and restore from them.
+        ManageBackups,
+        /// Verify the audit logs.
+        Audit,
+        /// A member's certificate, also before the member was added.
+        Join,
+        /// The certificate of a current member.
+        Peer,
+        /// That certificate, and a key that only the customer key unseals.
+        UnsealedPeer,
+    }
 }
 
-impl Right {
-    /// Whether it is granted for one database.
-    pub fn is_of_database(self) -> bool {
-        use Right::{Administer, Define, List, ListUsers, ManageUsers, Read, Statistics, Write};
-        matches!(self, Read | Write | List | Define | Administer | Statistics | ListUsers | ManageUsers)
+/// Stands for all actions.
+pub(crate) const ANY_ACTION: &str = "anyAction";
+
+/// Roles can have these too, but nothing here needs them.
+const OTHER_ACTIONS: &str = "\
+    addShard allCollectionStats analyze analyzeShardKey appendOplogNote applicationMessage applyOps \
+    auditConfigure authSchemaUpgrade bypassDefaultMaxTimeMS bypassWriteBlockingMode changeOwnPassword \
+    checkMetadataConsistency cleanupOrphaned cleanupStructuredEncryptionData clearJumboFlag \
+    compactStructuredEncryptionData configureQueryAnalyzer connPoolStats connPoolSync cpuProfiler \
+    createSearchIndexes dbCheck dropConnections dropSearchIndex enableProfiler enableSharding \
+    flushRouterConfig forceUUID fsync getDatabaseVersion getDefaultRWConcern getShardMap getShardVersion \
+    impersonate internal invalidateUserCache killAnyCursor killCursors listCachedAndActiveUsers \
+    listClusterCatalog listSampledQueries listSearchIndexes listShards logRotate moveChunk moveCollection \
+    netstat oidReset performRawDataOperations planCacheIndexFilter planCacheRead planCacheWrite \
+    querySettings queryStatsRead queryStatsReadTransformed reIndex refineCollectionShardKey removeShard \
+    replSetConfigure replSetHeartbeat replSetResizeOplog replSetStateChange reshardCollection resync \
+    rewriteCollection rotateCertificates setDefaultRWConcern setFeatureCompatibilityVersion setParameter \
+    setUserWriteBlockMode shardedDataDistribution shardingState shutdown splitChunk splitVector \
+    storageDetails touch unlock unshardCollection updateSearchIndex useUUID";
+
+/// Whether MongoDB has an action of this name.
+pub(crate) fn is_action(name: &str) -> bool {
+    name == ANY_ACTION || ACTIONS.contains(&name) || OTHER_ACTIONS.split(' ').any(|other| other == name)
+}
+
+/// What a right is needed on. An empty name stands for all.
+#[derive(Clone, Copy)]
+pub struct Resource<'a> {
+    /// Its database.
+    pub database: &'a str,
+    /// Its collection.
+    pub collection: &'a str,
+}
+
+impl<'a> Resource<'a> {
+    /// The replica set, with all its databases.
+    pub const SET: Self = Self::database("");
+
+    /// A whole database.
+    pub const fn database(database: &'a str) -> Self {
+        Self { database, collection: "" }
+    }
+
+    /// That of `database.collection`. Cursors over a whole database have `$cmd` for a collection.
+    pub fn of_namespace(namespace: &'a str) -> Self {
+        let (database, collection) = namespace.split_once('.').unwrap_or((namespace, ""));
+        Self { database, collection: if collection.starts_with('$') { "" } else { collection } }
     }
 }

@@ -1,11 +1,8 @@
-//! The roles, and the rights that they consist of.
+//! The built-in roles, and the rights that they consist of.
 
 use coffer_proto::internal::v1::GrantedRole;
 
-use crate::rights::Right::{
-    self, Acknowledge, Administer, Audit, BackUp, Define, List, ListUsers, ManageBackups, ManageUsers,
-    Operate, Override, OwnKey, Read, Statistics, Status, Write,
-};
+use crate::rights::Right::{self, *};
 
 pub(crate) const ORGANIZATION_OWNER: &str = "organizationOwner";
 
@@ -20,7 +17,7 @@ pub(crate) enum Reach {
     Set,
 }
 
-/// A built-in role; there are no others.
+/// A built-in role.
 #[derive(Debug)]
 pub struct Role {
     /// Its name.
@@ -29,35 +26,86 @@ pub struct Role {
     rights: &'static [&'static [Right]],
 }
 
-const READ: &[Right] = &[Read, List, Statistics];
-const WRITE: &[Right] = &[Write, Define];
-const DB_ADMIN: &[Right] = &[List, Statistics, Define, Administer];
-const USER_ADMIN: &[Right] = &[ListUsers, ManageUsers];
-const MONITOR: &[Right] = &[Status, Statistics];
-const CLUSTER_ADMIN: &[Right] = &[Operate, Acknowledge, BackUp];
+const READ: &[Right] = &[Find, ChangeStream, DbHash];
+const LIST: &[Right] = &[ListCollections, ListIndexes, CollStats, DbStats, IndexStats];
+const WRITE: &[Right] = &[Insert, Update, Remove];
+const DEFINE: &[Right] = &[CreateCollection, CreateIndex, DropCollection, DropIndex, RenameCollection];
+const ADMINISTER: &[Right] =
+    &[BypassDocumentValidation, CollMod, Compact, ConvertToCapped, DropDatabase, Validate];
+const VIEW_USERS: &[Right] = &[ViewUser, ViewRole];
+const MANAGE_USERS: &[Right] = &[
+    ChangeCustomData,
+    ChangePassword,
+    CreateRole,
+    CreateUser,
+    DropRole,
+    DropUser,
+    GrantRole,
+    RevokeRole,
+    SetAuthenticationRestriction,
+];
+pub(crate) const MONITOR: &[Right] = &[
+    CollStats,
+    DbStats,
+    IndexStats,
+    GetClusterParameter,
+    GetCmdLineOpts,
+    GetLog,
+    GetParameter,
+    HostInfo,
+    Inprog,
+    ListDatabases,
+    ListSessions,
+    ReplSetGetConfig,
+    ReplSetGetStatus,
+    ServerStatus,
+    Top,
+    Status,
+];
+pub(crate) const OPERATE: &[Right] = &[Operate, KillAnySession, KillOp, SetClusterParameter];
 const OWNER: &[Right] = &[Audit, Acknowledge];
 const BACKUPS: &[Right] = &[BackUp, ManageBackups];
 
 /// All roles.
 pub const ROLES: &[Role] = &[
-    role("read", Reach::Database, &[READ]),
-    role("readWrite", Reach::Database, &[READ, WRITE]),
-    role("dbAdmin", Reach::Database, &[DB_ADMIN]),
-    role("userAdmin", Reach::Database, &[USER_ADMIN]),
-    role("dbOwner", Reach::Database, &[READ, WRITE, DB_ADMIN, USER_ADMIN]),
-    role("readAnyDatabase", Reach::AnyDatabase, &[READ]),
-    role("readWriteAnyDatabase", Reach::AnyDatabase, &[READ, WRITE]),
-    role("dbAdminAnyDatabase", Reach::AnyDatabase, &[DB_ADMIN]),
-    role("userAdminAnyDatabase", Reach::AnyDatabase, &[USER_ADMIN]),
-    role("restore", Reach::AnyDatabase, &[READ, WRITE, DB_ADMIN]),
-    role("backup", Reach::Set, &[READ, &[ListUsers]]),
+    role("read", Reach::Database, &[READ, LIST]),
+    role("readWrite", Reach::Database, &[READ, WRITE, LIST, DEFINE]),
+    role("dbAdmin", Reach::Database, &[LIST, DEFINE, ADMINISTER]),
+    role("userAdmin", Reach::Database, &[VIEW_USERS, MANAGE_USERS]),
+    role("dbOwner", Reach::Database, &[READ, WRITE, LIST, DEFINE, ADMINISTER, VIEW_USERS, MANAGE_USERS]),
+    role("readAnyDatabase", Reach::AnyDatabase, &[READ, LIST]),
+    role("readWriteAnyDatabase", Reach::AnyDatabase, &[READ, WRITE, LIST, DEFINE]),
+    role("dbAdminAnyDatabase", Reach::AnyDatabase, &[LIST, DEFINE, ADMINISTER]),
+    role("userAdminAnyDatabase", Reach::AnyDatabase, &[VIEW_USERS, MANAGE_USERS]),
+    role("restore", Reach::AnyDatabase, &[READ, WRITE, LIST, DEFINE, ADMINISTER]),
+    role("backup", Reach::Set, &[READ, LIST, VIEW_USERS, &[DumpUsers]]),
     role("monitor", Reach::Set, &[MONITOR]),
     role("clusterMonitor", Reach::Set, &[MONITOR]),
-    role("clusterAdmin", Reach::Set, &[MONITOR, CLUSTER_ADMIN]),
+    role("clusterAdmin", Reach::Set, &[MONITOR, OPERATE, &[Acknowledge, BackUp]]),
     role("projectOwner", Reach::Set, &[MONITOR, OWNER, BACKUPS, &[OwnKey, Override]]),
-    role(ORGANIZATION_OWNER, Reach::Set, &[MONITOR, OWNER, USER_ADMIN]),
-    role("root", Reach::Set, &[READ, WRITE, DB_ADMIN, USER_ADMIN, MONITOR, CLUSTER_ADMIN, OWNER, BACKUPS]),
+    role(ORGANIZATION_OWNER, Reach::Set, &[MONITOR, OWNER, VIEW_USERS, MANAGE_USERS, &[ManageAllUsers]]),
+    role(
+        "root",
+        Reach::Set,
+        &[
+            READ,
+            WRITE,
+            LIST,
+            DEFINE,
+            ADMINISTER,
+            VIEW_USERS,
+            MANAGE_USERS,
+            MONITOR,
+            OPERATE,
+            OWNER,
+            BACKUPS,
+            &[ManageAllUsers],
+        ],
+    ),
 ];
+
+/// The rights of calls that only the leader serves.
+pub(crate) const OF_LEADER: [&[Right]; 5] = [WRITE, DEFINE, MANAGE_USERS, BACKUPS, &[OwnKey]];
 
 const fn role(name: &'static str, reach: Reach, rights: &'static [&'static [Right]]) -> Role {
     Role { name, reach, rights }
@@ -67,6 +115,11 @@ impl Role {
     /// The role of this name.
     pub fn named(name: &str) -> Option<&'static Self> {
         ROLES.iter().find(|role| role.name == name)
+    }
+
+    /// The role that a grant means. Outside of `admin`, a custom role can be called `root`.
+    pub fn of(granted: &GrantedRole) -> Option<&'static Self> {
+        Self::named(&granted.role).filter(|role| role.is_of_database() || granted.database == "admin")
     }
 
     /// Whether it is granted on any one database. The others are granted on `admin`.
@@ -84,49 +137,13 @@ impl Role {
     }
 }
 
-/// Whether a granted role gives `right` on `database`.
+/// Whether a built-in role gives `right` on `database`.
 pub(crate) fn gives(granted: &GrantedRole, right: Right, database: &str) -> bool {
-    Role::named(&granted.role)
+    Role::of(granted)
         .is_some_and(|role| role.has(right) && (!role.is_of_database() || granted.database == database))
 }
 
-/// Whether the holder of `own` may grant and revoke `other`: nobody can give more than its own reach.
-pub(crate) fn controls(own: &GrantedRole, other: &GrantedRole) -> bool {
-    let Some(role) = Role::named(&own.role).filter(|role| role.has(ManageUsers)) else { return false };
-    match (role.reach, Role::named(&other.role).map(|role| role.reach)) {
-        (Reach::Set, _) | (Reach::AnyDatabase, Some(Reach::AnyDatabase | Reach::Database)) => true,
-        (Reach::Database, Some(Reach::Database)) => own.database == other.database,
-        _ => false,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn granted(role: &str, database: &str) -> GrantedRole {
-        GrantedRole { role: role.to_owned(), database: database.to_owned() }
-    }
-
-    #[test]
-    fn only_project_owners_change_the_key_and_only_organization_owners_make_them() {
-        let names = |test: &dyn Fn(GrantedRole) -> bool| {
-            ROLES.iter().map(|role| role.name).filter(|name| test(granted(name, "admin"))).collect::<Vec<_>>()
-        };
-        assert_eq!(names(&|own| gives(&own, OwnKey, "")), ["projectOwner"]);
-        for role in ["projectOwner", "organizationOwner", "root", "clusterAdmin", "ofALaterVersion"] {
-            assert_eq!(names(&|own| controls(&own, &granted(role, "admin"))), ["organizationOwner", "root"]);
-        }
-    }
-
-    #[test]
-    fn a_role_on_one_database_reaches_no_other() {
-        let owner = granted("dbOwner", "admin");
-        assert!(gives(&owner, Read, "admin") && !gives(&owner, Read, "shop"));
-        assert!(controls(&owner, &granted("read", "admin")));
-        assert!(
-            !controls(&owner, &granted("read", "shop"))
-                && !controls(&owner, &granted("readAnyDatabase", "admin"))
-        );
-    }
+/// Whether it gives control of the customer key, which no custom role does.
+pub(crate) fn owns_key(granted: &GrantedRole) -> bool {
+    gives(granted, OwnKey, "")
 }

@@ -47,6 +47,8 @@ pub struct AccessSettings {
     pub operators: Vec<String>,
     /// Subjects of certificates that may see a member that can't read its users, and override its Region.
     pub consoles: Vec<String>,
+    /// Whether MongoDB clients may log in with SCRAM-SHA-1.
+    pub scram_sha1: bool,
     /// How long a member without a leader relies on the rights that it knows.
     pub max_staleness: Duration,
     /// How long a MongoDB client that has not logged in may be silent.
@@ -68,6 +70,7 @@ impl Default for AccessSettings {
             identity_mode: IdentityMode::Off,
             operators: Vec::new(),
             consoles: Vec::new(),
+            scram_sha1: false,
             max_staleness: Duration::from_secs(300),
             // Drivers' monitors never log in, and send `hello` every 10 s.
             login_limit: Duration::from_secs(60),

@@ -1,15 +1,17 @@
-//! The users in this member's copy of the admin database.
+//! The users and custom roles in this member's copy of the admin database.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-use coffer_proto::internal::v1::{AccessRecord, ScramKeys, UserRecord};
+use coffer_proto::internal::v1::{AccessRecord, RoleRecord, ScramKeys, UserRecord};
 use coffer_replica::ServiceError;
 use coffer_storage::{Engine, StorageError, SystemKind};
 use prost::Message;
 use ring::digest::{SHA256, digest};
 
-use crate::{lock, scram};
+use crate::grants::CustomRoles;
+use crate::lock;
+use crate::scram::Mechanism;
 
 /// The database of users who log in with certificates.
 pub const EXTERNAL: &str = "$external";
@@ -17,7 +19,7 @@ pub const EXTERNAL: &str = "$external";
 /// The format of the records.
 pub(crate) const FORMAT: u32 = 1;
 
-/// A user's name, which is unique within its database.
+/// The name of a user or a role, which is unique within its database.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct UserName {
     /// The database that it was created in.
@@ -39,41 +41,47 @@ impl UserName {
     }
 }
 
-/// All users at one moment, each with the revision of its record.
-#[derive(Default)]
+/// Users and custom roles at one moment.
+#[derive(Clone, Default)]
 pub(crate) struct Users {
-    pub by_name: BTreeMap<UserName, (u64, UserRecord)>,
-    pub shared: (u64, AccessRecord),
+    pub by_name: BTreeMap<UserName, UserRecord>,
+    pub roles: CustomRoles,
+    pub shared: AccessRecord,
+    /// Of the records, by their kinds and ids.
+    pub revisions: BTreeMap<(SystemKind, String), u64>,
 }
 
 impl Users {
     pub fn get(&self, name: &UserName) -> Option<&UserRecord> {
-        self.by_name.get(name).map(|(_, user)| user)
+        self.by_name.get(name)
     }
 
     /// The keys of a user's password. Whether it exists can't be told from them.
-    pub fn scram_keys(&self, name: &UserName) -> ScramKeys {
+    pub fn scram_keys(&self, name: &UserName, mechanism: Mechanism) -> ScramKeys {
         // With a length: the salt of `a.b` in `c` must not reveal that of `b` in `c.a`.
-        let decoy = scram::decoy(
-            &self.shared.1.secret,
-            &format!("{} {}{}", name.database.len(), name.database, name.name),
-        );
-        self.get(name).and_then(|user| user.scram.clone()).unwrap_or(decoy)
+        let decoy = mechanism
+            .decoy(&self.shared.secret, &format!("{} {}{}", name.database.len(), name.database, name.name));
+        self.get(name).and_then(|user| mechanism.keys_of(user).cloned()).unwrap_or(decoy)
     }
 
     fn read(engine: &Engine) -> Result<Self, ServiceError> {
-        let records = engine.system_records(SystemKind::User).map_err(|error| match error {
+        let failed = |error| match error {
             StorageError::DatabaseNotFound(_) => ServiceError::ReadNotConfirmed("this member is stopping"),
             error => ServiceError::from_storage("read the users", &error),
-        })?;
+        };
         let invalid = |error| ServiceError::internal("read a user", &error);
         let mut users = Self::default();
-        for (id, record) in records {
-            if id.is_empty() {
-                users.shared = (record.revision, AccessRecord::decode(record.value).map_err(invalid)?);
-            } else {
-                let user = UserRecord::decode(record.value).map_err(invalid)?;
-                users.by_name.insert(UserName::new(&user.database, &user.name), (record.revision, user));
+        for kind in [SystemKind::User, SystemKind::Role] {
+            for (id, record) in engine.system_records(kind).map_err(failed)? {
+                if kind == SystemKind::Role {
+                    users.roles.insert(RoleRecord::decode(record.value).map_err(invalid)?);
+                } else if id.is_empty() {
+                    users.shared = AccessRecord::decode(record.value).map_err(invalid)?;
+                } else {
+                    let user = UserRecord::decode(record.value).map_err(invalid)?;
+                    users.by_name.insert(UserName::new(&user.database, &user.name), user);
+                }
+                users.revisions.insert((kind, id), record.revision);
             }
         }
         Ok(users)

@@ -103,7 +103,7 @@ fn alert_owners(access: &Access) {
     let Ok(users) = access.users() else { return };
     let oldest = now_ms() - (DAY * OWNER_DAYS).as_millis() as i64;
     let mut subjects = Vec::new();
-    for grant in users.shared.1.owner_grants.iter().filter(|grant| grant.time_ms > oldest) {
+    for grant in users.shared.owner_grants.iter().filter(|grant| grant.time_ms > oldest) {
         let subject = grant.time_ms.to_string();
         access.keys.alerts.raise(AlertKind::OwnerGranted, &subject, &grant.text);
         subjects.push(subject);

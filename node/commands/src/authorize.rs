@@ -1,56 +1,66 @@
-//! Checks a command against the table of rights, for the databases that it really touches.
+//! Checks a command against the table of rights, for the collections that it really touches.
 //!
-//! Handlers check what only they can know: the target of `$out` and `$merge`, `$currentOp`, the cursor of a `getMore`,
-//! and which users are meant.
+//! Handlers check what only they can know: what a pipeline joins and writes, what an `explain`, a rename, a view or an
+//! oplog entry is about, the cursor of a `getMore`, and which users are meant.
 
 use std::collections::BTreeSet;
 
 use bson::raw::RawBsonRef;
-use coffer_access::{Right, right_of};
-use coffer_replica::ServiceError;
+use bytes::Bytes;
+use coffer_access::{Resource, Right, right_of};
+use coffer_replica::{Refusal, ServiceError};
 
-use crate::arguments::Arguments;
+use crate::arguments::{Arguments, whole};
 use crate::call::Call;
+use crate::dumps;
+use crate::fields::{changes_users, of_command};
+use crate::kinds::Kind;
 
 /// Stages that read no collection, and that tools append to statistics.
 const RESHAPING: [&str; 8] =
     ["$addFields", "$count", "$group", "$limit", "$match", "$project", "$set", "$sort"];
 
-/// What a command needs on the database that it was sent to.
-pub fn right_on_database(name: &str, arguments: &Arguments<'_>) -> Right {
-    match (name, listed(name)) {
-        ("bulkWrite" | "dataSize" | "renameCollection", _) | (_, Right::ListUsers | Right::ManageUsers) => {
+/// What a command needs on its own collection or database.
+pub fn own_right(name: &str, database: &str, arguments: &Arguments<'_>) -> Right {
+    match name {
+        "aggregate" => of_pipeline(arguments).unwrap_or(Right::Find),
+        "applyOps" | "bulkWrite" | "create" | "dataSize" | "explain" | "filemd5" | "renameCollection"
+        | "usersInfo" => Right::Login,
+        "listCollections" if is_set(arguments, "authorizedCollections") && is_set(arguments, "nameOnly") => {
             Right::Login
         }
-        // It shows only the databases that its user may read.
-        ("aggregate", _) if watches_all_databases(arguments) == Some(true) => Right::Login,
-        ("aggregate", right) => of_statistics(arguments).unwrap_or(right),
-        (_, right) => right,
+        _ if changes_users(name) || dumps::checks_own_rights(name, database, arguments) => Right::Login,
+        // A command that the table lacks needs what no user has.
+        _ => right_of(name).map_or(Right::UnsealedPeer, |(_, right)| right),
     }
 }
 
-/// A command that the table lacks needs what no user has.
-fn listed(name: &str) -> Right {
-    right_of(name).map_or(Right::UnsealedPeer, |(_, right)| right)
-}
-
-fn watches_all_databases(arguments: &Arguments<'_>) -> Option<bool> {
-    let stage = arguments.peek("pipeline")?.as_array()?.get_document(0).ok()?;
-    stage.get_document("$changeStream").ok()?.get_bool("allChangesForCluster").ok()
-}
-
-/// The lesser right of a pipeline that returns no documents of users.
-fn of_statistics(arguments: &Arguments<'_>) -> Option<Right> {
-    let stages = arguments.peek("pipeline")?.as_array()?.into_iter();
-    let mut names = stages.map(|stage| Some(stage.ok()?.as_document()?.iter().next()?.ok()?.0.as_str()));
-    let right = match names.next()?? {
-        "$collStats" | "$indexStats" => Right::Statistics,
-        "$currentOp" => Right::Status,
+/// The right of a pipeline that doesn't simply read documents.
+fn of_pipeline(arguments: &Arguments<'_>) -> Option<Right> {
+    let stages = arguments.only("pipeline").documents("pipeline").ok()??;
+    let mut stages =
+        stages.iter().map(|stage| bson::RawDocument::from_bytes(stage).ok()?.iter().next()?.ok());
+    let (name, options) = stages.next()??;
+    let watches_all = || options.as_document()?.get_bool("allChangesForCluster").ok();
+    let right = match name.as_str() {
+        // It shows only the databases that its user may read.
+        "$changeStream" if watches_all() == Some(true) => return Some(Right::Login),
+        "$changeStream" => return Some(Right::ChangeStream),
+        "$collStats" => Right::CollStats,
+        "$indexStats" => Right::IndexStats,
+        "$currentOp" => Right::Inprog,
         // They check the right for the sessions of others themselves.
         "$listLocalSessions" | "$listSessions" => Right::Login,
         _ => return None,
     };
-    names.all(|name| name.is_some_and(|name| RESHAPING.contains(&name))).then_some(right)
+    stages.all(|stage| stage.is_some_and(|(name, _)| RESHAPING.contains(&name.as_str()))).then_some(right)
+}
+
+/// The collection that a command names in its first field.
+pub fn own_collection<'a>(arguments: &Arguments<'a>) -> Option<&'a str> {
+    let field = arguments.first()?;
+    let (name, first, _) = of_command(field)?;
+    arguments.peek(field).filter(|_| first == Kind::Collection || name == "aggregate")?.as_str()
 }
 
 /// Admits or refuses a command.
@@ -58,34 +68,85 @@ fn of_statistics(arguments: &Arguments<'_>) -> Option<Right> {
 /// # Errors
 /// As [`Call::require`].
 pub async fn authorize(call: &Call, arguments: &Arguments<'_>) -> Result<(), ServiceError> {
-    const BYPASS: &str = "bypassDocumentValidation";
-    let bypass = arguments.only(BYPASS).flag(BYPASS).unwrap_or(true);
-    if call.right == Right::Write {
-        return call.require_write(&call.database, bypass).await;
+    if call.context.access.settings.is_open() {
+        return Ok(());
     }
-    call.require(call.right, &call.database).await?;
+    let own = call.resource(own_collection(arguments).unwrap_or_default());
+    call.require(call.right, own).await?;
+    let bypass = is_set(arguments, "bypassDocumentValidation");
     match call.name {
-        "bulkWrite" => {
-            let mut databases = BTreeSet::new();
-            for namespace in arguments.only("nsInfo").documents("nsInfo")?.unwrap_or_default() {
-                databases.extend(database_of(Arguments::read("bulkWrite.nsInfo", &namespace)?.peek("ns")));
-            }
-            for database in databases {
-                call.require_write(&database, bypass).await?;
-            }
+        "insert" | "delete" if call.right != Right::Login => call.require_write(&[], own, bypass).await,
+        "update" => {
+            let inserts = !call.may(Right::Insert, own) && has_upsert(arguments)?;
+            call.require_write(if inserts { &[Right::Insert] } else { &[] }, own, bypass).await
         }
-        "dataSize" | "renameCollection" => {
-            for field in arguments.first().into_iter().chain(["to"]) {
-                if let Some(database) = database_of(arguments.peek(field)) {
-                    call.require(listed(call.name), &database).await?;
-                }
-            }
+        "findAndModify" if is_set(arguments, "remove") => {
+            call.require_write(&[Right::Remove], own, bypass).await
         }
-        _ => {}
+        "findAndModify" => call.require_write(of_update(is_set(arguments, "upsert")), own, bypass).await,
+        "bulkWrite" => authorize_bulk(call, arguments, bypass).await,
+        "dataSize" => {
+            let namespace = arguments.first().and_then(|field| arguments.peek(field)?.as_str());
+            call.require(Right::Find, Resource::of_namespace(namespace.unwrap_or_default())).await
+        }
+        // As in MongoDB: an insert would create it too.
+        "create"
+            if arguments.peek("viewOn").is_none()
+                && call.may(Right::Insert, own)
+                && !call.may(Right::CreateCollection, own) =>
+        {
+            call.require(Right::Insert, own).await
+        }
+        "create" => call.require(Right::CreateCollection, own).await,
+        _ => Ok(()),
+    }
+}
+
+/// What an update needs.
+pub fn of_update(is_upsert: bool) -> &'static [Right] {
+    if is_upsert { &[Right::Update, Right::Insert] } else { &[Right::Update] }
+}
+
+async fn authorize_bulk(call: &Call, arguments: &Arguments<'_>, bypass: bool) -> Result<(), ServiceError> {
+    const KINDS: [&[Right]; 4] =
+        [&[Right::Insert], &[Right::Remove], &[Right::Update], &[Right::Update, Right::Insert]];
+    let mut used = BTreeSet::new();
+    for operation in documents(arguments, "ops")? {
+        let fields = Arguments::read("bulkWrite.ops", &operation)?;
+        let kind = match fields.first() {
+            Some("insert") => 0,
+            Some("delete") => 1,
+            _ => 2 + usize::from(is_set(&fields, "upsert")),
+        };
+        let place = fields.first().and_then(|first| whole(fields.peek(first)?));
+        used.insert((place.and_then(|place| usize::try_from(place).ok()), kind));
+    }
+    let namespaces = documents(arguments, "nsInfo")?;
+    for (place, kind) in used {
+        let entry = place
+            .and_then(|place| namespaces.get(place))
+            .map(|entry| Arguments::read("bulkWrite.nsInfo", entry));
+        // Where it is unclear which is meant, all are.
+        let namespace = entry.transpose()?.and_then(|entry| entry.peek("ns")).and_then(RawBsonRef::as_str);
+        call.require_write(KINDS[kind], Resource::of_namespace(namespace.unwrap_or_default()), bypass)
+            .await?;
     }
     Ok(())
 }
 
-fn database_of(namespace: Option<RawBsonRef<'_>>) -> Option<String> {
-    Some(namespace?.as_str()?.split('.').next()?.to_owned())
+fn has_upsert(arguments: &Arguments<'_>) -> Result<bool, Refusal> {
+    for update in documents(arguments, "updates")? {
+        if is_set(&Arguments::read("update.updates", &update)?, "upsert") {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+fn documents(arguments: &Arguments<'_>, field: &str) -> Result<Vec<Bytes>, Refusal> {
+    Ok(arguments.only(field).documents(field)?.unwrap_or_default())
+}
+
+fn is_set(arguments: &Arguments<'_>, flag: &str) -> bool {
+    arguments.peek(flag).is_some() && arguments.only(flag).flag(flag).unwrap_or(true)
 }

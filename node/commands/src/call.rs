@@ -11,12 +11,14 @@ use bson::Timestamp;
 use bson::raw::RawBsonRef;
 use bson::spec::BinarySubtype;
 use bytes::Bytes;
-use coffer_access::Right;
+use coffer_access::manage::{self, Change};
+use coffer_access::{Resource, Right};
 use coffer_document::DocumentError;
+use coffer_proto::internal::v1::CollectionOptions;
 use coffer_replica::{Deadline, Permit, Refusal, RetryToken, ServiceError, Serving, blocking};
 
 use crate::arguments::Arguments;
-use crate::authorize::right_on_database;
+use crate::authorize::own_right;
 use crate::command::{Caller, Command};
 use crate::consistency::Consistency;
 use crate::context::Context;
@@ -54,7 +56,7 @@ pub struct Call {
     /// The name of the command.
     pub name: &'static str,
     pub caller: Caller,
-    /// What it needs on its database, also for further batches.
+    /// What it needs on its collection or database, also for further batches.
     pub right: Right,
     /// The database that it was sent to.
     pub database: String,
@@ -146,7 +148,7 @@ impl Call {
             Some((id, _)) => Client::in_transaction(&caller.identity, id),
             None => Client::of(&caller.identity, session),
         };
-        let right = right_on_database(name, arguments);
+        let right = own_right(name, &database, arguments);
         let timestamps = EmptyTimestamps { are_kept: arguments.flag("bypassEmptyTsReplacement")? };
         let command_bytes = arguments.source_bytes();
         let (context, writes) = (context.clone(), AtomicBool::new(false));
@@ -257,26 +259,88 @@ impl Call {
         self.writes.store(true, Ordering::Relaxed);
     }
 
-    /// Refuses the command unless its caller has `right` on `database`.
+    /// Takes on what a command within this one has written.
+    pub fn note_writes_of(&self, inner: &Self) {
+        self.writes.fetch_or(inner.has_written(), Ordering::Relaxed);
+        self.has_effect.fetch_or(inner.has_effect.load(Ordering::Relaxed), Ordering::Relaxed);
+    }
+
+    /// A collection of its database, or all of them for an empty name or that of a cursor without one. Rights on a time
+    /// series hold for its buckets.
+    pub fn resource<'a>(&'a self, collection: &'a str) -> Resource<'a> {
+        let collection = collection.strip_prefix(crate::dumps::BUCKETS).unwrap_or(collection);
+        Resource {
+            database: &self.database,
+            collection: if collection.starts_with('$') { "" } else { collection },
+        }
+    }
+
+    /// Refuses the command unless its caller has `right`.
     ///
     /// # Errors
     /// As [`coffer_access::Access::authorize`].
-    pub async fn require(&self, right: Right, database: &str) -> Result<(), ServiceError> {
-        self.context.access.authorize(&self.caller.identity, self.name, right, database).await
+    pub async fn require(&self, right: Right, on: Resource<'_>) -> Result<(), ServiceError> {
+        self.context.access.authorize(&self.caller.identity, self.name, right, on).await
     }
 
     /// The same for a write, which needs more if it bypasses validation.
     ///
     /// # Errors
     /// As [`Call::require`].
-    pub async fn require_write(&self, database: &str, bypass_validation: bool) -> Result<(), ServiceError> {
-        self.require(Right::Write, database).await?;
-        if bypass_validation { self.require(Right::Administer, database).await } else { Ok(()) }
+    pub async fn require_write(
+        &self,
+        rights: &[Right],
+        on: Resource<'_>,
+        bypass_validation: bool,
+    ) -> Result<(), ServiceError> {
+        for right in
+            rights.iter().copied().chain(bypass_validation.then_some(Right::BypassDocumentValidation))
+        {
+            self.require(right, on).await?;
+        }
+        Ok(())
     }
 
-    /// Whether the reply may contain what needs `right` on `database`.
-    pub fn may(&self, right: Right, database: &str) -> bool {
-        self.context.access.permits(&self.caller.identity, right, database)
+    /// The same for reads of further collections of its database.
+    ///
+    /// # Errors
+    /// As [`Call::require`].
+    pub async fn require_reads(&self, collections: Vec<&str>) -> Result<(), ServiceError> {
+        for collection in collections {
+            self.require(Right::Find, self.resource(collection)).await?;
+        }
+        Ok(())
+    }
+
+    /// Whether the reply may contain what needs `right`.
+    pub fn may(&self, right: Right, on: Resource<'_>) -> bool {
+        self.context.access.permits(&self.caller.identity, right, on)
+    }
+
+    /// See [`manage::change`].
+    ///
+    /// # Errors
+    /// The same.
+    pub async fn change_users(&self, change: Change) -> Result<usize, ServiceError> {
+        manage::change(&self.context.access, &self.caller.identity, self.name, change, self.deadline).await
+    }
+
+    /// The options of a collection; the default ones if it doesn't exist.
+    ///
+    /// # Errors
+    /// As [`Call::read`].
+    pub async fn options_of(
+        &self,
+        database: &str,
+        collection: &str,
+    ) -> Result<CollectionOptions, ServiceError> {
+        let (database, collection) = (database.to_owned(), collection.to_owned());
+        let found = self.read("the collection was looked up", move |serving| {
+            read::in_database(serving, &database, "look up a collection", |id| {
+                serving.engine.collection_definition(id, &collection)
+            })
+        });
+        Ok(found.await?.options.unwrap_or_default())
     }
 
     /// The full name of a collection.

@@ -3,11 +3,13 @@
 use bson::Document;
 use bson::raw::RawBsonRef;
 use bytes::Bytes;
-use coffer_document::{DocumentError, IndexSpec, validate_collection_name};
+use coffer_access::Right;
+use coffer_document::{DocumentError, IndexSpec, Views, decode_argument, validate_collection_name};
 use coffer_proto::internal::v1::{Bucketing, CollectionOptions, TimeSeries, ViewDefinition};
-use coffer_replica::Refusal;
+use coffer_replica::{Refusal, ServiceError};
 
 use crate::arguments::Arguments;
+use crate::call::Call;
 use crate::write::stages_to_bytes;
 
 /// With the seconds that MongoDB's buckets span for each.
@@ -56,6 +58,17 @@ pub fn read_view(arguments: &mut Arguments<'_>) -> Result<(Option<String>, Optio
         source.map(str::to_owned),
         arguments.documents("pipeline")?.as_deref().map(stages_to_bytes).transpose()?,
     ))
+}
+
+/// Refuses a view through which its author could read more than directly.
+pub async fn authorize_view(call: &Call, name: &str, view: &ViewDefinition) -> Result<(), ServiceError> {
+    if !call.may(Right::Find, call.resource(name)) || call.may(Right::Find, call.resource("")) {
+        return Ok(());
+    }
+    let stages = decode_argument(&view.pipeline)?;
+    let mut sources = Views::joined(stages.values().filter_map(bson::Bson::as_document));
+    sources.push(&view.source);
+    call.require_reads(sources).await
 }
 
 /// `expireAfterSeconds`; -1 for `off`.

@@ -47,6 +47,7 @@ pub struct Context {
     pub topology: Arc<Topology>,
     /// Running commands, and totals.
     pub activity: Arc<Activity>,
+    pub(crate) staged_users: Arc<crate::dumps::staging::Staging>,
     observer: Arc<MemberObserver>,
 }
 
@@ -96,6 +97,7 @@ impl Context {
             snapshots,
             new_databases: Arc::default(),
             index_builds: Arc::default(),
+            staged_users: Arc::default(),
         }
     }
 

@@ -53,8 +53,15 @@ const USER: Fields = &[
     ("authenticationRestrictions", Array),
 ];
 
+const ROLE: Fields = &[("privileges", Array), ("roles", Array), ("authenticationRestrictions", Array)];
+
 /// Each command by its name in metrics, with what its first field is and its own arguments.
 pub const COMMANDS: &[(&str, Kind, Fields)] = &[
+    (
+        "_mergeAuthzCollections",
+        Any,
+        &[("tempUsersCollection", Text), ("tempRolesCollection", Text), ("db", Text), ("drop", LooseFlag)],
+    ),
     ("abortTransaction", Any, &[("recoveryToken", Object)]),
     (
         "aggregate",
@@ -71,6 +78,7 @@ pub const COMMANDS: &[(&str, Kind, Fields)] = &[
             ("bypassDocumentValidation", LooseFlag),
         ],
     ),
+    ("applyOps", Array, &[("bypassDocumentValidation", LooseFlag), ("allowAtomic", LooseFlag)]),
     ("authenticate", Any, &[("mechanism", Text), ("user", Text)]),
     ("buildInfo", Any, &[]),
     (
@@ -160,6 +168,7 @@ pub const COMMANDS: &[(&str, Kind, Fields)] = &[
             ("commitQuorum", TextOrNumber),
         ],
     ),
+    ("createRole", Text, ROLE),
     ("createUser", Text, USER),
     ("currentOp", Any, &[("$all", LooseFlag), ("$ownOps", LooseFlag)]),
     ("dataSize", Text, &[("estimate", LooseFlag), ("keyPattern", Object), ("min", Object), ("max", Object)]),
@@ -176,8 +185,11 @@ pub const COMMANDS: &[(&str, Kind, Fields)] = &[
         &[("key", Text), ("query", Object), ("hint", Hint), ("let", Object), ("collation", Object)],
     ),
     ("drop", Collection, &[]),
+    ("dropAllRolesFromDatabase", Any, &[]),
+    ("dropAllUsersFromDatabase", Any, &[]),
     ("dropDatabase", Number, &[]),
     ("dropIndexes", Collection, &[("index", Indexes)]),
+    ("dropRole", Text, &[]),
     ("dropUser", Text, &[]),
     ("endSessions", Array, &[]),
     ("explain", Object, &[("verbosity", Text)]),
@@ -231,6 +243,8 @@ pub const COMMANDS: &[(&str, Kind, Fields)] = &[
     ("getLog", Text, &[]),
     ("getMore", Long, &[("collection", Text), ("batchSize", Number)]),
     ("getParameter", Any, &[]),
+    ("grantPrivilegesToRole", Text, &[("privileges", Array)]),
+    ("grantRolesToRole", Text, &[("roles", Array)]),
     ("grantRolesToUser", Text, &[("roles", Array)]),
     ("hello", Any, HELLO),
     ("hostInfo", Any, &[]),
@@ -262,6 +276,8 @@ pub const COMMANDS: &[(&str, Kind, Fields)] = &[
     ("renameCollection", Text, &[("to", Text), ("dropTarget", Flag)]),
     ("replSetGetConfig", Any, &[]),
     ("replSetGetStatus", Any, &[("initialSync", LooseFlag)]),
+    ("revokePrivilegesFromRole", Text, &[("privileges", Array)]),
+    ("revokeRolesFromRole", Text, &[("roles", Array)]),
     ("revokeRolesFromUser", Text, &[("roles", Array)]),
     (
         "rolesInfo",
@@ -287,6 +303,7 @@ pub const COMMANDS: &[(&str, Kind, Fields)] = &[
         Collection,
         &[("updates", Array), ("ordered", Flag), ("let", Object), ("bypassDocumentValidation", LooseFlag)],
     ),
+    ("updateRole", Text, ROLE),
     ("updateUser", Text, USER),
     (
         "usersInfo",
@@ -331,6 +348,7 @@ pub fn is_write(name: &str) -> bool {
     matches!(
         canonical(name),
         "abortTransaction"
+            | "applyOps"
             | "bulkWrite"
             | "collMod"
             | "commitTransaction"
@@ -346,10 +364,27 @@ pub fn is_write(name: &str) -> bool {
             | "renameCollection"
             | "setClusterParameter"
             | "update"
+    ) || changes_users(name)
+}
+
+/// Whether a command changes users or roles.
+pub fn changes_users(name: &str) -> bool {
+    matches!(
+        name,
+        "_mergeAuthzCollections"
+            | "createRole"
             | "createUser"
+            | "dropAllRolesFromDatabase"
+            | "dropAllUsersFromDatabase"
+            | "dropRole"
             | "dropUser"
+            | "grantPrivilegesToRole"
+            | "grantRolesToRole"
             | "grantRolesToUser"
+            | "revokePrivilegesFromRole"
+            | "revokeRolesFromRole"
             | "revokeRolesFromUser"
+            | "updateRole"
             | "updateUser"
     )
 }

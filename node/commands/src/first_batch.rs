@@ -120,7 +120,7 @@ impl First {
         awaits: bool,
         open: impl FnOnce(&Arc<Serving>, &Rights) -> Result<Option<Box<dyn Tail>>, ServiceError> + Send + 'static,
     ) -> Result<Reply, ServiceError> {
-        let (given_up, rights) = (GivenUp::default(), Rights::of(call));
+        let (given_up, rights) = (GivenUp::default(), Rights::of(call, &namespace));
         let cancel = given_up.flag();
         let opened = call.read("the first documents were found", move |serving| {
             let mut tail = open(serving, &rights)?;
@@ -131,7 +131,7 @@ impl First {
             Ok((tail, documents))
         });
         let (tail, documents) = opened.await?;
-        Rights::confirm(call, call.right).await?;
+        Rights::confirm(call, call.right, &namespace).await?;
         let resume_token = tail.as_ref().and_then(|tail| tail.resume_token());
         let page = Page { resume_token, ..first_page(call, namespace, documents, 0) };
         let query_bytes = call.command_bytes * PARSED_FACTOR;

@@ -35,8 +35,18 @@ pub fn read_query(call: &Call, arguments: &mut Arguments<'_>, filter: &str) -> R
 /// # Errors
 /// As [`Collation::parse`].
 pub fn read_collation(arguments: &mut Arguments<'_>) -> Result<Option<Collation>, Refusal> {
-    let given = arguments.decoded("collation")?.filter(|collation| !collation.is_empty());
+    let mut given = arguments.decoded("collation")?.filter(|collation| !collation.is_empty());
+    given.iter_mut().for_each(forget_icu_version);
     Ok(given.as_ref().map(Collation::parse_requested).transpose()?)
+}
+
+/// Dumps of a MongoDB that was built with its system's ICU name that version. Their indexes are built anew anyway.
+pub fn forget_icu_version(collation: &mut bson::Document) {
+    let major =
+        collation.get_str("version").ok().and_then(|version| version.split_once('.')?.0.parse::<u8>().ok());
+    if major.is_some_and(|major| major >= 60) {
+        collation.remove("version");
+    }
 }
 
 /// Takes `collation` for a log entry; no bytes select the default of the collection.
@@ -52,6 +62,5 @@ pub fn write_collation(arguments: &mut Arguments<'_>) -> Result<Bytes, Refusal> 
 /// # Errors
 /// None for a parsed collation.
 pub fn collation_bytes(collation: &Collation) -> Result<Bytes, DocumentError> {
-    let bytes = collation.to_document().to_vec();
-    bytes.map(Bytes::from).map_err(|_| DocumentError::invalid_bson("the collation can't be encoded as BSON"))
+    crate::reply::encode(&collation.to_document())
 }

@@ -126,6 +126,14 @@ pub fn write_errors(errors: &[(usize, Refusal)]) -> Vec<Bson> {
     errors.iter().map(entry).collect()
 }
 
+/// A document as BSON.
+pub fn encode(document: &Document) -> Result<Bytes, DocumentError> {
+    document
+        .to_vec()
+        .map(Bytes::from)
+        .map_err(|_| DocumentError::invalid_bson("a document can't be encoded as BSON"))
+}
+
 /// The requested fields of a document.
 pub fn only(document: Document, fields: &[&str]) -> Document {
     document.into_iter().filter(|(field, _)| fields.contains(&field.as_str())).collect()

@@ -3,9 +3,10 @@
 use std::pin::{Pin, pin};
 use std::time::Instant;
 
+use bson::Document;
 use bson::raw::RawBsonRef;
 use bytes::Bytes;
-use coffer_document::{DocumentError, MAX_NAMESPACE_BYTES};
+use coffer_document::{DocumentError, MAX_NAMESPACE_BYTES, decode_event};
 use coffer_proto::wire::MAX_BATCH_BYTES;
 use coffer_replica::{Boxed, Deadline, Refusal, ServiceError};
 use metrics::{counter, histogram};
@@ -17,7 +18,8 @@ use crate::authorize::authorize;
 use crate::call::Call;
 use crate::command::{Caller, Command, Sequence};
 use crate::context::Context;
-use crate::fields::{is_write, of_command};
+use crate::dumps;
+use crate::fields::{changes_users, is_write, of_command};
 use crate::handlers::{
     aggregate, build_info, bulk_write, checksums, cluster_parameters, coll_mod, coll_stats, compact,
     convert_to_capped, count, create, create_indexes, db_stats, delete, distinct, drop, drop_database,
@@ -26,7 +28,7 @@ use crate::handlers::{
     server, server_status, sessions, update, user_info, users, validate,
 };
 use crate::kinds::Kind;
-use crate::reply::Reply;
+use crate::reply::{Reply, encode};
 use crate::weight;
 
 /// Seconds until a command was answered, except handshakes and logins; label `command`.
@@ -137,6 +139,38 @@ async fn dispatch_in_scope(call: &Call, arguments: Arguments<'_>) -> Result<Repl
     }
 }
 
+/// Runs a command as a part of `outer`, with its caller's rights. A collection that it creates gets the `uuid`.
+pub(crate) fn run_inner<'a>(
+    outer: &'a Call,
+    database: &'a str,
+    command: Document,
+    uuid: Option<Bytes>,
+) -> Boxed<'a, Result<Document, ServiceError>> {
+    Box::pin(async move {
+        let body = encode(&command)?;
+        let (name, mut arguments) = Arguments::read_command(&body)?;
+        let (name, ..) = of_command(name).ok_or_else(|| unknown_command(name))?;
+        Call::ignore_shared(&mut arguments);
+        let command = Command {
+            database: database.to_owned(),
+            body: body.clone(),
+            retry_token: None,
+            transaction: None,
+            read_concern: Default::default(),
+        };
+        let mut call =
+            Call::new(&outer.context, name, outer.caller.clone(), outer.deadline, command, &mut arguments)?;
+        call.timestamps.are_kept = true;
+        authorize(&call, &arguments).await?;
+        let reply = match uuid.filter(|_| name == "create") {
+            Some(uuid) => create::with_uuid(&call, arguments, uuid).await,
+            None => dispatch(&call, arguments).await,
+        };
+        outer.note_writes_of(&call);
+        Ok(decode_event(&reply?.bytes)?)
+    })
+}
+
 fn unknown_command(name: &str) -> Refusal {
     match name {
         "" => Refusal::argument("the command is empty: the first field must be the command name"),
@@ -171,9 +205,14 @@ fn boxed<'c, 'a, F>(
 }
 
 async fn dispatch(call: &Call, arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
+    if let Some(request) = dumps::Request::of(call.name, &call.database, &arguments) {
+        return boxed(|call, arguments| request.run(call, arguments), call, arguments).await;
+    }
     match call.name {
+        "_mergeAuthzCollections" => boxed(dumps::staging::merge, call, arguments).await,
         "abortTransaction" => boxed(end_transaction::abort, call, arguments).await,
         "aggregate" => boxed(aggregate::run, call, arguments).await,
+        "applyOps" => boxed(dumps::oplog::run, call, arguments).await,
         "buildInfo" => build_info::run(arguments),
         "bulkWrite" => boxed(bulk_write::run, call, arguments).await,
         "collMod" => boxed(coll_mod::run, call, arguments).await,
@@ -185,9 +224,6 @@ async fn dispatch(call: &Call, arguments: Arguments<'_>) -> Result<Reply, Servic
         "count" => boxed(count::run, call, arguments).await,
         "create" => boxed(create::run, call, arguments).await,
         "createIndexes" => boxed(create_indexes::run, call, arguments).await,
-        "createUser" | "dropUser" | "grantRolesToUser" | "revokeRolesFromUser" | "updateUser" => {
-            boxed(users::run, call, arguments).await
-        }
         "currentOp" => operations::current(call, arguments),
         "dataSize" => boxed(checksums::data_size, call, arguments).await,
         "dbHash" => boxed(checksums::db_hash, call, arguments).await,
@@ -218,12 +254,12 @@ async fn dispatch(call: &Call, arguments: Arguments<'_>) -> Result<Reply, Servic
         "listDatabases" => boxed(list_databases::run, call, arguments).await,
         "listIndexes" => boxed(list_indexes::run, call, arguments).await,
         "logout" => logins::logout(call),
-        "ping" => Reply::new(bson::Document::new(), 0),
+        "ping" => Reply::new(Document::new(), 0),
         "refreshSessions" => sessions::refresh(call, arguments),
         "renameCollection" => boxed(rename_collection::run, call, arguments).await,
         "replSetGetConfig" => replica_set::config(call),
         "replSetGetStatus" => replica_set::status(call),
-        "rolesInfo" => user_info::roles(call, arguments),
+        "rolesInfo" => boxed(user_info::roles, call, arguments).await,
         "serverStatus" => server_status::run(call, arguments),
         "setClusterParameter" => boxed(cluster_parameters::set, call, arguments).await,
         "startSession" => sessions::start(arguments),
@@ -232,6 +268,7 @@ async fn dispatch(call: &Call, arguments: Arguments<'_>) -> Result<Reply, Servic
         "usersInfo" => boxed(user_info::users, call, arguments).await,
         "validate" => boxed(validate::run, call, arguments).await,
         "whatsmyuri" => server::client_address(call),
+        name if changes_users(name) => boxed(users::run, call, arguments).await,
         other => Err(unknown_command(other).into()),
     }
 }

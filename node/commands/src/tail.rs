@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use coffer_access::{Access, Identity, Right};
+use coffer_access::{Access, Identity, Resource, Right};
 use coffer_proto::wire::MAX_BATCH_DOCUMENTS;
 use coffer_replica::{ServiceError, blocking};
 use coffer_storage::streams::{Tail, Wanted};
@@ -21,17 +21,26 @@ use crate::cursors::{Lease, MAX_BATCH_BYTES, Tailing};
 /// How long `getMore` waits without `maxTimeMS`, as in MongoDB.
 const DEFAULT_WAIT: Duration = Duration::from_secs(1);
 
-/// Which databases a caller may read.
+/// What a caller may watch with a cursor on one collection, or on all.
 #[derive(Clone)]
-pub struct Rights(Arc<Access>, Identity);
+pub struct Rights {
+    access: Arc<Access>,
+    identity: Identity,
+    collection: String,
+}
 
 impl Rights {
-    pub fn of(call: &Call) -> Self {
-        Self(call.context.access.clone(), call.caller.identity.clone())
+    pub fn of(call: &Call, namespace: &str) -> Self {
+        let collection = Resource::of_namespace(namespace).collection.to_owned();
+        Self { access: call.context.access.clone(), identity: call.caller.identity.clone(), collection }
     }
 
     pub fn may_read(&self, database: &str) -> bool {
-        self.0.permits(&self.1, Right::Read, database)
+        self.access.permits(
+            &self.identity,
+            Right::ChangeStream,
+            Resource { database, collection: &self.collection },
+        )
     }
 
     /// Checks the `right` of a cursor after a batch was read. Without it, or if this member could not tell, databases
@@ -39,8 +48,8 @@ impl Rights {
     ///
     /// # Errors
     /// As [`Call::require`].
-    pub async fn confirm(call: &Call, right: Right) -> Result<(), ServiceError> {
-        call.require(right, &call.database).await
+    pub async fn confirm(call: &Call, right: Right, namespace: &str) -> Result<(), ServiceError> {
+        call.require(right, Resource::of_namespace(namespace)).await
     }
 }
 
@@ -79,6 +88,7 @@ pub fn failed(error: StorageError) -> ServiceError {
 pub async fn await_batch(
     call: &Call,
     lease: &Lease,
+    namespace: &str,
     mut tailing: Tailing,
     documents: usize,
 ) -> Result<(Tailing, Vec<Bytes>), ServiceError> {
@@ -89,7 +99,8 @@ pub async fn await_batch(
     loop {
         if tailing.tail.watcher().is_due(&serving.engine) {
             let place = context.reads.enter(0, &call.own_deadline).await?;
-            let (engine, rights, cancel) = (serving.engine.clone(), Rights::of(call), lease.cancel());
+            let (engine, rights, cancel) =
+                (serving.engine.clone(), Rights::of(call, namespace), lease.cancel());
             let batch;
             (tailing, batch) =
                 blocking("the next documents were found", place, &call.own_deadline, move || {
@@ -97,7 +108,7 @@ pub async fn await_batch(
                     Ok((tailing, batch))
                 })
                 .await?;
-            Rights::confirm(call, lease.right()).await?;
+            Rights::confirm(call, lease.right(), namespace).await?;
             if !batch.is_empty() || tailing.tail.is_done() {
                 return Ok((tailing, batch));
             }

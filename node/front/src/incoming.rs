@@ -64,12 +64,11 @@ pub async fn accept(
         tracing::debug!(%error, "can't set the options of a socket");
     }
     let place = places.clone().acquire_owned().await.ok()?;
-    Some(Connection {
-        stream: Box::new(stream),
-        first: BytesMut::new(),
-        remote: register(address),
-        _place: Some(place),
-    })
+    let remote = register(address);
+    if let Ok(own) = stream.local_addr() {
+        remote.called.get_or_init(|| own.ip());
+    }
+    Some(Connection { stream: Box::new(stream), first: BytesMut::new(), remote, _place: Some(place) })
 }
 
 impl Connection {

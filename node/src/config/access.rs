@@ -41,6 +41,8 @@ pub struct IdentitySection {
     pub operators: Vec<String>,
     /// Subjects of certificates that may see a member that can't read its users, and override its Region.
     pub consoles: Vec<String>,
+    /// Whether MongoDB clients may log in with SCRAM-SHA-1.
+    pub scram_sha1: bool,
 }
 
 impl TlsSection {

@@ -208,6 +208,7 @@ impl Config {
             identity_mode: self.identity.mode,
             operators: self.identity.operators.clone(),
             consoles: self.identity.consoles.clone(),
+            scram_sha1: self.identity.scram_sha1,
             ..AccessSettings::default()
         })
     }

@@ -11,7 +11,7 @@ const FLOORS: [&[&str]; 12] = [
     &["memory"],
     &["proto", "wire", "tls", "disk"],
     &["storage/document", "testkit"],
-    &["keyring"],
+    &["keyring", "migrate"],
     &["storage", "archive", "client"],
     &["node/replica", "admin"],
     &["node/keys"],
@@ -45,6 +45,7 @@ fn every_crate_uses_only_the_floors_below_it() {
             let below = floors.get(used).is_some_and(|(below, _)| below < floor);
             assert!(below, "{name} uses {used}, which is not below it");
             let optional = how.get("optional").is_some_and(|optional| optional.as_bool() == Some(true));
+            assert!(used != "coffer-migrate" || optional, "{name} brings MongoDB's driver to its users");
             assert!(used != "coffer-testkit" || optional, "{name} has test tools in every build");
         }
     }

@@ -180,7 +180,12 @@ async fn a_write_that_can_be_retried_does_not_go_on_in_another_database() {
             let create = |name: &'static str| {
                 move |database_id| {
                     let name = name.to_owned();
-                    Action::CreateCollection(CreateCollection { database_id, name, options: None })
+                    Action::CreateCollection(CreateCollection {
+                        database_id,
+                        name,
+                        options: None,
+                        ..Default::default()
+                    })
                 }
             };
             write.in_database_or_new("shop", create("first")).await?;

@@ -36,6 +36,7 @@
 #![forbid(unsafe_code)]
 
 mod accumulator;
+mod buckets;
 mod calendar;
 mod clause;
 mod collation;
@@ -57,6 +58,7 @@ mod memory;
 mod metadata;
 mod names;
 mod number;
+mod oplog_diff;
 mod path;
 mod pattern;
 mod pipeline;
@@ -72,6 +74,7 @@ mod truth;
 mod update;
 mod work;
 
+pub use buckets::{BucketLayout, BucketPacker, sorted_meta};
 pub use clause::KeyRange;
 pub use collation::Collation;
 pub use compare::{compare, element_type_name};
@@ -98,6 +101,7 @@ pub use limits::{
 pub use metadata::Metadata;
 pub use names::{RESERVED_DATABASES, validate_collection_name, validate_database_name, validate_namespace};
 pub use number::int_or_long;
+pub use oplog_diff::apply_oplog_diff;
 pub use pattern::{Found, Pattern, count_patterns_anew};
 pub use pipeline::{
     EventPipeline, Execution, ExecutionOptions, Host, Leading, Lent, MergeStage, Output, Pipeline, ScanRows,

@@ -61,7 +61,8 @@ pub fn validate_collection_name(name: &str) -> Result<(), DocumentError> {
     if name.starts_with('.') {
         return Err(DocumentError::invalid_namespace("the collection name must not start with '.'"));
     }
-    if name.starts_with("system.") {
+    // Dumps have MongoDB's stored functions, which are plain data here.
+    if name.starts_with("system.") && name != "system.js" {
         return Err(DocumentError::invalid_namespace(
             "collection names that start with 'system.' are reserved; choose another name",
         ));

@@ -136,7 +136,8 @@ impl Restoration {
         let (id, admin, mut batch) = (log_id(term, index), engine.admin()?, Changes::default());
         let membership = StoredMembership::new(Some(id), membership);
         batch.put(Key::MEMBERSHIP, wire::stored_membership_to_pb(&membership).encode_to_vec());
-        let kept = [SystemKind::User, SystemKind::Parameter].map(|kind| Key::system(kind.number(), ""));
+        let kept = [SystemKind::User, SystemKind::Role, SystemKind::Parameter]
+            .map(|kind| Key::system(kind.number(), ""));
         for item in admin.with_prefix(Key::SYSTEM_RECORDS) {
             let (key, _) = item?;
             if !kept.iter().any(|prefix| key.starts_with(prefix)) {

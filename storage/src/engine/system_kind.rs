@@ -20,6 +20,8 @@ pub enum SystemKind {
     Backup = crate::raft_types::BACKUP_RECORDS,
     /// The parameters of the replica set: one record each. Requires feature version 8.
     Parameter = crate::raft_types::PARAMETER_RECORDS,
+    /// Custom roles: one record each. Requires feature version 11.
+    Role = crate::raft_types::ROLE_RECORDS,
 }
 
 impl SystemKind {
@@ -34,6 +36,7 @@ impl SystemKind {
             Self::User,
             Self::Backup,
             Self::Parameter,
+            Self::Role,
         ]
         .into_iter()
         .find(|kind| kind.number() == number)
@@ -51,9 +54,9 @@ mod tests {
 
     #[test]
     fn numbers_come_back_as_their_kinds_and_others_are_unknown() {
-        for number in 1..=8 {
+        for number in 1..=9 {
             assert_eq!(SystemKind::from_number(number).map(SystemKind::number), Some(number));
         }
-        assert_eq!((SystemKind::from_number(0), SystemKind::from_number(9)), (None, None));
+        assert_eq!((SystemKind::from_number(0), SystemKind::from_number(10)), (None, None));
     }
 }

@@ -2,7 +2,8 @@
 
 use bson::RawDocument;
 use coffer_document::{IndexSpec, MAX_DOCUMENT_BYTES, decode_document};
-use coffer_proto::internal::v1::command::Action;
+use coffer_proto::internal::v1::{UserRecord, command::Action};
+use prost::Message;
 
 /// The supported feature versions. A command that requires more is not applied, because members would diverge.
 ///
@@ -11,8 +12,11 @@ use coffer_proto::internal::v1::command::Action;
 /// [rules](coffer_document::Rules) of evaluation, collations, users, backups, and filters and updates above 16 MiB.
 /// 6: other rules of evaluation. 7: effects, and collections in insertion order. 8: transactions. 9: events of change
 /// streams, capped collections, and plans by trial. 10: views, time series and clustered collections; text, geospatial and
-/// wildcard indexes; other rules of evaluation.
-pub const FEATURE: u32 = 10;
+/// wildcard indexes; other rules of evaluation. 11: custom roles, restrictions and SCRAM-SHA-1; restored UUIDs and buckets.
+pub const FEATURE: u32 = 11;
+
+/// The first feature version that can store all of a MongoDB dump.
+pub const DUMPS_FEATURE: u32 = 11;
 
 /// The first feature version with these kinds of collections and indexes.
 const KINDS_FEATURE: u32 = 10;
@@ -37,7 +41,7 @@ pub const EFFECTS_FEATURE: u32 = 7;
 pub const OLDEST_FEATURE: u32 = 4;
 
 /// The highest feature version that a snapshot or a backup requires: the last one that added to the stored state.
-pub const STATE_FEATURE: u32 = 10;
+pub const STATE_FEATURE: u32 = 11;
 
 /// The first feature version whose new collections keep the order of insertion.
 pub const INSERTION_ORDER_FEATURE: u32 = 7;
@@ -57,6 +61,13 @@ pub(crate) const BACKUP_RECORDS: u32 = 7;
 /// The kind of the system records that hold the replica set's parameters.
 pub(crate) const PARAMETER_RECORDS: u32 = 8;
 
+/// The kind of the system records that hold custom roles.
+pub(crate) const ROLE_RECORDS: u32 = 9;
+
+/// Before the name of a time series: an unlisted collection with the buckets that a dump has brought, which the dump's
+/// oplog can change. No user can choose such a name.
+pub const RESTORED_BUCKETS_PREFIX: &str = "$buckets.";
+
 /// The kind of the system records that hold users.
 pub(crate) const USER_RECORDS: u32 = 6;
 
@@ -65,6 +76,7 @@ pub(crate) const USER_RECORDS: u32 = 6;
 /// higher, and thereby select newer rules.
 pub fn required_feature(action: &Action) -> u32 {
     match action {
+        _ if needs_dumps(action) => DUMPS_FEATURE,
         _ if needs_kinds(action) => KINDS_FEATURE,
         Action::TrimEvents(_) | Action::Evict(_) => STREAMS_FEATURE,
         _ if needs_streams(action) => STREAMS_FEATURE,
@@ -91,6 +103,18 @@ pub fn required_feature(action: &Action) -> u32 {
         | Action::CreateIndexes(_)
         | Action::BuildIndex(_)
         | Action::DropIndexes(_) => 3,
+    }
+}
+
+fn needs_dumps(action: &Action) -> bool {
+    match action {
+        Action::CreateCollection(action) => !action.uuid.is_empty(),
+        Action::CreateIndexes(action) => action.collection.starts_with(RESTORED_BUCKETS_PREFIX),
+        Action::PutSystemRecord(action) if action.kind == USER_RECORDS => {
+            UserRecord::decode(action.value.clone()).is_ok_and(|user| user.format > 1)
+        }
+        Action::PutSystemRecord(action) => action.kind == ROLE_RECORDS,
+        _ => false,
     }
 }
 

@@ -191,7 +191,12 @@ fn silent_sessions_are_forgotten_by_the_minute_of_log_time() {
 fn collections_are_made_and_dropped() {
     let (_dir, mut node, db) = node();
     let create = |name: &str| {
-        Action::CreateCollection(CreateCollection { database_id: db, name: name.to_owned(), options: None })
+        Action::CreateCollection(CreateCollection {
+            database_id: db,
+            name: name.to_owned(),
+            options: None,
+            ..Default::default()
+        })
     };
     let drop = |name: &str| Action::DropCollection(DropCollection { database_id: db, name: name.to_owned() });
     assert_eq!(code(&node.run(create("a"))), 0);

@@ -33,7 +33,12 @@ fn ignoring_case() -> Document {
 
 fn create(database_id: u64) -> Action {
     let options = CollectionOptions { collation: bytes(&ignoring_case()), ..CollectionOptions::default() };
-    Action::CreateCollection(CreateCollection { database_id, name: "c".to_owned(), options: Some(options) })
+    Action::CreateCollection(CreateCollection {
+        database_id,
+        name: "c".to_owned(),
+        options: Some(options),
+        ..Default::default()
+    })
 }
 
 /// A collection that ignores case, with a unique index, as a release with this collation data leaves it.

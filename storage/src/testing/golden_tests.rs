@@ -142,6 +142,7 @@ fn entries_and_commands_of_version_one_are_still_read_and_written() {
             database_id,
             name: name.clone(),
             options: None,
+            ..Default::default()
         })),
     );
     check("drop_collection", &command(Action::DropCollection(DropCollection { database_id, name })));
@@ -266,7 +267,8 @@ fn commands_of_feature_version_three_are_still_read_and_written() {
     let by_name = IndexReference { name: "a_1".to_owned(), key_pattern: Default::default() };
     let by_keys = IndexReference { name: String::new(), key_pattern: empty_document() };
     let check = |file: &str, action| check(file, &later_command(action));
-    let create = CreateCollection { database_id, name: name.clone(), options: options() };
+    let create =
+        CreateCollection { database_id, name: name.clone(), options: options(), ..Default::default() };
     check("create_collection_3", Action::CreateCollection(create));
     let modify = ModifyCollection {
         database_id,
@@ -380,6 +382,7 @@ fn records_of_feature_version_nine_are_still_read_and_written() {
     let bytes = |text: &'static str| bytes::Bytes::from(text);
     let last = Some(LastChange { log_index: 1, number: 2, wall_ms: 3 });
     let event = Event {
+        collection_uuid: Default::default(),
         is_of_view: false,
         number: 1,
         kind: EventKind::Rename.into(),

@@ -343,7 +343,12 @@ fn a_rename_replaces_only_the_target_that_it_expects() {
         Some(CollectionOptions { validator, ..CollectionOptions::default() })
     };
     let create = |options| {
-        Action::CreateCollection(CreateCollection { database_id: db, name: "to".to_owned(), options })
+        Action::CreateCollection(CreateCollection {
+            database_id: db,
+            name: "to".to_owned(),
+            options,
+            ..Default::default()
+        })
     };
     let with_index = |name: &str| create_indexes(db, "to", &[doc! {"key": {name: 1}, "name": name}]);
     let drop = |name: &str| Action::DropCollection(DropCollection { database_id: db, name: name.to_owned() });

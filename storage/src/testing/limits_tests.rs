@@ -81,7 +81,7 @@ fn a_validator_that_takes_long_ends_the_batch() {
     let sum = doc! {"$reduce": {"input": {"$range": [0, 1_000_000]}, "initialValue": 0, "in": {"$add": ["$$value", "$$this"]}}};
     let validator = bytes(&doc! {"$expr": {"$gte": [sum, 0]}});
     let options = Some(CollectionOptions { validator, ..CollectionOptions::default() });
-    let create = CreateCollection { database_id: db, name: "c".to_owned(), options };
+    let create = CreateCollection { database_id: db, name: "c".to_owned(), options, ..Default::default() };
     assert_eq!(code(&node.run(Action::CreateCollection(create))), 0);
     let documents: Vec<_> = (0..100).map(|n| doc! {"_id": n}).collect();
     let result = node.run(insert(db, "c", &documents));
@@ -95,7 +95,7 @@ fn a_pattern_that_all_documents_share_is_made_once() {
     let (_dir, mut node, db) = node();
     let validator = bytes(&doc! {"$expr": {"$regexMatch": {"input": "$mail", "regex": "@"}}});
     let options = Some(CollectionOptions { validator, ..CollectionOptions::default() });
-    let create = CreateCollection { database_id: db, name: "c".to_owned(), options };
+    let create = CreateCollection { database_id: db, name: "c".to_owned(), options, ..Default::default() };
     node.run(Action::CreateCollection(create));
     let documents: Vec<_> = (0..30_000).map(|n| doc! {"_id": n, "mail": "a@b"}).collect();
     let result = node.run(insert(db, "c", &documents));

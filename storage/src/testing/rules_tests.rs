@@ -49,7 +49,12 @@ fn so_are_the_constants_of_a_validator() {
     let db = node.run(create_database("shop")).database_id;
     let validator = doc! {"$expr": {"$eq": [{"$indexOfCP": ["abcabc", "bc", 2, 5]}, 4]}};
     let options = CollectionOptions { validator: bytes(&validator), ..CollectionOptions::default() };
-    let create = CreateCollection { database_id: db, name: "c".to_owned(), options: Some(options) };
+    let create = CreateCollection {
+        database_id: db,
+        name: "c".to_owned(),
+        options: Some(options),
+        ..Default::default()
+    };
     assert_eq!(code(&node.run(Action::CreateCollection(create))), 0);
     for (feature, inserted) in [(1, 0), (4, 0), (5, 1)] {
         let result = run(&mut node, feature, insert(db, "c", &[doc! {"_id": feature}]));

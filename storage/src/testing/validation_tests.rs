@@ -22,7 +22,12 @@ fn node() -> (tempfile::TempDir, TestNode, u64) {
 
 fn create(database_id: u64, validator: Document) -> Action {
     let options = CollectionOptions { validator: bytes(&validator), ..CollectionOptions::default() };
-    Action::CreateCollection(CreateCollection { database_id, name: "c".to_owned(), options: Some(options) })
+    Action::CreateCollection(CreateCollection {
+        database_id,
+        name: "c".to_owned(),
+        options: Some(options),
+        ..Default::default()
+    })
 }
 
 fn modify(database_id: u64, change: ModifyCollection) -> Action {

@@ -23,11 +23,19 @@ pub fn credentials(options: &LoginOptions) -> Result<Credentials, Failure> {
         credentials = credentials.certificate_file(path);
     }
     let Some(user) = options.user.as_ref().filter(|user| !user.is_empty()) else { return Ok(credentials) };
-    let password = match stored(options.password_file.as_deref(), "COFFER_PASSWORD")? {
-        Some(password) => password,
-        None => ask(&format!("Password of {user}: "), "--password-file or COFFER_PASSWORD")?,
-    };
-    Ok(credentials.password(&options.auth_db, user, &password))
+    Ok(credentials.password(&options.auth_db, user, &password(user, options.password_file.as_deref(), "")?))
+}
+
+/// The password of `user`. `prefix` is what its option and its variable have before `password`.
+///
+/// # Errors
+/// There is none.
+pub fn password(user: &str, file: Option<&Path>, prefix: &str) -> Result<String, Failure> {
+    let variable = format!("COFFER_{}PASSWORD", prefix.to_uppercase().replace('-', "_"));
+    stored(file, &variable)?.map_or_else(
+        || ask(&format!("Password of {user}: "), &format!("--{prefix}password-file or {variable}")),
+        Ok,
+    )
 }
 
 /// The new password of `user`; at a terminal it is asked for twice.

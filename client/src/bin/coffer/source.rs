@@ -25,7 +25,7 @@ const OTHERS: &[(&[u8], &str)] = &[
         "the file is a ZIP archive or a workbook: extract it, or save the sheet as UTF-8 CSV, first",
     ),
     (b"\xd0\xcf\x11\xe0", "the file is an old Excel workbook: save the sheet as UTF-8 CSV first"),
-    (b"\x6d\xe2\x99\x81", "the file is a mongodump archive: use `mongoexport` instead"),
+    (b"\x6d\xe2\x99\x81", "the file is a mongodump archive: restore it with `mongorestore --archive`"),
     (b"SQLite", "the file is an SQLite database: export the table as CSV first"),
     (b"\xff\xfe\0\0", "the file is in UTF-32: convert it to UTF-8 first"),
     (b"\0\0\xfe\xff", "the file is in UTF-32: convert it to UTF-8 first"),

@@ -195,8 +195,13 @@ impl Restore {
         if options.as_mut().and_then(|options| options.expire_after_seconds.take()).is_some() {
             self.job.notes = vec![WITHOUT_EXPIRY.to_owned()];
         }
-        self.put(Action::CreateCollection(CreateCollection { database_id, name: name.clone(), options }))
-            .await?;
+        self.put(Action::CreateCollection(CreateCollection {
+            database_id,
+            name: name.clone(),
+            options,
+            ..Default::default()
+        }))
+        .await?;
         self.job.collections += 1;
         if definition.indexes.is_empty() {
             return Ok(());

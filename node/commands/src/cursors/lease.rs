@@ -42,7 +42,7 @@ impl Lease {
 
     /// What the client needs on the cursor's database.
     pub fn right(&self) -> Right {
-        self.cursor.as_ref().map_or(Right::Read, |cursor| cursor.right)
+        self.cursor.as_ref().map_or(Right::Find, |cursor| cursor.right)
     }
 
     /// What is set when the cursor is closed.

@@ -321,7 +321,7 @@ mod tests {
 
     fn open_with(cursors: &Cursors, client: Client, bytes: usize) -> Result<i64, ServiceError> {
         let opened = Opened {
-            right: Right::Read,
+            right: Right::Find,
             namespace: "shop.rows".to_owned(),
             client,
             applied_index: 1,

@@ -2,7 +2,11 @@
 
 use bson::Document;
 use bson::raw::RawBsonRef;
-use coffer_document::{DocumentError, MergeStage, Output, decode_argument, validate_database_name};
+use coffer_access::{Resource, Right};
+use coffer_document::{
+    DocumentError, MergeStage, Output, Views, WhenMatched, WhenNotMatched, decode_argument,
+    validate_database_name,
+};
 use coffer_replica::{GivenUp, Refusal, ServiceError};
 use coffer_storage::AggregateQuery;
 use coffer_storage::transaction::not_supported;
@@ -70,7 +74,8 @@ pub fn read(call: &Call, mut arguments: Arguments<'_>) -> Result<Aggregation, Se
 
 /// Runs a pipeline, and answers with its rows or writes them where its last stage says.
 pub async fn run(call: &Call, arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
-    let Aggregation { query, first, explain: explains, bypass_validation } = read(call, arguments)?;
+    let Aggregation { mut query, first, explain: explains, bypass_validation } = read(call, arguments)?;
+    call.require_reads(Views::joined(&query.pipeline)).await?;
     let is_stream = query.pipeline.first().is_some_and(|stage| stage.contains_key(change_stream::STAGE));
     if explains {
         return explain(call, coffer_storage::Operation::Aggregate(query), Default::default()).await;
@@ -85,20 +90,13 @@ pub async fn run(call: &Call, arguments: Arguments<'_>) -> Result<Reply, Service
     if is_stream {
         return change_stream::run(call, query, first, namespace).await;
     }
-    let (database, scope) = (call.database.clone(), call.scope());
+    crate::dumps::admin::expand(call, &mut query).await?;
     // Only the engine can parse the pipeline, because that depends on the default collation.
     if !query.pipeline.last().is_some_and(|stage| stage.contains_key("$out") || stage.contains_key("$merge"))
     {
-        return first
-            .of_read(call, namespace, move |serving, cancel| {
-                let cursor = scope.query(serving, &database, "run a pipeline", |database, state| {
-                    serving.engine.aggregate(AggregateQuery { database, state, cancel, ..query })
-                })?;
-                let applied_index = cursor.applied_index();
-                Ok((Batches::new(cursor), applied_index))
-            })
-            .await;
+        return reply(call, query, first, namespace).await;
     }
+    let (database, scope) = (call.database.clone(), call.scope());
     if call.token.is_some() {
         let message = "$out and $merge don't support retryable writes, because a retry would write again";
         return Err(Refusal::named(50768, "NotARetryableWriteCommand", message).into());
@@ -115,9 +113,12 @@ pub async fn run(call: &Call, arguments: Arguments<'_>) -> Result<Reply, Service
         cursor.output().cloned().zip(cursor.output_variables().cloned()).ok_or(ServiceError::Internal)?;
     // Reserved databases can be read, but not written.
     let (Output::Replace(target) | Output::Merge(MergeStage { into: target, .. })) = &output;
-    let target = target.database.as_deref().unwrap_or(&database);
-    validate_database_name(target)?;
-    call.require_write(target, bypass_validation).await?;
+    let target = Resource {
+        database: target.database.as_deref().unwrap_or(&database),
+        collection: &target.collection,
+    };
+    validate_database_name(target.database)?;
+    call.require_write(rights_of(&output), target, bypass_validation).await?;
     let rows = OutputRows {
         cursor: Some(cursor),
         context: call.context.clone(),
@@ -137,4 +138,33 @@ pub async fn run(call: &Call, arguments: Arguments<'_>) -> Result<Reply, Service
         ..Page::default()
     };
     Reply::cursor(&page, Document::new())
+}
+
+/// Answers with the rows of a pipeline that writes nothing.
+pub async fn reply(
+    call: &Call,
+    query: AggregateQuery,
+    first: First,
+    namespace: String,
+) -> Result<Reply, ServiceError> {
+    let (database, scope) = (call.database.clone(), call.scope());
+    first
+        .of_read(call, namespace, move |serving, cancel| {
+            let cursor = scope.query(serving, &database, "run a pipeline", |database, state| {
+                serving.engine.aggregate(AggregateQuery { database, state, cancel, ..query })
+            })?;
+            let applied_index = cursor.applied_index();
+            Ok((Batches::new(cursor), applied_index))
+        })
+        .await
+}
+
+fn rights_of(output: &Output) -> &'static [Right] {
+    match output {
+        Output::Replace(_) => &[Right::Insert, Right::Remove],
+        Output::Merge(MergeStage { when_matched: WhenMatched::Fail | WhenMatched::KeepExisting, .. }) => {
+            &[Right::Insert]
+        }
+        Output::Merge(merge) => crate::authorize::of_update(merge.when_not_matched == WhenNotMatched::Insert),
+    }
 }

@@ -117,6 +117,9 @@ fn watched(call: &Call, collection: Option<String>, is_set: bool) -> Result<Watc
         _ if RESERVED_DATABASES.contains(&database.as_str()) => Err(DocumentError::invalid_namespace(
             "an internal database can't be watched: watch another one, or the whole replica set",
         )),
+        Some(name) if name.starts_with("system.") => {
+            Err(DocumentError::invalid_namespace("a system collection can't be watched"))
+        }
         None => validate_database_name(&database).map(|()| Watched::Database(database)),
         Some(name) => validate_namespace(&database, &name).map(|()| Watched::Collection(database, name)),
     }

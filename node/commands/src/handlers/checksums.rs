@@ -109,6 +109,7 @@ pub async fn file_md5(call: &Call, arguments: Arguments<'_>) -> Result<Reply, Se
         }
     };
     validate_names(&call.database, Some(&collection))?;
+    call.require_reads(vec![&collection]).await?;
     let filter = doc! { "files_id": { "$eq": arguments.remove("filemd5") }, "n": { "$gte": 0 } };
     let (database, given_up) = (call.database.clone(), GivenUp::default());
     let cancel = given_up.flag();

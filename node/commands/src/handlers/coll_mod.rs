@@ -11,7 +11,7 @@ use coffer_replica::{GivenUp, Refusal, ServiceError};
 use crate::arguments::Arguments;
 use crate::call::{Call, collection};
 use crate::capped::{read_bytes, read_documents, read_images};
-use crate::collection_kinds::{read_bucketing, read_expiry, read_view};
+use crate::collection_kinds::{authorize_view, read_bucketing, read_expiry, read_view};
 use crate::read::in_database;
 use crate::reply::Reply;
 use crate::validation::Validation;
@@ -54,6 +54,13 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
         keeps_images: read_images(&mut arguments)?,
     };
     arguments.finish()?;
+    if (change.view_source.is_some() || change.view_pipeline.is_some())
+        && let Some(mut view) = call.options_of(&call.database, &change.name).await?.view
+    {
+        view.source = change.view_source.clone().unwrap_or(view.source);
+        view.pipeline = change.view_pipeline.clone().unwrap_or(view.pipeline);
+        authorize_view(call, &change.name, &view).await?;
+    }
     match change.index.clone().filter(|_| becomes_unique) {
         Some(index) => refuse_duplicates(call, change.name.clone(), index).await?,
         None if is_dry_run => {
@@ -84,7 +91,7 @@ async fn refuse_duplicates(
     index: IndexReference,
 ) -> Result<(), ServiceError> {
     let (database, given_up) = (call.database.clone(), GivenUp::default());
-    let cancel = given_up.flag();
+    let (cancel, may_read) = (given_up.flag(), call.may(Right::Find, call.resource(&collection)));
     let groups = call.read("the index was checked", move |serving| {
         in_database(serving, &database, "look for duplicates", |database| {
             serving.engine.duplicates(database, &collection, &index, &cancel)
@@ -94,8 +101,7 @@ async fn refuse_duplicates(
     if groups.is_empty() {
         return Ok(());
     }
-    let shown =
-        groups.into_iter().filter(|_| call.may(Right::Read, &call.database)).map(|ids| doc! { "ids": ids });
+    let shown = groups.into_iter().filter(|_| may_read).map(|ids| doc! { "ids": ids });
     let details = doc! { "violations": shown.collect::<Vec<_>>() }.to_vec().unwrap_or_default();
     let message = "documents share keys of the index: change those in `violations`, and run collMod again";
     Err(DocumentError::named(359, "CannotConvertIndexToUnique", message).with_details(details).into())

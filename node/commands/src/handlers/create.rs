@@ -10,23 +10,32 @@ use coffer_replica::{Refusal, ServiceError};
 use crate::arguments::Arguments;
 use crate::call::{Call, collection};
 use crate::capped::{read_cap, read_images};
-use crate::collection_kinds::read_kind;
-use crate::query::{collation_bytes, read_collation};
+use crate::collection_kinds::{authorize_view, read_kind};
+use crate::query::{collation_bytes, forget_icu_version, read_collation};
 use crate::read::in_database;
 use crate::reply::Reply;
 use crate::validation::Validation;
 
 /// Creates a collection or a view, and its database if missing. As in MongoDB since 7.0, this succeeds if the collection exists
 /// with the same options.
-pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
+pub async fn run(call: &Call, arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
+    with_uuid(call, arguments, Bytes::new()).await
+}
+
+/// The same, with the UUID that the collection has in a dump.
+pub async fn with_uuid(
+    call: &Call,
+    mut arguments: Arguments<'_>,
+    uuid: Bytes,
+) -> Result<Reply, ServiceError> {
     let name = collection(call, &mut arguments)?;
     let validation = Validation::read(&mut arguments)?;
     let collation = read_collation(&mut arguments)?.unwrap_or_default();
-    if let Some(index) = arguments.decoded("idIndex")?
-        && let Ok(own) = index.get_document("collation")
-        && !Collation::parse(own)?.has_options_of(&collation)
-    {
-        return Err(Refusal::argument("'idIndex' must have the collation of the collection").into());
+    if let Ok(own) = arguments.decoded("idIndex")?.unwrap_or_default().get_document_mut("collation") {
+        forget_icu_version(own);
+        if !Collation::parse(own)?.has_options_of(&collation) {
+            return Err(Refusal::argument("'idIndex' must have the collation of the collection").into());
+        }
     }
     let options = CollectionOptions {
         collation: if collation.is_simple() { Bytes::new() } else { collation_bytes(&collation)? },
@@ -43,12 +52,15 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
     // What tunes MongoDB's own storage means nothing here.
     arguments.ignore(&["storageEngine", "indexOptionDefaults", "autoIndexId", "flags"]);
     arguments.finish()?;
+    if let Some(view) = options.as_ref().and_then(|options| options.view.as_ref()) {
+        authorize_view(call, &name, view).await?;
+    }
     let database = call.database.clone();
     let wanted = (name.clone(), options.clone().unwrap_or_default());
     let result = call.write(0, move |mut write| async move {
         let create = |database_id| {
             let (name, options) = (name.clone(), options.clone());
-            Action::CreateCollection(CreateCollection { database_id, name, options })
+            Action::CreateCollection(CreateCollection { database_id, name, options, uuid: uuid.clone() })
         };
         write.in_database_or_new(&database, create).await
     });

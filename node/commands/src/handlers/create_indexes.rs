@@ -12,8 +12,9 @@ use coffer_storage::StorageError;
 use crate::arguments::Arguments;
 use crate::call::{Call, collection};
 use crate::maintenance::Build;
+use crate::query::forget_icu_version;
 use crate::read::optional;
-use crate::reply::{Reply, count};
+use crate::reply::{Reply, count, encode};
 use crate::write::{Write, in_collection};
 
 /// Creates indexes, all or none, and returns when they are ready. If the command times out first, the build continues;
@@ -21,14 +22,15 @@ use crate::write::{Write, in_collection};
 pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
     let collection = collection(call, &mut arguments)?;
     let specifications = arguments.documents("indexes")?;
-    let mut specifications = arguments.required("indexes", specifications)?;
+    let specifications = arguments.required("indexes", specifications)?;
     if specifications.is_empty() {
         return Err(Refusal::argument("Must specify at least one index to create").into());
     }
-    if arguments.flag("ignoreUnknownIndexOptions")? {
-        specifications =
-            specifications.iter().map(|bytes| without_unknown_options(bytes)).collect::<Result<_, _>>()?;
-    }
+    let ignores_unknown = arguments.flag("ignoreUnknownIndexOptions")?;
+    let specifications: Vec<_> = specifications
+        .iter()
+        .map(|bytes| without_ignored_options(bytes, ignores_unknown))
+        .collect::<Result<_, _>>()?;
     // The number of members that must be ready: the leader's index is, and the others follow through the log.
     arguments.ignore(&["commitQuorum", "v"]);
     arguments.finish()?;
@@ -70,12 +72,14 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
 }
 
 /// Removed before the command is proposed, because members refuse unknown options.
-fn without_unknown_options(specification: &[u8]) -> Result<Bytes, ServiceError> {
-    let known = IndexSpec::without_unknown_options(decode_document(specification)?);
-    known
-        .to_vec()
-        .map(Bytes::from)
-        .map_err(|error| ServiceError::internal("write an index specification", &error))
+fn without_ignored_options(specification: &[u8], ignores_unknown: bool) -> Result<Bytes, DocumentError> {
+    let mut specification = decode_document(specification)?;
+    specification.get_document_mut("collation").into_iter().for_each(forget_icu_version);
+    // It tunes MongoDB's own storage.
+    if specification.get_document("storageEngine").is_ok() {
+        specification.remove("storageEngine");
+    }
+    encode(&if ignores_unknown { IndexSpec::without_unknown_options(specification) } else { specification })
 }
 
 /// Reads the specification of an index. What is left of older servers in it has its type too.

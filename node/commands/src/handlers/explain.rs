@@ -1,7 +1,7 @@
 //! `explain`.
 
 use bson::{Document, doc};
-use coffer_document::decode_document;
+use coffer_document::{Views, decode_document};
 use coffer_proto::internal::v1::Command;
 use coffer_proto::internal::v1::command::Action;
 use coffer_replica::{GivenUp, Refusal, ServiceError, now_ms};
@@ -9,6 +9,7 @@ use coffer_storage::{Cancel, FEATURE, Operation, Verbosity};
 
 use super::{aggregate, count, delete, distinct, find, find_and_modify, update};
 use crate::arguments::Arguments;
+use crate::authorize::own_collection;
 use crate::call::Call;
 use crate::read::in_database;
 use crate::reply::Reply;
@@ -30,6 +31,7 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
     arguments.finish()?;
     let (name, mut inner) = Arguments::read_command(&command)?;
     Call::ignore_shared(&mut inner);
+    call.require_reads(vec![own_collection(&inner).unwrap_or_default()]).await?;
     let operation = match name {
         "find" => Operation::Find(find::read(call, inner)?.0),
         "count" => Operation::Count(count::read(call, inner)?),
@@ -37,7 +39,11 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
             let (query, key) = distinct::read(call, inner)?;
             Operation::Distinct(query, key)
         }
-        "aggregate" => Operation::Aggregate(aggregate::read(call, inner)?.query),
+        "aggregate" => {
+            let query = aggregate::read(call, inner)?.query;
+            call.require_reads(Views::joined(&query.pipeline)).await?;
+            Operation::Aggregate(query)
+        }
         "update" => written(Action::Update(update::read_single(call, inner)?)),
         "delete" => written(Action::Delete(delete::read_single(call, inner)?)),
         "findAndModify" | "findandmodify" => written(find_and_modify::read(call, inner)?),

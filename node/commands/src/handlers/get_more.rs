@@ -19,14 +19,15 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
         None => arguments.required("getMore", None)?,
     };
     let collection = arguments.text("collection")?;
-    let namespace = call.namespace(arguments.required("collection", collection)?);
+    let collection = arguments.required("collection", collection)?;
+    let namespace = call.namespace(collection);
     // As in MongoDB, 0 is as good as nothing.
     let documents = arguments.count("batchSize")?.filter(|size| *size > 0);
     let documents = documents.map_or(usize::MAX, |size| usize::try_from(size).unwrap_or(usize::MAX));
     arguments.finish()?;
     let (cursors, serving) = (call.context.open_cursors.clone(), call.context.serving()?);
     let (lease, reader) = call.context.open_cursors.lease(id, &namespace, &call.client)?;
-    call.require(lease.right(), &call.database).await?;
+    call.require(lease.right(), call.resource(collection)).await?;
     let (applied_index, at_cluster_time) = (lease.applied_index(), lease.at_cluster_time());
     let mut page = Page { namespace, applied_index, at_cluster_time, ..Page::default() };
     let rest = match reader {
@@ -35,7 +36,7 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
             return Err(Refusal::argument("a tailable cursor takes maxTimeMS only with awaitData").into());
         }
         Reader::Tail(tailing) => {
-            let (tailing, documents) = await_batch(call, &lease, tailing, documents).await?;
+            let (tailing, documents) = await_batch(call, &lease, &page.namespace, tailing, documents).await?;
             (page.documents, page.resume_token) = (documents, tailing.tail.resume_token());
             (!tailing.tail.is_done()).then_some(Reader::Tail(tailing))
         }

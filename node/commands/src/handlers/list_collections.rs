@@ -1,15 +1,17 @@
 //! `listCollections`.
 
 use bson::{Document, doc};
+use coffer_access::Right;
 use coffer_document::{Collation, Filter, IndexSpec};
 use coffer_replica::ServiceError;
 use coffer_storage::{CollectionSummary, options_document};
 
 use crate::arguments::Arguments;
 use crate::call::Call;
+use crate::dumps::admin;
 use crate::first_batch::First;
 use crate::read::{applied_index, in_database, optional, validate_names};
-use crate::reply::{Reply, only};
+use crate::reply::{Reply, encode, only};
 
 /// Lists the collections of the database whose descriptions match a filter.
 pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
@@ -19,27 +21,32 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
     let first = First::read(&mut arguments)?;
     arguments.finish()?;
     validate_names(&call.database, None)?;
+    // Otherwise the caller has asked only for the names of what it has privileges on.
+    let sees_all = call.may(Right::ListCollections, call.resource(""));
+    let has_privilege =
+        |name| call.context.access.has_privilege_in(&call.caller.identity, call.resource(name));
+    if sees_all || !has_privilege("") {
+        call.require(Right::ListCollections, call.resource("")).await?;
+    }
     let database = call.database.clone();
     let listed = call.read("the collections were listed", move |serving| {
         let applied_index = applied_index(serving);
-        let collections = in_database(serving, &database, "list collections", |database| {
-            serving.engine.list_collections(database)
-        })?;
-        let mut documents = Vec::new();
-        for collection in collections {
-            let mut shown = show(&collection)?;
-            if !filter.matches(&shown)? {
-                continue;
-            }
-            if name_only {
-                shown = only(shown, &["name", "type"]);
-            }
-            let bytes = shown.to_vec();
-            documents.push(bytes.map_err(|error| ServiceError::internal("list collections", &error))?.into());
-        }
-        Ok((documents, applied_index))
+        Ok((
+            in_database(serving, &database, "list collections", |database| {
+                serving.engine.list_collections(database)
+            })?,
+            applied_index,
+        ))
     });
-    let (documents, applied_index) = listed.await?;
+    let (collections, applied_index) = listed.await?;
+    let own = collections.iter().filter(|collection| sees_all || has_privilege(&collection.name)).map(show);
+    let (mut documents, name_of) = (Vec::new(), |shown| only(shown, &["name", "type"]));
+    for shown in own.chain(admin::listing(call)?.into_iter().map(Ok)) {
+        let shown = if sees_all { shown? } else { name_of(shown?) };
+        if filter.matches(&shown)? {
+            documents.push(encode(&if name_only { name_of(shown) } else { shown })?);
+        }
+    }
     first.of_list(call, call.namespace("$cmd.listCollections"), documents, applied_index, Document::new())
 }
 
@@ -48,6 +55,7 @@ fn show(collection: &CollectionSummary) -> Result<Document, ServiceError> {
     let (options, kind) = (&collection.options, collection.type_name());
     let info = match options.view {
         Some(_) => doc! { "readOnly": true },
+        None if options.time_series.is_some() => doc! { "readOnly": false },
         None => doc! { "readOnly": false, "uuid": &collection.uuid },
     };
     let mut shown =

@@ -3,9 +3,11 @@
 use bson::{Document, doc};
 use coffer_document::Filter;
 use coffer_replica::ServiceError;
+use coffer_storage::{ADMIN, DatabaseSummary};
 
 use crate::arguments::Arguments;
 use crate::call::Call;
+use crate::dumps::admin;
 use crate::read::{all_databases, applied_index};
 use crate::reply::{Reply, only};
 
@@ -19,7 +21,17 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
         let applied_index = applied_index(serving);
         Ok((all_databases(serving)?, applied_index))
     });
-    let (databases, applied_index) = listed.await?;
+    let (mut databases, applied_index) = listed.await?;
+    if admin::is_listed(call)? {
+        databases.push(DatabaseSummary {
+            id: ADMIN,
+            name: "admin".to_owned(),
+            collections: 0,
+            documents: 1,
+            size_on_disk: 0,
+        });
+        databases.sort_by(|one, other| one.name.cmp(&other.name));
+    }
     let (mut shown, mut total) = (Vec::new(), 0);
     let access = &call.context.access;
     for database in

@@ -5,8 +5,8 @@
 use bson::raw::RawBsonRef;
 use bson::spec::BinarySubtype;
 use bson::{Binary, Document, doc};
-use coffer_access::login::{self, SCRAM, X509};
-use coffer_access::{EXTERNAL, Remote};
+use coffer_access::login::{self, X509};
+use coffer_access::{EXTERNAL, Remote, UserName};
 use coffer_replica::{Refusal, ServiceError};
 
 use crate::arguments::Arguments;
@@ -17,9 +17,14 @@ use crate::reply::Reply;
 /// error then.
 pub fn handshake(call: &Call, arguments: &mut Arguments<'_>) -> Document {
     let mut fields = Document::new();
-    // The same for every name. Without it, drivers try SCRAM-SHA-1.
-    if arguments.peek("saslSupportedMechs").is_some() {
-        fields.insert("saslSupportedMechs", vec![SCRAM]);
+    // Without it, drivers try SCRAM-SHA-1.
+    if let Some(user) = arguments.peek("saslSupportedMechs") {
+        let (database, name) = user.as_str().and_then(|user| user.split_once('.')).unwrap_or_default();
+        let offered = login::mechanisms_of(&call.context.access, &UserName::new(database, name));
+        fields.insert(
+            "saslSupportedMechs",
+            offered.iter().map(|mechanism| mechanism.name()).collect::<Vec<_>>(),
+        );
     }
     let mut speculate = || {
         let command = arguments.document("speculativeAuthenticate").ok()??;
@@ -39,12 +44,17 @@ pub fn handshake(call: &Call, arguments: &mut Arguments<'_>) -> Document {
 
 /// `saslStart`, for a user of `database`.
 pub fn start(call: &Call, database: &str, mut arguments: Arguments<'_>) -> Result<Document, ServiceError> {
-    expect_mechanism(&mut arguments, SCRAM)?;
+    let wanted = arguments.text("mechanism")?;
+    let mechanism = login::mechanisms(&call.context.access)
+        .iter()
+        .find(|known| Some(known.name()) == wanted)
+        .ok_or_else(unavailable)?;
     let options = arguments.take("options").and_then(RawBsonRef::as_document);
     let skip_empty = options.is_some_and(|options| options.get_bool("skipEmptyExchange").unwrap_or(false));
     let reply = login::scram_start(
         &call.context.access,
         remote(call)?,
+        *mechanism,
         database,
         payload(&mut arguments)?,
         skip_empty,
@@ -67,7 +77,7 @@ pub fn authenticate(
     database: &str,
     mut arguments: Arguments<'_>,
 ) -> Result<Document, ServiceError> {
-    expect_mechanism(&mut arguments, X509)?;
+    arguments.text("mechanism")?.filter(|wanted| *wanted == X509).ok_or_else(unavailable)?;
     if database != EXTERNAL {
         return Err(ServiceError::Unauthenticated("MONGODB-X509 needs authSource=$external"));
     }
@@ -87,15 +97,11 @@ fn remote(call: &Call) -> Result<&Remote, Refusal> {
     call.caller.driver.map(|_| &*call.caller.identity.remote).ok_or_else(refusal)
 }
 
-fn expect_mechanism(arguments: &mut Arguments<'_>, expected: &str) -> Result<(), Refusal> {
-    if arguments.text("mechanism")? == Some(expected) {
-        return Ok(());
-    }
-    Err(Refusal::named(
-        334,
-        "MechanismUnavailable",
-        format!("unsupported authMechanism: use {SCRAM} or {X509}"),
-    ))
+fn unavailable() -> Refusal {
+    let message = format!(
+        "unsupported authMechanism: use SCRAM-SHA-256 or {X509}; SCRAM-SHA-1 needs identity.scram_sha1"
+    );
+    Refusal::named(334, "MechanismUnavailable", message)
 }
 
 fn payload<'a>(arguments: &mut Arguments<'a>) -> Result<&'a [u8], Refusal> {

@@ -5,7 +5,7 @@ use std::time::SystemTime;
 
 use bson::spec::BinarySubtype;
 use bson::{Binary, DateTime, Document, doc};
-use coffer_access::Right;
+use coffer_access::{Resource, Right};
 use coffer_document::{DocumentError, Filter, decode_document};
 use coffer_replica::{Refusal, ServiceError};
 
@@ -56,7 +56,7 @@ pub fn expand_stage(call: &Call, pipeline: &mut [Document]) -> Result<(), Refusa
 }
 
 fn running(call: &Call, with_idle: bool) -> Vec<Document> {
-    let (sees_all, transactions) = (call.may(Right::Status, ""), call.context.transactions.open());
+    let (sees_all, transactions) = (call.may(Right::Inprog, Resource::SET), call.context.transactions.open());
     let is_shown = |client: &Client| sees_all || client.user == call.client.user;
     let by_client: HashMap<_, _> =
         transactions.iter().map(|open| ((open.client.session, open.client.transaction), open)).collect();
@@ -109,8 +109,12 @@ fn show(call: &Call, id: i32, command: &RunningCommand) -> Document {
     // Commands contain documents, and some contain passwords.
     let database = command.namespace.split('.').next().unwrap_or_default();
     let is_own = command.client.user == call.client.user;
-    let is_readable = is_own || (command.name != "bulkWrite" && call.may(Right::Read, database));
-    let is_shown = is_readable && !command.name.ends_with("User") && command.body.len() <= MAX_SHOWN_BYTES;
+    let is_readable =
+        is_own || (command.name != "bulkWrite" && call.may(Right::Find, Resource::database(database)));
+    let has_passwords = command.name.ends_with("User")
+        || command.name == "applyOps"
+        || (command.name, database) == ("insert", "admin");
+    let is_shown = is_readable && !has_passwords && command.body.len() <= MAX_SHOWN_BYTES;
     let body = is_shown.then(|| decode_document(&command.body).ok()).flatten();
     let class = match OpClass::of(command.name) {
         OpClass::Insert => "insert",

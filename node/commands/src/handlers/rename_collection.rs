@@ -1,7 +1,7 @@
 //! `renameCollection`.
 
 use bson::Document;
-use coffer_access::Right;
+use coffer_access::{Resource, Right};
 use coffer_document::{DocumentError, validate_namespace};
 use coffer_proto::internal::v1::RenameCollection;
 use coffer_proto::internal::v1::command::Action;
@@ -19,10 +19,14 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
     let (target, to) = split(arguments.required("to", to)?)?;
     let drop_target = arguments.flag("dropTarget")?;
     arguments.finish()?;
+    authorize(
+        call,
+        Resource { database, collection: name },
+        Resource { database: target, collection: to },
+        drop_target,
+    )
+    .await?;
     if database != target {
-        // Otherwise who may only define collections could move documents to where they may read.
-        call.require(Right::Read, database).await?;
-        call.require_write(target, false).await?;
         if call.token.is_some() {
             return Err(Refusal::named(
                 50768,
@@ -53,6 +57,24 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
         write.in_database(&database, rename).await
     });
     Reply::new(Document::new(), result.await?.applied_index)
+}
+
+/// Who may only define collections must not move documents to where they may read.
+async fn authorize(
+    call: &Call,
+    from: Resource<'_>,
+    to: Resource<'_>,
+    drop_target: bool,
+) -> Result<(), ServiceError> {
+    let (whole, reveals) =
+        (Resource::database(from.database), call.may(Right::Find, to) && !call.may(Right::Find, from));
+    if from.database == to.database && !reveals && call.may(Right::RenameCollection, whole) {
+        call.require(Right::RenameCollection, whole).await?;
+    } else {
+        call.require_write(&[Right::Find, Right::DropCollection], from, false).await?;
+        call.require_write(&[Right::Insert, Right::CreateIndex], to, false).await?;
+    }
+    if drop_target { call.require(Right::DropCollection, to).await } else { Ok(()) }
 }
 
 /// Database and collection of a full name.

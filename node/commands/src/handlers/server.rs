@@ -2,7 +2,7 @@
 
 use bson::raw::RawBsonRef;
 use bson::{DateTime, Document, doc};
-use coffer_access::login::{SCRAM, X509};
+use coffer_access::login::{X509, mechanisms};
 use coffer_document::DocumentError;
 use coffer_replica::{Refusal, ServiceError};
 use serde_json::json;
@@ -71,8 +71,9 @@ pub fn log(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, ServiceEr
 
 /// `getParameter`.
 pub fn parameters(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
+    let passwords = mechanisms(&call.context.access).iter().map(|mechanism| mechanism.name());
     let known = doc! {
-        "authenticationMechanisms": [X509, SCRAM],
+        "authenticationMechanisms": Vec::from_iter([X509].into_iter().chain(passwords)),
         "cursorTimeoutMillis": long(call.context.member.limits().cursor_timeout.as_millis()),
         "featureCompatibilityVersion": { "version": version(2) },
         "localLogicalSessionTimeoutMinutes": SESSION_MINUTES,

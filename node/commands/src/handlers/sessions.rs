@@ -7,16 +7,16 @@ use std::collections::{BTreeSet, HashSet};
 
 use bson::spec::BinarySubtype;
 use bson::{Binary, DateTime, Document, doc};
-use coffer_access::{Right, UserName};
+use coffer_access::{Resource, Right, UserName};
 use coffer_document::DocumentError;
 use coffer_replica::{Refusal, ServiceError};
 
 use super::hello::SESSION_MINUTES;
-use super::users::qualified_names;
 use crate::arguments::Arguments;
 use crate::call::{Call, session_id};
 use crate::cursors::Client;
 use crate::reply::Reply;
+use crate::user_documents::qualified_names;
 
 /// Makes an id for a session. Drivers make their own.
 pub fn start(mut arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
@@ -59,8 +59,12 @@ pub fn kill(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, ServiceE
 /// The same for all sessions of users; none are all.
 pub fn kill_all(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
     let users = arguments.take("killAllSessions");
-    let users =
-        qualified_names(call, "killAllSessions", "user", arguments.required("killAllSessions", users)?)?;
+    let users = qualified_names(
+        &call.database,
+        "killAllSessions",
+        "user",
+        arguments.required("killAllSessions", users)?,
+    )?;
     arguments.finish()?;
     let users: HashSet<_> =
         users.into_iter().map(|(database, name)| UserName::new(database, name).fingerprint()).collect();
@@ -96,8 +100,10 @@ pub fn expand_stage(
     let options =
         options.ok_or_else(|| DocumentError::type_mismatch(format!("{name} takes an object")))?.into();
     let mut options = Arguments::read(name, &options)?;
-    let named =
-        options.take("users").map(|users| qualified_names(call, "users", "user", users)).transpose()?;
+    let named = options
+        .take("users")
+        .map(|users| qualified_names(&call.database, "users", "user", users))
+        .transpose()?;
     let mut users: Vec<_> = named
         .into_iter()
         .flatten()
@@ -106,7 +112,7 @@ pub fn expand_stage(
     users.extend(users.is_empty().then_some(call.client.user));
     let takes_all = options.flag("allUsers")?;
     options.finish()?;
-    if (takes_all || users != [call.client.user]) && !call.may(Right::Status, "") {
+    if (takes_all || users != [call.client.user]) && !call.may(Right::ListSessions, Resource::SET) {
         return Err(Refusal::named(
             13,
             "Unauthorized",

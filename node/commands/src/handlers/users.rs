@@ -1,103 +1,118 @@
-//! `createUser`, `updateUser`, `dropUser`, `grantRolesToUser` and `revokeRolesFromUser`.
+//! The commands that change users and custom roles.
 
-use bson::Document;
-use bson::raw::RawBsonRef;
-use coffer_access::login::SCRAM;
-use coffer_access::manage::{self, UserChange, UserFields};
-use coffer_access::{EXTERNAL, UserName};
-use coffer_document::{DocumentError, decode_document};
-use coffer_proto::internal::v1::GrantedRole;
+use bson::doc;
+use coffer_access::login::mechanisms;
+use coffer_access::manage::{Change, RoleChange, RoleFields, UserChange, UserFields};
+use coffer_access::{Mechanism, UserName};
 use coffer_replica::{Refusal, ServiceError};
 use zeroize::Zeroizing;
 
 use crate::arguments::Arguments;
 use crate::call::Call;
-use crate::read::validate_names;
-use crate::reply::Reply;
+use crate::reply::{Reply, count};
+use crate::user_documents::{
+    read_custom_data, read_privileges, read_restrictions, read_roles, read_texts, validate_database,
+};
 
-/// The most users or roles that a command can name.
-const MAX_NAMES: usize = 4096;
-
-/// Changes a user of the command's database.
+/// Changes those of the command's database.
 pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
-    if call.database != EXTERNAL {
-        validate_names(&call.database, None)?;
-    }
-    let name = arguments.text(call.name)?;
-    let name = UserName::new(&call.database, arguments.required(call.name, name)?);
-    let roles = arguments.take("roles").map(|roles| read_roles(call, roles)).transpose()?;
+    validate_database(&call.database)?;
     let change = match call.name {
-        "dropUser" => UserChange::Drop,
-        "grantRolesToUser" => UserChange::Grant(arguments.required("roles", roles)?),
-        "revokeRolesFromUser" => UserChange::Revoke(arguments.required("roles", roles)?),
-        "createUser" => {
-            UserChange::Create(read_fields(Some(arguments.required("roles", roles)?), arguments)?)
+        "dropAllUsersFromDatabase" => Change::DropUsers(call.database.clone()),
+        "dropAllRolesFromDatabase" => Change::DropRoles(call.database.clone()),
+        command => {
+            let name = arguments.text(command)?;
+            let name = UserName::new(&call.database, arguments.required(command, name)?);
+            match command.ends_with("User") {
+                true => Change::User(name, read_user_change(call, arguments)?),
+                false => Change::Role(name, read_role_change(call, arguments)?),
+            }
         }
-        _ => UserChange::Update(read_fields(roles, arguments)?),
     };
-    manage::change(&call.context.access, &call.caller.identity, call.name, name, change, call.deadline)
-        .await?;
-    Reply::new(Document::new(), 0)
+    let dropped = call.change_users(change).await?;
+    Reply::new(
+        if call.name.starts_with("dropAll") {
+            doc! { "n": count(dropped as u64) }
+        } else {
+            doc! {}
+        },
+        0,
+    )
 }
 
-fn read_fields(roles: Option<Vec<GrantedRole>>, mut arguments: Arguments<'_>) -> Result<UserFields, Refusal> {
-    let mechanisms = arguments.take("mechanisms").and_then(RawBsonRef::as_array);
-    let has_scram = mechanisms
-        .is_none_or(|all| all.into_iter().map_while(Result::ok).any(|name| name.as_str() == Some(SCRAM)));
-    if !has_scram || arguments.optional_flag("digestPassword")? == Some(false) {
-        return Err(Refusal::argument(format!(
-            "only {SCRAM} is supported, with a password that the server digests"
-        )));
+fn read_user_change(call: &Call, mut arguments: Arguments<'_>) -> Result<UserChange, Refusal> {
+    let fields = UserFields {
+        roles: read_roles(&mut arguments, &call.database)?,
+        mechanisms: read_mechanisms(call, &mut arguments)?,
+        password: arguments.text("pwd")?.map(|password| Zeroizing::new(password.to_owned())),
+        is_digested: arguments.optional_flag("digestPassword")? == Some(false),
+        custom_data: read_custom_data(&mut arguments)?,
+        restrictions: read_restrictions(&mut arguments)?,
+    };
+    if fields.is_digested && fields.mechanisms.as_deref() != Some(&[Mechanism::Sha1]) {
+        return Err(Refusal::argument("SCRAM-SHA-256 needs a password that the server digests"));
     }
-    if arguments.documents("authenticationRestrictions")?.is_some_and(|restrictions| !restrictions.is_empty())
-    {
-        let message = "'authenticationRestrictions' is not supported: restrict addresses in the network";
-        return Err(DocumentError::invalid_options(message).into());
+    match (call.name, fields) {
+        ("dropUser", _) => Ok(UserChange::Drop),
+        (
+            "updateUser",
+            UserFields {
+                roles: None,
+                password: None,
+                custom_data: None,
+                restrictions: None,
+                mechanisms: None,
+                ..
+            },
+        ) => Err(Refusal::argument(
+            "specify at least one of 'pwd', 'roles', 'customData', 'mechanisms' and 'authenticationRestrictions'",
+        )),
+        ("updateUser", fields) => Ok(UserChange::Update(fields)),
+        ("createUser", fields) if fields.roles.is_some() => Ok(UserChange::Create(fields)),
+        ("grantRolesToUser", fields) => arguments.required("roles", fields.roles).map(UserChange::Grant),
+        (_, fields) => arguments.required("roles", fields.roles).map(UserChange::Revoke),
     }
-    let password = arguments.text("pwd")?.map(|password| Zeroizing::new(password.to_owned()));
-    let custom_data = arguments.document("customData")?;
-    custom_data.as_deref().map(decode_document).transpose()?;
-    if roles.is_none() && password.is_none() && custom_data.is_none() {
-        return Err(Refusal::argument("specify at least one of 'pwd', 'roles' and 'customData'"));
-    }
-    Ok(UserFields { password, roles, custom_data })
 }
 
-fn read_roles(call: &Call, roles: RawBsonRef<'_>) -> Result<Vec<GrantedRole>, Refusal> {
-    let granted = |(database, role): (&str, &str)| {
-        validate_names(database, None)?;
-        Ok(GrantedRole { role: role.to_owned(), database: database.to_owned() })
-    };
-    qualified_names(call, "roles", "role", roles)?.into_iter().map(granted).collect()
+/// Those that are named and switched on.
+fn read_mechanisms(call: &Call, arguments: &mut Arguments<'_>) -> Result<Option<Vec<Mechanism>>, Refusal> {
+    let Some(names) = read_texts(arguments, "mechanisms")? else { return Ok(None) };
+    let mut wanted = mechanisms(&call.context.access).to_vec();
+    wanted.retain(|mechanism| names.iter().any(|name| name == mechanism.name()));
+    if wanted.is_empty() {
+        return Err(Refusal::argument(
+            "'mechanisms' must contain SCRAM-SHA-256, or SCRAM-SHA-1 where identity.scram_sha1 is set",
+        ));
+    }
+    Ok(Some(wanted))
 }
 
-/// Databases and names of the users or roles in `argument`: one or an array, each `{<kind>: name, db}` or a name in
-/// the command's database.
-///
-/// # Errors
-/// `TypeMismatch`; `BadValue` for too many.
-pub fn qualified_names<'a>(
-    call: &'a Call,
-    argument: &str,
-    kind: &str,
-    value: RawBsonRef<'a>,
-) -> Result<Vec<(&'a str, &'a str)>, Refusal> {
-    let one = |value: RawBsonRef<'a>| match value {
-        RawBsonRef::Document(fields) => Some((fields.get_str("db").ok()?, fields.get_str(kind).ok()?)),
-        other => Some((call.database.as_str(), other.as_str()?)),
+fn read_role_change(call: &Call, mut arguments: Arguments<'_>) -> Result<RoleChange, Refusal> {
+    let fields = RoleFields {
+        privileges: read_privileges(&mut arguments)?,
+        roles: read_roles(&mut arguments, &call.database)?,
+        restrictions: read_restrictions(&mut arguments)?,
     };
-    let names: Option<Vec<_>> = match value {
-        RawBsonRef::Array(all) => all.into_iter().take(MAX_NAMES + 1).map(|value| one(value.ok()?)).collect(),
-        other => one(other).map(|name| vec![name]),
-    };
-    match names {
-        Some(names) if names.len() > MAX_NAMES => {
-            Err(Refusal::argument(format!("'{argument}' can have {MAX_NAMES} entries")))
+    let (privileges, roles) = (fields.privileges.as_ref().map(Vec::len), fields.roles.as_ref().map(Vec::len));
+    match call.name {
+        "dropRole" => Ok(RoleChange::Drop),
+        "createRole" => {
+            arguments.required("privileges", privileges)?;
+            arguments.required("roles", roles).map(|_| RoleChange::Create(fields))
         }
-        Some(names) => Ok(names),
-        None => Err(DocumentError::type_mismatch(format!(
-            "'{argument}' must contain names, or documents with '{kind}' and 'db'"
-        ))
-        .into()),
+        "updateRole" if privileges.or(roles).is_none() && fields.restrictions.is_none() => {
+            Err(Refusal::argument(
+                "specify at least one of 'privileges', 'roles' and 'authenticationRestrictions'",
+            ))
+        }
+        "updateRole" => Ok(RoleChange::Update(fields)),
+        command => {
+            let field = if command.contains("Privileges") { "privileges" } else { "roles" };
+            match arguments.required(field, privileges.or(roles))? {
+                0 => Err(Refusal::argument(format!("'{field}' must not be empty"))),
+                _ if command.starts_with("grant") => Ok(RoleChange::Grant(fields)),
+                _ => Ok(RoleChange::Revoke(fields)),
+            }
+        }
     }
 }

@@ -38,7 +38,12 @@ impl Staging {
         let (database_id, options) =
             (self.database.0, definition.options.filter(|options| *options != CollectionOptions::default()));
         write
-            .put(Action::CreateCollection(CreateCollection { database_id, name: self.name.clone(), options }))
+            .put(Action::CreateCollection(CreateCollection {
+                database_id,
+                name: self.name.clone(),
+                options,
+                ..Default::default()
+            }))
             .await?;
         if !definition.indexes.is_empty() {
             let create = CreateIndexes {

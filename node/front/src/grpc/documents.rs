@@ -2,7 +2,7 @@
 
 use std::future::Future;
 
-use coffer_access::{Identity, right_of};
+use coffer_access::Identity;
 use coffer_commands::cursors::Client;
 use coffer_commands::{Caller, Command, Context, Reply};
 use coffer_proto::v1;
@@ -14,6 +14,7 @@ use tonic::{Request, Response, Status};
 
 use super::call::{answer, concern, deadline};
 use super::guard::caller;
+use super::rights::authorize;
 use super::stream::FindStream;
 use super::transactions::{Joined, named_in};
 use super::weight::Weighed as _;
@@ -52,20 +53,6 @@ async fn run_command(
         .await
         .map_err(|error| context.access.redact(error))?;
     Ok(v1::RunCommandResponse { reply: bytes, applied_index })
-}
-
-/// Refuses a typed call unless its caller has its right on `database`.
-async fn authorize(
-    context: &Context,
-    who: &Identity,
-    call: &'static str,
-    database: &str,
-) -> Result<(), ServiceError> {
-    if context.access.settings.is_open() {
-        return Ok(());
-    }
-    let (call, right) = right_of(call).ok_or(ServiceError::Internal)?;
-    context.access.authorize(who, call, right, database).await
 }
 
 /// Runs a typed call in its turn, within the memory and on the threads that its weight asks for. Boxed, since it has
@@ -110,7 +97,7 @@ macro_rules! answer {
 macro_rules! answer_read {
     ($self:ident, $method:literal, $request:ident, $run:path) => {
         answer!($self, $method, $request, |metadata, who, message| {
-            authorize(&$self.context, who, concat!("Documents/", $method), &message.database).await?;
+            authorize(&$self.context, who, concat!("Documents/", $method), &message).await?;
             let joined = Joined::wait(&$self.context, metadata, who).await?;
             let (weight, scope) = (message.weigh(), joined.scope());
             limited(&$self.context, metadata, joined, weight, $run(&$self.context, metadata, scope, message))
@@ -122,7 +109,7 @@ macro_rules! answer_read {
 macro_rules! answer_stream {
     ($self:ident, $method:literal, $request:ident, $run:path) => {
         answer!($self, $method, $request, |metadata, who, message| {
-            authorize(&$self.context, who, concat!("Documents/", $method), &message.database).await?;
+            authorize(&$self.context, who, concat!("Documents/", $method), &message).await?;
             let client = Client::of(who, None);
             let joined = Joined::wait(&$self.context, metadata, who).await?;
             let (weight, scope) = (message.weigh(), joined.scope());
@@ -141,7 +128,7 @@ macro_rules! answer_stream {
 macro_rules! answer_write {
     ($self:ident, $method:literal, $request:ident, $run:path) => {
         answer!($self, $method, $request, |metadata, who, mut message| {
-            authorize(&$self.context, who, concat!("Documents/", $method), &message.database).await?;
+            authorize(&$self.context, who, concat!("Documents/", $method), &message).await?;
             own_token(who, &mut message.retry_token);
             let joined = Joined::wait(&$self.context, metadata, who).await?;
             let (weight, scope) = (message.weigh(), joined.scope());

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use coffer_access::{Access, Identity, Remote, Right, login, right_of};
+use coffer_access::{Access, Identity, Remote, Resource, Right, login, right_of};
 use coffer_proto::wire::FROM_METADATA;
 use coffer_replica::ServiceError;
 use coffer_wire::MAX_BYTES_BEFORE_LOGIN;
@@ -95,7 +95,7 @@ async fn admit(access: &Arc<Access>, request: &mut Parts) -> Result<Admitted, Se
     let Some((call, right)) = request.uri.path().rsplit('.').next().and_then(right_of) else {
         access.check_transport(&remote)?;
         return access
-            .authorize(&remote.identity(), "unknown", Right::UnsealedPeer, "")
+            .authorize(&remote.identity(), "unknown", Right::UnsealedPeer, Resource::SET)
             .await
             .map(|()| Admitted::Stranger);
     };
@@ -127,9 +127,9 @@ async fn admit(access: &Arc<Access>, request: &mut Parts) -> Result<Admitted, Se
         who => who?,
     };
     if !right.is_of_database() {
-        access.authorize(&who, call, right, "").await?;
+        access.authorize(&who, call, right, Resource::SET).await?;
     } else if access.is_enforced() {
-        access.authorize(&who, call, Right::Login, "").await?;
+        access.authorize(&who, call, Right::Login, Resource::SET).await?;
     }
     let admitted =
         if access.is_enforced() && who.login.is_none() { Admitted::Stranger } else { Admitted::Known };

@@ -15,6 +15,7 @@ mod members;
 mod messages;
 mod reads;
 mod refusal_details;
+mod rights;
 mod status;
 mod stream;
 mod transactions;

@@ -176,6 +176,7 @@ pub async fn create_collection(
                 database_id,
                 name: collection.clone(),
                 options: None,
+                ..Default::default()
             })
         };
         let result = write.in_database_or_new(&database, create).await?;

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bson::raw::RawBsonRef;
 use bson::{Bson, Document, doc};
-use coffer_access::Right;
+use coffer_access::{Resource, Right};
 use coffer_commands::transactions::ends_transaction;
 use coffer_commands::{Caller, Context, Reply};
 use coffer_document::decode_document;
@@ -56,8 +56,10 @@ pub async fn execute(
         || argument(request, "client")?.as_document()?.get_document("application").ok()?.get_str("name").ok();
     application.0 = application.0.take().or_else(|| named().map(str::to_owned));
     if request.name() == "configureFailPoint" {
-        let allowed =
-            context.access.authorize(&caller.identity, "configureFailPoint", Right::Operate, "").await;
+        let allowed = context
+            .access
+            .authorize(&caller.identity, "configureFailPoint", Right::Operate, Resource::SET)
+            .await;
         return Ok(allowed.and_then(|()| configure(request)));
     }
     let Some(data) = activate(request, application) else {

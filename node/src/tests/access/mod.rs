@@ -1,7 +1,9 @@
 //! Replica sets that require TLS and logins. Real processes and stock clients are in the process tests.
 
+mod dumps;
 mod logins;
 mod matrix;
+mod roles;
 mod users;
 mod visitor;
 

@@ -183,6 +183,7 @@ fn commands() -> Vec<(Document, Vec<(&'static str, Takes)>)> {
     let bulk =
         |operation: Document| doc! { "bulkWrite": 1, "ops": [operation], "nsInfo": [{ "ns": "shop.rows" }] };
     let aggregate = doc! { "aggregate": "rows", "pipeline": [], "cursor": {} };
+    let privilege = doc! { "resource": { "cluster": true }, "actions": ["top"] };
     let explain = |command: &Document| doc! { "explain": command };
     vec![
         (
@@ -423,10 +424,27 @@ fn commands() -> Vec<(Document, Vec<(&'static str, Takes)>)> {
             doc! { "createUser": "new", "pwd": "p", "roles": [] },
             vec![("createUser", Text), ("pwd", Text), ("customData", Any)],
         ),
-        (doc! { "updateUser": "absent", "roles": [] }, vec![("updateUser", Text), ("pwd", Text)]),
+        (doc! { "updateUser": "absent", "pwd": "p" }, vec![("updateUser", Text), ("pwd", Text)]),
         (doc! { "grantRolesToUser": "absent", "roles": ["read"] }, vec![("grantRolesToUser", Text)]),
         (doc! { "revokeRolesFromUser": "absent", "roles": ["read"] }, vec![("revokeRolesFromUser", Text)]),
         (doc! { "dropUser": "absent" }, vec![("dropUser", Text)]),
+        (
+            doc! { "createRole": "new", "privileges": [], "roles": ["absent"] },
+            vec![("createRole", Text), ("privileges", Documents)],
+        ),
+        (doc! { "updateRole": "absent", "roles": [] }, vec![("authenticationRestrictions", Documents)]),
+        (doc! { "grantRolesToRole": "absent", "roles": ["read"] }, vec![]),
+        (doc! { "revokeRolesFromRole": "absent", "roles": ["read"] }, vec![]),
+        (doc! { "grantPrivilegesToRole": "absent", "privileges": [&privilege] }, vec![]),
+        (doc! { "revokePrivilegesFromRole": "absent", "privileges": [&privilege] }, vec![]),
+        (doc! { "dropRole": "absent" }, vec![("dropRole", Text)]),
+        (doc! { "dropAllRolesFromDatabase": 1 }, vec![]),
+        (doc! { "dropAllUsersFromDatabase": 1 }, vec![]),
+        (doc! { "_mergeAuthzCollections": 1, "db": "shop" }, vec![("db", Text), ("drop", LooseFlag)]),
+        (
+            doc! { "applyOps": [{ "op": "i", "ns": "shop.rows", "o": { "_id": [] } }] },
+            vec![("applyOps", Documents)],
+        ),
         (doc! { "authenticate": 1, "mechanism": "PLAIN" }, vec![("mechanism", Text)]),
         (doc! { "saslStart": 1, "mechanism": "PLAIN" }, vec![("mechanism", Text)]),
         (doc! { "saslContinue": 1 }, vec![]),

@@ -7,6 +7,7 @@ mod catalog;
 mod collation;
 mod cursors;
 mod database_names;
+mod dumps;
 mod duplicate_keys;
 mod indexes;
 mod kinds;

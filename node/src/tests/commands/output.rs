@@ -132,7 +132,8 @@ async fn what_an_earlier_leader_left_is_dropped() {
     let serving = leader.serving();
     let database_id = serving.engine.database_id(SHOP).unwrap().0;
     let name = temporary_collection(leader.term(), 1);
-    let create = Action::CreateCollection(CreateCollection { database_id, name, options: None });
+    let create =
+        Action::CreateCollection(CreateCollection { database_id, name, options: None, ..Default::default() });
     propose_system(&serving, create, PATIENCE).await.unwrap();
     drop(serving);
     let count = async |commands: &Commands| batch(&commands.ok(doc! { "listCollections": 1 }).await).0.len();

@@ -41,8 +41,31 @@ impl Views {
     ) -> Result<Self, E> {
         let mut resolver = Resolver { views: Self::default(), collation, find, trail: Vec::new(), bytes: 0 };
         resolver.name(source)?;
-        resolver.joins(stages.iter())?;
+        resolver.joins(stages)?;
         Ok(resolver.views)
+    }
+
+    /// The collections and views that `stages` join, at any depth. Whatever is malformed is left to the parser.
+    pub fn joined<'s>(stages: impl IntoIterator<Item = &'s Document>) -> Vec<&'s str> {
+        let mut names = Vec::new();
+        for (stage, argument) in stages.into_iter().flatten() {
+            match (stage.as_str(), argument) {
+                ("$unionWith", Bson::String(name)) => names.push(name.as_str()),
+                ("$lookup" | "$graphLookup" | "$unionWith" | "$facet", Bson::Document(options)) => {
+                    for (option, value) in options {
+                        match value {
+                            Bson::String(name) if option == "from" || option == "coll" => names.push(name),
+                            Bson::Array(inner) => {
+                                names.extend(Self::joined(inner.iter().filter_map(Bson::as_document)))
+                            }
+                            _ => {}
+                        }
+                    }
+                }
+                _ => {}
+            }
+        }
+        names
     }
 
     /// `None` for a collection.
@@ -67,7 +90,7 @@ impl<E: From<DocumentError>> Resolver<'_, E> {
         self.check(name, &view)?;
         self.trail.push(name.to_owned());
         self.name(&view.source)?;
-        self.joins(view.stages.iter())?;
+        self.joins(&view.stages)?;
         self.trail.pop();
         if let Some(inner) = self.views.get(&view.source) {
             view.source.clone_from(&inner.source);
@@ -105,23 +128,7 @@ impl<E: From<DocumentError>> Resolver<'_, E> {
         })
     }
 
-    /// Whatever is malformed is left to the parser.
-    fn joins<'s>(&mut self, stages: impl Iterator<Item = &'s Document>) -> Result<(), E> {
-        for (stage, argument) in stages.flatten() {
-            match (stage.as_str(), argument) {
-                ("$unionWith", Bson::String(name)) => self.name(name)?,
-                ("$lookup" | "$graphLookup" | "$unionWith" | "$facet", Bson::Document(options)) => {
-                    for (option, value) in options {
-                        match value {
-                            Bson::String(name) if option == "from" || option == "coll" => self.name(name)?,
-                            Bson::Array(inner) => self.joins(inner.iter().filter_map(Bson::as_document))?,
-                            _ => {}
-                        }
-                    }
-                }
-                _ => {}
-            }
-        }
-        Ok(())
+    fn joins(&mut self, stages: &[Document]) -> Result<(), E> {
+        Views::joined(stages).into_iter().try_for_each(|name| self.name(name))
     }
 }

@@ -25,7 +25,7 @@ use crate::{
     engine::{TEMPORARY_PREFIX, state::is_a_view},
     error::StorageError,
     instance::{CollectionId, Validator},
-    raft_types::wire,
+    raft_types::{RESTORED_BUCKETS_PREFIX, wire},
 };
 
 pub fn create_collection(
@@ -47,6 +47,7 @@ pub fn create_collection(
         },
         _ => evaluation.new_record(&action.name)?,
     };
+    record.uuid = action.uuid.clone();
     record.capped = action.options.as_ref().and_then(|options| options.cap).map(|_| CappedState::default());
     evaluation.save(&record);
     let (mut options, mut id_index) = (CollectionOptions::default(), IndexSpec::id_index());
@@ -72,13 +73,25 @@ pub fn drop_collection(
 ) -> Result<CommandResult, StorageError> {
     let record = named_or_view(evaluation, &action.name)?;
     let before = count_indexes(evaluation, CollectionId(record.id));
-    evaluation.remove_collection(&record);
+    remove(evaluation, &record)?;
     evaluation.record(|| Ok(event_of(&record, EventKind::Drop)))?;
     Ok(CommandResult {
         deleted: record.documents,
         indexes: Some(IndexesResult { before, ..IndexesResult::default() }),
         ..CommandResult::default()
     })
+}
+
+/// A time series takes its restored buckets along.
+fn remove(evaluation: &mut Evaluation<'_>, record: &CollectionRecord) -> Result<(), StorageError> {
+    if record.kind() == CollectionKind::TimeSeries
+        && let Some(buckets) =
+            evaluation.state.collection(&format!("{RESTORED_BUCKETS_PREFIX}{}", record.name))?
+    {
+        evaluation.remove_collection(&buckets);
+    }
+    evaluation.remove_collection(record);
+    Ok(())
 }
 
 pub fn rename_collection(
@@ -107,8 +120,11 @@ pub fn rename_collection(
             .into());
         }
         result.deleted = target.documents;
-        evaluation.remove_collection(&target);
-        description.insert("dropTarget", uuid(evaluation.state.instance.id(), CollectionId(target.id)));
+        remove(evaluation, &target)?;
+        description.insert(
+            "dropTarget",
+            uuid(evaluation.state.instance.id(), CollectionId(target.id), &target.uuid),
+        );
     }
     evaluation.record(|| {
         let (to, description) = (action.to.clone(), to_bytes(&description)?.into());
@@ -167,7 +183,7 @@ pub fn modify_collection(
         result.document = to_bytes(&answer)?.into();
         index = Some((name, answer)).filter(|(_, answer)| !answer.is_empty());
     }
-    let id = uuid(evaluation.state.instance.id(), CollectionId(record.id));
+    let id = uuid(evaluation.state.instance.id(), CollectionId(record.id), &record.uuid);
     evaluation.record_catalog(&record, EventKind::Modify, || {
         let mut options = doc! { "uuid": id };
         options.extend(options_document(&catalog.options)?);

@@ -12,7 +12,7 @@ use prost::Message;
 use super::{Evaluation, update::to_bytes};
 use crate::{
     engine::{
-        query::listing::{options_document, type_name},
+        query::listing::{is_listed, options_document, type_name},
         state::State,
         streams::log::EventLog,
     },
@@ -37,6 +37,7 @@ pub fn event_of(collection: &CollectionRecord, kind: EventKind) -> Event {
         kind: kind.into(),
         name: collection.name.clone(),
         collection_id: collection.id,
+        collection_uuid: collection.uuid.clone(),
         is_of_view: collection.kind() == CollectionKind::View,
         ..Event::default()
     }
@@ -54,7 +55,11 @@ impl Evaluation<'_> {
         event: impl FnOnce() -> Result<Event, DocumentError>,
     ) -> Result<usize, DocumentError> {
         let Some(events) = &mut self.events else { return Ok(0) };
-        events.push(event()?);
+        let event = event()?;
+        if !is_listed(&event.name) {
+            return Ok(0);
+        }
+        events.push(event);
         Ok(events.last().map_or(0, Message::encoded_len))
     }
 

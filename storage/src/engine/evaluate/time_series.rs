@@ -4,7 +4,7 @@
 //! its place. The default index on the meta field and the time holds copies of them, so that a series is read in one piece.
 
 use bson::{Bson, Document, doc};
-use coffer_document::{Collation, DocumentError, IndexSpec, decode_argument};
+use coffer_document::{Collation, DocumentError, IndexSpec, decode_argument, sorted_meta};
 use coffer_proto::internal::v1::{ModifyCollection, TimeSeries, UpdateDocuments};
 
 use super::update::Request;
@@ -52,7 +52,7 @@ pub fn normalized(series: &TimeSeries, measurement: &Document) -> Result<Option<
         measurement.get(&series.meta_field).filter(|meta| !series.meta_field.is_empty() && !is_sorted(meta));
     Ok(meta.map(|meta| {
         let mut copy = measurement.clone();
-        copy.insert(&series.meta_field, sorted(meta));
+        copy.insert(&series.meta_field, sorted_meta(meta));
         copy
     }))
 }
@@ -62,19 +62,6 @@ fn is_sorted(value: &Bson) -> bool {
         Bson::Document(fields) => fields.keys().is_sorted() && fields.values().all(is_sorted),
         Bson::Array(elements) => elements.iter().all(is_sorted),
         _ => true,
-    }
-}
-
-fn sorted(value: &Bson) -> Bson {
-    match value {
-        Bson::Document(fields) => {
-            let mut fields: Vec<_> =
-                fields.iter().map(|(name, value)| (name.clone(), sorted(value))).collect();
-            fields.sort_by(|a, b| a.0.cmp(&b.0));
-            Bson::Document(fields.into_iter().collect())
-        }
-        Bson::Array(elements) => elements.iter().map(sorted).collect(),
-        other => other.clone(),
     }
 }
 

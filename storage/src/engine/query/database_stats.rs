@@ -39,7 +39,9 @@ impl Engine {
     ) -> Result<DatabaseStats, StorageError> {
         let database = self.state(database)?;
         let mut all = DatabaseStats::default();
-        for record in database.collections()? {
+        for record in
+            database.collections()?.into_iter().filter(|record| super::listing::is_listed(&record.name))
+        {
             if record.kind() == coffer_proto::internal::v1::CollectionKind::View {
                 all.views += 1;
                 continue;

@@ -158,15 +158,23 @@ pub fn collections_of(state: &State) -> Result<Vec<CollectionSummary>, StorageEr
         CollectionSummary {
             name: record.name,
             documents: record.documents,
-            uuid: uuid(state.instance.id(), id),
+            uuid: uuid(state.instance.id(), id, &record.uuid),
             options: state.catalog().collection(id).options.clone(),
         }
     };
-    Ok(state.collections()?.into_iter().map(summary).collect())
+    Ok(state.collections()?.into_iter().filter(|record| is_listed(&record.name)).map(summary).collect())
 }
 
-/// Derived from the two ids, which are never reused: it is the same on every member and need not be stored.
-pub fn uuid(database: DatabaseId, collection: CollectionId) -> Binary {
+/// Whether users see a collection, and its events.
+pub fn is_listed(name: &str) -> bool {
+    !name.starts_with(crate::RESTORED_BUCKETS_PREFIX)
+}
+
+/// Unless it was `restored`, it is derived from the two ids, which are never reused and the same on every member.
+pub fn uuid(database: DatabaseId, collection: CollectionId, restored: &[u8]) -> Binary {
+    if !restored.is_empty() {
+        return Binary { subtype: BinarySubtype::Uuid, bytes: restored.to_vec() };
+    }
     let mut bytes = [0; 16];
     // The log will not reach 2^48 entries; the version and the variant are between the two ids.
     bytes[..6].copy_from_slice(&database.0.to_be_bytes()[2..]);

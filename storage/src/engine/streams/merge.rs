@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc, vec};
 
 use bytes::Bytes;
 use coffer_keyring::DatabaseId;
-use coffer_proto::internal::v1::{Event, EventKind, LastChange};
+use coffer_proto::internal::v1::{CollectionRecord, Event, EventKind, LastChange};
 
 use super::{
     Position, Watched, Watcher, history_lost,
@@ -172,22 +172,25 @@ impl<'a> Covered<'a> {
                 None,
             );
         };
-        let drop_of = |name: &str, collection_id: u32| Event {
+        let drop_of = |collection: &CollectionRecord| Event {
             kind: EventKind::Drop.into(),
-            name: name.to_owned(),
-            collection_id,
+            name: collection.name.clone(),
+            collection_id: collection.id,
+            collection_uuid: collection.uuid.clone(),
             ..Event::default()
         };
         match (self.watched, &seen) {
             // It may not have existed, which only its shredded database could tell.
-            (Watched::Collection(_, name), None) => add(0, drop_of(name, 0)),
+            (Watched::Collection(_, name), None) => {
+                add(0, drop_of(&CollectionRecord { name: name.clone(), ..CollectionRecord::default() }))
+            }
             (Watched::Collection(_, name), Some(seen)) => {
                 let own = seen.collections.iter().find(|collection| collection.name == *name);
-                own.into_iter().for_each(|own| add(0, drop_of(name, own.id)));
+                own.into_iter().for_each(|own| add(0, drop_of(own)));
             }
             (Watched::Database(_) | Watched::Set, _) => {
                 for (number, collection) in (0..).zip(seen.iter().flat_map(|seen| seen.collections.iter())) {
-                    add(number, drop_of(&collection.name, collection.id));
+                    add(number, drop_of(collection));
                 }
                 add(LAST_NUMBER, event);
             }

@@ -1,7 +1,7 @@
 //! Gives a stored event the shape that it has in MongoDB.
 
 use bson::{
-    Binary, DateTime, RawDocument, RawDocumentBuf,
+    DateTime, RawDocument, RawDocumentBuf,
     raw::{CStr, RawBsonRef, cstr},
     rawdoc,
 };
@@ -74,7 +74,10 @@ impl Shape {
         shown.append(cstr!("operationType"), name_of(kind));
         shown.append(cstr!("clusterTime"), cluster_time::of_index(found.position.index));
         if self.is_expanded && event.collection_id != 0 && !event.is_of_view {
-            shown.append(cstr!("collectionUUID"), uuid_of(found, event.collection_id));
+            shown.append(
+                cstr!("collectionUUID"),
+                uuid(found.database_id, CollectionId(event.collection_id), &event.collection_uuid),
+            );
         }
         shown.append(cstr!("wallTime"), DateTime::from_millis(found.wall_ms));
         if matches!(kind, EventKind::Insert | EventKind::Replace) {
@@ -168,10 +171,6 @@ fn name_of(kind: EventKind) -> &'static str {
         EventKind::Drop => "drop",
         EventKind::DropDatabase => "dropDatabase",
     }
-}
-
-fn uuid_of(found: &Found, collection: u32) -> Binary {
-    uuid(found.database_id, CollectionId(collection))
 }
 
 fn id_of(event: &Event) -> Result<RawBsonRef<'_>, StorageError> {

@@ -129,7 +129,10 @@ impl Touched {
         mut collections: Vec<CollectionRecord>,
         is_recorded: bool,
     ) {
-        collections.retain(|record| record.kind() != coffer_proto::internal::v1::CollectionKind::View);
+        collections.retain(|record| {
+            record.kind() != coffer_proto::internal::v1::CollectionKind::View
+                && crate::engine::query::listing::is_listed(&record.name)
+        });
         self.dropped = Some((name.to_owned(), id, collections.into()));
         self.has_unrecorded |= !is_recorded;
     }

@@ -22,6 +22,7 @@ fn with_cap(bytes: u64, documents: u64) -> Member {
         database_id: member.a,
         name: "c".to_owned(),
         options,
+        ..Default::default()
     }));
     member
 }

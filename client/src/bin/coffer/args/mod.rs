@@ -8,6 +8,7 @@ mod indexes;
 mod keys;
 mod kms;
 mod members;
+mod migrate;
 mod policy;
 mod queries;
 mod watch;
@@ -27,6 +28,7 @@ pub use self::indexes::{CreateIndex, Index};
 pub use self::keys::{Alerts, AlertsCommand, Audit, Encryption, Keys, KeysCommand};
 pub use self::kms::{Change, Kms, SetPolicy, SetRegion};
 pub use self::members::Members;
+pub use self::migrate::{Migrate, RunMigration, Sides};
 pub use self::policy::Policy;
 pub use self::queries::{Aggregate, Bulk, Distinct, Explain, FindAndModify, RunCommand};
 pub use self::watch::{Watch, Watched};
@@ -115,6 +117,9 @@ pub enum Command {
     ///
     /// `cofferd restore` restores a whole replica set.
     Restore(Restore),
+    /// Move a running MongoDB replica set to Coffer, or back.
+    #[command(subcommand)]
+    Migrate(Migrate),
     /// List and acknowledge alerts.
     Alerts(Alerts),
     /// Manage users and their roles.

@@ -20,6 +20,7 @@ mod keys;
 mod kms;
 mod man_pages;
 mod members;
+mod migrate;
 mod no_service;
 mod queries;
 mod reach;
@@ -78,7 +79,7 @@ impl Context {
 /// # Errors
 /// See [`Failure`].
 pub async fn run(args: Args) -> Result<(), Failure> {
-    // These need no replica set.
+    // These need no gRPC client.
     match args.command {
         Command::Completions { shell } => {
             let mut out = Output::new(args.global.output);
@@ -88,6 +89,7 @@ pub async fn run(args: Args) -> Result<(), Failure> {
             return Ok(out.writer().flush()?);
         }
         Command::ManPages { directory } => return man_pages::run(&directory),
+        Command::Migrate(step) => return Box::pin(migrate::run(&args.global, step)).await,
         Command::Certs(certs) => return certs::run(certs, &mut Output::new(args.global.output)),
         Command::DevKms(kms) => return dev_kms::run(kms, &mut Output::new(args.global.output)),
         Command::Kms(Kms::Inventory { ref data_dir }) if !data_dir.is_empty() => {
@@ -141,8 +143,10 @@ pub async fn run(args: Args) -> Result<(), Failure> {
         Command::Member(member) => members::run(cx, member).await,
         Command::User(user) => users::run(cx, user).await,
         Command::Hash(hash) => hash::run(cx, hash).await,
-        Command::Completions { .. } | Command::ManPages { .. } | Command::DevKms(_) | Command::Certs(_) => {
-            Ok(())
-        }
+        Command::Completions { .. }
+        | Command::ManPages { .. }
+        | Command::DevKms(_)
+        | Command::Certs(_)
+        | Command::Migrate(_) => Ok(()),
     }
 }

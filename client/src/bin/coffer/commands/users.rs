@@ -121,7 +121,9 @@ async fn roles(cx: &mut Context) -> Result<(), Failure> {
 /// Roles as the commands take them.
 fn role_names(holder: &Document, field: &str) -> Vec<String> {
     let name = |role| match text(role, "role") {
-        name if DATABASE_ROLES.contains(&name) => format!("{name}@{}", text(role, "db")),
+        name if DATABASE_ROLES.contains(&name) || text(role, "db") != "admin" => {
+            format!("{name}@{}", text(role, "db"))
+        }
         name => name.to_owned(),
     };
     documents(holder, field).map(name).collect()

@@ -6,7 +6,7 @@ mod status;
 use std::future::Future;
 use std::sync::Arc;
 
-use coffer_access::{Access, Right};
+use coffer_access::{Access, Resource, Right};
 use coffer_keys::rotation::Rotator;
 use coffer_proto::v1;
 use coffer_proto::v1::admin_server::Admin;
@@ -131,7 +131,7 @@ impl Admin for AdminService {
         observed("Status", async {
             let mut status = status::status(&self.rotator);
             status.warnings.extend(self.access.stragglers());
-            if !self.access.permits(caller(request.extensions())?, Right::Status, "") {
+            if !self.access.permits(caller(request.extensions())?, Right::Status, Resource::SET) {
                 status = status::public_part(status);
             }
             let failure = request.extensions().get::<LoginFailure>();

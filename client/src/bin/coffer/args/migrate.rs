@@ -1,0 +1,71 @@
+//! The arguments of `coffer migrate`.
+
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
+
+/// The steps of a migration.
+#[derive(Debug, Subcommand)]
+pub enum Migrate {
+    /// Show what will move, what won't and why, and how large it is. Changes nothing.
+    Check {
+        #[command(flatten)]
+        sides: Sides,
+        /// Check for a `run --drop`.
+        #[arg(long)]
+        drop: bool,
+    },
+    /// Copy everything, and then follow the source's changes. Run it again to continue after any interruption.
+    Run(RunMigration),
+    /// Compare both sides by content, and name what differs. The source can be written meanwhile.
+    Verify(Sides),
+    /// After the source's writers have stopped: bring over their last changes, verify, and end the migration.
+    Finish(Sides),
+}
+
+/// The two replica sets, and what moves between them.
+#[derive(Debug, Args)]
+pub struct Sides {
+    /// The connection string of the source, without a password: 'mongodb://USER@HOST:27017/?replicaSet=rs0&tls=true'.
+    pub source: String,
+    /// A file with the source's password; otherwise it comes from COFFER_SOURCE_PASSWORD, or the terminal.
+    #[arg(long, value_name = "FILE", env = "COFFER_SOURCE_PASSWORD_FILE")]
+    pub source_password_file: Option<PathBuf>,
+    /// The connection string of the target, such as a MongoDB for the way back [default: the set of --endpoint].
+    #[arg(long, value_name = "TARGET")]
+    pub to: Option<String>,
+    /// A file with the password for --to; otherwise it comes from COFFER_TARGET_PASSWORD, or the terminal.
+    #[arg(long, value_name = "FILE", env = "COFFER_TARGET_PASSWORD_FILE")]
+    pub target_password_file: Option<PathBuf>,
+    /// Move only this DB or DB.COLLECTION, with * for any text. Can be repeated; later commands remember it.
+    #[arg(long, value_name = "PATTERN")]
+    pub include: Vec<String>,
+    /// Leave out this DB or DB.COLLECTION. Can be repeated.
+    #[arg(long, value_name = "PATTERN")]
+    pub exclude: Vec<String>,
+    /// Leave out users and roles.
+    #[arg(long)]
+    pub skip_users: bool,
+}
+
+/// `coffer migrate run`.
+#[derive(Debug, Args)]
+pub struct RunMigration {
+    #[command(flatten)]
+    pub sides: Sides,
+    /// Replace the collections, users and roles of the target that the source has too.
+    #[arg(long)]
+    pub drop: bool,
+    /// Don't ask for confirmation.
+    #[arg(long)]
+    pub yes: bool,
+    /// Copy this DB or DB.COLLECTION anew, after `verify` has found a difference. Can be repeated.
+    #[arg(long, value_name = "PATTERN")]
+    pub recopy: Vec<String>,
+    /// Copy everything anew, after the source's history has run out.
+    #[arg(long)]
+    pub restart: bool,
+    /// Collections that are copied at once.
+    #[arg(long, value_name = "N", default_value_t = 4, value_parser = clap::value_parser!(u8).range(1..=32))]
+    pub parallel: u8,
+}

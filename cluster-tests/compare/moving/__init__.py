@@ -1,0 +1,1 @@
+"""Moves data and users between replica sets, by dump and live."""

@@ -1,0 +1,119 @@
+//! What has changed on a side after a time, from its change stream.
+
+use std::time::{Duration, SystemTime};
+
+use bson::{RawDocument, Timestamp, doc};
+
+use crate::catalog::{Namespace, Selection};
+use crate::documents::Key;
+use crate::server::{Batches, Time};
+use crate::{Error, Server};
+
+const BATCH_EVENTS: u32 = 5000;
+
+pub struct Change {
+    pub time: Time,
+    pub name: Namespace,
+    pub subject: Subject,
+}
+
+pub enum Subject {
+    Document {
+        key: Key,
+        is_deleted: bool,
+    },
+    /// The options or the indexes.
+    Definition,
+    /// The name means another collection now, or none. Without a collection, that holds for the whole database.
+    Collection,
+}
+
+/// An open stream.
+pub struct Changes<'a> {
+    batches: Batches,
+    selection: &'a Selection,
+    /// All changes up to this time have been returned.
+    pub through: Time,
+    /// The age of the last event, if more are waiting.
+    pub lag: Duration,
+}
+
+impl<'a> Changes<'a> {
+    /// Those of one `database`, or of all.
+    pub async fn after(
+        server: &Server,
+        selection: &'a Selection,
+        database: Option<&str>,
+        time: Time,
+    ) -> Result<Self, Error> {
+        let options = doc! { "allChangesForCluster": database.is_none(), "showExpandedEvents": true, "startAtOperationTime": Timestamp::from(Time(time.0 + 1)) };
+        // Whole events can exceed the size of a document.
+        let fields =
+            doc! { "operationType": 1, "clusterTime": 1, "wallTime": 1, "ns": 1, "to": 1, "documentKey": 1 };
+        let command = doc! { "aggregate": 1, "pipeline": [{ "$changeStream": options }, { "$project": fields }], "cursor": {} };
+        let batches = server.cursor(database.unwrap_or("admin"), command, BATCH_EVENTS).await?;
+        Ok(Self { batches, selection, through: time, lag: Duration::ZERO })
+    }
+
+    /// The next ones, if any. `now` is a time from [`Server::now`], at which `through` arrives in the end.
+    pub async fn next(&mut self, now: Time) -> Result<Vec<Change>, Error> {
+        let batch = self
+            .batches
+            .next()
+            .await?
+            .ok_or_else(|| Error::Unavailable("a change stream has ended".into()))?;
+        let (events, mut changes) = (batch.documents()?, Vec::new());
+        for event in &events {
+            read(event, &mut changes)?;
+        }
+        changes.retain(|change| change.name.collection.is_empty() || self.selection.contains(&change.name));
+        let reached = match events.last() {
+            // More events can share its time.
+            Some(last) => Time(Time::from(last.get_timestamp("clusterTime")?).0 - 1),
+            // The first batch can be older than `now`, and have the token of a start that nothing has reached yet.
+            None if batch.cursor()?.get("firstBatch")?.is_some() => self.through,
+            None => {
+                time_of(batch.cursor()?.get_document("postBatchResumeToken")?.get_str("_data")?)?.min(now)
+            }
+        };
+        let written = events.last().and_then(|last| last.get_datetime("wallTime").ok());
+        self.lag = written.and_then(|time| SystemTime::from(time).elapsed().ok()).unwrap_or_default();
+        self.through = self.through.max(reached);
+        Ok(changes)
+    }
+}
+
+/// Shows `see` all changes after one time and up to another, and perhaps some more.
+pub async fn between(
+    server: &Server,
+    selection: &Selection,
+    [after, until]: [Time; 2],
+    mut see: impl FnMut(Change),
+) -> Result<(), Error> {
+    let mut changes = Changes::after(server, selection, None, after).await?;
+    while changes.through < until {
+        changes.next(until).await?.into_iter().for_each(&mut see);
+    }
+    Ok(())
+}
+
+fn read(event: &RawDocument, changes: &mut Vec<Change>) -> Result<(), Error> {
+    let (time, kind) = (event.get_timestamp("clusterTime")?.into(), event.get_str("operationType")?);
+    for name in ["ns", "to"].into_iter().filter_map(|field| event.get_document(field).ok()) {
+        let subject = match (kind, event.get_document("documentKey")) {
+            (_, Ok(key)) => Subject::Document { key: Key::of(key)?, is_deleted: kind == "delete" },
+            ("create" | "drop" | "dropDatabase" | "rename", _) => Subject::Collection,
+            _ => Subject::Definition,
+        };
+        changes.push(Change { time, name: bson::deserialize_from_slice(name.as_bytes())?, subject });
+    }
+    Ok(())
+}
+
+/// Tokens of MongoDB and Coffer begin with their time, where connectors read it too.
+fn time_of(token: &str) -> Result<Time, Error> {
+    let time = token.strip_prefix("82").and_then(|rest| u64::from_str_radix(rest.get(..16)?, 16).ok());
+    time.map(Time).ok_or_else(|| {
+        Error::Refused("the resume tokens of this server are unknown: use mongodump and mongorestore".into())
+    })
+}

@@ -1,0 +1,83 @@
+//! Copies the documents of a collection.
+
+use bson::{Document, doc};
+
+use crate::catalog::{Namespace, Size};
+use crate::definition::{Definition, Kind};
+use crate::documents::Key;
+use crate::state::{Copy, Stage};
+use crate::{Error, Migration};
+
+/// Smaller collections are read in the order of their inserts, which they keep, and begin again after a failure. Only the
+/// order of `_id` can be continued.
+const RESUMABLE_BYTES: u64 = 32 << 20;
+
+impl Migration {
+    /// Creates the collection and fills it, or goes on with that.
+    pub(crate) async fn copy(
+        &self,
+        mut copy: Copy,
+        definition: &Definition,
+        size: Size,
+    ) -> Result<Copy, Error> {
+        let name = copy.name.clone();
+        let mut find = doc! { "find": &name.collection, "batchSize": size.batch(), "readConcern": copy.since.read_concern() };
+        if let Some(last) = &copy.last {
+            find.insert("min", last);
+            let before = self.target.size(&name, definition).await?.documents;
+            self.report(|status| status.documents += before);
+        } else {
+            self.save_copy(&copy).await?;
+            self.recreate(&name, &definition.without_expiry().options).await?;
+        }
+        // MongoDB takes the `min` of a collated index as a key, not as a value.
+        let needs_natural_order = ["capped", "timeseries", "collation"]
+            .iter()
+            .any(|option| definition.options.contains_key(option));
+        let is_resumable = copy.last.is_some() || (size.bytes >= RESUMABLE_BYTES && !needs_natural_order);
+        if is_resumable {
+            find.extend(doc! { "hint": { "_id": 1 }, "sort": { "_id": 1 } });
+        }
+        if definition.kind() != Kind::View {
+            self.transfer(&name, find, size.batch(), is_resumable.then_some(&copy)).await?;
+        }
+        (copy.stage, copy.last) = (Stage::Complete, None);
+        self.save_copy(&copy).await.map(|()| copy)
+    }
+
+    pub(crate) async fn recreate(&self, name: &Namespace, options: &Document) -> Result<(), Error> {
+        self.drop_collection(name).await?;
+        let create = doc! { "create": &name.collection }.into_iter().chain(options.clone());
+        self.target.change(&name.database, create.collect()).await.map(drop)
+    }
+
+    pub(crate) async fn drop_collection(&self, name: &Namespace) -> Result<(), Error> {
+        let dropped = self.target.change(&name.database, doc! { "drop": &name.collection }).await;
+        crate::error::unless(&[crate::error::NAMESPACE_NOT_FOUND], dropped).map(drop)
+    }
+
+    /// Inserts what `find` reads. A duplicate is from an earlier try, and has an event if it has changed since.
+    pub(crate) async fn transfer(
+        &self,
+        name: &Namespace,
+        find: Document,
+        batch_size: u32,
+        resumable: Option<&Copy>,
+    ) -> Result<(), Error> {
+        let mut batches = self.source.cursor(&name.database, find, batch_size).await?;
+        let (mut next, mut reached) = (batches.next().await?, None);
+        while let Some(batch) = next {
+            let save = async {
+                let Some((copy, last)) = resumable.zip(reached.take()) else { return Ok(()) };
+                self.save_copy(&Copy { last: Some(doc! { "_id": Key::id(&last) }), ..copy.clone() }).await
+            };
+            // Each to its end: an insert that is left running could meet the next try.
+            let (inserted, saved, read) =
+                tokio::join!(self.insert(name, batch.array()?), save, batches.next());
+            let (documents, duplicates) = (batch.documents()?, inserted?.len());
+            (next, reached) = (saved.and(read)?, documents.last().map(|last| Key::of(last)).transpose()?);
+            self.report(|status| status.documents += (documents.len() - duplicates) as u64);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,126 @@
+//! What can go wrong, and what is tried again.
+
+use std::time::{Duration, Instant};
+
+use mongodb::error::ErrorKind;
+
+use crate::Migration;
+
+pub(crate) const UNAUTHORIZED: i32 = 13;
+pub(crate) const AUTHENTICATION_FAILED: i32 = 18;
+pub(crate) const NAMESPACE_NOT_FOUND: i32 = 26;
+pub(crate) const HISTORY_LOST: i32 = 286;
+pub(crate) const DUPLICATE_KEY: i32 = 11000;
+
+/// Elections, shutdowns, timeouts and overload; cursors, builds and collections that went away meanwhile. The driver
+/// reports each as a failed login if it interrupts one.
+const TRANSIENT: [i32; 29] = [
+    6, 7, 18, 24, 26, 43, 50, 64, 89, 91, 112, 117, 134, 136, 175, 189, 215, 237, 262, 276, 365, 462, 9001,
+    10107, 11600, 11602, 12587, 13435, 13436,
+];
+
+/// How long a command goes on with failures, of which none is further from the last than [`HEALTHY`].
+const PATIENCE: Duration = Duration::from_secs(900);
+const HEALTHY: Duration = Duration::from_secs(60);
+const PAUSE: Duration = Duration::from_millis(500);
+
+/// A command has failed. Messages contain no passwords, and of documents only `_id`s.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// Its arguments are invalid.
+    #[error("{0}")]
+    Usage(String),
+    /// It can't go on until somebody acts.
+    #[error("{0}")]
+    Refused(String),
+    /// A side is not available just now.
+    #[error("{0}")]
+    Unavailable(String),
+    /// A side has refused a command.
+    #[error("{message} (code {code})")]
+    Command {
+        /// MongoDB's code.
+        code: i32,
+        /// With the side and the collection.
+        message: String,
+    },
+    /// Another process goes on with the migration.
+    #[error("another `coffer migrate` has taken over")]
+    TakenOver,
+}
+
+impl Error {
+    /// The driver's own text would quote whole replies.
+    pub(crate) fn of_driver(place: &str, error: &mongodb::error::Error) -> Self {
+        match &*error.kind {
+            ErrorKind::Command(refusal) => Self::of_server(place, refusal.code, &refusal.message),
+            ErrorKind::Authentication { message, .. } => {
+                Self::of_server(place, AUTHENTICATION_FAILED, message)
+            }
+            ErrorKind::ServerSelection { message, .. } => {
+                let cause =
+                    message.split_once("Error: Kind: ").and_then(|(_, rest)| rest.split(", labels").next());
+                Self::Unavailable(format!(
+                    "{place}: no primary was reached: {}",
+                    cause.unwrap_or("check its hosts and replicaSet")
+                ))
+            }
+            ErrorKind::Io(cause) if cause.kind() == std::io::ErrorKind::UnexpectedEof => {
+                Self::Unavailable(format!("{place}: the connection was closed"))
+            }
+            kind @ (ErrorKind::Io(_)
+            | ErrorKind::ConnectionPoolCleared { .. }
+            | ErrorKind::DnsResolve { .. }) => Self::Unavailable(format!("{place}: {kind}")),
+            kind => Self::Refused(format!("{place}: {kind}")),
+        }
+    }
+
+    pub(crate) fn of_server(place: &str, code: i32, message: &str) -> Self {
+        // Commands, keys and documents are quoted in braces.
+        let message = message.split('{').next().unwrap_or_default().trim_end();
+        Self::Command { code, message: format!("{place}: {message}") }
+    }
+
+    pub(crate) fn has_code(&self, codes: &[i32]) -> bool {
+        matches!(self, Self::Command { code, .. } if codes.contains(code))
+    }
+
+    pub(crate) fn is_transient(&self) -> bool {
+        matches!(self, Self::Unavailable(_)) || self.has_code(&TRANSIENT)
+    }
+}
+
+impl From<bson::error::Error> for Error {
+    fn from(_: bson::error::Error) -> Self {
+        Self::Refused("a reply is malformed, or contains a document that is not valid BSON: run `validate` on the source".into())
+    }
+}
+
+/// `None` for an error with one of these codes.
+pub(crate) fn unless<T>(codes: &[i32], result: Result<T, Error>) -> Result<Option<T>, Error> {
+    result.map(Some).or_else(|error| if error.has_code(codes) { Ok(None) } else { Err(error) })
+}
+
+impl Migration {
+    /// Begins `work` again after each failure that can pass.
+    pub(crate) async fn retry<T>(&self, mut work: impl AsyncFnMut() -> Result<T, Error>) -> Result<T, Error> {
+        let (mut failing_since, mut last) = (Instant::now(), String::new());
+        loop {
+            let begun = Instant::now();
+            let error = match work().await {
+                Err(error) if error.is_transient() => error.to_string(),
+                result => return result,
+            };
+            if begun.elapsed() > HEALTHY {
+                failing_since = Instant::now();
+            } else if failing_since.elapsed() > PATIENCE {
+                return Err(Error::Unavailable(format!("{error}; repeat the command to continue")));
+            }
+            if error != last {
+                self.report(|status| status.notices.push(format!("{error}; trying again")));
+            }
+            last = error;
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+}

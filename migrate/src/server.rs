@@ -1,0 +1,324 @@
+//! One side of a migration. Documents pass through as bytes.
+
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use bson::raw::{CStr, cstr};
+use bson::{Bson, Document, RawArray, RawDocument, RawDocumentBuf, Timestamp, doc, rawdoc};
+use futures::TryStreamExt;
+use mongodb::Client;
+use mongodb::options::{AuthMechanism, ClientOptions, ConnectionString, Credential, Tls, TlsOptions};
+use mongodb::raw_batch_cursor::{RawBatch, RawBatchCursor};
+use serde::{Deserialize, Serialize};
+
+use crate::Error;
+use crate::catalog::Namespace;
+use crate::error::AUTHENTICATION_FAILED;
+
+/// That of MongoDB 6.0, whose change streams were the first to show indexes and options.
+const OLDEST_WIRE_VERSION: i32 = 17;
+
+/// Longer than MongoDB's elections take by default.
+const SELECTION_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// How long a change stream waits for an event before it tells its position.
+const AWAIT: Duration = Duration::from_millis(100);
+
+/// How to reach a side.
+pub struct Endpoint(ConnectionString);
+
+impl Endpoint {
+    /// # Errors
+    /// It is no connection string, or contains a password.
+    pub fn parse(uri: &str) -> Result<Self, &'static str> {
+        // The driver's message can quote it.
+        let expected = "expected mongodb://USER@HOST:27017/?replicaSet=rs0, with options that drivers know";
+        let parsed = ConnectionString::parse(uri).map_err(|_| expected)?;
+        match parsed.credential.as_ref().is_some_and(|credential| credential.password.is_some()) {
+            true => Err(
+                "other users of this machine can see a password in an argument: leave it out, and see --help",
+            ),
+            false => Ok(Self(parsed)),
+        }
+    }
+
+    /// Uses TLS. A `certificate` is also the login, unless there is a user.
+    pub fn set_tls(&mut self, ca: Option<PathBuf>, certificate: Option<PathBuf>) {
+        if certificate.is_some() {
+            self.0
+                .credential
+                .get_or_insert_with(|| Credential::builder().mechanism(AuthMechanism::MongoDbX509).build());
+        }
+        self.0.tls = Some(Tls::Enabled(
+            TlsOptions::builder().ca_file_path(ca).cert_key_file_path(certificate).build(),
+        ));
+    }
+
+    /// Logs in as a user with a password.
+    pub fn set_user(&mut self, database: &str, name: &str) {
+        self.0.credential =
+            Some(Credential::builder().source(database.to_owned()).username(name.to_owned()).build());
+    }
+
+    /// Gets the password of its user, if it has one who needs it.
+    ///
+    /// # Errors
+    /// Those of `ask`.
+    pub fn ask_password<E>(&mut self, ask: impl FnOnce(&str) -> Result<String, E>) -> Result<(), E> {
+        if let Some(login) =
+            self.0.credential.as_mut().filter(|login| login.mechanism != Some(AuthMechanism::MongoDbX509))
+        {
+            login.password = login.username.as_deref().map(ask).transpose()?;
+        }
+        Ok(())
+    }
+}
+
+/// A cluster time as one number, in which an event is not before its causes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(from = "Timestamp", into = "Timestamp")]
+pub(crate) struct Time(pub u64);
+
+impl From<Timestamp> for Time {
+    fn from(stamp: Timestamp) -> Self {
+        Self(u64::from(stamp.time) << 32 | u64::from(stamp.increment))
+    }
+}
+
+impl From<Time> for Timestamp {
+    fn from(time: Time) -> Self {
+        Self { time: (time.0 >> 32) as u32, increment: time.0 as u32 }
+    }
+}
+
+impl Time {
+    /// Of a read that sees everything up to this time, and nothing that an election can undo.
+    pub fn read_concern(self) -> Document {
+        doc! { "level": "majority", "afterClusterTime": Timestamp::from(self) }
+    }
+}
+
+/// What tells one replica set from another.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub(crate) struct SetName {
+    #[serde(rename = "setName")]
+    pub name: String,
+    pub hosts: Vec<String>,
+}
+
+impl SetName {
+    /// Many sets are called `rs0`, and members come and go.
+    pub fn is_same(&self, other: &Self) -> bool {
+        self.name == other.name && self.hosts.iter().any(|host| other.hosts.contains(host))
+    }
+}
+
+/// A connected replica set.
+pub struct Server {
+    client: Client,
+    side: &'static str,
+    pub(crate) set: SetName,
+    pub(crate) is_coffer: bool,
+    /// Whether it has the change streams that a live migration needs.
+    pub(crate) has_streams: bool,
+}
+
+/// A command that writes a batch.
+#[derive(Clone, Copy)]
+pub(crate) enum Write {
+    Insert,
+    Update,
+    Delete,
+}
+
+impl Server {
+    /// `side` is its name in messages. `timeout` limits each wait for a primary.
+    ///
+    /// # Errors
+    /// It can't be reached, or refuses the login.
+    pub async fn connect(
+        side: &'static str,
+        endpoint: Endpoint,
+        timeout: Option<Duration>,
+    ) -> Result<Self, Error> {
+        let failed = |error| Error::of_driver(side, &error);
+        let mut options = ClientOptions::parse(endpoint.0).await.map_err(failed)?;
+        options.app_name.get_or_insert_with(|| "coffer migrate".to_owned());
+        let limit = *options.server_selection_timeout.get_or_insert(timeout.unwrap_or(SELECTION_TIMEOUT));
+        let client = Client::with_options(options).map_err(failed)?;
+        let mut server = Self { client, side, set: SetName::default(), is_coffer: false, has_streams: false };
+        let ask = async |command: &str| server.run("admin", doc! { command: 1 }).await;
+        let (begun, greet) =
+            (Instant::now(), async || Ok::<_, Error>((ask("hello").await?, ask("buildInfo").await?)));
+        let (hello, build) = loop {
+            match greet().await {
+                Err(error)
+                    if error.is_transient()
+                        && !error.has_code(&[AUTHENTICATION_FAILED])
+                        && begun.elapsed() < limit =>
+                {
+                    tokio::time::sleep(AWAIT).await
+                }
+                replies => break replies?,
+            }
+        };
+        server.has_streams =
+            hello.contains_key("setName") && hello.get_i32("maxWireVersion")? >= OLDEST_WIRE_VERSION;
+        server.set = bson::deserialize_from_document(hello).unwrap_or_default();
+        server.is_coffer = build.contains_key("cofferVersion");
+        Ok(server)
+    }
+
+    pub(crate) fn require_streams(&self) -> Result<(), Error> {
+        let message = || {
+            format!(
+                "{} is not a replica set of MongoDB 6.0 or later: use mongodump and mongorestore",
+                self.side
+            )
+        };
+        self.has_streams.then_some(()).ok_or_else(|| Error::Refused(message()))
+    }
+
+    /// The time of its last write, once a majority has that.
+    pub(crate) async fn now(&self) -> Result<Time, Error> {
+        let read = |concern| doc! { "find": "none", "singleBatch": true, "readConcern": concern };
+        let now = Time::from(
+            self.run(crate::state::DATABASE, read(doc! { "level": "local" }))
+                .await?
+                .get_timestamp("operationTime")?,
+        );
+        self.run(crate::state::DATABASE, read(now.read_concern())).await.map(|_| now)
+    }
+
+    pub(crate) async fn run(&self, database: &str, command: Document) -> Result<Document, Error> {
+        self.run_raw(database, RawDocumentBuf::try_from(&command)?).await
+    }
+
+    /// Runs a command that changes something, on a majority.
+    pub(crate) async fn change(&self, database: &str, mut command: Document) -> Result<Document, Error> {
+        let place = self.place(database, command.values().next().and_then(Bson::as_str));
+        command.insert("writeConcern", doc! { "w": "majority" });
+        let reply = self.run(database, command).await?;
+        write_errors(&place, &reply)?.pop().map_or(Ok(reply), |(_, error)| Err(error))
+    }
+
+    /// Writes a batch as it is. Returns the places of what was refused.
+    pub(crate) async fn write(
+        &self,
+        to: &Namespace,
+        kind: Write,
+        batch: &RawArray,
+    ) -> Result<Vec<(usize, Error)>, Error> {
+        if batch.is_empty() {
+            return Ok(Vec::new());
+        }
+        let (name, field): (&CStr, &CStr) = match kind {
+            Write::Insert => (cstr!("insert"), cstr!("documents")),
+            Write::Update => (cstr!("update"), cstr!("updates")),
+            Write::Delete => (cstr!("delete"), cstr!("deletes")),
+        };
+        let mut command = RawDocumentBuf::new();
+        command.append(name, to.collection.as_str());
+        command.append(cstr!("ordered"), false);
+        command.append(cstr!("bypassDocumentValidation"), true);
+        command.append(cstr!("bypassEmptyTsReplacement"), true);
+        command.append(cstr!("writeConcern"), rawdoc! { "w": "majority" });
+        command.append(field, batch);
+        write_errors(
+            &self.place(&to.database, Some(&to.collection)),
+            &self.run_raw(&to.database, command).await?,
+        )
+    }
+
+    /// Opens a cursor whose further batches have `batch_size` documents.
+    pub(crate) async fn cursor(
+        &self,
+        database: &str,
+        command: Document,
+        batch_size: u32,
+    ) -> Result<Batches, Error> {
+        let place = self.place(database, command.values().next().and_then(Bson::as_str));
+        let (database, is_stream) = (self.client.database(database), command.get_i32("aggregate").is_ok());
+        let opening = database.run_cursor_command(command).batch_size(batch_size);
+        let cursor = if is_stream { opening.max_time(AWAIT) } else { opening }.batch().await;
+        Ok(Batches { cursor: cursor.map_err(|error| Error::of_driver(&place, &error))?, place })
+    }
+
+    /// All documents of a small cursor.
+    pub(crate) async fn list(&self, database: &str, command: Document) -> Result<Vec<Document>, Error> {
+        let (mut batches, mut all) = (self.cursor(database, command, 1000).await?, Vec::new());
+        while let Some(batch) = batches.next().await? {
+            for document in batch.documents()? {
+                all.push(document.try_into()?);
+            }
+        }
+        Ok(all)
+    }
+
+    async fn run_raw(&self, database: &str, command: RawDocumentBuf) -> Result<Document, Error> {
+        let place = self.place(database, command.iter().next().and_then(|first| first.ok()?.1.as_str()));
+        let reply = self.client.database(database).run_raw_command(command).await;
+        match reply.map_err(|error| Error::of_driver(&place, &error))? {
+            reply if reply.contains_key("writeConcernError") => {
+                Err(Error::Unavailable(format!("{place}: a write has not reached a majority")))
+            }
+            reply => Ok(reply),
+        }
+    }
+
+    fn place(&self, database: &str, collection: Option<&str>) -> String {
+        match collection.filter(|_| database != crate::state::DATABASE) {
+            Some(collection) => format!("{}, {database}.{}", self.side, collection.escape_debug()),
+            None => self.side.to_owned(),
+        }
+    }
+}
+
+fn write_errors(place: &str, reply: &Document) -> Result<Vec<(usize, Error)>, Error> {
+    let read =
+        |entry: &Document| match Error::of_server(place, entry.get_i32("code")?, entry.get_str("errmsg")?) {
+            error if error.is_transient() => Err(error),
+            error => Ok((entry.get_i32("index")?.cast_unsigned() as usize, error)),
+        };
+    documents_in(reply, "writeErrors").map(read).collect()
+}
+
+/// The documents of an array.
+pub(crate) fn documents_in<'a>(
+    document: &'a Document,
+    field: &str,
+) -> impl Iterator<Item = &'a Document> + use<'a> {
+    document.get_array(field).into_iter().flatten().filter_map(Bson::as_document)
+}
+
+pub(crate) struct Batches {
+    cursor: RawBatchCursor,
+    place: String,
+}
+
+impl Batches {
+    pub async fn next(&mut self) -> Result<Option<Batch>, Error> {
+        Ok(self.cursor.try_next().await.map_err(|error| Error::of_driver(&self.place, &error))?.map(Batch))
+    }
+}
+
+pub(crate) struct Batch(RawBatch);
+
+impl Batch {
+    pub fn cursor(&self) -> Result<&RawDocument, Error> {
+        Ok(self.0.as_raw_document().get_document("cursor")?)
+    }
+
+    pub fn array(&self) -> Result<&RawArray, Error> {
+        let cursor = self.cursor()?;
+        Ok(cursor.get_array("nextBatch").or_else(|_| cursor.get_array("firstBatch"))?)
+    }
+
+    pub fn documents(&self) -> Result<Vec<&RawDocument>, Error> {
+        Ok(self
+            .array()?
+            .into_iter()
+            .filter_map(|element| element.map(|value| value.as_document()).transpose())
+            .collect::<Result<_, _>>()?)
+    }
+}

@@ -1,0 +1,138 @@
+//! Creates, changes and drops users and roles, on the leader.
+//!
+//! `users`, `roles` and `restore` make a change in a copy of all of them. `check` judges the difference, and `store`
+//! writes it.
+//!
+//! Invariants:
+//! - A caller changes a user or a role only if it may grant all that this has, before and after. Otherwise it could take
+//!   a greater role by setting a password.
+//! - A change that is refused has written nothing. One of several records that is interrupted is completed by repeating it.
+//! - Control of the customer key is announced before it is given, in a record that outlives the user.
+
+mod check;
+mod restore;
+mod roles;
+mod show;
+mod store;
+mod users;
+
+use std::sync::Arc;
+
+use coffer_replica::{Deadline, Refusal, ServiceError, Serving, detached, linearize, shared_feature};
+use coffer_storage::USERS_FEATURE;
+use tokio::time::timeout_at;
+
+pub use self::restore::{Replaced, Restored};
+pub use self::roles::{RoleChange, RoleFields, add_privileges};
+pub use self::show::{custom_roles, dumped_users, list, note_dump};
+pub use self::users::{UserChange, UserFields};
+use crate::access::Access;
+use crate::remote::Identity;
+use crate::rights::{Resource, Right};
+use crate::users::{UserName, Users};
+
+/// What a command does.
+pub enum Change {
+    /// To one user.
+    User(UserName, UserChange),
+    /// To one custom role.
+    Role(UserName, RoleChange),
+    /// Drops the users of a database.
+    DropUsers(String),
+    /// Drops its custom roles.
+    DropRoles(String),
+    /// Takes those of a dump.
+    Restore(Restored),
+}
+
+/// Makes a change for `who`, also if that disconnects. Returns how many users and roles it has dropped.
+///
+/// # Errors
+/// The change is invalid or not allowed, this member doesn't lead, or the outcome is unknown.
+pub async fn change(
+    access: &Arc<Access>,
+    who: &Identity,
+    call: &'static str,
+    change: Change,
+    deadline: Deadline,
+) -> Result<usize, ServiceError> {
+    let is_own = matches!(&change, Change::User(name, change) if change.is_self_service(access, who, name));
+    let edit = Edit {
+        access: access.clone(),
+        serving: access.keys.member.serving()?,
+        who: who.clone(),
+        call,
+        is_own,
+        deadline,
+    };
+    edit.authorize(&change).await?;
+    detached(async move { edit.run(change).await }).await
+}
+
+/// A change on its way.
+struct Edit {
+    access: Arc<Access>,
+    serving: Arc<Serving>,
+    who: Identity,
+    call: &'static str,
+    /// A user changes only what is its own business, such as its password.
+    is_own: bool,
+    deadline: Deadline,
+}
+
+impl Change {
+    /// What it needs on its database.
+    fn rights(&self) -> (&str, Vec<Right>) {
+        match self {
+            Self::User(name, change) => (&name.database, change.rights()),
+            Self::Role(name, change) => (&name.database, change.rights()),
+            Self::DropUsers(database) => (database, vec![Right::DropUser]),
+            Self::DropRoles(database) => (database, vec![Right::DropRole]),
+            Self::Restore(restored) => (&restored.database, restored.rights()),
+        }
+    }
+}
+
+impl Edit {
+    async fn authorize(&self, change: &Change) -> Result<(), ServiceError> {
+        let (database, rights) = if self.is_own { ("", vec![Right::Login]) } else { change.rights() };
+        for right in rights {
+            self.access.authorize(&self.who, self.call, right, Resource::database(database)).await?;
+        }
+        Ok(())
+    }
+
+    async fn run(self, change: Change) -> Result<usize, ServiceError> {
+        let turn = timeout_at(self.deadline.at(), self.access.changing.lock()).await;
+        let _turn = turn.map_err(|_| ServiceError::Deadline("other changes of users were complete"))?;
+        linearize(&self.serving.raft, &self.deadline).await?;
+        if shared_feature(&self.serving) < USERS_FEATURE {
+            let message = "a member runs an older version without users, or has never answered: upgrade and start all members first";
+            return Err(Refusal::named(115, "CommandNotSupported", message).into());
+        }
+        // An earlier change in the queue may have taken the caller's rights.
+        self.authorize(&change).await?;
+        let reach = match change.rights().1[..] {
+            [takes @ (Right::DropUser | Right::DropRole | Right::RevokeRole)] => takes,
+            _ => Right::GrantRole,
+        };
+        let before = self.access.users()?;
+        let mut after = Users::clone(&before);
+        match change {
+            Change::User(name, change) => {
+                // Also if nothing would change.
+                self.check_user_reach(&before, &before, &name, reach)?;
+                change.apply(&self, &mut after, name).await?;
+            }
+            Change::Role(name, change) => change.apply(&mut after.roles, &name)?,
+            Change::DropUsers(database) => after.by_name.retain(|name, _| name.database != database),
+            Change::DropRoles(database) => after.roles.0.retain(|name, _| name.database != database),
+            Change::Restore(restored) => restored.apply(&mut after, &self.who)?,
+        }
+        self.check(&before, &mut after, reach)?;
+        roles::revoke_dropped(&before.roles, &mut after);
+        self.store(&before, &after).await?;
+        let count = |users: &Users| users.by_name.len() + users.roles.0.len();
+        Ok(count(&before).saturating_sub(count(&after)))
+    }
+}

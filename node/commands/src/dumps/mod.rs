@@ -1,0 +1,80 @@
+//! What `mongodump` and `mongorestore` need beyond ordinary commands: MongoDB's internal collections, and its oplog.
+//!
+//! | file | content |
+//! | --- | --- |
+//! | `admin` | `system.users`, `system.roles` and `system.version`, for reading |
+//! | `staging` | `tempusers` and `temproles`, from which `_mergeAuthzCollections` takes them back |
+//! | `buckets` | `system.buckets.NAME`, in which a time series is dumped and restored |
+//! | `oplog`, `bucket_oplog` | `applyOps` |
+//!
+//! Invariant: each needs the rights of the ordinary commands that would have the same effect.
+
+pub mod admin;
+mod bucket_oplog;
+mod buckets;
+pub mod oplog;
+pub mod staging;
+
+use coffer_replica::ServiceError;
+
+use crate::arguments::Arguments;
+use crate::call::Call;
+use crate::reply::Reply;
+
+/// Before the name of a time series.
+pub const BUCKETS: &str = "system.buckets.";
+
+/// The parameter that the tools ask for before they dump or restore users.
+const SCHEMA_PARAMETER: &str = "authSchemaVersion";
+
+/// That of MongoDB's users since 3.0.
+const SCHEMA_VERSION: i32 = 5;
+
+/// A command that is answered here.
+pub enum Request<'a> {
+    SchemaVersion,
+    Admin(&'a str),
+    Staging(&'a str),
+    Buckets(&'a str),
+}
+
+impl<'a> Request<'a> {
+    pub fn of(name: &str, database: &str, arguments: &Arguments<'a>) -> Option<Self> {
+        if name == "getParameter" {
+            return arguments.peek(SCHEMA_PARAMETER).map(|_| Self::SchemaVersion);
+        }
+        let collection = arguments.peek(name)?.as_str()?;
+        match (name, database) {
+            ("count" | "find" | "listIndexes", "admin") => {
+                admin::COLLECTIONS.contains(&collection).then_some(Self::Admin(collection))
+            }
+            ("drop" | "insert", "admin") => {
+                staging::COLLECTIONS.contains(&collection).then_some(Self::Staging(collection))
+            }
+            ("collMod" | "createIndexes" | "drop" | "dropIndexes" | "find" | "insert", _) => {
+                collection.strip_prefix(BUCKETS).map(Self::Buckets)
+            }
+            _ => None,
+        }
+    }
+
+    pub async fn run(self, call: &Call, arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
+        if call.transaction.is_some() {
+            return Err(coffer_storage::transaction::not_supported(
+                "a transaction can't use MongoDB's internal collections",
+            )
+            .into());
+        }
+        match self {
+            Self::SchemaVersion => staging::announce(call, arguments),
+            Self::Admin(collection) => admin::run(call, collection, arguments).await,
+            Self::Staging(collection) => staging::run(call, collection, arguments).await,
+            Self::Buckets(series) => buckets::run(call, series, arguments).await,
+        }
+    }
+}
+
+/// Whether a command needs rights on users instead of its usual ones.
+pub fn checks_own_rights(name: &str, database: &str, arguments: &Arguments<'_>) -> bool {
+    matches!(Request::of(name, database, arguments), Some(Request::SchemaVersion | Request::Staging(_)))
+}

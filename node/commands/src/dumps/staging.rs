@@ -1,0 +1,131 @@
+//! Users and roles on their way in: `mongorestore` inserts them into two collections, and has those merged at once.
+//!
+//! They wait in the leader's memory, apart for each login.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use bson::doc;
+use bytes::Bytes;
+use coffer_access::manage::{Change, Replaced, Restored};
+use coffer_access::{Resource, Right};
+use coffer_document::decode_document;
+use coffer_replica::{Refusal, ServiceError, refuse_unless_leader};
+
+use super::{SCHEMA_PARAMETER, SCHEMA_VERSION};
+use crate::arguments::Arguments;
+use crate::call::Call;
+use crate::handlers::server;
+use crate::reply::{Reply, count};
+use crate::user_documents::{read_role, read_user};
+
+const USERS: &str = "tempusers";
+const ROLES: &str = "temproles";
+pub(super) const COLLECTIONS: [&str; 2] = [USERS, ROLES];
+
+/// Of all logins together. The largest number of users needs a tenth of it.
+const MAX_BYTES: usize = 16 << 20;
+const LIFETIME: Duration = Duration::from_secs(600);
+
+type Login = Option<[u8; 32]>;
+
+/// See the module.
+#[derive(Default)]
+pub struct Staging(Mutex<Staged>);
+
+#[derive(Default)]
+struct Staged {
+    collections: BTreeMap<(Login, String), (Instant, Vec<Bytes>)>,
+    /// Who has begun a restore at this member. For others, a missing collection may have been lost with a leader.
+    announced: BTreeSet<Login>,
+}
+
+fn staged(call: &Call) -> MutexGuard<'_, Staged> {
+    let mut staged = call.context.staged_users.0.lock().unwrap_or_else(PoisonError::into_inner);
+    staged.collections.retain(|_, (since, _)| since.elapsed() < LIFETIME);
+    staged
+}
+
+/// `getParameter`. The tools ask before they change anything, so who can't restore users learns it in time.
+pub(super) fn announce(call: &Call, arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
+    let (roles, sees_parameters) =
+        (call.context.access.roles(&call.caller.identity), call.may(Right::GetParameter, Resource::SET));
+    if !sees_parameters
+        && !roles.iter().any(|role| call.may(Right::ViewUser, Resource::database(&role.database)))
+    {
+        let message = "not authorized to dump or restore users: use a role such as root, or leave them out with --nsExclude='admin.*'";
+        return Err(ServiceError::Unauthorized(message.to_owned()));
+    }
+    staged(call).announced.insert(call.client.user);
+    let others = sees_parameters.then(|| server::parameters(call, arguments).ok()).flatten();
+    let mut reply = others.map(|reply| decode_document(&reply.bytes)).transpose()?.unwrap_or_default();
+    reply.insert(SCHEMA_PARAMETER, SCHEMA_VERSION);
+    Reply::new(reply, 0)
+}
+
+/// `insert` and `drop`.
+pub(super) async fn run(
+    call: &Call,
+    collection: &str,
+    mut arguments: Arguments<'_>,
+) -> Result<Reply, ServiceError> {
+    let key = (call.client.user, collection.to_owned());
+    if call.name == "drop" {
+        staged(call).collections.remove(&key);
+        return Reply::new(doc! {}, 0);
+    }
+    refuse_unless_leader(&call.context.serving()?.raft)?;
+    let documents = arguments.batch("documents")?;
+    for document in &documents {
+        let database =
+            if collection == USERS { read_user(document)?.database } else { read_role(document)?.database };
+        call.require(Right::CreateUser, Resource::database(&database)).await?;
+    }
+    let mut staged = staged(call);
+    if staged.collections.values().flat_map(|(_, held)| held).chain(&documents).map(Bytes::len).sum::<usize>()
+        > MAX_BYTES
+    {
+        return Err(Refusal::argument(
+            "the users and roles that are being restored exceed 16 MiB: restore them by database",
+        )
+        .into());
+    }
+    let (since, held) = staged.collections.entry(key).or_insert_with(|| (Instant::now(), Vec::new()));
+    *since = Instant::now();
+    // Copies, which don't hold the whole message.
+    held.extend(documents.iter().map(|document| Bytes::copy_from_slice(document)));
+    Reply::new(doc! { "n": count(documents.len() as u64) }, 0)
+}
+
+/// `_mergeAuthzCollections`.
+pub async fn merge(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
+    let (database, drops) = (arguments.text("db")?, arguments.flag("drop")?);
+    let database = arguments.required("db", database)?.to_owned();
+    call.require(Right::CreateUser, Resource::database(&database)).await?;
+    let mut take = |field: &str, collection: &str| match arguments.text(field)? {
+        None | Some("") => Ok((Vec::new(), Replaced::None)),
+        Some(name) if name.strip_prefix("admin.") == Some(collection) => {
+            Ok((contents(call, collection)?, if drops { Replaced::All } else { Replaced::None }))
+        }
+        Some(_) => Err(Refusal::argument(format!("'{field}' must be admin.{collection}"))),
+    };
+    let ((users, replaced_users), (roles, replaced_roles)) =
+        (take("tempUsersCollection", USERS)?, take("tempRolesCollection", ROLES)?);
+    let users = users.iter().map(read_user).collect::<Result<_, _>>()?;
+    let roles = roles.iter().map(read_role).collect::<Result<_, _>>()?;
+    call.change_users(Change::Restore(Restored { database, users, roles, replaced_users, replaced_roles }))
+        .await?;
+    Reply::new(doc! {}, 0)
+}
+
+fn contents(call: &Call, collection: &str) -> Result<Vec<Bytes>, Refusal> {
+    let staged = staged(call);
+    match staged.collections.get(&(call.client.user, collection.to_owned())) {
+        Some((_, documents)) => Ok(documents.clone()),
+        None if staged.announced.contains(&call.client.user) => Ok(Vec::new()),
+        None => Err(Refusal::namespace_not_found(format!(
+            "admin.{collection} is not on this member, perhaps after an election: restore again"
+        ))),
+    }
+}

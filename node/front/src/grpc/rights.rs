@@ -1,0 +1,83 @@
+//! The rights that each typed call of `coffer.v1.Documents` needs.
+
+use bytes::Bytes;
+use coffer_access::{Identity, Resource, Right, right_of};
+use coffer_commands::Context;
+use coffer_document::{Views, decode_argument};
+use coffer_proto::v1;
+use coffer_replica::ServiceError;
+
+/// What a request touches.
+pub trait Touches {
+    fn resource(&self) -> Resource<'_>;
+
+    fn is_upsert(&self) -> bool {
+        false
+    }
+
+    /// Stages that can join other collections.
+    fn stages(&self) -> &[Bytes] {
+        &[]
+    }
+}
+
+macro_rules! touches_collection {
+    ($($request:ident { $($more:item)* })*) => {$(
+        impl Touches for v1::$request {
+            fn resource(&self) -> Resource<'_> {
+                Resource { database: &self.database, collection: &self.collection }
+            }
+            $($more)*
+        }
+    )*};
+}
+
+touches_collection! {
+    AggregateRequest { fn stages(&self) -> &[Bytes] { &self.pipeline } }
+    CountRequest {}
+    CreateCollectionRequest {}
+    DeleteRequest {}
+    DropCollectionRequest {}
+    FindRequest {}
+    InsertRequest {}
+    UpdateRequest { fn is_upsert(&self) -> bool { self.upsert } }
+}
+
+impl Touches for v1::DropDatabaseRequest {
+    fn resource(&self) -> Resource<'_> {
+        Resource::database(&self.database)
+    }
+}
+
+impl Touches for v1::ListCollectionsRequest {
+    fn resource(&self) -> Resource<'_> {
+        Resource::database(&self.database)
+    }
+}
+
+/// Refuses a call unless its caller has all that it needs.
+pub async fn authorize(
+    context: &Context,
+    who: &Identity,
+    call: &'static str,
+    request: &impl Touches,
+) -> Result<(), ServiceError> {
+    let (access, on) = (&context.access, request.resource());
+    if access.settings.is_open() {
+        return Ok(());
+    }
+    let (call, right) = right_of(call).ok_or(ServiceError::Internal)?;
+    access.authorize(who, call, right, on).await?;
+    if request.is_upsert() {
+        access.authorize(who, call, Right::Insert, on).await?;
+    }
+    if !request.stages().is_empty() && !access.permits(who, Right::Find, Resource::database(on.database)) {
+        for stage in request.stages() {
+            let stage = decode_argument(stage)?;
+            for collection in Views::joined([&stage]) {
+                access.authorize(who, call, Right::Find, Resource { collection, ..on }).await?;
+            }
+        }
+    }
+    Ok(())
+}
