@@ -2,12 +2,13 @@
 
 use std::{env, error::Error, fs, path::PathBuf};
 
-const FILES: [&str; 12] = [
+const FILES: [&str; 13] = [
     "coffer/v1/documents.proto",
     "coffer/v1/admin.proto",
     "coffer/v1/key_admin.proto",
     "coffer/v1/kms_access.proto",
     "coffer/v1/backups.proto",
+    "coffer/v1/monitoring.proto",
     "coffer/internal/v1/raft.proto",
     "coffer/internal/v1/members.proto",
     "coffer/internal/v1/record.proto",
@@ -30,7 +31,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     let descriptors = protox::compile(FILES, ["proto"])?;
     let out = PathBuf::from(env::var("OUT_DIR")?);
     // Reflection serves the public contracts only.
-    let public = protox::compile(&FILES[..5], ["proto"])?;
+    let public = protox::compile(&FILES[..6], ["proto"])?;
     fs::write(out.join("public.bin"), prost::Message::encode_to_vec(&public))?;
     let mut builder = tonic_prost_build::configure().bytes(".").skip_debug(SECRETS);
     for message in JSON {

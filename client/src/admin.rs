@@ -16,6 +16,7 @@ use tonic::{Response, Status};
 use crate::call::Caller;
 use crate::credentials::Channel;
 use crate::member_call::member_error;
+use crate::monitoring::Monitoring;
 use crate::operation::Plan;
 use crate::topology::{best_informed, normalize};
 use crate::{EndpointFailure, Result};
@@ -41,6 +42,11 @@ pub struct Admin {
 impl Admin {
     pub(crate) fn new(caller: Arc<Caller>) -> Self {
         Self { caller }
+    }
+
+    /// The calls about queries and audit logs.
+    pub fn monitoring(&self) -> Monitoring {
+        Monitoring(self.caller.clone())
     }
 
     /// The known members as `host:port`: first the configured ones, then those learned from other members.

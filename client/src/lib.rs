@@ -52,6 +52,7 @@ mod inspect;
 pub mod inventory;
 mod key_admin;
 mod member_call;
+pub mod monitoring;
 mod operation;
 mod options;
 mod session;
@@ -94,7 +95,7 @@ pub use coffer_proto::wire::{MAX_BATCH_BYTES, MAX_BATCH_DOCUMENTS, MAX_DOCUMENT_
 pub mod status {
     pub use coffer_proto::v1::{
         CollectionHash, DestroyedKey, EncryptionStatus, KeyInfo, KeysResponse, Member, MemberProgress,
-        MemberState, RaftRole, RegionStatus, StateHashResponse, StatusResponse,
+        MemberState, MemberUsage, RaftRole, RegionStatus, StateHashResponse, StatusResponse,
     };
 }
 

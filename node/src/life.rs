@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use coffer_access::Access;
 use coffer_backup::Backups;
+use coffer_commands::monitor::{self, MonitorOptions};
 use coffer_commands::{Context, maintenance};
 use coffer_front::server;
 use coffer_keys::alerts::AlertKind;
@@ -147,7 +148,10 @@ async fn start(config: &Config, stop: &mut Stop) -> Result<Ended, BootError> {
     member.requests().memory().set_purge(machine_memory::purge);
     let keys = Keys::new(member.clone(), access);
     let rotator = Rotator::new(keys.clone());
-    let commands = Context::new(Access::new(keys.clone(), access_settings), config.set_names());
+    let options =
+        MonitorOptions { slow: config.log.slow_operation.0, collects_shapes: config.metrics.query_shapes };
+    let commands =
+        Context::new(Access::new(keys.clone(), access_settings), config.set_names()).monitored(options);
     let backups = Backups::new(commands.clone(), (&config.backup).into(), origin);
     member
         .set_configured(config.cluster.members.iter().map(|peer| (peer.id, peer.address.clone())).collect());
@@ -238,6 +242,7 @@ async fn serve(
         never = rotation::coordinate(rotator) => match never {},
         never = compare::compare(keys, config.storage.compare_interval.0) => match never {},
         never = maintenance::work(&backups.commands, config.storage.expiry_interval.0) => match never {},
+        never = monitor::work(&backups.commands) => match never {},
         never = coffer_backup::work(backups) => match never {},
         () = stopped(stop) => End::Asked,
         () = rotator.restart_asked() => End::Restart,

@@ -23,6 +23,7 @@ mod engine;
 mod error;
 mod instance;
 mod log;
+pub mod meter;
 mod options;
 mod panics;
 mod raft_types;

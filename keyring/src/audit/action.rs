@@ -120,6 +120,8 @@ pub enum AuditAction {
     OwnerGranted { detail: String },
     /// A key of backups was created, rewrapped or destroyed, or their settings changed.
     BackupsChanged { detail: String },
+    /// A test of the newest backup has ended.
+    BackupTested { job: u64 },
     /// Old segments of this log were deleted, up to the line `through` with the hash `hash`.
     SegmentDropped { segment: u64, through: u64, hash: String },
     /// An incomplete, never acknowledged line was removed after a crash.
@@ -168,6 +170,7 @@ impl AuditAction {
             | Self::EncryptionTurnedOn { .. }
             | Self::EncryptionTurnedOff { .. }
             | Self::SegmentDropped { .. }
+            | Self::BackupTested { .. }
             | Self::TailHealed { .. }
             | Self::EventsLost { .. } => Vec::new(),
         };

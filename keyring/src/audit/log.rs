@@ -152,6 +152,43 @@ impl AuditLog {
         LogExtent::of(&state, remembered).verify(&self.dir)
     }
 
+    /// The durable lines after the line `after`, until they exceed `bytes`, and the number of the last one.
+    ///
+    /// # Errors
+    ///
+    /// When the files can't be read.
+    pub fn read(&self, after: u64, bytes: usize) -> Result<(Vec<String>, u64), AuditError> {
+        let (segments, head) = {
+            let state = self.state();
+            (state.segments.clone(), state.head)
+        };
+        let mut unread = Vec::new();
+        for (number, len) in segments.into_iter().rev() {
+            let path = segments::path(&self.dir, number);
+            // Damaged lines are left to the verification.
+            let Some(start) = start_of(&path)? else { continue };
+            unread.push((path, len, start.lines));
+            if start.lines <= after {
+                break;
+            }
+        }
+        let (mut found, mut size) = (Vec::new(), 0);
+        for (path, len, start) in unread.into_iter().rev() {
+            let failed = || AuditError::io("read", &path);
+            let Some(mut lines) = RawLines::open(&path, len).map_err(failed())? else { continue };
+            while let Some(line) = lines.next().map_err(failed())? {
+                if start + line.number > after {
+                    found.push(String::from_utf8_lossy(&line.bytes).into_owned());
+                    size += line.bytes.len() + 1;
+                }
+                if size > bytes {
+                    return Ok((found, start + line.number));
+                }
+            }
+        }
+        Ok((found, head.lines))
+    }
+
     fn append_all(&self, state: &mut LogWriter, event: AuditEvent) -> Result<(), AuditError> {
         if state.lost > 0 {
             let lost = AuditEvent::new(AuditAction::EventsLost { count: state.lost });

@@ -313,7 +313,9 @@ impl Access {
         }
         let is_status = || !right.is_of_database() && MONITOR.contains(&right);
         let users = match self.users() {
-            Err(_) if (rescues || is_status()) && self.is_console(&login.name) => return Ok(true),
+            Err(_) if (rescues || right == Right::Audit || is_status()) && self.is_console(&login.name) => {
+                return Ok(true);
+            }
             users => users?,
         };
         let roles = stored_roles(&users, who);

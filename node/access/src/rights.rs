@@ -53,6 +53,7 @@ rights! {
         DropIndex = "dropIndex",
         DropRole = "dropRole",
         DropUser = "dropUser",
+        EnableProfiler = "enableProfiler",
         Find = "find",
         GrantRole = "grantRole",
         IndexStats = "indexStats",
@@ -128,7 +129,7 @@ const OTHER_ACTIONS: &str = "\
     auditConfigure authSchemaUpgrade bypassDefaultMaxTimeMS bypassWriteBlockingMode changeOwnPassword \
     checkMetadataConsistency cleanupOrphaned cleanupStructuredEncryptionData clearJumboFlag \
     compactStructuredEncryptionData configureQueryAnalyzer connPoolStats connPoolSync cpuProfiler \
-    createSearchIndexes dbCheck dropConnections dropSearchIndex enableProfiler enableSharding \
+    createSearchIndexes dbCheck dropConnections dropSearchIndex enableSharding \
     flushRouterConfig forceUUID fsync getDatabaseVersion getDefaultRWConcern getShardMap getShardVersion \
     impersonate internal invalidateUserCache killAnyCursor killCursors listCachedAndActiveUsers \
     listClusterCatalog listSampledQueries listSearchIndexes listShards logRotate moveChunk moveCollection \

@@ -31,7 +31,7 @@ const LIST: &[Right] = &[ListCollections, ListIndexes, CollStats, DbStats, Index
 const WRITE: &[Right] = &[Insert, Update, Remove];
 const DEFINE: &[Right] = &[CreateCollection, CreateIndex, DropCollection, DropIndex, RenameCollection];
 const ADMINISTER: &[Right] =
-    &[BypassDocumentValidation, CollMod, Compact, ConvertToCapped, DropDatabase, Validate];
+    &[BypassDocumentValidation, CollMod, Compact, ConvertToCapped, DropDatabase, EnableProfiler, Validate];
 const VIEW_USERS: &[Right] = &[ViewUser, ViewRole];
 const MANAGE_USERS: &[Right] = &[
     ChangeCustomData,

@@ -52,6 +52,18 @@ pub(crate) enum OpClass {
 }
 
 impl OpClass {
+    /// As `currentOp` and the profiler call it.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Insert => "insert",
+            Self::Query => "query",
+            Self::Update => "update",
+            Self::Remove => "remove",
+            Self::GetMore => "getmore",
+            Self::Command => "command",
+        }
+    }
+
     pub fn of(command: &str) -> Self {
         match command {
             "insert" => Self::Insert,

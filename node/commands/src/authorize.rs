@@ -29,6 +29,7 @@ pub fn own_right(name: &str, database: &str, arguments: &Arguments<'_>) -> Right
         "listCollections" if is_set(arguments, "authorizedCollections") && is_set(arguments, "nameOnly") => {
             Right::Login
         }
+        "profile" if crate::handlers::profile::only_reads(arguments) => Right::DbStats,
         _ if changes_users(name) || dumps::checks_own_rights(name, database, arguments) => Right::Login,
         // A command that the table lacks needs what no user has.
         _ => right_of(name).map_or(Right::UnsealedPeer, |(_, right)| right),

@@ -24,6 +24,7 @@ use crate::consistency::Consistency;
 use crate::context::Context;
 use crate::cursors::Client;
 use crate::fields::is_write;
+use crate::monitor::ShapeId;
 use crate::read::Scope;
 use crate::reply::Reply;
 use crate::timestamps::EmptyTimestamps;
@@ -83,6 +84,9 @@ pub struct Call {
     pub timestamps: EmptyTimestamps,
     /// How long it is.
     pub command_bytes: usize,
+    pub body: Bytes,
+    /// For the cursor that it opens.
+    pub shape: OnceLock<ShapeId>,
 }
 
 impl Call {
@@ -98,7 +102,7 @@ impl Call {
         command: Command,
         arguments: &mut Arguments<'_>,
     ) -> Result<Self, Refusal> {
-        let Command { database, retry_token: token, read_concern: concern, transaction: joined, .. } =
+        let Command { database, retry_token: token, read_concern: concern, transaction: joined, body } =
             command;
         if caller.driver.is_some() {
             stable_api::check(name, arguments)?;
@@ -172,6 +176,8 @@ impl Call {
             client,
             timestamps,
             command_bytes,
+            body,
+            shape: OnceLock::new(),
         })
     }
 

@@ -10,6 +10,7 @@ use tokio::sync::Mutex;
 use crate::activity::Activity;
 use crate::cursors::{CursorLimits, Cursors};
 use crate::maintenance::IndexBuilds;
+use crate::monitor::{Monitor, MonitorOptions};
 use crate::read::KeptSnapshots;
 use crate::topology::{SetNames, Topology};
 use crate::transactions::Transactions;
@@ -47,6 +48,8 @@ pub struct Context {
     pub topology: Arc<Topology>,
     /// Running commands, and totals.
     pub activity: Arc<Activity>,
+    /// What operations cost.
+    pub monitor: Arc<Monitor>,
     pub(crate) staged_users: Arc<crate::dumps::staging::Staging>,
     observer: Arc<MemberObserver>,
 }
@@ -98,7 +101,14 @@ impl Context {
             new_databases: Arc::default(),
             index_builds: Arc::default(),
             staged_users: Arc::default(),
+            monitor: Arc::default(),
         }
+    }
+
+    /// With other options than the default ones; before it is cloned.
+    #[must_use]
+    pub fn monitored(self, options: MonitorOptions) -> Self {
+        Self { monitor: Arc::new(Monitor::new(options)), ..self }
     }
 
     /// What pipelines need for statistics.

@@ -272,6 +272,7 @@ pub const COMMANDS: &[(&str, Kind, Fields)] = &[
     ),
     ("logout", Any, &[]),
     ("ping", Any, &[]),
+    ("profile", Number, &[("slowms", Number), ("sampleRate", Number), ("filter", Any)]),
     ("refreshSessions", Array, &[]),
     ("renameCollection", Text, &[("to", Text), ("dropTarget", Flag)]),
     ("replSetGetConfig", Any, &[]),

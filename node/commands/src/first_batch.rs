@@ -189,6 +189,7 @@ impl First {
                 applied_index: page.applied_index,
                 at_cluster_time: page.at_cluster_time,
                 is_patient: self.is_patient,
+                shape: call.shape.get().copied(),
                 given_up,
             };
             if let Some(transaction) = call.scope().transaction() {

@@ -21,6 +21,8 @@ pub struct Reply {
     pub bytes: Bytes,
     /// Of the last change, or of the snapshot that was read; 0 for neither.
     pub applied_index: u64,
+    /// How many documents it returns, or says were counted or written.
+    pub documents: u64,
 }
 
 impl Reply {
@@ -31,7 +33,13 @@ impl Reply {
     pub fn new(mut fields: Document, applied_index: u64) -> Result<Self, ServiceError> {
         fields.insert("ok", 1.0);
         let bytes = fields.to_vec().map_err(|error| ServiceError::internal("write a reply", &error))?;
-        Ok(Self { bytes: bytes.into(), applied_index })
+        let documents = match fields.iter().find(|(name, _)| matches!(name.as_str(), "n" | "values")) {
+            Some((_, Bson::Int32(number))) => number.unsigned_abs().into(),
+            Some((_, Bson::Int64(number))) => number.unsigned_abs(),
+            Some((_, Bson::Array(values))) => values.len() as u64,
+            _ => 0,
+        };
+        Ok(Self { bytes: bytes.into(), applied_index, documents })
     }
 
     /// A reply with a batch of a cursor, in the field `batch` (`firstBatch` or `nextBatch`), and further fields.
@@ -63,7 +71,11 @@ impl Reply {
         reply.close();
         reply.append(&further);
         reply.append(&rawdoc! { "ok": 1.0 });
-        Ok(Self { bytes: reply.finish().into(), applied_index: page.applied_index })
+        Ok(Self {
+            bytes: reply.finish().into(),
+            applied_index: page.applied_index,
+            documents: page.documents.len() as u64,
+        })
     }
 
     /// Whether it says that a statement of a batch was refused.

@@ -14,7 +14,7 @@ use tokio::sync::Notify;
 
 use crate::activity::RunningCommand;
 use crate::arguments::Arguments;
-use crate::authorize::authorize;
+use crate::authorize::{authorize, own_collection};
 use crate::call::Call;
 use crate::command::{Caller, Command, Sequence};
 use crate::context::Context;
@@ -24,10 +24,10 @@ use crate::handlers::{
     aggregate, build_info, bulk_write, checksums, cluster_parameters, coll_mod, coll_stats, compact,
     convert_to_capped, count, create, create_indexes, db_stats, delete, distinct, drop, drop_database,
     drop_indexes, end_transaction, explain, find, find_and_modify, get_more, hello, insert, kill_cursors,
-    list_collections, list_databases, list_indexes, logins, operations, rename_collection, replica_set,
-    server, server_status, sessions, update, user_info, users, validate,
+    list_collections, list_databases, list_indexes, logins, operations, profile, rename_collection,
+    replica_set, server, server_status, sessions, update, user_info, users, validate,
 };
-use crate::kinds::Kind;
+use crate::monitor::{Observation, Operation, Query};
 use crate::reply::{Reply, encode};
 use crate::weight;
 
@@ -64,7 +64,7 @@ async fn run_command(
     check_size(&command.body, &sequences)?;
     let body = command.body.clone();
     let (name, mut arguments) = Arguments::read_command_with(&body, sequences)?;
-    let (name, first, _) = of_command(name).ok_or_else(|| unknown_command(name))?;
+    let (name, ..) = of_command(name).ok_or_else(|| unknown_command(name))?;
     let call = Call::new(context, name, caller, deadline, command, &mut arguments)?;
     // Handshakes need no rights, wait on purpose, and are nobody else's business.
     let result = match name {
@@ -77,7 +77,7 @@ async fn run_command(
         // Boxed, so that the thousands of `hello`s that wait stay small.
         _ => {
             let weight = weight::of_command(name, call.command_bytes, &arguments);
-            let listed = Box::pin(run_listed(&call, first, &body, arguments));
+            let listed = Box::pin(run_listed(&call, arguments));
             let deadline = if name == "getMore" { &call.own_deadline } else { &call.deadline };
             context.member.requests().run(weight, call.command_bytes, deadline, listed).await
         }
@@ -87,31 +87,42 @@ async fn run_command(
     result
 }
 
-/// Runs a command where `currentOp` shows it, and `killOp` can interrupt it. `first` is the type of its first field.
-async fn run_listed(
-    call: &Call,
-    first: Kind,
-    body: &Bytes,
-    arguments: Arguments<'_>,
-) -> Result<Reply, ServiceError> {
+/// Runs a command where `currentOp` shows it, and `killOp` can interrupt it.
+async fn run_listed(call: &Call, arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
     authorize(call, &arguments).await?;
     let collection = match call.name {
-        "getMore" => Some("collection"),
-        name => arguments.first().filter(|_| first == Kind::Collection || name == "aggregate"),
+        "getMore" => arguments.peek("collection").and_then(RawBsonRef::as_str),
+        _ => own_collection(&arguments),
     };
-    let collection = collection.and_then(|field| arguments.peek(field)).and_then(RawBsonRef::as_str);
     let mut namespace = call.namespace(collection.unwrap_or("$cmd"));
     namespace.truncate(namespace.floor_char_boundary(MAX_NAMESPACE_BYTES));
     let mut listed = call.context.activity.register(RunningCommand {
         name: call.name,
         namespace,
-        body: body.clone(),
+        body: call.body.clone(),
         caller: call.caller.clone(),
         client: call.client,
         started: Instant::now(),
         killed: Notify::new(),
     });
-    let mut work = pin!(async { call.replicated(dispatch_in_scope(call, arguments).await?).await });
+    let (query, statement) = Query::of_command(call.name, &arguments);
+    let work = pin!(async { call.replicated(dispatch_in_scope(call, arguments).await?).await });
+    let mut work = pin!(async {
+        // Only its cursor knows its shape, and whether it waits on purpose.
+        if call.name == "getMore" {
+            return work.await;
+        }
+        let operation = Operation {
+            name: call.name,
+            database: &call.database,
+            collection: collection.unwrap_or_default(),
+        };
+        let mut observation = Observation::begin(&call.context, &call.caller.identity, operation, query);
+        if let Some(shape) = observation.shape {
+            call.shape.get_or_init(|| shape);
+        }
+        observation.run_command(statement.unwrap_or_else(|| call.body.clone()), work).await
+    });
     let result = tokio::select! {
         biased;
         result = &mut work => result,
@@ -255,6 +266,7 @@ async fn dispatch(call: &Call, arguments: Arguments<'_>) -> Result<Reply, Servic
         "listIndexes" => boxed(list_indexes::run, call, arguments).await,
         "logout" => logins::logout(call),
         "ping" => Reply::new(Document::new(), 0),
+        "profile" => profile::run(call, arguments),
         "refreshSessions" => sessions::refresh(call, arguments),
         "renameCollection" => boxed(rename_collection::run, call, arguments).await,
         "replSetGetConfig" => replica_set::config(call),

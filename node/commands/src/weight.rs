@@ -62,12 +62,11 @@ pub fn weight<'a>(bytes: usize, parsed: impl IntoIterator<Item = &'a [u8]>) -> W
 pub(crate) fn of_command(name: &str, bytes: usize, arguments: &Arguments<'_>) -> Weight {
     let document = |field| arguments.peek(field).and_then(RawBsonRef::as_document).map(RawDocument::as_bytes);
     match name {
-        // A few bytes of a bucket can unpack to megabytes.
-        "insert"
-            if arguments
-                .peek(name)
-                .and_then(RawBsonRef::as_str)
-                .is_some_and(|to| to.starts_with(crate::dumps::BUCKETS)) =>
+        // A few bytes of a bucket can unpack to megabytes, and a profile or the users are decoded whole.
+        _ if arguments
+            .peek(name)
+            .and_then(RawBsonRef::as_str)
+            .is_some_and(|collection| collection.starts_with("system.")) =>
         {
             Weight::Heavy
         }

@@ -22,6 +22,7 @@ use coffer_proto::v1::change_streams_server::ChangeStreamsServer;
 use coffer_proto::v1::documents_server::DocumentsServer;
 use coffer_proto::v1::key_admin_server::KeyAdminServer;
 use coffer_proto::v1::kms_access_server::KmsAccessServer;
+use coffer_proto::v1::monitoring_server::MonitoringServer;
 use coffer_proto::v1::transactions_server::TransactionsServer;
 use coffer_replica::{Member, MemberState};
 use coffer_wire::Protocol;
@@ -130,7 +131,8 @@ pub fn spawn(
         .add_service(grpc::documents(context.clone(), room.clone()))
         .add_service(grpc::transactions(context.clone()))
         .add_service(grpc::change_streams(context.clone(), room.clone()))
-        .add_service(grpc::admin(rotator.clone(), context.access.clone()))
+        .add_service(grpc::admin(rotator.clone(), &context))
+        .add_service(MonitoringServer::new(grpc::MonitoringService(context.clone())))
         .add_service(KeyAdminServer::from_arc(key_admin.clone()))
         .add_service(KmsAccessServer::from_arc(key_admin))
         .add_service(BackupsServer::new(BackupsService(backups.clone())))

@@ -1,5 +1,6 @@
 //! What a member holds of the customer's key.
 
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 
 use coffer_keyring::audit::{AuditAction, AuditEvent};
@@ -8,7 +9,7 @@ use coffer_replica::{Member, MemberState};
 
 use crate::alerts::Alerts;
 use crate::audit::Audit;
-use crate::cmk::{KeyAccess, KmsStatus};
+use crate::cmk::{KMS_PROBES, KeyAccess, KmsStatus};
 use crate::inventory::Inventory;
 
 /// A member with what it holds of the customer's key: shared by the boot, the services and the watch of the key.
@@ -24,6 +25,7 @@ pub struct Keys {
     /// Every key that can open anything of the replica set.
     pub inventory: Inventory,
     status: RwLock<KmsStatus>,
+    probes: [AtomicU64; 2],
 }
 
 impl Keys {
@@ -34,6 +36,7 @@ impl Keys {
             audit: Audit::new(alerts.clone()),
             status: RwLock::new(KmsStatus::new(&access, access.config().enabled)),
             inventory: Inventory::default(),
+            probes: Default::default(),
             member,
             access,
             alerts,
@@ -43,6 +46,17 @@ impl Keys {
     /// What is known of the customer's key.
     pub fn kms_status(&self) -> KmsStatus {
         self.status.read().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// The probes of the customer key since the start: all, and the failed ones.
+    pub fn probes(&self) -> [u64; 2] {
+        self.probes.each_ref().map(|count| count.load(Ordering::Relaxed))
+    }
+
+    pub(crate) fn count_probe(&self, verdict: &'static str) {
+        metrics::counter!(KMS_PROBES, "verdict" => verdict).increment(1);
+        self.probes[0].fetch_add(1, Ordering::Relaxed);
+        self.probes[1].fetch_add((verdict != "accessible").into(), Ordering::Relaxed);
     }
 
     /// Changes what is known of the customer's key.

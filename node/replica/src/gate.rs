@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use coffer_memory::Mode;
 use coffer_storage::Cancel;
+use coffer_storage::meter::Meter;
 use metrics::counter;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout_at;
@@ -167,7 +168,7 @@ impl Gate {
     }
 }
 
-/// Runs `work` on a thread where it may block, with the memory of the present request. The slot is held until the work is
+/// Runs `work` on a thread where it may block, with the memory and the meter of the present request. The slot is held until the work is
 /// done, even if the caller has stopped waiting, so that running work is counted.
 ///
 /// # Errors
@@ -178,9 +179,9 @@ pub async fn blocking<T: Send + 'static>(
     deadline: &Deadline,
     work: impl FnOnce() -> Result<T, ServiceError> + Send + 'static,
 ) -> Result<T, ServiceError> {
-    let request = coffer_memory::current();
+    let (request, meter) = (coffer_memory::current(), Meter::current());
     let task = tokio::task::spawn_blocking(move || {
-        let _place = place;
+        let (_place, work) = (place, || meter.during(work));
         match request {
             Some((account, _)) => account.measure(Mode::Limit, work),
             None => work(),

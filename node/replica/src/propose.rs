@@ -10,6 +10,7 @@ use coffer_proto::internal::v1::command::Action;
 use coffer_proto::internal::v1::{Command, CommandResult, PutSystemRecord, RetryId};
 use coffer_proto::v1;
 use coffer_proto::wire::MAX_COMMAND_BYTES;
+use coffer_storage::meter::Meter;
 use coffer_storage::raft::wire::FORMAT;
 use coffer_storage::raft::{Proposal, Raft};
 use coffer_storage::sequencer::{Grouping, Request};
@@ -435,7 +436,7 @@ pub fn check(mut result: CommandResult) -> Result<CommandResult, ServiceError> {
 pub async fn detached<T: Send + 'static>(
     write: impl Future<Output = Result<T, ServiceError>> + Send + 'static,
 ) -> Result<T, ServiceError> {
-    match tokio::spawn(write).await {
+    match tokio::spawn(Meter::current().over(write)).await {
         Ok(result) => result,
         Err(failed) => {
             tracing::error!(error = %failed, "a write failed because of an internal error");

@@ -1,5 +1,7 @@
 //! `[log]`: what the member writes to its standard error.
 
+use coffer_commands::monitor::MonitorOptions;
+use coffer_replica::Span;
 use serde::{Deserialize, Serialize};
 
 /// The shape of a line.
@@ -49,10 +51,16 @@ pub struct LogSection {
     pub format: LogFormat,
     /// `error`, `warn`, `info`, `debug` or `trace`; libraries stay at `warn`.
     pub level: LogLevel,
+    /// Operations that take this long get a line.
+    pub slow_operation: Span,
 }
 
 impl Default for LogSection {
     fn default() -> Self {
-        Self { format: LogFormat::Text, level: LogLevel::Info }
+        Self {
+            format: LogFormat::Text,
+            level: LogLevel::Info,
+            slow_operation: Span(MonitorOptions::default().slow),
+        }
     }
 }

@@ -6,11 +6,19 @@ use super::listen::ListenSection;
 use super::problems::Problems;
 
 /// Where metrics are served.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct MetricsSection {
     /// `host:port` of `/metrics`, `/livez` and `/readyz`; empty: they are not served.
     pub address: String,
+    /// Whether totals are kept for `coffer queries`.
+    pub query_shapes: bool,
+}
+
+impl Default for MetricsSection {
+    fn default() -> Self {
+        Self { address: String::new(), query_shapes: true }
+    }
 }
 
 impl MetricsSection {

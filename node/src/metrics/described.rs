@@ -1,6 +1,7 @@
 //! The counters and histograms: what each says, and the bounds of the histograms.
 
 use coffer_commands::maintenance::EXPIRED;
+use coffer_commands::monitor::SLOW_OPERATIONS;
 use coffer_commands::transactions::{TRANSACTION_CONFLICTS, TRANSACTIONS_ABORTED, TRANSACTIONS_COMMITTED};
 use coffer_commands::{COMMAND_SECONDS, COMMANDS};
 use coffer_front::grpc::{REQUEST_SECONDS, REQUESTS};
@@ -15,7 +16,8 @@ use coffer_storage::write_stages::{
 use super::CHECKPOINTS;
 
 /// Every counter and what it says.
-pub(super) const COUNTERS: [(&str, &str); 15] = [
+pub(super) const COUNTERS: [(&str, &str); 16] = [
+    (SLOW_OPERATIONS, "Operations that took at least log.slow_operation"),
     (REQUESTS, "Calls that were answered, by method and outcome"),
     (COMMANDS, "MongoDB's commands that were run, by command and outcome"),
     (TRANSACTIONS_COMMITTED, "Transactions that were committed"),

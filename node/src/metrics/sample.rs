@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::{Mutex, PoisonError};
 
+use coffer_commands::monitor::{DISK_BYTES, FREE_DISK_BYTES};
 use coffer_keys::Keys;
 use coffer_keys::alerts::AlertKind;
 use coffer_keys::cmk::{RegionStatus, VERDICTS, since, until};
@@ -13,11 +14,13 @@ use openraft::async_runtime::watch::WatchReceiver;
 use openraft::{Instant as _, ServerState};
 
 /// Every gauge and what it says.
-pub(super) const GAUGES: [(&str, &str); 35] = [
+pub(super) const GAUGES: [(&str, &str); 37] = [
     ("coffer_build_info", "Always 1; the version is a label"),
     ("coffer_uptime_seconds", "Seconds since the process started"),
     ("coffer_member_state", "1 for the current state of the member, 0 for the others"),
     ("coffer_incarnation", "Number of starts of this member"),
+    (DISK_BYTES, "Size of the file system with the data directory"),
+    (FREE_DISK_BYTES, "Its free space"),
     ("coffer_warnings", "Current warnings"),
     ("coffer_alerts", "Open alerts on this member, by kind and severity"),
     ("coffer_encryption_enabled", "1 if encryption is on"),

@@ -182,6 +182,20 @@ table! {
         "run `cofferd restore` again, with the same --at on every machine";
     BackupHidden "CK0087" "backup-hidden" "somebody has deleted or overwritten objects of backups"
         "find out who it was, and run `cofferd backup undelete URL`";
+
+    // The console and monitoring.
+    MemberDown "CK0090" "member-down" "a member is down"
+        "check that the member runs and can be reached. If it ended with status 77, restore access to the key and start it";
+    MemberHidden "CK0091" "member-hidden" "members don't show their state to the console"
+        "run `coffer-admin enroll` for this cluster, and list CN=coffer-admin in its identity.consoles";
+    SettingsNotApplied "CK0092" "settings-not-applied" "a cluster doesn't have the key settings of its project"
+        "remove the cause that the alert names, or save the key in the console again";
+    KeyWorkHeldUp "CK0093" "key-work-held-up" "a key operation is held up"
+        "keep all keys enabled, and remove the cause. The work then continues by itself";
+    DataAccessGranted "CK0094" "data-access-granted" "somebody was given access to data"
+        "check that it was intended; otherwise delete the database user";
+    ConsoleImpaired "CK0095" "console-impaired" "coffer-admin is down, read-only, or can't record or send news"
+        "read the log of coffer-admin, and check its disk and the replica set with its records";
 }
 
 impl HelpCode {

@@ -133,6 +133,8 @@ impl Opener {
         options.set_stats_dump_period_sec(0);
         options.set_stats_persist_period_sec(0);
         options.set_max_open_files(256);
+        // By default each opening starts fifteen threads, also without files. Databases are opened in parallel already.
+        options.set_max_file_opening_threads(1);
         options.set_max_manifest_file_size(MANIFEST_BYTES);
         match kind {
             OpenKind::Log => {

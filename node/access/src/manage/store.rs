@@ -25,7 +25,7 @@ impl Edit {
         let users = changed(&before.by_name, &after.by_name);
         self.announce(
             before,
-            users.iter().find_map(|name| self.owner_grant(before.get(name), after.get(name)?)),
+            users.iter().find_map(|name| Some((name, self.owner_grant(before.get(name), after.get(name)?)?))),
         )
         .await?;
         let (kept, dropped): (Vec<_>, Vec<_>) = changed(&before.roles.0, &after.roles.0)
@@ -92,17 +92,25 @@ impl Edit {
     }
 
     /// Creates the record that all users share, and notes an `owner_grant` in it.
-    async fn announce(&self, users: &Users, owner_grant: Option<String>) -> Result<(), ServiceError> {
+    async fn announce(
+        &self,
+        users: &Users,
+        owner_grant: Option<(&UserName, String)>,
+    ) -> Result<(), ServiceError> {
         let mut shared = users.shared.clone();
         if shared.secret.is_empty() {
             (shared.format, shared.secret) = (FORMAT, random::<32>()?.to_vec().into());
         } else if owner_grant.is_none() {
             return Ok(());
         }
-        if let Some(text) = owner_grant {
+        if let Some((name, text)) = owner_grant {
             let event = AuditEvent::new(AuditAction::OwnerGranted { detail: text.clone() });
             self.access.keys.audit.record(event.by(self.access.describe(&self.who)));
-            let time_ms = now_ms().max(shared.owner_grants.last().map_or(0, |last| last.time_ms + 1));
+            let time_ms = match shared.owner_grants.last() {
+                // Part of every setup, and there is no owner to warn. Without a time it is no alert, but the next grant is.
+                None if self.access.is_console(name) => 0,
+                last => now_ms().max(last.map_or(0, |last| last.time_ms + 1)),
+            };
             shared.owner_grants.push(OwnerGrant { time_ms, text });
             shared.owner_grants.drain(..shared.owner_grants.len().saturating_sub(MAX_OWNER_GRANTS));
         }

@@ -134,7 +134,8 @@ impl Restore {
             }
         }
         self.job.finished_ms = now_ms();
-        tracing::info!(id = self.job.id, succeeded = self.job.failure.is_empty(), "a restore has ended");
+        let outcome = if self.job.failure.is_empty() { "is complete" } else { "has failed" };
+        self.backups.audit(format!("the restore {} {outcome}", self.job.id));
         let finish = |record: &mut BackupRecord| {
             let jobs = record.restores.iter_mut().flat_map(|restore| &mut restore.job);
             jobs.filter(|job| job.id == self.job.id).for_each(|job| job.clone_from(&self.job));

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use coffer_archive::{ArchiveError, Chain};
+use coffer_keyring::audit::{AuditAction, AuditEvent};
 use coffer_keyring::kms::KeyArn;
 use coffer_proto::internal::v1::report_backup_response::Outcome;
 use coffer_proto::internal::v1::{BackupRecord, ChainRecord, JobRecord, OpenChain, ReportBackupResponse};
@@ -216,6 +217,7 @@ impl Coordinator<'_> {
             (self.heard.elapsed() > SILENCE).then(|| Outcome::Failed("it doesn't answer".to_owned()));
         let Some(outcome) = report.map_or(silent, |report| report.outcome.clone()) else { return Ok(()) };
         let (now_ms, applied) = (now_ms(), self.serving.engine.applied_index());
+        let ends_test = job.test && (!matches!(outcome, Outcome::Failed(_)) || job.attempt >= TEST_ATTEMPTS);
         let change = |record: &mut BackupRecord| match &outcome {
             Outcome::Stored(backup) => schedule::stored(record, backup, *applied.borrow() + 1),
             Outcome::Passed(_) => schedule::tested(record, None, now_ms),
@@ -223,7 +225,7 @@ impl Coordinator<'_> {
                 let is_damage = matches!(outcome, Outcome::Damaged(_));
                 let is_increment = record::open_chains(record)
                     .any(|(chain, open)| chain.id == job.chain && open.backups > 0);
-                if job.test && (is_damage || job.attempt >= TEST_ATTEMPTS) {
+                if ends_test {
                     schedule::tested(record, Some(why), now_ms);
                 }
                 if is_damage && (job.test || is_increment) {
@@ -232,7 +234,14 @@ impl Coordinator<'_> {
                 record.job.iter_mut().for_each(|job| job.member_id = 0);
             }
         };
-        self.edit_job(job, change).await?;
+        if self.edit_job(job, change).await? && ends_test {
+            let event = AuditEvent::new(AuditAction::BackupTested { job: job.id });
+            self.backups.keys.audit.record(match outcome {
+                Outcome::Damaged(_) => event.failed(&"the backup is damaged"),
+                Outcome::Failed(_) => event.failed(&"no member could complete the test"),
+                Outcome::Passed(_) | Outcome::Stored(_) => event,
+            });
+        }
         *lock(&self.backups.leading.read_bytes) = 0;
         match outcome {
             Outcome::Stored(backup) => {

@@ -40,6 +40,11 @@ impl Lease {
         self.cursor.as_ref()?.at_cluster_time
     }
 
+    /// That of the command that has opened the cursor.
+    pub fn shape(&self) -> Option<crate::monitor::ShapeId> {
+        self.cursor.as_ref()?.shape
+    }
+
     /// What the client needs on the cursor's database.
     pub fn right(&self) -> Right {
         self.cursor.as_ref().map_or(Right::Find, |cursor| cursor.right)

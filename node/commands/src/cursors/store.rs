@@ -44,6 +44,8 @@ pub struct Opened {
     pub applied_index: u64,
     /// Its name in a snapshot session.
     pub at_cluster_time: Option<bson::Timestamp>,
+    /// That of the command that has opened it.
+    pub shape: Option<crate::monitor::ShapeId>,
     /// Whether it may be idle for longer than others.
     pub is_patient: bool,
     /// Ends what it reads when it is dropped.
@@ -326,6 +328,7 @@ mod tests {
             client,
             applied_index: 1,
             at_cluster_time: None,
+            shape: None,
             is_patient: false,
             given_up: GivenUp::default(),
         };

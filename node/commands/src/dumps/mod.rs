@@ -19,7 +19,10 @@ use coffer_replica::ServiceError;
 
 use crate::arguments::Arguments;
 use crate::call::Call;
+use crate::handlers::profile;
+use crate::monitor::profiler;
 use crate::reply::Reply;
+use crate::system_collections;
 
 /// Before the name of a time series.
 pub const BUCKETS: &str = "system.buckets.";
@@ -33,7 +36,8 @@ const SCHEMA_VERSION: i32 = 5;
 /// A command that is answered here.
 pub enum Request<'a> {
     SchemaVersion,
-    Admin(&'a str),
+    System(&'a str),
+    Profile,
     Staging(&'a str),
     Buckets(&'a str),
 }
@@ -45,9 +49,12 @@ impl<'a> Request<'a> {
         }
         let collection = arguments.peek(name)?.as_str()?;
         match (name, database) {
-            ("count" | "find" | "listIndexes", "admin") => {
-                admin::COLLECTIONS.contains(&collection).then_some(Self::Admin(collection))
+            ("count" | "distinct" | "find" | "listIndexes", _)
+                if system_collections::is_one(database, collection) =>
+            {
+                Some(Self::System(collection))
             }
+            ("create" | "drop", _) if collection == profiler::COLLECTION => Some(Self::Profile),
             ("drop" | "insert", "admin") => {
                 staging::COLLECTIONS.contains(&collection).then_some(Self::Staging(collection))
             }
@@ -67,7 +74,8 @@ impl<'a> Request<'a> {
         }
         match self {
             Self::SchemaVersion => staging::announce(call, arguments),
-            Self::Admin(collection) => admin::run(call, collection, arguments).await,
+            Self::Profile => profile::define(call, arguments).await,
+            Self::System(collection) => system_collections::run(call, collection, arguments).await,
             Self::Staging(collection) => staging::run(call, collection, arguments).await,
             Self::Buckets(series) => buckets::run(call, series, arguments).await,
         }

@@ -90,7 +90,7 @@ pub async fn run(call: &Call, arguments: Arguments<'_>) -> Result<Reply, Service
     if is_stream {
         return change_stream::run(call, query, first, namespace).await;
     }
-    crate::dumps::admin::expand(call, &mut query).await?;
+    crate::system_collections::expand(call, &mut query).await?;
     // Only the engine can parse the pipeline, because that depends on the default collation.
     if !query.pipeline.last().is_some_and(|stage| stage.contains_key("$out") || stage.contains_key("$merge"))
     {

@@ -20,6 +20,8 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
     validate_database_name(&call.database)?;
     let database = call.database.clone();
     let answer = call.write(0, move |write| run_drop_database(write, database)).await?;
+    // Also if it had nothing else.
+    call.context.monitor.profiler.forget(&call.database);
     let reply = if answer.dropped {
         doc! { "dropped": call.database.as_str() }
     } else {

@@ -61,7 +61,11 @@ fn reply(last: Document, result: &CommandResult) -> Result<Reply, ServiceError> 
     let mut reply = rawdoc! { "lastErrorObject": RawDocumentBuf::try_from(&last).map_err(fault)? };
     reply.append(cstr!("value"), value);
     reply.append(cstr!("ok"), 1.0);
-    Ok(Reply { bytes: reply.into_bytes().into(), applied_index: result.applied_index })
+    Ok(Reply {
+        bytes: reply.into_bytes().into(),
+        applied_index: result.applied_index,
+        documents: result.matched + result.deleted,
+    })
 }
 
 /// Reads the arguments: an update or a deletion of one document.

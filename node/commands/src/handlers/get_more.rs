@@ -1,12 +1,15 @@
 //! `getMore`.
 
+use std::pin::pin;
+
 use bson::Document;
 use bson::raw::RawBsonRef;
 use coffer_replica::{Refusal, ServiceError, blocking};
 
 use crate::arguments::Arguments;
 use crate::call::Call;
-use crate::cursors::Reader;
+use crate::cursors::{Lease, Reader};
+use crate::monitor::{Observation, Operation};
 use crate::reply::{Page, Reply};
 use crate::tail::await_batch;
 
@@ -25,9 +28,27 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
     let documents = arguments.count("batchSize")?.filter(|size| *size > 0);
     let documents = documents.map_or(usize::MAX, |size| usize::try_from(size).unwrap_or(usize::MAX));
     arguments.finish()?;
-    let (cursors, serving) = (call.context.open_cursors.clone(), call.context.serving()?);
+    call.context.serving()?;
     let (lease, reader) = call.context.open_cursors.lease(id, &namespace, &call.client)?;
     call.require(lease.right(), call.resource(collection)).await?;
+    let (waits, shape) = (matches!(reader, Reader::Tail(_)), lease.shape());
+    let batch = pin!(next_batch(call, (lease, reader), (id, namespace), documents));
+    if waits {
+        return batch.await;
+    }
+    let operation = Operation { name: call.name, database: &call.database, collection };
+    Observation::new(&call.context, &call.caller.identity, operation, None, shape)
+        .run_command(call.body.clone(), batch)
+        .await
+}
+
+async fn next_batch(
+    call: &Call,
+    (lease, reader): (Lease, Reader),
+    (id, namespace): (i64, String),
+    documents: usize,
+) -> Result<Reply, ServiceError> {
+    let (cursors, serving) = (call.context.open_cursors.clone(), call.context.serving()?);
     let (applied_index, at_cluster_time) = (lease.applied_index(), lease.at_cluster_time());
     let mut page = Page { namespace, applied_index, at_cluster_time, ..Page::default() };
     let rest = match reader {

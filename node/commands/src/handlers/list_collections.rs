@@ -41,7 +41,9 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
     let (collections, applied_index) = listed.await?;
     let own = collections.iter().filter(|collection| sees_all || has_privilege(&collection.name)).map(show);
     let (mut documents, name_of) = (Vec::new(), |shown| only(shown, &["name", "type"]));
-    for shown in own.chain(admin::listing(call)?.into_iter().map(Ok)) {
+    for shown in own.chain(
+        admin::listing(call)?.into_iter().chain(super::profile::listing(call).filter(|_| sees_all)).map(Ok),
+    ) {
         let shown = if sees_all { shown? } else { name_of(shown?) };
         if filter.matches(&shown)? {
             documents.push(encode(&if name_only { name_of(shown) } else { shown })?);

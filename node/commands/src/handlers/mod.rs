@@ -33,6 +33,7 @@ pub mod list_databases;
 pub mod list_indexes;
 pub mod logins;
 pub mod operations;
+pub mod profile;
 pub mod rename_collection;
 pub mod replica_set;
 pub mod server;

@@ -116,14 +116,7 @@ fn show(call: &Call, id: i32, command: &RunningCommand) -> Document {
         || (command.name, database) == ("insert", "admin");
     let is_shown = is_readable && !has_passwords && command.body.len() <= MAX_SHOWN_BYTES;
     let body = is_shown.then(|| decode_document(&command.body).ok()).flatten();
-    let class = match OpClass::of(command.name) {
-        OpClass::Insert => "insert",
-        OpClass::Query => "query",
-        OpClass::Update => "update",
-        OpClass::Remove => "remove",
-        OpClass::GetMore => "getmore",
-        OpClass::Command => "command",
-    };
+
     let mut shown = doc! {
         "type": "op",
         "host": &call.context.member.identity().address,
@@ -132,7 +125,7 @@ fn show(call: &Call, id: i32, command: &RunningCommand) -> Document {
         "opid": id,
         "secs_running": long(elapsed.as_secs()),
         "microsecs_running": long(elapsed.as_micros()),
-        "op": class,
+        "op": OpClass::of(command.name).name(),
         "ns": &command.namespace,
         "command": body.unwrap_or_else(|| doc! { "$truncated": command.name }),
     };

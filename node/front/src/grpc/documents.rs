@@ -4,20 +4,23 @@ use std::future::Future;
 
 use coffer_access::Identity;
 use coffer_commands::cursors::Client;
+use coffer_commands::monitor::{Observation, Operation};
+use coffer_commands::read::Scope;
 use coffer_commands::{Caller, Command, Context, Reply};
 use coffer_proto::v1;
 use coffer_proto::v1::documents_server::Documents;
-use coffer_replica::{RetryToken, ServiceError, Weight};
+use coffer_replica::{RetryToken, ServiceError};
 use futures::future::BoxFuture;
 use tonic::metadata::MetadataMap;
 use tonic::{Request, Response, Status};
 
 use super::call::{answer, concern, deadline};
 use super::guard::caller;
-use super::rights::authorize;
+use super::monitored::Monitored;
+use super::rights::{Touches, authorize};
 use super::stream::FindStream;
 use super::transactions::{Joined, named_in};
-use super::weight::Weighed as _;
+use super::weight::Weighed;
 use super::{reads, writes};
 
 /// Answers applications.
@@ -49,26 +52,37 @@ async fn run_command(
     };
     let deadline = deadline(metadata, context.member.limits())?;
     let caller = Caller { identity: who.clone(), driver: None };
-    let Reply { bytes, applied_index } = coffer_commands::run(context, caller, deadline, command, Vec::new())
-        .await
-        .map_err(|error| context.access.redact(error))?;
+    let Reply { bytes, applied_index, .. } =
+        coffer_commands::run(context, caller, deadline, command, Vec::new())
+            .await
+            .map_err(|error| context.access.redact(error))?;
     Ok(v1::RunCommandResponse { reply: bytes, applied_index })
 }
 
-/// Runs a typed call in its turn, within the memory and on the threads that its weight asks for. Boxed, since it has
-/// kilobytes.
-fn limited<'a, T: Send + 'a>(
-    context: &'a Context,
-    metadata: &'a MetadataMap,
-    joined: Joined,
-    (weight, bytes): (Weight, usize),
-    call: impl Future<Output = Result<T, ServiceError>> + Send + 'a,
-) -> impl Future<Output = Result<T, ServiceError>> + 'a {
-    let call: BoxFuture<'a, _> = Box::pin(call);
-    async move {
-        let deadline = deadline(metadata, context.member.limits())?;
-        joined.finish(context.member.requests().run(weight, bytes, &deadline, call).await)
-    }
+/// Runs a typed call in its turn, within the memory and on the threads that its weight asks for.
+async fn typed<
+    R: Touches + Weighed + Monitored,
+    F: Future<Output = Result<R::Answer, ServiceError>> + Send,
+>(
+    context: &Context,
+    metadata: &MetadataMap,
+    who: &Identity,
+    method: &'static str,
+    request: R,
+    run: impl FnOnce(Scope, R) -> F,
+) -> Result<R::Answer, ServiceError> {
+    authorize(context, who, method, &request).await?;
+    let joined = Joined::wait(context, metadata, who).await?;
+    let ((weight, bytes), deadline) = (request.weigh(), deadline(metadata, context.member.limits())?);
+    let (database, collection) =
+        (request.resource().database.to_owned(), request.resource().collection.to_owned());
+    let operation = Operation { name: R::COMMAND, database: &database, collection: &collection };
+    let mut observation = Observation::begin(context, who, operation, request.query());
+    // Boxed, since it has kilobytes.
+    let call: BoxFuture<'_, _> = Box::pin(run(joined.scope(), request));
+    joined.finish(
+        context.member.requests().run(weight, bytes, &deadline, observation.run(call, R::returned)).await,
+    )
 }
 
 /// Makes a retry token that of its user. An invalid one is left to be refused.
@@ -97,10 +111,9 @@ macro_rules! answer {
 macro_rules! answer_read {
     ($self:ident, $method:literal, $request:ident, $run:path) => {
         answer!($self, $method, $request, |metadata, who, message| {
-            authorize(&$self.context, who, concat!("Documents/", $method), &message).await?;
-            let joined = Joined::wait(&$self.context, metadata, who).await?;
-            let (weight, scope) = (message.weigh(), joined.scope());
-            limited(&$self.context, metadata, joined, weight, $run(&$self.context, metadata, scope, message))
+            typed(&$self.context, metadata, who, concat!("Documents/", $method), message, |scope, message| {
+                $run(&$self.context, metadata, scope, message)
+            })
         })
     };
 }
@@ -109,17 +122,9 @@ macro_rules! answer_read {
 macro_rules! answer_stream {
     ($self:ident, $method:literal, $request:ident, $run:path) => {
         answer!($self, $method, $request, |metadata, who, message| {
-            authorize(&$self.context, who, concat!("Documents/", $method), &message).await?;
-            let client = Client::of(who, None);
-            let joined = Joined::wait(&$self.context, metadata, who).await?;
-            let (weight, scope) = (message.weigh(), joined.scope());
-            limited(
-                &$self.context,
-                metadata,
-                joined,
-                weight,
-                $run(&$self.context, metadata, scope, client, message),
-            )
+            typed(&$self.context, metadata, who, concat!("Documents/", $method), message, |scope, message| {
+                $run(&$self.context, metadata, scope, Client::of(who, None), message)
+            })
         })
     };
 }
@@ -128,11 +133,10 @@ macro_rules! answer_stream {
 macro_rules! answer_write {
     ($self:ident, $method:literal, $request:ident, $run:path) => {
         answer!($self, $method, $request, |metadata, who, mut message| {
-            authorize(&$self.context, who, concat!("Documents/", $method), &message).await?;
             own_token(who, &mut message.retry_token);
-            let joined = Joined::wait(&$self.context, metadata, who).await?;
-            let (weight, scope) = (message.weigh(), joined.scope());
-            limited(&$self.context, metadata, joined, weight, $run(&$self.context, metadata, scope, message))
+            typed(&$self.context, metadata, who, concat!("Documents/", $method), message, |scope, message| {
+                $run(&$self.context, metadata, scope, message)
+            })
         })
     };
 }

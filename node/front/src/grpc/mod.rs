@@ -13,6 +13,8 @@ mod guard;
 mod key_admin;
 mod members;
 mod messages;
+mod monitored;
+mod monitoring;
 mod reads;
 mod refusal_details;
 mod rights;
@@ -32,12 +34,12 @@ pub(crate) use guard::guard;
 pub use key_admin::KeyAdminService;
 pub use members::MembersService;
 pub use messages::Counted;
+pub use monitoring::MonitoringService;
 pub use status::to_status;
 pub use transactions::TransactionsService;
 
 use std::sync::Arc;
 
-use coffer_access::Access;
 use coffer_commands::Context;
 use coffer_keys::rotation::Rotator;
 use coffer_proto::internal::v1::members_server::MembersServer;
@@ -76,8 +78,8 @@ pub fn change_streams(
 }
 
 /// The service that answers operators.
-pub fn admin(rotator: Arc<Rotator>, access: Arc<Access>) -> AdminServer<AdminService> {
-    AdminServer::new(AdminService::new(rotator, access))
+pub fn admin(rotator: Arc<Rotator>, context: &Context) -> AdminServer<AdminService> {
+    AdminServer::new(AdminService::new(rotator, context))
 }
 
 /// The service that answers the other members, with its limits.

@@ -188,6 +188,11 @@ async fn until(deadline: Option<Instant>) {
 }
 
 impl FindStream {
+    /// The size of its first batch, until that is sent.
+    pub fn first_documents(&self) -> u64 {
+        self.first.as_ref().map_or(0, |batch| batch.documents.len() as u64)
+    }
+
     /// An answer of one batch.
     pub fn whole(batch: FindResponse) -> Self {
         Self { first: Some(batch), rest: None }

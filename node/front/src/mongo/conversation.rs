@@ -130,7 +130,7 @@ impl<'a> Conversation<'a> {
                 result = executed => result?,
                 error = self.socket.closed(), if !is_write(request.name()) => return Err(error),
             };
-            let Reply { bytes, applied_index } =
+            let Reply { bytes, applied_index, .. } =
                 result.unwrap_or_else(|error| error_reply(self.context, &request, error));
             if !is_hello(&request) {
                 let times = self.times(applied_index);

@@ -88,7 +88,7 @@ fn reply(context: &Context, request: &Request, error: ServiceError, with_topolog
     {
         reply.append(cstr!("topologyVersion"), version);
     }
-    Reply { bytes: reply.into_bytes().into(), applied_index: 0 }
+    Reply { bytes: reply.into_bytes().into(), applied_index: 0, documents: 0 }
 }
 
 /// Code, its name, and labels.

@@ -79,7 +79,7 @@ pub async fn execute(
     }
     let result = execute_or_forward(context, caller, request).await;
     let Ok(error) = data.get_document("writeConcernError") else { return Ok(result) };
-    Ok(result.and_then(|Reply { bytes, applied_index }| {
+    Ok(result.and_then(|Reply { bytes, applied_index, .. }| {
         let mut reply = decode_document(&bytes)?;
         reply.insert("writeConcernError", error);
         labelled(reply, number(error, "code").unwrap_or(0), &data, request, applied_index)
@@ -158,7 +158,7 @@ fn labelled(
         reply.insert("errorLabels", labels);
     }
     let bytes = reply.to_vec().map_err(|error| ServiceError::internal("write a reply", &error))?;
-    Ok(Reply { bytes: bytes.into(), applied_index })
+    Ok(Reply { bytes: bytes.into(), applied_index, documents: 0 })
 }
 
 fn number(document: &Document, field: &str) -> Option<i64> {

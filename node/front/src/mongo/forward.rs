@@ -70,7 +70,7 @@ async fn forward(
                         .await,
                 );
             }
-            Ok(Reply { bytes: reply, applied_index })
+            Ok(Reply { bytes: reply, applied_index, documents: 0 })
         }
         // The leader has an older version.
         Some(Err(PeerCallError::Refused(status)))
@@ -99,7 +99,7 @@ pub async fn answer_forwarded(
             Err(ServiceError::Unauthorized("only pipelines with $out or $merge are forwarded".to_owned()))
         }
     };
-    let Reply { bytes, applied_index } =
+    let Reply { bytes, applied_index, .. } =
         result.unwrap_or_else(|error| plain_error_reply(context, &request, error));
     ForwardResponse { reply: bytes, applied_index }
 }

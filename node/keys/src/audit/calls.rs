@@ -1,7 +1,7 @@
-//! The call VerifyAudit, and the automatic verification.
+//! The calls ReadAudit and VerifyAudit, and the automatic verification.
 
-use coffer_keyring::audit::{AuditHead, AuditLog, AuditReport};
-use coffer_proto::v1::VerifyAuditResponse;
+use coffer_keyring::audit::{AuditError, AuditHead, AuditLog, AuditReport};
+use coffer_proto::v1::{ReadAuditRequest, ReadAuditResponse, VerifyAuditResponse};
 use coffer_replica::{Member, Refusal, ServiceError};
 
 use super::handle::ACCESS_DIR;
@@ -10,6 +10,20 @@ use crate::alerts::AlertKind;
 
 /// Subject of the alert that the log does not verify.
 const VERIFY: &str = "verify";
+
+/// About 600 lines.
+const READ_BYTES: usize = 256 << 10;
+
+/// The next lines of a log. Works in any state of the member.
+///
+/// # Errors
+///
+/// The log isn't open, or can't be read.
+pub async fn read(audit: &Audit, request: ReadAuditRequest) -> Result<ReadAuditResponse, ServiceError> {
+    let log = if request.access { Audit::access_log } else { Audit::log };
+    let (lines, through) = with_log(audit, log, move |log| log.read(request.after, READ_BYTES)).await?;
+    Ok(ReadAuditResponse { lines, through })
+}
 
 /// Verifies this member's log: its hash chain, its MACs if the member has its keys, and the heads recorded by the
 /// replica set if available. Works in any state of the member.
@@ -54,8 +68,8 @@ async fn check(
     audit: &Audit,
     remembered: Vec<AuditHead>,
 ) -> Result<(AuditReport, Vec<String>), ServiceError> {
-    let keys = report(audit, Audit::log, remembered).await?;
-    let access = report(audit, Audit::access_log, Vec::new()).await?;
+    let keys = with_log(audit, Audit::log, move |log| log.verify(&remembered)).await?;
+    let access = with_log(audit, Audit::access_log, |log| log.verify(&[])).await?;
     let mut problems: Vec<_> = keys.problems.iter().map(ToString::to_string).collect();
     problems.extend(access.problems.iter().map(|problem| format!("in {ACCESS_DIR}: {problem}")));
     let more = keys.more_problems + access.more_problems;
@@ -66,15 +80,14 @@ async fn check(
     Ok((keys, problems))
 }
 
-async fn report(
+async fn with_log<T: Send + 'static>(
     audit: &Audit,
     log: fn(&Audit) -> Option<&AuditLog>,
-    remembered: Vec<AuditHead>,
-) -> Result<AuditReport, ServiceError> {
+    work: impl FnOnce(&AuditLog) -> Result<T, AuditError> + Send + 'static,
+) -> Result<T, ServiceError> {
     let audit = audit.clone();
-    let report = tokio::task::spawn_blocking(move || log(&audit).map(|log| log.verify(&remembered))).await;
-    match report {
-        Ok(Some(Ok(report))) => Ok(report),
+    match tokio::task::spawn_blocking(move || log(&audit).map(work)).await {
+        Ok(Some(Ok(found))) => Ok(found),
         Ok(Some(Err(error))) => Err(ServiceError::internal("reading the audit log", &error)),
         Ok(None) => Err(Refusal::argument("can't open the audit log of this member").into()),
         Err(error) => Err(ServiceError::internal("reading the audit log", &error)),

@@ -35,6 +35,8 @@ struct Inner {
     writer: Mutex<Option<JoinHandle<()>>>,
     /// Events for which there was no room, and that the log does not mention yet.
     lost: AtomicU64,
+    /// The number of the last line. The log itself is locked while it waits for the disk.
+    lines: AtomicU64,
 }
 
 impl Audit {
@@ -48,6 +50,7 @@ impl Audit {
                 queue: Mutex::default(),
                 writer: Mutex::default(),
                 lost: AtomicU64::new(0),
+                lines: AtomicU64::new(0),
             })
         };
         Self { inner: log("write"), access: log("write access") }
@@ -86,6 +89,11 @@ impl Audit {
         self.inner.log.get().map(AuditLog::head).unwrap_or_default()
     }
 
+    /// The numbers of the last lines of the key log and of the access log. Never waits.
+    pub fn lines(&self) -> [u64; 2] {
+        [&self.inner, &self.access].map(|log| log.lines.load(Ordering::Relaxed))
+    }
+
     /// The listener for the keyring's events, which are written before its call returns.
     pub fn sink(&self) -> Arc<dyn AuditSink> {
         self.inner.clone()
@@ -120,6 +128,7 @@ impl Inner {
             Ok(log) => log,
             Err(error) => return self.alerts.raise(AlertKind::Audit, self.subject, error.to_string()),
         };
+        self.lines.store(log.head().lines, Ordering::Relaxed);
         if self.log.set(log).is_err() {
             unreachable!("the boot opens the audit log once");
         }
@@ -172,7 +181,10 @@ impl AuditSink for Inner {
         for event in lost.into_iter().chain(events) {
             let action = format!("{:?}", event.action);
             match log.append(event) {
-                Ok(_) => self.alerts.resolve(AlertKind::Audit, self.subject),
+                Ok(head) => {
+                    self.lines.fetch_max(head.lines, Ordering::Relaxed);
+                    self.alerts.resolve(AlertKind::Audit, self.subject);
+                }
                 Err(error) => {
                     tracing::error!(action, %error, "an event is missing in the audit log");
                     self.alerts.raise(AlertKind::Audit, self.subject, error.to_string());

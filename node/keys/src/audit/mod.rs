@@ -19,7 +19,7 @@ mod heads;
 mod key_news;
 mod stages;
 
-pub use calls::verify;
+pub use calls::{read, verify};
 pub use handle::Audit;
 pub use heads::keep_heads;
 pub use stages::{begin, listen, serve};

@@ -24,8 +24,6 @@ mod silent_file;
 mod small_file;
 mod tell;
 
-use metrics::counter;
-
 pub use access::KeyAccess;
 pub use calls::{kms_override, name_key, replica_regions, tell_denied, warnings};
 pub use kms_status::{KeyBirth, KmsStatus, RegionStatus, VERDICTS, since, until, verdict_name};
@@ -41,8 +39,4 @@ pub use tell::Teller;
 /// Probes of the customer's key; label `verdict`.
 pub const KMS_PROBES: &str = "coffer_kms_probes_total";
 
-/// Counts a probe of the customer's key.
-fn count_probe(verdict: &'static str) {
-    counter!(KMS_PROBES, "verdict" => verdict).increment(1);
-}
 pub(crate) use access::same_provider;

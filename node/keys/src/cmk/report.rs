@@ -8,7 +8,6 @@ use coffer_keyring::health::{ProbeOutcome, Verdict};
 use coffer_keyring::verdict;
 use coffer_keyring::verdict::{Alert, Decision, Observation, Stance};
 
-use super::count_probe as count;
 use super::kms_status::verdict_name;
 use super::observer::KeyEvent;
 use crate::Keys;
@@ -18,7 +17,7 @@ use crate::alerts::AlertKind;
 pub(super) fn probed(keys: &Keys, outcome: &ProbeOutcome, seen: &Observation) {
     let region = &seen.region;
     let verdict = verdict_name(seen.verdict);
-    count(verdict);
+    keys.count_probe(verdict);
     let error = text(outcome);
     let help = seen.help;
     match seen.verdict {

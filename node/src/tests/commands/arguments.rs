@@ -399,6 +399,7 @@ fn commands() -> Vec<(Document, Vec<(&'static str, Takes)>)> {
         (doc! { "compact": "rows" }, vec![("compact", Collection)]),
         (doc! { "validate": "rows" }, vec![("validate", Collection)]),
         (doc! { "ping": 1 }, vec![]),
+        (doc! { "profile": 0 }, vec![("slowms", Number), ("sampleRate", Number)]),
         (doc! { "hello": 1 }, vec![]),
         (doc! { "isMaster": 1 }, vec![]),
         (doc! { "buildInfo": 1 }, vec![]),

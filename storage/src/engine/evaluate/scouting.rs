@@ -35,5 +35,7 @@ pub fn next_place(
         let has_room = documents < MAX_DOCUMENTS && bytes < MAX_BYTES && steps_taken() < last_step;
         Ok(has_room && matches!(filter.matches_stored(document, &mut fields), Ok(false)))
     })?;
+    // The last one is read again.
+    crate::meter::examined(0, documents.saturating_sub(1));
     Ok((documents > 1).then(|| ScanPlace { after: last.into(), with: true, ..ScanPlace::default() }))
 }

@@ -64,11 +64,14 @@ pub struct Window<'a> {
     bytes: Cell<u64>,
     /// Keys and ranges that may always be read, so that each window makes progress.
     least_steps: Cell<usize>,
+    /// Index entries and documents that were read.
+    examined: [Cell<u64>; 2],
     /// See [`Window::test_in_place`].
     filter: Option<(&'a Filter, RefCell<FieldReader>)>,
 }
 
 struct ScanState {
+    reads_documents: bool,
     begin: ScanPlace,
     /// The current position, and the one before the last key.
     last: RefCell<(ScanPlace, ScanPlace)>,
@@ -88,7 +91,12 @@ impl<'a> Window<'a> {
             let begin = places.get(number).cloned().unwrap_or_default();
             let begin = ScanPlace { index_id: view.index_id(scan.source), ..begin };
             let last = (begin.clone(), begin.clone());
-            ScanState { done: Cell::new(begin.done), last: RefCell::new(last), begin }
+            ScanState {
+                reads_documents: scan.source == Source::Collection,
+                done: Cell::new(begin.done),
+                last: RefCell::new(last),
+                begin,
+            }
         });
         let documents = if window.max_documents > 0 { window.max_documents } else { DEFAULT_DOCUMENTS };
         let bytes = if window.max_bytes > 0 { window.max_bytes } else { DEFAULT_BYTES };
@@ -105,6 +113,7 @@ impl<'a> Window<'a> {
             bytes: Cell::new(bytes.saturating_add(view.bytes_read())),
             // Merged scans are all read before the first entry is used, and again in the next window.
             least_steps: Cell::new(if plan.is_merged() { plan.scans().len() + 1 } else { 2 }),
+            examined: Default::default(),
             filter: None,
         }
     }
@@ -134,6 +143,11 @@ impl<'a> Window<'a> {
         let evaluated = (steps_taken() - self.steps_before) / STEPS_IN_CONDITION;
         self.least_steps.get() == 0
             && (self.work.get() <= evaluated || self.view.bytes_read() >= self.bytes.get())
+    }
+
+    fn examine(&self, scan: &ScanState) {
+        self.step(self.per_key);
+        self.examined[usize::from(scan.reads_documents)].update(|count| count + 1);
     }
 
     /// Counts a key that was read, or a range that was skipped.
@@ -183,7 +197,7 @@ impl<'a> Window<'a> {
             let passed = range.pass_while(|document| {
                 // The plan meets an error again, and reports it.
                 let passes = !self.is_over() && matches!(filter.matches_stored(document, fields), Ok(false));
-                passes.then(|| self.step(self.per_key)).is_some()
+                passes.then(|| self.examine(scan)).is_some()
             });
             passed.map_err(Pause::Failed)?.into_iter().for_each(|key| scan.reach(key));
         }
@@ -191,9 +205,15 @@ impl<'a> Window<'a> {
             return Err(Pause::WindowEnds);
         }
         let Some((key, value)) = range.next().transpose().map_err(Pause::Failed)? else { return Ok(None) };
-        self.step(self.per_key);
+        self.examine(scan);
         scan.reach(key.clone());
         Ok(Some((key, value)))
+    }
+}
+
+impl Drop for Window<'_> {
+    fn drop(&mut self) {
+        crate::meter::examined(self.examined[0].get(), self.examined[1].get());
     }
 }
 
@@ -229,6 +249,7 @@ impl ReadCollection for Window<'_> {
     }
 
     fn document(&self, id: &[u8]) -> Result<Document, Pause> {
+        self.examined[1].update(|count| count + 1);
         self.view.document(id).map_err(Pause::Failed)
     }
 }

@@ -1,6 +1,8 @@
-//! Counts what reads have examined, for explain.
+//! Counts what reads have examined, for explain and for the [meter] of their operation.
 
 use std::sync::atomic::{AtomicU64, Ordering};
+
+use crate::meter;
 
 /// The counts of one operation, over all its scans.
 #[derive(Debug, Default)]
@@ -13,12 +15,14 @@ pub struct Examined {
 impl Examined {
     /// Adds index entries and documents.
     pub fn add(&self, keys: u64, documents: u64) {
+        meter::examined(keys, documents);
         self.keys.fetch_add(keys, Ordering::Relaxed);
         self.documents.fetch_add(documents, Ordering::Relaxed);
     }
 
     /// Adds matching documents.
     pub fn found(&self, matches: u64) {
+        meter::matched(matches);
         self.matches.fetch_add(matches, Ordering::Relaxed);
     }
 

@@ -20,6 +20,7 @@ use super::{
     views::{DEFINITIONS, ViewRead},
 };
 use crate::engine::state::{State, StoredDocument};
+use crate::meter::{self, AccessPath, PlanSummary};
 use crate::{
     engine::{Engine, query::requested_sort::read_sort, query::spill::Spill},
     error::StorageError,
@@ -253,6 +254,8 @@ fn find_by_id(
         return Ok(None);
     }
     state.instance.usage().of(CollectionId(collection)).by_id.count();
+    meter::planned(|| PlanSummary { path: AccessPath::Id, sorts: false });
+    meter::examined(bytes.is_some().into(), bytes.is_some().into());
     let Some(mut found) = bytes.map(StoredDocument::new) else { return Ok(Some(Cursor::empty(state.index))) };
     let bytes = match parsed {
         Some(ParsedFind { projection: Some(projection), filter, .. }) => {

@@ -27,6 +27,9 @@ use crate::{
     raft_types::wire::WireError,
 };
 
+/// A scan reports its documents in steps, so that the log shows how far it got before a deadline.
+const COUNTED_TOGETHER: u64 = 1024;
+
 /// The input of a search in a collection.
 pub struct SearchRequest<'a> {
     /// The filter.
@@ -229,6 +232,9 @@ impl Search {
         let progress = self.progress.first().unwrap_or(&Progress::Beginning);
         let examine = |_: &[u8], bytes: &[u8]| {
             examined += 1;
+            if examined == COUNTED_TOGETHER {
+                self.reader.examined.add(0, std::mem::take(&mut examined));
+            }
             let is_match = if filters { self.filter.matches_stored(bytes, &mut tested) } else { Ok(true) };
             let is_match = is_match.map_err(|error| self.damaged(error.into()))?;
             Ok(!is_match || take(StoredDocument::new(bytes))?)

@@ -30,6 +30,7 @@ use super::{
     state::{Changes, State},
     transaction::{Holder, Queued},
 };
+use crate::meter::Meter;
 use crate::{
     contain_panic,
     error::StorageError,
@@ -46,6 +47,8 @@ pub struct Request {
     pub grouping: Grouping,
     /// The lock that it has waited for.
     pub turn: Option<Holder>,
+    /// That of its caller.
+    pub meter: Meter,
 }
 
 /// How commands become an entry.
@@ -123,7 +126,7 @@ pub fn confirmed(mut results: Vec<CommandResult>, applied: CommandResult) -> Vec
 impl Request {
     /// One that has not waited yet.
     pub fn new(term: u64, commands: Vec<Command>, grouping: Grouping) -> Self {
-        Self { term, commands, grouping, turn: None }
+        Self { term, commands, grouping, turn: None, meter: Meter::current() }
     }
 
     /// Whether all members know effects.
@@ -169,7 +172,7 @@ impl Sequencer {
         }
         let step = engine.state(self.database).and_then(|state| {
             let mut state = state.with_overlay(self.overlay.take());
-            let step = self.evaluate(engine, &mut state, request);
+            let step = request.meter.clone().during(|| self.evaluate(engine, &mut state, request));
             self.overlay = state.into_overlay();
             step
         });

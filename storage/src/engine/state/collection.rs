@@ -11,6 +11,7 @@ use coffer_document::{
 use coffer_proto::internal::v1::{CollectionKind, CollectionRecord};
 
 use super::{Cancel, KeyScan, State, lookup::Lookup};
+use crate::meter::{self, AccessPath, PlanSummary};
 use crate::{
     error::StorageError,
     instance::{CollectionId, DatabaseInstance, Index, Key},
@@ -153,6 +154,16 @@ impl<'a> CollectionReader<'a> {
 
     /// Counts an operation for each index that `plan` uses.
     pub fn count_usage(&self, plan: &Plan) {
+        meter::planned(|| {
+            let path = match plan.scans().first().map(|scan| scan.source) {
+                Some(Source::Index(place)) if !self.indexes[place].spec.is_id_index() => {
+                    AccessPath::Index(self.indexes[place].record.specification.clone())
+                }
+                Some(Source::Collection) if plan.reads_all() => AccessPath::Collection,
+                _ => AccessPath::Id,
+            };
+            PlanSummary { path, sorts: plan.needs_sort() }
+        });
         if plan.scans().iter().any(|scan| scan.source == Source::Collection) {
             let usage = self.state.instance.usage().of(self.collection);
             if plan.reads_all() { usage.scans.count() } else { usage.by_id.count() }

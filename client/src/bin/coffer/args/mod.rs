@@ -30,7 +30,7 @@ pub use self::kms::{Change, Kms, SetPolicy, SetRegion};
 pub use self::members::Members;
 pub use self::migrate::{Migrate, RunMigration, Sides};
 pub use self::policy::Policy;
-pub use self::queries::{Aggregate, Bulk, Distinct, Explain, FindAndModify, RunCommand};
+pub use self::queries::{Aggregate, Bulk, Distinct, Explain, FindAndModify, Queries, RunCommand};
 pub use self::watch::{Watch, Watched};
 use crate::namespace::Namespace;
 use crate::output::Format;
@@ -132,6 +132,8 @@ pub enum Command {
     Audit(Audit),
     /// Explain an error code, such as CK0034, or the query plan of a command.
     Explain(Explain),
+    /// List the most expensive queries, and the indexes that would help.
+    Queries(Queries),
     /// Insert documents.
     Insert(Insert),
     /// Find documents.

@@ -150,3 +150,18 @@ pub struct RunCommand {
     #[arg(long)]
     pub canonical: bool,
 }
+
+/// `coffer queries`.
+#[derive(Debug, Args)]
+pub struct Queries {
+    /// Only this database.
+    pub database: Option<String>,
+    /// Only the shape with this id, from a member's log.
+    #[arg(long, value_name = "ID")]
+    pub shape: Option<String>,
+    /// How many shapes to list.
+    #[arg(long, value_name = "N", default_value = "10")]
+    pub limit: std::num::NonZeroUsize,
+    #[command(flatten)]
+    pub members: super::Members,
+}

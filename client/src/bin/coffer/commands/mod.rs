@@ -23,6 +23,7 @@ mod members;
 mod migrate;
 mod no_service;
 mod queries;
+mod query_shapes;
 mod reach;
 mod status;
 mod users;
@@ -142,6 +143,7 @@ pub async fn run(args: Args) -> Result<(), Failure> {
         Command::Collection(collection) => collections::run(cx, collection).await,
         Command::Member(member) => members::run(cx, member).await,
         Command::User(user) => users::run(cx, user).await,
+        Command::Queries(args) => query_shapes::run(cx, args).await,
         Command::Hash(hash) => hash::run(cx, hash).await,
         Command::Completions { .. }
         | Command::ManPages { .. }

@@ -7,6 +7,8 @@ use std::future::Future;
 use std::sync::Arc;
 
 use coffer_access::{Access, Resource, Right};
+use coffer_commands::Context;
+use coffer_commands::monitor::Monitor;
 use coffer_keys::rotation::Rotator;
 use coffer_proto::v1;
 use coffer_proto::v1::admin_server::Admin;
@@ -27,6 +29,7 @@ pub struct AdminService {
     member: Arc<Member>,
     rotator: Arc<Rotator>,
     access: Arc<Access>,
+    monitor: Arc<Monitor>,
     /// Changes of the membership and transfers of leadership, one after the other.
     changes: Arc<tokio::sync::Mutex<()>>,
     hashes: Gate,
@@ -34,11 +37,12 @@ pub struct AdminService {
 
 impl AdminService {
     /// The service of a member.
-    pub fn new(rotator: Arc<Rotator>, access: Arc<Access>) -> Self {
+    pub fn new(rotator: Arc<Rotator>, context: &Context) -> Self {
         Self {
             member: rotator.keys.member.clone(),
             rotator,
-            access,
+            access: context.access.clone(),
+            monitor: context.monitor.clone(),
             changes: Arc::default(),
             hashes: Gate::new("state_hashes", MAX_STATE_HASHES, MAX_STATE_HASHES),
         }
@@ -129,7 +133,7 @@ impl Admin for AdminService {
         request: Request<v1::StatusRequest>,
     ) -> Result<Response<v1::StatusResponse>, Status> {
         observed("Status", async {
-            let mut status = status::status(&self.rotator);
+            let mut status = status::status(&self.rotator, self.monitor.usage());
             status.warnings.extend(self.access.stragglers());
             if !self.access.permits(caller(request.extensions())?, Right::Status, Resource::SET) {
                 status = status::public_part(status);

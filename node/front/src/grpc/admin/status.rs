@@ -15,11 +15,13 @@ use openraft::async_runtime::watch::WatchReceiver;
 use openraft::{RaftMetrics, ServerState};
 
 /// The status; answered in every state of the member.
-pub fn status(rotator: &Rotator) -> v1::StatusResponse {
+pub fn status(rotator: &Rotator, mut usage: v1::MemberUsage) -> v1::StatusResponse {
     let keys = &rotator.keys;
     let member = &keys.member;
     let condition = member.condition();
     let identity = member.identity();
+    [usage.key_audit_lines, usage.access_audit_lines] = keys.audit.lines();
+    [usage.kms_probes, usage.failed_kms_probes] = keys.probes();
     let mut status = v1::StatusResponse {
         cluster_id: identity.cluster_id.to_string(),
         member_id: identity.member_id.0,
@@ -35,6 +37,7 @@ pub fn status(rotator: &Rotator) -> v1::StatusResponse {
         alerts: keys.alerts.open().iter().map(to_public).collect(),
         notices: rotator.notices(),
         key_inventory: keys.inventory.get(),
+        usage: Some(usage),
         ..v1::StatusResponse::default()
     };
     if let Some(log) = member.log() {

@@ -1,0 +1,125 @@
+//! What operations cost: totals, the log of slow ones, their shapes, and MongoDB's profiler.
+//!
+//! Invariants:
+//! - Shapes have names, and profiles have values too. Both stay in memory, and go with their database.
+//! - The log and the metrics get neither. The id of a shape is a keyed hash, so names can't be guessed from it.
+
+mod advice;
+mod observation;
+pub(crate) mod profiler;
+mod shape;
+mod shapes;
+
+use std::convert::Infallible;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use coffer_proto::v1::MemberUsage;
+use coffer_storage::Engine;
+use metrics::gauge;
+
+pub use self::observation::{Observation, Operation};
+pub use self::shape::Query;
+pub use self::shapes::{ShapeId, list};
+use crate::context::Context;
+
+/// Operations that took at least `log.slow_operation`.
+pub const SLOW_OPERATIONS: &str = "coffer_slow_operations_total";
+/// The size of the file system with the data directory.
+pub const DISK_BYTES: &str = "coffer_disk_bytes";
+/// Its free space.
+pub const FREE_DISK_BYTES: &str = "coffer_disk_free_bytes";
+
+/// How often the disk is measured, and dropped databases are forgotten.
+const PERIOD: Duration = Duration::from_secs(5);
+/// A stall makes every operation slow, and writing the log must not prolong it.
+const MAX_LINES_PER_SECOND: u32 = 100;
+
+/// The options of a member.
+#[derive(Clone, Copy, Debug)]
+pub struct MonitorOptions {
+    /// `log.slow_operation`.
+    pub slow: Duration,
+    /// `metrics.query_shapes`.
+    pub collects_shapes: bool,
+}
+
+impl Default for MonitorOptions {
+    /// MongoDB's threshold.
+    fn default() -> Self {
+        Self { slow: Duration::from_millis(100), collects_shapes: true }
+    }
+}
+
+/// See the module.
+#[derive(Default)]
+pub struct Monitor {
+    pub(crate) options: MonitorOptions,
+    pub(crate) profiler: profiler::Profiler,
+    shapes: shapes::Shapes,
+    usage: Mutex<MemberUsage>,
+    /// When the present second began, and its lines.
+    logged: Mutex<Option<(Instant, u32)>>,
+}
+
+impl Monitor {
+    /// One that has seen nothing yet.
+    pub fn new(options: MonitorOptions) -> Self {
+        Self { options, ..Self::default() }
+    }
+
+    /// Operations and the disk.
+    pub fn usage(&self) -> MemberUsage {
+        *lock(&self.usage)
+    }
+
+    pub(crate) fn forget_dropped(&self, engine: &Engine) {
+        self.shapes.forget_dropped(engine);
+        self.profiler.forget_dropped(engine);
+    }
+
+    fn may_log(&self, now: Instant) -> bool {
+        let mut logged = lock(&self.logged);
+        logged.take_if(|(since, _)| now - *since >= Duration::from_secs(1));
+        let (_, lines) = logged.get_or_insert((now, 0));
+        *lines += 1;
+        *lines <= MAX_LINES_PER_SECOND
+    }
+}
+
+/// The background work while a member serves.
+pub async fn work(context: &Context) -> Infallible {
+    // A rate needs the series before its first event.
+    metrics::counter!(SLOW_OPERATIONS).increment(0);
+    loop {
+        if let Ok(serving) = context.serving() {
+            context.monitor.forget_dropped(&serving.engine);
+            let directory = serving.engine.data_dir().to_owned();
+            drop(serving);
+            if let Ok(Ok(disk)) = tokio::task::spawn_blocking(move || rustix::fs::statvfs(directory)).await {
+                let mut usage = lock(&context.monitor.usage);
+                [usage.disk_bytes, usage.free_disk_bytes] =
+                    [disk.f_blocks, disk.f_bavail].map(|blocks| blocks.saturating_mul(disk.f_frsize));
+                gauge!(DISK_BYTES).set(usage.disk_bytes as f64);
+                gauge!(FREE_DISK_BYTES).set(usage.free_disk_bytes as f64);
+            }
+        }
+        tokio::time::sleep(PERIOD).await;
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_stall_writes_a_limited_number_of_lines() {
+        let (monitor, now) = (Monitor::default(), Instant::now());
+        assert_eq!((0..1000).filter(|_| monitor.may_log(now)).count(), 100);
+        assert!(monitor.may_log(now + Duration::from_secs(1)));
+    }
+}

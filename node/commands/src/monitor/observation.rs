@@ -1,0 +1,166 @@
+//! One operation from its start to its end, also if its client leaves before that.
+
+use std::time::Instant;
+
+use bytes::Bytes;
+use coffer_access::Identity;
+use coffer_replica::ServiceError;
+use coffer_storage::meter::{AccessPath, Meter, Reading};
+use metrics::counter;
+
+use super::{Query, SLOW_OPERATIONS, ShapeId, lock};
+use crate::context::Context;
+use crate::reply::Reply;
+
+/// What is done, and where.
+#[derive(Clone, Copy)]
+pub struct Operation<'a> {
+    /// The name of MongoDB's command.
+    pub name: &'static str,
+    /// Its database.
+    pub database: &'a str,
+    /// Empty if it has none.
+    pub collection: &'a str,
+}
+
+#[derive(Default)]
+pub(super) struct Cost {
+    pub micros: u64,
+    pub read: Reading,
+    pub returned: u64,
+}
+
+/// Records its operation when it is dropped.
+pub struct Observation<'a> {
+    pub(super) context: &'a Context,
+    pub(super) who: &'a Identity,
+    pub(super) operation: Operation<'a>,
+    /// `None` for a later batch.
+    pub(super) query: Option<Query>,
+    pub(crate) shape: Option<ShapeId>,
+    /// The command or its first statement, and its reply. Typed calls have neither.
+    pub(super) body: Bytes,
+    pub(super) reply: Bytes,
+    /// The number of its documents; `None` while it runs.
+    pub(super) outcome: Option<Result<u64, Box<ServiceError>>>,
+    meter: Meter,
+    started: Instant,
+}
+
+impl<'a> Observation<'a> {
+    /// Starts the clock. The caller has the right to the operation.
+    pub fn begin(context: &'a Context, who: &'a Identity, operation: Operation<'a>, query: Query) -> Self {
+        let has_shape = context.monitor.options.collects_shapes && !operation.collection.is_empty();
+        let shape = has_shape.then(|| context.monitor.shapes.id(&operation, &query));
+        Self::new(context, who, operation, Some(query), shape)
+    }
+
+    /// Without a query, for a later batch of the cursor that a call with `shape` has opened.
+    pub(crate) fn new(
+        context: &'a Context,
+        who: &'a Identity,
+        operation: Operation<'a>,
+        query: Option<Query>,
+        shape: Option<ShapeId>,
+    ) -> Self {
+        let (body, reply) = Default::default();
+        Self {
+            context,
+            who,
+            operation,
+            query,
+            shape,
+            body,
+            reply,
+            outcome: None,
+            meter: Meter::start(),
+            started: Instant::now(),
+        }
+    }
+
+    /// Runs a typed call. `returned` counts the documents of its answer.
+    ///
+    /// # Errors
+    ///
+    /// Those of `work`.
+    pub async fn run<T>(
+        &mut self,
+        work: impl Future<Output = Result<T, ServiceError>> + Unpin,
+        returned: fn(&T) -> u64,
+    ) -> Result<T, ServiceError> {
+        let result = self.meter.clone().over(work).await;
+        self.outcome = Some(result.as_ref().map(returned).map_err(|error| error.clone().into()));
+        result
+    }
+
+    /// Runs the command `body`.
+    pub(crate) async fn run_command(
+        &mut self,
+        body: Bytes,
+        work: impl Future<Output = Result<Reply, ServiceError>> + Unpin,
+    ) -> Result<Reply, ServiceError> {
+        self.body = body;
+        self.run(work, |reply| reply.documents).await.inspect(|reply| self.reply = reply.bytes.clone())
+    }
+
+    fn log(&self, cost: &Cost) {
+        let plan = cost.read.plan.as_ref();
+        tracing::info!(
+            command = self.operation.name,
+            millis = cost.micros / 1000,
+            plan = plan.map(|plan| if plan.path == AccessPath::Collection { "COLLSCAN" } else { "IXSCAN" }),
+            sorted_in_memory = plan.map(|plan| plan.sorts),
+            keys_examined = cost.read.keys,
+            documents_examined = cost.read.documents,
+            returned = cost.returned,
+            outcome = self.outcome.as_ref().map_or("abandoned", |outcome| if outcome.is_ok() {
+                "ok"
+            } else {
+                "error"
+            }),
+            shape = self.shape.map(tracing::field::display),
+            "slow operation"
+        );
+    }
+}
+
+impl Drop for Observation<'_> {
+    fn drop(&mut self) {
+        let returned = match &self.outcome {
+            // Another member runs it.
+            Some(Err(error))
+                if matches!(**error, ServiceError::NotLeader(_) | ServiceError::NotServing(_)) =>
+            {
+                return;
+            }
+            Some(Ok(returned)) => *returned,
+            Some(Err(_)) | None => 0,
+        };
+        let (monitor, elapsed) = (&self.context.monitor, self.started.elapsed());
+        let mut cost = Cost { micros: elapsed.as_micros() as u64, read: self.meter.read(), returned };
+        match (self.operation.name, &mut *lock(&monitor.usage)) {
+            ("aggregate" | "count" | "distinct" | "find" | "getMore", usage) => {
+                (usage.reads, usage.read_micros) = (usage.reads + 1, usage.read_micros + cost.micros);
+            }
+            ("bulkWrite" | "delete" | "findAndModify" | "insert" | "update", usage) => {
+                (usage.writes, usage.write_micros) = (usage.writes + 1, usage.write_micros + cost.micros);
+            }
+            _ => {}
+        }
+        if let Some(id) = self.shape {
+            let database = || self.context.serving().ok()?.engine.database_id(self.operation.database);
+            let plan = monitor.shapes.add(id, &self.operation, self.query.as_ref(), &cost, database);
+            if self.query.is_none() {
+                cost.read.plan = plan;
+            }
+        }
+        let is_slow = elapsed >= monitor.options.slow;
+        if is_slow {
+            counter!(SLOW_OPERATIONS).increment(1);
+        }
+        // A database can lower the threshold, but can't hide from the member's operators.
+        if (monitor.profiler.record(self, &cost) || is_slow) && monitor.may_log(self.started + elapsed) {
+            self.log(&cost);
+        }
+    }
+}

@@ -1,0 +1,43 @@
+//! The service `coffer.v1.Monitoring`.
+
+use coffer_commands::{Context, monitor};
+use coffer_keys::audit;
+use coffer_proto::v1;
+use coffer_proto::v1::monitoring_server::Monitoring;
+use tonic::{Request, Response, Status};
+
+use super::call::{answer, deadline};
+use super::guard::caller;
+
+/// Answers operators and the console.
+pub struct MonitoringService(pub Context);
+
+#[tonic::async_trait]
+impl Monitoring for MonitoringService {
+    async fn queries(
+        &self,
+        request: Request<v1::QueriesRequest>,
+    ) -> Result<Response<v1::QueriesResponse>, Status> {
+        let (metadata, extensions, wanted) = request.into_parts();
+        answer(&self.0, "Queries", &metadata, async {
+            let deadline = deadline(&metadata, self.0.member.limits())?;
+            Ok(v1::QueriesResponse {
+                shapes: monitor::list(&self.0, caller(&extensions)?, &deadline, wanted).await?,
+            })
+        })
+        .await
+    }
+
+    async fn read_audit(
+        &self,
+        request: Request<v1::ReadAuditRequest>,
+    ) -> Result<Response<v1::ReadAuditResponse>, Status> {
+        answer(
+            &self.0,
+            "ReadAudit",
+            request.metadata(),
+            audit::read(&self.0.access.keys.audit, *request.get_ref()),
+        )
+        .await
+    }
+}
