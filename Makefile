@@ -64,7 +64,7 @@ NEXTEST := $(shell command -v cargo-nextest 2>/dev/null)
 # Arguments for criterion in `make microbench`: --test, --quick, --save-baseline NAME, --baseline NAME, or a part of a name.
 ARGS ?=
 
-.PHONY: help build chaos clients compare soak demo demo-stop test verify fix clean env needs-build idle bench microbench release install package
+.PHONY: help build chaos clients compare containers soak demo demo-stop test verify fix clean env needs-build idle bench microbench release install package
 
 help: ## List the targets
 	@echo "Coffer: a replicated document database with encryption at rest."
@@ -105,8 +105,8 @@ chaos: needs-build ## Build the programs with fault injection into ./bin/chaos
 	$(CARGO) build $(TESTS) --bins --test released_data
 	@scripts/install-programs.sh "$(CARGO_TARGET_DIR)/debug" bin/chaos cofferd coffer coffer-admin coffer-chaos
 
-clients: ## Install MongoDB's drivers, API clients and Chromium for the tests
-	@scripts/need.sh rust python node openssl curl chromium
+clients: ## Install MongoDB's drivers, API clients, Chromium and Prometheus for the tests
+	@scripts/need.sh rust python node openssl curl chromium prometheus
 	@scripts/stock-clients.sh "$(COFFER_CLIENTS_DIR)"
 
 soak: chaos ## Run the simulations and a long chaos test with random seeds: MINUTES=60 MEMBERS=3 SEED=random OUT=soak
@@ -121,6 +121,11 @@ compare: build ## Send the same commands to MongoDB and Coffer, run real applica
 	"$(COFFER_CLIENTS_DIR)/python/bin/python" $(COMPARE)/compare.py --mongod "$(MONGOD)" --commands "$(COMMANDS)" --seeds $(SEEDS) \
 		--applications "$(COFFER_CLIENTS_DIR)/applications"
 	"$(COFFER_CLIENTS_DIR)/python/bin/python" $(COMPARE)/migration.py dumps live --mongod "$(MONGOD)" --mongodump "$(MONGODUMP)" --orders "$(ORDERS)"
+
+containers: build ## Check the Helm chart, and start real members from it and from the Compose file; needs helm
+	@scripts/need.sh python
+	@scripts/venv.sh cluster-tests/clients/python/requirements.txt "$(COFFER_CLIENTS_DIR)/python/bin/python"
+	PATH="$(CURDIR)/bin:$$PATH" "$(COFFER_CLIENTS_DIR)/python/bin/python" cluster-tests/clients/python/containers.py
 
 # Unless RocksDB is there already, the demo compiles its own without the optimiser.
 demo: ## Start three members, kill the leader, revoke the key, restore a backup (KEEP=1 leaves them running)

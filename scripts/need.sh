@@ -2,7 +2,7 @@
 # Checks and installs system dependencies: need.sh DEPENDENCY...
 #
 # As root on a machine with apt-get, installs missing Debian packages. Otherwise lists the packages and fails.
-# Dependencies: rust, cxx, libclang, python, node, openssl, curl, chromium, iso-codes, prose, etcd, sql, cargo-deb.
+# Dependencies: rust, cxx, libclang, python, node, openssl, curl, chromium, prometheus, iso-codes, prose, etcd, sql, cargo-deb.
 set -eu
 
 can_install() { [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null; }
@@ -99,6 +99,11 @@ need_curl() {
 need_chromium() {
     if [ -n "${CHROMIUM:-}" ] || command -v chromium >/dev/null || command -v chromium-browser >/dev/null; then return; fi
     missing "Chromium, for the tests of the console" chromium chromium chromium "install Chrome, and set CHROMIUM to its program"
+}
+
+need_prometheus() {
+    if command -v prometheus >/dev/null; then return; fi
+    missing "Prometheus, for the test of the alert rules" prometheus golang-github-prometheus prometheus "brew install prometheus"
 }
 
 need_etcd() {

@@ -71,6 +71,8 @@ function sendOnce(event) {
 }
 
 byId("updates").hidden = false;
+byId("print")?.removeAttribute("hidden");
+byId("print")?.addEventListener("click", () => print());
 byId("stay").addEventListener("click", () => refresh({}).then(showSession));
 document.querySelectorAll("[data-copy]").forEach(addCopyButton);
 document.addEventListener("submit", sendOnce);

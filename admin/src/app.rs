@@ -3,13 +3,14 @@
 use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, Weak};
 
+use crate::activity::Activity;
 use crate::alerts::{Books, Inventory};
 use crate::config::Config;
 use crate::fleet::Fleet;
 use crate::login::Passwords;
 use crate::model::{Cluster, Id, Project, ProjectKey};
 use crate::notices::Mailer;
-use crate::records::{Database, PendingKeys, Records, RecordsKey, StateDir};
+use crate::records::{Database, PendingKeys, Records, RecordsKey, StateDir, UsedCodes};
 use crate::sync::lock;
 
 pub struct App {
@@ -19,6 +20,8 @@ pub struct App {
     pub pending: PendingKeys,
     pub fleet: Fleet,
     pub books: Books,
+    pub activity: Arc<Activity>,
+    pub used_codes: UsedCodes,
     pub mailer: Option<Mailer>,
     pub passwords: Passwords,
     turns: Mutex<HashMap<Id, Weak<tokio::sync::Mutex<()>>>>,
@@ -31,8 +34,13 @@ impl App {
         let local = Arc::new(StateDir::open(&config.state_dir, key.clone())?);
         let database =
             Database::connect(&config, key.clone()).map_err(|problem| format!("[records]: {problem}"))?;
+        let activity = Arc::new(Activity::new(&config.state_dir, key.clone()));
+        let follower = activity.clone();
         Ok(Arc::new(Self {
-            records: Records::new(database, Some(local.clone()))?,
+            records: Records::new(database, Some(local.clone()))?
+                .followed_by(move |changed| follower.follow(changed)),
+            activity,
+            used_codes: UsedCodes::load(local.clone())?,
             fleet: Fleet::new(config.clone()),
             pending: PendingKeys::load(local.clone())?,
             books: Books::load(local)?,

@@ -27,7 +27,7 @@ pub struct Args {
 pub enum Command {
     /// Create the configuration file, with keys and certificates beside it. The replica set will store the records.
     Init(Init),
-    /// Create an organization owner, or give one a new password.
+    /// Create an organization owner, or give one a new password and remove the second factor.
     AddOwner(Owner),
     /// Serve the API and the console.
     Serve,
@@ -60,6 +60,9 @@ pub struct ReplicaSet {
     /// The directory with its ca.pem, ca.key and operator.pem, from `cofferd init`. Leave it out if it has no TLS.
     #[arg(long, value_name = "DIRECTORY")]
     pub certs: Option<PathBuf>,
+    /// Don't let the console manage its database users, through which owners can give access to its data.
+    #[arg(long)]
+    pub no_database_users: bool,
 }
 
 #[derive(clap::Args)]

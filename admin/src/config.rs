@@ -38,6 +38,19 @@ pub struct Config {
     #[serde(default)]
     pub notices: NoticesSection,
     pub smtp: Option<SmtpSection>,
+    pub oidc: Option<OidcSection>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct OidcSection {
+    pub name: Option<String>,
+    pub issuer: String,
+    pub client_id: String,
+    pub client_secret_file: PathBuf,
+    pub ca_file: Option<PathBuf>,
+    #[serde(default)]
+    pub trust_email: bool,
 }
 
 #[derive(Debug, Deserialize)]
@@ -120,7 +133,14 @@ impl Config {
             &mut config.credentials_dir,
             &mut config.records.key_file,
         ];
-        for path in paths.into_iter().chain(config.smtp.as_mut().and_then(|smtp| smtp.password_file.as_mut()))
+        let of_oidc = config
+            .oidc
+            .iter_mut()
+            .flat_map(|oidc| oidc.ca_file.iter_mut().chain([&mut oidc.client_secret_file]));
+        for path in paths
+            .into_iter()
+            .chain(of_oidc)
+            .chain(config.smtp.as_mut().and_then(|smtp| smtp.password_file.as_mut()))
         {
             *path = directory.join(&*path);
         }

@@ -1,6 +1,7 @@
 //! `coffer-admin`: the REST API and web console for the owners of customer keys. `admin/README.md` is the map.
 
 mod actions;
+mod activity;
 mod alerts;
 mod api;
 mod app;
@@ -10,8 +11,10 @@ mod config;
 mod console;
 mod fleet;
 mod login;
+mod metrics;
 mod model;
 mod notices;
+mod outgoing;
 mod problem;
 mod records;
 mod recover;

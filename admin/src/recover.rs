@@ -85,7 +85,7 @@ async fn bring_forward(database: &Database, copies: Vec<Organization>) -> Result
             continue;
         }
         let lost = copy.take_secrets_from(record);
-        let text = "Recovered the records from a backup. Activity after that backup is missing".to_owned();
+        let text = "Recovered the records from a backup".to_owned();
         let event = |text| Event::new(&author, None, "CPS_RESTORE_REQUESTED_AUDIT", text);
         copy.events = [text].into_iter().chain(lost.clone()).map(event).collect();
         copy.revision += 1;

@@ -77,7 +77,7 @@ pub async fn serve(config: Config) -> Result<(), String> {
     let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
     let mut background = tasks.spawn(background::run(app.clone(), stop.clone()));
     let server =
-        Arc::new(Server { api: Api::new(app.clone()), console: Console::new(app.clone()), tasks, stop });
+        Arc::new(Server { api: Api::new(app.clone()), console: Console::new(app.clone())?, tasks, stop });
     tracing::info!(url = app.config.origin(), "serving");
     tokio::select! {
         () = server.accept(listener, tls, &app.config) => {}
@@ -90,6 +90,7 @@ pub async fn serve(config: Config) -> Result<(), String> {
     server.stop.cancel();
     server.tasks.close();
     server.tasks.wait().await;
+    app.activity.flush().await;
     Ok(())
 }
 
@@ -175,7 +176,7 @@ impl Server {
             )),
         };
         let request = Request { method: head.method, uri: head.uri, headers: head.headers, body, address };
-        let response: Response = match request.path().starts_with("/api/") {
+        let response: Response = match request.path().starts_with("/api/") || request.path() == "/metrics" {
             true => self.api.answer(&request).await,
             false => self.console.answer(&request).await,
         };

@@ -104,6 +104,7 @@ pub async fn enroll(config: &Config, name: &str, set: &ReplicaSet) -> Result<Str
         (name == config.records.credentials)
             .then(|| doc! { "role": "readWrite", "db": &config.records.database }),
     );
+    roles.extend((!set.no_database_users).then(|| doc! { "role": "userAdminAnyDatabase", "db": "admin" }));
     let user = format!("CN={CONSOLE}");
     match users.run_command(&doc! { "createUser": &user, "roles": roles.clone() }).await {
         Err(error) if error.code() == Some(USER_EXISTS) => {
@@ -148,10 +149,8 @@ pub async fn add_owner(config: &Config, owner: &Owner) -> Result<String> {
     let author = Author { name: "An operator".to_owned(), address: None };
     let mut add = |organization: &mut Organization| {
         let known = organization.people().find(|person| person.name == email).cloned();
-        let person = Account {
-            login: login.clone(),
-            ..known.unwrap_or_else(|| Account::new(email.clone(), String::new(), login.clone()))
-        };
+        let mut person = known.unwrap_or_else(|| Account::new(email.clone(), String::new(), login.clone()));
+        person.reset(login.clone());
         let before = organization.clone();
         organization.name.clone_from(&name);
         for mut account in [person].into_iter().chain(key.clone().map(|(key, _)| key)) {

@@ -35,6 +35,12 @@ impl Request {
         self.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default()
     }
 
+    pub fn cookie(&self, name: &str) -> Option<&str> {
+        self.header("cookie")
+            .split(';')
+            .find_map(|cookie| cookie.trim().strip_prefix(name)?.strip_prefix('='))
+    }
+
     pub fn query(&self) -> Fields {
         Fields::decode(self.uri.query().unwrap_or_default().as_bytes())
     }

@@ -1,6 +1,7 @@
 //! Nothing that clients write is readable on the disks or in the logs of members, at any time; with encryption off the
 //! same search finds it, which proves that the search works.
 
+use std::io::Write;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -8,6 +9,7 @@ use bson::doc;
 use coffer_client::{InsertManyOptions, UpdateOptions};
 use coffer_cluster_tests::change_stream::{ChangeStream, Scope, resume_after, set_retention, token_of_now};
 use coffer_cluster_tests::invariants::files_with_marker;
+use coffer_cluster_tests::ports::free_ports;
 use coffer_cluster_tests::write_load::bulk;
 use coffer_cluster_tests::{Cluster, ClusterBuilder, wait_for};
 use coffer_testkit::seeded;
@@ -105,7 +107,8 @@ fn small_log(builder: ClusterBuilder) -> ClusterBuilder {
             .text("storage.max_log_size", "32MiB")
             .text("storage.max_replay_size", "4MiB")
             .text("storage.write_buffers", "8MiB")
-            .text("log.level", "debug");
+            .text("log.level", "debug")
+            .text("log.slow_operation", "0ms");
     })
 }
 
@@ -164,6 +167,36 @@ async fn write_other_kinds(cluster: &Cluster, markers: &Markers) -> anyhow::Resu
     Ok(())
 }
 
+/// The profile has values, `coffer queries` has names, and the log only their id. The metrics are saved with the logs.
+async fn watch_queries(cluster: &Cluster, markers: &Markers, metrics: &[String]) -> anyhow::Result<()> {
+    let (database, filter) =
+        (cluster.client()?.database(&markers.database), doc! { &markers.field: &markers.value });
+    database.run_command(&doc! { "distinct": "texts", "key": "n", "query": filter }).await?;
+    assert!(
+        database.run_command(&doc! { "find": "system.profile" }).await?.to_string().contains(&markers.value)
+    );
+    let log = cluster.member(cluster.leader().await?).output();
+    let line = log
+        .lines()
+        .find(|line| line.contains("slow operation") && line.contains("distinct"))
+        .expect("a line");
+    assert!(line.contains("IXSCAN") && line.contains("documents_examined"), "{line}");
+    let id = line.split(|c: char| !c.is_ascii_hexdigit()).rfind(|word| word.len() == 16).expect("an id");
+    let shown = cluster.coffer(&["queries", "--shape", id]).await?.succeeded()?.stdout;
+    assert!(
+        shown.starts_with(&format!("distinct {}.texts {{{}: ?}}", markers.database, markers.field)),
+        "{shown}"
+    );
+    for (id, address) in cluster.ids().into_iter().zip(metrics) {
+        let mut stream = std::net::TcpStream::connect(address)?;
+        stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n")?;
+        let page = std::io::read_to_string(stream)?;
+        assert!(page.contains("coffer_slow_operations_total"), "{page}");
+        std::fs::write(cluster.folder().join(format!("member-{id}/logs/metrics")), page)?;
+    }
+    Ok(())
+}
+
 /// Every member has the markers of [`write_events`], and accepts its token.
 async fn read_events(cluster: &Cluster, markers: &Markers, token: &str) -> anyhow::Result<()> {
     let mut options = resume_after(token);
@@ -188,6 +221,13 @@ async fn write_everywhere(
     rng: &mut ChaCha8Rng,
     mut look: impl FnMut(&Cluster, &str) -> anyhow::Result<()>,
 ) -> anyhow::Result<String> {
+    let addresses: Vec<_> = free_ports(3)?.iter().map(|port| format!("127.0.0.1:{port}")).collect();
+    for (member, address) in cluster.members_mut().iter_mut().zip(&addresses) {
+        member.configure(|settings| _ = settings.text("metrics.address", address))?;
+    }
+    cluster.start_all()?;
+    cluster.wait_serving(Duration::from_secs(30)).await?;
+    cluster.client()?.database(&markers.database).run_command(&doc! { "profile": 2 }).await?;
     let token = write_events(cluster, markers).await?;
     write_other_kinds(cluster, markers).await?;
     let client = cluster.client()?;
@@ -206,6 +246,7 @@ async fn write_everywhere(
     // A failing query with a marker: errors must not write it to a log.
     let wrong = doc! { &markers.field: { "$inc": &markers.value } };
     assert!(collection.find_one(&wrong, coffer_client::FindOptions::default()).await.is_err());
+    watch_queries(cluster, markers, &addresses).await?;
     look(cluster, "while the members run")?;
 
     // Enough that the log no longer contains what a new member needs: it requires a snapshot.
@@ -230,7 +271,7 @@ async fn write_everywhere(
 async fn no_marker_can_be_read_from_disks_and_logs() -> anyhow::Result<()> {
     let mut rng = seeded();
     let markers = Markers::random(&mut rng);
-    let mut cluster = small_log(ClusterBuilder::new("markers")).start().await?;
+    let mut cluster = small_log(ClusterBuilder::new("markers")).prepare().await?;
     let token = write_everywhere(&mut cluster, &markers, &mut rng, |cluster, when| {
         let found = found(cluster, &markers)?;
         assert!(found.is_empty(), "{when}: {found:#?}");
@@ -251,7 +292,7 @@ async fn no_marker_can_be_read_from_disks_and_logs() -> anyhow::Result<()> {
 async fn without_encryption_the_same_search_finds_every_marker() -> anyhow::Result<()> {
     let mut rng = seeded();
     let markers = Markers::random(&mut rng);
-    let mut cluster = small_log(ClusterBuilder::new("markers-plain")).plaintext().start().await?;
+    let mut cluster = small_log(ClusterBuilder::new("markers-plain")).plaintext().prepare().await?;
     let mut seen = Vec::new();
     write_everywhere(&mut cluster, &markers, &mut rng, |cluster, _| {
         seen.extend(found(cluster, &markers)?);

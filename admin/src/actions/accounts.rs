@@ -154,14 +154,14 @@ pub async fn remove(scope: &mut Scope, id: Id) -> Result<()> {
         .await
 }
 
-/// Ends a person's password and sessions. Returns the token for a new password.
+/// Ends a person's password, second factor and sessions. Returns the token for a new password.
 pub async fn invite_again(scope: &mut Scope, id: Id) -> Result<Secret> {
     let (token, own) = (Secret::generate(), scope.account.id);
     let reset = |account: &mut Account| {
         if account.kind() != Person || id == own {
             return Err(Problem::invalid("Only another person's password can be reset."));
         }
-        account.login = invited(&token);
+        account.reset(invited(&token));
         Ok(("INVITED_TO_ORG", format!("Reset the password of {account}")))
     };
     edit(scope, Right::ManageOrganization, id, reset).await.map(|()| token)
@@ -282,7 +282,7 @@ impl From<Vec<ProjectRole>> for Roles {
     }
 }
 
-async fn edit(
+pub(super) async fn edit(
     scope: &mut Scope,
     right: Right,
     id: Id,

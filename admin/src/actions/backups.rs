@@ -1,4 +1,4 @@
-//! The backups of one cluster. Their settings are the cluster's own, so nothing but events is recorded here.
+//! The backups of one cluster. Their settings are the cluster's own.
 
 use std::sync::Arc;
 
@@ -11,7 +11,8 @@ use coffer_client::backups::{
 use super::Scope;
 use super::scope::Deed;
 use crate::fleet::Link;
-use crate::model::Right;
+use crate::model::backup_schedule::WrittenSchedule;
+use crate::model::{Project, Right};
 use crate::problem::Result;
 
 /// The calls that only read, for everybody who sees the project. Fails quickly without a leader.
@@ -62,6 +63,19 @@ pub async fn set(
     let deed = ("CPS_SNAPSHOT_SCHEDULE_UPDATED_AUDIT", text);
     let call = |backups: BackupAdmin| async move { backups.set(request).await };
     Ok(order(scope, name, Right::OwnKey, deed, call).await?.warnings)
+}
+
+/// Remembers how a client of the API wrote the schedule.
+pub async fn keep_wording(scope: &mut Scope, name: &str, written: &WrittenSchedule) -> Result<()> {
+    let keep = |project: &mut Project| {
+        let id = project.cluster(name)?.id;
+        project.clusters.entry(id).and_modify(|cluster| cluster.schedule.clone_from(written));
+        Ok((
+            "CPS_SNAPSHOT_SCHEDULE_UPDATED_AUDIT",
+            format!("Saved the items of the backup schedule of the cluster {name}"),
+        ))
+    };
+    scope.change_project(Right::OwnKey, keep).await
 }
 
 /// Starts a backup. Without `keep_seconds`, it is kept as long as scheduled ones.

@@ -3,16 +3,22 @@
 use std::collections::BTreeMap;
 
 use coffer_client::keys::KmsAccessSettings;
+use coffer_client::monitoring::{QueriesRequest, QueryShape, merge};
 use futures::future::join_all;
 
 use super::{Scope, key};
-use crate::background::follow;
+use crate::background::{follow, verification};
 use crate::fleet::{Findings, Link, connect};
-use crate::model::{self, Cluster, IamRole, Project, ProjectKey, Right, listed, parse_region};
+use crate::model::{
+    self, Cluster, Feature, IamRole, Project, ProjectKey, Right, Source, Topic, listed, parse_region,
+};
 use crate::problem::{Problem, Result, within};
 
 /// The largest replica set.
 const MAX_ENDPOINTS: usize = 15;
+/// The shapes of queries that are listed, and how long a member may take for them.
+const SHAPES: u32 = 50;
+const SHAPES_LIMIT: std::time::Duration = std::time::Duration::from_secs(3);
 
 /// Adds a replica set to the project. It takes the project's key; a project without one takes the replica set's.
 pub async fn adopt(
@@ -221,8 +227,9 @@ pub async fn choose_region(scope: &mut Scope, name: &str, member: &str, region: 
         member.id,
         if region.is_empty() { "the project's Regions" } else { &region }
     );
-    // Without records, the log line above and the member's audit log remain.
-    drop(scope.change(Right::OwnKey, |_| Ok(("CLUSTER_UPDATE_SUBMITTED", text.clone()))).await);
+    if scope.change(Right::OwnKey, |_| Ok(("CLUSTER_UPDATE_SUBMITTED", text.clone()))).await.is_err() {
+        scope.note(Topic::Keys, ("CLUSTER_UPDATE_SUBMITTED", text));
+    }
     link.read_status().await;
     Ok(())
 }
@@ -230,9 +237,18 @@ pub async fn choose_region(scope: &mut Scope, name: &str, member: &str, region: 
 /// Has every member verify its audit log, and returns a line for each.
 pub async fn verify_audit(scope: &Scope, name: &str) -> Result<Vec<String>> {
     scope.require(Right::ManageProject)?;
-    let link = scope.app.fleet.link(scope.project()?.cluster(name)?);
+    let cluster = scope.project()?.cluster(name)?;
+    let (link, place) = (scope.app.fleet.link(cluster), scope.place(scope.project()?, cluster));
     let (keys, endpoints) = (link.client()?.key_admin(), link.view().endpoints());
     let answers = join_all(endpoints.values().map(|endpoint| keys.verify_audit(endpoint))).await;
+    for (id, log) in
+        endpoints.keys().zip(&answers).filter_map(|(id, answer)| Some((*id, answer.as_ref().ok()?)))
+    {
+        scope
+            .app
+            .activity
+            .record(place.organization, verification(&scope.author(), place, Source::new(cluster, id), log));
+    }
     let lines = endpoints.keys().zip(&answers).map(|(id, answer)| match answer {
         Ok(log) if log.valid => {
             format!("Member {id}: {} lines are intact, from {} to {}.", log.lines, log.first, log.last)
@@ -247,4 +263,29 @@ pub async fn verify_audit(scope: &Scope, name: &str) -> Result<Vec<String>> {
             ..Problem::conflict("AUDIT_LOG_INVALID", "Not all audit logs could be verified. (CK0053)")
         }),
     }
+}
+
+/// The most expensive shapes of queries, and the members that have not listed theirs.
+pub async fn queries(scope: &Scope, name: &str) -> Result<(Vec<QueryShape>, Vec<u64>)> {
+    if !scope.project()?.has(Feature::Queries) {
+        return Err(Problem::unsupported(
+            "Queries are hidden in this project. An owner can show them under Settings.",
+        ));
+    }
+    let link = scope.app.fleet.link(scope.project()?.cluster(name)?);
+    let (monitoring, view) = (link.client()?.admin().monitoring(), link.view());
+    let answers = join_all(view.members.iter().map(|member| async {
+        member.current()?;
+        let request = QueriesRequest { limit: SHAPES, ..QueriesRequest::default() };
+        tokio::time::timeout(SHAPES_LIMIT, monitoring.queries(&member.endpoint, request)).await.ok()?.ok()
+    }))
+    .await;
+    let silent = view
+        .members
+        .iter()
+        .zip(&answers)
+        .filter(|(_, answer)| answer.is_none())
+        .map(|(member, _)| member.id)
+        .collect();
+    Ok((merge(answers.into_iter().flatten().flatten()).into_iter().take(SHAPES as usize).collect(), silent))
 }

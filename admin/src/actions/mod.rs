@@ -4,10 +4,12 @@ pub mod accounts;
 pub mod alerting;
 pub mod backups;
 pub mod clusters;
+pub mod database_users;
 pub mod iam_roles;
 pub mod key;
 mod outage;
 pub mod projects;
 mod scope;
+pub mod sign_in;
 
 pub use scope::Scope;

@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use super::Scope;
 use crate::fleet::{Findings, Link, MemberView, View};
-use crate::model::{Cluster, Moment, Project, ProjectKey, listed};
+use crate::model::{Cluster, Moment, Project, ProjectKey, Topic, listed};
 use crate::problem::{Problem, Result};
 use crate::records::PendingKey;
 
@@ -80,6 +80,10 @@ pub(super) async fn move_home(
     let (app, project) = (scope.app.clone(), scope.project()?.clone());
     tracing::info!(account = %scope.account.id, address = %scope.address, project = %project.id, region = key.home(), "changing the home Region in an outage");
     try_everywhere(scope, &project.with_key(key.clone()), key.home()).await?;
+    scope.note(
+        Topic::Keys,
+        ("HOME_REGION_OVERRIDDEN", format!("Moved the members to {} in an outage", key.home())),
+    );
     let pending = PendingKey {
         organization: scope.organization.id,
         key,

@@ -1,12 +1,17 @@
 //! Projects and their maintenance windows.
 
+use std::collections::BTreeMap;
+
 use super::Scope;
-use crate::model::{self, Moment, Organization, Project, ProjectRole, Right, Window};
+use crate::model::{self, Feature, Moment, Organization, Project, ProjectRole, Right, Window};
 use crate::problem::{Problem, Result};
 
+pub type Tags = BTreeMap<String, String>;
+
 /// Its creator owns it. The scope moves into it.
-pub async fn create(scope: &mut Scope, name: &str) -> Result<()> {
-    let (project, creator) = (Project::new(model::name(name)?), scope.account.id);
+pub async fn create(scope: &mut Scope, name: &str, tags: Tags) -> Result<()> {
+    let (mut project, creator) = (Project::new(model::name(name)?), scope.account.id);
+    project.tags = checked(tags)?;
     let create = |organization: &mut Organization| {
         check_free(organization, &project.name)?;
         organization.account_mut(creator)?.project_roles.insert(project.id, [ProjectRole::Owner].into());
@@ -69,6 +74,37 @@ pub async fn defer(scope: &mut Scope) -> Result<()> {
         ))
     };
     scope.change_project(Right::OwnKey, defer).await
+}
+
+pub async fn set_tags(scope: &mut Scope, tags: Tags) -> Result<()> {
+    let tags = checked(tags)?;
+    let set = |project: &mut Project| {
+        project.tags.clone_from(&tags);
+        Ok(("GROUP_TAGS_MODIFIED", "Changed the tags of the project".to_owned()))
+    };
+    scope.change_project(Right::ManageProject, set).await
+}
+
+/// What is left out stays.
+pub async fn set_features(scope: &mut Scope, features: &BTreeMap<Feature, bool>) -> Result<()> {
+    let set = |project: &mut Project| {
+        project.features.extend(features);
+        let on = Feature::ALL
+            .into_iter()
+            .filter(|feature| project.has(*feature))
+            .map(|feature| format!("{feature:?}"));
+        Ok((
+            "PROJECT_COLLECT_DATABASE_STATISTICS_UPDATED",
+            format!("Saved the settings of the project. Switched on: {}", model::listed(on)),
+        ))
+    };
+    scope.change_project(Right::ManageProject, set).await
+}
+
+fn checked(tags: Tags) -> Result<Tags> {
+    tags.iter()
+        .map(|(key, value)| Ok((model::text("A tag", key, 255)?, model::text("A tag", value, 255)?)))
+        .collect()
 }
 
 fn check_free(organization: &Organization, name: &str) -> Result<()> {

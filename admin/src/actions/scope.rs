@@ -1,6 +1,7 @@
 //! Who acts, in which organization and project.
 
 use std::net::IpAddr;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,10 +9,12 @@ use futures::future::join_all;
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::timeout;
 
+use crate::activity::report::Report;
+use crate::activity::{Filter, Found};
 use crate::app::App;
 use crate::background::{Place, follow, store_pending};
 use crate::fleet::View;
-use crate::model::{Account, Author, Cluster, Event, Id, Organization, Project, Right};
+use crate::model::{Account, Author, Cluster, Event, Id, Moment, Organization, Project, Right, Topic};
 use crate::problem::{Problem, Result};
 use crate::records::EventFilter;
 
@@ -49,6 +52,11 @@ impl Scope {
         Ok(())
     }
 
+    /// As of the last change.
+    pub fn current_account(&self) -> &Account {
+        self.organization.accounts.get(&self.account.id).unwrap_or(&self.account)
+    }
+
     pub fn project(&self) -> Result<&Project> {
         self.project_id.and_then(|id| self.organization.projects.get(&id)).ok_or_else(Project::not_found)
     }
@@ -78,6 +86,43 @@ impl Scope {
     }
 
     /// The activity of the project, or else of the organization.
+    pub async fn activity(&self, filter: Filter) -> Result<Found> {
+        let owner = self
+            .project_id
+            .map_or_else(|| self.require(Right::SeeOrganization).map(|()| self.organization.id), Ok)?;
+        self.app.activity.flush().await;
+        self.app.activity.with(move |journal| journal.find(owner, &filter)).await
+    }
+
+    pub async fn report(&self, period: RangeInclusive<Moment>) -> Result<Report> {
+        let (project, organization) =
+            (self.project()?.id, self.require(Right::SeeOrganization).ok().map(|()| self.organization.id));
+        self.app.activity.flush().await;
+        self.app.activity.with(move |journal| Report::read(journal, project, organization, &period)).await
+    }
+
+    /// Adds what changes no record to the activity, also in an outage.
+    pub fn note(&self, topic: Topic, (kind, text): Deed) {
+        self.app.activity.record(
+            self.organization.id,
+            Event::new(&self.author(), self.project_id, kind, text).about(topic),
+        );
+    }
+
+    pub fn note_refusal(&self, (kind, text): Deed) {
+        self.app
+            .activity
+            .record_refusal(self.organization.id, Event::new(&self.author(), self.project_id, kind, text));
+    }
+
+    /// Records a `problem` of the request `what`, if it is for lack of a right.
+    pub fn note_problem(&self, what: &str, problem: &Problem) {
+        if problem.status == http::StatusCode::UNAUTHORIZED {
+            self.note_refusal(("REQUEST_REFUSED", format!("Was refused: {what}. {problem}")));
+        }
+    }
+
+    /// Its changes alone, as Atlas's events.
     pub async fn events(
         &self,
         mut filter: EventFilter,

@@ -48,6 +48,9 @@ pub struct Observation {
 }
 
 impl Condition {
+    /// It is news, and no problem.
+    pub const DATA_GRANT: &str = "data_access_granted";
+
     fn new(kind: &str, witness: u64, help_code: &str, text: String) -> Self {
         Self {
             kind: kind.to_owned(),
@@ -71,7 +74,7 @@ impl Condition {
             | "settings_refused"
             | "settings_differ" => AlertType::Stalled,
             "member_down" | "member_sealed" | "member_hidden" => AlertType::MemberDown,
-            "owners_changed" | "owner_granted" => AlertType::OwnersChanged,
+            "owners_changed" | "owner_granted" | Self::DATA_GRANT => AlertType::OwnersChanged,
             _ => AlertType::Other,
         }
     }
@@ -108,12 +111,6 @@ impl Condition {
     /// What to do first.
     pub fn advice(&self) -> String {
         let advice = match self.kind.as_str() {
-            "member_down" if self.help_code.is_empty() => {
-                "check that the member runs and can be reached. If it ended with status 77, restore access to the key and start it"
-            }
-            "member_hidden" => {
-                "run `coffer-admin enroll` for this cluster, and list CN=coffer-admin in its identity.consoles"
-            }
             "cmk_age" => "rotate the key in KMS, or save a new key under Advanced",
             "old_cmk_needed" => "keep the old key enabled until this alert is closed",
             "rotation_held_up" | "settings_refused" => {
@@ -148,10 +145,14 @@ impl From<&Alert> for Condition {
 
 impl Observation {
     pub fn of_project(project: &Project, now: Moment) -> Self {
-        let conditions = project.announcements.iter().filter(|one| one.until > now).map(|one| Condition {
-            subject: one.id.to_string(),
-            also_tell: one.former_owners.clone(),
-            ..Condition::new("owners_changed", SET, "", one.text.clone())
+        let conditions = project.announcements.iter().filter(|one| one.until > now).map(|one| {
+            let (kind, help_code) =
+                if one.is_of_data { (Condition::DATA_GRANT, "CK0094") } else { ("owners_changed", "CK0073") };
+            Condition {
+                subject: one.id.to_string(),
+                also_tell: one.former_owners.clone(),
+                ..Condition::new(kind, SET, help_code, one.text.clone())
+            }
         });
         Self { conditions: conditions.collect(), ..Self::default() }
     }
@@ -163,7 +164,7 @@ impl Observation {
         // Until it has the settings, nothing that is wrong with them is over.
         seen.unheard.extend(project.is_ahead_of(cluster).then_some(SET));
         if let Some(refusal) = view.refusal.clone().filter(|_| project.is_ahead_of(cluster)) {
-            seen.add(Condition { patience: 1, ..Condition::new("settings_refused", SET, "", refusal) });
+            seen.add(Condition { patience: 1, ..Condition::new("settings_refused", SET, "CK0092", refusal) });
         }
         let Some(details) = view.details.as_ref().filter(|_| view.leader().is_some()) else {
             seen.unheard.insert(SET);
@@ -185,7 +186,7 @@ impl Observation {
             let text = capitalized(&task.waiting_for);
             seen.add(Condition {
                 patience: ROTATION_PATIENCE,
-                ..Condition::new("rotation_held_up", SET, "", text)
+                ..Condition::new("rotation_held_up", SET, "CK0093", text)
             });
         }
         if let Some(mut wanted) = project.access().filter(|_| !project.is_ahead_of(cluster)) {
@@ -198,7 +199,7 @@ impl Observation {
                     own.cmk_arn,
                     listed(&own.regions)
                 );
-                seen.add(Condition { patience: 1, ..Condition::new("settings_differ", SET, "", text) });
+                seen.add(Condition { patience: 1, ..Condition::new("settings_differ", SET, "CK0092", text) });
             }
         }
         seen
@@ -220,8 +221,11 @@ impl Observation {
             self.add(Condition { critical: true, ..Condition::new("denial_pending", id, &help_code, text) });
         }
         if let Some(reason) = &member.silence {
-            let (help_code, after) =
-                if health == Health::Denied { ("CK0031", " since it was denied the key") } else { ("", "") };
+            let (help_code, after) = if health == Health::Denied {
+                ("CK0031", " since it was denied the key")
+            } else {
+                ("CK0090", "")
+            };
             let text = format!("Member {id} at {} does not answer{after}: {reason}", member.endpoint);
             self.add(Condition { subject: id.to_string(), ..lasting("member_down", help_code, text) });
         }
@@ -230,7 +234,7 @@ impl Observation {
         if status.encryption.is_none() {
             self.add(lasting(
                 "member_hidden",
-                "",
+                "CK0091",
                 "coffer-admin lacks the right to see the key's state".to_owned(),
             ));
         }

@@ -6,7 +6,7 @@ use prost::Message;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::model::Moment;
+use crate::model::{Holdings, Moment};
 
 /// Its times change every minute, which alone is written to the disk only this often.
 const SAVE_PERIOD_MS: i64 = 15 * 60 * 1000;
@@ -42,6 +42,23 @@ impl Inventory {
 
     pub fn lines(&self) -> Vec<String> {
         inventory::lines(&self.0)
+    }
+
+    /// The keys of the data and of the backups of `cluster`.
+    pub fn holdings(&self, cluster: &str) -> Holdings {
+        let keys = self.0.keys.iter().map(|key| (key.cmk_arn.as_str(), &key.opens));
+        let mut all = Holdings::new();
+        for (key, uses) in keys.chain([("Not encrypted", &self.0.unencrypted)]) {
+            for opened in uses {
+                let part = match opened.kind.as_str() {
+                    "members" => "data on the members",
+                    "copies" => "earlier copies of disks",
+                    other => other,
+                };
+                all.entry(format!("{cluster}: {part}")).or_default().push(key.to_owned());
+            }
+        }
+        all
     }
 
     /// Whether it is worth a write after `old`.

@@ -11,7 +11,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 
 pub use book::{Acknowledgement, Alert, Book, Notice, Recipient};
-pub use condition::Observation;
+pub use condition::{Condition, Observation};
 pub use inventory::{Inventory, InventoryView};
 pub use payload::AlertView;
 

@@ -42,11 +42,21 @@ pub fn identify(app: &Arc<App>, nonces: &Nonces, request: &Request, headers: &mu
         }
         nonces
             .check(&proof, digest, request.method.as_str(), request.target(), Moment::now())
+            .inspect_err(|refusal| {
+                if *refusal != Refusal::Stale {
+                    Scope::new(app, found.clone(), request.address).note_refusal((
+                        "SIGN_IN_REFUSED",
+                        "Was refused: the private key is wrong".to_owned(),
+                    ));
+                }
+            })
             .map_err(refuse)?;
         found
     };
     if !found.1.admits(request.address) {
         let detail = format!("The address {} is not on this account's access list.", request.address);
+        Scope::new(app, found, request.address)
+            .note_refusal(("SIGN_IN_REFUSED", format!("Was refused. {detail}")));
         return Err(Problem::new(StatusCode::FORBIDDEN, "IP_ADDRESS_NOT_ON_ACCESS_LIST", detail));
     }
     Ok(Scope::new(app, found, request.address))

@@ -19,9 +19,9 @@ use self::call::Call;
 use self::operation::{ApiError, Operation};
 use self::version::Prefix;
 use crate::app::App;
-use crate::login::Buckets;
 use crate::login::digest::Nonces;
-use crate::model::{Right, listed};
+use crate::login::{Buckets, origin};
+use crate::model::{Right, Topic, listed};
 use crate::problem::{Problem, Result};
 use crate::web::{Fields, Request, Response};
 
@@ -39,6 +39,8 @@ pub struct Api {
     description: bytes::Bytes,
     nonces: Nonces,
     buckets: Buckets,
+    /// Has each account's use of the API from an address recorded once an hour.
+    uses: Buckets,
 }
 
 impl Api {
@@ -60,7 +62,14 @@ impl Api {
         let limit = app.config.requests_per_minute.get();
         let buckets = Buckets::new(limit, Duration::from_secs(60) / limit);
         let description = openapi::description(&app.config.origin()).to_string().into();
-        Self { app, routes, description, nonces: Nonces::default(), buckets }
+        Self {
+            app,
+            routes,
+            description,
+            nonces: Nonces::default(),
+            buckets,
+            uses: Buckets::new(1, Duration::from_secs(3600)),
+        }
     }
 
     pub async fn answer(&self, request: &Request) -> Response {
@@ -68,6 +77,7 @@ impl Api {
             (&Method::GET, "/api/openapi.json") => {
                 return Response::new(StatusCode::OK, JSON, self.description.clone());
             }
+            (&Method::GET, "/metrics") => return self.metrics(request),
             (&Method::POST, "/api/oauth/token") => return oauth::token(&self.app, request),
             (&Method::POST, "/api/oauth/revoke") => return oauth::revoke(&self.app, request).await,
             _ => {}
@@ -98,6 +108,16 @@ impl Api {
         headers.into_iter().fold(response, |response, (name, value)| response.with(name, value))
     }
 
+    fn metrics(&self, request: &Request) -> Response {
+        let mut headers = Headers::new();
+        let (status, text) = match authentication::identify(&self.app, &self.nonces, request, &mut headers) {
+            Ok(scope) => (StatusCode::OK, crate::metrics::page(&scope)),
+            Err(problem) => (problem.status, problem.detail + "\n"),
+        };
+        let response = Response::new(status, "text/plain; version=0.0.4; charset=utf-8", text);
+        headers.into_iter().fold(response, |response, (name, value)| response.with(name, value))
+    }
+
     async fn run(&self, request: &Request, headers: &mut Headers) -> Result<(StatusCode, Value)> {
         let found = self
             .routes
@@ -113,10 +133,17 @@ impl Api {
             ));
         };
         let mut scope = authentication::identify(&self.app, &self.nonces, request, headers)?;
+        if self.uses.take((scope.account.id, origin(scope.address)), Instant::now()).is_ok() {
+            scope
+                .note(Topic::SignIns, ("API_USED", "Used the API; this is recorded once an hour".to_owned()));
+        }
         if path.find("orgId").is_some_and(|id| id.parse() != Ok(scope.organization.id)) {
             return Err(Problem::not_found("ORG_NOT_FOUND", "organization"));
         }
-        path.find("groupId").map(|project| scope.enter(project)).transpose()?;
+        path.find("groupId")
+            .map(|project| scope.enter(project))
+            .transpose()
+            .inspect_err(|problem| scope.note_problem(operation.summary, problem))?;
         // Owners have their own bucket, so that a reader can't lock them out.
         let bucket = (
             scope.project_id.unwrap_or(scope.organization.id),
@@ -126,7 +153,10 @@ impl Api {
         self.limit_rate(bucket, headers)?;
         let version = prefix.version(request.header("accept"), operation.versions)?;
         let url = format!("{}{}", self.app.config.origin(), request.path());
-        let body = operation.run(Call { scope, path, query: request.query(), url, version }, request).await?;
+        let body = operation
+            .run(Call { scope: scope.clone(), path, query: request.query(), url, version }, request)
+            .await
+            .inspect_err(|problem| scope.note_problem(operation.summary, problem))?;
         headers.push(("content-type", prefix.media_type(version)));
         Ok((operation.status, body))
     }

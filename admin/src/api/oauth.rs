@@ -56,9 +56,13 @@ fn client(app: &Arc<App>, request: &Request, form: &Fields) -> Option<(Scope, Id
         .and_then(|basic| basic.split_once(':'))
         .unwrap_or((form.get("client_id"), form.get("client_secret")));
     let id: Id = id.strip_prefix(Account::CLIENT_ID_PREFIX)?.parse().ok()?;
-    let found = app.records.account(|account| account.id == id)?;
-    let secret = found.1.secrets().iter().find(|known| known.accepts(secret))?.id;
-    Some((Scope::new(app, found, request.address), secret))
+    let scope = Scope::new(app, app.records.account(|account| account.id == id)?, request.address);
+    let secret = scope.account.secrets().iter().find(|known| known.accepts(secret)).map(|known| known.id);
+    if secret.is_none() {
+        scope
+            .note_refusal(("SIGN_IN_REFUSED", "Was refused: the secret is wrong, or has expired".to_owned()));
+    }
+    Some((scope, secret?))
 }
 
 fn invalid_client() -> Response {

@@ -9,7 +9,9 @@ use coffer_client::status::MemberState;
 
 use crate::app::App;
 use crate::fleet::{Findings, Link};
-use crate::model::{Cluster, DAY, DEFAULT_KEY_AGE_DAYS, Id, Moment, Organization, Project, Revisions};
+use crate::model::{
+    Cluster, DAY, DEFAULT_KEY_AGE_DAYS, Id, Moment, Organization, Project, Revisions, Source,
+};
 use crate::problem::{Problem, Result};
 
 const SHOWN_TRIES: u32 = 20;
@@ -23,6 +25,10 @@ pub struct Place {
 }
 
 impl Place {
+    pub(super) fn source(self, app: &App, member: u64) -> Option<Source> {
+        Some(Source::new(self.find(app.records.get(self.organization).as_deref())?.1, member))
+    }
+
     pub(super) fn find(self, organization: Option<&Organization>) -> Option<(&Project, &Cluster)> {
         let project = organization?.projects.get(&self.project)?;
         Some((project, project.clusters.get(&self.cluster)?))

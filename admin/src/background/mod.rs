@@ -1,5 +1,7 @@
-//! What runs without a request: watching clusters, bringing settings to them, raising alerts and sending notices.
+//! What runs without a request: watching clusters, bringing settings to them, recording activity, and sending notices.
 
+mod activity_copy;
+mod audit_logs;
 mod courier;
 mod follow;
 mod outage;
@@ -8,16 +10,18 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+pub use audit_logs::verification;
 pub use follow::{Place, follow};
 pub use outage::store_pending;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
+use crate::activity::witness::Witness;
 use crate::alerts::{Alert, Observation, Recipient};
 use crate::app::App;
 use crate::fleet::Link;
-use crate::model::{Id, Moment, Organization, Project};
+use crate::model::{Author, Event, Fact, Held, Id, Moment, Organization, Project, Topic};
 
 /// A denial is on a page within 5 s: this, the time of a call, and the page's own period.
 const PERIOD: Duration = Duration::from_secs(1);
@@ -38,7 +42,29 @@ pub async fn run(app: Arc<App>, stop: CancellationToken) {
             outage::store_all(&app).await;
         }
     };
-    tokio::join!(stop.run_until_cancelled(refresh), supervise(&app, &stop), courier::run(&app, &stop));
+    let record = async {
+        loop {
+            app.activity.flush().await;
+            sleep(PERIOD / 2).await;
+        }
+    };
+    let copy = async {
+        let mut copy = activity_copy::ActivityCopy::default();
+        loop {
+            let has_more = copy
+                .step(&app)
+                .await
+                .inspect_err(|problem| tracing::debug!(%problem, problem.cause, "can't copy the activity"));
+            if has_more != Ok(true) {
+                sleep(PERIOD).await;
+            }
+        }
+    };
+    tokio::join!(
+        stop.run_until_cancelled(futures::future::join3(refresh, record, copy)),
+        supervise(&app, &stop),
+        courier::run(&app, &stop)
+    );
 }
 
 /// Keeps a task for each cluster, and the alerts of each project current.
@@ -91,7 +117,15 @@ fn raise_alerts(app: &App, organization: &Organization, project: &Project) {
         all
     };
     let patience = app.config.notices.patience.0.as_secs().try_into().unwrap_or(i64::MAX);
-    app.books.with(project.id, |book| book.update(seen, now, patience, recipients));
+    let keys = app.books.with(project.id, |book| {
+        book.update(seen, now, patience, recipients);
+        let holdings = project
+            .clusters
+            .values()
+            .filter_map(|cluster| Some(book.inventory(cluster.id)?.holdings(&cluster.name)));
+        holdings.flatten().collect()
+    });
+    app.activity.track(organization.id, Some(project.id), Held::Keys, keys);
 }
 
 /// Separate loops, so that a slow leader never delays the news of a denial.
@@ -99,8 +133,21 @@ async fn watch(app: Arc<App>, place: Place, link: Arc<Link>) {
     let spread = || PERIOD_PER_CLUSTER * app.fleet.count() as u32;
     sleep(spread().mul_f64(rand::random())).await;
     let status = async {
+        let denied = place
+            .find(app.records.get(place.organization).as_deref())
+            .map(|(project, cluster)| app.denied_members(project, cluster));
+        let mut witness = Witness::new(denied.unwrap_or_default());
         loop {
-            tokio::join!(link.read_status(), sleep(spread().max(PERIOD)));
+            let pause = sleep(spread().max(PERIOD));
+            link.read_status().await;
+            witness.look(&link.view()).into_iter().for_each(|seen| record_revocation(&app, place, seen));
+            pause.await;
+        }
+    };
+    let audit = async {
+        let mut reader = audit_logs::AuditReader::new(&app, place, &link);
+        loop {
+            sleep(if reader.step().await { PERIOD } else { RETRY_PERIOD }).await;
         }
     };
     let details = async {
@@ -127,5 +174,17 @@ async fn watch(app: Arc<App>, place: Place, link: Arc<Link>) {
             sleep(if has_called { RETRY_PERIOD } else { PERIOD }).await;
         }
     };
-    tokio::join!(status, details, sealed);
+    tokio::join!(status, details, sealed, audit);
+}
+
+fn record_revocation(app: &App, place: Place, (member, fact, text): (u64, Fact, String)) {
+    let kind = match fact {
+        Fact::Denied => "KEY_DENIED",
+        Fact::Stopped => "MEMBER_STOPPED",
+        _ => "KEY_ACCESSIBLE",
+    };
+    let event = Event::new(&Author::console(), Some(place.project), kind, text).about(Topic::Revocations);
+    if let Some(source) = place.source(app, member) {
+        app.activity.record(place.organization, event.on(source, Some(fact)));
+    }
 }

@@ -3,8 +3,10 @@
 //! A form posts to its own page, with the field `action`. On success the browser is redirected, and on failure the page
 //! is shown again with the problem and what was typed.
 
+mod charts;
 mod entrance;
 mod pages;
+mod provider;
 mod revocation;
 mod sessions;
 mod visit;
@@ -20,13 +22,16 @@ use subtle::ConstantTimeEq;
 use self::pages::Page;
 use self::sessions::{Session, Sessions};
 use self::visit::{Done, Next, Visit};
-use crate::actions::Scope;
+use crate::actions::{Scope, sign_in};
 use crate::app::App;
+use crate::login::oidc::Provider;
+use crate::model::Topic;
 use crate::problem::{Problem, Result};
 use crate::web::{Fields, Request, Response};
 
+const STYLE: &str = include_str!("../../assets/console.css");
 const ASSETS: [(&str, &str, &str); 3] = [
-    ("/assets/console.css", "text/css; charset=utf-8", include_str!("../../assets/console.css")),
+    ("/assets/console.css", "text/css; charset=utf-8", STYLE),
     ("/assets/console.js", "text/javascript; charset=utf-8", include_str!("../../assets/console.js")),
     ("/assets/icon.svg", "image/svg+xml", include_str!("../../assets/icon.svg")),
 ];
@@ -35,6 +40,7 @@ pub struct Console {
     app: Arc<App>,
     routes: matchit::Router<Page>,
     sessions: Sessions,
+    provider: Option<Provider>,
 }
 
 #[derive(Template)]
@@ -44,12 +50,18 @@ struct ProblemPage<'a> {
 }
 
 impl Console {
-    pub fn new(app: Arc<App>) -> Self {
+    pub fn new(app: Arc<App>) -> Result<Self, String> {
         let mut routes = matchit::Router::new();
         pages::ROUTES
             .iter()
             .for_each(|(path, page)| routes.insert(*path, *page).expect("no two paths conflict"));
-        Self { app, routes, sessions: Sessions::default() }
+        let provider = app
+            .config
+            .oidc
+            .as_ref()
+            .map(|options| Provider::new(options, app.config.origin() + provider::CALLBACK))
+            .transpose()?;
+        Ok(Self { app, routes, sessions: Sessions::default(), provider })
     }
 
     pub async fn answer(&self, request: &Request) -> Response {
@@ -78,6 +90,9 @@ impl Console {
         match request.path() {
             "/health" => Ok(Response::new(StatusCode::OK, "text/plain", "ok\n")),
             "/login" => entrance::login(self, request, form).await,
+            "/login/code" => entrance::code(self, request, form).await,
+            "/login/provider" => provider::leave(self, request).await,
+            provider::CALLBACK => provider::come_back(self, request).await,
             "/join" => entrance::join(self, request, form).await,
             _ => self.visit(request, form).await,
         }
@@ -92,10 +107,19 @@ impl Console {
         let found =
             self.routes.at(request.path()).map_err(|_| Problem::not_found("RESOURCE_NOT_FOUND", "page"))?;
         let (page, path) = (*found.value, Fields::of_path(&found.params));
-        let Some((mut scope, mut session)) = self.resume(request) else {
-            return entrance::ask(request, form);
+        let Some((mut scope, mut session)) =
+            self.resume(request).filter(|(_, session)| session.awaiting_code.is_none())
+        else {
+            return entrance::ask(self, request, form);
         };
-        path.find("project").map(|project| scope.enter(project)).transpose()?;
+        if sign_in::duty(&scope).is_some() && !matches!(page, Page::Profile) {
+            return Ok(Response::redirect("/profile"));
+        }
+        let what = format!("the page {page:?}");
+        path.find("project")
+            .map(|project| scope.enter(project))
+            .transpose()
+            .inspect_err(|problem| scope.note_problem(&what, problem))?;
         let seconds_left = session.left(Instant::now()).as_secs();
         let is_post = form.is_some();
         let mut visit = Visit {
@@ -107,14 +131,16 @@ impl Console {
             form: form.unwrap_or_else(|| std::mem::take(&mut session.draft)),
             message: session.message.take(),
             token: session.form_token.0.clone(),
+            new_factor: session.new_factor.clone(),
             seconds_left,
         };
         let response =
             if is_post { self.submit(&mut visit, &session).await } else { pages::show(&visit).await };
-        Ok(response?.with("x-session-seconds", seconds_left))
+        Ok(response
+            .inspect_err(|problem| visit.scope.note_problem(&what, problem))?
+            .with("x-session-seconds", seconds_left))
     }
 
-    /// A session ends with its account, and with the password that began it.
     fn resume(&self, request: &Request) -> Option<(Scope, Session)> {
         // A page that refreshes itself is no sign that anybody is there.
         let session = self.sessions.resume(
@@ -122,16 +148,15 @@ impl Console {
             request.header("x-refresh").is_empty(),
             Instant::now(),
         )?;
-        let found = self
-            .app
-            .records
-            .account(|account| account.id == session.account && account.login == session.login)?;
+        let found = self.app.records.account(|account| session.is_of(account))?;
         Some((Scope::new(&self.app, found, request.address), session))
     }
 
     async fn submit(&self, visit: &mut Visit, session: &Session) -> Result<Response> {
         let done = match bool::from(visit.form.get("token").as_bytes().ct_eq(visit.token.as_bytes())) {
-            true => pages::act(visit).await,
+            true => pages::act(visit).await.inspect_err(|problem| {
+                visit.scope.note_problem(&format!("a form of the page {:?}", visit.page), problem)
+            }),
             false => Err(Problem::unauthorized(
                 "This form is from an earlier session. Check it, and send it again.",
             )),
@@ -145,8 +170,15 @@ impl Console {
                 visit.message = Some(message);
                 pages::show(visit).await
             }
+            Ok(Done { message, next: Next::NewSession }) => {
+                let mut new = Session::new(visit.scope.current_account(), Fields::default(), Instant::now());
+                new.message = Some(message);
+                self.sessions.end(session);
+                Ok(Response::redirect(&visit.here).with("set-cookie", self.sessions.begin(new)))
+            }
             Ok(Done { message, next: Next::SignOut }) => {
-                Ok(entrance::goodbye(message)?.with("set-cookie", self.sessions.end(session)))
+                visit.scope.note(Topic::SignIns, ("SIGNED_OUT", "Signed out".to_owned()));
+                Ok(entrance::start(self, message)?.with("set-cookie", self.sessions.end(session)))
             }
             Err(problem) => {
                 visit.message = Some((&problem).into());

@@ -11,12 +11,14 @@ use crate::web::Fields;
 
 /// `Lax`, because notices link to the console.
 const COOKIE: &str = "__Host-session=";
-const ATTRIBUTES: &str = "Path=/; Secure; HttpOnly; SameSite=Lax";
+pub const ATTRIBUTES: &str = "Path=/; Secure; HttpOnly; SameSite=Lax";
 
 /// NIST SP 800-63B's limits for its second level.
 const IDLE_LIMIT: Duration = Duration::from_secs(30 * 60);
 const LIFETIME: Duration = Duration::from_secs(12 * 3600);
 
+/// Time to find the phone.
+const CODE_LIMIT: Duration = Duration::from_secs(10 * 60);
 /// Beyond it, the one that has been idle longest ends.
 const MAX_PER_ACCOUNT: usize = 20;
 
@@ -27,7 +29,12 @@ pub struct Sessions(Mutex<HashMap<String, Session>>);
 pub struct Session {
     id: Secret,
     pub account: Id,
-    pub login: Login,
+    login: Login,
+    factor: Option<Secret>,
+    /// It opens no page until the second factor is shown.
+    pub awaiting_code: Option<FirstStep>,
+    /// The secret that it offers for a new second factor.
+    pub new_factor: Secret,
     pub form_token: Secret,
     started: Instant,
     used: Instant,
@@ -37,34 +44,67 @@ pub struct Session {
     pub draft: Fields,
 }
 
-impl Session {
-    pub fn left(&self, now: Instant) -> Duration {
-        (self.used + IDLE_LIMIT).min(self.started + LIFETIME).saturating_duration_since(now)
-    }
+/// How a person has begun to sign in, and where that leads.
+#[derive(Clone)]
+pub struct FirstStep {
+    pub way: String,
+    pub next: String,
+    pub draft: Fields,
 }
 
-impl Sessions {
-    /// Returns the value of `Set-Cookie`.
-    pub fn begin(&self, account: &Account, draft: Fields, now: Instant) -> String {
-        let mut all = lock(&self.0);
-        all.retain(|_, session| !session.left(now).is_zero());
-        let own = || all.values().filter(|session| session.account == account.id);
-        if let Some(idlest) =
-            own().min_by_key(|session| session.used).filter(|_| own().count() >= MAX_PER_ACCOUNT).cloned()
-        {
-            all.remove(&idlest.id.0);
-        }
+impl Session {
+    pub fn new(account: &Account, draft: Fields, now: Instant) -> Self {
         let message = (!draft.0.is_empty()).then(|| {
             Message::warning(
                 "Your session had ended, so nothing was changed. Check the form, and send it again.",
             )
         });
-        let (id, form_token, login) = (Secret::generate(), Secret::generate(), account.login.clone());
-        let cookie = format!("{COOKIE}{}; {ATTRIBUTES}", id.0);
-        all.insert(
-            id.0.clone(),
-            Session { id, account: account.id, login, form_token, started: now, used: now, message, draft },
-        );
+        let [id, form_token, new_factor] = [(); 3].map(|()| Secret::generate());
+        let (login, factor) =
+            (account.login.clone(), account.second_factor.as_ref().map(|factor| factor.secret.clone()));
+        Self {
+            id,
+            account: account.id,
+            login,
+            factor,
+            awaiting_code: None,
+            new_factor,
+            form_token,
+            started: now,
+            used: now,
+            message,
+            draft,
+        }
+    }
+
+    /// A session ends with its account, and with the password and the second factor that began it.
+    pub fn is_of(&self, account: &Account) -> bool {
+        account.id == self.account
+            && account.login == self.login
+            && account.second_factor.as_ref().map(|factor| &factor.secret) == self.factor.as_ref()
+    }
+
+    pub fn left(&self, now: Instant) -> Duration {
+        let lifetime = if self.awaiting_code.is_some() { CODE_LIMIT } else { LIFETIME };
+        (self.used + IDLE_LIMIT).min(self.started + lifetime).saturating_duration_since(now)
+    }
+}
+
+impl Sessions {
+    /// Returns the value of `Set-Cookie`.
+    pub fn begin(&self, new: Session) -> String {
+        let mut all = lock(&self.0);
+        all.retain(|_, session| !session.left(new.started).is_zero());
+        // A password alone must not end anybody's session.
+        let kind = |session: &Session| (session.account, session.awaiting_code.is_some());
+        let own = || all.values().filter(|session| kind(session) == kind(&new));
+        if let Some(idlest) =
+            own().min_by_key(|session| session.used).filter(|_| own().count() >= MAX_PER_ACCOUNT).cloned()
+        {
+            all.remove(&idlest.id.0);
+        }
+        let cookie = format!("{COOKIE}{}; {ATTRIBUTES}", new.id.0);
+        all.insert(new.id.0.clone(), new);
         cookie
     }
 
@@ -101,7 +141,7 @@ mod tests {
     fn only_people_extend_a_session_and_only_for_twelve_hours() {
         for (by_person, end) in [(false, 30), (true, 720)] {
             let (sessions, start) = (Sessions::default(), Instant::now());
-            let cookie = sessions.begin(&person("ada@example.com"), Fields::default(), start);
+            let cookie = sessions.begin(Session::new(&person("ada@example.com"), Fields::default(), start));
             let has_ended = |minute: &u64| {
                 sessions.resume(&cookie, by_person, start + Duration::from_secs(minute * 60)).is_none()
             };
@@ -112,7 +152,8 @@ mod tests {
     #[test]
     fn a_message_is_shown_once_and_not_to_a_refresh() {
         let (sessions, now) = (Sessions::default(), Instant::now());
-        let cookie = sessions.begin(&person("ada@example.com"), Fields::decode(b"name=shop"), now);
+        let cookie =
+            sessions.begin(Session::new(&person("ada@example.com"), Fields::decode(b"name=shop"), now));
         let shown = [false, true, true]
             .map(|by_person| sessions.resume(&cookie, by_person, now).unwrap().message.is_some());
         assert_eq!(shown, [false, true, false]);

@@ -4,9 +4,9 @@ use std::borrow::Borrow;
 
 use super::pages::Page;
 use super::revocation::Revocation;
-use super::widgets::{Form, Message};
+use super::widgets::{Field, Form, Message, Prose};
 use crate::actions::Scope;
-use crate::model::{Cluster, Project, Right, listed};
+use crate::model::{Cluster, Feature, Project, Right, Secret, listed};
 use crate::problem::{Problem, Result};
 use crate::web::Fields;
 
@@ -21,6 +21,7 @@ pub struct Visit {
     pub form: Fields,
     pub message: Option<Message>,
     pub token: String,
+    pub new_factor: Secret,
     pub seconds_left: u64,
 }
 
@@ -35,6 +36,8 @@ pub enum Next {
     Go(Option<String>),
     /// Nothing was changed, and the form stays filled in.
     Stay,
+    /// The change has ended all sessions, and this browser gets a new one.
+    NewSession,
     SignOut,
 }
 
@@ -123,6 +126,7 @@ impl Visit {
                 ("Keys", "/keys"),
                 ("Alerts", "/alerts"),
                 ("Activity", "/activity"),
+                ("Report", "/report"),
                 ("Access", "/access"),
                 ("Settings", "/settings"),
             ],
@@ -139,10 +143,40 @@ impl Visit {
         tabs.iter().map(tab).collect()
     }
 
+    /// The pages of one cluster.
+    pub fn cluster_tabs(&self) -> Vec<Tab> {
+        let tabs = [
+            ("Overview", "", true),
+            ("Queries", "/queries", self.shows(Feature::Queries)),
+            ("Database users", "/users", self.scope.require(Right::ManageUsers).is_ok()),
+            ("Backups", "/backups", true),
+        ];
+        let tab = |(label, path, is_shown): (_, _, bool)| {
+            let href = format!("{}/clusters/{}{path}", self.base(), self.cluster().ok()?.id);
+            is_shown.then(|| Tab { label, is_current: href == self.here, href })
+        };
+        tabs.into_iter().filter_map(tab).collect()
+    }
+
+    pub fn shows(&self, feature: impl Borrow<Feature>) -> bool {
+        self.scope.project().is_ok_and(|project| project.has(*feature.borrow()))
+    }
+
+    /// A field of a form that only selects what the page shows.
+    pub fn choice(&self, name: &'static str, label: &str) -> Field {
+        Form { visit: self, action: "show", obstacle: None }.field(name, label).value(self.query.get(name))
+    }
+
+    pub fn prose(&self, text: impl std::fmt::Display) -> Prose {
+        Prose::new(text)
+    }
+
     /// Those that banners are about: this project, or all that the person sees.
     fn projects(&self) -> impl Iterator<Item = &Project> {
+        let is_admitted = crate::actions::sign_in::duty(&self.scope).is_none();
         self.scope
             .visible_projects()
+            .filter(move |_| is_admitted)
             .filter(|project| self.scope.project_id.is_none_or(|id| id == project.id))
     }
 

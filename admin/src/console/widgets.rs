@@ -56,6 +56,25 @@ impl From<Health> for State {
     }
 }
 
+/// A message that the command line shows too. What it has between backticks is set as code.
+#[derive(Template)]
+#[template(
+    ext = "html",
+    source = "{% for part in parts %}{% if loop.index % 2 == 0 %}<code>{{ part }}</code>{% else %}{{ part }}{% endif %}{% endfor %}"
+)]
+pub struct Prose {
+    parts: Vec<String>,
+}
+
+impl HtmlSafe for Prose {}
+
+impl Prose {
+    pub fn new(text: impl Display) -> Self {
+        let text = text.to_string();
+        Self { parts: text.splitn(text.matches('`').count() / 2 * 2 + 1, '`').map(str::to_owned).collect() }
+    }
+}
+
 /// The result of a form, at the top of the next page.
 #[derive(Clone, Template)]
 #[template(path = "widgets/message.html")]
@@ -107,6 +126,7 @@ pub struct Field {
     hint: &'static str,
     /// `select`, or the type of an input.
     kind: &'static str,
+    autocomplete: &'static str,
     is_required: bool,
     value: String,
     /// The form was sent, so `value` is what was typed.
@@ -119,13 +139,15 @@ impl HtmlSafe for Field {}
 
 impl Form<'_> {
     pub fn field(&self, name: &'static str, label: impl Display) -> Field {
-        let is_typed = self.visit.form.get("action") == self.action;
+        let is_typed =
+            self.visit.form.get("action") == self.action && !name.contains("password") && name != "code";
         Field {
             id: format!("{}-{name}", self.action),
             name,
             label: label.to_string(),
             hint: "",
             kind: "text",
+            autocomplete: "off",
             is_required: true,
             value: if is_typed { self.visit.form.get(name) } else { "" }.to_owned(),
             is_typed,
@@ -150,6 +172,11 @@ impl Field {
 
     pub fn kind(self, kind: &'static str) -> Self {
         Self { kind, ..self }
+    }
+
+    /// What a browser may fill in.
+    pub fn autocomplete(self, autocomplete: &'static str) -> Self {
+        Self { autocomplete, ..self }
     }
 
     pub fn optional(self) -> Self {
@@ -178,5 +205,33 @@ pub fn span(seconds: i64) -> String {
         seconds @ ..7200 => format!("{} min", seconds / 60),
         seconds @ ..172_800 => format!("{} h", seconds / 3600),
         seconds => format!("{} days", seconds / 86_400),
+    }
+}
+
+/// With three significant digits, or whole and in groups: 0.25, 12.5, 12,500.
+pub fn number(value: f64) -> String {
+    if value < 100.0 {
+        let text = format!("{value:.*}", if value < 10.0 { 2 } else { 1 });
+        return text.trim_end_matches('0').trim_end_matches('.').to_owned();
+    }
+    let digits: Vec<char> = format!("{value:.0}").chars().collect();
+    digits.rchunks(3).rev().map(String::from_iter).collect::<Vec<_>>().join(",")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn prose_sets_commands_as_code_and_stays_text() {
+        assert_eq!(Prose::new("run `a <b>` or ` c").to_string(), "run <code>a &#60;b&#62;</code> or ` c");
+    }
+
+    #[test]
+    fn numbers_are_short() {
+        assert_eq!(
+            [0.0, 0.254, 10.0, 12.54, 1_234_567.8].map(number),
+            ["0", "0.25", "10", "12.5", "1,234,568"]
+        );
     }
 }

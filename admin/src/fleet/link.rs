@@ -9,6 +9,8 @@ use coffer_client::{Client, ClientOptions, KeyAdmin};
 use futures::future::join_all;
 use tokio::time::timeout;
 
+use super::contents::Contents;
+use super::history::History;
 use super::view::{Details, MemberView, View};
 use crate::config::Config;
 use crate::model::{Cluster, Moment};
@@ -16,7 +18,7 @@ use crate::problem::{Problem, Result};
 use crate::sync::lock;
 
 /// A member that hangs delays the news of the others by so much.
-const STATUS_LIMIT: Duration = Duration::from_secs(2);
+pub(super) const STATUS_LIMIT: Duration = Duration::from_secs(2);
 
 /// Members take up to 14 s to test a key, and the leader needs one to store it.
 const DEADLINE: Duration = Duration::from_secs(16);
@@ -24,6 +26,9 @@ const DEADLINE: Duration = Duration::from_secs(16);
 /// Details make the leader call all members, so they are read only this often while no status hints at a change.
 const DETAILS_PERIOD: Duration = Duration::from_secs(60);
 
+/// Contents are read this often while a page shows them, which waits this long.
+const CONTENTS_PERIOD: Duration = Duration::from_secs(5);
+const CONTENTS_WAIT: Duration = Duration::from_millis(100);
 /// More than a replica set has.
 const MAX_MEMBERS: usize = 64;
 
@@ -33,6 +38,9 @@ pub struct Link {
     cluster: Cluster,
     client: OnceLock<Client>,
     view: Mutex<Arc<View>>,
+    pub history: Mutex<History>,
+    /// When a page last asked for the contents.
+    contents_wanted: Mutex<Option<Instant>>,
     /// When the details were read, and at which [`Link::marks`]. Held while they are read, so that old ones can't win.
     details_read: tokio::sync::Mutex<Option<(Instant, Marks)>>,
     /// Held while the project's settings are applied.
@@ -61,6 +69,8 @@ impl Link {
             config,
             cluster: cluster.clone(),
             client: OnceLock::new(),
+            history: Mutex::default(),
+            contents_wanted: Mutex::default(),
             view: Mutex::new(Arc::new(View { members, ..View::default() })),
             details_read: tokio::sync::Mutex::default(),
             following: tokio::sync::Mutex::default(),
@@ -117,7 +127,11 @@ impl Link {
                 }
             }
             learn_members(view);
+            if view.leader().is_none() {
+                view.contents = None;
+            }
         });
+        lock(&self.history).add(&self.view(), Moment::now());
         let now = self.view().endpoints();
         if let Some(client) = self.client.get().filter(|_| now != endpoints) {
             // The driver learns them too, or it would know nobody once all members were replaced.
@@ -138,6 +152,23 @@ impl Link {
             Ok(Err(error)) => Err(error.to_string()),
             Err(_) => Err(format!("no answer within {STATUS_LIMIT:?}")),
         }
+    }
+
+    /// For a page that shows the contents: reads them again if they are old. A slow answer serves its next refresh.
+    pub async fn refresh_contents(self: Arc<Self>) {
+        {
+            let mut wanted = lock(&self.contents_wanted);
+            if self.view().leader().is_none() || wanted.is_some_and(|at| at.elapsed() < CONTENTS_PERIOD) {
+                return;
+            }
+            *wanted = Some(Instant::now());
+        }
+        let read = tokio::spawn(async move {
+            let contents = Contents::read(self.client().ok()?, &self.view()).await?;
+            self.update(|view| view.contents = Some(Arc::new(contents)));
+            Some(())
+        });
+        drop(timeout(CONTENTS_WAIT, read).await);
     }
 
     pub async fn are_details_due(&self) -> bool {

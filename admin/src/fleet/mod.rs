@@ -1,7 +1,9 @@
 //! The adopted replica sets: connections to them, and what they last said. Pages read that, and never wait for a member.
 
+mod contents;
 mod denial;
 mod findings;
+mod history;
 mod link;
 mod view;
 
@@ -10,6 +12,7 @@ use std::sync::{Arc, Mutex};
 
 pub use denial::{Denial, region_help};
 pub use findings::Findings;
+pub use history::Point;
 pub use link::{Link, connect};
 #[cfg(test)]
 pub use view::examples;

@@ -1,6 +1,7 @@
 //! What is known of one replica set, and what follows from it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use coffer_client::backups::BackupStatus;
 use coffer_client::inventory::KeyInventory;
@@ -8,6 +9,7 @@ use coffer_client::keys::{Alert, KeyTask, KeyWorkResponse, KmsAccessSettings, Km
 use coffer_client::status::{EncryptionStatus, MemberState, RaftRole, RegionStatus, StatusResponse};
 use coffer_keyring::kms::KeyArn;
 
+use super::contents::Contents;
 use crate::model::{Cluster, Moment, Project};
 
 /// The id of the leader's alert about a replaced key, before that key's ARN.
@@ -18,6 +20,7 @@ pub struct View {
     pub members: Vec<MemberView>,
     /// The last that a leader said.
     pub details: Option<Details>,
+    pub contents: Option<Arc<Contents>>,
     /// Why it could not take the project's settings.
     pub refusal: Option<String>,
     /// When the certificate expires that it is called with.
@@ -150,6 +153,12 @@ impl View {
 
     pub fn health(&self) -> Health {
         self.members.iter().map(MemberView::health).max().unwrap_or(Health::Unknown)
+    }
+
+    /// How many committed entries a serving member has not applied.
+    pub fn lag(&self, member: &MemberView) -> Option<u64> {
+        let own = member.current().filter(|_| member.is(MemberState::Serving))?;
+        Some(self.leader()?.current()?.committed_index.saturating_sub(own.applied_index))
     }
 
     pub fn endpoints(&self) -> BTreeMap<u64, String> {

@@ -16,6 +16,8 @@ const LENGTH: std::ops::RangeInclusive<usize> = 12..=256;
 pub struct Passwords {
     by_address: Buckets,
     by_address_and_name: Buckets,
+    /// Codes of second factors, by account. A year of guessing with a stolen password has a chance of 5 %.
+    pub codes: Buckets,
     /// All callers together get one processor.
     hashing: tokio::sync::Mutex<()>,
 }
@@ -25,6 +27,7 @@ impl Default for Passwords {
         Self {
             by_address: Buckets::new(30, Duration::from_secs(1)),
             by_address_and_name: Buckets::new(5, Duration::from_secs(30)),
+            codes: Buckets::new(10, Duration::from_secs(1800)),
             hashing: tokio::sync::Mutex::default(),
         }
     }
@@ -70,6 +73,18 @@ impl Passwords {
         self.by_address.give_back(origin);
         self.by_address_and_name.give_back((origin, name));
         Ok(())
+    }
+
+    /// Counts a sign-in without a password.
+    pub fn limit_address(&self, address: IpAddr) -> Result<()> {
+        let refusal = |seconds| {
+            Problem::new(
+                StatusCode::TOO_MANY_REQUESTS,
+                "RATE_LIMITED",
+                format!("Too many sign-ins. Try again in {seconds} s."),
+            )
+        };
+        self.by_address.take(origin(address), Instant::now()).map(drop).map_err(refusal)
     }
 
     async fn in_turn<T: Send + 'static>(

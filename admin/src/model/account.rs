@@ -24,6 +24,19 @@ pub struct Account {
     /// The networks that it may call from; empty: all.
     pub access_list: BTreeSet<String>,
     pub login: Login,
+    #[serde(default)]
+    pub second_factor: Option<SecondFactor>,
+    /// The issuer and the subject of its first sign-in by OpenID Connect. An email address can pass to somebody else.
+    #[serde(default)]
+    pub provider_identity: Option<(String, String)>,
+}
+
+/// An authenticator app. The local copy has it too: it is needed in an outage, and is no login by itself.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct SecondFactor {
+    pub secret: Secret,
+    /// Hashes of the unused ones.
+    pub recovery_codes: BTreeSet<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -65,8 +78,24 @@ impl Account {
             org_roles: [OrgRole::Member].into(),
             project_roles: BTreeMap::new(),
             access_list: BTreeSet::new(),
+            second_factor: None,
+            provider_identity: None,
             login,
         }
+    }
+
+    /// For a person who has lost the means to sign in.
+    pub fn reset(&mut self, login: Login) {
+        (self.login, self.second_factor, self.provider_identity) = (login, None, None);
+    }
+
+    pub fn is_invited(&self) -> bool {
+        self.kind() == AccountKind::Person && self.password().is_none() && self.provider_identity.is_none()
+    }
+
+    pub fn is_owner(&self) -> bool {
+        self.org_roles.contains(&OrgRole::Owner)
+            || self.project_roles.values().any(|roles| roles.contains(&ProjectRole::Owner))
     }
 
     pub fn kind(&self) -> AccountKind {

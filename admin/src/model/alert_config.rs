@@ -80,7 +80,7 @@ impl AlertType {
             Self::KeyNeedsRotation => "The key is due for rotation",
             Self::Stalled => "A rotation or change is held up",
             Self::MemberDown => "A member is down or sealed",
-            Self::OwnersChanged => "The project's owners change",
+            Self::OwnersChanged => "Owners or database users change",
             Self::Other => "Any other alert",
         }
     }

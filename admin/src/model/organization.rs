@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Account, AccountKind, Author, DAY, Event, Id, Login, Moment, OrgRole, Project, Right, Secret, Target,
+    Account, AccountKind, Author, DAY, Event, Holdings, Id, Login, Moment, OrgRole, Project, Right, Secret,
+    Target,
 };
 use crate::problem::{Problem, Result, within};
 
@@ -26,6 +27,8 @@ pub struct Organization {
     pub projects: BTreeMap<Id, Project>,
     /// What the last change did. It is stored with the change, and copied to the activity log before the next one.
     pub events: Vec<Event>,
+    #[serde(default)]
+    pub requires_second_factor: bool,
 }
 
 impl Organization {
@@ -37,6 +40,7 @@ impl Organization {
             accounts: BTreeMap::new(),
             projects: BTreeMap::new(),
             events: Vec::new(),
+            requires_second_factor: false,
         }
     }
 
@@ -87,9 +91,23 @@ impl Organization {
                     _ => continue,
                 };
                 let (text, until) = (format!("{} {what}", author.name), Moment::now().plus(ANNOUNCED_FOR));
-                project.announce(text, before.owners_of(project.id), until);
+                project.announce(text, before.owners_of(project.id), until, false);
             }
         }
+    }
+
+    /// The roles in a project, or else in the organization.
+    pub fn roles(&self, project: Option<Id>) -> Holdings {
+        let mut all = Holdings::new();
+        for account in self.accounts.values() {
+            let roles: Vec<_> = match project {
+                Some(project) => account.roles_in(project).iter().map(ToString::to_string).collect(),
+                None => account.org_roles.iter().map(ToString::to_string).collect(),
+            };
+            // Service accounts can have the same name.
+            roles.into_iter().for_each(|role| all.entry(account.to_string()).or_default().push(role));
+        }
+        all
     }
 
     /// The rules that hold after every change.

@@ -5,11 +5,13 @@ use std::collections::BTreeMap;
 use coffer_client::keys::{KmsAccessSettings, MaintenanceWindow};
 use serde::{Deserialize, Serialize};
 
+use super::backup_schedule::WrittenSchedule;
 use super::{AlertConfig, AlertType, DAY, IamRole, Id, Moment, ProjectKey, Target, listed};
 use crate::problem::{Problem, Result, within};
 
 /// A change of the key is tested on all of them at once. Atlas has 25.
-const MAX_CLUSTERS: usize = 100;
+pub const MAX_CLUSTERS: usize = 100;
+const MAX_TAGS: usize = 50;
 const MAX_IAM_ROLES: usize = 100;
 const MAX_ALERT_CONFIGS: usize = 100;
 /// Older ones have long been sent, and stay in the activity log.
@@ -33,6 +35,39 @@ pub struct Project {
     deferrals: u32,
     pub revisions: Revisions,
     pub announcements: Vec<Announcement>,
+    /// Those that were switched on or off.
+    #[serde(default)]
+    pub features: BTreeMap<Feature, bool>,
+    #[serde(default)]
+    pub tags: BTreeMap<String, String>,
+}
+
+/// Atlas's settings of a project. Coffer has the first three; the others are only stored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Feature {
+    #[serde(rename = "isCollectDatabaseSpecificsStatisticsEnabled")]
+    Databases,
+    #[serde(rename = "isPerformanceAdvisorEnabled")]
+    Queries,
+    #[serde(rename = "isRealtimePerformancePanelEnabled")]
+    Charts,
+    #[serde(rename = "isDataExplorerEnabled")]
+    DataExplorer,
+    #[serde(rename = "isExtendedStorageSizesEnabled")]
+    ExtendedStorage,
+    #[serde(rename = "isSchemaAdvisorEnabled")]
+    SchemaAdvisor,
+}
+
+impl Feature {
+    pub const ALL: [Self; 6] = [
+        Self::Databases,
+        Self::Queries,
+        Self::Charts,
+        Self::DataExplorer,
+        Self::ExtendedStorage,
+        Self::SchemaAdvisor,
+    ];
 }
 
 /// Counts the changes of each setting. A cluster takes each change once, so what an operator changes there in an
@@ -58,6 +93,8 @@ pub struct Cluster {
     /// A directory in `credentials_dir`; empty: no TLS.
     pub credentials: String,
     pub applied: Revisions,
+    #[serde(default)]
+    pub schedule: WrittenSchedule,
 }
 
 /// When scheduled rotations start, in UTC.
@@ -68,7 +105,7 @@ pub struct Window {
     pub hour: u32,
 }
 
-/// A change of who controls the key.
+/// A change of who controls the key, or can use the data.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Announcement {
     pub id: Id,
@@ -76,6 +113,8 @@ pub struct Announcement {
     /// They are told even if they are no owners any more.
     pub former_owners: Vec<String>,
     pub until: Moment,
+    #[serde(default)]
+    pub is_of_data: bool,
 }
 
 impl Project {
@@ -93,11 +132,17 @@ impl Project {
             deferrals: 0,
             revisions: Revisions::default(),
             announcements: Vec::new(),
+            features: BTreeMap::new(),
+            tags: BTreeMap::new(),
         }
     }
 
     pub fn not_found() -> Problem {
         Problem::not_found("GROUP_NOT_FOUND", "project")
+    }
+
+    pub fn has(&self, feature: Feature) -> bool {
+        self.features.get(&feature).copied().unwrap_or(feature <= Feature::Charts)
     }
 
     pub fn cluster(&self, name: &str) -> Result<&Cluster> {
@@ -219,14 +264,15 @@ impl Project {
         Ok(())
     }
 
-    pub(super) fn announce(&mut self, text: String, former_owners: Vec<String>, until: Moment) {
+    pub fn announce(&mut self, text: String, former_owners: Vec<String>, until: Moment, is_of_data: bool) {
         self.announcements.retain(|old| old.until > Moment::now());
-        self.announcements.push(Announcement { id: Id::generate(), text, former_owners, until });
+        self.announcements.push(Announcement { id: Id::generate(), text, former_owners, until, is_of_data });
         self.announcements.drain(..self.announcements.len().saturating_sub(MAX_ANNOUNCEMENTS));
     }
 
     pub(super) fn check(&self) -> Result<()> {
         within(self.clusters.len(), MAX_CLUSTERS, "clusters in a project")?;
+        within(self.tags.len(), MAX_TAGS, "tags of a project")?;
         within(self.iam_roles.len(), MAX_IAM_ROLES, "IAM roles in a project")?;
         within(self.alert_configs.len(), MAX_ALERT_CONFIGS, "alert settings in a project")
     }
@@ -242,6 +288,7 @@ impl Cluster {
             endpoints,
             credentials,
             applied: Revisions::default(),
+            schedule: WrittenSchedule::default(),
         }
     }
 

@@ -47,7 +47,7 @@ roles!(ProjectRole {
 /// What a request needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Right {
-    /// Change one's own password, or end one's own token.
+    /// Change one's own password or second factor, or end one's own token.
     OwnLogin,
     /// See all accounts and all activity.
     SeeOrganization,
@@ -62,6 +62,8 @@ pub enum Right {
     ManageProject,
     /// Change the key, who is told about it, or the backups under it.
     OwnKey,
+    /// See and change database users.
+    ManageUsers,
 }
 
 impl Right {
@@ -77,7 +79,7 @@ impl Right {
             Self::Acknowledge => (&[Owner], &[ProjectRole::ClusterManager, ProjectRole::Owner]),
             Self::BackUp => (&[], &[ProjectRole::ClusterManager, ProjectRole::Owner]),
             Self::ManageProject => (&[Owner], &[ProjectRole::Owner]),
-            Self::OwnKey => (&[], &[ProjectRole::Owner]),
+            Self::OwnKey | Self::ManageUsers => (&[], &[ProjectRole::Owner]),
         }
     }
 }

@@ -44,7 +44,7 @@ macro_rules! as_string {
 
 /// 24 hexadecimal digits. New ones sort after older ones, and can be guessed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Id([u8; 12]);
+pub struct Id(pub [u8; 12]);
 
 as_string!(Id, { "type": "string", "pattern": "^[0-9a-fA-F]{24}$" });
 
@@ -100,6 +100,11 @@ impl Moment {
 
     pub fn plus(self, seconds: i64) -> Self {
         Self(self.0.saturating_add(seconds))
+    }
+
+    /// `2030-01-31`.
+    pub fn date(self) -> String {
+        self.to_string()[..10].to_owned()
     }
 
     /// For people: `2030-01-31 08:00:00 UTC`.

@@ -6,21 +6,18 @@
 use std::net::IpAddr;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use bytes::Bytes;
 use coffer_keyring::kms::is_private;
-use coffer_tls::{ClientTls, Stream};
+use coffer_tls::ClientTls;
 use http::Request;
-use http_body_util::Full;
-use hyper_util::rt::TokioIo;
 use ipnet::IpNet;
 use ring::hmac;
-use tokio::net::{TcpStream, lookup_host};
-use url::{Position, Url};
+use url::Url;
 
 use super::Failure;
 use crate::alerts::{AlertView, Notice};
 use crate::config::Parsed;
 use crate::model::{Moment, Project, Secret};
+use crate::outgoing;
 
 /// Not on the internet either (IANA's special-purpose registries): this host, shared, link-local, multicast and reserved
 /// addresses, and IPv6 addresses that stand for IPv4 ones.
@@ -51,43 +48,37 @@ pub async fn send(
         BASE64_STANDARD.encode(hmac::sign(&hmac::Key::new(algorithm, secret.0.as_bytes()), text.as_bytes()))
     };
     let (id, now) = (notice.id, Moment::now().0);
-    let request = Request::post(&url[Position::BeforePath..Position::AfterQuery])
-        .header("host", &url[Position::BeforeHost..Position::AfterPort])
-        .header("user-agent", "coffer-admin")
+    let request = Request::post("/")
         .header("content-type", "application/json")
         .header("x-mms-event", if notice.alert.resolved.is_some() { "alert.close" } else { "alert.open" })
         .header("x-mms-signature", sign(hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY, &body))
         .header("webhook-id", id.to_string())
         .header("webhook-timestamp", now)
         .header("webhook-signature", format!("v1,{}", sign(hmac::HMAC_SHA256, &format!("{id}.{now}.{body}"))))
-        .body(Full::new(Bytes::from(body)))
+        .body(body.into_bytes())
         .map_err(|error| Failure::Permanent(error.to_string()))?;
-    let stream = TokioIo::new(dial(&url, allowed).await.map_err(Failure::temporary)?);
-    let (mut sender, connection) =
-        hyper::client::conn::http1::handshake(stream).await.map_err(Failure::temporary)?;
-    let _connection = tokio_util::task::AbortOnDropHandle::new(tokio::spawn(connection));
-    match sender.send_request(request).await.map_err(Failure::temporary)?.status().as_u16() {
+    let addresses = permitted(&url, allowed).await.map_err(Failure::temporary)?;
+    match outgoing::send(&url, &addresses, &ClientTls::default(), request)
+        .await
+        .map_err(Failure::temporary)?
+        .status()
+        .as_u16()
+    {
         200..=299 => Ok(()),
         status @ (400 | 410 | 413 | 422) => Err(Failure::Permanent(format!("HTTP status {status}"))),
         status => Err(Failure::Temporary(format!("HTTP status {status}"))),
     }
 }
 
-async fn dial(url: &Url, allowed: &[Parsed<IpNet>]) -> std::io::Result<Box<dyn Stream>> {
-    let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
-    let found = lookup_host((host, url.port_or_known_default().unwrap_or_default())).await?;
-    let addresses: Vec<_> = found.filter(|address| may_reach(address.ip(), allowed)).collect();
+async fn permitted(url: &Url, allowed: &[Parsed<IpNet>]) -> std::io::Result<Vec<std::net::SocketAddr>> {
+    let mut addresses = outgoing::resolve(url).await?;
+    addresses.retain(|address| may_reach(address.ip(), allowed));
     if addresses.is_empty() {
         return Err(std::io::Error::other(
             "its address is private: an operator must allow it in notices.webhook_networks",
         ));
     }
-    let stream = TcpStream::connect(&addresses[..]).await?;
-    if url.scheme() == "http" {
-        Ok(Box::new(stream))
-    } else {
-        ClientTls::default().connect(host, stream, "http/1.1").await
-    }
+    Ok(addresses)
 }
 
 fn may_reach(address: IpAddr, allowed: &[Parsed<IpNet>]) -> bool {
@@ -124,9 +115,10 @@ mod tests {
 
     #[tokio::test]
     async fn a_name_is_checked_by_the_address_that_it_has() {
-        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let url = Url::parse(&format!("http://localhost:{}", listener.local_addr().unwrap().port())).unwrap();
-        assert!(dial(&url, &[]).await.is_err_and(|error| error.to_string().contains("webhook_networks")));
-        assert!(dial(&url, &[Parsed("127.0.0.1/32".parse().unwrap())]).await.is_ok());
+        let url = Url::parse("http://localhost").unwrap();
+        assert!(
+            permitted(&url, &[]).await.is_err_and(|error| error.to_string().contains("webhook_networks"))
+        );
+        assert!(permitted(&url, &[Parsed("127.0.0.1/32".parse().unwrap())]).await.is_ok());
     }
 }

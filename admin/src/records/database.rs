@@ -1,8 +1,9 @@
-//! The two collections in the replica set.
+//! The collections in the replica set.
 //!
 //! ```text
 //! organizations  {_id, revision, sealed}
-//! events         {_id, organization, project, kind, created, sealed}
+//! events         {_id, organization, project, kind, created, sealed}      changes
+//! activity       {_id, expires, sealed}                                   all other events, for backups and a lost state_dir
 //! ```
 
 use std::collections::BTreeMap;
@@ -15,14 +16,11 @@ use futures::TryStreamExt;
 
 use super::RecordsKey;
 use crate::config::Config;
-use crate::model::{DAY, Event, Id, Moment, Organization};
+use crate::model::{Event, Id, Moment, Organization, Topic};
 use crate::problem::{Problem, Result, within};
 
 /// Half of the largest document, and room for about 20,000 clusters.
 const MAX_RECORD_BYTES: usize = 8 << 20;
-
-/// Ten years: longer than audits look back.
-const EVENT_RETENTION: i64 = 3653 * DAY;
 
 /// Outlasts an election.
 const DEADLINE: Duration = Duration::from_secs(5);
@@ -31,6 +29,7 @@ pub struct Database {
     database: coffer_client::Database,
     organizations: Collection,
     events: Collection,
+    activity: Collection,
     key: RecordsKey,
 }
 
@@ -58,6 +57,7 @@ impl Database {
         Ok(Self {
             organizations: database.collection("organizations"),
             events: database.collection("events"),
+            activity: database.collection("activity"),
             database,
             key,
         })
@@ -144,11 +144,49 @@ impl Database {
         Ok((events, total as usize))
     }
 
+    /// Stores events that are no changes, with their organizations. Can be repeated.
+    pub async fn store_activity(&self, events: &[(Id, Event)]) -> Result<()> {
+        let upsert = |stored @ (_, event): &(Id, Event)| {
+            let id = format!("{} {}", event.created, event.id);
+            let expires = (event.topic() != Topic::Holdings)
+                .then(|| date(event.created.plus(event.topic().retention())));
+            doc! { "u": { "expires": expires, "sealed": binary(self.key.seal(&format!("activity {id}"), stored)) }, "q": { "_id": id }, "upsert": true }
+        };
+        let command =
+            doc! { "update": self.activity.name(), "updates": events.iter().map(upsert).collect::<Vec<_>>() };
+        match self.database.run_command(&command).await.map_err(unavailable)?.contains_key("writeErrors") {
+            true => {
+                Err(Problem::unavailable("The cluster that stores the console's records refuses events."))
+            }
+            false => Ok(()),
+        }
+    }
+
+    /// The next of those events after the place `after`, which it moves; `None` at the end. Forged ones are left out.
+    pub async fn read_activity(&self, after: &mut String, limit: u64) -> Result<Option<Vec<(Id, Event)>>> {
+        let options = FindOptions { sort: Some(doc! { "_id": 1 }), limit, ..FindOptions::default() };
+        let found = find(&self.activity, &doc! { "_id": { "$gt": &*after } }, options).await?;
+        let open = |record: &Document| {
+            *after = record.get_str("_id").map_or_else(|_| char::MAX.into(), str::to_owned);
+            self.open(&format!("activity {after}"), record).ok()
+        };
+        Ok((!found.is_empty()).then(|| found.iter().filter_map(open).collect()))
+    }
+
+    pub async fn expire_activity(&self) -> Result<()> {
+        let index = doc! { "name": "expiry", "key": { "expires": 1 }, "expireAfterSeconds": 0 };
+        self.database
+            .run_command(&doc! { "createIndexes": self.activity.name(), "indexes": [index] })
+            .await
+            .map(drop)
+            .map_err(unavailable)
+    }
+
     async fn create_indexes(&self) -> Result<()> {
         let command = doc! { "createIndexes": self.events.name(), "indexes": [
             { "name": "organization", "key": { "organization": 1, "_id": 1 } },
             { "name": "project", "key": { "organization": 1, "project": 1, "_id": 1 } },
-            { "name": "expiry", "key": { "created": 1 }, "expireAfterSeconds": EVENT_RETENTION },
+            { "name": "expiry", "key": { "created": 1 }, "expireAfterSeconds": Topic::Other.retention() },
         ] };
         self.database.run_command(&command).await.map(drop).map_err(unavailable)
     }

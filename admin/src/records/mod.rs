@@ -9,14 +9,17 @@ mod database;
 mod pending;
 mod seal;
 mod state_dir;
+mod used_codes;
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 pub use database::{Database, EventFilter};
 pub use pending::{PendingKey, PendingKeys};
 pub use seal::RecordsKey;
 pub use state_dir::StateDir;
+pub use used_codes::UsedCodes;
 
 use crate::model::{Account, Event, Id, Organization};
 use crate::problem::{Problem, Result};
@@ -26,10 +29,13 @@ use crate::sync::lock;
 pub const COPY: &str = "organization";
 
 pub struct Records {
-    database: Database,
+    pub database: Database,
+    /// Gets each revision that is read or written.
+    follower: Box<dyn Fn(&Organization) + Send + Sync>,
     /// `None` on the command line, which runs beside the server.
     local: Option<Arc<StateDir>>,
     organizations: Mutex<BTreeMap<Id, Arc<Organization>>>,
+    reads: AtomicU64,
     /// Why the last refresh failed.
     outage: Mutex<Option<Problem>>,
     /// Held during a refresh or a change.
@@ -52,8 +58,19 @@ impl Records {
             local,
             organizations: Mutex::new(copies.into_iter().map(|(id, copy)| (id, Arc::new(copy))).collect()),
             outage: Mutex::default(),
+            reads: AtomicU64::new(0),
+            follower: Box::new(|_| {}),
             progress: tokio::sync::Mutex::default(),
         })
+    }
+
+    pub fn followed_by(self, follower: impl Fn(&Organization) + Send + Sync + 'static) -> Self {
+        Self { follower: Box::new(follower), ..self }
+    }
+
+    /// How many revisions were read that this process has not written.
+    pub fn reads(&self) -> u64 {
+        self.reads.load(Ordering::Relaxed)
     }
 
     pub fn all(&self) -> Vec<Arc<Organization>> {
@@ -150,6 +167,7 @@ impl Records {
                     return Err(went_back(id));
                 }
                 self.take(organization, progress);
+                self.reads.fetch_add(1, Ordering::Relaxed);
             }
         }
         self.settle(progress).await
@@ -157,6 +175,7 @@ impl Records {
 
     fn take(&self, organization: Organization, progress: &mut BTreeMap<Id, Progress>) -> Arc<Organization> {
         progress.insert(organization.id, Progress { revision: organization.revision, ..Progress::default() });
+        (self.follower)(&organization);
         let organization = Arc::new(organization);
         lock(&self.organizations).insert(organization.id, organization.clone());
         organization

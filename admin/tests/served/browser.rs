@@ -29,6 +29,7 @@ async fn an_owner_protects_three_members_revokes_the_key_and_rescues_them_in_an_
     let (service, path) =
         (admin.with_role(&group, "GROUP_OWNER").await?, format!("{group}/encryptionAtRest"));
 
+    browse(&admin, &cluster, "tune", &key).await?;
     browse(&admin, &cluster, "revoke", &key).await?;
     assert!(cluster.all_exited(PATIENCE).await?.iter().all(|(_, status)| status.code() == Some(77)));
     for words in ["members will stop", "does not answer since it was denied the key"] {
@@ -59,6 +60,16 @@ async fn an_owner_protects_three_members_revokes_the_key_and_rescues_them_in_an_
         service.send("PATCH", &path, json!({ "awsKms": { "requirePrivateNetworking": true } })).await?;
     assert_eq!((refused.status, refused.header("retry-after")), (503, "5"));
     browse(&admin, &cluster, "rescue", &key).await?;
+    for (filter, words, times) in [
+        ("search=Moved", "to eu-west-1 in an outage", 1),
+        ("topic=REVOCATIONS", "SHUT_DOWN_ON_REVOCATION", 3),
+    ] {
+        service
+            .until(&format!("/api/coffer/v1{group}/activity?{filter}"), |reply| {
+                reply.text.matches(words).count() == times
+            })
+            .await?;
+    }
     cluster.wait_keys("the other Region", PATIENCE, |key| key.home_region == FALLBACK).await?;
     admin.stop().await?;
     cluster.finish_expecting(&["denied", "denial", "revoked", "unreachable"])

@@ -1,14 +1,19 @@
 //! `coffer-admin` as a process, with real members, the KMS emulator, stock clients and a browser.
 
 mod access;
+mod activity;
 mod backups;
 mod browser;
 mod clients;
+mod database_users;
 mod keys;
+mod monitoring;
 mod notices;
 mod outage;
 mod protocol;
 mod recovery;
 mod revocation;
 mod scale;
+mod sign_in;
 mod support;
+mod terraform;

@@ -34,9 +34,24 @@ async fn with_a_thousand_clusters_every_page_takes_under_200_ms() -> Result<()> 
         .await?;
 
     let one = format!("/clusters/{}", person.get(&project).await?.between("/clusters/", '"')?);
-    let pages = ["", &one, "/advanced", "/keys", "/alerts", "/activity", "/access", "/settings"]
-        .map(|page| format!("{project}{page}"));
-    for page in pages.iter().map(String::as_str).chain(["/", "/activity", "/access"]) {
+    let pages = [
+        "",
+        &one,
+        &format!("{one}/queries"),
+        &format!("{one}/backups"),
+        "/report",
+        "/activity?search=nothing",
+        "/advanced",
+        "/keys",
+        "/alerts",
+        "/activity",
+        "/access",
+        "/settings",
+    ]
+    .map(|page| format!("{project}{page}"));
+    for page in
+        pages.iter().map(String::as_str).chain(["/", "/activity", "/activity?search=nothing", "/access"])
+    {
         let mut times = Vec::new();
         for _ in 0..11 {
             let started = Instant::now();

@@ -1,65 +1,11 @@
-// An owner uses the console in Chromium. With COFFER_SCREENSHOTS, every inspected page is saved into that directory.
-
+// An owner uses the console in Chromium.
 const assert = require("node:assert/strict");
-const { existsSync } = require("node:fs");
-const axe = require("axe-core");
-const { chromium } = require("playwright-core");
+const { readFile } = require("node:fs/promises");
+const { MongoClient } = require("mongodb");
+const { hasScripts, browse, fill, see, shown, press, follow, watch, inspect, signIn } = require("./browser");
 const { scene, ROLE, createRole, permitRole, disableKey, until } = require("./owner");
 
-const hasScripts = scene.part !== "protectWithoutScripts";
 let page;
-
-const fill = (label, value) => page.getByLabel(label).fill(value);
-const see = (text) => page.getByText(text).first().waitFor();
-const shown = (caption) => page.locator("figure", { hasText: caption }).locator("pre").textContent();
-
-/** By keyboard. */
-async function activate(role, name) {
-  await Promise.all([
-    page.waitForEvent("load"),
-    page.getByRole(role, { name, exact: true }).first().press("Enter"),
-  ]);
-}
-const press = (name) => activate("button", name);
-const follow = (name) => activate("link", name);
-
-/** Without scripts, people reload. */
-const watch = (locator) =>
-  until(async () => (await locator.count()) > 0 || void (hasScripts || (await follow("Reload"))));
-
-/** Checks the page on a phone in dark mode and on a desktop. */
-async function inspect(name) {
-  if (!hasScripts) return;
-  await page.evaluate(axe.source);
-  for (const [width, colorScheme] of [
-    [375, "dark"],
-    [1440, "light"],
-  ]) {
-    await page.setViewportSize({ width, height: 600 });
-    await page.emulateMedia({ colorScheme });
-    const directory = process.env.COFFER_SCREENSHOTS;
-    if (directory)
-      await page.screenshot({ path: `${directory}/${name}-${width}.png`, fullPage: true, caret: "initial" });
-    const found = await page.evaluate(async () => {
-      const { violations } = await axe.run({ preload: false, resultTypes: ["violations"] });
-      return violations.map(({ id, nodes }) => `${id}: ${nodes[0].html} ${nodes[0].failureSummary}`);
-    });
-    assert.deepEqual(found, [], `${name} at ${width}: ${found}`);
-    assert.equal(
-      await page.evaluate(() => document.documentElement.scrollWidth),
-      width,
-      `${name} is too wide`,
-    );
-  }
-}
-
-async function signIn() {
-  await page.getByLabel("Email address").focus();
-  await page.keyboard.insertText(scene.person[0]);
-  await page.keyboard.press("Tab");
-  await page.keyboard.insertText(scene.person[1]);
-  await press("Sign in");
-}
 
 async function createProject() {
   await fill("Project name", "Shop");
@@ -110,7 +56,6 @@ async function switchCluster() {
   await follow("Change encryption of orders");
   await inspect("review");
   await press("Turn encryption on");
-  await inspect("cluster");
   const settled = page.locator("main", {
     has: page.getByText("On", { exact: true }),
     hasNotText: "Nothing can be changed",
@@ -119,6 +64,11 @@ async function switchCluster() {
   await follow("Advanced");
   await watch(page.getByRole("heading", { name: "Key accessible" }));
   await inspect("advanced");
+  if (hasScripts) {
+    await follow("Coffer");
+    await see("0 open");
+    await follow("Shop");
+  }
 }
 
 async function lookAfterIt() {
@@ -145,26 +95,86 @@ async function lookAfterIt() {
   await press("Save window");
   await press("Rotate");
   await see("The rotation has started");
-  await inspect("keys");
   await watch(page.locator("#keys", { hasNotText: "updating" }));
 
   await follow("Activity");
+  await fill("Person, cluster or words", "ada window");
+  await press("Filter");
   await see("Sundays at 03:00 UTC");
   await press("Verify audit logs");
   await see("All audit logs are intact");
-  await inspect("activity");
 }
 
 async function protect() {
   for (const step of [createProject, setKey, switchCluster, lookAfterIt]) await step();
   for (const [link, name] of [
     ["Settings", "settings"],
-    [scene.person[0], "profile"],
     ["Coffer", "projects"],
   ]) {
     await follow(link);
     await inspect(name);
   }
+}
+
+/** An application gets its user, and the index that it lacks. */
+async function tune() {
+  for (const link of ["Shop", "orders", "Database users"]) await follow(link);
+  await fill("Name of the user", "<i>app");
+  await fill("Roles of the user", "readWrite@shop");
+  await press("Create user");
+  const auth = { username: "<i>app", password: await shown("Password") };
+  await inspect("users");
+  const client = await MongoClient.connect(`mongodb://${scene.endpoint}/?tls=true`, { auth });
+  try {
+    const orders = client.db("shop").collection("<i>orders");
+    await orders.insertMany(Array.from({ length: 5000 }, (_, at) => ({ at, customer: `secret-${at % 500}` })));
+    await orders.find({ customer: "secret-7" }).sort({ at: -1 }).toArray();
+    await follow("Queries");
+    await page.getByRole("row", { name: /find shop.<i>orders.*COLLSCAN.*Missing index.*5,000 10$/ }).waitFor();
+    assert.doesNotMatch(await page.content(), /secret-/);
+    const key = /createIndex\((.*)\)/.exec(await shown("For mongosh"))[1];
+    assert.equal(key, '{"customer": 1, "at": -1}');
+    await inspect("queries");
+    await orders.createIndex(JSON.parse(key));
+    await follow("Reload");
+    assert.equal(await page.getByText("Missing index").count(), 0);
+  } finally {
+    await client.close();
+  }
+  await follow("Overview");
+  await watch(page.getByRole("row", { name: /^shop 1 5,000/ }));
+  assert.equal(await page.locator("#load").getByRole("img").count(), 5);
+  assert.equal(await page.getByRole("row", { name: /^Member \d/ }).count(), 3);
+  await inspect("cluster");
+  await follow("Keys");
+  await watch(page.locator(".tree li li", { hasText: /member 3.*Version.*old.*Database\s+shop/s }));
+  await inspect("keys");
+}
+
+async function download(link) {
+  const [file] = await Promise.all([page.waitForEvent("download"), page.getByRole("link", { name: link }).click()]);
+  return readFile(await file.path(), "utf8");
+}
+
+/** All members are down, and the console has restarted since. */
+async function audit() {
+  await follow("Activity");
+  await page.getByLabel("Topic").selectOption("Revocations");
+  await press("Filter");
+  await see("Saw that the key was revoked");
+  await see("Found the key denied in us-east-1");
+  await inspect("activity");
+  assert.equal((await download("Download as CSV")).match(/MEMBER_STOPPED/g).length, 3);
+  await follow("Report");
+  const rows = (table, name) => page.getByRole("table", { name: table }).getByRole("row", { name }).count();
+  assert.equal(await rows("Revocations", /member \d.*After \d+ s Not yet/), 3);
+  assert.equal(await rows("Which keys", new RegExp(`data on the members ${scene.key}.*Now`)), 1);
+  assert.equal(await rows("Who held", /ada@example.com Project Owner/), 1);
+  assert.equal(await rows("rotations", /Rotated the master key/), 3);
+  assert.equal(await rows("audit chains", /Passed/), 3);
+  await inspect("report");
+  const saved = await download("Save as a file");
+  assert(saved.includes("database user &#60;i&#62;app") && !/<i>|@shop|<script/.test(saved));
 }
 
 async function revoke() {
@@ -190,6 +200,7 @@ async function revoked() {
   await follow("What each key opens");
   await watch(page.locator("#inventory").getByRole("row", { name: /eu-west-1.*(Yes|Assume so)/ }));
   await inspect("inventory");
+  await audit();
 }
 
 async function rescue() {
@@ -222,43 +233,21 @@ async function backups() {
   await see("The schedule was saved");
   const restored = page.getByRole("row", { name: /shop2.*restored: 2/ });
   await until(async () => (await follow("Reload"), await restored.count()));
+  await see("Every moment from");
   await inspect("backups");
   await press("Move backups");
   await see("The backups were moved");
+  await press("Test now");
+  await follow("Report");
+  const tested = page.getByRole("table", { name: "Tests of backups" }).getByText("Passed");
+  await until(async () => (await follow("Reload"), await tested.count()));
+  await follow("Activity");
+  await fill("Person, cluster or words", "restore complete");
+  await press("Filter");
+  await see(/the restore \d+ is complete/);
 }
 
-async function main() {
-  const candidates = process.env.PATH.split(":").flatMap((folder) => [
-    `${folder}/chromium`,
-    `${folder}/chromium-browser`,
-  ]);
-  const browser = await chromium.launch({
-    executablePath: process.env.CHROMIUM ?? candidates.find(existsSync),
-    args: [
-      "--disable-gpu",
-      "--disable-quic",
-      "--no-proxy-server",
-      "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE localhost",
-    ],
-  });
-  page = await browser.newPage({ ignoreHTTPSErrors: true, javaScriptEnabled: hasScripts });
-  const errors = [];
-  page.on("pageerror", (error) => errors.push(error));
-  page.on(
-    "console",
-    (message) => message.text().includes("Content Security Policy") && errors.push(message.text()),
-  );
-  try {
-    await page.goto(scene.url);
-    await signIn();
-    await { protect, protectWithoutScripts: protect, revoke, revoked, rescue, backups }[scene.part]();
-    assert.deepEqual(errors, []);
-  } catch (error) {
-    console.log(await page.locator("main").innerText());
-    throw error;
-  } finally {
-    await browser.close();
-  }
-}
-
-main();
+browse((opened) => {
+  page = opened;
+  return { protect, protectWithoutScripts: protect, tune, revoke, revoked, rescue, backups }[scene.part]();
+});

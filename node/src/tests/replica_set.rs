@@ -397,7 +397,7 @@ impl TestMember {
         KeyAdminClient::new(self.channel())
     }
 
-    fn channel(&self) -> Channel {
+    pub fn channel(&self) -> Channel {
         Channel::from_shared(format!("http://{}", self.address)).unwrap().connect_lazy()
     }
 

@@ -83,6 +83,12 @@ struct ClusterView {
     /// In version 2023-01-01.
     #[serde(skip_serializing_if = "Option::is_none")]
     provider_settings: Option<Value>,
+    /// In version 2023-01-01.
+    #[serde(rename = "mongoURI", skip_serializing_if = "Option::is_none")]
+    mongo_uri: Option<String>,
+    /// In version 2023-01-01: when the cluster was adopted.
+    #[serde(rename = "mongoURIUpdated", skip_serializing_if = "Option::is_none")]
+    mongo_uri_updated: Option<Moment>,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -174,6 +180,8 @@ fn view(call: &Call, cluster: &Cluster) -> Result<ClusterView> {
         backup_enabled: view.has_backups(),
         pit_enabled: view.has_backups(),
         paused: false,
+        mongo_uri: (call.version == FIRST).then(|| cluster.connection_string()),
+        mongo_uri_updated: (call.version == FIRST).then_some(cluster.created),
         replication_specs: vec![specification],
         provider_settings: (call.version == FIRST)
             .then(|| json!({ "providerName": "AWS", "instanceSizeName": SIZE, "regionName": region })),

@@ -3,15 +3,28 @@
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use crate::api::call::{Call, Page};
+use crate::activity::Filter;
+use crate::api::call::{Call, MAX_PAGE, Page};
 use crate::api::operation::{Operation, operation};
-use crate::model::{Event, Id, Moment};
+use crate::api::version::Prefix;
+use crate::model::{Event, Id, Moment, Topic};
 use crate::problem::{Problem, Result};
 use crate::records::EventFilter;
 
 pub fn operations() -> Vec<Operation> {
     let filters = &["eventType", "minDate", "maxDate"];
+    let own = |route| {
+        operation(
+            route,
+            "List the activity of console and members, newest first, also while all members are down",
+            activity,
+        )
+        .under(&[Prefix::Coffer])
+        .filters(&["topic", "from", "until", "search", "start"])
+    };
     vec![
+        own("GET G/activity"),
+        own("GET O/activity"),
         operation("GET G/events", "List a project's events, newest first", list).filters(filters),
         operation("GET G/events/{eventId}", "Get an event of a project", get),
         operation("GET O/events", "List an organization's own events, newest first", list).filters(filters),
@@ -30,6 +43,36 @@ struct EventView {
     username: String,
     remote_address: Option<String>,
     description: String,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct ActivityPart {
+    events: Vec<ActivityView>,
+    /// `start` for the older events; null at the end.
+    next: Option<String>,
+}
+
+#[derive(Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+struct ActivityView {
+    topic: Topic,
+    cluster_name: Option<String>,
+    member_id: Option<u64>,
+    #[serde(flatten)]
+    event: EventView,
+}
+
+async fn activity(call: Call, (): ()) -> Result<ActivityPart> {
+    let found = call.scope.activity(Filter::read(&call.query, MAX_PAGE)?).await?;
+    let show = |mut event: Event| {
+        let (cluster_name, member_id) =
+            event.source.take().map(|source| (source.cluster_name, source.member)).unzip();
+        ActivityView { topic: event.topic(), cluster_name, member_id, event: view(&call, event) }
+    };
+    Ok(ActivityPart {
+        events: found.events.into_iter().map(show).collect(),
+        next: found.next.map(|next| next.to_string()),
+    })
 }
 
 fn view(call: &Call, event: Event) -> EventView {

@@ -4,9 +4,11 @@ mod alerts;
 mod api_keys;
 mod backups;
 mod clusters;
+mod database_users;
 mod encryption;
 mod events;
 mod iam_roles;
+mod project_settings;
 mod projects;
 mod service_accounts;
 
@@ -15,6 +17,8 @@ use super::operation::Operation;
 pub fn all() -> Vec<Operation> {
     let groups = [
         ("Projects", projects::operations()),
+        ("Project Settings", project_settings::operations()),
+        ("Database Users", database_users::operations()),
         ("Cloud Provider Access", iam_roles::operations()),
         ("Encryption at Rest", encryption::operations()),
         ("Clusters", clusters::operations()),

@@ -8,6 +8,7 @@ use crate::actions::projects;
 use crate::api::call::{Call, Page};
 use crate::api::operation::{Operation, operation, unsupported};
 use crate::api::version::Prefix;
+use crate::model::database_user::Label;
 use crate::model::{Id, Moment, Project, Window};
 use crate::problem::{Problem, Result};
 
@@ -22,7 +23,7 @@ pub fn operations() -> Vec<Operation> {
         operation("POST /groups", "Create a project, which the caller then owns", create).status(201),
         operation("GET /groups/byName/{groupName}", "Find a project by its name", by_name),
         operation("GET G", "Get a project", get),
-        operation("PATCH G", "Rename a project", rename),
+        operation("PATCH G", "Change a project's name or tags", rename),
         operation("DELETE G", "Delete a project without clusters", |mut call, ()| async move {
             projects::delete(&mut call.scope).await
         })
@@ -72,6 +73,7 @@ struct ProjectView {
     name: String,
     created: Moment,
     cluster_count: usize,
+    tags: Vec<Label>,
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -79,11 +81,13 @@ struct ProjectView {
 struct NewProject {
     name: String,
     org_id: Option<Id>,
+    tags: Option<Vec<Label>>,
 }
 
 #[derive(Deserialize, JsonSchema)]
 struct ProjectChange {
     name: Option<String>,
+    tags: Option<Vec<Label>>,
 }
 
 #[derive(Default, Serialize, Deserialize, JsonSchema)]
@@ -116,7 +120,18 @@ fn organization(call: &Call) -> OrganizationView {
 
 fn view(call: &Call, project: &Project) -> ProjectView {
     let (id, org_id, created) = (project.id, call.scope.organization.id, project.created);
-    ProjectView { id, org_id, name: project.name.clone(), created, cluster_count: project.clusters.len() }
+    ProjectView {
+        id,
+        org_id,
+        name: project.name.clone(),
+        created,
+        cluster_count: project.clusters.len(),
+        tags: project.tags.clone().into_iter().map(|(key, value)| Label { key, value }).collect(),
+    }
+}
+
+fn tags(sent: Vec<Label>) -> projects::Tags {
+    sent.into_iter().map(|tag| (tag.key, tag.value)).collect()
 }
 
 async fn list(call: Call, (): ()) -> Result<Page<ProjectView>> {
@@ -139,21 +154,31 @@ async fn create(mut call: Call, new: NewProject) -> Result<ProjectView> {
     if new.org_id.is_some_and(|id| id != call.scope.organization.id) {
         return Err(Problem::not_found("ORG_NOT_FOUND", "organization"));
     }
-    projects::create(&mut call.scope, &new.name).await?;
+    projects::create(&mut call.scope, &new.name, tags(new.tags.unwrap_or_default())).await?;
     get(call, ()).await
 }
 
 async fn rename(mut call: Call, change: ProjectChange) -> Result<ProjectView> {
     let name = change.name.unwrap_or(call.scope.project()?.name.clone());
-    projects::rename(&mut call.scope, &name).await?;
+    if change.tags.is_none() || name != call.scope.project()?.name {
+        projects::rename(&mut call.scope, &name).await?;
+    }
+    if let Some(sent) = change.tags {
+        projects::set_tags(&mut call.scope, tags(sent)).await?;
+    }
     get(call, ()).await
 }
 
 async fn window(call: Call, (): ()) -> Result<MaintenanceWindow> {
     let project = call.scope.project()?;
     let (day_of_week, hour_of_day) = project.window.map(|window| (window.day, window.hour)).unzip();
+    // Clients of v1.0 need a day. Without a window, a rotation can start today, at any hour.
+    let today = call
+        .url
+        .contains(Prefix::V1.path())
+        .then(|| time::OffsetDateTime::now_utc().weekday().number_from_sunday().into());
     Ok(MaintenanceWindow {
-        day_of_week,
+        day_of_week: day_of_week.or(today),
         hour_of_day,
         number_of_deferrals: project.deferrals(Moment::now()),
         ..MaintenanceWindow::default()

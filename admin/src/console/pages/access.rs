@@ -3,6 +3,7 @@
 use askama::Template;
 
 use crate::actions::accounts::{self, Created, Roles};
+use crate::actions::sign_in;
 use crate::console::html;
 use crate::console::visit::{Done, Visit};
 use crate::console::widgets::choices;
@@ -98,6 +99,11 @@ pub async fn act(v: &mut Visit) -> Result<Done> {
             let role = chosen_role(v);
             accounts::update(&mut v.scope, v.form.required("account")?, Some(&role), None, None).await?;
             Ok(Done::new("The role was granted."))
+        }
+        action @ ("require-factor" | "waive-factor") => {
+            sign_in::require_factor(&mut v.scope, action == "require-factor")
+                .await
+                .map(|()| Done::new("The rule was saved."))
         }
         "invite" => add(v, accounts::new_person(v.form.get("email"))?)
             .await

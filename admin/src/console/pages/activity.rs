@@ -1,36 +1,31 @@
-//! Who changed what, as a page and as CSV, and the check of the members' audit logs.
+//! The activity as a page and as CSV, and the check of the members' audit logs.
 
 use askama::Template;
 use http::StatusCode;
 
 use super::members::cluster_choices;
 use crate::actions::clusters;
+use crate::activity::{Filter, Found};
 use crate::console::html;
 use crate::console::visit::{Done, Next, Visit};
-use crate::model::{Event, Right};
+use crate::model::{Event, Right, Topic};
 use crate::problem::{Problem, Result};
-use crate::records::EventFilter;
 use crate::web::Response;
 
 const PAGE: usize = 50;
 
-/// The rows of one file. The page links as many files as it takes.
-const FILE: usize = 10_000;
+/// The rows of one file, which is made in memory.
+const FILE: usize = 100_000;
 
 #[derive(Template)]
 #[template(path = "activity.html")]
 struct ActivityPage<'a> {
     v: &'a Visit,
-    /// `None` while the records are unavailable.
-    events: Option<Vec<Event>>,
-    page: usize,
-    pages: usize,
-    files: usize,
+    found: Found,
+    /// The filter, for links.
+    query: String,
+    topics: Vec<(String, String)>,
     clusters: Vec<(String, String)>,
-}
-
-fn page_number(v: &Visit) -> Result<usize> {
-    Ok(v.query.optional::<u32>("page")?.unwrap_or(1).max(1) as usize)
 }
 
 /// The id stands for a deleted project.
@@ -41,35 +36,43 @@ fn project_name(v: &Visit, event: &Event) -> String {
 }
 
 pub async fn show(v: &Visit) -> Result<Response> {
-    let page = page_number(v)?;
-    let (events, total) = match v.scope.events(EventFilter::default(), (page - 1) * PAGE, PAGE).await {
-        Ok((events, total)) => (Some(events), total),
-        Err(problem) if v.scope.app.records.available().as_ref() == Err(&problem) => (None, 0),
-        Err(problem) => return Err(problem),
-    };
-    let clusters = v.scope.project().map(cluster_choices).unwrap_or_default();
+    let (found, mut query) = (v.scope.activity(Filter::read(&v.query, PAGE)?).await?, v.query.clone());
+    query.0.retain(|(name, _)| name != "start");
+    let topics = Topic::SHOWN.map(|(topic, label)| (topic.name(), label.to_owned())).into();
     html(&ActivityPage {
         v,
-        events,
-        page,
-        pages: total.div_ceil(PAGE),
-        files: total.div_ceil(FILE),
-        clusters,
+        found,
+        query: query.encode(),
+        topics,
+        clusters: v.scope.project().map(cluster_choices).unwrap_or_default(),
     })
 }
 
 pub async fn export(v: &Visit) -> Result<Response> {
-    let (events, _) = v.scope.events(EventFilter::default(), (page_number(v)? - 1) * FILE, FILE).await?;
+    let Found { events, next: None } = v.scope.activity(Filter::read(&v.query, FILE)?).await? else {
+        return Err(Problem::bad(
+            "LIMIT_EXCEEDED",
+            format!("A file has at most {FILE} events. Choose a shorter period, or a topic."),
+        ));
+    };
     // Without a byte order mark, Excel doesn't read UTF-8.
     let mut file =
         csv::WriterBuilder::new().quote_style(csv::QuoteStyle::Always).from_writer(Vec::from("\u{feff}"));
-    file.write_record(["Time", "Project", "Who", "Address", "Type", "What"]).map_err(Problem::internal)?;
+    file.write_record(["Time", "Project", "Who", "Address", "Type", "What", "Topic", "Member"])
+        .map_err(Problem::internal)?;
     for event in events {
-        let (project, address) = (
-            project_name(v, &event),
-            event.author.address.map(|address| address.to_string()).unwrap_or_default(),
-        );
-        let row = [event.created.to_string(), project, event.author.name, address, event.kind, event.text];
+        let (project, address, topic, place) =
+            (project_name(v, &event), event.address(), event.topic().name(), event.place());
+        let row = [
+            event.created.to_string(),
+            project,
+            event.author.name,
+            address,
+            event.kind,
+            event.text,
+            topic,
+            place,
+        ];
         file.write_record(row.map(|cell| inert(&cell))).map_err(Problem::internal)?;
     }
     let response = Response::new(

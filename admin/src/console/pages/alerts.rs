@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use askama::Template;
 
 use crate::actions::alerting;
-use crate::alerts::{Alert, Book, Recipient};
+use crate::alerts::{Alert, Book, Condition, Recipient};
 use crate::console::html;
 use crate::console::visit::{Done, Visit};
 use crate::console::widgets::{State, choices};
@@ -45,6 +45,7 @@ fn state(alert: &Alert) -> State {
         alert.acknowledgement.as_ref().is_some_and(|seen| seen.until > Moment::now()),
     ) {
         (Some(_), ..) => State::neutral("Closed"),
+        _ if alert.condition.kind == Condition::DATA_GRANT => State::neutral("Notice"),
         (None, true, false) => State::bad("Critical"),
         (None, true, true) => State::bad("Critical, acknowledged"),
         (None, false, false) => State::warning("Warning"),

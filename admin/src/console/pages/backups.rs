@@ -10,6 +10,7 @@ use coffer_client::backups::{
 };
 use coffer_keyring::moment::{self, parse_moment};
 
+use super::timeline::Timeline;
 use crate::actions::backups;
 use crate::console::html;
 use crate::console::visit::{Done, Visit};
@@ -30,6 +31,7 @@ struct BackupsPage<'a> {
     store: BackupStore,
     policy: BackupPolicy,
     listed: ListBackupsResponse,
+    timeline: Option<Timeline>,
 }
 
 impl BackupsPage<'_> {
@@ -93,7 +95,15 @@ pub async fn show(v: &Visit) -> Result<Response> {
         None => ListBackupsResponse::default(),
     };
     let (store, policy) = (status.store.clone().unwrap_or_default(), status.policy.unwrap_or_default());
-    html(&BackupsPage { v, cluster, status, store, policy, listed })
+    html(&BackupsPage {
+        v,
+        cluster,
+        status,
+        store,
+        policy,
+        timeline: Timeline::of(&listed, Moment::now()),
+        listed,
+    })
 }
 
 pub async fn act(v: &mut Visit) -> Result<Done> {

@@ -4,11 +4,13 @@ use askama::Template;
 
 use super::members::{ClusterRow, cluster_rows};
 use crate::actions::clusters;
+use crate::console::charts::{Chart, charts};
 use crate::console::html;
 use crate::console::visit::{Done, Visit};
-use crate::console::widgets::{Form, choices};
-use crate::model::{Project, Right};
+use crate::console::widgets::{Form, choices, number};
+use crate::model::{Feature, Moment, Project, Right};
 use crate::problem::Result;
+use crate::sync::lock;
 use crate::web::Response;
 
 #[derive(Template)]
@@ -26,6 +28,18 @@ struct ClustersPage<'a> {
 struct ClusterPage<'a> {
     v: &'a Visit,
     row: ClusterRow<'a>,
+    of_day: bool,
+    charts: Vec<Chart>,
+}
+
+impl ClusterPage<'_> {
+    fn count(count: &u64) -> String {
+        number(*count as f64)
+    }
+
+    fn size(bytes: &u64) -> bytesize::ByteSize {
+        bytesize::ByteSize(*bytes)
+    }
 }
 
 #[derive(Template)]
@@ -44,8 +58,17 @@ pub fn show(v: &Visit) -> Result<Response> {
     html(&ClustersPage { v, project: v.scope.project()?, rows: cluster_rows(v)?, adopt, credentials })
 }
 
-pub fn show_one(v: &Visit) -> Result<Response> {
-    html(&ClusterPage { v, row: ClusterRow::new(v, v.scope.project()?, v.cluster()?) })
+pub async fn show_one(v: &Visit) -> Result<Response> {
+    let (link, of_day, now) =
+        (v.scope.app.fleet.link(v.cluster()?), v.query.get("period") == "day", Moment::now());
+    let (points, step) = lock(&link.history).points(of_day, now);
+    link.refresh_contents().await;
+    html(&ClusterPage {
+        v,
+        row: ClusterRow::new(v, v.scope.project()?, v.cluster()?),
+        of_day,
+        charts: charts(&points, step, now),
+    })
 }
 
 pub fn show_review(v: &Visit) -> Result<Response> {

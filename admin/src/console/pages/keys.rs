@@ -1,13 +1,13 @@
 //! What wraps what, rotations, and the maintenance window.
 
 use askama::Template;
-use coffer_client::keys::MemberKeys;
+use futures::future::join_all;
 
+use super::hierarchy::customer_keys;
 use super::members::{ClusterRow, cluster_choices, cluster_rows};
 use crate::actions::{clusters, projects};
 use crate::console::html;
 use crate::console::visit::{Done, Visit};
-use crate::console::widgets::span;
 use crate::model::{Moment, Project, Right, Window};
 use crate::problem::Result;
 use crate::web::Response;
@@ -24,16 +24,10 @@ struct KeysPage<'a> {
     is_deferred: bool,
 }
 
-impl KeysPage<'_> {
-    fn age(keys: &MemberKeys) -> String {
-        keys.master_created
-            .parse()
-            .map_or("Unknown".to_owned(), |created: Moment| span(Moment::now().0 - created.0))
-    }
-}
-
-pub fn show(v: &Visit) -> Result<Response> {
+pub async fn show(v: &Visit) -> Result<Response> {
     let project = v.scope.project()?;
+    join_all(project.clusters.values().map(|cluster| v.scope.app.fleet.link(cluster).refresh_contents()))
+        .await;
     html(&KeysPage {
         v,
         project,

@@ -155,21 +155,12 @@ impl<'a> MemberRow<'a> {
         }
     }
 
-    pub fn serves(&self) -> bool {
-        self.member.is(MemberState::Serving)
-    }
-
     pub fn health(&self) -> State {
         self.member.health().into()
     }
 
     pub fn lag(&self) -> String {
-        match (self.view.leader().and_then(MemberView::current), self.member.current()) {
-            (Some(leader), Some(own)) if own.state() == MemberState::Serving => {
-                leader.committed_index.saturating_sub(own.applied_index).to_string()
-            }
-            _ => "Unknown".to_owned(),
-        }
+        self.view.lag(self.member).map_or("Unknown".to_owned(), |entries| entries.to_string())
     }
 
     pub fn version(&self) -> &str {
@@ -196,9 +187,9 @@ impl<'a> MemberRow<'a> {
         let ago = |ms| span(Moment::now().0 - self.member.heard.0 + seconds(ms));
         let health = Health::of_verdict(&region.verdict);
         let last = if health == Health::Unknown {
-            "None yet".to_owned()
+            "Not checked yet".to_owned()
         } else {
-            format!("{} ago", ago(region.last_probe_age_ms))
+            format!("Checked {} ago", ago(region.last_probe_age_ms))
         };
         RegionRow {
             name: &region.region,

@@ -6,17 +6,22 @@ mod advanced;
 mod alerts;
 mod backups;
 mod clusters;
+mod database_users;
 mod help;
+mod hierarchy;
 mod keys;
 mod members;
 mod profile;
 mod projects;
+mod queries;
+mod report;
+mod timeline;
 
 use super::visit::{Done, Visit};
 use crate::problem::Result;
 use crate::web::Response;
 
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 pub enum Page {
     Projects,
     Settings,
@@ -24,6 +29,10 @@ pub enum Page {
     Cluster,
     Review,
     Backups,
+    Queries,
+    DatabaseUsers,
+    Report,
+    ReportFile,
     Advanced,
     Role,
     Keys,
@@ -49,6 +58,10 @@ pub const ROUTES: &[(&str, Page)] = &[
     ("/projects/{project}/clusters/{cluster}", Page::Cluster),
     ("/projects/{project}/clusters/{cluster}/encryption", Page::Review),
     ("/projects/{project}/clusters/{cluster}/backups", Page::Backups),
+    ("/projects/{project}/clusters/{cluster}/queries", Page::Queries),
+    ("/projects/{project}/clusters/{cluster}/users", Page::DatabaseUsers),
+    ("/projects/{project}/report", Page::Report),
+    ("/projects/{project}/report.html", Page::ReportFile),
     ("/projects/{project}/advanced", Page::Advanced),
     ("/projects/{project}/roles/{role}", Page::Role),
     ("/projects/{project}/keys", Page::Keys),
@@ -66,7 +79,13 @@ impl Page {
         match self {
             Self::Projects => "Projects",
             Self::Settings => "Settings",
-            Self::Clusters | Self::Cluster | Self::Review | Self::Backups => "Clusters",
+            Self::Clusters
+            | Self::Cluster
+            | Self::Review
+            | Self::Backups
+            | Self::Queries
+            | Self::DatabaseUsers => "Clusters",
+            Self::Report | Self::ReportFile => "Report",
             Self::Advanced | Self::Role => "Advanced",
             Self::Keys => "Keys",
             Self::Alerts | Self::Alert => "Alerts",
@@ -94,12 +113,16 @@ pub async fn show(visit: &Visit) -> Result<Response> {
         Page::Projects => projects::show(visit),
         Page::Settings => projects::show_settings(visit),
         Page::Clusters => clusters::show(visit),
-        Page::Cluster => clusters::show_one(visit),
+        Page::Cluster => clusters::show_one(visit).await,
+        Page::Queries => queries::show(visit).await,
+        Page::DatabaseUsers => database_users::show(visit).await,
+        Page::Report => report::show(visit).await,
+        Page::ReportFile => report::save(visit).await,
         Page::Review => clusters::show_review(visit),
         Page::Backups => backups::show(visit).await,
         Page::Advanced => advanced::show(visit),
         Page::Role => advanced::show_role(visit),
-        Page::Keys => keys::show(visit),
+        Page::Keys => keys::show(visit).await,
         Page::Alerts => alerts::show(visit),
         Page::Alert => alerts::show_one(visit),
         Page::Activity => activity::show(visit).await,
@@ -121,9 +144,10 @@ pub async fn act(visit: &mut Visit) -> Result<Done> {
         Page::Keys => keys::act(visit).await,
         Page::Alerts | Page::Alert => alerts::act(visit).await,
         Page::Activity => activity::verify(visit).await,
+        Page::DatabaseUsers => database_users::act(visit).await,
         Page::Access => access::act(visit).await,
         Page::Account => access::act_on_one(visit).await,
         Page::Profile => profile::act(visit).await,
-        Page::ActivityCsv | Page::Help => Done::unknown(),
+        Page::ActivityCsv | Page::Help | Page::Queries | Page::Report | Page::ReportFile => Done::unknown(),
     }
 }

@@ -7,9 +7,16 @@ use crate::actions::projects;
 use crate::console::html;
 use crate::console::visit::{Done, Visit};
 use crate::console::widgets::State;
-use crate::model::{Project, Right};
+use crate::model::{Feature, Project, Right};
 use crate::problem::Result;
 use crate::web::Response;
+
+/// With their fields and labels.
+const FEATURES: [(Feature, &str, &str); 3] = [
+    (Feature::Charts, "charts", "Charts"),
+    (Feature::Databases, "databases", "Sizes of databases"),
+    (Feature::Queries, "queries", "Queries, with the names of their fields"),
+];
 
 #[derive(Template)]
 #[template(path = "projects.html")]
@@ -52,12 +59,18 @@ pub fn show_settings(v: &Visit) -> Result<Response> {
 pub async fn act(v: &mut Visit) -> Result<Done> {
     match (v.form.get("action"), v.scope.project_id) {
         ("create", None) => {
-            projects::create(&mut v.scope, v.form.get("name")).await?;
+            projects::create(&mut v.scope, v.form.get("name"), projects::Tags::new()).await?;
             Ok(Done::new("The project was created, and you own it.").go(v.base()))
         }
         ("rename", Some(_)) => projects::rename(&mut v.scope, v.form.get("name"))
             .await
             .map(|()| Done::new("The project was renamed.")),
+        ("features", Some(_)) => {
+            let chosen = FEATURES.map(|(feature, field, _)| (feature, v.form.get(field) == "true"));
+            projects::set_features(&mut v.scope, &chosen.into())
+                .await
+                .map(|()| Done::new("The settings were saved."))
+        }
         ("delete", Some(_)) => {
             v.confirm(&v.scope.project()?.name)?;
             projects::delete(&mut v.scope).await?;

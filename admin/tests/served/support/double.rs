@@ -117,6 +117,11 @@ impl Double {
                 }
                 KmsChangeResponse { accepted, ..Default::default() }.encode_to_vec()
             }
+            "RunCommand" => {
+                RunCommandResponse { reply: bson::doc! { "ok": 1.0 }.to_vec().ok()?.into(), applied_index: 0 }
+                    .encode_to_vec()
+            }
+            "VerifyAudit" => VerifyAuditResponse { valid: true, ..Default::default() }.encode_to_vec(),
             _ => Vec::new(),
         })
     }
@@ -162,6 +167,7 @@ impl Double {
             }),
             alerts: script.alerts.iter().map(alert).collect(),
             settings_version: script.version,
+            usage: Some(MemberUsage::default()),
             ..Default::default()
         }
     }

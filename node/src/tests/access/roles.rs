@@ -225,3 +225,22 @@ async fn sha_1_is_off_unless_it_is_turned_on() {
         secured.set.stop().await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_profile_needs_the_right_to_read_its_whole_database_and_has_no_passwords() {
+    let secured = Secured::start(1).await;
+    let (mut root, ada) =
+        with_clerk(&secured, &[on("rows", &["find"]), on("system.profile", &["find"])]).await;
+    root.ok(doc! { "profile": 2 }).await;
+    root.ok(doc! { "find": "secret" }).await;
+    root.ok(doc! { "createUser": "bob", "pwd": PASSWORD, "roles": [] }).await;
+    let entries = root.ok(doc! { "find": "system.profile" }).await.to_string();
+    assert!(entries.contains("root@admin") && !entries.contains(PASSWORD), "{entries}");
+    for mut user in
+        [ada, secured.user("keeper", &["dbAdmin"]).await, secured.user("watcher", &["monitor"]).await]
+    {
+        assert_eq!(user.code(doc! { "find": "system.profile" }).await, 13);
+        assert_eq!(user.code(doc! { "aggregate": "system.profile", "pipeline": [], "cursor": {} }).await, 13);
+    }
+    secured.set.stop().await;
+}

@@ -12,6 +12,7 @@ mod duplicate_keys;
 mod indexes;
 mod kinds;
 mod output;
+mod profiler;
 mod reads;
 mod stock_clients;
 mod tool_options;

@@ -20,8 +20,7 @@ pub async fn run(cx: &mut Context, args: Queries) -> Result<(), Failure> {
         id: args.shape.unwrap_or_default(),
         limit: 0,
     };
-    let mut asked =
-        ask(&endpoints, async |endpoint| monitoring.queries(&endpoint, request.clone()).await).await;
+    let asked = ask(&endpoints, async |endpoint| monitoring.queries(&endpoint, request.clone()).await).await;
     asked.settle("did not list its queries")?;
     let mut shapes = merge(asked.answers.iter().flat_map(|(_, shapes)| shapes.clone()));
     shapes.truncate(args.limit.get());

@@ -92,6 +92,7 @@ fn encryption(keys: &Keys) -> v1::EncryptionStatus {
         verdict_age_ms: since(kms.verdict_since),
         next_probe_ms: until(kms.next_probe),
         shutdown_in_ms: until(kms.stops_at),
+        key_material_ms: kms.birth.at_ms(),
         cmk_arn: kms.cmk_arn,
         region: kms.region,
         verdict: kms.verdict.to_owned(),

@@ -1,0 +1,217 @@
+//! What an auditor asks about a project and a period.
+
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+
+use super::journal::{Result, own_list};
+use super::{Filter, Journal};
+use crate::model::{Event, Fact, Held, Id, Moment, Source, Topic};
+
+/// Of one topic: a printed report with more is of no use.
+const MAX_EVENTS: usize = 5000;
+
+/// All lists have the oldest first.
+#[derive(Default)]
+pub struct Report {
+    pub keys: Vec<Tenure>,
+    pub roles: Vec<Tenure>,
+    pub rotations: Vec<Event>,
+    pub revocations: Vec<Revocation>,
+    pub backup_tests: Vec<Event>,
+    pub access: Vec<Event>,
+    /// The last verification of each member, and all that went wrong with audit logs in the period.
+    pub audit_logs: Vec<Event>,
+    /// When the console began to record holdings.
+    pub since: Option<Moment>,
+    /// Whether a list lacks its oldest events.
+    pub is_cut: bool,
+}
+
+/// A time in which a holder had a role or a key.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Tenure {
+    pub holder: String,
+    pub from: Moment,
+    pub held: String,
+    pub until: Option<Moment>,
+}
+
+/// On one member.
+#[derive(Debug, PartialEq)]
+pub struct Revocation {
+    pub source: Source,
+    pub denied: Moment,
+    pub stopped: Option<Moment>,
+    pub granted: Option<Moment>,
+}
+
+impl Report {
+    /// With `organization`, it has the roles in that too. Blocks.
+    pub fn read(
+        journal: &Journal,
+        project: Id,
+        organization: Option<Id>,
+        period: &RangeInclusive<Moment>,
+    ) -> Result<Self> {
+        let (mut is_cut, ever) = (false, Moment(0)..=Moment(i64::MAX));
+        let mut all = |owner, topic, times: &RangeInclusive<Moment>| -> Result<Vec<Event>> {
+            let limit = if topic == Topic::Holdings { usize::MAX } else { MAX_EVENTS };
+            let found = journal.find(owner, &Filter::new(Some(topic), times.clone(), limit))?;
+            is_cut |= found.next.is_some()
+                && found.events.last().is_some_and(|oldest| oldest.created >= *period.start());
+            Ok(found.events.into_iter().rev().collect())
+        };
+        let overlaps = |from: Moment, until: Option<Moment>| {
+            from <= *period.end() && until.is_none_or(|until| until >= *period.start())
+        };
+        let holdings = all(project, Topic::Holdings, &ever)?;
+        let (mut keys, mut roles) = (tenures(&holdings, Held::Keys), tenures(&holdings, Held::Roles));
+        if let Some(organization) = organization {
+            roles.extend(tenures(&all(own_list(organization), Topic::Holdings, &ever)?, Held::Roles));
+        }
+        for list in [&mut keys, &mut roles] {
+            list.retain(|one| overlaps(one.from, one.until));
+            list.sort();
+        }
+        let mut revocations = revocations(all(project, Topic::Revocations, &ever)?);
+        revocations.retain(|one| overlaps(one.denied, one.granted));
+        // A later verification covers the lines of the period too.
+        let mut audit_logs = all(project, Topic::AuditLogs, &(*period.start()..=*ever.end()))?;
+        let last: BTreeMap<_, _> = audit_logs
+            .iter()
+            .filter(|event| event.fact.is_some())
+            .map(|event| (event.source.clone(), event.id))
+            .collect();
+        audit_logs.retain(|event| {
+            last.get(&event.source) == Some(&event.id)
+                || (event.fact != Some(Fact::Passed(true)) && period.contains(&event.created))
+        });
+        Ok(Self {
+            rotations: all(project, Topic::Rotations, period)?,
+            backup_tests: all(project, Topic::BackupTests, period)?,
+            access: all(project, Topic::Access, period)?,
+            since: holdings.first().map(|first| first.created),
+            keys,
+            roles,
+            revocations,
+            audit_logs,
+            is_cut,
+        })
+    }
+}
+
+fn tenures(events: &[Event], wanted: Held) -> Vec<Tenure> {
+    let (mut open, mut all) = (BTreeMap::<&String, BTreeMap<&String, Moment>>::new(), Vec::new());
+    let tenure = |holder: &String, (held, from): (&String, Moment), until| Tenure {
+        holder: holder.clone(),
+        held: held.clone(),
+        from,
+        until,
+    };
+    for event in events {
+        let Some(Fact::Holdings { of, changes, is_complete }) = &event.fact else { continue };
+        let others: Vec<_> = if *is_complete { open.keys().copied().collect() } else { Vec::new() };
+        for holder in changes.keys().chain(others).filter(|_| *of == wanted) {
+            let (had, has) =
+                (open.entry(holder).or_default(), changes.get(holder).map_or(&[][..], Vec::as_slice));
+            all.extend(
+                had.extract_if(.., |held, _| !has.contains(held))
+                    .map(|ended| tenure(holder, ended, Some(event.created))),
+            );
+            has.iter().for_each(|held| _ = had.entry(held).or_insert(event.created));
+        }
+    }
+    all.extend(
+        open.into_iter()
+            .flat_map(|(holder, has)| has.into_iter().map(move |held| tenure(holder, held, None))),
+    );
+    all
+}
+
+/// The console and the member both report each step; the earlier one counts.
+fn revocations(mut events: Vec<Event>) -> Vec<Revocation> {
+    events.sort_by(|one, other| (one.created, &one.fact).cmp(&(other.created, &other.fact)));
+    let mut all = Vec::<Revocation>::new();
+    for Event { created, source, fact, .. } in events {
+        let Some((source, fact)) = source.zip(fact) else { continue };
+        let first = all
+            .iter()
+            .find(|one| one.granted.is_none() && one.source.cluster == source.cluster)
+            .map(|one| one.denied);
+        match (all.iter_mut().rfind(|one| one.granted.is_none() && one.source == source), fact) {
+            (None, Fact::Denied) => {
+                all.push(Revocation { source, denied: created, stopped: None, granted: None })
+            }
+            (None, Fact::Stopped) => all.push(Revocation {
+                source,
+                denied: first.unwrap_or(created),
+                stopped: Some(created),
+                granted: None,
+            }),
+            (Some(open), Fact::Stopped) => open.stopped = open.stopped.or(Some(created)),
+            (Some(open), Fact::Granted) => open.granted = Some(created),
+            _ => {}
+        }
+    }
+    all
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::activity::Entry;
+    use crate::model::{Author, DAY, examples};
+    use crate::records::RecordsKey;
+
+    #[test]
+    fn a_revocation_has_one_row_for_each_member_whoever_reports_it() {
+        let cluster = examples::cluster();
+        let steps = [
+            (10, 1, Fact::Denied),
+            (11, 1, Fact::Denied),
+            (30, 1, Fact::Stopped),
+            (31, 1, Fact::Stopped),
+            (32, 2, Fact::Stopped),
+            (90, 1, Fact::Granted),
+            (91, 1, Fact::Granted),
+            (99, 1, Fact::Denied),
+        ];
+        let events = steps.map(|(time, member, fact)| {
+            let mut event = Event::new(&Author::console(), None, "", String::new())
+                .on(Source::new(&cluster, member), Some(fact));
+            event.created = Moment(time);
+            event
+        });
+        let rows = revocations(events.into()).into_iter().map(|one| {
+            (one.source.member, one.denied.0, one.stopped.map(|at| at.0), one.granted.map(|at| at.0))
+        });
+        assert_eq!(
+            Vec::from_iter(rows),
+            [(1, 10, Some(30), Some(90)), (2, 10, Some(32), None), (1, 99, None, None)]
+        );
+    }
+
+    #[test]
+    fn a_role_is_reported_for_the_periods_in_which_it_was_held() {
+        let (folder, project, now) = (tempfile::tempdir().unwrap(), Id::generate(), Moment::now());
+        let journal = Journal::new(folder.path(), RecordsKey::new(&[0; 32]));
+        for holders in [&["ada", "bob"][..], &["ada"], &["ada"]] {
+            let current = holders.iter().map(|name| (name.to_string(), vec!["Owner".to_owned()])).collect();
+            journal
+                .write(&[Entry::Holdings {
+                    organization: Id([1; 12]),
+                    project: Some(project),
+                    of: Held::Roles,
+                    current,
+                }])
+                .unwrap();
+        }
+        let holders = |days: i64| {
+            let report =
+                Report::read(&journal, project, None, &(now.plus(days * DAY)..=now.plus(days * DAY + 600)))
+                    .unwrap();
+            report.roles.into_iter().map(|one| one.holder).collect::<Vec<_>>().join(" ")
+        };
+        assert_eq!([-1, 0, 1].map(holders), ["", "ada bob", "ada"]);
+    }
+}

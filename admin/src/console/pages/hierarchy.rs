@@ -1,0 +1,127 @@
+//! What wraps what in one cluster, as nested lists that the style sheet draws as a tree.
+
+use askama::Template;
+use askama::filters::HtmlSafe;
+use coffer_client::inventory::{InventoryKey, KeyReplica};
+use coffer_client::keys::MemberKeys;
+
+use super::members::ClusterRow;
+use crate::console::widgets::{State, span};
+use crate::fleet::{MemberView, is_same_key};
+use crate::model::Moment;
+
+#[derive(Default, Template)]
+#[template(path = "widgets/key.html")]
+pub struct Key {
+    title: String,
+    /// An ARN, or the name of a database.
+    name: String,
+    note: String,
+    /// Each with its Region, if it is that of a replica.
+    states: Vec<(String, State)>,
+    below: Vec<Key>,
+}
+
+impl HtmlSafe for Key {}
+
+/// Every customer key that opens anything of the cluster.
+pub fn customer_keys(row: &ClusterRow<'_>) -> Vec<Key> {
+    let mut keys: Vec<_> = row.inventory.iter().flat_map(|known| known.0.keys.clone()).collect();
+    // Older versions have no inventory, and it follows a change of the key by moments.
+    for own in row.view.members.iter().filter_map(MemberView::encryption) {
+        if !keys.iter().any(|key| is_same_key(&key.cmk_arn, &own.cmk_arn)) {
+            keys.push(InventoryKey {
+                cmk_arn: own.cmk_arn.clone(),
+                current: true,
+                ..InventoryKey::default()
+            });
+        }
+    }
+    keys.iter().map(|key| customer_key(row, key)).collect()
+}
+
+fn customer_key(row: &ClusterRow<'_>, key: &InventoryKey) -> Key {
+    let wraps = |member: &&MemberView| match member.encryption() {
+        Some(own) => is_same_key(&own.cmk_arn, &key.cmk_arn),
+        None => {
+            member.status.is_none()
+                && key
+                    .opens
+                    .iter()
+                    .any(|opened| opened.kind == "members" && opened.member_ids.contains(&member.id))
+        }
+    };
+    let others = key.opens.iter().filter(|opened| opened.kind != "members").map(|opened| Key {
+        title: if opened.kind == "backups" { "Backups" } else { "Copies of disks" }.to_owned(),
+        note: opened.text.clone(),
+        states: Vec::from_iter(
+            (opened.kind == "backups" && key.current).then(|| (String::new(), row.backups())),
+        ),
+        ..Key::default()
+    });
+    let reports = row.view.members.iter().filter(wraps).filter_map(MemberView::encryption);
+    let created = reports.filter_map(|own| Moment::if_set(own.key_material_ms)).max();
+    Key {
+        title: if key.current { "Your key" } else { "A former key" }.to_owned(),
+        name: key.cmk_arn.clone(),
+        note: created.map(|at| format!("In KMS, {}", age(&at.to_string()))).unwrap_or_default(),
+        states: key.replicas.iter().map(replica).collect(),
+        below: row
+            .view
+            .members
+            .iter()
+            .filter(wraps)
+            .map(|member| master_key(row, member))
+            .chain(others)
+            .collect(),
+    }
+}
+
+fn replica(replica: &KeyReplica) -> (String, State) {
+    let state = match replica.state.as_str() {
+        "" => State::UNKNOWN,
+        "Disabled" => State::bad("Disabled"),
+        _ if replica.can_open => State::good("Enabled"),
+        _ => State::bad("Unusable"),
+    };
+    (replica.arn.split(':').nth(3).unwrap_or_default().to_owned(), state)
+}
+
+fn master_key(row: &ClusterRow<'_>, member: &MemberView) -> Key {
+    let mut key = Key {
+        title: format!("Master key of member {}", member.id),
+        states: vec![(String::new(), member.health().into())],
+        ..Key::default()
+    };
+    let is_own = |report: &&MemberKeys| report.member_id == member.id && !report.reported.is_empty();
+    if let Some(report) = row.view.details.iter().flat_map(|details| &details.work.members).find(is_own) {
+        key.note = format!("Version {}, {}", report.master_version, age(&report.master_created));
+        key.below.push(Key {
+            title: "Log".to_owned(),
+            note: format!("Version {}", report.raft_version),
+            ..Key::default()
+        });
+    }
+    if let Some(databases) = row.view.contents.as_ref().and_then(|contents| contents.keys.get(&member.id)) {
+        key.below.extend(databases.first.iter().map(|database| Key {
+            title: "Database".to_owned(),
+            name: if database.name.is_empty() { format!("#{}", database.id) } else { database.name.clone() },
+            note: format!("Version {}, {}", database.version, age(&database.created)),
+            states: Vec::from_iter(
+                (!database.current).then(|| (String::new(), State::warning("Being replaced"))),
+            ),
+            below: Vec::new(),
+        }));
+        key.below.extend(
+            (databases.more > 0)
+                .then(|| Key { title: format!("Newer database keys: {}", databases.more), ..Key::default() }),
+        );
+    }
+    key
+}
+
+fn age(created: &str) -> String {
+    created
+        .parse()
+        .map_or("age unknown".to_owned(), |created: Moment| span(Moment::now().0 - created.0) + " old")
+}

@@ -1,0 +1,61 @@
+//! The most expensive queries of a cluster, and the indexes that would help.
+
+use askama::Template;
+use coffer_client::monitoring::QueryShape;
+use serde_json::json;
+
+use crate::actions::clusters;
+use crate::console::html;
+use crate::console::visit::Visit;
+use crate::console::widgets::number;
+use crate::model::Cluster;
+use crate::problem::Result;
+use crate::web::Response;
+
+#[derive(Template)]
+#[template(path = "queries.html")]
+struct QueriesPage<'a> {
+    v: &'a Visit,
+    cluster: &'a Cluster,
+    shapes: Vec<QueryShape>,
+    silent: Vec<u64>,
+}
+
+impl QueriesPage<'_> {
+    fn figures(shape: &QueryShape) -> [(&'static str, String); 6] {
+        let each = |total: u64| total as f64 / shape.calls.max(1) as f64;
+        let time = |micros: f64| {
+            if micros < 1e6 { number(micros / 1e3) + " ms" } else { number(micros / 1e6) + " s" }
+        };
+        [
+            ("Total time", time(shape.total_micros as f64)),
+            ("Calls", number(shape.calls as f64)),
+            ("Mean", time(each(shape.total_micros))),
+            ("Longest", time(shape.max_micros as f64)),
+            ("Examined", number(each(shape.keys_examined.max(shape.documents_examined)))),
+            ("Returned", number(each(shape.returned))),
+        ]
+    }
+
+    /// For mongosh, each once.
+    fn commands(&self) -> Vec<String> {
+        let mut commands = Vec::new();
+        for (shape, key) in
+            self.shapes.iter().flat_map(|shape| shape.suggested_indexes.iter().map(move |key| (shape, key)))
+        {
+            let command = format!(
+                "db.getSiblingDB({}).getCollection({}).createIndex({key})",
+                json!(shape.database),
+                json!(shape.collection)
+            );
+            commands.extend((!commands.contains(&command)).then_some(command));
+        }
+        commands
+    }
+}
+
+pub async fn show(v: &Visit) -> Result<Response> {
+    let cluster = v.cluster()?;
+    let (shapes, silent) = clusters::queries(&v.scope, &cluster.name).await?;
+    html(&QueriesPage { v, cluster, shapes, silent })
+}

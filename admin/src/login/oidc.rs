@@ -1,0 +1,187 @@
+//! OpenID Connect: the code flow with PKCE. The provider is asked only while somebody signs in by it.
+
+use std::io;
+use std::sync::Mutex;
+use std::time::{Duration, Instant};
+
+use coffer_tls::ClientTls;
+use futures::future::BoxFuture;
+use http_body_util::{BodyExt, Limited};
+use openidconnect::core::{CoreAuthenticationFlow, CoreClient, CoreProviderMetadata, CoreUserInfoClaims};
+use openidconnect::{
+    AsyncHttpClient, AuthorizationCode, ClientId, ClientSecret, CsrfToken, EndpointMaybeSet, EndpointNotSet,
+    EndpointSet, HttpRequest, HttpResponse, IssuerUrl, Nonce, OAuth2TokenResponse, PkceCodeChallenge,
+    PkceCodeVerifier, RedirectUrl, RequestTokenError, Scope, TokenResponse,
+};
+use serde::{Deserialize, Serialize};
+use url::Url;
+
+use crate::config::{OidcSection, read_line};
+use crate::outgoing;
+use crate::problem::{Problem, Result};
+use crate::sync::lock;
+
+/// For one request to the provider, and for its answer.
+const LIMIT: Duration = Duration::from_secs(5);
+const MAX_BYTES: usize = 1 << 20;
+/// Its endpoints and keys are kept this long, so that strangers can't flood it through the console.
+const DISCOVERY_LIFETIME: Duration = Duration::from_secs(10);
+
+type Client = CoreClient<
+    EndpointSet,
+    EndpointNotSet,
+    EndpointNotSet,
+    EndpointNotSet,
+    EndpointMaybeSet,
+    EndpointMaybeSet,
+>;
+
+pub struct Provider {
+    /// For people.
+    pub name: String,
+    issuer: IssuerUrl,
+    id: ClientId,
+    secret: ClientSecret,
+    redirect: RedirectUrl,
+    trusts_email: bool,
+    tls: ClientTls,
+    discovered: Mutex<Option<(Instant, CoreProviderMetadata)>>,
+}
+
+/// What the browser keeps between the two steps.
+#[derive(Serialize, Deserialize)]
+pub struct Attempt {
+    state: CsrfToken,
+    nonce: Nonce,
+    verifier: PkceCodeVerifier,
+}
+
+/// Who the provider says it is.
+pub struct Person {
+    /// The issuer and the subject.
+    pub identity: (String, String),
+    pub email: String,
+}
+
+impl Provider {
+    /// Contacts nobody.
+    pub fn new(options: &OidcSection, redirect: String) -> Result<Self, String> {
+        let issuer =
+            IssuerUrl::new(options.issuer.clone()).ok().filter(|issuer| issuer.url().scheme() == "https");
+        let issuer = issuer.ok_or("oidc.issuer must be a URL that starts with https://")?;
+        Ok(Self {
+            name: options
+                .name
+                .clone()
+                .unwrap_or_else(|| issuer.url().host_str().unwrap_or_default().to_owned()),
+            issuer,
+            id: ClientId::new(options.client_id.clone()),
+            secret: ClientSecret::new(read_line(&options.client_secret_file)?.trim().to_owned()),
+            redirect: RedirectUrl::new(redirect).map_err(|error| error.to_string())?,
+            trusts_email: options.trust_email,
+            tls: ClientTls { ca: options.ca_file.clone(), certificate: None },
+            discovered: Mutex::default(),
+        })
+    }
+
+    /// Where the browser goes.
+    pub async fn begin(&self) -> Result<(Url, Attempt)> {
+        let (client, (challenge, verifier)) = (self.client().await?, PkceCodeChallenge::new_random_sha256());
+        let request = client.authorize_url(
+            CoreAuthenticationFlow::AuthorizationCode,
+            CsrfToken::new_random,
+            Nonce::new_random,
+        );
+        let (url, state, nonce) =
+            request.add_scope(Scope::new("email".to_owned())).set_pkce_challenge(challenge).url();
+        Ok((url, Attempt { state, nonce, verifier }))
+    }
+
+    /// Takes what the browser has brought back.
+    pub async fn finish(&self, attempt: Attempt, state: &str, code: &str) -> Result<Person> {
+        if attempt.state.secret() != state || code.is_empty() {
+            return Err(self.refused("it has no code for this browser"));
+        }
+        let client = self.client().await?;
+        let request = client
+            .exchange_code(AuthorizationCode::new(code.to_owned()))
+            .map_err(|error| self.unavailable(&error))?;
+        let tokens = request.set_pkce_verifier(attempt.verifier).request_async(self).await.map_err(
+            |error| match error {
+                RequestTokenError::ServerResponse(response) => self.refused(response.error()),
+                RequestTokenError::Request(error) => self.unavailable(&error),
+                // The others can quote tokens.
+                _ => self.refused("its answer has no tokens"),
+            },
+        )?;
+        let token = tokens.id_token().ok_or_else(|| self.refused("its answer has no ID token"))?;
+        let claims =
+            token.claims(&client.id_token_verifier(), &attempt.nonce).map_err(|error| self.refused(error))?;
+        let (mut email, mut is_verified) = (claims.email().cloned(), claims.email_verified());
+        if email.is_none() || (is_verified.is_none() && !self.trusts_email) {
+            let request = client
+                .user_info(tokens.access_token().clone(), Some(claims.subject().clone()))
+                .map_err(|error| self.refused(error))?;
+            let more: CoreUserInfoClaims =
+                request.request_async(self).await.map_err(|error| self.refused(error))?;
+            (email, is_verified) = (more.email().cloned(), more.email_verified());
+        }
+        let email = email.filter(|_| is_verified.unwrap_or(self.trusts_email));
+        let email = email.ok_or_else(|| {
+            Problem::unauthorized(format!(
+                "{} has not verified your email address. Verify it there first.",
+                self.name
+            ))
+        })?;
+        Ok(Person {
+            identity: (self.issuer.to_string(), claims.subject().to_string()),
+            email: email.to_ascii_lowercase(),
+        })
+    }
+
+    async fn client(&self) -> Result<Client> {
+        let known = lock(&self.discovered).clone().filter(|(at, _)| at.elapsed() < DISCOVERY_LIFETIME);
+        let (_, metadata) = match known {
+            Some(known) => known,
+            None => {
+                let found = CoreProviderMetadata::discover_async(self.issuer.clone(), self)
+                    .await
+                    .map_err(|error| self.unavailable(&error))?;
+                lock(&self.discovered).insert((Instant::now(), found)).clone()
+            }
+        };
+        Ok(CoreClient::from_provider_metadata(metadata, self.id.clone(), Some(self.secret.clone()))
+            .set_redirect_uri(self.redirect.clone()))
+    }
+
+    async fn fetch(&self, request: HttpRequest) -> io::Result<HttpResponse> {
+        let url = Url::parse(&request.uri().to_string()).ok().filter(|url| url.scheme() == "https");
+        let url = url.ok_or_else(|| io::Error::other("it names an endpoint without TLS"))?;
+        let (head, body) =
+            outgoing::send(&url, &outgoing::resolve(&url).await?, &self.tls, request).await?.into_parts();
+        let body = Limited::new(body, MAX_BYTES).collect().await.map_err(io::Error::other)?;
+        Ok(HttpResponse::from_parts(head, body.to_bytes().into()))
+    }
+
+    fn unavailable(&self, error: &dyn std::error::Error) -> Problem {
+        tracing::warn!(%error, cause = error.source().map(ToString::to_string), "can't use the provider of OpenID Connect");
+        Problem::unavailable(format!(
+            "{} doesn't answer. Sign in with your password, or try again later.",
+            self.name
+        ))
+    }
+
+    fn refused(&self, why: impl ToString) -> Problem {
+        let detail = format!("The sign-in with {} was not accepted. Try again.", self.name);
+        Problem { cause: why.to_string(), ..Problem::unauthorized(detail) }
+    }
+}
+
+impl<'a> AsyncHttpClient<'a> for Provider {
+    type Error = io::Error;
+    type Future = BoxFuture<'a, io::Result<HttpResponse>>;
+
+    fn call(&'a self, request: HttpRequest) -> Self::Future {
+        Box::pin(async { tokio::time::timeout(LIMIT, self.fetch(request)).await? })
+    }
+}

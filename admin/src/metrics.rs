@@ -1,0 +1,76 @@
+//! The page for Prometheus. It has the projects that its caller may see, and works while the records are unavailable.
+
+use std::collections::BTreeMap;
+use std::fmt::Write;
+
+use coffer_client::status::MemberState;
+
+use crate::actions::Scope;
+
+/// All are gauges. `docs/metrics.md` lists them.
+const METRICS: [(&str, &str); 8] = [
+    ("build_info", "Always 1; the version is a label"),
+    ("records_available", "1 if changes can be stored"),
+    ("activity_writable", "1 if the activity can be written to the local disk"),
+    ("notices_waiting", "Notices that are not delivered yet"),
+    ("alerts", "Open alerts"),
+    ("members", "Members of a cluster"),
+    ("members_serving", "Members that serve"),
+    ("members_denied", "Members that were denied the key when they last answered"),
+];
+
+/// Values by metric and labels.
+#[derive(Default)]
+struct Samples(BTreeMap<&'static str, BTreeMap<String, usize>>);
+
+impl Samples {
+    fn add(&mut self, name: &'static str, labels: &[(&str, &str)], value: usize) {
+        let escaped = |text: &str| text.replace('\\', r"\\").replace('"', "\\\"").replace('\n', r"\n");
+        let labels: Vec<_> =
+            labels.iter().map(|(name, text)| format!("{name}=\"{}\"", escaped(text))).collect();
+        *self.0.entry(name).or_default().entry(labels.join(",")).or_default() += value;
+    }
+}
+
+pub fn page(scope: &Scope) -> String {
+    let (app, mut samples, mut page) = (&scope.app, Samples::default(), String::new());
+    samples.add("build_info", &[("version", env!("CARGO_PKG_VERSION"))], 1);
+    samples.add("records_available", &[], app.records.available().is_ok().into());
+    samples.add("activity_writable", &[], (!app.activity.is_failing()).into());
+    for project in scope.visible_projects() {
+        let own = ("project", project.name.as_str());
+        app.books.with(project.id, |book| {
+            samples.add("notices_waiting", &[own], book.outbox.len());
+            for alert in book.open() {
+                let severity = if alert.condition.critical { "critical" } else { "warning" };
+                samples.add(
+                    "alerts",
+                    &[
+                        own,
+                        ("cluster", alert.cluster_name()),
+                        ("kind", &alert.condition.kind),
+                        ("severity", severity),
+                    ],
+                    1,
+                );
+            }
+        });
+        for (cluster, view) in scope.views(project) {
+            let labels = [own, ("cluster", &cluster.name)];
+            samples.add("members", &labels, view.members.len());
+            samples.add(
+                "members_serving",
+                &labels,
+                view.members.iter().filter(|member| member.is(MemberState::Serving)).count(),
+            );
+            samples.add("members_denied", &labels, app.denied_members(project, cluster).len());
+        }
+    }
+    for (name, help) in METRICS {
+        let _ = writeln!(page, "# HELP coffer_admin_{name} {help}\n# TYPE coffer_admin_{name} gauge");
+        for (labels, value) in samples.0.remove(name).unwrap_or_default() {
+            let _ = writeln!(page, "coffer_admin_{name}{{{labels}}} {value}");
+        }
+    }
+    page
+}

@@ -1,0 +1,49 @@
+{{- if ne (len (uniq .Values.memberIds)) (len .Values.memberIds) }}{{ fail "memberIds must all differ" }}{{ end -}}
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ .Release.Name }}
+  namespace: {{ .Release.Namespace }}
+  labels: {{- include "coffer.labels" . | nindent 4 }}
+data:
+  {{- range $pod, $id := .Values.memberIds }}
+  {{ $.Release.Name }}-{{ $pod }}.toml: |
+    [cluster]
+    id = {{ required "set clusterId" $.Values.clusterId | toJson }}
+    name = {{ toJson $.Release.Name }}
+    member_id = {{ int $id }}
+    members = [
+      {{- range $pod, $id := $.Values.memberIds }}
+      { id = {{ int $id }}, address = "{{ $.Release.Name }}-{{ $pod }}.{{ include "coffer.domain" $ }}:27101" },
+      {{- end }}
+    ]
+
+    [listen]
+    address = "0.0.0.0:27101"
+
+    [tls]
+    mode = "require"
+    certificate = "/etc/coffer/member.pem"
+    ca = "/etc/coffer/trust/ca.pem"
+    crl = "/etc/coffer/trust/crl.pem"
+
+    [identity]
+    mode = "require"
+    operators = ["CN=operator"]
+    consoles = ["CN=coffer-admin"]
+
+    [storage]
+    data_dir = "/var/lib/coffer/data"
+
+    [encryption]
+    cmk_arn = {{ required "set key.arn" $.Values.key.arn | toJson }}
+    regions = {{ toJson $.Values.key.regions }}
+    role_arn = {{ toJson $.Values.key.roleArn }}
+    external_id = {{ toString $.Values.key.externalId | toJson }}
+
+    [log]
+    format = "json"
+
+    [metrics]
+    address = "0.0.0.0:9464"
+  {{- end }}
