@@ -152,11 +152,12 @@ else
 	$(CARGO) test $(TESTS) --no-fail-fast
 endif
 
+# `--examples` gives dependencies the features that clippy has checked them with, so that `doc` doesn't check them again.
 verify: needs-build ## Check format, lints, documentation and licences, without changes
 	$(CARGO) fmt --all --check
 	$(CARGO) fmt --manifest-path cluster-tests/clients/rust/Cargo.toml --check
 	$(CARGO) clippy --locked --workspace --all-targets --features "$(BENCH_FEATURES)" --keep-going -- -D warnings
-	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --locked --workspace --no-deps --keep-going
+	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --locked --workspace --lib --bins --examples --features "$(BENCH_FEATURES)" --no-deps --keep-going
 	scripts/licences.sh
 	scripts/lint-scripts.sh "$(CARGO_TARGET_DIR)/linters"
 

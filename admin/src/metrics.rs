@@ -7,7 +7,7 @@ use coffer_client::status::MemberState;
 
 use crate::actions::Scope;
 
-/// All are gauges. `docs/metrics.md` lists them.
+/// All are gauges. `docs/monitoring.md` lists them.
 const METRICS: [(&str, &str); 8] = [
     ("build_info", "Always 1; the version is a label"),
     ("records_available", "1 if changes can be stored"),

@@ -56,11 +56,14 @@ impl From<Health> for State {
     }
 }
 
-/// A message that the command line shows too. What it has between backticks is set as code.
+/// A message that the command line shows too. What it has between backticks is set as code, and an ARN
+/// may break before its account.
 #[derive(Template)]
 #[template(
     ext = "html",
-    source = "{% for part in parts %}{% if loop.index % 2 == 0 %}<code>{{ part }}</code>{% else %}{{ part }}{% endif %}{% endfor %}"
+    source = "{% for part in parts %}{% if loop.index % 2 == 0 %}<code>{{ part }}</code>{% else %}\
+        {% for piece in part.split_inclusive(\"::\") %}{{ piece }}{% if !loop.last %}<wbr>{% endif %}{% endfor %}\
+        {% endif %}{% endfor %}"
 )]
 pub struct Prose {
     parts: Vec<String>,

@@ -40,7 +40,7 @@ async fn an_owner_gives_access_to_data_in_plain_sight_and_never_to_keys() -> Res
 
     // Only the first enrolment is no news.
     assert!(cluster.member(1).open_alerts().await.unwrap().is_empty());
-    cluster.coffer(&["user", "drop", "CN=coffer-admin"]).await?.succeeded()?;
+    cluster.coffer(&["user", "drop", "CN=coffer-admin", "--yes"]).await?.succeeded()?;
     admin
         .command(&format!(
             "enroll main --no-database-users --certs ../certs --endpoints {}",

@@ -119,7 +119,9 @@ async fn what_people_type_stays_text_on_every_page_and_in_csv() -> Result<()> {
 
     let file = person.get(&format!("{}/activity.csv", page_of(&group))).await?.text;
     let rows = csv::Reader::from_reader(file.as_bytes()).records().collect::<Result<Vec<_>, _>>()?;
-    assert_eq!(rows.iter().map(|row| &row[1]).collect::<Vec<_>>(), [&format!("'{name}"); 2]);
+    let cells = || rows.iter().flatten();
+    assert!(cells().filter(|cell| **cell == format!("'{name}")).count() >= 2);
+    assert_eq!(cells().find(|cell| cell.starts_with('=')), None);
     admin.stop().await?;
     cluster.finish()
 }

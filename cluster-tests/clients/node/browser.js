@@ -6,6 +6,7 @@ const { chromium } = require("playwright-core");
 const { scene, until } = require("./owner");
 
 const hasScripts = scene.part !== "protectWithoutScripts";
+const errors = [];
 let page;
 
 const fill = (label, value) => page.getByLabel(label).fill(value);
@@ -26,7 +27,7 @@ const follow = (name) => activate("link", name);
 const watch = (locator) =>
   until(async () => (await locator.count()) > 0 || void (hasScripts || (await follow("Reload"))));
 
-/** Runs in the page. Backticks, and words that are spread over two lines; those in code and ids may be. */
+/** Runs in the page. Backticks, and words that are spread over two lines, outside blocks of code. */
 function untidyWords() {
   const [texts, range, found] = [document.createTreeWalker(document.body, NodeFilter.SHOW_TEXT), new Range(), []];
   while (texts.nextNode()) {
@@ -58,13 +59,9 @@ async function inspect(name) {
       const { violations } = await axe.run({ preload: false, resultTypes: ["violations"] });
       return violations.map(({ id, nodes }) => `${id}: ${nodes[0].html} ${nodes[0].failureSummary}`);
     });
-    assert.deepEqual(found, [], `${name} at ${width}: ${found}`);
-    assert.deepEqual(await page.evaluate(untidyWords), [], `${name} at ${width}`);
-    assert.equal(
-      await page.evaluate(() => document.documentElement.scrollWidth),
-      width,
-      `${name} is too wide`,
-    );
+    found.push(...(await page.evaluate(untidyWords)));
+    if ((await page.evaluate(() => document.documentElement.scrollWidth)) !== width) found.push("too wide");
+    errors.push(...found.map((flaw) => `${name} at ${width}: ${flaw}`));
   }
 }
 
@@ -92,7 +89,6 @@ async function browse(steps) {
     ],
   });
   page = await browser.newPage({ ignoreHTTPSErrors: true, javaScriptEnabled: hasScripts });
-  const errors = [];
   page.on("pageerror", (error) => errors.push(error));
   page.on(
     "console",

@@ -6,7 +6,7 @@ import os
 import pymongo
 from atlasapi.atlas import Atlas
 from atlasapi.settings import Settings
-from atlasapi.specs import DatabaseUsersPermissionsSpecs, DatabaseUsersUpdatePermissionsSpecs, RoleSpecs
+from atlasapi.specs import DatabaseUsersPermissionsSpecs, IAMType, RoleSpecs
 
 SCENE = json.loads(os.environ["SCENE"])
 Settings.BASE_URL = SCENE["url"]
@@ -26,13 +26,14 @@ def insert(password):
 cluster = atlas.Clusters.get_single_cluster_as_obj("orders")
 assert atlas.MaintenanceWindows.current_config().hourOfDay is None
 
-user = DatabaseUsersPermissionsSpecs("app", "first password")
+user = DatabaseUsersPermissionsSpecs("app", "first password", IAMType.NONE)
 user.add_role("shop", RoleSpecs.read)
 atlas.DatabaseUsers.create_a_database_user(user)
 assert "app" in [one["username"] for one in atlas.DatabaseUsers.get_all_database_users(iterable=True)]
 assert insert("first password") == 13
 
-change = DatabaseUsersUpdatePermissionsSpecs("second password")
+# The library's own class for changes fails in its constructor.
+change = DatabaseUsersPermissionsSpecs("app", "second password", IAMType.NONE)
 change.add_role("shop", RoleSpecs.readWrite)
 atlas.DatabaseUsers.update_a_database_user("app", change)
 assert insert("second password") == 0

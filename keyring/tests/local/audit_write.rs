@@ -68,6 +68,17 @@ async fn old_segments_go_and_the_rest_verifies() {
     assert!(report.is_sound(), "{report:?}");
     assert!(report.first_line > 150 && report.heads_dropped > 150, "{report:?}");
     assert_eq!(report.head, log.head());
+
+    // A reader that is behind gets what is left, each line once.
+    let (mut read, mut after) = (Vec::new(), 0);
+    while after < log.head().lines {
+        let (lines, last) = log.read(after, 700).unwrap();
+        read.extend(lines);
+        after = last;
+    }
+    let stored: String = files(&dir).iter().map(|path| fs::read_to_string(path).unwrap()).collect();
+    assert_eq!(read, stored.lines().collect::<Vec<_>>());
+    assert_eq!(log.read(after, 700).unwrap(), (Vec::new(), after));
     drop(log);
 
     // The oldest segment was removed: no line records it.
