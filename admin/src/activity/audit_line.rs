@@ -12,7 +12,11 @@ const MAX_TEXT_BYTES: usize = 2000;
 pub fn to_event(line: &str, project: Id, source: Source, key: Option<&EncryptionStatus>) -> Option<Event> {
     let parsed: Value = serde_json::from_str(line).ok()?;
     let (fields, failure) = (&parsed["event"], parsed["outcome"]["failed"].as_str());
-    let what = fields["what"].as_str()?;
+    let what = match fields["what"].as_str()? {
+        // A peer's denial is not this member's.
+        "verdict_changed" if parsed["who"].as_str()?.starts_with("member ") => "denial_reported",
+        what => what,
+    };
     // A denial in a spare Region stops nobody.
     let is_spare = key
         .iter()
@@ -85,6 +89,7 @@ fn wording(what: &str, fields: &Value) -> (Topic, &'static str) {
         "database_shredded" => (Keys, "Made all data of the database #{database} unreadable"),
         "verdict_changed" if fields["code"] == "" => (Keys, "Found the key {to} in {region}"),
         "verdict_changed" => (Keys, "Found the key {to} in {region}: {code}"),
+        "denial_reported" => (Keys, "Told this member of a denial in {region}, {code}"),
         "failed_over" => (Keys, "Failed over from {from} to {to}"),
         "failed_back" => (Keys, "Returned from {from} to {to}"),
         "override_set" => (Keys, "Overrode the settings of the member: {detail}"),
@@ -148,7 +153,11 @@ mod tests {
     use super::*;
 
     fn event(fields: Value) -> Event {
-        let line = json!({ "seq": 7, "time": "2030-01-31T08:00:00Z", "who": "member", "event": fields, "outcome": "done" });
+        event_by("member", fields)
+    }
+
+    fn event_by(who: &str, fields: Value) -> Event {
+        let line = json!({ "seq": 7, "time": "2030-01-31T08:00:00Z", "who": who, "event": fields, "outcome": "done" });
         let key = EncryptionStatus {
             regions: vec![RegionStatus { region: "spare".into(), ..Default::default() }],
             ..Default::default()
@@ -165,6 +174,8 @@ mod tests {
         assert_eq!((denial("home").fact, denial("spare").fact), (Some(Fact::Denied), None));
         assert_eq!(denial("home").text, "Found the key denied in home: {to}");
         assert_eq!(denial("home"), denial("home"));
+        let of_a_peer = json!({ "what": "verdict_changed", "region": "home", "to": "denied" });
+        assert_eq!(event_by("member 3", of_a_peer).fact, None);
     }
 
     #[test]

@@ -77,17 +77,55 @@ fn replace(directory: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::activity::{Journal, report::Report};
     use crate::alerts::Book;
-    use crate::model::Organization;
+    use crate::model::{Moment, Organization};
+    use crate::records::UsedCodes;
 
     /// The files are never replaced: a new format adds a directory.
-    #[test]
-    fn files_of_format_1_open() {
-        let (golden, copy) =
-            (Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/1"), tempfile::tempdir().unwrap());
+    fn golden(name: &str) -> tempfile::TempDir {
+        let (golden, copy) = (
+            Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden").join(name),
+            tempfile::tempdir().unwrap(),
+        );
         for file in golden.read_dir().unwrap().map(Result::unwrap) {
             fs::copy(file.path(), copy.path().join(file.file_name())).unwrap();
         }
+        copy
+    }
+
+    #[tokio::test]
+    async fn second_factors_and_their_used_codes_open() {
+        let copy = golden("sign-in");
+        let local = StateDir::open(copy.path(), RecordsKey::new(&[0; 32])).unwrap();
+        let (_, organization): (_, Organization) = local.load("organization").unwrap().remove(0);
+        assert!(organization.requires_second_factor);
+        let (id, factor) = organization
+            .accounts
+            .values()
+            .find_map(|one| Some((one.id, one.second_factor.as_ref()?)))
+            .unwrap();
+        let used = UsedCodes::load(local.into()).unwrap();
+        assert!(!used.spend_step(id, factor, 1).await);
+        assert!(used.spend_step(id, factor, u32::MAX.into()).await);
+    }
+
+    #[test]
+    fn an_activity_with_a_revocation_opens() {
+        let (copy, key) = (golden("activity"), RecordsKey::new(&[0; 32]));
+        let local = StateDir::open(copy.path(), key.clone()).unwrap();
+        let (project, _): (_, Book) = local.load("alerts").unwrap().remove(0);
+        let report =
+            Report::read(&Journal::new(copy.path(), key), project, None, &(Moment(0)..=Moment(i64::MAX)))
+                .unwrap();
+        assert_eq!(report.revocations.iter().filter(|one| one.stopped.is_some()).count(), 3);
+        assert!(report.keys.iter().any(|one| one.held.starts_with("arn:aws:kms:")));
+        assert!(report.roles.iter().any(|one| one.holder == "ada@example.com"));
+    }
+
+    #[test]
+    fn files_of_format_1_open() {
+        let copy = golden("1");
         let local = StateDir::open(copy.path(), RecordsKey::new(&[0; 32])).unwrap();
         let (_, organization): (_, Organization) = local.load("organization").unwrap().remove(0);
         let (id, book): (_, Book) = local.load("alerts").unwrap().remove(0);

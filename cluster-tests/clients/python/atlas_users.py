@@ -15,7 +15,9 @@ atlas = Atlas(SCENE["ownerKey"]["publicKey"], SCENE["ownerKey"]["privateKey"], S
 
 def insert(password):
     """Returns the code of the refusal, or 0."""
-    with pymongo.MongoClient(cluster.mongo_uri, username="app", password=password, tlsCAFile=os.environ["SSL_CERT_FILE"]) as client:
+    with pymongo.MongoClient(
+        cluster.mongo_uri, username="app", password=password, tlsCAFile=os.environ["SSL_CERT_FILE"]
+    ) as client:
         try:
             client.shop.orders.insert_one({})
         except pymongo.errors.OperationFailure as refusal:

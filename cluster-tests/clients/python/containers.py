@@ -1,6 +1,6 @@
 """Starts real programs from the Helm chart and the Compose file, without a container engine.
 
-Each container is a directory, and has a loopback address of its own. Needs helm, and Coffer's programs on PATH.
+Each container is a directory with a loopback address of its own. Needs helm, and Coffer's programs on PATH.
 """
 
 import contextlib
@@ -52,18 +52,30 @@ def pod(folder, number, objects):
     """Lays out the volumes of a pod, and returns its command."""
     name, host = f"orders-{number - 1}", HOSTS[number]
     (container,) = objects["StatefulSet"]["spec"]["template"]["spec"]["containers"]
-    mounts = {mount["name"]: Path(moved(mount["mountPath"], folder / name, host)) for mount in container["volumeMounts"]}
+    mounts = {
+        mount["name"]: Path(moved(mount["mountPath"], folder / name, host))
+        for mount in container["volumeMounts"]
+    }
     for volume in ("data", "config", "trust"):
         mounts[volume].mkdir(parents=True)
     for file, text in objects["ConfigMap"]["data"].items():
         (mounts["config"] / file).write_text(moved(text, folder / name, host))
-    run("coffer", "certs", "create-member", str(number), f"{name}.orders.default.svc.cluster.local", cwd=folder)
+    run(
+        "coffer",
+        "certs",
+        "create-member",
+        str(number),
+        f"{name}.orders.default.svc.cluster.local",
+        cwd=folder,
+    )
     shutil.copy(folder / f"certs/member-{number}.pem", mounts["certificates"])
     for file in ("ca.pem", "crl.pem"):
         shutil.copy(folder / "certs" / file, mounts["trust"])
     # In place of the cluster's DNS.
     routes = ", ".join(f'{peer} = "{address}:27101"' for peer, address in HOSTS.items() if peer != number)
-    arguments = [moved(argument.replace("$(POD)", name), folder / name, host) for argument in container["args"]]
+    arguments = [
+        moved(argument.replace("$(POD)", name), folder / name, host) for argument in container["args"]
+    ]
     return ["cofferd", *arguments, f"--set=cluster.routes={{{routes}}}"]
 
 
@@ -71,13 +83,26 @@ def helm(folder):
     kms, cluster = ["coffer", "dev-kms", "--dir", folder / "kms"], str(uuid.uuid4())
     key = run(*kms, "create", "--region", "eu-central-1")
     run("coffer", "certs", "create-ca", cluster, cwd=folder)
-    options = {"encryption.provider": "local", "encryption.local_dir": str(folder / "kms"), "log.level": "error"}
+    options = {
+        "encryption.provider": "local",
+        "encryption.local_dir": str(folder / "kms"),
+        "log.level": "error",
+    }
     role = "arn:aws:iam::111122223333:role/members"
-    values = {"image": "coffer", "clusterId": cluster, "key": {"arn": key}, "options": options, "serviceAccount": {"roleArn": role}}
+    values = {
+        "image": "coffer",
+        "clusterId": cluster,
+        "key": {"arn": key},
+        "options": options,
+        "serviceAccount": {"roleArn": role},
+    }
     (folder / "values.yaml").write_text(yaml.safe_dump(values))
     chart = [CONFIG / "helm/coffer", "--values", folder / "values.yaml"]
     run("helm", "lint", "--strict", *chart)
-    objects = {one["kind"]: one for one in yaml.safe_load_all(run("helm", "template", "orders", *chart, "--namespace=default"))}
+    objects = {
+        one["kind"]: one
+        for one in yaml.safe_load_all(run("helm", "template", "orders", *chart, "--namespace=default"))
+    }
     assert objects["ServiceAccount"]["metadata"]["annotations"] == {"eks.amazonaws.com/role-arn": role}
     template = objects["StatefulSet"]["spec"]["template"]
     assert objects["PodDisruptionBudget"]["spec"]["selector"]["matchLabels"] == template["metadata"]["labels"]
@@ -107,11 +132,23 @@ def helm(folder):
 def compose(folder):
     with socket.create_server(("127.0.0.1", 0)) as free:
         port = str(free.getsockname()[1])
-    text = moved((CONFIG / "compose.yaml").read_text(), folder, "127.0.0.1").replace("$$", "$").replace("8443", port)
-    services = yaml.safe_load(re.sub(r"member-(\d):27101", lambda member: HOSTS[int(member[1])] + ":27101", text))["services"]
-    commands = {name: service.get("entrypoint", ["cofferd"]) + service["command"] for name, service in services.items()}
+    text = (
+        moved((CONFIG / "compose.yaml").read_text(), folder, "127.0.0.1")
+        .replace("$$", "$")
+        .replace("8443", port)
+    )
+    services = yaml.safe_load(
+        re.sub(r"member-(\d):27101", lambda member: HOSTS[int(member[1])] + ":27101", text)
+    )["services"]
+    commands = {
+        name: service.get("entrypoint", ["cofferd"]) + service["command"]
+        for name, service in services.items()
+    }
     member = {name: value for name, value in services["member-1"]["environment"].items() if value}
-    options = {"cwd": folder, "env": {"PATH": os.environ["PATH"], "COFFER_LOG__LEVEL": "error", "RUST_LOG": "error"}}
+    options = {
+        "cwd": folder,
+        "env": {"PATH": os.environ["PATH"], "COFFER_LOG__LEVEL": "error", "RUST_LOG": "error"},
+    }
     # The second time, everything exists.
     for _ in range(2):
         with contextlib.ExitStack() as stack:

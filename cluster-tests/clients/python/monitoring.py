@@ -1,4 +1,4 @@
-"""The real Prometheus, with the files that ship, watches a replica set and the console while the key is disabled."""
+"""Prometheus, with the files that ship, watches a replica set and the console while the key is disabled."""
 
 import contextlib
 import json
@@ -15,7 +15,11 @@ import yaml
 SCENE = json.loads(os.environ["SCENE"])
 ROOT, HOME = Path(__file__).parents[3], Path(os.environ["HOME"])
 SHIPPED = ROOT / "config/monitoring"
-RULES = [rule for group in yaml.safe_load((SHIPPED / "alerts.yml").read_text())["groups"] for rule in group["rules"]]
+RULES = [
+    rule
+    for group in yaml.safe_load((SHIPPED / "alerts.yml").read_text())["groups"]
+    for rule in group["rules"]
+]
 
 
 def api(path, **parameters):
@@ -39,8 +43,12 @@ def until(what, look):
 
 
 def configuration():
-    text = (SHIPPED / "prometheus.yml").read_text().replace("10s", "1s").replace("CLIENT_ID", SCENE["clientId"])
-    text = text.replace("coffer.example.com:8443", SCENE["url"].removeprefix("https://")).replace("alerts.yml", str(SHIPPED / "alerts.yml"))
+    text = (
+        (SHIPPED / "prometheus.yml").read_text().replace("10s", "1s").replace("CLIENT_ID", SCENE["clientId"])
+    )
+    text = text.replace("coffer.example.com:8443", SCENE["url"].removeprefix("https://")).replace(
+        "alerts.yml", str(SHIPPED / "alerts.yml")
+    )
     text = re.sub(r"db(\d).example.com:9464", lambda member: SCENE["members"][int(member[1]) - 1], text)
     assert "example.com" not in text
     (HOME / "coffer-secret").write_text(SCENE["secret"])
@@ -53,7 +61,9 @@ def every_alert_has_a_rule_and_a_page():
     of_console = set(re.findall(r'(?:Condition::new\(|lasting\(|&str =|else \{\s*\()\s*"([a-z_]+)"', source))
     of_members = {series["metric"]["kind"] for series in query("coffer_alerts")}
     for metric, kinds in [("coffer_alerts", of_members), ("coffer_admin_alerts", of_console)]:
-        assert {kind for rule in RULES for kind in re.findall(metric + r'\{kind="(\w+)"', rule["expr"])} == kinds, kinds
+        assert {
+            kind for rule in RULES for kind in re.findall(metric + r'\{kind="(\w+)"', rule["expr"])
+        } == kinds, kinds
     known = {*api("label/__name__/values"), "coffer_admin_alerts"}
     for rule in RULES:
         assert (ROOT / f"docs/help/{rule['annotations']['runbook_url'][-6:]}.md").exists(), rule
@@ -65,11 +75,17 @@ def every_query_of_the_dashboard_has_data():
         for panel in json.loads((SHIPPED / "grafana.json").read_text())["panels"]:
             for target in panel["targets"]:
                 expression = target["expr"].replace("$cluster", "orders").replace("$__rate_interval", "1m")
-                until(expression, lambda wanted=expression: client.shop.orders.insert_one({}) and query(wanted))
+                until(
+                    expression, lambda wanted=expression: client.shop.orders.insert_one({}) and query(wanted)
+                )
 
 
 def alerts(name, state="firing"):
-    return [alert for alert in api("alerts")["alerts"] if (alert["labels"]["alertname"], alert["state"]) == (name, state)]
+    return [
+        alert
+        for alert in api("alerts")["alerts"]
+        if (alert["labels"]["alertname"], alert["state"]) == (name, state)
+    ]
 
 
 def a_disabled_key_fires_its_rules():
@@ -84,7 +100,11 @@ def a_disabled_key_fires_its_rules():
     assert {rule["health"] for group in api("rules")["groups"] for rule in group["rules"]} == {"ok"}
 
 
-flags = [f"--config.file={configuration()}", f"--web.listen-address={SCENE['listen']}", f"--storage.tsdb.path={HOME}/series"]
+flags = [
+    f"--config.file={configuration()}",
+    f"--web.listen-address={SCENE['listen']}",
+    f"--storage.tsdb.path={HOME}/series",
+]
 with subprocess.Popen(["prometheus", *flags]) as prometheus:
     try:
         until("all targets", lambda: len(query("up == 1")) == 4)

@@ -10,6 +10,9 @@ use crate::console::widgets::{State, span};
 use crate::fleet::{MemberView, is_same_key};
 use crate::model::Moment;
 
+/// The id of the replica set's own database, which has no name.
+const CATALOG: &str = "0";
+
 #[derive(Default, Template)]
 #[template(path = "widgets/key.html")]
 pub struct Key {
@@ -104,8 +107,12 @@ fn master_key(row: &ClusterRow<'_>, member: &MemberView) -> Key {
     }
     if let Some(databases) = row.view.contents.as_ref().and_then(|contents| contents.keys.get(&member.id)) {
         key.below.extend(databases.first.iter().map(|database| Key {
-            title: "Database".to_owned(),
-            name: if database.name.is_empty() { format!("#{}", database.id) } else { database.name.clone() },
+            title: if database.id == CATALOG { "Catalog and users" } else { "Database" }.to_owned(),
+            name: if database.name.is_empty() && database.id != CATALOG {
+                format!("#{}", database.id)
+            } else {
+                database.name.clone()
+            },
             note: format!("Version {}, {}", database.version, age(&database.created)),
             states: Vec::from_iter(
                 (!database.current).then(|| (String::new(), State::warning("Being replaced"))),
