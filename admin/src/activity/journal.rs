@@ -10,6 +10,7 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
+use std::time::Instant;
 
 use redb::{Database, ReadableDatabase, ReadableTable, Table, TableDefinition, WriteTransaction};
 
@@ -30,8 +31,10 @@ const MARKS: Definition = TableDefinition::new("marks");
 
 /// Of one topic in one project, so that a flood pushes out only its own kind.
 const MAX_EVENTS: u64 = if cfg!(test) { 100 } else { 250_000 };
-/// A search reads this many events for each that it may return, and then says where to continue.
-const SEARCHED_PER_RESULT: usize = 200;
+/// For each event that it may return, a search reads at least this many, and goes on for this long. Then it says
+/// where to continue.
+const SEARCHED_PER_RESULT: usize = 5;
+const MICROS_PER_RESULT: u128 = 1500;
 const CACHE_BYTES: usize = 32 << 20;
 
 #[derive(Clone)]
@@ -86,9 +89,12 @@ impl Journal {
             (Position::new(*filter.period.start(), [0; 12]), Position::new(*filter.period.end(), [0xff; 12]));
         let [first, last] = [first, filter.start.unwrap_or(last).min(last).max(first)]
             .map(|position| [&list[..], &position.0].concat());
+        let begun = Instant::now();
         for (searched, row) in index.range(&first[..]..=&last[..])?.rev().enumerate() {
             let position = Position(row?.0.value()[list.len()..].try_into()?);
-            if found.events.len() == filter.limit || searched / SEARCHED_PER_RESULT == filter.limit {
+            let is_late = searched / SEARCHED_PER_RESULT >= filter.limit
+                && begun.elapsed().as_micros() / MICROS_PER_RESULT >= filter.limit as u128;
+            if found.events.len() == filter.limit || is_late {
                 found.next = Some(position);
                 break;
             }
