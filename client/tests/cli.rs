@@ -7,12 +7,10 @@ use coffer_proto::v1::{MemberState, RaftRole};
 use serde_json::Value;
 use support::run::{failed, json, out, run, run_reading, run_with, text};
 use support::{FakeMember, Step, failure};
-use tokio::net::TcpListener;
 use tonic::Code;
 
-async fn nobody() -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    listener.local_addr().unwrap().to_string()
+fn nobody() -> String {
+    coffer_testkit::ports::reserve_address().unwrap().to_string()
 }
 
 #[test]
@@ -53,7 +51,7 @@ fn a_usage_error_ends_with_2_and_says_what_is_wrong() {
 
 #[tokio::test]
 async fn an_unreachable_set_ends_with_3() {
-    let gone = nobody().await;
+    let gone = nobody();
     let output = tokio::task::spawn_blocking(move || {
         let count = run_with(&gone, &["--timeout", "300ms", "count", "d.c"], "");
         failed(&count, 3, &gone);

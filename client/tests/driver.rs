@@ -29,9 +29,8 @@ fn client<'a>(endpoints: impl IntoIterator<Item = &'a str>, deadline: Duration) 
 }
 
 /// An address without a listener.
-async fn nobody() -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    listener.local_addr().unwrap().to_string()
+fn nobody() -> String {
+    coffer_testkit::ports::reserve_address().unwrap().to_string()
 }
 
 fn batch(ids: std::ops::Range<i32>, applied_index: u64) -> FindResponse {
@@ -273,7 +272,7 @@ async fn sealed_members_are_reported_as_such() {
     let options = ClientOptions {
         give_up_after: Some(Duration::from_millis(100)),
         deadline: PATIENT,
-        ..ClientOptions::new([one.address.as_str(), two.address.as_str(), nobody().await.as_str()])
+        ..ClientOptions::new([one.address.as_str(), two.address.as_str(), nobody().as_str()])
     };
     let client = Client::connect(options).unwrap();
     let error = client.database("d").collection("c").insert_one(doc! {}).await.unwrap_err();
@@ -291,7 +290,7 @@ async fn sealed_members_are_reported_as_such() {
 
 #[tokio::test]
 async fn an_unreachable_set_is_reported_with_every_endpoint() {
-    let (one, two) = (nobody().await, nobody().await);
+    let (one, two) = (nobody(), nobody());
     let client = client([one.as_str(), two.as_str()], Duration::from_millis(300));
     let error = client.database("d").collection("c").insert_one(doc! {}).await.unwrap_err();
     let Error::Unreachable { endpoints, .. } = &error else { panic!("{error}") };
@@ -521,7 +520,7 @@ async fn a_local_read_needs_no_leader() {
         status.role = RaftRole::Candidate.into();
         status.leader_id = 0;
     });
-    let gone = nobody().await;
+    let gone = nobody();
     let client = client([gone.as_str(), member.address.as_str()], PATIENT);
     let local = FindOptions { read_concern: ReadConcern::Local, ..FindOptions::default() };
     let cursor = client.database("d").collection("c").find(&doc! {}, local).await.unwrap();
@@ -531,7 +530,7 @@ async fn a_local_read_needs_no_leader() {
 #[tokio::test]
 async fn a_status_of_all_shows_learned_and_dead_members() {
     let (one, two) = (FakeMember::start(1).await, FakeMember::start(2).await);
-    let gone = nobody().await;
+    let gone = nobody();
     two.follow(&one, 1);
     let members = [(1, &one.address), (2, &two.address), (3, &gone)].map(|(id, address)| Member {
         id,

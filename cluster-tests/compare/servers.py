@@ -13,9 +13,14 @@ from pymongo import MongoClient
 from case import Document
 
 
-def free_port() -> int:
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        return int(listener.getsockname()[1])
+def reserve_port() -> int:
+    """A bound socket keeps others from getting the port until this process ends; a server that names it can listen there."""
+    holder = socket.socket()
+    holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    holder.bind(("127.0.0.1", 0))
+    port = int(holder.getsockname()[1])
+    holder.detach()
+    return port
 
 
 def environment() -> dict[str, str]:
@@ -52,7 +57,7 @@ def _serving(command: list[str], port: int, log: Path) -> Iterator[str]:
 
 @contextmanager
 def mongodb(program: str, directory: Path, *, replica_set: bool = False) -> Iterator[str]:
-    port, data = free_port(), directory / ("mongodb-set" if replica_set else "mongodb")
+    port, data = reserve_port(), directory / ("mongodb-set" if replica_set else "mongodb")
     data.mkdir()
     place = ["--bind_ip", "127.0.0.1", "--port", str(port), "--nounixsocket", "--dbpath", str(data)]
     options = ["--wiredTigerCacheSizeGB", "0.5", *(["--replSet", "compare"] if replica_set else [])]
@@ -65,7 +70,7 @@ def coffer(programs: Path, directory: Path) -> Iterator[str]:
     def output(*command: object) -> str:
         return subprocess.check_output([str(part) for part in command], env=environment(), text=True)
 
-    port, kms, cofferd = free_port(), directory / "kms", programs / "cofferd"
+    port, kms, cofferd = reserve_port(), directory / "kms", programs / "cofferd"
     created = output(programs / "coffer", "dev-kms", "--dir", kms, "create", "--region", "eu-central-1")
     key = next(word for word in created.split() if word.startswith("arn:"))
     output(

@@ -7,6 +7,7 @@ use std::time::Duration;
 use anyhow::{Context, bail, ensure};
 use coffer_client::{Client, ClientOptions};
 use coffer_proto::v1::{EncryptionStatus, MemberState, RaftRole};
+use coffer_testkit::ports::reserve_address;
 
 use crate::binaries::Binaries;
 use crate::cli::{Cli, CliOutput};
@@ -19,7 +20,6 @@ use crate::kms::AwsKmsService;
 use crate::machine_lock::MachineLock;
 use crate::member::Member;
 use crate::network::Network;
-use crate::ports::free_ports;
 use crate::settings::Settings;
 use crate::wait::wait_for;
 
@@ -218,8 +218,7 @@ impl Cluster {
         if self.members.iter().any(|member| member.id() == id) {
             bail!("member {id} already exists");
         }
-        let port = free_ports(1)?[0];
-        self.make_member(id, format!("127.0.0.1:{port}"))?;
+        self.make_member(id, reserve_address()?.to_string())?;
         Ok(self.member_mut(id))
     }
 

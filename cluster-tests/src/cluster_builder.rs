@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::Context;
+use coffer_testkit::ports::reserve_ports;
 
 use crate::binaries::Binaries;
 use crate::clocks::Clocks;
@@ -13,7 +14,6 @@ use crate::ground::Ground;
 use crate::kms::{AwsKmsOptions, AwsKmsService};
 use crate::machine_lock::MachineLock;
 use crate::network::Network;
-use crate::ports::free_ports;
 use crate::settings::Settings;
 
 /// Places of a [`Network`]: twice the number of concurrent members, so that a joining one finds a free place.
@@ -137,7 +137,7 @@ impl ClusterBuilder {
         let folder = TestFolder::new(&self.name)?;
         let kms = DevKms::create(&folder.path().join("kms"))?;
         let aws = self.aws.map(AwsKmsService::start).transpose()?;
-        let ports = free_ports(usize::try_from(self.members).context("a number of members")?)?;
+        let ports = reserve_ports(usize::try_from(self.members).context("a number of members")?)?;
         let network = match self.network {
             Some(seed) => Some(Network::start(self.members.max(PLACES), seed).await?),
             None => None,

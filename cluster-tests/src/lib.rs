@@ -43,7 +43,6 @@ pub mod memory_scan;
 pub mod mongo_connection;
 pub mod network;
 pub mod own_kms;
-pub mod ports;
 pub mod process;
 pub mod report;
 pub mod sealed_headers;

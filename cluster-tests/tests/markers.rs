@@ -9,9 +9,9 @@ use bson::doc;
 use coffer_client::{InsertManyOptions, UpdateOptions};
 use coffer_cluster_tests::change_stream::{ChangeStream, Scope, resume_after, set_retention, token_of_now};
 use coffer_cluster_tests::invariants::files_with_marker;
-use coffer_cluster_tests::ports::free_ports;
 use coffer_cluster_tests::write_load::bulk;
 use coffer_cluster_tests::{Cluster, ClusterBuilder, wait_for};
+use coffer_testkit::ports::reserve_ports;
 use coffer_testkit::seeded;
 use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
@@ -221,7 +221,7 @@ async fn write_everywhere(
     rng: &mut ChaCha8Rng,
     mut look: impl FnMut(&Cluster, &str) -> anyhow::Result<()>,
 ) -> anyhow::Result<String> {
-    let addresses: Vec<_> = free_ports(3)?.iter().map(|port| format!("127.0.0.1:{port}")).collect();
+    let addresses: Vec<_> = reserve_ports(3)?.iter().map(|port| format!("127.0.0.1:{port}")).collect();
     for (member, address) in cluster.members_mut().iter_mut().zip(&addresses) {
         member.configure(|settings| _ = settings.text("metrics.address", address))?;
     }

@@ -75,7 +75,7 @@ async fn the_page_restores_a_set_that_used_a_role() -> anyhow::Result<()> {
         ("EXTERNAL_ID", "set-7".to_owned()),
         ("/var/lib/coffer", "data".to_owned()),
     ];
-    let ports = coffer_cluster_tests::ports::free_ports(3)?;
+    let ports = coffer_testkit::ports::reserve_ports(3)?;
     values.extend(
         ["db1:27101", "db2:27101", "db3:27101"]
             .into_iter()

@@ -46,9 +46,7 @@ async fn a_member_lives_under_a_key_in_kms() {
     assert_eq!(replica, cmk.in_region(&away).unwrap().to_string());
 
     // An unused port replaces an unavailable Region.
-    let closed = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let nobody = format!("http://{}", closed.local_addr().unwrap());
-    drop(closed);
+    let nobody = format!("http://{}", coffer_testkit::ports::reserve_address().unwrap());
     let endpoints = [(home.clone(), emulator.url()), (away.clone(), emulator.url()), (gone.clone(), nobody)];
     let config = AwsKmsConfig { endpoints: endpoints.into(), ..AwsKmsConfig::default() };
     let kms = AwsKms::with_credentials(config, root()).unwrap();

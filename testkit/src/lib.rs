@@ -7,6 +7,7 @@
 //! | [`sim`] | an in-memory disk with faults, which can lose power at any operation |
 //! | [`power_loss`] | the effects of a power loss, the same for both disks |
 //! | [`planted`] | known bugs that the chaos harness must find |
+//! | [`ports`] | ports that no other test can take |
 //! | [`LogEar`] | captures log messages |
 //! | [`simulation`] | results of deterministic simulations |
 //! | [`seeds`] | reproducible seeds of random tests |
@@ -15,6 +16,7 @@ pub mod chaos;
 mod dice;
 mod log_ear;
 pub mod planted;
+pub mod ports;
 pub mod power_loss;
 pub mod seeds;
 pub mod sim;

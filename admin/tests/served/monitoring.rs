@@ -3,8 +3,8 @@
 use anyhow::Result;
 use coffer_cluster_tests::ClusterBuilder;
 use coffer_cluster_tests::binaries::Binaries;
-use coffer_cluster_tests::ports::free_ports;
 use coffer_cluster_tests::stock_client::Program;
+use coffer_testkit::ports::reserve_ports;
 use serde_json::json;
 
 use crate::support::*;
@@ -17,7 +17,7 @@ async fn prometheus_watches_three_members_and_a_disabled_key_fires_its_rule() ->
         settings.text("health.interval", "1s").text("health.confirm", "6s");
     });
     let mut cluster = builder.prepare().await?;
-    let addresses: Vec<_> = free_ports(4)?.iter().map(|port| format!("127.0.0.1:{port}")).collect();
+    let addresses: Vec<_> = reserve_ports(4)?.iter().map(|port| format!("127.0.0.1:{port}")).collect();
     for (member, address) in cluster.members_mut().iter_mut().zip(&addresses) {
         member.configure(|settings| _ = settings.text("metrics.address", address))?;
     }

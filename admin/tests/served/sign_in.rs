@@ -3,8 +3,8 @@
 use std::fs;
 
 use anyhow::Result;
-use coffer_cluster_tests::ports::free_ports;
 use coffer_cluster_tests::stock_client::Program;
+use coffer_testkit::ports::reserve_ports;
 use serde_json::json;
 
 use crate::support::*;
@@ -12,7 +12,7 @@ use crate::support::*;
 #[tokio::test]
 async fn people_sign_in_by_a_provider_and_with_codes_that_work_once_also_in_an_outage() -> Result<()> {
     let mut cluster = lone_member("admin-sign-in").start().await?;
-    let issuer = format!("https://localhost:{}", free_ports(1)?[0]);
+    let issuer = format!("https://localhost:{}", reserve_ports(1)?[0]);
     let options = format!("[oidc]\nname = 'Example ID'\nissuer = '{issuer}'\nclient_id = 'coffer'\n")
         + "client_secret_file = 'password'\nca_file = 'website-ca/ca.pem'";
     let mut admin = Admin::start_with(&cluster, |config| config + &options).await?;

@@ -13,7 +13,7 @@ from pymongo import MongoClient
 from pymongo.errors import PyMongoError
 
 from case import Document
-from servers import environment, free_port
+from servers import environment, reserve_port
 
 Client = MongoClient[Document]
 
@@ -117,7 +117,7 @@ class ReplicaSet:
 def coffer(programs: Path, directory: Path) -> Iterator[ReplicaSet]:
     # At an address of its own, no other connection takes the port of a killed member.
     address = f"127.77.{os.getpid() % 250}.{SystemRandom().randrange(1, 255)}"
-    hosts, kms = [f"{address}:{free_port()}" for _ in range(3)], directory.with_suffix(".kms")
+    hosts, kms = [f"{address}:{reserve_port()}" for _ in range(3)], directory.with_suffix(".kms")
     created = output(programs / "coffer", "dev-kms", "--dir", kms, "create", "--region", "eu-central-1")
     key = next(word for word in created.split() if word.startswith("arn:"))
     members = ",".join(f"{number}={host}" for number, host in enumerate(hosts, 1))
@@ -157,7 +157,7 @@ def mongodb(mongod: str, programs: Path, directory: Path) -> Iterator[ReplicaSet
         f"--tlsCertificateKeyFile={certs}/member-1.pem",
     ]
     options += ["--tlsAllowConnectionsWithoutCertificates", "--setParameter=ttlMonitorSleepSecs=2"]
-    for port in [free_port() for _ in range(3)]:
+    for port in [reserve_port() for _ in range(3)]:
         (data := directory / str(port)).mkdir()
         commands[f"127.0.0.1:{port}"] = [mongod, *options, f"--port={port}", f"--dbpath={data}"]
     made = ReplicaSet(directory, commands)

@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use anyhow::Context;
 use coffer_keyring::kms::policy::{Policies, PolicyRequest, policies};
 use coffer_keyring::kms::{IamArn, KeyArn, Region};
+use coffer_testkit::ports::reserve_ports;
 use tokio::runtime::Runtime;
 
 use super::emulator::{AccessKey, Emulator, Owner};
 use super::{FaultProxy, Service, ServiceFault};
 use crate::dev_kms::{HOME_REGION, OTHER_REGION};
-use crate::ports::free_ports;
 use crate::settings::Settings;
 
 /// The account that owns the CMK and the members' users.
@@ -81,7 +81,7 @@ impl AwsKmsService {
             .enable_all()
             .build()
             .context("a runtime for the proxies")?;
-        let mut ports = free_ports(regions.len() + 1)?.into_iter();
+        let mut ports = reserve_ports(regions.len() + 1)?.into_iter();
         let mut proxy = |service| {
             let port = ports.next().context("a port for a proxy")?;
             anyhow::Ok(FaultProxy::start(runtime.handle(), service, port, emulator.address()))

@@ -31,7 +31,7 @@ async fn the_endpoint_that_the_environment_names_is_asked() {
 #[tokio::test]
 async fn the_proxy_of_the_environment_is_used_for_what_goes_over_tls() {
     // The server is gone: the endpoint is not KMS.
-    let closed = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
+    let closed = coffer_testkit::ports::reserve_address().unwrap();
     let endpoint = format!("https://{closed}");
     let proxy = Server::start(|_, _| Answer::Http(502, Vec::new(), String::new())).await;
     let through = with_keys(&proxy).with("COFFER_TEST_KMS", &endpoint).with("HTTPS_PROXY", &proxy.url);

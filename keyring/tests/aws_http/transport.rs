@@ -20,9 +20,7 @@ fn at(url: &str) -> AwsKmsConfig {
 
 #[tokio::test]
 async fn a_refused_connection_is_an_outage() {
-    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let url = format!("http://{}", listener.local_addr().unwrap());
-    drop(listener);
+    let url = format!("http://{}", coffer_testkit::ports::reserve_address().unwrap());
     let error = decrypt(at(&url)).await;
     assert_eq!((error.code.as_str(), error.class), ("DispatchFailure", KmsErrorClass::Unreachable));
 }

@@ -194,7 +194,8 @@ impl ReplicaSet {
             region: region(),
         };
         let keyring = Keyring::create(&path, params, &self.kms()).await.unwrap();
-        self.start_process(id, "127.0.0.1:0", keyring).await
+        let address = coffer_testkit::ports::reserve_address().unwrap();
+        self.start_process(id, &address.to_string(), keyring).await
     }
 
     /// Stops a member; answers what it needs to be started again.

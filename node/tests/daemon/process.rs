@@ -2,13 +2,14 @@
 
 use std::fs;
 use std::io::{Read, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use coffer_keyring::kms::local::LocalKmsAdmin;
 use coffer_keyring::kms::{KeyArn, Region};
+use coffer_testkit::ports::reserve_address;
 
 /// Long enough for a busy machine; a test that works never waits for it.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -40,10 +41,6 @@ pub fn wait_for(what: &str, mut condition: impl FnMut() -> bool) {
     }
 }
 
-fn free_port() -> u16 {
-    TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port()
-}
-
 impl Member {
     /// Member 1 of a new replica set of one.
     pub fn new() -> Self {
@@ -53,7 +50,7 @@ impl Member {
         let kms = LocalKmsAdmin::new(&kms_dir);
         let region = Region::parse("eu-central-1").unwrap();
         let cmk = kms.create(&region, true).unwrap();
-        let (port, metrics) = (free_port(), free_port());
+        let (port, metrics) = (reserve_address().unwrap().port(), reserve_address().unwrap().port());
         let mut member = Self { dir, kms, cmk, settings: Vec::new(), metrics, port };
         let cluster = coffer_keyring::ClusterId::generate().to_string();
         let members = format!("[{{ id = 1, address = '127.0.0.1:{port}' }}]");
@@ -109,8 +106,8 @@ impl Member {
 
     /// Starts the result of [`Self::command`].
     pub fn run(&self, mut command: Command) -> Running {
-        let log = self.dir.path().join(format!("log-{}", free_port()));
-        let child = command.stdout(Stdio::null()).stderr(fs::File::create(&log).unwrap()).spawn().unwrap();
+        let (file, log) = tempfile::NamedTempFile::with_prefix_in("log-", &self.dir).unwrap().keep().unwrap();
+        let child = command.stdout(Stdio::null()).stderr(file).spawn().unwrap();
         Running { child, metrics: self.metrics, log }
     }
 

@@ -10,10 +10,10 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use coffer_cluster_tests::kms::AwsKmsOptions;
-use coffer_cluster_tests::ports::free_ports;
 use coffer_cluster_tests::process::ChildProcess;
 use coffer_cluster_tests::stock_client::{Program, StockClient};
 use coffer_cluster_tests::{Cluster, ClusterBuilder, wait_for};
+use coffer_testkit::ports::reserve_ports;
 use serde_json::{Value, json};
 use tokio::process::Command;
 
@@ -81,7 +81,7 @@ impl Admin {
 
     pub async fn start_with(cluster: &Cluster, configure: impl FnOnce(String) -> String) -> Result<Self> {
         let (directory, certs, port) =
-            (cluster.folder().join("admin"), cluster.folder().join("certs"), free_ports(1)?[0]);
+            (cluster.folder().join("admin"), cluster.folder().join("certs"), reserve_ports(1)?[0]);
         let anonymous = Caller::new(
             port,
             if certs.exists() { certs.join("ca.pem") } else { directory.join("website-ca/ca.pem") },

@@ -6,7 +6,6 @@ use std::process::{Child, Command};
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::Context as _;
 use async_trait::async_trait;
 use bytes::Bytes;
 use coffer_proto::v1::admin_server::{Admin, AdminServer};
@@ -21,6 +20,7 @@ use coffer_proto::v1::{
     RunCommandResponse, StateHashRequest, StateHashResponse, StatusRequest, StatusResponse,
     TransferLeaderRequest, TransferLeaderResponse, UpdateRequest, UpdateResponse,
 };
+use coffer_testkit::ports::reserve_address;
 use futures::stream::{self, BoxStream, StreamExt as _};
 use tonic::transport::Server;
 use tonic::{Request, Response, Status};
@@ -28,7 +28,6 @@ use tonic::{Request, Response, Status};
 use super::super::target::Target;
 use super::coffer::Driver;
 use super::{CONNECTIONS, System};
-use crate::ports::free_ports;
 use crate::wait::wait_for;
 
 /// The service in its own process.
@@ -43,7 +42,7 @@ impl Echo {
     /// # Errors
     /// If it doesn't become ready.
     pub async fn start() -> anyhow::Result<Self> {
-        let port = *free_ports(1)?.first().context("no port is free")?;
+        let port = reserve_address()?.port();
         let address = format!("127.0.0.1:{port}");
         let process =
             Command::new(std::env::current_exe()?).args(["serve-echo", &port.to_string()]).spawn()?;

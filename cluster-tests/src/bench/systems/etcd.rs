@@ -7,12 +7,12 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use async_trait::async_trait;
 use bytes::Bytes;
+use coffer_testkit::ports::reserve_ports;
 use tonic::transport::{Channel, Endpoint};
 
 use super::super::target::{Freshness, Target, text};
 use super::{CONNECTIONS, System};
 use crate::folder::TestFolder;
-use crate::ports::free_ports;
 use crate::wait::wait_for;
 
 mod api {
@@ -46,7 +46,7 @@ impl Etcd {
         let version = String::from_utf8_lossy(&version.stdout);
         let version = version.lines().next().unwrap_or_default().replace("Version: ", "");
         let count = usize::try_from(members)?;
-        let ports = free_ports(2 * count)?;
+        let ports = reserve_ports(2 * count)?;
         let (clients, peers) = ports.split_at(count);
         let url = |port: &u16| format!("http://127.0.0.1:{port}");
         let cluster: Vec<String> =

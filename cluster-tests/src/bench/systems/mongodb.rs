@@ -8,13 +8,13 @@ use std::time::Duration;
 use anyhow::{Context as _, bail, ensure};
 use async_trait::async_trait;
 use bson::{Document, doc};
+use coffer_testkit::ports::reserve_ports;
 
 use super::super::target::Target;
 use super::System;
 use super::mongo_wire::connect;
 use crate::folder::TestFolder;
 use crate::mongo_connection::MongoConnection;
-use crate::ports::free_ports;
 use crate::wait::wait_for;
 
 const SET_NAME: &str = "bench";
@@ -50,7 +50,7 @@ impl MongoDb {
             name: String::new(),
             folder: TestFolder::new("mongodb")?,
         };
-        for port in free_ports(3)? {
+        for port in reserve_ports(3)? {
             let data = system.folder.path().join(format!("member-{}", system.members.len() + 1));
             std::fs::create_dir(&data)?;
             let log = std::fs::File::create(data.with_extension("log"))?;

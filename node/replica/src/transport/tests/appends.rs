@@ -114,7 +114,7 @@ async fn a_silent_peer_is_given_up() {
 
 #[tokio::test]
 async fn an_absent_peer_is_unreachable_and_grants_nothing() {
-    let mut peer = absent_peer().await;
+    let mut peer = absent_peer();
     let vote = VoteRequest {
         vote: vote_from_pb(&pb::RecordVote { term: 2, member_id: 1, committed: false }),
         last_log_id: None,

@@ -41,10 +41,8 @@ pub async fn fake_peer(behaviour: Behaviour) -> Peer {
 }
 
 /// A client for an address without a listener.
-pub async fn absent_peer() -> Peer {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let address = listener.local_addr().unwrap().to_string();
-    drop(listener);
+pub fn absent_peer() -> Peer {
+    let address = coffer_testkit::ports::reserve_address().unwrap().to_string();
     Peer::new(member(), 2, lazy_channel(None, &address))
 }
 

@@ -42,7 +42,7 @@ async fn a_cancelled_snapshot_ends_at_once_and_an_absent_peer_is_unreachable() {
     let ended = tokio::time::timeout(Duration::from_secs(5), ended).await.unwrap();
     assert!(matches!(ended, Err(StreamingError::Closed(_))), "{ended:?}");
 
-    let mut absent = absent_peer().await;
+    let mut absent = absent_peer();
     let ended = absent.full_snapshot(vote, snapshot, std::future::pending(), option).await;
     assert!(matches!(ended, Err(StreamingError::Unreachable(_))), "{ended:?}");
     engine.close();
