@@ -2,15 +2,14 @@
 
 use std::time::{Duration, Instant};
 
+pub(crate) use coffer_document::code::{DUPLICATE_KEY, NAMESPACE_NOT_FOUND};
 use mongodb::error::ErrorKind;
 
 use crate::Migration;
 
 pub(crate) const UNAUTHORIZED: i32 = 13;
 pub(crate) const AUTHENTICATION_FAILED: i32 = 18;
-pub(crate) const NAMESPACE_NOT_FOUND: i32 = 26;
 pub(crate) const HISTORY_LOST: i32 = 286;
-pub(crate) const DUPLICATE_KEY: i32 = 11000;
 
 /// Elections, shutdowns, timeouts and overload; cursors, builds and collections that went away meanwhile. The driver
 /// reports each as a failed login if it interrupts one.

@@ -148,7 +148,12 @@ impl Key {
 
     /// An index entry, or the prefix of several: `rest` is keys and `_id`, or a part of them.
     pub fn entry(index: IndexId, rest: &[u8]) -> Vec<u8> {
-        numbered(b'i', index.0, rest)
+        Self::entry_for(index, rest, &[])
+    }
+
+    /// The index entry with these encoded `fields` of a document.
+    pub fn entry_for(index: IndexId, fields: &[u8], record_key: &[u8]) -> Vec<u8> {
+        [b"i", &index.0.to_be_bytes()[..], fields, record_key].concat()
     }
 
     /// Prefix of a collection's documents.

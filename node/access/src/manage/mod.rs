@@ -24,7 +24,7 @@ use tokio::time::timeout_at;
 
 pub use self::restore::{Replaced, Restored};
 pub use self::roles::{RoleChange, RoleFields, add_privileges};
-pub use self::show::{custom_roles, dumped_users, list, note_dump};
+pub use self::show::{custom_roles, dumped_users, has_users, list, note_dump};
 pub use self::users::{UserChange, UserFields};
 use crate::access::Access;
 use crate::remote::Identity;

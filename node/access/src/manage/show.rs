@@ -19,6 +19,14 @@ pub fn list(access: &Access) -> Result<Vec<UserRecord>, ServiceError> {
     Ok(users)
 }
 
+/// Whether any user exists.
+///
+/// # Errors
+/// As [`list`].
+pub fn has_users(access: &Access) -> Result<bool, ServiceError> {
+    Ok(!access.users()?.by_name.is_empty())
+}
+
 /// All custom roles.
 ///
 /// # Errors

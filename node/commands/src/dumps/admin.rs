@@ -18,7 +18,7 @@ pub fn is_listed(call: &Call) -> Result<bool, ServiceError> {
     Ok(call.caller.driver.is_some()
         && call.may(Right::Find, on)
         && call.may(Right::ViewUser, on)
-        && (!manage::list(access)?.is_empty() || manage::custom_roles(access)?.iter().next().is_some()))
+        && (manage::has_users(access)? || manage::custom_roles(access)?.iter().next().is_some()))
 }
 
 /// Its entries of `listCollections`.

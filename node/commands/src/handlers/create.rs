@@ -84,8 +84,7 @@ async fn is_there(call: &Call, name: String, options: CollectionOptions) -> Resu
     let database = call.database.clone();
     let looked = call.read("the collection was looked up", move |serving| {
         in_database(serving, &database, "look up a collection", |database| {
-            let collections = serving.engine.list_collections(database)?;
-            Ok(collections.iter().any(|known| known.name == name && known.options == options))
+            Ok(serving.engine.collection_definition(database, &name)?.options.as_ref() == Some(&options))
         })
     });
     looked.await

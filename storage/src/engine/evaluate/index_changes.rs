@@ -97,7 +97,7 @@ impl IndexChanges {
                 Err(error) => return Err(error.into()),
             };
             let old = old.unwrap_or_default();
-            multikey.push((place, new.multikey));
+            multikey.extend((new.multikey & !self.multikey[place] != 0).then_some((place, new.multikey)));
             for (number, fields) in new.keys.iter().enumerate() {
                 let (value, old_place) = (new.value_at(number), old.keys.binary_search(fields).ok());
                 if old_place.is_none_or(|old_place| old.value_at(old_place) != value) {
@@ -117,11 +117,11 @@ impl IndexChanges {
                         ))
                         .into());
                     }
-                    changes.push((entry(index, fields, id), Some(value.into_owned())));
+                    changes.push((Key::entry_for(index.id, fields, id), Some(value.into_owned())));
                 }
             }
             let gone = old.keys.iter().filter(|fields| new.keys.binary_search(fields).is_err());
-            changes.extend(gone.map(|fields| (entry(index, fields, id), None)));
+            changes.extend(gone.map(|fields| (Key::entry_for(index.id, fields, id), None)));
         }
         // From here on, the document is accepted.
         for (place, fields) in multikey {
@@ -152,10 +152,6 @@ impl IndexChanges {
             .map(|(index, multikey)| (index.id, IndexRecord { multikey: *multikey, ..index.record.clone() }))
             .collect()
     }
-}
-
-fn entry(index: &Index, fields: &[u8], id: &[u8]) -> Vec<u8> {
-    Key::entry(index.id, &[fields, id].concat())
 }
 
 /// Whether another document than that of `id` has the key `fields`, after the command's `changes` so far.
