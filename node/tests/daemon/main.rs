@@ -7,6 +7,7 @@ mod cursors;
 mod directory;
 mod failing;
 mod first_start;
+mod priority;
 mod process;
 mod refusals;
 mod sealing;

@@ -1,7 +1,8 @@
 //! Creates a RocksDB environment for the encrypted file system.
 
 use std::ffi::c_int;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::thread;
 
 use coffer_disk::Disk;
 use rocksdb::Env;
@@ -10,6 +11,10 @@ use super::adapter::env_over;
 use super::error::{Result, SealedFsError};
 use super::file_system::FileSystem;
 use super::key::KeySource;
+
+/// Leaves a compaction a third of the processor time of a request that competes with it. RocksDB's own setting leaves
+/// a seventieth, with which steady reads would starve compactions until writes stall.
+const COMPACTION_NICENESS: i32 = 5;
 
 /// Creates the environment of one instance. Files that RocksDB opens through it are encrypted with the keys of `keys`,
 /// on `disk`; the info log goes to `tracing` with target `rocksdb`.
@@ -29,7 +34,24 @@ pub fn sealed_env(
     background_threads: c_int,
 ) -> Result<Env> {
     let mut env = env_over(FileSystem::new(disk, keys)).ok_or(SealedFsError::Layout)?;
-    env.set_background_threads(background_threads.max(1));
+    set_compaction_threads(&mut env, background_threads.max(1));
     env.set_high_priority_background_threads((background_threads / 2).max(background_threads.clamp(1, 2)));
     Ok(env)
+}
+
+/// New threads inherit the niceness of the one that starts them, which can't take it back.
+fn set_compaction_threads(env: &mut Env, count: c_int) {
+    static COUNT: Mutex<c_int> = Mutex::new(0);
+    let mut current = COUNT.lock().unwrap_or_else(PoisonError::into_inner);
+    if std::mem::replace(&mut *current, count) == count {
+        return;
+    }
+    let start_nicely = || {
+        // Where this is forbidden, they compete as equals.
+        let _ = rustix::process::nice(COMPACTION_NICENESS);
+        env.set_background_threads(count);
+    };
+    if thread::scope(|scope| thread::Builder::new().spawn_scoped(scope, start_nicely).is_err()) {
+        env.set_background_threads(count);
+    }
 }
