@@ -50,8 +50,8 @@ pub async fn run(coffer: MongoWire, mongodb: MongoDb, all: i32) -> anyhow::Resul
     }
     let tickets = inserts(TICKETS, all, |number| data::ticket(number, all));
     sides.measure("insert 10,000 with two indexes", tickets, Duration::ZERO).await?;
-    for (name, command) in work::builds() {
-        sides.measure(name, [command], Duration::ZERO).await?;
+    for (name, keys) in work::builds() {
+        sides.build(name, &keys).await?;
     }
     sides.read(work::reads(all)).await?;
     for (place, (name, _)) in work::writes(all, 0).into_iter().enumerate() {
@@ -132,6 +132,17 @@ impl Sides {
             command.insert("readConcern", doc! { "level": "local" });
             self.measure(name, (0..TURNS).map(|_| command.clone()), READ_TURN).await?;
         }
+        Ok(())
+    }
+
+    /// Builds indexes in each turn, and keeps those of the last.
+    async fn build(&mut self, name: &str, keys: &[Document]) -> anyhow::Result<()> {
+        let mut turns = vec![self.turn(work::indexes(keys), Duration::ZERO).await?];
+        for _ in 1..TURNS {
+            self.turn(work::drop_indexes(keys), Duration::ZERO).await?;
+            turns.push(self.turn(work::indexes(keys), Duration::ZERO).await?);
+        }
+        self.ratios.push(ratio(name, &turns)?);
         Ok(())
     }
 

@@ -24,9 +24,17 @@ fn update(statements: impl IntoIterator<Item = Document>) -> Document {
     doc! { "update": TICKETS, "updates": Vec::from_iter(statements) }
 }
 
-fn indexes(keys: &[Document]) -> Document {
-    let index = |key: &Document| doc! { "key": key, "name": key.keys().cloned().collect::<String>() };
+fn index_name(key: &Document) -> String {
+    key.keys().cloned().collect()
+}
+
+pub fn indexes(keys: &[Document]) -> Document {
+    let index = |key: &Document| doc! { "key": key, "name": index_name(key) };
     doc! { "createIndexes": TICKETS, "indexes": keys.iter().map(index).collect::<Vec<_>>() }
+}
+
+pub fn drop_indexes(keys: &[Document]) -> Document {
+    doc! { "dropIndexes": TICKETS, "index": keys.iter().map(index_name).collect::<Vec<_>>() }
 }
 
 /// Those that exist while the tickets are inserted.
@@ -34,13 +42,11 @@ pub fn first_indexes() -> Document {
     indexes(&[doc! { "account": 1 }, doc! { "state": 1, "opened": 1 }])
 }
 
-pub fn builds() -> [(&'static str, Document); 2] {
+/// The keys of indexes that are built together.
+pub fn builds() -> [(&'static str, Vec<Document>); 2] {
     [
-        ("build an index", indexes(&[doc! { "channel": 1 }])),
-        (
-            "build three indexes",
-            indexes(&[doc! { "opened": 1 }, doc! { "cost": 1 }, doc! { "sender.mail": 1 }]),
-        ),
+        ("build an index", vec![doc! { "channel": 1 }]),
+        ("build three indexes", vec![doc! { "opened": 1 }, doc! { "cost": 1 }, doc! { "sender.mail": 1 }]),
     ]
 }
 
