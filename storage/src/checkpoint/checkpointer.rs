@@ -64,16 +64,18 @@ pub struct CheckpointerHandle {
     task: JoinHandle<()>,
     keys: JoinHandle<()>,
     space: JoinHandle<()>,
+    caches: JoinHandle<()>,
 }
 
 impl Checkpointer {
-    /// Starts this task, and those for keys and free space.
+    /// Starts this task, and those for keys, free space and caches.
     pub fn spawn(engine: Arc<Engine>, log: LogStore, raft: Raft) -> CheckpointerHandle {
         let (stop, stopped) = watch::channel(false);
         let keys = KeyMaintenance::spawn(engine.clone(), log.clone(), raft.clone(), stopped.clone());
         let space = tokio::spawn(reclaim_space(engine.clone(), stopped.clone()));
+        let caches = tokio::spawn(balance_caches(engine.clone(), stopped.clone()));
         let task = tokio::spawn(Self::new(engine, log, raft).run(stopped));
-        CheckpointerHandle { stop, task, keys, space }
+        CheckpointerHandle { stop, task, keys, space, caches }
     }
 
     fn new(engine: Arc<Engine>, log: LogStore, raft: Raft) -> Self {
@@ -197,6 +199,13 @@ async fn reclaim_space(engine: Arc<Engine>, mut stopped: watch::Receiver<bool>) 
     }
 }
 
+/// A task of its own, because reads fill the caches also during a long checkpoint.
+async fn balance_caches(engine: Arc<Engine>, mut stopped: watch::Receiver<bool>) {
+    while tokio::time::timeout(INTERVAL, stopped.changed()).await.is_err() {
+        engine.opener.caches.balance();
+    }
+}
+
 impl CheckpointerHandle {
     /// Stops the tasks, after a checkpoint in progress; a rewrite under a new key is aborted.
     pub async fn stop(self) {
@@ -204,6 +213,7 @@ impl CheckpointerHandle {
         // A task that panicked has ended too.
         drop(self.keys.await);
         drop(self.space.await);
+        drop(self.caches.await);
         drop(self.task.await);
     }
 }

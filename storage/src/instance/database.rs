@@ -82,7 +82,7 @@ impl DatabaseInstance {
             versions: Mutex::new(Versions { written: unread.clone(), published: unread }),
             usage: Usage::default(),
             gaps: Gaps::default(),
-            records: CachedRecords::new(&opener.records),
+            records: CachedRecords::new(&opener.caches.records),
             has_deleted_ranges: AtomicBool::new(true),
             writes_end: AtomicU64::new(0),
             flushed_end: AtomicU64::new(0),

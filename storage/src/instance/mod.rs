@@ -1,5 +1,6 @@
 //! An encrypted RocksDB instance of this member: the Raft log, or a database.
 
+mod caches;
 mod catalog;
 mod changes;
 mod database;

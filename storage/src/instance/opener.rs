@@ -6,11 +6,9 @@ use std::{
 };
 
 use coffer_disk::Disk;
-use rocksdb::{
-    BlockBasedIndexType, BlockBasedOptions, Cache, DB, DBCompressionType, Options, WriteBufferManager,
-};
+use rocksdb::{BlockBasedIndexType, BlockBasedOptions, DB, DBCompressionType, Options, WriteBufferManager};
 
-use super::record_cache::RecordCache;
+use super::caches::Caches;
 use crate::{
     StorageOptions,
     error::StorageError,
@@ -29,8 +27,7 @@ pub enum OpenKind {
 /// The shared resources.
 pub struct Opener {
     disk: Arc<dyn Disk>,
-    cache: Cache,
-    pub(super) records: Arc<RecordCache>,
+    pub(crate) caches: Caches,
     write_buffers: WriteBufferManager,
     background_threads: i32,
     encryption: bool,
@@ -42,9 +39,6 @@ const DATABASE_MEMTABLE_BYTES: usize = 64 << 20;
 /// Memtables grow in steps of this size. RocksDB's default is an eighth of the memtable, up to 1 MiB, for every idle
 /// database.
 const ARENA_BLOCK_BYTES: usize = 64 << 10;
-
-/// This part of the cache holds single records instead of blocks.
-const RECORD_SHARE: usize = 4;
 
 /// A MANIFEST is replaced beyond this size, since a start reads it completely.
 pub const MANIFEST_BYTES: usize = 4 << 20;
@@ -69,7 +63,6 @@ const WARMING: &str = "block_based_table_factory={prepopulate_block_cache=kFlush
 impl Opener {
     /// Creates the shared resources. With `encryption` false files are not encrypted.
     pub fn new(options: &StorageOptions, encryption: bool) -> Self {
-        let record_bytes = options.block_cache_bytes / RECORD_SHARE;
         Self {
             disk: options.disk.clone(),
             // Prevents write stalls, because applying entries must not wait for a flush. Twice our own limit, as a
@@ -78,8 +71,7 @@ impl Opener {
                 options.write_buffer_bytes.saturating_mul(2),
                 false,
             ),
-            cache: Cache::new_lru_cache(options.block_cache_bytes - record_bytes),
-            records: RecordCache::new(record_bytes),
+            caches: Caches::new(options.block_cache_bytes),
             background_threads: i32::try_from(options.background_threads).unwrap_or(i32::MAX).max(1),
             encryption,
         }
@@ -106,7 +98,7 @@ impl Opener {
             self.background_threads,
         )?;
         let mut table = BlockBasedOptions::default();
-        table.set_block_cache(&self.cache);
+        table.set_block_cache(&self.caches.blocks);
         table.set_block_size(BLOCK_BYTES);
         table.set_block_restart_interval(RESTART_INTERVAL);
         table.set_cache_index_and_filter_blocks(true);

@@ -74,6 +74,12 @@ impl RecordCache {
             next_owner: AtomicU64::new(0),
         })
     }
+
+    /// The memory in use.
+    pub fn bytes(&self) -> usize {
+        let weight = |shard: &Mutex<Shard>| shard.lock().unwrap_or_else(PoisonError::into_inner).weight();
+        self.shards.iter().map(weight).sum::<u64>() as usize
+    }
 }
 
 /// The records of one open instance.
