@@ -14,7 +14,7 @@ from case import Document
 
 
 def reserve_port() -> int:
-    """A bound socket keeps others from getting the port until this process ends; a server that names it can listen there."""
+    """Until this process ends, only a server that names the port can have it."""
     holder = socket.socket()
     holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
     holder.bind(("127.0.0.1", 0))

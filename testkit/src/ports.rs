@@ -6,9 +6,12 @@
 use std::{
     io,
     net::{Ipv4Addr, SocketAddr},
+    sync::{Mutex, PoisonError},
 };
 
 use socket2::{Domain, Socket, Type};
+
+static HOLDERS: Mutex<Vec<Socket>> = Mutex::new(Vec::new());
 
 /// Reserves a port on 127.0.0.1.
 ///
@@ -19,7 +22,7 @@ pub fn reserve_address() -> io::Result<SocketAddr> {
     holder.set_reuse_address(true)?;
     holder.bind(&SocketAddr::from((Ipv4Addr::LOCALHOST, 0)).into())?;
     let address = holder.local_addr()?.as_socket().ok_or(io::ErrorKind::AddrNotAvailable)?;
-    std::mem::forget(holder);
+    HOLDERS.lock().unwrap_or_else(PoisonError::into_inner).push(holder);
     Ok(address)
 }
 
