@@ -32,6 +32,18 @@ pub struct Report {
     /// Times beside MongoDB's.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ratios: Vec<Ratio>,
+    /// The same at two sizes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub growth: Vec<Growth>,
+}
+
+/// One kind of work at two sizes.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Growth {
+    /// With the usual data.
+    pub small: Ratio,
+    /// With ten times as much.
+    pub large: Ratio,
 }
 
 /// The median times of one kind of work.

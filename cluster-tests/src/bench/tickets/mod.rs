@@ -1,6 +1,7 @@
 //! An application's queries, pipelines and bulk writes, on Coffer and on MongoDB in turns. Their answers must be equal.
 
 mod data;
+pub mod growth;
 pub mod searches;
 mod work;
 
@@ -20,6 +21,9 @@ use crate::mongo_connection::{MongoConnection, message};
 
 const TURNS: i32 = 3;
 
+/// Of reads and single documents, where a turn is short enough for one stall of the machine to decide it.
+const SHORT_TURNS: usize = 9;
+
 /// How long a read is repeated in a turn.
 const READ_TURN: Duration = Duration::from_millis(150);
 
@@ -32,6 +36,7 @@ const JOBS: usize = 200;
 /// The leaders of Coffer and of MongoDB, and the results so far.
 struct Sides {
     leaders: [MongoConnection; 2],
+    database: &'static str,
     ratios: Vec<Ratio>,
 }
 
@@ -43,7 +48,7 @@ pub async fn run(coffer: MongoWire, mongodb: MongoDb, all: i32) -> anyhow::Resul
     let addresses = [coffer.leader_address().await?, mongodb.primary().await?];
     let systems: [Box<dyn System>; 2] = [Box::new(coffer), Box::new(mongodb)];
     let ratios = single_documents(&systems).await?;
-    let mut sides = Sides::open(addresses, ratios).await?;
+    let mut sides = Sides { ratios, ..Sides::open(&addresses, DATABASE).await? };
     sides.turn(work::first_indexes(), Duration::ZERO).await?;
     for accounts in inserts(ACCOUNTS, all / data::PER_ACCOUNT, data::account) {
         sides.turn(accounts, Duration::ZERO).await?;
@@ -82,13 +87,13 @@ async fn single_documents(systems: &[Box<dyn System>]) -> anyhow::Result<Vec<Rat
         ("read one, local", Workload::Read(Freshness::Local)),
     ] {
         for (clients, who) in [(1, "1 client"), (64, "64 clients")] {
-            let (length, arrivals) = (Duration::from_secs(1), Arrivals::Closed);
+            let (length, arrivals) = (Duration::from_millis(500), Arrivals::Closed);
             let plan = Plan {
                 workload,
                 clients,
                 value_size: 1024,
                 records: 10_000,
-                rounds: 3,
+                rounds: SHORT_TURNS,
                 length,
                 arrivals,
                 seed: 1,
@@ -117,20 +122,20 @@ fn ratio(work: &str, turns: &[[f64; 2]]) -> anyhow::Result<Ratio> {
 }
 
 impl Sides {
-    async fn open(addresses: [String; 2], ratios: Vec<Ratio>) -> anyhow::Result<Self> {
+    async fn open(addresses: &[String; 2], database: &'static str) -> anyhow::Result<Self> {
         Ok(Self {
             leaders: [
                 MongoConnection::open(&addresses[0]).await?,
                 MongoConnection::open(&addresses[1]).await?,
             ],
-            ratios,
+            database,
+            ratios: Vec::new(),
         })
     }
 
     async fn read(&mut self, reads: Vec<(&str, Document)>) -> anyhow::Result<()> {
-        for (name, mut command) in reads {
-            command.insert("readConcern", doc! { "level": "local" });
-            self.measure(name, (0..TURNS).map(|_| command.clone()), READ_TURN).await?;
+        for (name, command) in reads {
+            self.measure(name, vec![work::local(command); SHORT_TURNS], READ_TURN).await?;
         }
         Ok(())
     }
@@ -163,7 +168,7 @@ impl Sides {
 
     /// The milliseconds of a command on each side, where it is repeated for `length`.
     async fn turn(&mut self, mut command: Document, length: Duration) -> anyhow::Result<[f64; 2]> {
-        command.insert("$db", DATABASE);
+        command.insert("$db", self.database);
         let (request, mut times, mut answers) = (message(1, &command, None)?, [0.0; 2], Vec::new());
         for (leader, time) in self.leaders.iter_mut().zip(&mut times) {
             let (begun, mut count) = (Instant::now(), 1.0);
@@ -184,10 +189,11 @@ impl Sides {
 async fn replies(leader: &mut MongoConnection, request: &[u8]) -> anyhow::Result<Vec<RawDocumentBuf>> {
     let mut replies = vec![leader.exchange_raw(request).await?];
     while let Some(cursor) = replies.last().and_then(|last| last.get_document("cursor").ok())
-        && let (id, Some((_, collection))) = (cursor.get_i64("id")?, cursor.get_str("ns")?.split_once('.'))
+        && let (id, Some((database, collection))) =
+            (cursor.get_i64("id")?, cursor.get_str("ns")?.split_once('.'))
         && id != 0
     {
-        let more = message(1, &doc! { "getMore": id, "collection": collection, "$db": DATABASE }, None)?;
+        let more = message(1, &doc! { "getMore": id, "collection": collection, "$db": database }, None)?;
         replies.push(leader.exchange_raw(&more).await?);
     }
     Ok(replies)

@@ -6,7 +6,7 @@ use bson::{DateTime, Document, doc};
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 
-use super::{MongoDb, MongoWire, Report, Sides, System, TICKETS, inserts};
+use super::{DATABASE, MongoDb, MongoWire, Report, Sides, System, TICKETS, inserts};
 
 const READINGS: &str = "readings";
 const SENSORS: i32 = 50;
@@ -19,7 +19,7 @@ const VOCABULARY: f64 = 20_000.0;
 /// If a command fails, or the answers differ.
 pub async fn run(coffer: MongoWire, mongodb: MongoDb, all: i32) -> anyhow::Result<Report> {
     let mut sides =
-        Sides::open([coffer.leader_address().await?, mongodb.primary().await?], Vec::new()).await?;
+        Sides::open(&[coffer.leader_address().await?, mongodb.primary().await?], DATABASE).await?;
     let series = doc! { "create": READINGS, "timeseries": { "timeField": "at", "metaField": "of", "granularity": "minutes" } };
     for command in inserts(TICKETS, all, |number| ticket(number, all)).chain([series]) {
         sides.turn(command, Duration::ZERO).await?;

@@ -50,6 +50,12 @@ pub fn builds() -> [(&'static str, Vec<Document>); 2] {
     ]
 }
 
+/// With MongoDB's default read concern.
+pub fn local(mut read: Document) -> Document {
+    read.insert("readConcern", doc! { "level": "local" });
+    read
+}
+
 pub fn reads(all: i32) -> Vec<(&'static str, Document)> {
     let thousand: Vec<i32> = (0..1000).map(|number| number * (all / 10_000)).collect();
     let newest = || doc! { "sort": { "opened": -1 }, "limit": 10 };

@@ -31,6 +31,8 @@ pub enum Command {
     Protocols(Out),
     /// Compare queries, pipelines and writes with MongoDB (the program in MONGOD, or mongod), which takes four minutes
     Mongodb(Tickets),
+    /// Compare how their times grow with ten times the data, which takes half an hour and 20 GB of memory
+    Growth(Tickets),
     /// Compare text search, geospatial queries and a time series with MongoDB, which takes two minutes
     Searches(Tickets),
     /// Compare transactions with MongoDB (the program in MONGOD, or mongod), which takes two minutes

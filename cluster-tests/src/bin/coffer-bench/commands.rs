@@ -16,7 +16,7 @@ use coffer_cluster_tests::bench::{Freshness, Workload, guessing, streams, ticket
 use coffer_cluster_tests::machine_lock::MachineLock;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-use crate::args::{Command, Compare};
+use crate::args::{Command, Compare, Tickets};
 
 /// Existing records for the short benchmark's reads.
 const SHORT_RECORDS: u64 = 10_000;
@@ -40,19 +40,9 @@ pub async fn run(command: Command) -> anyhow::Result<()> {
         Command::ServeEcho { .. } | Command::Report(_) => Ok(()),
         Command::Short(out) => short(&out.out).await,
         Command::Protocols(out) => protocols(&out.out).await,
-        Command::Mongodb(args) => match start_mongodb().await? {
-            Some(mongodb) => {
-                finish(&tickets::run(MongoWire::start().await?, mongodb, args.records).await?, &args.out.out)
-            }
-            None => Ok(()),
-        },
-        Command::Searches(args) => match start_mongodb().await? {
-            Some(mongodb) => finish(
-                &tickets::searches::run(MongoWire::start().await?, mongodb, args.records).await?,
-                &args.out.out,
-            ),
-            None => Ok(()),
-        },
+        Command::Mongodb(args) => beside_mongodb(&args, tickets::run).await,
+        Command::Growth(args) => beside_mongodb(&args, tickets::growth::run).await,
+        Command::Searches(args) => beside_mongodb(&args, tickets::searches::run).await,
         Command::Transactions(out) => transactions(&out.out).await,
         Command::Streams(out) => change_streams(&out.out).await,
         Command::Guessing(out) => {
@@ -133,6 +123,14 @@ async fn start_mongodb() -> anyhow::Result<Option<MongoDb>> {
         );
     }
     Ok(mongodb)
+}
+
+async fn beside_mongodb(
+    args: &Tickets,
+    run: impl AsyncFnOnce(MongoWire, MongoDb, i32) -> anyhow::Result<Report>,
+) -> anyhow::Result<()> {
+    let Some(mongodb) = start_mongodb().await? else { return Ok(()) };
+    finish(&run(MongoWire::start().await?, mongodb, args.records).await?, &args.out.out)
 }
 
 async fn stop(systems: Vec<Box<dyn System>>) -> anyhow::Result<()> {
