@@ -60,6 +60,10 @@ const UNCACHING: &str = "uncache_aggressiveness=300";
 /// the half of it that holds blocks with hits.
 const WARMING: &str = "block_based_table_factory={prepopulate_block_cache=kFlushAndCompaction}";
 
+/// RocksDB rewrites each new file of the last level as soon as the snapshots of its time are gone, even if nothing in
+/// it is dead. Every write here ends a snapshot, and most such files are merged with others within these seconds.
+const SETTLING: &str = "bottommost_file_compaction_delay=600";
+
 impl Opener {
     /// Creates the shared resources. With `encryption` false files are not encrypted.
     pub fn new(options: &StorageOptions, encryption: bool) -> Self {
@@ -113,7 +117,7 @@ impl Opener {
         let mut options = Options::default();
         options.set_block_based_table_factory(&table);
         let mut options = options
-            .get_options_from_string([INSERT_HINTS, UNCACHING, WARMING].join(";"))
+            .get_options_from_string([INSERT_HINTS, UNCACHING, WARMING, SETTLING].join(";"))
             .map_err(|source| StorageError::Engine { instance: "options".to_owned(), source })?;
         if cfg!(test) {
             options.enable_statistics();
@@ -283,4 +287,34 @@ pub fn remove_tree(disk: &dyn Disk, dir: &Path) -> Result<(), StorageError> {
         disk.sync_dir(parent).map_err(|error| fail(dir, error))?;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use rocksdb::WaitForCompactOptions;
+
+    use super::*;
+    use crate::instance::NoKeys;
+
+    #[test]
+    fn the_end_of_a_snapshot_rewrites_no_new_file() {
+        let root = tempfile::tempdir().unwrap();
+        let opener = Opener::new(&StorageOptions::new(root.path()), false);
+        let open =
+            |name| opener.open(OpenKind::Database, &root.path().join(name), Arc::new(NoKeys), true).unwrap();
+        let rewrites = |db: &DB| {
+            let snapshot = db.snapshot();
+            db.put("da", "1").unwrap();
+            db.flush().unwrap();
+            let before = db.live_files().unwrap().remove(0).name;
+            db.put("db", "2").unwrap();
+            drop(snapshot);
+            db.wait_for_compact(&WaitForCompactOptions::default()).unwrap();
+            db.live_files().unwrap()[0].name != before
+        };
+        assert!(!rewrites(&open("ours")));
+        let default = open("default");
+        default.set_options(&[("bottommost_file_compaction_delay", "0")]).unwrap();
+        assert!(rewrites(&default));
+    }
 }
