@@ -4,7 +4,7 @@
 //! elements, unchanged; an array in the middle is traversed, or entered at the index that the path names. Missing
 //! fields contribute nothing.
 
-use std::{cmp::Ordering, collections::BTreeSet, fmt};
+use std::{cmp::Ordering, collections::BTreeSet, fmt, ops::Range};
 
 use bson::{Bson, Document};
 
@@ -112,6 +112,40 @@ impl DistinctValues {
     /// The length of the prefix of an index entry that contains an already known value: entries with the same prefix
     /// add nothing. `None` if the value is new.
     pub fn known_start(&self, spec: &IndexSpec, entry: &[u8]) -> Option<usize> {
+        let (place, is_descending) = self.locate(spec, entry)?;
+        let key = &entry[place.clone()];
+        let is_known = match is_descending {
+            true => self.keys.contains(&key.iter().map(|byte| !byte).collect::<Vec<u8>>()),
+            false => self.keys.contains(key),
+        };
+        is_known.then_some(place.end)
+    }
+
+    /// As [`DistinctValues::known_start`], but adds a new value if the key alone gives it back. Only for a match of a
+    /// covered plan whose entry has no value of its own.
+    ///
+    /// # Errors
+    ///
+    /// As [`DistinctValues::add`].
+    pub fn add_entry(
+        &mut self,
+        index: &IndexCandidate<'_>,
+        entry: &[u8],
+    ) -> Result<Option<usize>, DocumentError> {
+        if index.multikey == 0
+            && self.collation.is_simple()
+            && let Some((place, is_descending)) = self.locate(index.spec, entry)
+            && let Some(value) = KeyReader::new(&entry[place.clone()]).read(is_descending)
+            // A missing field has the same key.
+            && value != Bson::Null
+        {
+            return self.insert(&value).map(|()| Some(place.end));
+        }
+        Ok(self.known_start(index.spec, entry))
+    }
+
+    /// Where the field's key is in an entry, and whether it descends.
+    fn locate(&self, spec: &IndexSpec, entry: &[u8]) -> Option<(Range<usize>, bool)> {
         let position = self.position(spec)?;
         let mut reader = KeyReader::new(entry);
         for field in &spec.fields()[..position] {
@@ -120,13 +154,7 @@ impl DistinctValues {
         let start = entry.len() - reader.rest().len();
         let is_descending = spec.fields()[position].is_descending();
         reader.skip(is_descending)?;
-        let end = entry.len() - reader.rest().len();
-        let key = &entry[start..end];
-        let is_known = match is_descending {
-            true => self.keys.contains(&key.iter().map(|byte| !byte).collect::<Vec<u8>>()),
-            false => self.keys.contains(key),
-        };
-        is_known.then_some(end)
+        Some((start..entry.len() - reader.rest().len(), is_descending))
     }
 
     fn position(&self, spec: &IndexSpec) -> Option<usize> {

@@ -12,6 +12,7 @@ use super::{
     Direction, IndexCandidate, KeyRange, Match, Plan, ReadCollection, Scan, Source, Stored,
     ranked::{BestScores, Ranking},
     read_collection::Stream,
+    rejected::Rejected,
 };
 use crate::{DocumentError, FieldReader, Filter, IndexEntries, IndexSpec, encode_key, split_record_key};
 
@@ -38,6 +39,7 @@ pub struct Matches<'v, V: ReadCollection> {
     met: BTreeSet<Vec<u8>>,
     met_bytes: usize,
     best: BestScores,
+    rejected: Rejected,
     keys_examined: u64,
     documents_examined: u64,
 }
@@ -103,6 +105,7 @@ impl<'v, V: ReadCollection> Matches<'v, V> {
             met: BTreeSet::new(),
             met_bytes: 0,
             best: BestScores::default(),
+            rejected: Rejected::default(),
             keys_examined: 0,
             documents_examined: 0,
         }
@@ -286,10 +289,11 @@ impl<'v, V: ReadCollection> Matches<'v, V> {
                     }
                 }
                 let shown = || spec.shown(&key, &value, multikey).ok_or_else(damaged);
-                if let Some(filter) = &self.plan.scans[scan].entry_filter
-                    && !filter.matches(&shown()?)?
-                {
-                    return Ok(None);
+                if let Some(filter) = &self.plan.scans[scan].entry_filter {
+                    let fields = value.is_empty().then(|| &key[..key.len() - id.len()]);
+                    if !self.rejected.passes(scan, filter, fields, shown)? {
+                        return Ok(None);
+                    }
                 }
                 let document = if self.plan.covered {
                     if rank.is_some() { Document::new() } else { shown()? }.into()

@@ -37,6 +37,7 @@ mod planned;
 mod ranges;
 mod ranked;
 mod read_collection;
+mod rejected;
 mod request;
 mod returned_key;
 mod scan;

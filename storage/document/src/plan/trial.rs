@@ -20,7 +20,7 @@ const UNSAMPLED: u64 = 64;
 const STRIDE: u64 = 8;
 
 /// The keys for each wanted match that the first plan passes before the others begin.
-const HEAD_START: u64 = 2;
+const HEAD_START: u64 = 4;
 
 struct Contender<'v, V: ReadCollection> {
     plan: &'v Plan,

@@ -99,6 +99,7 @@ impl DistinctSearch {
         let skipping = SkippingReader {
             view: &view,
             candidates: self.skips.then_some(&candidates),
+            is_covered: self.search.plan().is_covered(),
             values: &values,
             passed: &passed,
         };
@@ -132,6 +133,7 @@ struct SkippingReader<'a> {
     view: &'a CollectionReader<'a>,
     /// `None` if every entry must be read.
     candidates: Option<&'a Vec<IndexCandidate<'a>>>,
+    is_covered: bool,
     values: &'a RefCell<DistinctValues>,
     /// Entries that were read and skipped.
     passed: &'a Cell<u64>,
@@ -147,15 +149,18 @@ impl ReadCollection for SkippingReader<'_> {
         Box::new(iter::from_fn(move || {
             loop {
                 let entry = entries.next()?;
-                let (Some(candidates), Source::Index(index), Ok((key, _))) =
+                let (Some(candidates), Source::Index(index), Ok((key, value))) =
                     (self.candidates, scan.source, &entry)
                 else {
                     return Some(entry);
                 };
-                let known = self.values.borrow().known_start(candidates[index].spec, key);
-                let Some(length) = known else { return Some(entry) };
+                let known = match self.is_covered && value.is_empty() && !scan.has_jumps() {
+                    true => self.values.borrow_mut().add_entry(&candidates[index], key),
+                    false => Ok(self.values.borrow().known_start(candidates[index].spec, key)),
+                };
+                let Some(length) = known.map_err(StorageError::from).transpose() else { return Some(entry) };
                 self.passed.set(self.passed.get() + 1);
-                if let Err(error) = entries.pass(&key[..length]) {
+                if let Err(error) = length.and_then(|length| entries.pass(&key[..length])) {
                     return Some(Err(error));
                 }
             }

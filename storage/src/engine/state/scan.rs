@@ -79,7 +79,12 @@ impl<'a> KeyScan<'a> {
     /// The disk fails.
     pub fn move_to(&mut self, key: &[u8]) -> Result<(), StorageError> {
         for _ in 0..STEPS_IN_SEEK {
-            if !self.item()?.is_some_and(|(found, _)| self.precedes(found, key)) {
+            // Most steps need no value, which takes two more calls into RocksDB.
+            let found = match (self.next_change, self.stored.key()) {
+                (None, Some(stored)) => Some(stored),
+                _ => self.item()?.map(|(found, _)| found),
+            };
+            if !found.is_some_and(|found| self.precedes(found, key)) {
                 return Ok(());
             }
             self.advance();

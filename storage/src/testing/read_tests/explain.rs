@@ -66,7 +66,7 @@ fn indexes_are_used_and_no_more_is_read_than_needed() {
         (Operation::Count(base()), "RECORD_STORE_FAST_COUNT", 0, 0, 0),
         (Operation::Count(FindQuery { filter: doc! {"a": 7}, ..base() }), "COUNT COUNT_SCAN", 0, 10, 0),
         (Operation::Count(FindQuery { filter: doc! {"x": 7}, ..base() }), "COUNT COLLSCAN", 0, 0, 1000),
-        (Operation::Distinct(base(), "a".to_owned()), "DISTINCT_SCAN", 100, 200, 0),
+        (Operation::Distinct(base(), "a".to_owned()), "DISTINCT_SCAN", 100, 100, 0),
         (Operation::Distinct(base(), "none".to_owned()), "COLLSCAN", 0, 0, 1000),
     ];
     for (number, (operation, plan, returned, keys, documents)) in cases.iter().enumerate() {

@@ -226,3 +226,26 @@ fn the_head_of_a_queue_is_found_without_passing_its_finished_jobs() {
         assert_eq!(head(&reads, way), (first, true));
     }
 }
+
+#[test]
+fn entries_with_equal_keys_keep_their_own_types_and_ids() {
+    let mut reads = Reads::new();
+    reads.index("c", &[doc! {"a": 1}, doc! {"a": -1, "b": 1}]);
+    let values =
+        [bson!(1), bson!(1.0), bson!(1), bson!(2_i64), bson!("x"), bson!("x"), bson!("x"), Bson::Null];
+    let mut documents = vec![doc! {"_id": 0}];
+    documents.extend((1..).zip(values).map(|(id, a)| doc! {"_id": id, "a": a}));
+    reads.insert("c", &documents);
+    for keys in [doc! {"a": 1}, doc! {"a": -1, "b": 1}] {
+        let query = |filter| FindQuery { filter, hint: Some(Hint::Keys(keys.clone())), ..reads.query("c") };
+        for (filter, id) in [
+            (doc! {"a": {"$type": "double"}}, 2),
+            (doc! {"a": {"$regex": "x"}, "_id": {"$mod": [2, 0]}}, 6),
+            (doc! {"a": {"$type": "null"}}, 8),
+        ] {
+            assert_eq!(rows(reads.node.engine.find(query(filter)).unwrap()), documents[id..=id]);
+        }
+        let (found, _) = reads.node.engine.distinct(query(doc! {}), "a").unwrap();
+        assert_eq!(found, [Bson::Null, bson!(1), bson!(2_i64), bson!("x")]);
+    }
+}
