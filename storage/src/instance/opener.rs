@@ -248,7 +248,8 @@ pub fn create_dirs(disk: &dyn Disk, dir: &Path) -> Result<(), StorageError> {
     }
     if let Some(parent) = dir.parent() {
         create_dirs(disk, parent)?;
-        disk.create_dir(dir)
+        // Unlike `create_dir`, this accepts that another thread was first.
+        disk.create_dir_all(dir)
             .and_then(|()| disk.sync_dir(parent))
             .map_err(|error| StorageError::io(format!("create {}", dir.display()), error))?;
     }
@@ -291,10 +292,30 @@ pub fn remove_tree(disk: &dyn Disk, dir: &Path) -> Result<(), StorageError> {
 
 #[cfg(test)]
 mod tests {
+    use std::{sync::Barrier, thread};
+
+    use coffer_disk::RealDisk;
     use rocksdb::WaitForCompactOptions;
 
     use super::*;
     use crate::instance::NoKeys;
+
+    #[test]
+    fn threads_create_the_same_directory_at_once() {
+        let (root, start) = (tempfile::tempdir().unwrap(), Barrier::new(4));
+        for round in 0..20 {
+            let dir = root.path().join(format!("{round}/a/b"));
+            thread::scope(|scope| {
+                for _ in 0..4 {
+                    scope.spawn(|| {
+                        start.wait();
+                        create_dirs(&RealDisk, &dir).unwrap();
+                        assert!(dir.is_dir());
+                    });
+                }
+            });
+        }
+    }
 
     #[test]
     fn the_end_of_a_snapshot_rewrites_no_new_file() {
