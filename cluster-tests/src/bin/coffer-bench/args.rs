@@ -29,9 +29,9 @@ pub enum Command {
     Short(Out),
     /// Compare gRPC with MongoDB's wire protocol and with TLS, which takes two minutes
     Protocols(Out),
-    /// Compare queries, pipelines and writes with MongoDB (the program in MONGOD, or mongod), which takes four minutes
+    /// Compare queries, pipelines and writes with MongoDB (the program in MONGOD, or mongod), which takes seven minutes
     Mongodb(Tickets),
-    /// Compare how their times grow with ten times the data, which takes half an hour and 20 GB of memory
+    /// Compare how their times grow with ten times the data, which takes 40 minutes and 20 GB of memory
     Growth(Tickets),
     /// Compare text search, geospatial queries and a time series with MongoDB, which takes two minutes
     Searches(Tickets),
