@@ -122,6 +122,38 @@ class Streams(Watched):
                 copy[event["documentKey"]["_id"]] = event["fullDocument"]
         self.assertEqual(copy, {document["_id"]: document for document in source.find()})
 
+    def test_a_write_has_the_time_of_its_event_whatever_others_write(self) -> None:
+        self.db.create_collection(self.collection.name)
+        stream, items, change = self.watch(self.collection), self.collection, {"$inc": {"n": 1}}
+
+        def write(key: int) -> list[Any]:
+            own, times = {"_id": key}, []
+            with self.client.start_session() as session:
+                items.insert_one(own, session=session)
+                times.append(session.operation_time)
+                items.update_one(own, change, session=session)
+                times.append(session.operation_time)
+                session.with_transaction(lambda session: items.update_one(own, change, session=session))
+                times.append(session.operation_time)
+                items.find_one_and_delete(own, session=session)
+                return [*times, session.operation_time]
+
+        with ThreadPoolExecutor(8) as pool:
+            replied = list(pool.map(write, range(40)))
+        recorded: list[list[Any]] = [[] for _ in replied]
+        for event in take(stream, sum(map(len, replied))):
+            recorded[event["documentKey"]["_id"]].append(event["clusterTime"])
+        self.assertEqual(replied, recorded)
+
+    def test_a_write_that_searches_on_has_the_time_of_its_last_event(self) -> None:
+        self.collection.insert_many({"n": n} for n in range(25_000))
+        stream = self.watch(self.collection)
+        with self.client.start_session() as session:
+            self.collection.update_many({"n": 0}, {"$set": {"seen": True}}, session=session)
+            self.assertEqual(session.operation_time, take(stream, 1)[0]["clusterTime"])
+            self.collection.delete_many({"n": 0}, session=session)
+            self.assertEqual(session.operation_time, take(stream, 1)[0]["clusterTime"])
+
     def test_the_events_of_a_transaction_stay_together(self) -> None:
         self.db.create_collection(self.collection.name)
         stream = self.watch(self.collection)

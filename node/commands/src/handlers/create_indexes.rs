@@ -47,7 +47,7 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
         refuse_other_options(&write, &database, &action.collection, &action.specifications)?;
         Ok(created)
     });
-    let created = created.await?;
+    let mut created = created.await?;
     let indexes = created.indexes.unwrap_or_default();
     let mut build = Build { database: DatabaseId(created.database_id), collection, names, id: indexes.build };
     if build.id == 0 {
@@ -59,6 +59,8 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
             .wait(&call.context, &call.deadline)
             .await
             .map_err(|error| in_collection(error, &call.database, &build.collection))?;
+        // A causal read on a follower must find the finished indexes.
+        created.applied_index = call.context.serving()?.engine.visible_index().max(created.applied_index);
     }
     let mut reply = doc! {
         "numIndexesBefore": count(indexes.before.into()),

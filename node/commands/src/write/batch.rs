@@ -172,6 +172,14 @@ pub async fn run_in_databases(
         }
         next = end;
     }
+    // A statement that finds its database dropped has no entry, and the client must not read an earlier state next.
+    if let [_, .., Outcome { result: Ok(last), .. }] = &outcomes[..]
+        && last.count == 0
+        && last.upserted_id.is_empty()
+        && applied_index > 0
+    {
+        applied_index = write.serving.engine.visible_index().max(applied_index);
+    }
     Ok((outcomes, applied_index))
 }
 

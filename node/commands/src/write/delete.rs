@@ -40,7 +40,10 @@ pub async fn run(
         let deleted = total.deleted + result.deleted;
         let result = check(result).map_err(|error| partly(error, deleted, "deleted"))?;
         total.deleted = deleted;
-        total.applied_index = result.applied_index;
+        // That of the last change, not of a later window without one.
+        if result.deleted > 0 || total.deleted == 0 {
+            total.applied_index = result.applied_index;
+        }
         total.document = result.document;
         if result.resume_after.is_empty() || (!action.multi && total.deleted > 0) {
             return Ok(total);

@@ -53,7 +53,10 @@ pub async fn run(
         })?;
         total.matched += result.matched;
         total.modified += result.modified;
-        total.applied_index = result.applied_index;
+        // That of the last change, not of a later window without one.
+        if result.modified > 0 || total.modified == 0 {
+            total.applied_index = result.applied_index;
+        }
         total.document = result.document;
         if !result.upserted_id.is_empty() {
             total.upserted_id = result.upserted_id;

@@ -130,10 +130,10 @@ impl<'a> Conversation<'a> {
                 result = executed => result?,
                 error = self.socket.closed(), if !is_write(request.name()) => return Err(error),
             };
-            let Reply { bytes, applied_index, .. } =
-                result.unwrap_or_else(|error| error_reply(self.context, &request, error));
-            if !is_hello(&request) {
-                let times = self.times(applied_index);
+            let reply = result.unwrap_or_else(|error| error_reply(self.context, &request, error));
+            let times = (!is_hello(&request)).then(|| self.times(&request, &reply));
+            let bytes = reply.bytes;
+            if let Some(times) = times {
                 if self.streams_cursor(&request, &bytes, began) {
                     responder = self.reply(responder, bytes, times, true).await?;
                     continue;
@@ -223,13 +223,16 @@ impl<'a> Conversation<'a> {
 
     /// `operationTime` and `$clusterTime`: no earlier than anything that the command has read or written. The signature
     /// is empty, because members take no time from clients.
-    fn times(&self, of_reply: u64) -> RawDocumentBuf {
+    fn times(&self, request: &Request, reply: &Reply) -> RawDocumentBuf {
         let applied = self.context.serving().map_or(0, |serving| serving.engine.visible_index());
-        let time = cluster_time::of_index(applied.max(of_reply));
+        let time = cluster_time::of_index(applied.max(reply.applied_index));
+        // A change stream that starts at the time of a write must have it, whatever others have written since.
+        let has_own = is_write(request.name()) && reply.applied_index > 0 && !reply.has_write_errors();
+        let operation = if has_own { cluster_time::of_index(reply.applied_index) } else { time };
         let mut signature = rawdoc! {};
         signature.append(cstr!("hash"), RawBinaryRef { subtype: BinarySubtype::Generic, bytes: &[0; 20] });
         signature.append(cstr!("keyId"), 0_i64);
-        rawdoc! { "$clusterTime": { "clusterTime": time, "signature": signature }, "operationTime": time }
+        rawdoc! { "$clusterTime": { "clusterTime": time, "signature": signature }, "operationTime": operation }
     }
 
     fn next_id(&mut self) -> i32 {
