@@ -95,21 +95,26 @@ pub(super) struct Batch<'a> {
     documents: Vec<Bytes>,
     bytes: usize,
     begun: std::time::Instant,
+    steps: u64,
 }
 
 impl<'a> Batch<'a> {
     /// After this time of searching, its client gets what there is, and others get the read slot.
     const LONGEST: std::time::Duration = std::time::Duration::from_millis(100);
 
+    /// These are taken in any case: a stream whose databases take longer than that to open must still advance.
+    const FEWEST_STEPS: u64 = 16;
+
     pub fn new(wanted: &'a Wanted<'a>) -> Self {
-        Self { wanted, documents: Vec::new(), bytes: 0, begun: std::time::Instant::now() }
+        Self { wanted, documents: Vec::new(), bytes: 0, begun: std::time::Instant::now(), steps: 0 }
     }
 
-    /// Whether the search should end.
-    pub fn is_complete(&self) -> bool {
+    /// Whether the search should end before its next step.
+    pub fn is_complete(&mut self) -> bool {
+        self.steps += 1;
         self.documents.len() >= self.wanted.documents
             || self.wanted.cancel.is_cancelled()
-            || self.begun.elapsed() >= Self::LONGEST
+            || (self.steps > Self::FEWEST_STEPS && self.begun.elapsed() >= Self::LONGEST)
     }
 
     /// Adds a document if there is room for it.
@@ -139,4 +144,17 @@ pub fn history_lost(why: &str) -> DocumentError {
         "the change stream can't continue without a gap, because {why}: copy the data again, and start a new stream"
     );
     DocumentError::named(HISTORY_LOST, "ChangeStreamHistoryLost", message)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_search_whose_time_is_over_before_it_begins_takes_some_steps() {
+        let wanted = Wanted { documents: 100, bytes: 1000, may_read: &|_| true, cancel: &Cancel::default() };
+        let mut batch = Batch::new(&wanted);
+        batch.begun -= Batch::LONGEST;
+        assert_eq!((0..100).find(|_| batch.is_complete()), Some(Batch::FEWEST_STEPS));
+    }
 }
