@@ -18,6 +18,9 @@ pub const FEATURE: u32 = 11;
 /// The first feature version that can store all of a MongoDB dump.
 pub const DUMPS_FEATURE: u32 = 11;
 
+/// The first feature version whose snapshots have packed entries.
+pub const PACKED_SNAPSHOT_FEATURE: u32 = 11;
+
 /// The first feature version with these kinds of collections and indexes.
 const KINDS_FEATURE: u32 = 10;
 

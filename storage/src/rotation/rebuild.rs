@@ -177,7 +177,7 @@ fn copy(
     let mut written = DatabaseDigest::new(0, FEATURE);
     source.seek_to_first();
     while let Some((key, value)) = source.item() {
-        written.add(0, key, value);
+        written.add(key, value);
         go_on(stopped)?;
         loader.put(key, value)?;
         source.next();
@@ -196,7 +196,7 @@ fn digest(db: &DB, stopped: &AtomicBool) -> Result<coffer_proto::internal::v1::S
     iterator.seek_to_first();
     while let Some((key, value)) = iterator.item() {
         go_on(stopped)?;
-        digest.add(0, key, value);
+        digest.add(key, value);
         iterator.next();
     }
     iterator.status()?;

@@ -1,9 +1,10 @@
-//! The checksum of a database in a snapshot: over column family (4, BE), key length (4, BE), key, value length (4, BE),
-//! value of every entry, in key order. It finds mistakes; TLS prevents forgery.
+//! The checksum of a database in a snapshot: over its packed entries, in key order. It finds mistakes; TLS prevents
+//! forgery.
 
 use coffer_proto::internal::v1::SnapshotDatabase;
 use sha2::{Digest, Sha256};
 
+use super::entries;
 use crate::raft_types::SNAPSHOT_CRC_FEATURE;
 
 /// Counts and hashes the entries of one database.
@@ -51,14 +52,15 @@ impl DatabaseDigest {
     }
 
     /// Takes an entry in.
-    pub fn add(&mut self, column_family: u32, key: &[u8], value: &[u8]) {
+    pub fn add(&mut self, key: &[u8], value: &[u8]) {
         self.entries += 1;
-        self.hasher.update(&column_family.to_be_bytes());
-        for part in [key, value] {
-            // Keys and values are far smaller than 4 GiB.
-            self.hasher.update(&(part.len() as u32).to_be_bytes());
-            self.hasher.update(part);
-        }
+        entries::pack(key, value, |part| self.hasher.update(part));
+    }
+
+    /// Takes `count` entries in.
+    pub(super) fn add_packed(&mut self, packed: &[u8], count: u64) {
+        self.entries += count;
+        self.hasher.update(packed);
     }
 
     /// The line of the trailer.
@@ -79,7 +81,7 @@ mod tests {
     fn older_members_get_the_hash_that_they_know() {
         let of = |feature| {
             let mut digest = DatabaseDigest::new(1, feature);
-            digest.add(0, b"k", b"v");
+            digest.add(b"k", b"v");
             digest.finish().hash
         };
         let hashed = b"\0\0\0\0\0\0\0\x01k\0\0\0\x01v";

@@ -8,6 +8,7 @@
 //! deleted after it.
 
 mod digest;
+mod entries;
 mod install;
 mod receiver;
 mod source;

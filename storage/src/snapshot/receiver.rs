@@ -8,7 +8,7 @@ use std::{
 use coffer_keyring::{DatabaseId, Generation, StagedKey};
 use coffer_proto::internal::v1::{SnapshotChunk, SnapshotDatabase, SnapshotHeader, SnapshotTrailer};
 
-use super::{Snapshot, SnapshotSource, StagedGeneration, digest::DatabaseDigest};
+use super::{Snapshot, SnapshotSource, StagedGeneration, digest::DatabaseDigest, entries};
 use crate::{
     engine::{ADMIN, Engine, database_dir, note_of, stored_membership},
     error::StorageError,
@@ -91,22 +91,21 @@ impl SnapshotReceiver {
     /// # Errors
     /// The order is wrong, or the disk fails.
     pub fn chunk(&mut self, chunk: &SnapshotChunk) -> Result<(), StorageError> {
-        if chunk.keys.len() != chunk.values.len() || chunk.column_family != 0 {
-            return Err(StorageError::Snapshot("a chunk is invalid".to_owned()));
-        }
+        let packed = entries::of_chunk(chunk)?;
         if self.open.as_ref().is_none_or(|open| open.digest.database() != chunk.database_id) {
             self.finish_database()?;
             self.open_database(chunk.database_id)?;
         }
         let Some(open) = &mut self.open else { return Ok(()) };
-        for (key, value) in chunk.keys.iter().zip(&chunk.values) {
-            if open.last_key.as_deref().is_some_and(|last| last >= key.as_ref()) {
+        let mut last_key = open.last_key.as_deref();
+        let count = entries::unpack(&packed, |key, value| {
+            if last_key.replace(key).is_some_and(|last| last >= key) {
                 return Err(StorageError::Snapshot("keys are not sorted".to_owned()));
             }
-            open.digest.add(0, key, value);
-            open.loader.put(key, value)?;
-            key[..].clone_into(open.last_key.get_or_insert_default());
-        }
+            open.loader.put(key, value)
+        })?;
+        open.last_key = last_key.map(<[u8]>::to_vec);
+        open.digest.add_packed(&packed, count);
         Ok(())
     }
 

@@ -2,14 +2,15 @@
 
 use std::sync::Arc;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use coffer_keyring::planted;
 use coffer_proto::{
-    internal::v1::{SnapshotChunk, SnapshotHeader, SnapshotMessage, SnapshotTrailer, snapshot_message::Body},
+    internal::v1::{SnapshotHeader, SnapshotMessage, SnapshotTrailer, snapshot_message::Body},
     wire::SNAPSHOT_CHUNK_BYTES,
 };
+use rocksdb::DBRawIterator;
 
-use super::{PinnedDatabases, StagedGeneration, digest::DatabaseDigest};
+use super::{PinnedDatabases, StagedGeneration, digest::DatabaseDigest, entries};
 use crate::{
     error::StorageError,
     raft_types::{Vote, wire},
@@ -73,28 +74,23 @@ impl SnapshotSource {
         let mut trailer = SnapshotTrailer::default();
         let is_whole = view.look_at_each(|id, instance, pinned| {
             let mut digest = DatabaseDigest::new(id.0, feature);
-            let mut chunk = empty_chunk(id.0);
-            let (mut bytes, mut buffer) = (0, BytesMut::new());
             let mut iterator = pinned.iterate(None, None, true);
             iterator.seek_to_first();
-            while let Some((key, value)) = iterator.item() {
-                digest.add(0, key, value);
-                bytes += key.len() + value.len();
-                chunk.keys.push(copied(key, &mut buffer));
-                chunk.values.push(copied(value, &mut buffer));
-                if bytes >= SNAPSHOT_CHUNK_BYTES {
-                    bytes = 0;
-                    if !send(Body::Chunk(std::mem::replace(&mut chunk, empty_chunk(id.0)))) {
-                        return Ok(false);
-                    }
+            // An empty database has a chunk too.
+            loop {
+                let (packed, count) = next_entries(&mut iterator);
+                // Dropping a database removes its key and files during the transfer: this is no error, and a later view
+                // is complete.
+                iterator.status().map_err(|error| instance.engine(error))?;
+                digest.add_packed(&packed, count);
+                if !send(Body::Chunk(entries::into_chunk(id.0, packed, feature)?)) {
+                    return Ok(false);
                 }
-                iterator.next();
+                if !iterator.valid() {
+                    trailer.databases.push(digest.finish());
+                    return Ok(true);
+                }
             }
-            // Dropping a database removes its key and files during the transfer: this is no error, and a later view is
-            // complete.
-            iterator.status().map_err(|error| instance.engine(error))?;
-            trailer.databases.push(digest.finish());
-            Ok(send(Body::Chunk(chunk)))
         })?;
         if is_whole {
             send(Body::Trailer(trailer));
@@ -103,15 +99,16 @@ impl SnapshotSource {
     }
 }
 
-/// A copy that shares its allocation with its neighbours.
-fn copied(bytes: &[u8], buffer: &mut BytesMut) -> Bytes {
-    if buffer.capacity() < bytes.len() {
-        *buffer = BytesMut::with_capacity(bytes.len().max(SNAPSHOT_CHUNK_BYTES / 16));
+/// The packed entries of the next chunk, and their number.
+fn next_entries(iterator: &mut DBRawIterator<'_>) -> (Bytes, u64) {
+    // With room for the entry that crosses the limit.
+    let (mut packed, mut count) = (Vec::with_capacity(SNAPSHOT_CHUNK_BYTES + SNAPSHOT_CHUNK_BYTES / 4), 0);
+    while packed.len() < SNAPSHOT_CHUNK_BYTES
+        && let Some((key, value)) = iterator.item()
+    {
+        entries::pack(key, value, |part| packed.extend_from_slice(part));
+        count += 1;
+        iterator.next();
     }
-    buffer.extend_from_slice(bytes);
-    buffer.split().freeze()
-}
-
-fn empty_chunk(database_id: u64) -> SnapshotChunk {
-    SnapshotChunk { database_id, ..SnapshotChunk::default() }
+    (packed.into(), count)
 }

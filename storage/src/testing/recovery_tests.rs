@@ -269,7 +269,10 @@ fn a_snapshot_that_is_not_finished_or_not_whole_leaves_nothing() {
                 Body::Chunk(chunk) => {
                     let mut chunk = chunk.clone();
                     if damage == 1 && position == 2 {
-                        *chunk.values.last_mut().unwrap() = b"other".as_slice().into();
+                        let last = chunk.values.last_mut().unwrap_or(&mut chunk.packed);
+                        let mut damaged = last.to_vec();
+                        *damaged.last_mut().unwrap() ^= 1;
+                        *last = damaged.into();
                     }
                     if damage == 2 && position == 2 {
                         continue;
