@@ -2,14 +2,15 @@
 
 use std::{fmt, sync::Arc};
 
-use bson::Document;
+use bson::{Bson, Document};
 
 use super::{
     operator::{Transform, transform},
     parse::{Written, parse},
+    reorder::flag,
     stages::{PipelineKind, Stage},
 };
-use crate::{DocumentError, Variables, event_limits, work};
+use crate::{DocumentError, Variables, event_limits, path::is_operator_name, work};
 
 /// A stage that converts an event to at most one.
 type EventStage = Arc<dyn Fn(Document, &Variables) -> Result<Option<Document>, DocumentError> + Send + Sync>;
@@ -44,6 +45,19 @@ impl EventPipeline {
         Ok(Self { stages, variables: variables.clone() })
     }
 
+    /// Whether a stage computes nothing, so that it can't bring one field's value into another.
+    ///
+    /// ```
+    /// # use {bson::{Decimal128, doc}, coffer_document::EventPipeline};
+    /// let one: Decimal128 = "1".parse().unwrap();
+    /// assert!(EventPipeline::only_removes(&doc! {"$project": {"a": true, "b": {"c": one}}}));
+    /// assert!(!EventPipeline::only_removes(&doc! {"$project": {"a": "$b"}}));
+    /// assert!(!EventPipeline::only_removes(&doc! {"$project": {"a": {"$literal": 1}}}));
+    /// ```
+    pub fn only_removes(stage: &Document) -> bool {
+        stage.contains_key("$unset") || stage.get("$project").is_some_and(only_selects)
+    }
+
     /// Whether it has no stages, so that events need not be decoded.
     pub fn is_empty(&self) -> bool {
         self.stages.is_empty()
@@ -68,6 +82,15 @@ impl EventPipeline {
             event = next;
         }
         Ok(Some(event))
+    }
+}
+
+fn only_selects(projection: &Bson) -> bool {
+    match projection {
+        Bson::Document(fields) => {
+            fields.iter().all(|(name, value)| !is_operator_name(name) && only_selects(value))
+        }
+        value => flag(value).is_some(),
     }
 }
 

@@ -136,7 +136,7 @@ fn passes(stage: &Written, used: &UsedFields) -> bool {
 }
 
 /// Whether the value of a projection includes the field or excludes it; `None` for an expression.
-fn flag(value: &Bson) -> Option<bool> {
+pub(super) fn flag(value: &Bson) -> Option<bool> {
     match value {
         Bson::Boolean(shown) => Some(*shown),
         value => Number::of(value).map(|_| is_true(value)),

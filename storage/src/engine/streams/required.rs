@@ -30,7 +30,7 @@ impl RequiredImages {
             };
             let filters = pipeline.iter().map_while(|stage| match stage.get_document("$match") {
                 Ok(filter) => Some(without(filter)),
-                Err(_) => only_removes(stage).then(|| stage.clone()),
+                Err(_) => EventPipeline::only_removes(stage).then(|| stage.clone()),
             });
             EventPipeline::parse(&filters.collect::<Vec<_>>(), variables).map(|stages| (field, stages))
         };
@@ -54,19 +54,6 @@ impl RequiredImages {
         }
         Ok(())
     }
-}
-
-/// Whether a stage computes nothing, so that it can't bring an image into another field.
-fn only_removes(stage: &Document) -> bool {
-    fn selects(value: &Bson) -> bool {
-        match value {
-            Bson::Document(fields) => {
-                fields.iter().all(|(name, value)| !name.starts_with('$') && selects(value))
-            }
-            _ => matches!(value, Bson::Boolean(_) | Bson::Int32(_) | Bson::Int64(_) | Bson::Double(_)),
-        }
-    }
-    stage.contains_key("$unset") || stage.get("$project").is_some_and(selects)
 }
 
 /// Whether a condition of a filter can depend on the top-level `field`.
