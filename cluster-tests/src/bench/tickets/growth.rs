@@ -1,7 +1,7 @@
 //! The same work on two databases, of which one has ten times the tickets. They take turns, since the speed of a
 //! machine can change more between two runs than the size changes that of a query.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use bson::Document;
@@ -9,7 +9,11 @@ use bson::Document;
 use super::{DATABASE, MongoDb, MongoWire, READ_TURN, Report, Sides, System, data, inserts, ratio, work};
 use crate::bench::report::Growth;
 
-const TURNS: i32 = 5;
+/// A result is a ratio of four medians, and one scan can take twice as long as the next. So a row takes further turns
+/// while its time lasts.
+const MIN_TURNS: i32 = 5;
+const MAX_TURNS: i32 = 21;
+const ROW_TIME: Duration = Duration::from_secs(60);
 
 /// Runs it with `all` tickets and with ten times as many, and stops both systems.
 ///
@@ -53,8 +57,8 @@ async fn measure(
     commands: impl Fn(i32) -> [Document; 2],
     length: Duration,
 ) -> anyhow::Result<Growth> {
-    let mut times = [Vec::new(), Vec::new()];
-    for turn in 0..TURNS {
+    let (mut times, begun) = ([Vec::new(), Vec::new()], Instant::now());
+    for turn in (0..MAX_TURNS).take_while(|turn| *turn < MIN_TURNS || begun.elapsed() < ROW_TIME) {
         for ((sides, command), times) in databases.iter_mut().zip(commands(turn)).zip(&mut times) {
             times.push(sides.turn(command, length).await.context(name.to_owned())?);
         }

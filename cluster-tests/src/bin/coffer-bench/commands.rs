@@ -92,7 +92,7 @@ pub async fn run(command: Command) -> anyhow::Result<()> {
             found(Backup { records: args.records, rounds: args.rounds }.run().await?, &args.out.out)
         }
         Command::CatchUp(args) => {
-            let catch_up = CatchUp { records: args.records, length: Duration::from_secs(20) };
+            let catch_up = CatchUp { records: args.records, length: Duration::from_secs(10) };
             found(catch_up.run().await?, &args.out.out)
         }
     }
