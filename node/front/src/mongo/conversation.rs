@@ -221,8 +221,8 @@ impl<'a> Conversation<'a> {
         Some(next.into_bytes().into())
     }
 
-    /// `operationTime` and `$clusterTime`: no earlier than anything that the command has read or written. The signature
-    /// is empty, because members take no time from clients.
+    /// `$clusterTime`, which is no earlier than anything that the command has read or written, and `operationTime`,
+    /// which for a write is that of its last change. The signature is empty, because members take no time from clients.
     fn times(&self, request: &Request, reply: &Reply) -> RawDocumentBuf {
         let applied = self.context.serving().map_or(0, |serving| serving.engine.visible_index());
         let time = cluster_time::of_index(applied.max(reply.applied_index));

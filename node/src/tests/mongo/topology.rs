@@ -107,6 +107,46 @@ async fn followers_serve_reads_that_prefer_them_once_they_have_the_sessions_writ
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_index_is_complete_at_the_time_of_its_reply() {
+    let set = ReplicaSet::start_working().await;
+    let mut wire = Wire::open(&set.leader().await.address).await;
+    // More than one step of a build.
+    wire.ok(doc! { "insert": "rows", "documents": vec![doc! { "n": 1 }; 10_000] }).await;
+    let built =
+        wire.ok(doc! { "createIndexes": "rows", "indexes": [{ "key": { "n": 1 }, "name": "n" }] }).await;
+    let then = doc! { "level": "snapshot", "atClusterTime": built.get_timestamp("operationTime").unwrap() };
+    let last = wire.ok(doc! { "find": "rows", "hint": "n", "skip": 9999, "readConcern": then }).await;
+    assert_eq!(batch(&last).0.len(), 1);
+    set.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_batch_that_has_seen_its_database_dropped_has_no_earlier_time() {
+    const STATEMENTS: usize = 5000;
+    let set = ReplicaSet::start_with(1, limits(), 1 << 30).await;
+    let address = &set.leader().await.address;
+    let (mut writer, mut dropper) = (Wire::open(address).await, Wire::open(address).await);
+    writer.ok(insert(1)).await;
+    // Each takes an entry, so the drop comes between two of them.
+    let statement = doc! { "q": {}, "u": { "$inc": { "n": 1 } }, "multi": true };
+    writer.send(0, doc! { "update": "rows", "updates": vec![statement; STATEMENTS] }).await.unwrap();
+    until("the batch has begun", || async {
+        let changed = doc! { "count": "rows", "query": { "n": { "$gt": 0 } } };
+        Wire::open(address).await.ok(changed).await.get_i32("n").unwrap() == 1
+    })
+    .await;
+    let dropped = dropper.ok(doc! { "dropDatabase": 1 }).await;
+    let updated = writer.receive().await.unwrap().1;
+    assert!(
+        (updated.get_i32("n").unwrap() as usize) < STATEMENTS && !updated.contains_key("writeErrors"),
+        "{updated}"
+    );
+    let [dropped, updated] = [dropped, updated].map(|reply| reply.get_timestamp("operationTime").unwrap());
+    assert!(updated >= dropped, "{updated} is before {dropped}");
+    set.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_outside_the_set_offers_nothing() {
     let mut set = ReplicaSet::start_with(1, limits(), 1 << 30).await;
     let mut wire = Wire::open(&set.add_process(2).await.address).await;
