@@ -243,7 +243,7 @@ impl Member {
     /// # Errors
     /// If it doesn't run.
     pub fn freeze(&mut self) -> anyhow::Result<()> {
-        self.process()?.signal(Signal::STOP)
+        self.process()?.freeze()
     }
 
     /// Resumes a frozen member.

@@ -6,7 +6,7 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 
 /// The polling interval for processes.
 const LOOK: Duration = Duration::from_millis(10);
@@ -88,6 +88,18 @@ impl ChildProcess {
         kill_process(pid, signal).with_context(|| format!("sending {signal:?} to process {pid:?}"))
     }
 
+    /// Stops it, and waits until all of its threads stand: they run on until the one that got the signal is scheduled.
+    ///
+    /// # Errors
+    /// If the process has ended.
+    pub fn freeze(&self) -> anyhow::Result<()> {
+        self.signal(Signal::STOP)?;
+        // `NOWAIT` leaves an exit status to `exited`.
+        let options = WaitIdOptions::STOPPED | WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
+        rustix::io::retry_on_intr(|| waitid(WaitId::Pid(Pid::from_child(&self.child)), options))?;
+        Ok(())
+    }
+
     /// Waits until it has exited.
     ///
     /// # Errors
@@ -141,6 +153,22 @@ mod tests {
         let status = process.wait(Duration::from_secs(10)).await.unwrap();
         assert_eq!(status.code(), Some(77));
         assert_eq!(process.output(), "out\nerr\n");
+    }
+
+    #[test]
+    fn a_process_stands_as_soon_as_it_is_frozen() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut process =
+            ChildProcess::start(Path::new("/bin/sleep"), &["600"], dir.path().join("log")).unwrap();
+        for round in 0..200 {
+            process.freeze().unwrap();
+            let status = fs::read_to_string(format!("/proc/{}/status", process.id())).unwrap();
+            assert!(status.contains("T (stopped)") && process.exited().is_none(), "{status}");
+            // Freezing it twice must not hang.
+            if round > 0 {
+                process.signal(Signal::CONT).unwrap();
+            }
+        }
     }
 
     #[tokio::test]
