@@ -1,5 +1,4 @@
-//! Compiles the C++ side of the sealed file system against the headers of the RocksDB that is
-//! linked.
+//! Compiles the C++ side of this crate against the headers of the RocksDB that is linked.
 
 use std::env;
 use std::path::PathBuf;
@@ -30,7 +29,7 @@ fn main() {
     // Standard and NDEBUG must be those of RocksDB's own build: they change its classes.
     cc::Build::new()
         .cpp(true)
-        .file("cpp/adapter.cc")
+        .files(["cpp/adapter.cc", "cpp/compression.cc"])
         .include("cpp")
         .include(include)
         .flag("-std=c++20")

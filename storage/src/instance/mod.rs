@@ -3,6 +3,7 @@
 mod caches;
 mod catalog;
 mod changes;
+mod compression;
 mod database;
 mod gaps;
 mod keys;

@@ -6,9 +6,9 @@ use std::{
 };
 
 use coffer_disk::Disk;
-use rocksdb::{BlockBasedIndexType, BlockBasedOptions, DB, DBCompressionType, Options, WriteBufferManager};
+use rocksdb::{BlockBasedIndexType, BlockBasedOptions, DB, Options, WriteBufferManager};
 
-use super::caches::Caches;
+use super::{caches::Caches, compression::compress};
 use crate::{
     StorageOptions,
     error::StorageError,
@@ -123,7 +123,7 @@ impl Opener {
             options.enable_statistics();
         }
         options.set_env(&env);
-        options.set_compression_type(DBCompressionType::Lz4);
+        compress(&mut options);
         options.set_arena_block_size(ARENA_BLOCK_BYTES);
         options.set_max_background_jobs(self.background_threads);
         options.set_stats_dump_period_sec(0);

@@ -66,8 +66,8 @@ impl BlockWriter {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Encrypts the tail at the end of `out`.
-    fn seal_tail(&self, state: &mut BlockBuffer, last: bool) -> Result<()> {
+    /// Encrypts the tail and the `rest` of its chunk at the end of `out`.
+    fn seal_tail(&self, state: &mut BlockBuffer, rest: &[u8], last: bool) -> Result<()> {
         let mut nonce = [0u8; NONCE_LEN];
         nonce[..8].copy_from_slice(&state.nonce_prefix);
         nonce[8..].copy_from_slice(&state.nonce_counter.to_le_bytes());
@@ -78,6 +78,7 @@ impl BlockWriter {
         state.out.extend_from_slice(&nonce);
         let from = state.out.len();
         state.out.extend_from_slice(&state.tail);
+        state.out.extend_from_slice(rest);
         let tag = self.cipher.seal(nonce, &chunk_aad(state.index, last), &mut state.out[from..]);
         state.out.extend_from_slice(&tag);
         Ok(())
@@ -97,7 +98,7 @@ impl BlockWriter {
     /// Writes the tail as the last chunk, unless it was already written.
     fn finish_tail(&self, state: &mut BlockBuffer) -> Result<()> {
         if !state.tail_sealed {
-            self.seal_tail(state, true)?;
+            self.seal_tail(state, &[], true)?;
             let index = state.index;
             self.write_out(state, index)?;
             state.tail_sealed = true;
@@ -111,21 +112,19 @@ impl Writable for BlockWriter {
         let state = &mut *self.lock();
         state.poison.check(&self.path)?;
         let mut first = state.index;
-        while !data.is_empty() {
-            if state.tail.len() == CHUNK_LEN {
-                self.seal_tail(state, false)?;
-                state.tail.clear();
-                state.index += 1;
-                if state.out.len() >= OUT_LEN {
-                    self.write_out(state, first)?;
-                    first = state.index;
-                }
+        state.tail_sealed &= data.is_empty();
+        while state.tail.len() + data.len() > CHUNK_LEN {
+            let (rest, later) = data.split_at(CHUNK_LEN - state.tail.len());
+            self.seal_tail(state, rest, false)?;
+            state.tail.clear();
+            state.index += 1;
+            data = later;
+            if state.out.len() >= OUT_LEN {
+                self.write_out(state, first)?;
+                first = state.index;
             }
-            let take = data.len().min(CHUNK_LEN - state.tail.len());
-            state.tail.extend_from_slice(&data[..take]);
-            state.tail_sealed = false;
-            data = &data[take..];
         }
+        state.tail.extend_from_slice(data);
         if !state.out.is_empty() {
             self.write_out(state, first)?;
         }
