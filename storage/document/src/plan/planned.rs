@@ -6,7 +6,7 @@ use super::{
     Direction, Hint, IndexCandidate, Intervals, KeyRange, Matches, PlanRequest, ReadCollection, Scan, Source,
     choice::Choice, index_selection::natural_direction, ranges::ranges, ranked::Ranking,
 };
-use crate::{Filter, path::lies_within};
+use crate::{Filter, IndexSpec, path::lies_within};
 
 /// How to find the matches of a request; executed by [`Plan::matches`].
 #[derive(Clone)]
@@ -126,6 +126,19 @@ impl Plan {
         let IndexCandidate { spec, multikey } = candidates[*index];
         (spec.holds_documents() && multikey == 0 && !(self.filters || self.merged || self.passes_groups()))
             .then_some(scan)
+    }
+
+    /// The plan's only scan and its index, if each of its entries names another document that must be read.
+    pub fn fetching_scan<'c>(&self, candidates: &[IndexCandidate<'c>]) -> Option<(&Scan, &'c IndexSpec)> {
+        let [scan @ Scan { source: Source::Index(index), entry_filter: None, jumps: None, .. }] =
+            &self.scans[..]
+        else {
+            return None;
+        };
+        let spec = candidates[*index].spec;
+        let needs_none = self.covered || spec.holds_documents();
+        let passes_some = self.repeats || self.ranking.is_some() || self.passes_groups();
+        (!(needs_none || passes_some || self.merged)).then_some((scan, spec))
     }
 
     /// Whether the scans are merged, each reading one key ahead; otherwise they are read sequentially.

@@ -2,12 +2,12 @@
 //!
 //! Invariant: all matches are from one snapshot, each is returned once, and they follow the order of the plan.
 
-use std::sync::Arc;
+use std::{borrow::Cow, sync::Arc};
 
 use bson::Document;
 use coffer_document::{
-    Direction, FieldReader, Filter, GroupEnds, Hint, IndexCandidate, Match, Metadata, Nearest, Plan,
-    PlanRequest, Scan, Sort, Source, code,
+    Direction, FieldReader, Filter, GroupEnds, Hint, IndexCandidate, IndexSpec, Match, Metadata, Nearest,
+    Plan, PlanRequest, Scan, Sort, Source, code,
 };
 use coffer_proto::internal::v1::CollectionRecord;
 
@@ -20,7 +20,7 @@ use crate::engine::state::State;
 use crate::{
     engine::{
         Cancel,
-        state::{CollectionReader, Effort, Progress, StoredDocument, Undecoded, scan_documents},
+        state::{CollectionReader, Effort, Progress, StoredDocument, Undecoded, scan_documents, scan_index},
     },
     error::StorageError,
     instance::{CollectionId, Index, Key},
@@ -211,7 +211,11 @@ impl Search {
         if self.progress.is_empty() {
             view.count_usage(&self.plan);
         }
-        let paused = match self.plan.collection_scan().map(|scan| (scan, self.filter.field_reader())) {
+        let plain = match self.plan.collection_scan() {
+            Some(scan) => Some((scan, None)),
+            None => self.plan.fetching_scan(&view.candidates()).map(|(scan, index)| (scan, Some(index))),
+        };
+        let paused = match plain.map(|scan| (scan, self.filter.field_reader())) {
             Some((scan, Some(tested))) if self.metadata.is_empty() => self.scan_in_place(scan, tested, take),
             _ => self.follow_plan(&view, take),
         };
@@ -224,23 +228,27 @@ impl Search {
     /// continue; `None` at the end.
     fn scan_in_place(
         &self,
-        scan: &Scan,
+        (scan, index): (&Scan, Option<&IndexSpec>),
         mut tested: FieldReader,
         mut take: impl FnMut(StoredDocument<'_>) -> Result<bool, StorageError>,
     ) -> Result<Option<Vec<Progress>>, StorageError> {
         let (filters, mut examined) = (self.plan.needs_filter(), 0);
         let progress = self.progress.first().unwrap_or(&Progress::Beginning);
-        let examine = |_: &[u8], bytes: &[u8]| {
+        let count = |documents| self.reader.examined.add(index.map_or(0, |_| documents), documents);
+        let mut examine = |bytes: Cow<'_, [u8]>| {
             examined += 1;
             if examined == COUNTED_TOGETHER {
-                self.reader.examined.add(0, std::mem::take(&mut examined));
+                count(std::mem::take(&mut examined));
             }
-            let is_match = if filters { self.filter.matches_stored(bytes, &mut tested) } else { Ok(true) };
+            let is_match = if filters { self.filter.matches_stored(&bytes, &mut tested) } else { Ok(true) };
             let is_match = is_match.map_err(|error| self.damaged(error.into()))?;
             Ok(!is_match || take(StoredDocument::new(bytes))?)
         };
-        let paused = scan_documents(|| self.view(), scan, progress, examine);
-        self.reader.examined.add(0, examined);
+        let paused = match index {
+            Some(index) => scan_index(|| self.view(), (scan, index), progress, examine),
+            None => scan_documents(|| self.view(), scan, progress, |_, bytes| examine(bytes.into())),
+        };
+        count(examined);
         Ok(paused?.map(|progress| vec![progress]))
     }
 

@@ -7,6 +7,7 @@
 mod cancel;
 mod collection;
 mod document_scan;
+mod index_scan;
 mod lookup;
 mod planning;
 mod progress;
@@ -28,6 +29,7 @@ pub use self::{
     cancel::Cancel,
     collection::{CollectionReader, Entries, as_it_is},
     document_scan::scan_documents,
+    index_scan::scan_index,
     lookup::Lookup,
     planning::{Effort, Undecoded},
     progress::Progress,

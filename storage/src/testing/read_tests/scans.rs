@@ -1,4 +1,4 @@
-//! Collection scans return the same whether or not a thread reads ahead, wherever their batches end.
+//! Scans return the same whether or not a thread reads ahead, wherever their batches end.
 
 use bson::{Document, doc};
 
@@ -23,6 +23,26 @@ fn a_scan_continues_behind_its_last_match() {
         for direction in [1, -1] {
             for batch in [1, 6, 39, 40, 41, 85, 599, 600, usize::MAX] {
                 let sort = Some(doc! {"_id": direction});
+                let query = FindQuery { filter: filter.clone(), sort, ..reads.query("c") };
+                assert!(reads.find(query, batch).unwrap() == expected, "{filter}, {direction}, by {batch}");
+            }
+            expected.reverse();
+        }
+    }
+}
+
+#[test]
+fn an_index_scan_keeps_its_order_whichever_thread_fetches() {
+    let mut reads = Reads::new();
+    reads.insert("c", &documents());
+    reads.index("c", &[doc! {"n": 1}]);
+    for (filter, step) in [(doc! {}, 1), (doc! {"_id": {"$mod": [3, 0]}}, 3)] {
+        let mut expected: Vec<_> = documents().into_iter().step_by(step).collect();
+        expected.sort_by_key(|document| document.get_i32("n").unwrap());
+        for direction in [1, -1] {
+            // Batches end, and the last one runs out, at each place of a round.
+            for batch in (39..60).chain(540..562).chain([1, usize::MAX]) {
+                let sort = Some(doc! {"n": direction});
                 let query = FindQuery { filter: filter.clone(), sort, ..reads.query("c") };
                 assert!(reads.find(query, batch).unwrap() == expected, "{filter}, {direction}, by {batch}");
             }
