@@ -17,6 +17,7 @@ pub mod compare;
 pub mod experiments;
 pub mod floors;
 pub mod guessing;
+mod idle;
 pub mod keys;
 pub mod load;
 pub mod machine;

@@ -7,13 +7,17 @@ use anyhow::Context as _;
 use bson::Document;
 
 use super::{DATABASE, MongoDb, MongoWire, READ_TURN, Report, Sides, System, data, inserts, ratio, work};
-use crate::bench::report::Growth;
+use crate::bench::{idle, report::Growth};
 
 /// A result is a ratio of four medians, and one scan can take twice as long as the next. So a row takes further turns
 /// while its time lasts.
 const MIN_TURNS: i32 = 5;
 const MAX_TURNS: i32 = 21;
 const ROW_TIME: Duration = Duration::from_secs(60);
+
+/// A read of the small database is repeated for as long as that of the large one took, up to this many usual turns. The
+/// median of short turns would leave out the stalls that every long one includes.
+const MAX_STRETCH: u32 = 5;
 
 /// Runs it with `all` tickets and with ten times as many, and stops both systems.
 ///
@@ -57,11 +61,15 @@ async fn measure(
     commands: impl Fn(i32) -> [Document; 2],
     length: Duration,
 ) -> anyhow::Result<Growth> {
+    idle::wait().await?;
     let (mut times, begun) = ([Vec::new(), Vec::new()], Instant::now());
     for turn in (0..MAX_TURNS).take_while(|turn| *turn < MIN_TURNS || begun.elapsed() < ROW_TIME) {
-        for ((sides, command), times) in databases.iter_mut().zip(commands(turn)).zip(&mut times) {
-            times.push(sides.turn(command, length).await.context(name.to_owned())?);
-        }
+        let [small, large] = commands(turn);
+        let large = databases[1].turn(large, length).await.context(name.to_owned())?;
+        let as_long =
+            Duration::from_secs_f64(large[0].min(large[1]) / 1e3).clamp(length, length * MAX_STRETCH);
+        times[0].push(databases[0].turn(small, as_long).await.context(name.to_owned())?);
+        times[1].push(large);
     }
     Ok(Growth { small: ratio(name, &times[0])?, large: ratio(&format!("{name}, tenfold"), &times[1])? })
 }

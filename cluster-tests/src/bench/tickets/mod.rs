@@ -16,7 +16,7 @@ use super::compare::Plan;
 use super::load::Arrivals;
 use super::report::{Ratio, Report};
 use super::systems::{MongoDb, MongoWire, System, WIRE_DATABASE as DATABASE};
-use super::{Freshness, Workload};
+use super::{Freshness, Workload, idle};
 use crate::mongo_connection::{MongoConnection, message};
 
 const TURNS: i32 = 3;
@@ -134,6 +134,7 @@ impl Sides {
     }
 
     async fn read(&mut self, reads: Vec<(&str, Document)>) -> anyhow::Result<()> {
+        idle::wait().await?;
         for (name, command) in reads {
             self.measure(name, vec![work::local(command); SHORT_TURNS], READ_TURN).await?;
         }
