@@ -28,12 +28,12 @@ def environment() -> dict[str, str]:
     return {name: value for name, value in os.environ.items() if not name.startswith("COFFER_")}
 
 
-def _initiate(client: MongoClient[Document]) -> None:
-    client.admin.command("replSetInitiate")
+def _wait_writable(client: MongoClient[Document]) -> None:
+    """A direct connection also selects a server that is still starting."""
     deadline = time.monotonic() + 60
     while not client.admin.command("hello")["isWritablePrimary"]:
         if time.monotonic() > deadline:
-            raise TimeoutError("waited a minute for MongoDB to become primary")
+            raise TimeoutError("waited a minute for the server to become primary")
         time.sleep(0.05)
 
 
@@ -48,7 +48,8 @@ def _serving(command: list[str], port: int, log: Path) -> Iterator[str]:
             client: MongoClient[Document] = MongoClient(uri, serverSelectionTimeoutMS=60_000)
             with client:
                 if "--replSet" in command:
-                    _initiate(client)
+                    client.admin.command("replSetInitiate")
+                _wait_writable(client)
                 client.list_database_names()
             yield uri
         finally:
