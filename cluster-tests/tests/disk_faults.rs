@@ -21,20 +21,22 @@ fn expected() -> Vec<&'static str> {
     disk::SickDisk::all().iter().flat_map(|kind| kind.expected_errors().iter().copied()).collect()
 }
 
-/// A command that injects a disk fault, and its expected effect.
-struct Sickness {
-    command: &'static str,
-    /// The load triggers the fault, and the member exits.
-    fatal: bool,
+/// What a member under load does about a disk fault.
+enum Reaction {
+    Exits,
+    /// Also after the repair, for a failure before it.
+    MayExit,
+    Continues,
 }
 
-const SICKNESSES: [Sickness; 5] = [
-    Sickness { command: "disk enospc", fatal: true },
-    Sickness { command: "disk eio write", fatal: true },
-    Sickness { command: "disk eio sync", fatal: true },
+/// The commands that inject disk faults.
+const SICKNESSES: [(&str, Reaction); 5] = [
+    ("disk enospc", Reaction::Exits),
+    ("disk eio write", Reaction::Exits),
+    ("disk eio sync", Reaction::Exits),
     // Most reads are served from memory.
-    Sickness { command: "disk eio read", fatal: false },
-    Sickness { command: "disk slow-sync 200ms", fatal: false },
+    ("disk eio read", Reaction::MayExit),
+    ("disk slow-sync 200ms", Reaction::Continues),
 ];
 
 /// The exit status for a storage failure (docs/exit-status.md).
@@ -48,7 +50,7 @@ async fn a_replica_set_outlives_the_disk_of_any_one_member() -> anyhow::Result<(
     let options = LoadOptions::default();
     let load = Load::start(&client, &options, &mut rng);
     load.progress(WORK, SOON).await?;
-    for Sickness { command, fatal } in SICKNESSES {
+    for (command, reaction) in SICKNESSES {
         for of_leader in [true, false] {
             let what = format!("{command} on the {}", if of_leader { "leader" } else { "follower" });
             eprintln!("{what}");
@@ -62,20 +64,19 @@ async fn a_replica_set_outlives_the_disk_of_any_one_member() -> anyhow::Result<(
                 .await
                 .with_context(|| format!("{what}: the others serve\n{}", cluster.log_tails()))?;
             let member = cluster.member_mut(victim);
-            if fatal {
-                let status = member.exited(SOON).await.with_context(|| what.clone())?;
-                ensure!(status.code() == Some(STORAGE_FAILED), "{what}: {status}\n{}", member.log_tail());
-                // The disk fault ends with the process, so the restarted member has a working disk.
-                load.progress(WORK, SOON).await?;
-                cluster.member_mut(victim).start()?;
-            } else {
-                let running = member.is_running();
-                if running {
-                    member.chaos("disk heal").await?;
-                } else {
-                    let status = member.exited(SOON).await?;
-                    ensure!(status.code() == Some(STORAGE_FAILED), "{what}: {status}");
-                    member.start()?;
+            match reaction {
+                Reaction::Exits => {
+                    let status = member.exited(SOON).await.with_context(|| what.clone())?;
+                    ensure!(status.code() == Some(STORAGE_FAILED), "{what}: {status}\n{}", member.log_tail());
+                    // The disk fault ends with the process, so the restarted member has a working disk.
+                    load.progress(WORK, SOON).await?;
+                    cluster.member_mut(victim).start()?;
+                }
+                Reaction::MayExit => {
+                    disk::recover(&mut cluster, victim).await.with_context(|| what.clone())?
+                }
+                Reaction::Continues => {
+                    member.chaos("disk heal").await.with_context(|| what.clone())?;
                 }
             }
             cluster.wait_serving(SOON).await.with_context(|| format!("{what}: it recovers with its disk"))?;

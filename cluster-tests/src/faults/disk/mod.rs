@@ -9,6 +9,7 @@ mod victim;
 
 pub use power_loss::{PowerLoss, PowerLossOfAll};
 pub use sick::SickDisk;
+pub use victim::recover;
 
 use super::Fault;
 

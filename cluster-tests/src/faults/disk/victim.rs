@@ -54,7 +54,7 @@ pub(super) async fn choose(field: &mut Battlefield, rng: &mut ChaCha8Rng) -> Opt
 ///
 /// # Errors
 /// If the member exited with a status that a disk fault doesn't explain.
-pub(super) async fn recover(cluster: &mut Cluster, id: u64) -> anyhow::Result<()> {
+pub async fn recover(cluster: &mut Cluster, id: u64) -> anyhow::Result<()> {
     let member = cluster.member_mut(id);
     if member.is_running() {
         // In this order: otherwise the fault could hit between the check and the repair.
