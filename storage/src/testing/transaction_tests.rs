@@ -299,6 +299,24 @@ fn only_serializable_transactions_fail_when_what_they_read_has_changed() {
 }
 
 #[test]
+fn a_long_index_scan_conflicts_only_over_the_documents_within_its_limit() {
+    for (changed, fails) in [(143, true), (148, false)] {
+        let (mut leader, _dir) = Leader::new();
+        let documents: Vec<_> = (100..200).map(|id| doc! {"_id": id, "u": id}).collect();
+        leader.node.run(insert(leader.b, "c", &documents));
+        let mut transaction = leader.begin(Isolation::Serializable);
+        let state = transaction.read(&leader.node.engine, "b").unwrap();
+        let found = find(&leader.node, leader.b, "c", doc! {"u": {"$gte": 100}}, |query| {
+            (query.state, query.limit) = (Some(state), 44);
+        });
+        assert_eq!(found.unwrap(), documents[..44]);
+        leader.write(&mut transaction, set(leader.a, 1, doc! {"n": 1})).unwrap();
+        leader.node.run(set(leader.b, changed, doc! {"n": 1}));
+        assert_eq!(leader.commit(transaction).err(), fails.then_some(WRITE_CONFLICT), "{changed}");
+    }
+}
+
+#[test]
 fn a_commit_follows_the_catalog_or_fails() {
     let (mut leader, _dir) = Leader::new();
     let (a, b) = (leader.a, leader.b);

@@ -116,29 +116,30 @@ impl Plan {
         }
     }
 
-    /// The plan's only scan, if the value of each of its entries is a copy of a match.
-    pub fn scan_of_copies(&self, candidates: &[IndexCandidate<'_>]) -> Option<&Scan> {
+    /// The plan's only scan and the position of its index, if it takes every entry in its ranges.
+    fn plain_index_scan(&self) -> Option<(&Scan, usize)> {
         let [scan @ Scan { source: Source::Index(index), entry_filter: None, jumps: None, .. }] =
             &self.scans[..]
         else {
             return None;
         };
-        let IndexCandidate { spec, multikey } = candidates[*index];
-        (spec.holds_documents() && multikey == 0 && !(self.filters || self.merged || self.passes_groups()))
-            .then_some(scan)
+        (!(self.merged || self.passes_groups())).then_some((scan, *index))
+    }
+
+    /// The plan's only scan, if the value of each of its entries is a copy of a match.
+    pub fn scan_of_copies(&self, candidates: &[IndexCandidate<'_>]) -> Option<&Scan> {
+        let (scan, index) = self.plain_index_scan()?;
+        let IndexCandidate { spec, multikey } = candidates[index];
+        (spec.holds_documents() && multikey == 0 && !self.filters).then_some(scan)
     }
 
     /// The plan's only scan and its index, if each of its entries names another document that must be read.
     pub fn fetching_scan<'c>(&self, candidates: &[IndexCandidate<'c>]) -> Option<(&Scan, &'c IndexSpec)> {
-        let [scan @ Scan { source: Source::Index(index), entry_filter: None, jumps: None, .. }] =
-            &self.scans[..]
-        else {
-            return None;
-        };
-        let spec = candidates[*index].spec;
+        let (scan, index) = self.plain_index_scan()?;
+        let spec = candidates[index].spec;
         let needs_none = self.covered || spec.holds_documents();
-        let passes_some = self.repeats || self.ranking.is_some() || self.passes_groups();
-        (!(needs_none || passes_some || self.merged)).then_some((scan, spec))
+        let passes_some = self.repeats || self.ranking.is_some();
+        (!(needs_none || passes_some)).then_some((scan, spec))
     }
 
     /// Whether the scans are merged, each reading one key ahead; otherwise they are read sequentially.

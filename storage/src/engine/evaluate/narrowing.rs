@@ -60,7 +60,7 @@ fn each_record_key(
     let spec = view.candidates()[index].spec;
     for entry in view.entries(scan) {
         let (entry, _) = entry?;
-        let key = spec.id_of_entry(&entry).ok_or_else(|| view.without_document())?;
+        let key = spec.id_of_entry(&entry).ok_or_else(|| view.unreadable_entry())?;
         if !add((!scan.excludes(&entry)).then(|| key.to_vec())) {
             break;
         }

@@ -35,7 +35,7 @@ impl Engine {
         let id_in = |record_key: &[u8]| decode_key(split_record_key(record_key).1).unwrap_or(Bson::Null);
         let (mut groups, mut last, mut repeats, mut bytes) = (Vec::<Vec<Bson>>::new(), Vec::new(), false, 0);
         view.each_key(Source::Index(0), &KeyRange::full(), Direction::Forward, |key, _| {
-            let own = index.spec.id_of_entry(key).ok_or_else(|| view.without_document())?;
+            let own = index.spec.id_of_entry(key).ok_or_else(|| view.unreadable_entry())?;
             let earlier = last.strip_prefix(&key[..key.len() - own.len()]);
             match (earlier, groups.last_mut().filter(|_| repeats)) {
                 (Some(_), Some(group)) => group.push(id_in(own)),

@@ -211,13 +211,14 @@ impl Search {
         if self.progress.is_empty() {
             view.count_usage(&self.plan);
         }
+        let candidates = view.candidates();
         let plain = match self.plan.collection_scan() {
             Some(scan) => Some((scan, None)),
-            None => self.plan.fetching_scan(&view.candidates()).map(|(scan, index)| (scan, Some(index))),
+            None => self.plan.fetching_scan(&candidates).map(|(scan, index)| (scan, Some(index))),
         };
         let paused = match plain.map(|scan| (scan, self.filter.field_reader())) {
             Some((scan, Some(tested))) if self.metadata.is_empty() => self.scan_in_place(scan, tested, take),
-            _ => self.follow_plan(&view, take),
+            _ => self.follow_plan(&view, &candidates, take),
         };
         self.is_done = !matches!(paused, Ok(Some(_)));
         self.progress = paused?.unwrap_or_default();
@@ -256,19 +257,19 @@ impl Search {
     fn follow_plan(
         &self,
         view: &CollectionReader<'_>,
+        candidates: &[IndexCandidate<'_>],
         mut take: impl FnMut(StoredDocument<'_>) -> Result<bool, StorageError>,
     ) -> Result<Option<Vec<Progress>>, StorageError> {
-        let candidates = view.candidates();
-        if let Some(scan) = self.plan.scan_of_copies(&candidates).filter(|_| self.metadata.is_empty()) {
+        if let Some(scan) = self.plan.scan_of_copies(candidates).filter(|_| self.metadata.is_empty()) {
             return scan_copies(view, scan, &self.progress, &self.reader.examined, take);
         }
         let resumed = ResumedReader::new(view, &self.plan, &self.progress);
-        let mut matches = self.plan.matches(&resumed, &self.filter, &candidates);
+        let mut matches = self.plan.matches(&resumed, &self.filter, candidates);
         let result = loop {
             match matches.next() {
                 None => break Ok(true),
                 Some(Err(error)) => break Err(self.damaged(error)),
-                Some(Ok(found)) => match self.row(found, &candidates).and_then(&mut take) {
+                Some(Ok(found)) => match self.row(found, candidates).and_then(&mut take) {
                     Ok(true) => resumed.note_match(),
                     Ok(false) => break Ok(false),
                     Err(error) => break Err(error),

@@ -67,7 +67,7 @@ fn with_listed_series(
                 .and_then(|listed| rest.and(&listed))
                 .ok());
         };
-        let values = candidates[place].spec.key_values(&key).ok_or_else(|| view.without_document())?;
+        let values = candidates[place].spec.key_values(&key).ok_or_else(|| view.unreadable_entry())?;
         let value = values.get(meta).unwrap_or(&Bson::Null);
         entries.pass(&encode_key(value)?)?;
         // Null also stands for measurements without the field.

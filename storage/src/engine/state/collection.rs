@@ -276,7 +276,16 @@ impl CollectionReader<'_> {
 
     /// The error for an index entry without a document.
     pub fn without_document(&self) -> StorageError {
-        let why = "its document is not there".to_owned();
+        self.damaged_entry("its document is not there")
+    }
+
+    /// The error for an index entry that is not in the format of its index.
+    pub fn unreadable_entry(&self) -> StorageError {
+        self.damaged_entry("it is corrupted: drop the index and create it again")
+    }
+
+    fn damaged_entry(&self, why: &str) -> StorageError {
+        let why = why.to_owned();
         self.state.instance.record(WireError::Inconsistent { what: "an index entry", why })
     }
 }

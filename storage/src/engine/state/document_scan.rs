@@ -12,7 +12,7 @@ use std::{
 
 use coffer_document::{KeyRange, Scan, Source};
 
-use super::{CollectionReader, Progress, as_it_is};
+use super::{CollectionReader, Progress, as_it_is, byte_list::ByteList};
 use crate::error::StorageError;
 
 /// Documents before a thread is started: more than a batch of a cursor takes.
@@ -22,12 +22,7 @@ const LONG: usize = if cfg!(test) { 40 } else { 16_384 };
 const BLOCK_BYTES: usize = if cfg!(test) { 1 << 10 } else { 256 << 10 };
 
 /// Keys and documents, one after the other.
-#[derive(Default)]
-struct Block {
-    bytes: Vec<u8>,
-    /// Of each key and its document.
-    lengths: Vec<(usize, usize)>,
-}
+type Block = ByteList;
 
 /// Passes the keys and documents of `scan` after `progress` to `take` until it returns false. Returns where to continue; `None`
 /// at the end. `view` returns views of one state.
@@ -57,13 +52,10 @@ pub fn scan_documents<'a>(
         for block in blocks {
             let block: Block = block?;
             // It is freed here, which would otherwise count against what this thread allocates.
-            let allocated = block.bytes.capacity() + block.lengths.capacity() * size_of::<(usize, usize)>();
-            coffer_memory::adopt(allocated.cast_signed());
-            let mut bytes = block.bytes.as_slice();
-            for (key_length, length) in block.lengths {
+            coffer_memory::adopt(block.allocated().cast_signed());
+            let mut items = block.iter();
+            while let Some((key, document)) = items.next().zip(items.next()) {
                 own.check()?;
-                let (key, document) = bytes[..key_length + length].split_at(key_length);
-                bytes = &bytes[key_length + length..];
                 if !take(key, document)? {
                     return Ok(Some(Progress::Behind(key.to_vec())));
                 }
@@ -82,16 +74,15 @@ fn read_ahead(
 ) {
     let mut block = Block::default();
     let ended = each(view, scan, ranges, |key, document| {
-        if block.bytes.len() + key.len() + document.len() > block.bytes.capacity() {
-            let bytes = Vec::with_capacity(BLOCK_BYTES.max(key.len() + document.len()));
-            let next = Block { bytes, lengths: Vec::with_capacity(block.lengths.len()) };
+        let size = key.len() + document.len();
+        if size > block.room() {
+            let next = Block::with_capacity(block.len(), BLOCK_BYTES.max(size));
             if sender.send(Ok(mem::replace(&mut block, next))).is_err() {
                 return Ok(false);
             }
         }
-        block.bytes.extend_from_slice(key);
-        block.bytes.extend_from_slice(document);
-        block.lengths.push((key.len(), document.len()));
+        block.push(key);
+        block.push(document);
         Ok(true)
     });
     // The receiver may have all that it wants.

@@ -6,14 +6,14 @@
 
 use std::{
     borrow::Cow,
-    iter, mem,
+    mem,
     sync::mpsc::{Receiver, SyncSender, sync_channel},
     thread,
 };
 
 use coffer_document::{IndexSpec, Scan, split_record_key};
 
-use super::{CollectionReader, Lookup, Progress, as_it_is, collection::Entries};
+use super::{CollectionReader, Lookup, Progress, as_it_is, byte_list::ByteList, collection::Entries};
 use crate::error::StorageError;
 
 /// Documents before a thread is started: several times as many as a pause can leave unused.
@@ -58,6 +58,10 @@ pub fn scan_index<'a>(
                 ended => return Ok(ended.flatten()),
             }
         }
+        // A serializable transaction would conflict over documents that were only fetched ahead.
+        if own.state.reads.is_some() {
+            continue;
+        }
         // `done` outlives the thread, so that unused shares are freed by the one that was charged for them.
         let ((shares, waiting), (finished, done)) = (sync_channel(2), sync_channel(2));
         let view = &view;
@@ -80,20 +84,20 @@ fn in_rounds(
     mut lend: impl FnMut(&[u8], Option<&[u8]>) -> Paused,
 ) -> Paused {
     // A channel closes only by a panic of the other thread, which its scope passes on.
-    let mut begin_round = move || -> Result<List, StorageError> {
-        let own = List::of_next(entries, OWN)?;
-        let documents = List { bytes: Vec::with_capacity(LIST_BYTES), ends: Vec::with_capacity(SHARED) };
-        let share = Share { entries: List::of_next(entries, SHARED)?, documents };
+    let mut begin_round = move || -> Result<ByteList, StorageError> {
+        let own = next_entries(entries, OWN)?;
+        let documents = ByteList::with_capacity(SHARED, LIST_BYTES);
+        let share = Share { entries: next_entries(entries, SHARED)?, documents };
         shares.send(share).map(|()| own).map_err(|_| StorageError::Cancelled)
     };
-    let mut lend_all = |entries: &List, documents: &List| {
+    let mut lend_all = |entries: &ByteList, documents: &ByteList| {
         let mut documents = documents.iter();
         entries.iter().find_map(|entry| lend(entry, documents.next()).transpose())
     };
     let mut next = begin_round()?;
-    while !next.ends.is_empty() {
+    while !next.is_empty() {
         let own = mem::replace(&mut next, begin_round()?);
-        if let Some(paused) = lend_all(&own, &List::default()) {
+        if let Some(paused) = lend_all(&own, &ByteList::default()) {
             return paused.map(Some);
         }
         let share = done.recv().map_err(|_| StorageError::Cancelled)?;
@@ -106,37 +110,19 @@ fn in_rounds(
 
 /// The work of the second thread in a round.
 struct Share {
-    entries: List,
+    entries: ByteList,
     /// Those of the first entries.
-    documents: List,
+    documents: ByteList,
 }
 
-/// Byte strings in one buffer.
-#[derive(Default)]
-struct List {
-    bytes: Vec<u8>,
-    ends: Vec<usize>,
-}
-
-impl List {
-    fn of_next(entries: &mut Entries<'_, Vec<u8>>, most: usize) -> Result<Self, StorageError> {
-        let mut list = Self::default();
-        let mut add = |entry: &[u8], _: &[u8]| {
-            list.push(entry);
-            Ok(list.ends.len() < most && list.bytes.len() < LIST_BYTES)
-        };
-        while entries.next_with(&mut add)? == Some(true) {}
-        Ok(list)
-    }
-
-    fn push(&mut self, item: &[u8]) {
-        self.bytes.extend_from_slice(item);
-        self.ends.push(self.bytes.len());
-    }
-
-    fn iter(&self) -> impl Iterator<Item = &[u8]> {
-        iter::once(&0).chain(&self.ends).zip(&self.ends).map(|(start, end)| &self.bytes[*start..*end])
-    }
+fn next_entries(entries: &mut Entries<'_, Vec<u8>>, most: usize) -> Result<ByteList, StorageError> {
+    let mut list = ByteList::default();
+    let mut add = |entry: &[u8], _: &[u8]| {
+        list.push(entry);
+        Ok(list.len() < most && list.size() < LIST_BYTES)
+    };
+    while entries.next_with(&mut add)? == Some(true) {}
+    Ok(list)
 }
 
 /// Reads documents for one thread.
@@ -152,18 +138,16 @@ impl<'a> Fetcher<'a> {
     }
 
     fn fetch(&mut self, entry: &[u8]) -> Result<Cow<'_, [u8]>, StorageError> {
-        let missing = || self.view.without_document();
-        let (sequence, id) = split_record_key(self.spec.id_of_entry(entry).ok_or_else(missing)?);
-        self.lookup.document(sequence, id)?.ok_or_else(missing)
+        let key = self.spec.id_of_entry(entry).ok_or_else(|| self.view.unreadable_entry())?;
+        let (sequence, id) = split_record_key(key);
+        self.lookup.document(sequence, id)?.ok_or_else(|| self.view.without_document())
     }
 
     fn serve(&mut self, waiting: &Receiver<Share>, finished: &SyncSender<Share>) {
         for Share { entries, mut documents } in waiting {
             for entry in entries.iter() {
                 match self.view.check().and_then(|()| self.fetch(entry)) {
-                    Ok(document) if documents.bytes.len() + document.len() <= LIST_BYTES => {
-                        documents.push(&document)
-                    }
+                    Ok(document) if document.len() <= documents.room() => documents.push(&document),
                     _ => break,
                 }
             }

@@ -4,6 +4,7 @@
 //! Invariant: a published state has exactly the effects of the entries up to its index, so no reader sees data ahead of
 //! the index that it reports.
 
+mod byte_list;
 mod cancel;
 mod collection;
 mod document_scan;
