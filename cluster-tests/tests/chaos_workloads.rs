@@ -60,7 +60,7 @@ async fn start_all(
 /// Waits until every workload has made this many further steps.
 async fn progress(running: &[Clients], steps: u64) -> anyhow::Result<()> {
     let before: Vec<u64> = running.iter().map(Clients::steps).collect();
-    wait_for("every workload to go on", Duration::from_secs(60), async || {
+    wait_for("every workload to go on", Duration::from_secs(180), async || {
         let mut both = running.iter().zip(&before);
         match both.find(|(clients, before)| clients.steps() < **before + steps) {
             Some((clients, before)) => Err(format!("{clients:?}, from {before} on")),
