@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use coffer_keyring::kms::{EncryptionContext, KeyArn, Region, validate};
-use coffer_keyring::{DatabaseId, KeyVersion, UnsealError};
+use coffer_keyring::{DatabaseId, KeyVersion, Keyring, UnsealError};
 use coffer_proto::help::HelpCode;
 use coffer_proto::internal::v1::key_work_order::Work;
 use coffer_proto::internal::v1::{
@@ -12,6 +12,7 @@ use coffer_proto::internal::v1::{
 };
 use coffer_replica::Serving;
 use openraft::async_runtime::watch::WatchReceiver;
+use prost::Message as _;
 
 use super::Rotator;
 use super::report::{may_turn_off, report};
@@ -21,6 +22,9 @@ use super::worker::{NotNow, Turn};
 /// The timeout of an operation. The leader waits twice as long for an unreachable member before it instructs another
 /// one (see `plan`).
 const WORK_LIMIT: Duration = Duration::from_secs(30);
+
+/// How often the keystore is asked for the settings of an order.
+const SETTINGS_PERIOD: Duration = Duration::from_millis(10);
 
 /// Why a piece of work was not done.
 #[derive(Debug)]
@@ -93,6 +97,7 @@ async fn work(rotator: &Arc<Rotator>, serving: &Serving, order: KeyWorkOrder) ->
     }
     let settings = order.settings.unwrap_or_default();
     let limited = async {
+        wait_for_settings(&serving.keyring, settings.version).await;
         match order.work {
             Some(Work::Master(work)) => master(rotator, serving, &settings, work).await,
             Some(Work::Rewrap(_)) => rewrap(rotator, serving).await,
@@ -131,6 +136,15 @@ fn key_of(rotator: &Rotator, settings: &SettingsRecord) -> Result<(KeyArn, Regio
     let active = rotator.keys.access.active_region().filter(|active| regions.contains(active));
     let region = active.or_else(|| regions.into_iter().next()).unwrap_or_else(|| cmk.region().clone());
     Ok((cmk, region))
+}
+
+/// An order can overtake the log entry of its settings. Probes, and the next start, would then ask for the new key with
+/// the old role, and take the denial for a revocation. Settings reach the keystore after they are in force.
+async fn wait_for_settings(keyring: &Keyring, version: u64) {
+    let stored = || SettingsRecord::decode(&keyring.settings()?[..]).ok();
+    while stored().map_or(0, |settings| settings.version) < version {
+        tokio::time::sleep(SETTINGS_PERIOD).await;
+    }
 }
 
 async fn master(
