@@ -6,6 +6,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 use coffer_keyring::audit::{AuditAction, AuditEvent};
 use coffer_proto::help::{HelpCode, find};
 use coffer_replica::{Member, MemberState};
+use tokio::sync::watch;
 
 use crate::alerts::Alerts;
 use crate::audit::Audit;
@@ -24,6 +25,8 @@ pub struct Keys {
     pub audit: Audit,
     /// Every key that can open anything of the replica set.
     pub inventory: Inventory,
+    /// The version of the replicated settings that is in force and in the keystore.
+    pub(crate) stored_settings: watch::Sender<u64>,
     status: RwLock<KmsStatus>,
     probes: [AtomicU64; 2],
 }
@@ -36,6 +39,7 @@ impl Keys {
             audit: Audit::new(alerts.clone()),
             status: RwLock::new(KmsStatus::new(&access, access.config().enabled)),
             inventory: Inventory::default(),
+            stored_settings: watch::Sender::new(0),
             probes: Default::default(),
             member,
             access,

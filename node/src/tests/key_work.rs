@@ -6,7 +6,12 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use bson::doc;
 use coffer_keyring::Timestamp;
 use coffer_keyring::kms::Region;
-use coffer_proto::internal::v1::MemberKeysRecord;
+use coffer_keys::rotation::{do_key_work, report_keys};
+use coffer_proto::help::HelpCode;
+use coffer_proto::internal::v1::key_work_order::Work;
+use coffer_proto::internal::v1::{
+    KeyWorkOrder, KeyWorkResult, MasterWork, MemberKeysRecord, ReportKeysRequest, SettingsRecord,
+};
 use coffer_proto::v1::kms_change_request::Change;
 use coffer_proto::v1::{
     CountRequest, DeferRotationRequest, DropDatabaseRequest, KeyTask, KeyWorkRequest, KeyWorkResponse,
@@ -24,7 +29,10 @@ use super::{PATIENCE, ReplicaSet, TestMember, insert, reason, until};
 
 /// Three members that work on their keys, and have settings.
 async fn start() -> ReplicaSet {
-    let set = ReplicaSet::start_working().await;
+    with_settings(ReplicaSet::start_working().await).await
+}
+
+async fn with_settings(set: ReplicaSet) -> ReplicaSet {
     until("the first settings", || async {
         set.members.iter().all(|member| member.keys.access.settings().version == 1)
     })
@@ -322,5 +330,59 @@ async fn what_a_rotation_left_undone_is_done_without_a_restart() {
     put(&raft, SystemKind::MemberKeys as u32, "9", Expect::Anything, report, PATIENCE).await.unwrap();
     until("the log has a new key", || async { log_key().version > before.version }).await;
     until("the key that wraps now is watched", || async { key.wrap() == keyring.wrap_info() }).await;
+    set.stop().await;
+}
+
+/// Orders a master key under the next settings, which are written only after `meanwhile`.
+async fn order_ahead_of_settings(
+    set: &ReplicaSet,
+    member: &TestMember,
+    meanwhile: impl FnOnce(),
+) -> KeyWorkResult {
+    let order = KeyWorkOrder {
+        term: member.term(),
+        settings: Some(SettingsRecord {
+            version: 2,
+            ..SettingsRecord::clone(&member.keys.access.settings())
+        }),
+        work: Some(Work::Master(MasterWork { round: 1 })),
+    };
+    let work = async {
+        let serving = member.serving();
+        let result = do_key_work(&member.rotator, &serving, order).await;
+        let stored = SettingsRecord::decode(&serving.keyring.settings().unwrap()[..]).unwrap();
+        assert_eq!(stored.version, 2, "the work ended before its settings were stored");
+        result
+    };
+    let settings = async {
+        until("the order is taken", || async {
+            report_keys(&member.rotator, &ReportKeysRequest::default()).await.unwrap().busy
+        })
+        .await;
+        meanwhile();
+        let rotation = RotationPolicy { scheduled: false, master_key_days: 90, ..RotationPolicy::default() };
+        let policy = Change::SetPolicy(SetPolicy { rotation: Some(rotation), alerts: None });
+        let change = KmsChangeRequest { change: Some(policy), ..KmsChangeRequest::default() };
+        assert!(set.leader().await.key_admin().kms_change(change).await.unwrap().into_inner().accepted);
+    };
+    tokio::join!(work, settings).0
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_order_that_overtakes_its_settings_is_done_when_they_arrive() {
+    let set = with_settings(ReplicaSet::start_keyed().await).await;
+    let member = set.follower().await;
+    let result = order_ahead_of_settings(&set, member, || ()).await;
+    assert_eq!((result.refusal.as_str(), master_version(member)), ("", 2));
+    set.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_order_that_overtakes_its_settings_is_refused_after_a_denial_in_between() {
+    let set = with_settings(ReplicaSet::start_keyed().await).await;
+    let member = set.follower().await;
+    let deny = || member.keys.access.remember_denials(&[set.cmk.region().clone()].into());
+    let result = order_ahead_of_settings(&set, member, deny).await;
+    assert_eq!((result.help_code.as_str(), master_version(member)), (HelpCode::DenialPending.as_str(), 1));
     set.stop().await;
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use coffer_keyring::kms::{EncryptionContext, KeyArn, Region, validate};
-use coffer_keyring::{DatabaseId, KeyVersion, Keyring, UnsealError};
+use coffer_keyring::{DatabaseId, KeyVersion, UnsealError};
 use coffer_proto::help::HelpCode;
 use coffer_proto::internal::v1::key_work_order::Work;
 use coffer_proto::internal::v1::{
@@ -12,7 +12,7 @@ use coffer_proto::internal::v1::{
 };
 use coffer_replica::Serving;
 use openraft::async_runtime::watch::WatchReceiver;
-use prost::Message as _;
+use tokio::time::{Instant, timeout_at};
 
 use super::Rotator;
 use super::report::{may_turn_off, report};
@@ -22,9 +22,6 @@ use super::worker::{NotNow, Turn};
 /// The timeout of an operation. The leader waits twice as long for an unreachable member before it instructs another
 /// one (see `plan`).
 const WORK_LIMIT: Duration = Duration::from_secs(30);
-
-/// How often the keystore is asked for the settings of an order.
-const SETTINGS_PERIOD: Duration = Duration::from_millis(10);
 
 /// Why a piece of work was not done.
 #[derive(Debug)]
@@ -89,15 +86,15 @@ async fn work(rotator: &Arc<Rotator>, serving: &Serving, order: KeyWorkOrder) ->
     // What Raft heard counts too.
     worker.note_term(serving.raft.metrics().borrow_watched().current_term);
     let turn = worker.begin(order.term)?;
+    let (settings, deadline) = (order.settings.unwrap_or_default(), Instant::now() + WORK_LIMIT);
+    wait_for_settings(rotator, settings.version, deadline).await?;
     if rotator.keys.access.denial_pending() {
         return Err(WorkRefused::new(
             HelpCode::DenialPending,
             "access to the customer key was denied on this member, and has not been granted again",
         ));
     }
-    let settings = order.settings.unwrap_or_default();
     let limited = async {
-        wait_for_settings(&serving.keyring, settings.version).await;
         match order.work {
             Some(Work::Master(work)) => master(rotator, serving, &settings, work).await,
             Some(Work::Rewrap(_)) => rewrap(rotator, serving).await,
@@ -109,7 +106,7 @@ async fn work(rotator: &Arc<Rotator>, serving: &Serving, order: KeyWorkOrder) ->
             )),
         }
     };
-    match tokio::time::timeout(WORK_LIMIT, limited).await {
+    match timeout_at(deadline, limited).await {
         Ok(Ok(Ending::Done)) => Ok(()),
         Ok(Ok(Ending::Restart)) => {
             // This member works until its next start has done the rest: nothing else is begun here.
@@ -140,11 +137,13 @@ fn key_of(rotator: &Rotator, settings: &SettingsRecord) -> Result<(KeyArn, Regio
 
 /// An order can overtake the log entry of its settings. Probes, and the next start, would then ask for the new key with
 /// the old role, and take the denial for a revocation. Settings reach the keystore after they are in force.
-async fn wait_for_settings(keyring: &Keyring, version: u64) {
-    let stored = || SettingsRecord::decode(&keyring.settings()?[..]).ok();
-    while stored().map_or(0, |settings| settings.version) < version {
-        tokio::time::sleep(SETTINGS_PERIOD).await;
-    }
+async fn wait_for_settings(rotator: &Rotator, version: u64, deadline: Instant) -> Result<(), WorkRefused> {
+    let mut stored = rotator.keys.stored_settings.subscribe();
+    timeout_at(deadline, stored.wait_for(|stored| *stored >= version)).await.map(drop).map_err(|_| {
+        let text =
+            format!("version {version} of the key settings has not arrived: check this member's replication");
+        WorkRefused::new(HelpCode::KeyWorkRefused, text)
+    })
 }
 
 async fn master(

@@ -148,11 +148,11 @@ async fn adopt(keys: &Keys, keyring: &Keyring, stored: Stored) -> Result<(), Ste
         tracing::error!(%error, "the new settings are stored, but the KMS client still uses the old ones");
     }
     let bytes = prost::Message::encode_to_vec(&record);
-    if keyring.settings().as_ref() == Some(&bytes) {
-        return Ok(());
+    if keyring.settings().as_ref() != Some(&bytes) {
+        let keyring = keyring.clone();
+        let cached = tokio::task::spawn_blocking(move || keyring.set_settings(&bytes)).await;
+        cached.map_err(|error| StepError::Internal(error.to_string()))??;
     }
-    let keyring = keyring.clone();
-    let cached = tokio::task::spawn_blocking(move || keyring.set_settings(&bytes)).await;
-    cached.map_err(|error| StepError::Internal(error.to_string()))??;
+    keys.stored_settings.send_replace(record.version);
     Ok(())
 }
