@@ -73,7 +73,8 @@ async fn a_replica_set_outlives_the_disk_of_any_one_member() -> anyhow::Result<(
                     cluster.member_mut(victim).start()?;
                 }
                 Reaction::MayExit => {
-                    disk::recover(&mut cluster, victim).await.with_context(|| what.clone())?
+                    let status = disk::recover(&mut cluster, victim).await.with_context(|| what.clone())?;
+                    ensure!(matches!(status, None | Some(0 | STORAGE_FAILED)), "{what}: {status:?}");
                 }
                 Reaction::Continues => {
                     member.chaos("disk heal").await.with_context(|| what.clone())?;

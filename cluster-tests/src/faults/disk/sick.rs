@@ -103,7 +103,7 @@ impl Fault for SickDisk {
         if self.command == SLOW_SYNC && field.cluster.member(victim).chaos("disk heal").await.is_ok() {
             return Ok(());
         }
-        recover(&mut field.cluster, victim).await
+        recover(&mut field.cluster, victim).await.map(drop)
     }
 
     fn expected_errors(&self) -> &'static [&'static str] {

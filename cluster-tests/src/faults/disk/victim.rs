@@ -50,11 +50,11 @@ pub(super) async fn choose(field: &mut Battlefield, rng: &mut ChaCha8Rng) -> Opt
 
 /// Repairs the disk of a member and makes it serve: one that exited is restarted, as by its supervisor. One that
 /// noticed the fault and still runs is stopped and restarted, since failed background writes can surface at any later
-/// time.
+/// time. Returns its exit status, if it ended.
 ///
 /// # Errors
 /// If the member exited with a status that a disk fault doesn't explain.
-pub async fn recover(cluster: &mut Cluster, id: u64) -> anyhow::Result<()> {
+pub async fn recover(cluster: &mut Cluster, id: u64) -> anyhow::Result<Option<i32>> {
     let member = cluster.member_mut(id);
     if member.is_running() {
         // In this order: otherwise the fault could hit between the check and the repair.
@@ -65,7 +65,7 @@ pub async fn recover(cluster: &mut Cluster, id: u64) -> anyhow::Result<()> {
             Err(_) => true,
         };
         if !struck && healed.is_ok() {
-            return Ok(());
+            return Ok(None);
         }
         if member.is_running() {
             // It may be gone by now.
@@ -80,5 +80,6 @@ pub async fn recover(cluster: &mut Cluster, id: u64) -> anyhow::Result<()> {
         member.log_tail()
     );
     // The new process has no faults.
-    member.start().context("starting a member after its disk has recovered")
+    member.start().context("starting a member after its disk has recovered")?;
+    Ok(status.code())
 }
