@@ -319,7 +319,7 @@ impl DatabaseInstance {
         Ok(())
     }
 
-    /// Writes a part of the next [`DatabaseInstance::write`] that changes no answer, under a new key that is never scanned.
+    /// Writes a part of the next [`DatabaseInstance::write`] that changes no answer, under a new key that no `KeyScan` reads.
     ///
     /// # Errors
     /// The same.

@@ -11,6 +11,7 @@ mod document_scan;
 mod index_scan;
 mod lookup;
 mod planning;
+mod presence;
 mod progress;
 mod read_set;
 mod scan;
@@ -176,8 +177,8 @@ impl State {
     pub fn get_uncached(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
         self.instance.check_open()?;
         self.note_key(key);
-        match self.changed(key) {
-            Some(value) => Ok(value.map(|value| value.to_vec())),
+        match self.cached(key) {
+            Some(value) => Ok(value),
             None => self.version.data.get(key).map_err(|error| self.instance.engine(error)),
         }
     }

@@ -147,11 +147,10 @@ fn originals(state: &State, changes: &Changes, collection: CollectionId) -> Resu
         return Ok(originals);
     };
     let shared = sharing.start..sharing.newest.unwrap_or_default().end;
-    for key in keys.filter(|key| shared.contains(Key::rest_of(key))) {
-        let saved = Key::original(collection, Key::rest_of(key));
-        if state.get(&saved)?.is_none()
-            && let Some(original) = state.get_uncached(key)?
-        {
+    let keys = Vec::from_iter(keys.filter(|key| shared.contains(Key::rest_of(key))));
+    let saved = Vec::from_iter(keys.iter().map(|key| Key::original(collection, Key::rest_of(key))));
+    for ((is_saved, saved), key) in state.contains_each(&saved)?.into_iter().zip(saved).zip(keys) {
+        if !is_saved && let Some(original) = state.get_uncached(key)? {
             match originals.size_in_bytes() > MAX_HELD_BYTES {
                 true => state.instance.write_ahead(&saved, &original)?,
                 false => originals.put(saved, original),
