@@ -149,8 +149,8 @@ async fn short(out: &Path) -> anyhow::Result<()> {
         clients,
         value_size: 1024,
         records: SHORT_RECORDS,
-        rounds: 3,
-        length: Duration::from_secs(4),
+        rounds: 11,
+        length: Duration::from_secs(1),
         arrivals: Arrivals::Closed,
         seed: 1,
     };
