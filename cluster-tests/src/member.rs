@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::process::ExitStatusExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 use std::time::{Duration, Instant};
 
@@ -23,6 +23,7 @@ use tonic_health::pb::health_client::HealthClient;
 
 use crate::chaos_socket;
 use crate::cli::CliOutput;
+use crate::files::copy_folder;
 use crate::invariants::clean_logs;
 use crate::process::{ChildProcess, tail};
 use crate::settings::Settings;
@@ -252,6 +253,17 @@ impl Member {
     /// If it doesn't run.
     pub fn thaw(&mut self) -> anyhow::Result<()> {
         self.process()?.signal(Signal::CONT)
+    }
+
+    /// Copies a directory that it writes to, as it is at one moment.
+    ///
+    /// # Errors
+    /// If it doesn't run, or the copy fails.
+    pub fn copy_while_frozen(&mut self, from: &Path, to: &Path) -> anyhow::Result<()> {
+        self.freeze()?;
+        let copied = copy_folder(from, to);
+        self.thaw()?;
+        copied
     }
 
     /// Sends SIGHUP, which reloads its certificates.

@@ -65,10 +65,7 @@ async fn an_older_copy_of_its_own_directory_is_refused() -> anyhow::Result<()> {
         let (own, copy) = (cluster.member(id).data_dir(), cluster.folder().join(format!("copy-{id}")));
         // As a wrong backup does: file by file, while the member runs. It is frozen meanwhile, so that the copy is
         // rejected for being old and not for being inconsistent.
-        cluster.member_mut(id).freeze()?;
-        let copied = copy_folder(&own, &copy);
-        cluster.member_mut(id).thaw()?;
-        copied?;
+        cluster.member_mut(id).copy_while_frozen(&own, &copy)?;
         cluster.wait_serving(SOON).await?;
         load.progress(100, SOON).await?;
 

@@ -63,9 +63,9 @@ async fn no_moment_shows_half_a_transfer_and_shredding_one_bank_leaves_the_other
     run(&cluster, &["backup", "verify"]).await?;
     no_marker(Path::new(&store), &[MARKER.to_owned()])?;
 
-    // A copy that is not shredded.
+    // A copy that is not shredded. The member goes on shipping its log, which would tear it.
     let whole = format!("{store}.whole");
-    assert!(std::process::Command::new("cp").args(["-r", &store, &whole]).status()?.success());
+    cluster.member_mut(1).copy_while_frozen(store.as_ref(), whole.as_ref())?;
     run(&cluster, &["db", "drop", BANKS[0], "--yes"]).await?;
     run(&cluster, &["backup", "shred", BANKS[0], "--yes"]).await?;
     run(&cluster, &["restore", BANKS[1], "--as", "copy", "--at", &last.to_string()]).await?;
