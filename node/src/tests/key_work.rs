@@ -302,10 +302,7 @@ async fn a_deferral_has_its_limit_and_can_be_taken_back() {
     assert_eq!(leader.key_admin().defer_rotation(defer(0)).await.unwrap().into_inner().until, "");
     assert!(key_work(&set).await.notices.is_empty());
 
-    let rotation = RotationPolicy { scheduled: false, master_key_days: 90, ..RotationPolicy::default() };
-    let policy = Change::SetPolicy(SetPolicy { rotation: Some(rotation), alerts: None });
-    let change = KmsChangeRequest { change: Some(policy), ..KmsChangeRequest::default() };
-    assert!(leader.key_admin().kms_change(change).await.unwrap().into_inner().accepted);
+    stop_scheduled_rotation(leader).await;
     let refused = leader.key_admin().defer_rotation(defer(3)).await.unwrap_err();
     assert!(refused.message().contains("there is no scheduled rotation of master keys"), "{refused:?}");
     set.stop().await;
@@ -331,6 +328,13 @@ async fn what_a_rotation_left_undone_is_done_without_a_restart() {
     until("the log has a new key", || async { log_key().version > before.version }).await;
     until("the key that wraps now is watched", || async { key.wrap() == keyring.wrap_info() }).await;
     set.stop().await;
+}
+
+async fn stop_scheduled_rotation(leader: &TestMember) {
+    let rotation = RotationPolicy { scheduled: false, master_key_days: 90, ..RotationPolicy::default() };
+    let policy = Change::SetPolicy(SetPolicy { rotation: Some(rotation), alerts: None });
+    let change = KmsChangeRequest { change: Some(policy), ..KmsChangeRequest::default() };
+    assert!(leader.key_admin().kms_change(change).await.unwrap().into_inner().accepted);
 }
 
 /// Orders a master key under the next settings, which are written only after `meanwhile`.
@@ -360,10 +364,7 @@ async fn order_ahead_of_settings(
         })
         .await;
         meanwhile();
-        let rotation = RotationPolicy { scheduled: false, master_key_days: 90, ..RotationPolicy::default() };
-        let policy = Change::SetPolicy(SetPolicy { rotation: Some(rotation), alerts: None });
-        let change = KmsChangeRequest { change: Some(policy), ..KmsChangeRequest::default() };
-        assert!(set.leader().await.key_admin().kms_change(change).await.unwrap().into_inner().accepted);
+        stop_scheduled_rotation(set.leader().await).await;
     };
     tokio::join!(work, settings).0
 }
