@@ -47,12 +47,17 @@ impl Pinned {
 
     /// Whether one quick search shows that there is no key in `range`. It gives up after `max_skipped` deleted ones.
     pub fn has_surely_none(&self, range: Range<Vec<u8>>, max_skipped: u64) -> bool {
+        let mut iterator = self.iterate_skipping(range, max_skipped);
+        iterator.seek_to_first();
+        !iterator.valid() && iterator.status().is_ok()
+    }
+
+    /// Iterates over `range`. A move that meets more than `max_skipped` deleted keys fails as `Incomplete`.
+    pub fn iterate_skipping(&self, range: Range<Vec<u8>>, max_skipped: u64) -> DBRawIterator<'_> {
         let mut options = ReadOptions::default();
         options.set_iterate_range(range);
         options.set_max_skippable_internal_keys(max_skipped);
-        let mut iterator = self.snapshot.raw_iterator_opt(options);
-        iterator.seek_to_first();
-        !iterator.valid() && iterator.status().is_ok()
+        self.snapshot.raw_iterator_opt(options)
     }
 
     /// Iterates over the view within `lower..upper`, if specified.

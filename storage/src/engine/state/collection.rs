@@ -10,7 +10,7 @@ use coffer_document::{
 };
 use coffer_proto::internal::v1::{CollectionKind, CollectionRecord};
 
-use super::{Cancel, KeyScan, State, lookup::Lookup};
+use super::{Cancel, KeyScan, SharedIterator, State, lookup::Lookup};
 use crate::meter::{self, AccessPath, PlanSummary};
 use crate::{
     error::StorageError,
@@ -20,6 +20,9 @@ use crate::{
 
 /// Keys between two of these checks, which take longer than a key.
 const KEYS_A_LOOK: u32 = 1024;
+
+/// The ranges of an index from which they share an iterator. Fewer are often long, and sharing slows each step.
+const MANY_RANGES: usize = if cfg!(test) { 2 } else { 8 };
 
 /// See the module.
 pub struct CollectionReader<'a> {
@@ -183,6 +186,7 @@ impl<'a> CollectionReader<'a> {
         direction: Direction,
         decode: fn(&DatabaseInstance, &[u8]) -> Result<T, StorageError>,
     ) -> Entries<'_, T> {
+        let shared = self.shared_iterator(source, &ranges, direction);
         if direction == Direction::Backward {
             ranges.reverse();
         }
@@ -192,11 +196,26 @@ impl<'a> CollectionReader<'a> {
             ranges: ranges.into_iter(),
             direction,
             iterator: None,
+            shared,
             is_taken: false,
             scan: None,
             lookup: None,
             decode,
         }
+    }
+
+    fn shared_iterator(
+        &self,
+        source: Source,
+        ranges: &[KeyRange],
+        direction: Direction,
+    ) -> Option<SharedIterator<'a>> {
+        if source == Source::Collection || ranges.len() < MANY_RANGES {
+            return None;
+        }
+        let lower = self.key(source, false, ranges.iter().map(|range| &range.lower).min()?);
+        let upper = self.key(source, false, ranges.iter().map(|range| &range.upper).max()?);
+        Some(SharedIterator::new(self.state, lower..upper, direction))
     }
 
     /// Whether `range` is one of `_id`s, which only lead to the documents.
@@ -302,6 +321,8 @@ pub struct Entries<'v, T> {
     ranges: vec::IntoIter<KeyRange>,
     direction: Direction,
     iterator: Option<KeyScan<'v>>,
+    /// For the next range.
+    shared: Option<SharedIterator<'v>>,
     /// Whether the iterator is still at the last key: the step to one that nobody wants can pass many deleted ones.
     is_taken: bool,
     /// For its jumps.
@@ -386,12 +407,16 @@ impl<'v, T> Entries<'v, T> {
                     let Some(value) = view.value(id)? else { continue };
                     return see(id, &value).map(Some);
                 }
-                self.iterator = Some(view.open(self.source, &range, self.direction));
+                let key = |rest| view.key(self.source, false, rest);
+                self.iterator = Some(match self.shared.take() {
+                    Some(shared) => view.state.scan_with(shared, key(&range.lower)..key(&range.upper)),
+                    None => view.open(self.source, &range, self.direction),
+                });
                 self.lookup = view.is_indirect(self.source, &range).then(|| view.lookup());
                 continue;
             };
             let Some((key, value)) = iterator.item()? else {
-                self.iterator = None;
+                self.shared = self.iterator.take().and_then(KeyScan::into_shared);
                 continue;
             };
             let value = match &mut self.lookup {

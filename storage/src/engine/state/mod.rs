@@ -18,6 +18,7 @@ mod scan;
 mod seek;
 mod snapshot;
 mod stored_document;
+mod stored_keys;
 
 use std::{ops::Range, sync::Arc};
 
@@ -27,6 +28,7 @@ use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::{CollectionKind, CollectionRecord, RetryRecord};
 use rocksdb::ErrorKind;
 
+use self::stored_keys::{SharedIterator, StoredKeys};
 pub use self::{
     cancel::Cancel,
     collection::{CollectionReader, Entries, as_it_is},
@@ -43,7 +45,7 @@ pub use self::{
 pub use crate::instance::Changes;
 use crate::{
     error::StorageError,
-    instance::{Catalog, DatabaseInstance, Key, Version},
+    instance::{Catalog, ChangedKeys, DatabaseInstance, Key, Version},
     raft_types::wire,
 };
 
@@ -165,22 +167,21 @@ impl State {
         if let Some(value) = self.cached(key) {
             return Ok(value);
         }
-        self.note_key(key);
-        let value = self.version.data.get(key).map_err(|error| self.instance.engine(error))?;
-        Ok(self.cache(key, value))
+        Ok(self.cache(key, self.stored(key)?))
     }
 
-    /// As [`State::get`], for a value that is not read again.
+    /// As [`State::get`], for a value that is not read again: it doesn't enter the cache.
     ///
     /// # Errors
     /// The same.
-    pub fn get_uncached(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
+    pub fn get_once(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
         self.instance.check_open()?;
+        self.cached(key).map_or_else(|| self.stored(key), Ok)
+    }
+
+    fn stored(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
         self.note_key(key);
-        match self.cached(key) {
-            Some(value) => Ok(value),
-            None => self.version.data.get(key).map_err(|error| self.instance.engine(error)),
-        }
+        self.version.data.get(key).map_err(|error| self.instance.engine(error))
     }
 
     /// The answer of the overlay or of the cache, if one has it.
@@ -221,7 +222,13 @@ impl State {
 
     /// As [`State::scan`], for a caller that uses only keys whose reading is noted otherwise.
     fn scan_unnoted(&self, range: Range<Vec<u8>>, direction: Direction, is_long: bool) -> KeyScan<'_> {
-        KeyScan::new(&self.instance, &self.version, self.overlay.as_deref(), range, direction, is_long)
+        KeyScan::new(self.changed_in(&range), StoredKeys::new(self, range, direction, is_long))
+    }
+
+    /// As [`State::scan`], for one of many ranges.
+    fn scan_with<'a>(&'a self, iterator: SharedIterator<'a>, range: Range<Vec<u8>>) -> KeyScan<'a> {
+        self.note_read(&range.start..&range.end);
+        KeyScan::new(self.changed_in(&range), iterator.enter(range))
     }
 
     /// The keys with this `prefix`, in order.
@@ -294,6 +301,10 @@ impl State {
         format: impl Fn(&M) -> u32,
     ) -> Result<M, StorageError> {
         wire::decode(what, bytes, format).map_err(|error| self.instance.record(error))
+    }
+
+    fn changed_in(&self, range: &Range<Vec<u8>>) -> ChangedKeys<'_> {
+        self.overlay().map(|overlay| overlay.range(&range.start, &range.end)).unwrap_or_default()
     }
 
     fn changed(&self, key: &[u8]) -> Option<Option<&Bytes>> {

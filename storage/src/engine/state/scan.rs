@@ -1,50 +1,38 @@
 //! Iterates over the keys of a version and its overlay, as one sequence.
 
-use std::{cmp::Ordering, ops::Range};
+use std::cmp::Ordering;
 
 use bytes::Bytes;
 use coffer_document::Direction;
-use rocksdb::DBRawIterator;
 
-use super::seek::seek_first;
-use crate::{
-    error::StorageError,
-    instance::{ChangedKeys, Changes, DatabaseInstance, Version},
-};
+use super::stored_keys::{Item, SharedIterator, StoredKeys};
+use crate::{error::StorageError, instance::ChangedKeys};
 
 /// Steps from key to key that take as long as a seek.
 pub(super) const STEPS_IN_SEEK: u64 = 12;
-
-/// A key and its value.
-type Item<'a> = (&'a [u8], &'a [u8]);
 
 /// See the module.
 ///
 /// # Invariant
 /// Between calls, the next change is a value if it is not behind the next stored key.
 pub struct KeyScan<'a> {
-    instance: &'a DatabaseInstance,
-    direction: Direction,
-    stored: DBRawIterator<'a>,
+    stored: StoredKeys<'a>,
     changes: ChangedKeys<'a>,
     next_change: Option<(&'a Bytes, &'a Option<Bytes>)>,
 }
 
 impl<'a> KeyScan<'a> {
-    pub(super) fn new(
-        instance: &'a DatabaseInstance,
-        version: &'a Version,
-        overlay: Option<&'a Changes>,
-        range: Range<Vec<u8>>,
-        direction: Direction,
-        is_long: bool,
-    ) -> Self {
-        let changes = overlay.map(|overlay| overlay.range(&range.start, &range.end)).unwrap_or_default();
-        let stored = seek_first(instance, version, range, direction, is_long);
-        let mut scan = Self { instance, direction, stored, changes, next_change: None };
+    /// Both are of the same range.
+    pub(super) fn new(changes: ChangedKeys<'a>, stored: StoredKeys<'a>) -> Self {
+        let mut scan = Self { stored, changes, next_change: None };
         scan.advance_changes();
         scan.pass_hidden();
         scan
+    }
+
+    /// Its iterator, if that can serve another range.
+    pub(super) fn into_shared(self) -> Option<SharedIterator<'a>> {
+        self.stored.into_shared()
     }
 
     /// The current key and value; `None` at the end.
@@ -53,10 +41,7 @@ impl<'a> KeyScan<'a> {
     /// The disk fails.
     #[inline]
     pub fn item(&self) -> Result<Option<Item<'_>>, StorageError> {
-        let stored = self.stored.item();
-        if stored.is_none() {
-            self.stored.status().map_err(|error| self.instance.engine(error))?;
-        }
+        let stored = self.stored.item()?;
         Ok(match self.next_change {
             Some((key, Some(value))) if self.compare(key).is_lt() => Some((key, value)),
             _ => stored,
@@ -68,7 +53,7 @@ impl<'a> KeyScan<'a> {
     pub fn advance(&mut self) {
         match self.next_change {
             Some((key, _)) if self.compare(key).is_lt() => self.advance_changes(),
-            _ => self.advance_stored(),
+            _ => self.stored.advance(),
         }
         self.pass_hidden();
     }
@@ -97,10 +82,7 @@ impl<'a> KeyScan<'a> {
     pub fn seek(&mut self, key: &[u8]) {
         // Otherwise it would return to keys that the passed changes hide.
         if self.compare(key).is_gt() {
-            match self.direction {
-                Direction::Forward => self.stored.seek(key),
-                Direction::Backward => self.stored.seek_for_prev(key),
-            }
+            self.stored.seek(key);
         }
         while self.next_change.is_some_and(|(changed, _)| self.precedes(changed, key)) {
             self.advance_changes();
@@ -109,7 +91,7 @@ impl<'a> KeyScan<'a> {
     }
 
     fn precedes(&self, a: &[u8], b: &[u8]) -> bool {
-        if self.direction == Direction::Forward { a < b } else { a > b }
+        if self.stored.direction == Direction::Forward { a < b } else { a > b }
     }
 
     /// Passes deletions, and stored keys that have a change.
@@ -117,7 +99,7 @@ impl<'a> KeyScan<'a> {
     fn pass_hidden(&mut self) {
         while let Some((key, value)) = self.next_change {
             match self.compare(key) {
-                Ordering::Equal => self.advance_stored(),
+                Ordering::Equal => self.stored.advance(),
                 Ordering::Less if value.is_none() => self.advance_changes(),
                 Ordering::Less | Ordering::Greater => return,
             }
@@ -126,22 +108,15 @@ impl<'a> KeyScan<'a> {
 
     /// Whether a changed key comes before or after the next stored one.
     fn compare(&self, changed: &[u8]) -> Ordering {
-        match (self.stored.key(), self.direction) {
+        match (self.stored.key(), self.stored.direction) {
             (None, _) => Ordering::Less,
             (Some(stored), Direction::Forward) => changed.cmp(stored),
             (Some(stored), Direction::Backward) => stored.cmp(changed),
         }
     }
 
-    fn advance_stored(&mut self) {
-        match self.direction {
-            Direction::Forward => self.stored.next(),
-            Direction::Backward => self.stored.prev(),
-        }
-    }
-
     fn advance_changes(&mut self) {
-        self.next_change = match self.direction {
+        self.next_change = match self.stored.direction {
             Direction::Forward => self.changes.next(),
             Direction::Backward => self.changes.next_back(),
         };

@@ -150,7 +150,7 @@ fn originals(state: &State, changes: &Changes, collection: CollectionId) -> Resu
     let keys = Vec::from_iter(keys.filter(|key| shared.contains(Key::rest_of(key))));
     let saved = Vec::from_iter(keys.iter().map(|key| Key::original(collection, Key::rest_of(key))));
     for ((is_saved, saved), key) in state.contains_each(&saved)?.into_iter().zip(saved).zip(keys) {
-        if !is_saved && let Some(original) = state.get_uncached(key)? {
+        if !is_saved && let Some(original) = state.get_once(key)? {
             match originals.size_in_bytes() > MAX_HELD_BYTES {
                 true => state.instance.write_ahead(&saved, &original)?,
                 false => originals.put(saved, original),
