@@ -80,29 +80,42 @@ impl<'a> StoredKeys<'a> {
     /// The disk fails.
     #[inline]
     pub fn item(&self) -> Result<Option<Item<'_>>, StorageError> {
-        if self.is_outside {
-            return Ok(None);
+        match self.iterator.item() {
+            Some(item) if !self.is_outside => Ok(Some(item)),
+            _ => self.status().map(|()| None),
         }
-        let item = self.iterator.item();
-        if item.is_none() {
-            self.iterator.status().map_err(|error| self.state.instance.engine(error))?;
-        }
-        Ok(item)
+    }
+
+    #[cold]
+    fn status(&self) -> Result<(), StorageError> {
+        self.iterator.status().map_err(|error| self.state.instance.engine(error))
     }
 
     /// Moves past the current key.
     #[inline]
     pub fn advance(&mut self) {
-        if let Some(rest) = &mut self.rest {
-            match (self.iterator.key().filter(|_| !self.is_outside), self.direction) {
-                (None, _) => return,
-                (Some(key), Direction::Forward) => set_after(&mut rest.start, key),
-                (Some(key), Direction::Backward) => key.clone_into(&mut rest.end),
-            }
-        }
         match self.direction {
+            _ if self.rest.is_some() => self.advance_shared(),
             Direction::Forward => self.iterator.next(),
             Direction::Backward => self.iterator.prev(),
+        }
+    }
+
+    // Out of line, so that the loops of long scans stay small.
+    #[inline(never)]
+    fn advance_shared(&mut self) {
+        let (false, Some(rest), Some(key)) = (self.is_outside, &mut self.rest, self.iterator.key()) else {
+            return;
+        };
+        match self.direction {
+            Direction::Forward => {
+                set_after(&mut rest.start, key);
+                self.iterator.next();
+            }
+            Direction::Backward => {
+                key.clone_into(&mut rest.end);
+                self.iterator.prev();
+            }
         }
         self.check_position();
     }
@@ -125,7 +138,6 @@ impl<'a> StoredKeys<'a> {
     }
 
     /// Does for a shared iterator what bounds do for others.
-    #[inline]
     fn check_position(&mut self) {
         let Some(rest) = &self.rest else { return };
         let key = self.iterator.key();
