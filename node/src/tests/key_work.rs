@@ -154,12 +154,12 @@ async fn a_member_that_was_away_follows_when_it_is_back_and_a_new_leader_goes_on
     let address = set.stop_process(away).await;
     let leader = set.leader().await;
     leader.key_admin().rotate_master_key(RotateMasterKeyRequest::default()).await.unwrap();
-    until("the others are done", || async {
-        task(&set, "master").await.is_some_and(|task| task.pending == [away])
+    // A member is still busy for a moment after it has stored its new master key.
+    let absent = format!("member {away} does not respond");
+    until("only the absent member is waited for", || async {
+        task(&set, "master").await.is_some_and(|task| task.pending == [away] && task.waiting_for == absent)
     })
     .await;
-    let waiting = task(&set, "master").await.unwrap();
-    assert_eq!(waiting.waiting_for, format!("member {away} does not respond"));
     let view = key_work(&set).await.members.into_iter().find(|member| member.member_id == away).unwrap();
     assert_eq!((view.reachable, view.master_version), (false, 1), "what it said last is kept");
 
