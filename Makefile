@@ -49,8 +49,9 @@ COMMANDS ?= 100000
 SEEDS ?= 1 2 3
 COMPARE := cluster-tests/compare
 
-# `make test`: a filter of nextest, such as 'test(kill::)'.
+# `make test`: a filter of nextest, such as 'test(kill::)', and how often its tests run.
 ONLY ?=
+REPEAT ?=
 TESTS := --locked --workspace --features $(CHAOS_FEATURES)
 
 # The programs that users run.
@@ -138,13 +139,13 @@ demo: ## Start three members, kill the leader, revoke the key, restore a backup 
 demo-stop: ## Stop the members that `make demo KEEP=1` left running
 	@scripts/demo.sh stop
 
-test: needs-build clients ## Run all tests, or ONLY='test(name)'
+test: needs-build clients ## Run all tests, or ONLY='test(name)' REPEAT=1
 	@scripts/need.sh python
 	@scripts/venv.sh "$(EMULATOR_REQUIREMENTS)" "$(COFFER_EMULATOR_PYTHON)"
 	$(CARGO) build $(TESTS) --bins --tests
 	@scripts/install-programs.sh "$(CARGO_TARGET_DIR)/debug" bin/chaos cofferd coffer coffer-admin coffer-chaos
 ifneq ($(ONLY),)
-	$(CARGO) nextest run $(TESTS) --no-fail-fast -E '$(ONLY)'
+	$(CARGO) nextest run $(TESTS) --no-fail-fast -E '$(ONLY)' $(if $(REPEAT),--stress-count "$(REPEAT)")
 else ifneq ($(NEXTEST),)
 	$(CARGO) nextest run $(TESTS) --no-fail-fast
 	$(CARGO) test $(TESTS) --doc --no-fail-fast
