@@ -23,7 +23,7 @@ use tonic_health::pb::health_client::HealthClient;
 
 use crate::chaos_socket;
 use crate::cli::CliOutput;
-use crate::files::copy_folder;
+use crate::files::replace_folder;
 use crate::invariants::clean_logs;
 use crate::process::{ChildProcess, tail};
 use crate::settings::Settings;
@@ -255,13 +255,13 @@ impl Member {
         self.process()?.signal(Signal::CONT)
     }
 
-    /// Copies a directory that it writes to, as it is at one moment.
+    /// Replaces `to` by a directory that it writes to, as that is at one moment.
     ///
     /// # Errors
     /// If it doesn't run, or the copy fails.
     pub fn copy_while_frozen(&mut self, from: &Path, to: &Path) -> anyhow::Result<()> {
         self.freeze()?;
-        let copied = copy_folder(from, to);
+        let copied = replace_folder(from, to);
         self.thaw()?;
         copied
     }

@@ -41,14 +41,11 @@ impl OldCopy {
     async fn copy(&mut self, field: &mut Battlefield, id: u64, torn: bool) -> anyhow::Result<Option<Copy>> {
         self.copies.remove(&id);
         let (own, copy) = (field.cluster.member(id).data_dir(), place(field, id));
-        if !torn {
-            field.cluster.member_mut(id).freeze()?;
+        if torn {
+            replace_folder(&own, &copy)?;
+        } else {
+            field.cluster.member_mut(id).copy_while_frozen(&own, &copy)?;
         }
-        let copied = replace_folder(&own, &copy);
-        if !torn {
-            field.cluster.member_mut(id).thaw()?;
-        }
-        copied?;
         let Ok(status) = field.cluster.member(id).status().await else { return Ok(None) };
         let made = Copy { last_log_index: status.last_log_index, torn };
         self.copies.insert(id, made.clone());

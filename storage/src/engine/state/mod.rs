@@ -240,8 +240,8 @@ impl State {
     pub fn has_surely_none(&self, first: Vec<u8>, mut last: Vec<u8>) -> bool {
         last.push(0);
         self.note_read(&first..&last);
-        self.overlay.as_ref().is_none_or(|overlay| overlay.range(&first, &last).next().is_none())
-            && self.version.data.has_surely_none(first..last, MAX_SKIPPED)
+        let range = first..last;
+        self.changed_in(&range).next().is_none() && self.version.data.has_surely_none(range, MAX_SKIPPED)
     }
 
     /// The record of a collection, if it exists.

@@ -1,7 +1,7 @@
 //! Iterates over a range of the keys of a version.
 //!
 //! Opening an iterator costs more than reading a short range, so the many ranges of an `$in` share one. Its bounds can't
-//! keep it from the deleted keys between them: where it meets many, the range gets an iterator of its own.
+//! keep it from the deleted keys between them: once it meets many, that range and all later ones get their own.
 
 use std::ops::Range;
 
