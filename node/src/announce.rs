@@ -5,11 +5,10 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use coffer_replica::{Member, PeerCall, PeerCallError};
+use coffer_replica::{LeadershipWatch, Member, PeerCall, PeerCallError};
 use coffer_storage::LogStore;
 use coffer_storage::raft::Raft;
 use futures::future::join_all;
-use openraft::async_runtime::watch::WatchReceiver;
 use tokio::time::timeout;
 
 /// How long a peer may take to answer: it answers from memory. A stop waits for no longer.
@@ -45,24 +44,13 @@ pub(crate) async fn tell_stopping(member: &Arc<Member>, log: &LogStore) {
 
 /// Logs each change of leadership, until it is dropped.
 pub(crate) async fn tell_leadership(raft: &Raft) -> Infallible {
-    // Of the server alone: what is said of data changes with every write.
-    let mut metrics = raft.server_metrics();
-    let mut leads: Option<u64> = None;
+    let (mut leadership, mut before) = (LeadershipWatch::new(raft), None);
     loop {
-        let now = {
-            let metrics = metrics.borrow_watched();
-            metrics.state.is_leader().then_some(metrics.vote.leader_id.term)
-        };
-        if now != leads {
-            match (now, leads) {
-                (Some(term), _) => tracing::info!(term, "this member leads"),
-                (None, term) => tracing::info!(term, "this member stopped leading"),
-            }
-            leads = now;
+        let now = leadership.changed().await;
+        match now {
+            Some(term) => tracing::info!(term, "this member leads"),
+            None => tracing::info!(term = before, "this member stopped leading"),
         }
-        if metrics.changed().await.is_err() {
-            // Raft ended, which others notice.
-            return std::future::pending().await;
-        }
+        before = now;
     }
 }

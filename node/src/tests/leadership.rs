@@ -7,8 +7,9 @@ use coffer_proto::internal::v1::MemberKeysRecord;
 use coffer_proto::v1::{CountRequest, RaftRole, ReadConcern, StatusRequest, TransferLeaderRequest};
 use coffer_proto::wire::{error_metadata, reason as reasons};
 use coffer_replica::system_records::{Expect, put};
-use coffer_replica::{Limits, Unfit};
+use coffer_replica::{LeadershipWatch, Limits, Unfit};
 use coffer_storage::SystemKind;
+use futures::FutureExt;
 use prost::Message;
 use tonic::{Code, Status};
 
@@ -41,6 +42,28 @@ async fn a_follower_names_the_leader() {
     check(follower.admin().transfer_leader(TransferLeaderRequest { to: 0 }).await.unwrap_err());
     let local = documents.count(count(ReadConcern::Local)).await.unwrap().into_inner();
     assert_eq!(local.count, 0);
+    set.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_change_of_leadership_is_not_lost_while_nobody_waits_for_it() {
+    let set = ReplicaSet::start().await;
+    let (follower, leader) = (set.follower().await, set.leader().await);
+    let [mut gained, mut lost, mut regained] =
+        [follower, leader, leader].map(|member| LeadershipWatch::new(&member.raft()));
+    let term = Some(leader.term());
+    assert_eq!([gained.current(), lost.current(), regained.current()], [None, term, term]);
+    assert_eq!(gained.changed().now_or_never(), None);
+
+    leader.admin().transfer_leader(TransferLeaderRequest { to: follower.id }).await.unwrap();
+    let term = Some(set.leader().await.term());
+    assert_eq!(gained.changed().now_or_never(), Some(term));
+    assert_eq!(lost.changed().now_or_never(), Some(None));
+
+    follower.admin().transfer_leader(TransferLeaderRequest { to: leader.id }).await.unwrap();
+    let term = Some(set.leader().await.term());
+    assert_eq!(regained.changed().now_or_never(), Some(term), "the same role in another term");
+    assert_eq!(regained.changed().now_or_never(), None);
     set.stop().await;
 }
 

@@ -15,9 +15,8 @@ use std::time::{Duration, Instant};
 
 use coffer_keyring::kms::KeyArn;
 use coffer_keys::rotation::ordered_encryption;
-use coffer_replica::{Deadline, ServiceError, Serving, now_ms};
+use coffer_replica::{Deadline, LeadershipWatch, ServiceError, Serving, now_ms};
 use metrics::gauge;
-use openraft::async_runtime::watch::WatchReceiver;
 use tokio::sync::{Notify, watch};
 use tokio::time::timeout_at;
 
@@ -111,24 +110,14 @@ pub(crate) fn wanted_cmk(backups: &Backups, serving: &Serving) -> Result<Option<
 
 /// Works in each term that this member leads.
 pub(crate) async fn lead(backups: &Arc<Backups>, serving: &Arc<Serving>) -> Infallible {
-    // Not all metrics: those change with every write.
-    let mut metrics = serving.raft.server_metrics();
-    let mut term_that = async |differs_from: Option<u64>| loop {
-        let term = {
-            let now = metrics.borrow_watched();
-            now.state.is_leader().then_some(now.vote.leader_id.term)
-        };
-        if term != differs_from {
-            return term;
-        }
-        if metrics.changed().await.is_err() {
-            std::future::pending::<()>().await;
-        }
-    };
+    let mut leadership = LeadershipWatch::new(&serving.raft);
     loop {
-        let Some(term) = term_that(None).await else { continue };
+        let Some(term) = leadership.current() else {
+            leadership.changed().await;
+            continue;
+        };
         tokio::select! {
-            _ = term_that(Some(term)) => {}
+            _ = leadership.changed() => {}
             never = coordinate::run(backups, serving, term) => match never {},
             never = ship::run(backups, serving) => match never {},
             never = survey::run(backups, serving) => match never {},

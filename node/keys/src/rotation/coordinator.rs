@@ -12,15 +12,14 @@ use std::time::{Duration, Instant};
 
 use coffer_proto::internal::v1 as pb;
 use coffer_replica::system_records::{Expect, PutError, put, remove};
-use coffer_replica::{PeerCall, PeerCallError, ServiceError, Serving, Unfit, hand_over};
+use coffer_replica::{LeadershipWatch, PeerCall, PeerCallError, Serving, Unfit, hand_over};
 use coffer_storage::SystemKind;
 use coffer_storage::raft::Raft;
-use openraft::async_runtime::watch::WatchReceiver;
 use prost::Message;
 
 use super::Rotator;
 use super::do_work::{do_key_work, follow};
-use super::observe::{ONLY, Observation, ObserveError, observe};
+use super::observe::{ONLY, Observation, observe};
 use super::plan::{Decision, Work, decide, notices};
 use super::raise::{forget, raise};
 use super::report::kept;
@@ -55,9 +54,10 @@ pub async fn coordinate(rotator: &Arc<Rotator>) -> Infallible {
         let mut changes = serving.engine.system_changes();
         changes.mark_unchanged();
         follow(rotator, &serving).await;
-        let pause = match leads(&serving.raft) {
-            true => look_and_act(rotator, &serving).await,
-            false => {
+        let mut leadership = LeadershipWatch::new(&serving.raft);
+        let pause = match leadership.current() {
+            Some(_) => look_and_act(rotator, &serving).await,
+            None => {
                 rotator.show(Vec::new());
                 forget(rotator);
                 IDLE_PERIOD
@@ -65,28 +65,11 @@ pub async fn coordinate(rotator: &Arc<Rotator>) -> Infallible {
         };
         tokio::time::sleep(MIN_PERIOD).await;
         // Whoever holds it keeps the databases open.
-        let raft = serving.raft.clone();
         drop(serving);
         tokio::select! {
             () = tokio::time::sleep(pause) => {}
             _ = changes.changed() => {}
-            () = leadership_changes(&raft) => {}
-        }
-    }
-}
-
-fn leads(raft: &Raft) -> bool {
-    raft.metrics().borrow_watched().state.is_leader()
-}
-
-/// Returns when this member becomes the leader, or stops being it.
-async fn leadership_changes(raft: &Raft) {
-    // Not all metrics: those change with every write.
-    let mut metrics = raft.server_metrics();
-    let led = leads(raft);
-    while metrics.borrow_watched().state.is_leader() == led {
-        if metrics.changed().await.is_err() {
-            return std::future::pending().await;
+            _ = leadership.changed() => {}
         }
     }
 }
@@ -96,7 +79,6 @@ async fn look_and_act(rotator: &Arc<Rotator>, serving: &Arc<Serving>) -> Duratio
     let observation = match observe(rotator, serving).await {
         Ok(Some(observation)) => observation,
         Ok(None) => return BUSY_PERIOD,
-        Err(ObserveError::Service(ServiceError::NotLeader(_))) => return IDLE_PERIOD,
         Err(error) => {
             tracing::debug!(%error, "can't read the state of the members' keys now");
             return BUSY_PERIOD;
