@@ -14,6 +14,9 @@ use tokio::time::{sleep, timeout};
 use super::{MemberClients, Members, Workload, WorkloadContext};
 use crate::history::{History, Recorder};
 
+/// The timeout of a call that sets a workload up. That of its steps may be meant to expire.
+const SETUP: Duration = Duration::from_secs(30);
+
 /// How long to wait for a client after it was told to stop: several call timeouts.
 const STOP: Duration = Duration::from_secs(60);
 
@@ -80,7 +83,7 @@ impl Clients {
         let (stop, steps) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
         let (tasks, clients) = (JoinSet::new(), options.clients);
         let mut all = Self { workload, options, recorder, stop, steps, tasks, driver: None };
-        let context = all.context(all.options.driver.clone())?;
+        let context = all.context(ClientOptions { deadline: SETUP, ..all.options.driver.clone() })?;
         let name = all.workload.name();
         all.workload.setup(&context).await.with_context(|| format!("setting the workload {name} up"))?;
         for number in 0..clients {
