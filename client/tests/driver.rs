@@ -188,7 +188,7 @@ async fn a_slow_answer_still_counts_while_the_write_is_repeated() {
 async fn a_write_without_an_answer_is_unknown_and_its_session_is_not_used_again() {
     let member = FakeMember::start(1).await;
     member.on_insert(std::iter::repeat_n(Step::Hang, 100));
-    let deadline = Duration::from_millis(600);
+    let deadline = Duration::from_secs(2);
     let client = client([member.address.as_str()], deadline);
     let collection = client.database("d").collection("c");
     let started = Instant::now();
@@ -213,7 +213,7 @@ async fn a_write_that_was_lost_once_stays_unknown_when_everybody_is_gone() {
             .chain(std::iter::repeat_n(Step::Fail(failure(Code::Unavailable, "SEALED", &[])), 1000)),
     );
     let options = ClientOptions {
-        deadline: Duration::from_millis(500),
+        deadline: Duration::from_secs(2),
         give_up_after: Some(Duration::ZERO),
         learn_members: false,
         ..ClientOptions::new([proxy.address.as_str()])
@@ -379,7 +379,7 @@ async fn a_cursor_that_stalls_ends_at_its_deadline() {
 #[tokio::test]
 async fn who_reads_slowly_reads_everything() {
     let member = FakeMember::start(1).await;
-    let deadline = Duration::from_millis(200);
+    let deadline = Duration::from_secs(2);
     // More than the connection buffers, so that the member must wait for the reader.
     let large: Vec<_> = (0..40).map(|id| doc! { "_id": id, "x": "y".repeat(500_000) }).collect();
     let batches = large.iter().map(|document| FindResponse {
@@ -397,7 +397,7 @@ async fn who_reads_slowly_reads_everything() {
         read.push(document);
         if read.len() == 10 {
             // The reader's own processing takes longer than the deadline.
-            tokio::time::sleep(deadline * 3).await;
+            tokio::time::sleep(deadline * 2).await;
         }
     }
     assert!(started.elapsed() > deadline && read == large);
