@@ -60,13 +60,13 @@ pub use engine::{
 };
 pub use engine::{sequencer, streams, transaction};
 pub use error::StorageError;
-pub use log::{LogStore, PeerMemory, went_back};
+pub use log::{LogStore, PeerMemory, WallClock, went_back};
 pub use options::StorageOptions;
 pub use panics::{contain_panic, panic_is_contained};
 pub use raft_types::{
     BACKUP_FEATURE, DUMPS_FEATURE, EFFECTS_FEATURE, FEATURE, INSERTION_ORDER_FEATURE,
     PRIVATE_NETWORK_FEATURE, RESTORED_BUCKETS_PREFIX, STATE_FEATURE, STREAMS_FEATURE, TRANSACTIONS_FEATURE,
-    USERS_FEATURE, required_feature,
+    USERS_FEATURE, record_of_feature, required_feature,
 };
 pub use rotation::{DatabaseKeyProgress, DropState, rebuild_form, remove_clear_copies};
 pub use snapshot::{PinnedDatabase, PinnedDatabases, SnapshotReceiver, SnapshotSource};

@@ -50,6 +50,19 @@ pub enum Bug {
     SkippedEvent,
     /// `storage/src/engine/streams/change_stream.rs`: a resumed change stream gets the event of its token again.
     RepeatedEvent,
+    /// `storage/src/engine/evaluate/selection.rs`: a write of many documents follows an index over several windows.
+    KeyMovesBetweenWindows,
+    /// `storage/src/engine/sequencer/commit.rs`: a serializable commit ignores that an index has got its first array.
+    PlanOutsideReadSet,
+    /// `storage/src/log/raft_storage.rs`, `storage/src/engine/sequencer/mod.rs`: an entry and its `$currentDate` have the
+    /// time at which their call began.
+    UnorderedLogTimes,
+    /// `storage/src/engine/feature_in_force.rs`: the version in force is guessed from what a member has heard of its peers.
+    VersionGuessedFromPeers,
+    /// `storage/src/engine/sequencer/mod.rs`: the drop of a database doesn't pass its sequencer.
+    DropOutsideSequencer,
+    /// `storage/src/engine/databases/recovery.rs`: after a restart, snapshot reads don't know that a database was dropped.
+    DropForgottenAtRestart,
     /// `node/replica/src/leadership.rs`: a member that believes to be the leader answers reads without confirmation by
     /// a majority.
     StaleRead,
@@ -84,6 +97,12 @@ const NAMES: &[(&str, Bug)] = &[
     ("early-publication", Bug::EarlyPublication),
     ("skipped-event", Bug::SkippedEvent),
     ("repeated-event", Bug::RepeatedEvent),
+    ("key-moves-between-windows", Bug::KeyMovesBetweenWindows),
+    ("plan-outside-read-set", Bug::PlanOutsideReadSet),
+    ("unordered-log-times", Bug::UnorderedLogTimes),
+    ("version-guessed-from-peers", Bug::VersionGuessedFromPeers),
+    ("drop-outside-sequencer", Bug::DropOutsideSequencer),
+    ("drop-forgotten-at-restart", Bug::DropForgottenAtRestart),
     ("stale-read", Bug::StaleRead),
     ("old-directory-accepted", Bug::OldDirectoryAccepted),
     ("keystore-rename-unsynced", Bug::KeystoreRenameUnsynced),

@@ -10,8 +10,9 @@ use coffer_storage::transaction::Transaction;
 
 use crate::Boxed;
 use crate::error::{LeaderHint, ServiceError};
+use crate::feature::{agreed, shared_feature};
 use crate::member::Serving;
-use crate::propose::{RetryToken, agreed, shared_feature};
+use crate::propose::RetryToken;
 use crate::sequencers::{Sequenced, Work};
 use crate::submission::{applied, sequenced};
 use crate::time::{Deadline, now_ms};
@@ -35,7 +36,6 @@ impl Serving {
         deadline: &'a Deadline,
     ) -> Boxed<'a, Result<u64, ServiceError>> {
         Box::pin(async move {
-            // A member with an older version may have joined.
             let feature = agreed(TRANSACTIONS_FEATURE, shared_feature(self))?;
             let stamp = self.log_clock.stamp(&self.raft, &self.engine, deadline).await?;
             if stamp.term != term {

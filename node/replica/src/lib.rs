@@ -14,6 +14,7 @@ mod condition;
 mod early_election;
 mod error;
 mod failed_validation;
+mod feature;
 mod freshness;
 mod gate;
 pub mod help;
@@ -42,6 +43,7 @@ mod validation_warnings;
 pub use condition::{Concern, Condition, MemberState, NotServing};
 pub use early_election::elect_early;
 pub use error::{LeaderHint, ServiceError, Uncertainty, interrupted};
+pub use feature::{agreed, raise_feature, reported_feature, shared_feature};
 pub use freshness::Freshness;
 pub use gate::{Gate, GivenUp, Permit, QUEUE_REFUSED, blocking, overloaded, queue_refused};
 pub use leadership::{leads, linearize, majority_silence, refuse_unless_leader, wait_applied};
@@ -49,10 +51,7 @@ pub use leadership_watch::LeadershipWatch;
 pub use log_clock::{LogClock, term_that_has_begun};
 pub use member::{Limits, Member, MemberIdentity, Recall, Serving, has_cluster};
 pub use peer_calls::{MAX_MESSAGE_BYTES, PeerCall, PeerCallError, call_peer, call_sealed_peer, introduce};
-pub use propose::{
-    Begun, Proposer, RetryToken, agreed, check, database_is_gone, detached, propose_system, reported_feature,
-    shared_feature,
-};
+pub use propose::{Begun, Proposer, RetryToken, check, database_is_gone, detached, propose_system};
 pub use refusal::{NO_SUCH_TRANSACTION, Refusal, RefusalKind};
 pub use requests::{Requests, Weight};
 pub use set_up::set_up_raft;

@@ -13,17 +13,18 @@ use coffer_proto::wire::MAX_COMMAND_BYTES;
 use coffer_storage::meter::Meter;
 use coffer_storage::raft::wire::FORMAT;
 use coffer_storage::raft::{Proposal, Raft};
-use coffer_storage::sequencer::{Grouping, Request};
+use coffer_storage::sequencer::{Continuation, Grouping, Request, window_of};
 use coffer_storage::{EFFECTS_FEATURE, StorageError, TRANSACTIONS_FEATURE, required_feature};
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::RaftError;
 use prost::Message as _;
 
 use crate::error::{LeaderHint, ServiceError, Uncertainty, interrupted};
+use crate::feature::{agreed, shared_feature};
 use crate::gate::Permit;
 use crate::log_clock::term_that_has_begun;
 use crate::member::Serving;
-use crate::refusal::{Refusal, RefusalKind};
+use crate::refusal::Refusal;
 use crate::requests::refusal;
 use crate::submission::{Submission, applied, in_time, queue, submit, write_error};
 use crate::time::{Deadline, now_ms};
@@ -48,6 +49,8 @@ pub struct Proposer {
     /// The term outside of which nothing is proposed.
     term: Option<u64>,
     begun: Begun,
+    /// That of the statement that runs.
+    continuation: Continuation,
 }
 
 /// Whether a command of a call has taken effect, so that an error can't say that nothing was done. Clones share it.
@@ -78,9 +81,22 @@ impl Begun {
 impl Proposer {
     /// The commands of a call.
     pub fn new(serving: Arc<Serving>, deadline: Deadline, token: Option<RetryToken>, permit: Permit) -> Self {
-        let (now_ms, seed) = (now_ms(), rand::random());
+        let (now_ms, seed) = (serving.log.wall_clock().now_ms(), rand::random());
         let (cluster_index, begun) = (serving.engine.visible_index(), Begun::default());
-        Self { serving, deadline, token, part: 0, now_ms, seed, cluster_index, permit, term: None, begun }
+        let continuation = Continuation::default();
+        Self {
+            serving,
+            deadline,
+            token,
+            part: 0,
+            now_ms,
+            seed,
+            cluster_index,
+            permit,
+            term: None,
+            begun,
+            continuation,
+        }
     }
 
     /// The command of the call for `action`.
@@ -106,7 +122,7 @@ impl Proposer {
         self.permit.stand_aside(wait).await
     }
 
-    /// The time that all commands of the call carry, milliseconds since 1970.
+    /// The time at which the call began, milliseconds since 1970.
     pub fn now_ms(&self) -> i64 {
         self.now_ms
     }
@@ -243,6 +259,9 @@ impl Proposer {
     }
 
     async fn propose_part(&mut self, action: Action) -> Result<CommandResult, ServiceError> {
+        if window_of(Some(&action)).is_none() {
+            self.continuation = Continuation::new(self.serving.engine.memory());
+        }
         let submitted = self.submit(vec![action], Grouping::Alone, false).await?;
         submitted.result(&self.serving, &self.deadline, Some(&mut self.permit)).await
     }
@@ -287,7 +306,11 @@ impl Proposer {
         if self.term.is_some_and(|only| only != term) {
             return Err(ServiceError::NotLeader(LeaderHint::default()));
         }
-        submit(serving, Request::new(term, commands, grouping), true).await
+        let continuation = match grouping {
+            Grouping::Alone => self.continuation.clone(),
+            Grouping::Pipelined | Grouping::Shared { .. } => Continuation::new(serving.engine.memory()),
+        };
+        submit(serving, Request { continuation, ..Request::new(term, commands, grouping) }, true).await
     }
 
     /// Proposes an idempotent command, such as creating something that may exist, only in `term`. `turn` is held until
@@ -324,8 +347,7 @@ impl Proposer {
     }
 }
 
-/// A command that no retry is recognised of, and which therefore needs no log time. Its clock time tells a restore whether it
-/// came after the wanted moment.
+/// A command that no retry is recognised of, and which therefore needs no log time.
 fn command(action: Action) -> Command {
     let feature = required_feature(&action);
     Command { format: FORMAT, feature, now_ms: now_ms(), action: Some(action), ..Command::default() }
@@ -369,7 +391,7 @@ pub(crate) fn propose_record(
     limit: Duration,
 ) -> crate::Boxed<'_, Result<CommandResult, ServiceError>> {
     Box::pin(async move {
-        let proposal = Proposal::new(&command(Action::PutSystemRecord(record)));
+        let proposal = Proposal::new(&command(Action::PutSystemRecord(record))).dated_by_log();
         let write = async {
             match raft.client_write(proposal).await {
                 Ok(response) => Ok(response.data.0),
@@ -379,36 +401,6 @@ pub(crate) fn propose_record(
         };
         in_time(&Deadline::after(limit), write).await
     })
-}
-
-/// The feature version that all members know, as far as this one has heard: no command that needs more may be proposed.
-pub fn shared_feature(serving: &Serving) -> u32 {
-    // The membership in the log, which may not be applied yet: its members receive what is proposed now.
-    let metrics = serving.raft.metrics();
-    let metrics = metrics.borrow_watched();
-    serving.log.peer_memory().shared_feature(metrics.id, metrics.membership_config.membership())
-}
-
-/// As [`shared_feature`], without the members that this one has not heard from: for what proposes nothing.
-pub fn reported_feature(serving: &Serving) -> u32 {
-    let metrics = serving.raft.metrics();
-    serving.log.peer_memory().reported_feature(metrics.borrow_watched().membership_config.membership())
-}
-
-/// The feature version of a command that needs at least version `needed`, where all members know `shared`.
-///
-/// # Errors
-/// `CommandNotSupported`.
-pub fn agreed(needed: u32, shared: u32) -> Result<u32, Refusal> {
-    if needed > shared {
-        let message = "a member of this replica set runs an older version that does not support this: upgrade all \
-             members first";
-        return Err(Refusal {
-            kind: RefusalKind::State,
-            ..Refusal::named(115, "CommandNotSupported", message)
-        });
-    }
-    Ok(shared)
 }
 
 /// Whether a command found no database of its id.
@@ -510,13 +502,6 @@ mod tests {
         assert!(!database_is_gone(&failed(26, 7)), "a missing collection");
         assert!(!database_is_gone(&failed(48, 0)));
         assert!(!database_is_gone(&CommandResult::default()));
-    }
-
-    #[test]
-    fn no_command_needs_more_than_all_members_know() {
-        assert_eq!(agreed(1, 4), Ok(4));
-        assert_eq!(agreed(5, 5), Ok(5));
-        assert_eq!(agreed(5, 4).map_err(|refusal| refusal.code), Err(115));
     }
 
     #[test]

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use coffer_proto::internal::v1::{Command, CommandResult};
 use coffer_storage::raft::{Proposal, TypeConfig};
-use coffer_storage::sequencer::{Grouping, Request, confirmed, database_of};
+use coffer_storage::sequencer::{Request, confirmed, database_of};
 use coffer_storage::write_stages::WriteTrace;
 use openraft::errors::ClientWriteError;
 use tokio::time::timeout_at;
@@ -19,7 +19,7 @@ use crate::time::Deadline;
 /// Commands on their way, behind those that were submitted before for their database.
 pub(crate) enum Submission {
     Queued(Answer),
-    Sequenced { ticket: Ticket, term: u64, is_measured: bool },
+    Sequenced { ticket: Ticket, is_measured: bool },
 }
 
 /// Submits a request. Its latency `is_measured` if it is a client's.
@@ -37,9 +37,23 @@ pub(crate) async fn submit(
     };
     Ok(Submission::Sequenced {
         ticket: serving.sequencers.submit(database, Work::Write(request), trace)?,
-        term,
         is_measured,
     })
+}
+
+/// Submits a request again after it has waited. Its retry record must last as long as that of any other write.
+async fn resubmit(
+    serving: &Serving,
+    mut request: Request,
+    deadline: &Deadline,
+    is_measured: bool,
+) -> Result<Submission, ServiceError> {
+    if request.commands[0].retry.is_some() {
+        // In another term, its sequencer refuses it.
+        let stamp = serving.log_clock.stamp(&serving.raft, &serving.engine, deadline).await?;
+        request.commands.iter_mut().for_each(|command| command.time_ms = stamp.time_ms);
+    }
+    submit(serving, request, is_measured).await
 }
 
 /// Passes a command on the admin database to Raft, only in `term`.
@@ -49,7 +63,7 @@ pub(crate) async fn queue(
     term: u64,
     trace: Option<Arc<WriteTrace>>,
 ) -> Answer {
-    let (queued, answer) = Queued::new(Proposal::new(command), term, trace);
+    let (queued, answer) = Queued::new(Proposal::new(command).dated_by_log(), term, trace);
     serving.proposals.push(queued).await;
     answer
 }
@@ -67,9 +81,9 @@ impl Submission {
         mut permit: Option<&mut Permit>,
     ) -> Result<Vec<CommandResult>, ServiceError> {
         loop {
-            let (ticket, term, is_measured) = match self {
+            let (ticket, is_measured) = match self {
                 Self::Queued(answer) => return Ok(vec![in_time(deadline, applied(answer)).await?]),
-                Self::Sequenced { ticket, term, is_measured } => (ticket, term, is_measured),
+                Self::Sequenced { ticket, is_measured } => (ticket, is_measured),
             };
             match in_time(deadline, sequenced(ticket)).await? {
                 Sequenced::Proposed(answer, results) => {
@@ -88,12 +102,12 @@ impl Submission {
                     let turn = timeout_at(deadline.at(), turn).await;
                     let turn =
                         turn.map_err(|_| ServiceError::Deadline("a transaction had released the document"))??;
-                    self = submit(serving, Request { turn: Some(turn), ..request }, is_measured).await?;
+                    self = resubmit(serving, Request { turn: Some(turn), ..request }, deadline, is_measured)
+                        .await?;
                 }
                 Sequenced::Search(search) => {
-                    let commands = vec![serving.sequencers.search(search, deadline).await?];
-                    self =
-                        submit(serving, Request::new(term, commands, Grouping::Alone), is_measured).await?;
+                    let request = serving.sequencers.search(search, deadline).await?;
+                    self = resubmit(serving, request, deadline, is_measured).await?;
                 }
             }
         }

@@ -15,9 +15,11 @@ use tokio::sync::watch;
 use super::{
     DatabaseSlot, Databases, LogHold, Sending, StagingPlace,
     databases::ADMIN,
+    feature_in_force::RecordedFeatures,
     query::spill::SpillFolder,
     state::{ReadSnapshot, ReadSnapshots, ReadState, State},
-    streams::{CachedRetention, Signals},
+    streams::{Retention, Signals},
+    system_cache::SystemCache,
     transaction::Conflicts,
 };
 use crate::{
@@ -43,8 +45,9 @@ pub struct Engine {
     pub(super) conflicts: Conflicts,
     /// Wakes the readers that wait for changes.
     pub(crate) signals: Signals,
-    pub(super) retention: CachedRetention,
-    /// The last entry that has begun to create or drop databases.
+    pub(super) retention: SystemCache<Retention>,
+    pub(super) features: RecordedFeatures,
+    /// The last entry that has begun to create or drop databases; after a start, at least the last that has dropped one.
     pub(crate) names_index: AtomicU64,
     checkpoint: AtomicU64,
     /// The number of changes to the replica set's own records since the start.
@@ -92,7 +95,8 @@ impl Engine {
             snapshots: Mutex::default(),
             conflicts: Conflicts::default(),
             signals: Signals::new(),
-            retention: CachedRetention::default(),
+            retention: SystemCache::default(),
+            features: SystemCache::default(),
             names_index: AtomicU64::new(0),
             checkpoint: AtomicU64::new(0),
             system_changes: watch::Sender::new(0),

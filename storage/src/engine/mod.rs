@@ -17,6 +17,7 @@ mod databases;
 #[allow(clippy::module_inception)] // the type that the module is named after
 mod engine;
 mod evaluate;
+mod feature_in_force;
 mod log_archive;
 mod log_time;
 mod query;
@@ -25,6 +26,7 @@ pub mod sequencer;
 mod snapshot_traffic;
 mod state;
 pub mod streams;
+mod system_cache;
 mod system_kind;
 mod system_record;
 pub mod transaction;

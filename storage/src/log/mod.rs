@@ -38,9 +38,11 @@ mod shared_log;
 mod store;
 mod stored;
 mod sync_thread;
+mod wall_clock;
 mod went_back;
 
 pub(crate) use directory::LogDirectory;
 pub use peer_memory::PeerMemory;
 pub use store::LogStore;
+pub use wall_clock::WallClock;
 pub use went_back::went_back;

@@ -88,10 +88,14 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         {
             let state = &mut *self.inner.writable()?;
             for mut entry in entries {
-                if let EntryPayload::Normal(proposal) = &mut entry.payload
-                    && !proposal.admit(entry.log_id.index)
-                {
-                    entry.payload = EntryPayload::Blank;
+                if let EntryPayload::Normal(proposal) = &mut entry.payload {
+                    // Only here is the order of all databases' entries known. Planted: each keeps the time of its call.
+                    if !planted!(UnorderedLogTimes) {
+                        proposal.date(|| self.inner.clock.now_ms());
+                    }
+                    if !proposal.admit(entry.log_id.index) {
+                        entry.payload = EntryPayload::Blank;
+                    }
                 }
                 if state.last == state.purged {
                     state.first = entry.log_id.index;

@@ -1,4 +1,4 @@
-//! The feature version that all members of the replica set support.
+//! The feature version that all members of the replica set have told this one.
 
 use super::PeerMemory;
 use crate::raft_types::{FEATURE, Membership, OLDEST_FEATURE};

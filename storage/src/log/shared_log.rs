@@ -11,7 +11,7 @@ use std::{
 use tokio::sync::watch;
 
 use super::{
-    PeerMemory,
+    PeerMemory, WallClock,
     appender::LogFiles,
     directory::Phase,
     known_log::{KnownLog, end},
@@ -34,6 +34,7 @@ pub struct SharedLog {
     pub(super) failed: AtomicBool,
     pub(super) failure: watch::Sender<Option<String>>,
     pub(super) peers: PeerMemory,
+    pub(super) clock: WallClock,
     /// Segments to delete.
     pub(super) unused: Mutex<Vec<u64>>,
     /// Held while some are deleted.

@@ -18,7 +18,7 @@ use coffer_proto::internal::v1::{
 use tokio::sync::{oneshot, watch};
 
 use super::{
-    PeerMemory,
+    PeerMemory, WallClock,
     directory::{LogDirectory, Phase, remove_other_logs},
     known_log::{KnownLog, end},
     migration,
@@ -86,6 +86,7 @@ impl LogStore {
             failed: AtomicBool::new(false),
             failure: watch::Sender::new(None),
             peers,
+            clock: WallClock::default(),
             unused: Mutex::default(),
             removing: Mutex::default(),
             stages: Arc::new(WriteStages::new()),
@@ -192,6 +193,11 @@ impl LogStore {
     /// The memory of peers.
     pub fn peer_memory(&self) -> &PeerMemory {
         &self.inner.peers
+    }
+
+    /// The clock by which this member dates entries when it leads.
+    pub fn wall_clock(&self) -> &WallClock {
+        &self.inner.clock
     }
 
     /// The public keys of peers, as last written.

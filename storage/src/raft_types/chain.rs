@@ -38,6 +38,11 @@ impl Position {
         self.0.get().copied().flatten()
     }
 
+    /// Whether both are of the same proposal.
+    pub fn is(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+
     /// Whether it will never be in the log.
     pub fn is_void(&self) -> bool {
         self.0.get() == Some(&None)

@@ -13,7 +13,14 @@ use prost::Message;
 /// 6: other rules of evaluation. 7: effects, and collections in insertion order. 8: transactions. 9: events of change
 /// streams, capped collections, and plans by trial. 10: views, time series and clustered collections; text, geospatial and
 /// wildcard indexes; other rules of evaluation. 11: custom roles, restrictions and SCRAM-SHA-1; restored UUIDs and buckets.
-pub const FEATURE: u32 = 11;
+/// 12: times that ascend in the log, and resume tokens that name only events of their own stream.
+pub const FEATURE: u32 = 12;
+
+/// The first feature version whose streams hand out no token at the event of another collection.
+pub const OWN_TOKENS_FEATURE: u32 = 12;
+
+/// Before a feature version: the id of the parameter which records that all members know it.
+const FEATURE_RECORD_PREFIX: &str = "featureVersion.";
 
 /// The first feature version that can store all of a MongoDB dump.
 pub const DUMPS_FEATURE: u32 = 11;
@@ -44,7 +51,7 @@ pub const EFFECTS_FEATURE: u32 = 7;
 pub const OLDEST_FEATURE: u32 = 4;
 
 /// The highest feature version that a snapshot or a backup requires: the last one that added to the stored state.
-pub const STATE_FEATURE: u32 = 11;
+pub const STATE_FEATURE: u32 = 12;
 
 /// The first feature version whose new collections keep the order of insertion.
 pub const INSERTION_ORDER_FEATURE: u32 = 7;
@@ -74,9 +81,18 @@ pub const RESTORED_BUCKETS_PREFIX: &str = "$buckets.";
 /// The kind of the system records that hold users.
 pub(crate) const USER_RECORDS: u32 = 6;
 
-/// The feature version that an action requires: older members would interpret it differently. Proposers use the highest
-/// version that all members support ([`PeerMemory::shared_feature`](crate::PeerMemory::shared_feature)) if it is
-/// higher, and thereby select newer rules.
+/// The id of the parameter which records that all members know `feature`; `None` if that version has no parameters.
+pub fn record_of_feature(feature: u32) -> Option<String> {
+    (feature >= TRANSACTIONS_FEATURE).then(|| format!("{FEATURE_RECORD_PREFIX}{feature}"))
+}
+
+/// The version that the parameter `id` records, if it is such a one.
+pub(crate) fn feature_of_record(id: &str) -> Option<u32> {
+    id.strip_prefix(FEATURE_RECORD_PREFIX)?.parse().ok()
+}
+
+/// The feature version that an action requires: older members would interpret it differently. Proposers use the
+/// [version in force](crate::Engine::feature_in_force) if it is higher, and thereby select newer rules.
 pub fn required_feature(action: &Action) -> u32 {
     match action {
         _ if needs_dumps(action) => DUMPS_FEATURE,
@@ -85,7 +101,9 @@ pub fn required_feature(action: &Action) -> u32 {
         _ if needs_streams(action) => STREAMS_FEATURE,
         Action::Effects(effects) if effects.sections.len() > 1 => TRANSACTIONS_FEATURE,
         Action::Effects(_) => EFFECTS_FEATURE,
-        Action::PutSystemRecord(action) if action.kind == PARAMETER_RECORDS => TRANSACTIONS_FEATURE,
+        Action::PutSystemRecord(action) if action.kind == PARAMETER_RECORDS => {
+            feature_of_record(&action.id).unwrap_or(TRANSACTIONS_FEATURE)
+        }
         _ if needs_collations(action) => 5,
         Action::PutSystemRecord(action) if action.kind == USER_RECORDS => USERS_FEATURE,
         Action::PutSystemRecord(action) if action.kind == BACKUP_RECORDS => BACKUP_FEATURE,

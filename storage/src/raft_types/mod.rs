@@ -16,9 +16,12 @@ pub(crate) use chain::{Chain, Link, Position};
 pub use feature::{
     BACKUP_FEATURE, DUMPS_FEATURE, EFFECTS_FEATURE, FEATURE, INSERTION_ORDER_FEATURE, OLDEST_FEATURE,
     PACKED_SNAPSHOT_FEATURE, PRIVATE_NETWORK_FEATURE, RESTORED_BUCKETS_PREFIX, SNAPSHOT_CRC_FEATURE,
-    STATE_FEATURE, STREAMS_FEATURE, TRANSACTIONS_FEATURE, USERS_FEATURE, required_feature,
+    STATE_FEATURE, STREAMS_FEATURE, TRANSACTIONS_FEATURE, USERS_FEATURE, record_of_feature, required_feature,
 };
-pub(crate) use feature::{BACKUP_RECORDS, PARAMETER_RECORDS, ROLE_RECORDS, TRIALS_FEATURE, USER_RECORDS};
+pub(crate) use feature::{
+    BACKUP_RECORDS, OWN_TOKENS_FEATURE, PARAMETER_RECORDS, ROLE_RECORDS, TRIALS_FEATURE, USER_RECORDS,
+    feature_of_record,
+};
 pub use proposal::{Outcome, Proposal};
 pub use types::{Entry, LeaderId, LogId, Membership, SnapshotMeta, StoredMembership, TypeConfig, Vote};
 pub use write_answer::{WriteAnswer, WriteResponder};

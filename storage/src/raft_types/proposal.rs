@@ -2,12 +2,15 @@
 
 use std::{fmt, sync::Arc};
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use coffer_proto::internal::v1::{Command, CommandResult};
 use prost::Message;
 
 use super::Link;
 use crate::write_stages::WriteTrace;
+
+/// Room for the field `now_ms`, so that [dating](Proposal::dated_by_log) copies nothing.
+const TIME_BYTES: usize = 11;
 
 /// An encoded [`Command`]. The leader encodes it once, and the same bytes are sent and stored.
 #[derive(Clone)]
@@ -17,17 +20,21 @@ pub struct Proposal {
     trace: Option<Arc<WriteTrace>>,
     /// Likewise: what it depends on.
     link: Option<Arc<Link>>,
+    /// Likewise: whether the log gives it its time.
+    needs_time: bool,
 }
 
 impl Proposal {
     /// Encodes `command`.
     pub fn new(command: &Command) -> Self {
-        Self::from_bytes(command.encode_to_vec().into())
+        let mut bytes = Vec::with_capacity(command.encoded_len() + TIME_BYTES);
+        command.encode(&mut bytes).expect("a vector grows");
+        Self::from_bytes(bytes.into())
     }
 
     /// Wraps the bytes of a log entry.
     pub fn from_bytes(bytes: Bytes) -> Self {
-        Self { bytes, trace: None, link: None }
+        Self { bytes, trace: None, link: None, needs_time: false }
     }
 
     /// The encoded command.
@@ -43,6 +50,21 @@ impl Proposal {
     /// The same, as a part of a chain.
     pub(crate) fn linked(self, link: Link) -> Self {
         Self { link: Some(Arc::new(link)), ..self }
+    }
+
+    /// The same, whose `now_ms` will be the time at which the leader's log takes it. So times ascend in the log.
+    pub fn dated_by_log(self) -> Self {
+        Self { needs_time: true, ..self }
+    }
+
+    /// Sets its time, if it has asked for that.
+    pub(crate) fn date(&mut self, now_ms: impl FnOnce() -> i64) {
+        if std::mem::take(&mut self.needs_time) {
+            let mut bytes = BytesMut::from(std::mem::take(&mut self.bytes));
+            // Of a repeated field, protobuf takes the last.
+            Command { now_ms: now_ms(), ..Command::default() }.encode(&mut bytes).expect("a buffer grows");
+            self.bytes = bytes.freeze();
+        }
     }
 
     /// Whether it may be the log's entry at `index`: see [`Link::admit`].

@@ -53,8 +53,7 @@ impl PinnedDatabases {
     /// rolling upgrade the state is still that of the older version.
     pub(super) fn feature(&self, leader: u64) -> u32 {
         let membership = self.meta.last_membership.membership();
-        let shared =
-            self.engine.upgrade().map(|engine| engine.log.peer_memory().shared_feature(leader, membership));
+        let shared = self.engine.upgrade().map(|engine| engine.feature_in_force(leader, membership));
         shared.map_or(STATE_FEATURE, |shared| shared.min(STATE_FEATURE))
     }
 

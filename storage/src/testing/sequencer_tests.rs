@@ -1,5 +1,8 @@
 //! The leader's evaluation on pending effects, and what it proposes.
 
+mod times;
+mod windows;
+
 use bson::{Document, doc};
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::{Command, CommandResult, DeleteDocuments, UpdateDocuments, command::Action};
@@ -208,7 +211,7 @@ fn a_long_search_needs_one_entry_and_changes_only_what_still_matches() {
     let mut searches = 0;
     while let Step::Search(mut search) = step {
         while !search.advance(std::time::Duration::from_secs(1)) {}
-        step = leader.step(search.into_command().action, Grouping::Alone);
+        step = leader.node.sequence(&mut leader.sequencer, &search.into_request());
         searches += 1;
     }
     assert_eq!(searches, 2, "up to the deleted document, and on from there");

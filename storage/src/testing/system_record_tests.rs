@@ -12,7 +12,9 @@ use super::{
 use crate::{
     SystemKind,
     error::StorageError,
-    raft_types::{Entry, FEATURE, Proposal, wire},
+    raft_types::{
+        Entry, FEATURE, Membership, OLDEST_FEATURE, Proposal, record_of_feature, required_feature, wire,
+    },
     snapshot::{PinnedDatabases, SnapshotSource},
 };
 
@@ -164,4 +166,24 @@ fn commands_of_the_first_feature_version_are_applied_and_later_ones_refused() {
         "{error}"
     );
     assert_eq!(value(&node, SystemKind::Alert, "a"), None);
+}
+
+#[test]
+fn the_version_in_force_is_that_of_the_log_whoever_was_not_heard() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut node = TestNode::open(dir.path(), 1);
+    node.append(EntryPayload::Blank);
+    let nodes = std::collections::BTreeMap::from([1, 2].map(|id| (id, openraft::BasicNode::new("a:1"))));
+    let membership = Membership::new(vec![[1, 2].into()], nodes).unwrap();
+    assert_eq!(node.engine.feature_in_force(1, &membership), OLDEST_FEATURE);
+    for (feature, in_force) in [(FEATURE - 1, FEATURE - 1), (FEATURE, FEATURE), (FEATURE - 2, FEATURE)] {
+        let id = record_of_feature(feature).unwrap();
+        let record = Action::PutSystemRecord(put_system(SystemKind::Parameter, &id, 0, &[]));
+        assert_eq!(required_feature(&record), feature, "older programs must refuse it");
+        node.run(record);
+        assert_eq!(node.engine.feature_in_force(1, &membership), in_force);
+    }
+    node.commit();
+    node.crash();
+    assert_eq!(TestNode::open(dir.path(), 1).engine.feature_in_force(1, &membership), FEATURE);
 }

@@ -299,6 +299,63 @@ fn only_serializable_transactions_fail_when_what_they_read_has_changed() {
 }
 
 #[test]
+fn the_first_array_or_shape_of_an_index_allows_no_write_skew() {
+    let square = |side: f64| {
+        doc! {"type": "Polygon", "coordinates": [[[0.0, 0.0], [side, 0.0], [side, side], [0.0, side], [0.0, 0.0]]]}
+    };
+    let point = doc! {"type": "Point", "coordinates": [0.5, 0.5]};
+    for (key, filter, value) in [
+        (doc! {"m": 1}, doc! {"m": {"$all": ["x", "y"]}}, bson::bson!(["x", "y"])),
+        (doc! {"m": 1}, doc! {"m": {"$gt": 5, "$lt": 3}}, bson::bson!([1, 9])),
+        (doc! {"m": -1, "n": 1}, doc! {"m": {"$gte": 4, "$lte": 6}}, bson::bson!([1, 9])),
+        (doc! {"$**": 1}, doc! {"m": {"$gte": 4, "$lte": 6}}, bson::bson!([1, 9])),
+        (doc! {"m": "2dsphere"}, doc! {"m": {"$geoIntersects": {"$geometry": point}}}, square(9.0).into()),
+    ] {
+        let (mut leader, _dir) = Leader::new();
+        leader.node.run(Action::DropCollection(DropCollection { database_id: leader.a, name: "c".into() }));
+        leader.node.run(create_indexes(leader.a, "c", &[doc! {"key": &key, "name": "m"}]));
+        let both = [1, 2].map(|id| {
+            let mut transaction = leader.begin(Isolation::Serializable);
+            assert!(leader.read(&mut transaction, "a", filter.clone()).is_empty());
+            leader.write(&mut transaction, insert(leader.a, "c", &[doc! {"_id": id, "m": &value}])).unwrap();
+            transaction
+        });
+        assert_eq!(both.map(|one| leader.commit(one).err()), [None, Some(WRITE_CONFLICT)], "{key} {filter}");
+        assert_eq!(leader.read(&mut leader.begin(Isolation::Snapshot), "a", filter).len(), 1);
+    }
+}
+
+#[test]
+fn a_commit_waits_for_the_drop_of_one_of_its_databases_and_then_fails_as_a_whole() {
+    let (mut leader, _dir) = Leader::new();
+    let (a, b) = (leader.a, leader.b);
+    let mut transaction = leader.begin(Isolation::Snapshot);
+    [a, b]
+        .into_iter()
+        .for_each(|db| drop(leader.write(&mut transaction, set(db, 1, doc! {"n": 1})).unwrap()));
+    let (pending, _) = proposed(leader.step(&leader.request(drop_database("b", b))));
+    let sequencer = leader.sequencers.get_mut(&DatabaseId(b)).unwrap();
+    assert!(sequencer.is_blocked_in(&leader.node.engine, leader.node.term));
+    leader.apply(pending);
+    assert_eq!(leader.commit(transaction), Err(WRITE_CONFLICT));
+    assert_eq!(leader.documents(a)[0].get_i32("n").unwrap(), 0);
+}
+
+#[test]
+fn a_snapshot_from_before_a_drop_is_too_old_also_after_a_restart() {
+    let (mut leader, dir) = Leader::new();
+    let before = leader.node.engine.published_index();
+    let dropped = leader.node.run(drop_database("b", leader.b)).applied_index;
+    leader.node.commit();
+    leader.node.crash();
+    let engine = TestNode::open(dir.path(), 1).engine;
+    let read = |index, name| {
+        engine.read_snapshot(Some(index)).read(&engine, name).err().map(|error| code_of(&error))
+    };
+    assert_eq!([read(before, "b"), read(before, "a"), read(dropped, "b")], [Some(239), None, None]);
+}
+
+#[test]
 fn a_long_index_scan_conflicts_only_over_the_documents_within_its_limit() {
     for (changed, fails) in [(143, true), (148, false)] {
         let (mut leader, _dir) = Leader::new();

@@ -1,6 +1,5 @@
-//! Background work of the leader: builds indexes, deletes expired documents and events, evicts from capped
-//! collections, and drops collections left by an
-//! interrupted `$out`.
+//! Background work of the leader: raises the feature version, builds indexes, deletes expired documents and events, evicts
+//! from capped collections, and drops collections left by an interrupted `$out`.
 //!
 //! Invariants:
 //! - All changes are log entries of limited size, with pauses in between, so that clients can write.
@@ -16,7 +15,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use coffer_replica::{Member, Serving, refuse_unless_leader};
+use coffer_replica::{Member, Serving, raise_feature, refuse_unless_leader};
 use tokio::time::sleep;
 
 use crate::context::Context;
@@ -39,6 +38,7 @@ const LOOK: Duration = Duration::from_secs(1);
 pub fn work(context: &Context, expiry_interval: Duration) -> coffer_replica::Boxed<'_, Infallible> {
     Box::pin(async move {
         tokio::select! {
+            never = raise_feature(&context.member) => never,
             never = builds::build_indexes(context) => never,
             never = expiry::delete_expired(&context.member, expiry_interval) => never,
             never = limits::trim_events(&context.member) => never,

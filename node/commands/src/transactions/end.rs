@@ -9,7 +9,7 @@ use coffer_keyring::planted;
 use coffer_replica::{
     Deadline, LeaderHint, RetryToken, ServiceError, Serving, Uncertainty, detached, linearize,
 };
-use coffer_storage::transaction::{Transaction, WRITE_CONFLICT};
+use coffer_storage::transaction::{Transaction, WRITE_CONFLICT, write_conflict};
 use metrics::counter;
 use tokio::time::timeout_at;
 
@@ -90,7 +90,11 @@ impl SessionTransaction {
         transaction: Transaction,
         deadline: &Deadline,
     ) -> Result<u64, ServiceError> {
-        let result = if transaction.has_written() {
+        let result = if transaction.has_lost_database() {
+            Err(ServiceError::Transaction(
+                write_conflict("a database that it uses was dropped meanwhile").into(),
+            ))
+        } else if transaction.has_written() {
             let _no_new_database = match transaction.depends_on_absence() {
                 true => Some(context.new_databases.lock().await),
                 false => None,

@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 
 use coffer_keyring::DatabaseId;
 use coffer_memory::Mode;
-use coffer_proto::internal::v1::{Command, CommandResult};
+use coffer_proto::internal::v1::CommandResult;
 use coffer_storage::raft::Raft;
 use coffer_storage::sequencer::{Commit, Request, Search, Sequencer, Step, are_short};
 use coffer_storage::transaction::Queued as Locked;
@@ -149,7 +149,7 @@ impl Sequencers {
         Ok(ticket)
     }
 
-    /// Runs a search to its end, and returns the command for the next request.
+    /// Runs a search to its end, and returns the next request.
     ///
     /// # Errors
     /// The deadline came first.
@@ -157,12 +157,12 @@ impl Sequencers {
         &self,
         mut search: Box<Search>,
         deadline: &Deadline,
-    ) -> Result<Command, ServiceError> {
+    ) -> Result<Request, ServiceError> {
         while !deadline.is_over()
             && let Ok(_thread) = timeout_at(deadline.at(), self.searches.acquire()).await
         {
             if self.counted(|| search.advance(SEARCH_SLICE)) {
-                return Ok(search.into_command());
+                return Ok(search.into_request());
             }
         }
         Err(ServiceError::OutcomeUnknown(Uncertainty::Deadline))
@@ -322,6 +322,11 @@ impl Task {
         let sequenced = match step {
             Ok(Step::Propose(proposal, results)) => {
                 job.trace.iter().for_each(|trace| trace.add_writes(job.joined.len()));
+                let proposal = match &job.work {
+                    // Older members take `$$NOW` from it, which all windows of a write share.
+                    Work::Write(request) if !request.is_evaluated() => proposal,
+                    _ => proposal.dated_by_log(),
+                };
                 let (mut queued, answer) = Queued::new(proposal, job.work.term(), job.trace);
                 queued.count_in(&self.in_flight);
                 if let Work::Commit(_, loans) = &job.work {

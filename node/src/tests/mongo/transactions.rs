@@ -186,3 +186,16 @@ async fn a_snapshot_session_reads_one_time_on_a_follower() {
     assert_eq!(writer.code(then()).await, 239, "the leader has not kept that time");
     set.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_commit_right_after_the_drop_of_a_database_that_it_has_only_read_fails() {
+    let set = ReplicaSet::start_with(1, limits(), 1 << 30).await;
+    let mut wire = with_rows(&set.leader().await.address).await;
+    wire.ok(first(1, 1, doc! { "find": "rows", "$db": "bank" })).await;
+    wire.ok(within(1, 1, increment("shop", 1))).await;
+    wire.ok(doc! { "dropDatabase": 1, "$db": "bank" }).await;
+    let refused = wire.run(commit(1, 1)).await;
+    assert_eq!(refused.get_array("errorLabels").unwrap()[0].as_str(), Some("TransientTransactionError"));
+    assert_eq!(counts(&mut wire, "shop").await, [0, 0]);
+    set.stop().await;
+}

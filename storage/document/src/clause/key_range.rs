@@ -22,7 +22,7 @@ impl KeyRange {
     }
 
     /// The keys that start with `parts`, one or more whole parts of a key.
-    pub(crate) fn starting_with(parts: Vec<u8>) -> Self {
+    pub fn starting_with(parts: Vec<u8>) -> Self {
         Self { upper: [&parts[..], &[AFTER]].concat(), lower: parts }
     }
 

@@ -18,6 +18,7 @@ use crate::{Collation, DocumentError, Rules, View, Views};
 #[derive(Clone, Default)]
 pub struct Variables {
     now: Option<DateTime>,
+    current_date: Option<DateTime>,
     seed: u64,
     named: Vec<(String, Option<Bson>)>,
     rules: Rules,
@@ -98,6 +99,17 @@ impl Variables {
     /// The time of the command; the epoch if not set.
     pub fn now(&self) -> DateTime {
         self.now.unwrap_or(DateTime::from_millis(0))
+    }
+
+    /// Sets the time of the evaluation, for a command that may have waited since it began.
+    #[must_use]
+    pub fn with_current_date(self, date: DateTime) -> Self {
+        Self { current_date: Some(date), ..self }
+    }
+
+    /// The value of `$currentDate`: the time of the evaluation if that is set, or else [`Variables::now`].
+    pub fn current_date(&self) -> DateTime {
+        self.current_date.unwrap_or_else(|| self.now())
     }
 
     /// The seed for all random values of the command.

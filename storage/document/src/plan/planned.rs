@@ -57,10 +57,9 @@ impl Plan {
         }
     }
 
-    /// The plan that tests the documents with these record keys, which ascend.
-    pub fn of_records(keys: Vec<Vec<u8>>) -> Self {
+    /// The plan that tests the documents in these ranges of record keys, which ascend.
+    pub fn of_records(ranges: Vec<KeyRange>) -> Self {
         let (source, direction) = (Source::Collection, Direction::Forward);
-        let ranges = keys.into_iter().map(KeyRange::starting_with).collect();
         let scan = Scan { source, ranges, direction, fixed: 0, entry_filter: None, jumps: None };
         Self { scans: vec![scan], filters: true, ..Self::nothing() }
     }

@@ -61,7 +61,7 @@ pub(super) fn change(
         "$mul" => Modifier::Arithmetic(Arithmetic::multiply(path, argument)?),
         "$min" => Modifier::Least(argument.clone(), variables.collation().clone()),
         "$max" => Modifier::Greatest(argument.clone(), variables.collation().clone()),
-        "$currentDate" => Modifier::Set(current_date(path, argument, variables.now())?),
+        "$currentDate" => Modifier::Set(current_date(path, argument, variables.current_date())?),
         "$push" => Modifier::Push(Push::parse(argument, variables.collation())?),
         "$addToSet" => Modifier::AddToSet(AddToSet::parse(argument, variables.collation())?),
         "$pop" => pop(path, argument)?,

@@ -23,7 +23,7 @@ pub use self::{
 };
 use super::{
     ADMIN, Engine,
-    evaluate::{Evaluator, evaluate, refused},
+    evaluate::{Evaluator, Leading, evaluate, refused},
     state::{Changes, State},
 };
 use crate::{
@@ -98,6 +98,7 @@ fn apply_command(
     log_id: &LogId,
     command: &Command,
 ) -> Result<CommandResult, StorageError> {
+    batch.engine.log.wall_clock().observe(command.now_ms);
     let mut result = match &command.action {
         Some(Action::CreateDatabase(action)) => databases::create(batch, log_id, action)?,
         Some(Action::DropDatabase(action)) => databases::drop(batch, log_id, command, action)?,
@@ -117,7 +118,7 @@ fn apply_command(
             result
         }
         _ => within(batch, (log_id, command), databases_of(command).pop().unwrap_or(ADMIN), |state| {
-            evaluate(state, command, log_id.index, Evaluator::Members)
+            evaluate(state, command, log_id.index, Evaluator::Members, Leading::default())
                 .map(|effect| (effect.changes, effect.events.map(numbered), effect.result))
         })?,
     };

@@ -7,7 +7,10 @@
 //! A database stays closed if the record describes it completely and no later entry may have written to it. Whoever
 //! opens it later checks it against the record.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, atomic::Ordering},
+};
 
 use coffer_keyring::{DatabaseId, Keyring, planted};
 use coffer_proto::internal::v1::{CheckpointRecord, DatabaseRecord, RecordStoredMembership};
@@ -17,7 +20,9 @@ use rocksdb::{Direction, IteratorMode};
 use super::parallel::{FEW, for_all};
 use crate::{
     LogStore, StorageOptions,
-    engine::{ADMIN, Committed, DatabaseSlot, Engine, apply::databases_of, database_dir},
+    engine::{
+        ADMIN, Committed, DatabaseSlot, Engine, apply::databases_of, database_dir, evaluate::last_drop,
+    },
     error::StorageError,
     instance::{
         DatabaseInstance, Key,
@@ -56,6 +61,10 @@ impl Engine {
         let membership = stored_membership(&*engine.admin()?)?;
         engine.publish(through, Some(membership), &[]);
         engine.replay(through)?;
+        // Planted: a snapshot from before the drop takes the database for one that never was.
+        if let Some(last) = last_drop(&engine.state(ADMIN)?)?.filter(|_| !planted!(DropForgottenAtRestart)) {
+            engine.names_index.fetch_max(last.log_index, Ordering::Release);
+        }
         Ok(engine)
     }
 

@@ -8,7 +8,7 @@ use coffer_proto::internal::v1::{CommandResult, DeleteDocuments};
 use super::{
     Evaluation,
     refusal::{command_error, separate},
-    selection::{Searched, Selection},
+    selection::{Searched, Selection, WindowEnd},
     update::{parse_projection, show},
     writer::Writer,
 };
@@ -35,7 +35,8 @@ pub fn delete(
         Ok(written)
     });
     match separate(taken)? {
-        Ok(resume_after) => result.resume_after = resume_after.into(),
+        Ok(WindowEnd::Next(after)) => result.resume_after = after.into(),
+        Ok(WindowEnd::Restart(after)) => return Ok(evaluation.restart_at(after)),
         // Earlier ones stay deleted.
         Err(error) => result.error = Some(command_error(error)),
     }

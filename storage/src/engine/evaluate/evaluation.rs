@@ -7,11 +7,12 @@ use coffer_document::{
     Collation, DocumentError, IndexSpec, Rules, Variables, count_patterns_anew, decode_document,
 };
 use coffer_proto::internal::v1::{
-    CollectionKind, CollectionOptions, CollectionOptionsRecord, CollectionRecord, Command, Event, IndexRecord,
+    CollectionKind, CollectionOptions, CollectionOptionsRecord, CollectionRecord, Command, CommandResult,
+    Event, IndexRecord,
 };
 use prost::Message;
 
-use super::Evaluator;
+use super::{Evaluator, Leading, Worklist};
 use crate::{
     cluster_time,
     engine::state::{Changes, State},
@@ -32,6 +33,8 @@ pub struct Evaluation<'a> {
     /// The command's feature version.
     pub feature: u32,
     pub evaluator: Evaluator,
+    /// See [`Leading::worklist`].
+    pub worklist: Option<&'a Worklist>,
     /// See [`Effect::refused_document`](super::Effect::refused_document).
     pub refused_document: Option<Vec<u8>>,
 }
@@ -39,12 +42,20 @@ pub struct Evaluation<'a> {
 impl<'a> Evaluation<'a> {
     /// Begins a command.
     pub fn new(state: &'a State, command: &Command) -> Self {
+        Self::with(state, command, Leading::default())
+    }
+
+    /// Begins a command with what only the leader knows.
+    pub fn with(state: &'a State, command: &Command, leading: Leading<'a>) -> Self {
         // Caches from earlier commands must not make this one cheaper than on other members.
         count_patterns_anew();
         let mut variables = Variables::new(DateTime::from_millis(command.now_ms), command.seed)
             .with_rules(Rules::of_feature(command.feature));
         if command.cluster_index > 0 {
             variables = cluster_time::define(variables, command.cluster_index);
+        }
+        if let Some(current_ms) = leading.current_ms {
+            variables = variables.with_current_date(DateTime::from_millis(current_ms));
         }
         let (changes, variables) = (Changes::default(), Arc::new(variables));
         Self {
@@ -54,6 +65,7 @@ impl<'a> Evaluation<'a> {
             variables,
             feature: command.feature,
             evaluator: Evaluator::Leader,
+            worklist: leading.worklist,
             refused_document: None,
         }
     }
@@ -70,6 +82,12 @@ impl<'a> Evaluation<'a> {
     pub fn revert(&mut self) {
         self.changes = Changes::default();
         self.events.iter_mut().for_each(Vec::clear);
+    }
+
+    /// Discards the changes so far. Returns the result of a window without a match, whose search continues at `after`.
+    pub fn restart_at(&mut self, after: Vec<u8>) -> CommandResult {
+        self.revert();
+        CommandResult { resume_after: after.into(), ..CommandResult::default() }
     }
 
     /// The command's variables and those that its caller defines: a document of names and expressions, which may use
@@ -151,7 +169,7 @@ impl<'a> Evaluation<'a> {
     pub fn unless_moving(&mut self, mut record: CollectionRecord) -> Result<CollectionRecord, StorageError> {
         match std::mem::take(&mut record.moving_until_ms) {
             0 => {}
-            until if until < self.variables.now().timestamp_millis() => self.save(&record),
+            until if until < self.variables.current_date().timestamp_millis() => self.save(&record),
             _ => {
                 return Err(conflicting(
                     "the collection is being renamed into another database: retry when that has ended",

@@ -20,7 +20,6 @@ mod explanation;
 mod index_changes;
 mod indexes;
 mod insert;
-mod narrowing;
 mod position;
 mod prepared;
 mod rebase;
@@ -34,6 +33,7 @@ mod time_series;
 mod update;
 mod views;
 mod window;
+mod worklist;
 mod writer;
 
 use coffer_proto::internal::v1::{Command, CommandResult, Event, command::Action};
@@ -44,10 +44,12 @@ pub use self::{
     dropped_sessions::{drop_database, last_drop},
     explain::WritePlan,
     indexes::find_index,
+    position::is_in_index,
     rebase::{check_unchanged, rebase},
     refusal::refused,
     retry::SESSION_MS,
     update::to_bytes,
+    worklist::Worklist,
 };
 use super::{
     ADMIN,
@@ -70,12 +72,24 @@ pub struct Effect {
 /// Who evaluates a command.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Evaluator {
-    /// Alone, so it is free in its choice of a plan.
+    /// Alone, so it is free in its choice of a plan. It may follow an index over several windows: no other write changes
+    /// the state of a transaction, and background work finds a missed document the next time.
     Leader,
+    /// The leader for a client, with other writes between the windows.
+    Sequencer,
     /// The leader outside its sequencer, to find the next window with a match. The effect is discarded.
     Scout,
     /// Each for itself, from the log: all versions must choose the same.
     Members,
+}
+
+/// What only the leader has for an evaluation.
+#[derive(Clone, Copy, Default)]
+pub struct Leading<'a> {
+    /// The time of the evaluation, for `$currentDate`: the command may have waited since its own.
+    pub current_ms: Option<i64>,
+    /// That of the command's statement. Without one, each window makes its own.
+    pub worklist: Option<&'a Worklist>,
 }
 
 /// Evaluates a command within its database. `index` is the revision of a system record and the id of an index build: it
@@ -88,10 +102,11 @@ pub fn evaluate(
     command: &Command,
     index: u64,
     evaluator: Evaluator,
+    leading: Leading<'_>,
 ) -> Result<Effect, StorageError> {
     let events = events::records_events(state, command)?.then(Vec::new);
     let mut effect = retry::once(
-        Evaluation { events, evaluator, ..Evaluation::new(state, command) },
+        Evaluation { events, evaluator, ..Evaluation::with(state, command, leading) },
         command,
         |evaluation| {
             let rules = evaluation.variables.rules();

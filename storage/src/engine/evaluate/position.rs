@@ -41,6 +41,17 @@ pub fn encode(position: &ScanPosition) -> Vec<u8> {
     bytes
 }
 
+/// The position of a command that follows the record keys, and tests `key` next; the empty one is before all.
+pub fn at_record(key: Vec<u8>) -> Vec<u8> {
+    let scans = vec![ScanPlace { with: !key.is_empty(), after: key.into(), ..ScanPlace::default() }];
+    encode(&ScanPosition { scans, in_record_order: true, ..ScanPosition::default() })
+}
+
+/// Whether `after` is a position among index entries, which can move past it.
+pub fn is_in_index(after: &[u8]) -> bool {
+    decode(after).ok().flatten().is_some_and(|position| position.scans.iter().any(|scan| scan.index_id != 0))
+}
+
 /// The remaining ranges of a scan.
 pub fn left_of(ranges: &[KeyRange], direction: Direction, place: &ScanPlace) -> Vec<KeyRange> {
     progress(place).rest_of(ranges, direction)

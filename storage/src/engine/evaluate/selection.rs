@@ -2,19 +2,22 @@
 //!
 //! A command must neither block other writes for long nor create an unbounded effect. Therefore it examines a limited
 //! window, and its result says where the next one continues.
+//!
+//! Invariant: a write of many documents changes one that matches from its start to its end exactly once. So it follows an index
+//! only while nothing else can change that, and otherwise a [worklist](super::worklist).
 
 use bson::Document;
 use coffer_document::{
     Direction, DocumentError, Filter, Hint, Match, Metadata, Plan, PlanRequest, ReadCollection as _, Sort,
     SortKey, Source, code,
 };
-use coffer_proto::internal::v1::{CollectionRecord, IndexReference, ScanPosition, ScanWindow};
+use coffer_keyring::planted;
+use coffer_proto::internal::v1::{CollectionRecord, IndexReference, ScanPlace, ScanPosition, ScanWindow};
 
 use super::{
-    Evaluation, Evaluator,
-    narrowing::in_record_order,
-    position, scouting,
-    window::{Pause, Window},
+    Evaluation, Evaluator, Worklist, position, scouting,
+    window::{Pause, Window, max_documents},
+    worklist::{Portion, has_entries},
 };
 use crate::{
     engine::{
@@ -33,6 +36,9 @@ const FIRST_DOCUMENTS: usize = 16;
 
 /// The cells and documents that the search for the nearest match reads, before windows take over.
 const NEAREST_STEPS: usize = 2048;
+
+/// The index entries that one evaluation reads for a worklist, in some milliseconds.
+const LISTED_AT_ONCE: u64 = if cfg!(test) { 100 } else { 32 << 10 };
 
 /// What a command searches for.
 #[derive(Clone)]
@@ -108,23 +114,26 @@ pub struct Searched<'a> {
     /// Whether plans are chosen by trial.
     tries: bool,
     evaluator: Evaluator,
+    worklist: Option<&'a Worklist>,
 }
 
-/// The plan of an update by an index whose keys it changes, and the same in the order of the record keys.
-struct Narrowed<'c> {
-    view: CollectionReader<'c>,
-    by_index: Plan,
-    by_record: Plan,
+/// How a window has ended.
+pub enum WindowEnd {
+    /// The next one starts at this position; there is none if it is empty.
+    Next(Vec<u8>),
+    /// Its changes must be undone: the command needs several windows, and starts again at this position.
+    Restart(Vec<u8>),
 }
 
 impl<'a> Searched<'a> {
     pub fn new(evaluation: &Evaluation<'a>, record: &'a CollectionRecord) -> Self {
-        let Evaluation { state, feature, evaluator, .. } = *evaluation;
+        let Evaluation { state, feature, evaluator, worklist, .. } = *evaluation;
         Self {
             state,
             record,
             feature,
             evaluator,
+            worklist,
             tries: evaluator != Evaluator::Members && feature >= TRIALS_FEATURE,
         }
     }
@@ -153,7 +162,7 @@ impl<'a> Searched<'a> {
     }
 
     /// Passes the documents selected by `wanted` to `take`, which returns the number of written bytes: all in the
-    /// window, or one. Returns where the next window starts, if there are more.
+    /// window, or one.
     ///
     /// `changes` says whether taking a document may change a path; `None` if taken documents are deleted. A command
     /// that changes many documents never follows an index on changed fields, because it could find a document again.
@@ -166,10 +175,22 @@ impl<'a> Searched<'a> {
         wanted: &Selection,
         changes: Option<&dyn Fn(&str) -> bool>,
         mut take: impl FnMut(Match) -> Result<usize, StorageError>,
-    ) -> Result<Vec<u8>, StorageError> {
+    ) -> Result<WindowEnd, StorageError> {
         let id = CollectionId(self.record.id);
         let catalog = self.state.catalog().collection(id);
         let mut begun = position::decode(&wanted.window.after)?;
+        match &begun {
+            Some(position) if position.in_record_order && self.tries && wanted.multi => {
+                return self.take_in_record_order(wanted, &catalog, position.scans.first(), None, &mut take);
+            }
+            Some(_) => {}
+            None => {
+                if let Some(plan) = self.plan_for_worklist(wanted, &catalog, changes)? {
+                    self.with_all_indexes(&catalog).count_usage(&plan);
+                    return self.take_in_record_order(wanted, &catalog, None, Some(plan), &mut take);
+                }
+            }
+        }
         let usable = |path: &str| !(wanted.multi && changes.is_some_and(|changes| changes(path)));
         let indexes = usable_indexes(&catalog, &usable, begun.as_ref());
         let hint = hint(wanted, &catalog, &indexes, begun.as_ref());
@@ -178,19 +199,17 @@ impl<'a> Searched<'a> {
             && begun.is_none()
             && let Some(found) = self.nearest(wanted, &view)?
         {
-            return take(found).map(|_| Vec::new());
+            return take(found).map(|_| WindowEnd::Next(Vec::new()));
         }
-        let narrowed = self.narrowed(wanted, &catalog, changes, begun.as_ref())?;
-        let in_record_order = narrowed.is_some() || begun.as_ref().is_some_and(|begun| begun.in_record_order);
-        let plan = match narrowed {
-            Some(Narrowed { view, by_index, by_record }) => {
-                if begun.is_none() {
-                    view.count_usage(&by_index);
-                }
-                by_record
-            }
-            None => self.plan(wanted, hint.as_ref(), begun.as_ref(), &view, changes.is_some())?,
-        };
+        let in_record_order = begun.as_ref().is_some_and(|begun| begun.in_record_order);
+        let plan = self.plan(wanted, hint.as_ref(), begun.as_ref(), &view, changes.is_some())?;
+        // Planted: other writes move a document's keys past the position of the scan.
+        let must_end_at_once = self.evaluator == Evaluator::Sequencer
+            && self.tries
+            && wanted.multi
+            && begun.is_none()
+            && plan.collection_scan().is_none()
+            && !planted!(KeyMovesBetweenWindows);
         if let Some(position) = &begun
             && !follows(&plan, &view, position)
         {
@@ -203,21 +222,91 @@ impl<'a> Searched<'a> {
         if begun.is_none() && !in_record_order {
             view.count_usage(&plan);
         }
+        let most = u64::from(max_documents(&wanted.window));
+        if must_end_at_once && self.record.documents >= most && has_entries(&view, &plan, most)? {
+            return self.take_in_record_order(wanted, &catalog, None, None, &mut take);
+        }
+        let begun = ScanPosition { in_record_order, ..begun.unwrap_or_default() };
+        let next = self.take_window(wanted, &view, &plan, begun, &mut take)?;
+        Ok(match must_end_at_once && !next.is_empty() {
+            true => WindowEnd::Restart(position::at_record(Vec::new())),
+            false => WindowEnd::Next(next),
+        })
+    }
+
+    /// As [`Searched::take`], for many documents from `place` on, or from the first. `by_index` is a plan over all indexes.
+    fn take_in_record_order(
+        &self,
+        wanted: &Selection,
+        catalog: &CollectionCatalog,
+        place: Option<&ScanPlace>,
+        by_index: Option<Plan>,
+        take: &mut dyn FnMut(Match) -> Result<usize, StorageError>,
+    ) -> Result<WindowEnd, StorageError> {
+        let (view, own) = (self.with_all_indexes(catalog), Worklist::default());
+        let worklist = self.worklist.unwrap_or(&own);
+        let owner = (self.state.instance.id().0, self.record.id);
+        let from = match place {
+            Some(ScanPlace { after, with: false, .. }) if !after.is_empty() => [&after[..], &[0]].concat(),
+            Some(ScanPlace { after, .. }) => after.to_vec(),
+            None => Vec::new(),
+        };
+        let mut kept = worklist.listing();
+        // The state of a sequencer changes, so it can't go on with a listing.
+        let is_usable = kept.as_ref().is_some_and(|listing| {
+            place.is_some()
+                && listing.covers(owner, &from)
+                && (listing.is_complete() || self.evaluator != Evaluator::Sequencer)
+        });
+        let listing = match &mut *kept {
+            Some(listing) if is_usable => listing,
+            kept => {
+                let plan = by_index
+                    .map_or_else(|| self.plan(wanted, wanted.hint.as_ref(), None, &view, false), Ok)?;
+                // The hint of such an index selects documents.
+                let is_optional = wanted.hint.is_none() || !omits_documents(&plan, &view);
+                kept.insert(worklist.begin(owner, plan, &from, is_optional))
+            }
+        };
+        listing.read(
+            &view,
+            self.record.documents,
+            if self.worklist.is_some() { LISTED_AT_ONCE } else { u64::MAX },
+        )?;
+        if !listing.is_complete() {
+            return Ok(WindowEnd::Next(position::at_record(from)));
+        }
+        let Portion { plan, next } = listing.portion(&view, &from, max_documents(&wanted.window) as usize);
+        let scans = vec![place.cloned().unwrap_or_default()];
+        let begun = ScanPosition { scans, in_record_order: true, ..ScanPosition::default() };
+        let within = self.take_window(wanted, &view, &plan, begun, take)?;
+        Ok(WindowEnd::Next(next.filter(|_| within.is_empty()).map_or(within, position::at_record)))
+    }
+
+    /// Runs `plan` for one window from the position `begun`. Returns where the next one starts, if there are more.
+    fn take_window(
+        &self,
+        wanted: &Selection,
+        view: &CollectionReader<'_>,
+        plan: &Plan,
+        begun: ScanPosition,
+        take: &mut dyn FnMut(Match) -> Result<usize, StorageError>,
+    ) -> Result<Vec<u8>, StorageError> {
+        let ScanPosition { scans: mut places, first: best, in_record_order, .. } = begun;
         let mut first = FirstDocuments::default();
         let sort = wanted.sort.as_ref().filter(|_| plan.needs_sort());
-        if let (Some(sort), Some(position)) = (sort, &begun) {
-            for id in &position.first {
+        if let Some(sort) = sort {
+            for id in &best {
                 if let Some(document) = view.get(id)?
                     && wanted.filter.matches(&document)?
                 {
                     first.offer(wanted.sort_key(sort, &document), id.to_vec());
                 }
             }
-            if first.0.is_empty() && !position.first.is_empty() {
-                begun = None;
+            if first.0.is_empty() && !best.is_empty() {
+                places.clear();
             }
         }
-        let places = begun.map(|position| position.scans).unwrap_or_default();
         if let (Evaluator::Scout, None, Some(scan), [from]) =
             (self.evaluator, sort, plan.collection_scan(), &places[..])
             && let Some(place) = scouting::next_place(self.state, self.record, scan, &wanted.filter, from)?
@@ -228,7 +317,7 @@ impl<'a> Searched<'a> {
                 ..ScanPosition::default()
             }));
         }
-        let mut window = Window::new(&view, &plan, &places, &wanted.window, wanted.filter.conditions());
+        let mut window = Window::new(view, plan, &places, &wanted.window, wanted.filter.conditions());
         // Matches are then tested twice, which would move the ends of windows in older logs.
         if self.feature >= EFFECTS_FEATURE && plan.collection_scan().is_some() && plan.needs_filter() {
             window.test_in_place(&wanted.filter);
@@ -240,7 +329,8 @@ impl<'a> Searched<'a> {
                     Some(sort) => first.offer(wanted.sort_key(sort, &found.document), found.id),
                     None => {
                         window.spend(take(found)?);
-                        if !wanted.multi {
+                        // One match is all that a scout looks for.
+                        if !wanted.multi || self.evaluator == Evaluator::Scout {
                             return Ok(Vec::new());
                         }
                     }
@@ -251,7 +341,7 @@ impl<'a> Searched<'a> {
                     let first = first.0.into_iter().map(|(_, id)| id.into()).collect();
                     return Ok(position::encode(&ScanPosition {
                         first,
-                        ranges: checksum(&plan),
+                        ranges: checksum(plan),
                         in_record_order,
                         ..window.position(again)
                     }));
@@ -284,8 +374,8 @@ impl<'a> Searched<'a> {
         let indexes = usable_indexes(&catalog, &usable, None);
         let hint = hint(wanted, &catalog, &indexes, None);
         let view = CollectionReader::new(self.state, self.record, indexes).cancelled_by(dry_run.cancel);
-        let (plan, view) = match self.narrowed(wanted, &catalog, dry_run.changes, None)? {
-            Some(Narrowed { view, by_index, .. }) => (by_index, view.cancelled_by(dry_run.cancel)),
+        let (plan, view) = match self.plan_for_worklist(wanted, &catalog, dry_run.changes)? {
+            Some(plan) => (plan, self.with_all_indexes(&catalog).cancelled_by(dry_run.cancel)),
             None => (self.plan(wanted, hint.as_ref(), None, &view, dry_run.changes.is_some())?, view),
         };
         let candidates = view.candidates();
@@ -346,34 +436,28 @@ impl<'a> Searched<'a> {
         }
     }
 
-    /// For an update of many documents: if its best plan has several scans or an index that it `changes`, and finds few enough.
-    fn narrowed<'c>(
-        &'c self,
+    /// The best plan of an update of many documents, if it can't follow that even for one window: it has several scans, or an
+    /// index that the update `changes`.
+    fn plan_for_worklist(
+        &self,
         wanted: &Selection,
-        catalog: &'c CollectionCatalog,
+        catalog: &CollectionCatalog,
         changes: Option<&dyn Fn(&str) -> bool>,
-        begun: Option<&ScanPosition>,
-    ) -> Result<Option<Narrowed<'c>>, StorageError> {
+    ) -> Result<Option<Plan>, StorageError> {
         let Some(changes) = changes.filter(|_| self.tries && wanted.multi) else { return Ok(None) };
-        if begun.is_some_and(|begun| !begun.in_record_order) {
-            return Ok(None);
-        }
         let indexes = usable_indexes(catalog, &|_| true, None);
-        let changes: Vec<bool> =
-            indexes.iter().map(|index| !has_only(index, &|path| !changes(path))).collect();
         if indexes.is_empty() {
             return Ok(None);
         }
-        let view = CollectionReader::new(self.state, self.record, indexes);
-        let by_index = self.plan(wanted, wanted.hint.as_ref(), None, &view, false)?;
-        let is_changed =
-            by_index.scans().iter().any(|scan| matches!(scan.source, Source::Index(index) if changes[index]));
-        // Later windows may find another index better.
-        if by_index.reads_all() || (begun.is_none() && !is_changed && by_index.scans().len() < 2) {
-            return Ok(None);
-        }
-        let from = begun.and_then(|begun| begun.scans.first()).map_or(&[][..], |place| &place.after);
-        Ok(in_record_order(&view, &by_index, from)?.map(|by_record| Narrowed { view, by_index, by_record }))
+        let plan = self.plan(wanted, wanted.hint.as_ref(), None, &self.with_all_indexes(catalog), false)?;
+        let is_changed = plan.scans().iter().any(
+            |scan| matches!(scan.source, Source::Index(place) if !has_only(indexes[place], &|path| !changes(path))),
+        );
+        Ok((!plan.reads_all() && (is_changed || plan.scans().len() > 1)).then_some(plan))
+    }
+
+    fn with_all_indexes<'c>(&'c self, catalog: &'c CollectionCatalog) -> CollectionReader<'c> {
+        CollectionReader::new(self.state, self.record, usable_indexes(catalog, &|_| true, None))
     }
 
     /// An unreadable entry is corrupted: that is an error of this member, whose result must not differ from the
@@ -419,6 +503,13 @@ fn hint(
     let is_there = catalog.indexes.iter().any(|index| is_shown(index) && answers(index));
     let gives_way = is_there && !usable.iter().any(|index| answers(index));
     (!gives_way).then(|| hint.clone())
+}
+
+/// Whether a plan has a sparse or partial index.
+fn omits_documents(plan: &Plan, view: &CollectionReader<'_>) -> bool {
+    let indexes = view.candidates();
+    let omits = |place: usize| indexes[place].spec.is_sparse() || indexes[place].spec.is_partial();
+    plan.scans().iter().any(|scan| matches!(scan.source, Source::Index(place) if omits(place)))
 }
 
 /// Whether plans may use the index at all.

@@ -13,7 +13,7 @@ use coffer_proto::internal::v1::{CommandResult, ReturnDocument, UpdateDocuments}
 use super::{
     Evaluation,
     refusal::{command_error, separate},
-    selection::{Searched, Selection},
+    selection::{Searched, Selection, WindowEnd},
     time_series,
     writer::Writer,
 };
@@ -51,7 +51,8 @@ pub fn update(
             request.change(&mut writer, &found, &mut result)
         });
         match separate(taken)? {
-            Ok(resume_after) => result.resume_after = resume_after.into(),
+            Ok(WindowEnd::Next(after)) => result.resume_after = after.into(),
+            Ok(WindowEnd::Restart(after)) => return Ok(evaluation.restart_at(after)),
             Err(error) if !action.multi => return Err(error.into()),
             // Earlier ones stay changed, as in MongoDB.
             Err(error) => failure = Some(error),

@@ -32,6 +32,11 @@ const STEPS_IN_CONDITION: u64 = 4;
 /// be empty.
 const RANGE_COST: u64 = 1;
 
+/// The most documents that a window examines.
+pub fn max_documents(window: &ScanWindow) -> u32 {
+    if window.max_documents > 0 { window.max_documents } else { DEFAULT_DOCUMENTS }
+}
+
 /// Why a search stopped.
 pub enum Pause {
     /// The window ends.
@@ -98,14 +103,13 @@ impl<'a> Window<'a> {
                 begin,
             }
         });
-        let documents = if window.max_documents > 0 { window.max_documents } else { DEFAULT_DOCUMENTS };
         let bytes = if window.max_bytes > 0 { window.max_bytes } else { DEFAULT_BYTES };
         Self {
             view,
             plan,
             scans: scans.collect(),
             next_scan: Cell::new(0),
-            work: Cell::new(u64::from(documents) * FREE_CONDITIONS),
+            work: Cell::new(u64::from(max_documents(window)) * FREE_CONDITIONS),
             // A filter with many conditions gets fewer documents: the window limits the work, identically on every
             // member.
             per_key: u64::try_from(conditions).unwrap_or(u64::MAX).max(FREE_CONDITIONS),

@@ -5,7 +5,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use coffer_keyring::DatabaseId;
+use coffer_keyring::{DatabaseId, planted};
 use coffer_proto::{
     internal::v1::{Command, Effects, EntryKind, command::Action},
     wire::MAX_COMMAND_BYTES,
@@ -124,16 +124,26 @@ impl Commit {
     }
 }
 
-/// Checks that the ranges which a transaction has read still see the writes of its collections.
+/// Checks that the ranges which a transaction has read still see the writes of its collections: all that its plans relied on
+/// is unchanged.
 fn check_collections(part: &Part, newest: &State) -> Result<(), StorageError> {
     for name in part.reads.iter().flat_map(|reads| reads.collections()) {
         let Some(record) = check_unchanged(&part.base, newest, &name)? else { continue };
         let [before, now] =
             [&part.base, newest].map(|state| state.catalog().collection(CollectionId(record.id)));
-        if !before.indexes.iter().all(|old| now.indexes.iter().any(|index| index.id == old.id)) {
-            return Err(
-                write_conflict("an index of a collection that it has read was dropped meanwhile").into()
-            );
+        // No plan has used one that was being built.
+        for old in before.indexes.iter().filter(|old| old.is_ready()) {
+            let why = match now.indexes.iter().find(|index| index.id == old.id) {
+                None => "an index of a collection that it has read was dropped meanwhile",
+                // Without arrays a plan intersects bounds, possibly to none at all. Planted: it needn't read more now.
+                Some(index)
+                    if index.record.multikey != old.record.multikey && !planted!(PlanOutsideReadSet) =>
+                {
+                    "an index of a collection that it has read has got its first array or shape meanwhile"
+                }
+                Some(_) => continue,
+            };
+            return Err(write_conflict(why).into());
         }
     }
     Ok(())

@@ -59,7 +59,7 @@ pub struct Draft {
     events: Option<Vec<Event>>,
     results: Vec<CommandResult>,
     kind: EntryKind,
-    /// That of its latest command: a restore to an earlier moment must leave it out.
+    /// That of its latest command, until the log dates the entry.
     now_ms: i64,
     bytes: usize,
     is_barrier: bool,

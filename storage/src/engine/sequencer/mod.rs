@@ -4,29 +4,35 @@
 //! commit, so that writes share syncs. Its result is true only once its own entry is applied.
 //!
 //! Invariants:
-//! - All proposals for the database come from here, reach Raft in this order, and only in their term. That term has
-//!   begun: the published state has all entries of earlier ones.
+//! - All proposals for the database come from here, its drop too. They reach Raft in this order, and only in their term. That
+//!   term has begun: the published state has all entries of earlier ones.
 //! - A proposal that follows a refused one doesn't reach the log: they form a chain.
 //! - Nothing is evaluated behind a pending barrier, whose effect no overlay can show: a change of the catalog, a range
-//!   deletion, or a command that members evaluate.
+//!   deletion, a drop, or a command that members evaluate.
 
 mod commit;
+mod continuation;
 mod draft;
 mod search;
 
 use std::{collections::VecDeque, sync::Arc};
 
+use bytes::Bytes;
 use coffer_keyring::{DatabaseId, planted};
-use coffer_proto::internal::v1::{Command, CommandResult};
+use coffer_proto::internal::v1::{Command, CommandResult, command::Action};
 use prost::Message;
 
 use self::draft::{Added, Draft};
-pub use self::{commit::Commit, search::Search};
+pub use self::{
+    commit::Commit,
+    continuation::Continuation,
+    search::{Search, window_of},
+};
 use super::{
     ADMIN, Engine, SHORT_BYTES,
     apply::databases_of,
     cost_of_byte,
-    evaluate::{Effect, Evaluator, evaluate},
+    evaluate::{Effect, Evaluator, Leading, evaluate},
     state::{Changes, State},
     transaction::{Holder, Queued},
 };
@@ -49,6 +55,8 @@ pub struct Request {
     pub turn: Option<Holder>,
     /// That of its caller.
     pub meter: Meter,
+    /// That of its statement.
+    pub continuation: Continuation,
 }
 
 /// How commands become an entry.
@@ -77,7 +85,7 @@ pub enum Step {
     Unshared,
     /// To wait for a lock, which holds up nobody, and then to be submitted again.
     Locked(Queued),
-    /// Nothing: a later term has begun.
+    /// Nothing: a later term has begun, or Raft has refused a proposal that its search relied on.
     TermEnded,
 }
 
@@ -98,9 +106,16 @@ struct Pending {
     changes: Option<Arc<Changes>>,
 }
 
-/// The database whose sequencer a command must pass; `None` for commands on the admin database.
+/// The database whose sequencer a command must pass; `None` for commands that change only the admin database.
 pub fn database_of(command: &Command) -> Option<DatabaseId> {
-    databases_of(command).pop().filter(|id| *id != ADMIN)
+    let database = match &command.action {
+        // Planted: a commit that is checked before the drop follows it in the log.
+        Some(Action::DropDatabase(drop)) if !planted!(DropOutsideSequencer) => {
+            Some(DatabaseId(drop.database_id))
+        }
+        _ => databases_of(command).pop(),
+    };
+    database.filter(|id| *id != ADMIN)
 }
 
 /// Whether requests can be evaluated without a blocking thread.
@@ -126,7 +141,14 @@ pub fn confirmed(mut results: Vec<CommandResult>, applied: CommandResult) -> Vec
 impl Request {
     /// One that has not waited yet.
     pub fn new(term: u64, commands: Vec<Command>, grouping: Grouping) -> Self {
-        Self { term, commands, grouping, turn: None, meter: Meter::current() }
+        Self {
+            term,
+            commands,
+            grouping,
+            turn: None,
+            meter: Meter::current(),
+            continuation: Continuation::default(),
+        }
     }
 
     /// Whether all members know effects.
@@ -164,10 +186,13 @@ impl Sequencer {
     /// # Errors
     /// `Panicked`. After other errors the member stops, so that one with a working disk leads.
     pub fn sequence(&mut self, engine: &Engine, request: &Request) -> Result<Step, StorageError> {
-        if request.term != self.term {
+        if request.term != self.term
+            || request.continuation.basis().as_ref().is_some_and(|basis| self.has_lost(basis))
+        {
             return Ok(Step::TermEnded);
         }
-        if !request.is_evaluated() {
+        // Each member destroys keys of its own, so a drop stays a command.
+        if !request.is_evaluated() || matches!(request.commands[0].action, Some(Action::DropDatabase(_))) {
             return Ok(self.unevaluated(engine, request));
         }
         let step = engine.state(self.database).and_then(|state| {
@@ -190,9 +215,17 @@ impl Sequencer {
         state: &mut State,
         request: &Request,
     ) -> Result<Step, StorageError> {
-        let mut draft = Draft::new();
+        let (mut draft, continuation) = (Draft::new(), &request.continuation);
+        let (evaluator, leading) = match request.grouping {
+            Grouping::Pipelined => (Evaluator::Leader, Leading::default()),
+            Grouping::Alone | Grouping::Shared { .. } => {
+                // Planted: a write that has waited sets a date before those of the writes ahead of it.
+                let current_ms = (!planted!(UnorderedLogTimes)).then(|| engine.log.wall_clock().now_ms());
+                (Evaluator::Sequencer, Leading { current_ms, worklist: Some(continuation.worklist()) })
+            }
+        };
         for command in &request.commands {
-            let added = evaluate_contained(state, command, Evaluator::Leader).and_then(|effect| {
+            let added = evaluate_contained(state, command, evaluator, leading).and_then(|effect| {
                 match request.grouping {
                     // The first try is pending: only the members will know the log index that it got.
                     _ if effect.result.replayed && effect.result.applied_index == 0 => {
@@ -204,6 +237,9 @@ impl Sequencer {
                     Grouping::Alone if search::found_nothing(&effect.result) => {
                         Ok(Added::Unfinished(effect.result.resume_after))
                     }
+                    Grouping::Alone if search::may_have_missed(command, &effect.result, continuation) => {
+                        Ok(Added::Unfinished(Bytes::new()))
+                    }
                     _ => draft.add(state, command, effect, (&engine.conflicts, request.turn.as_ref())),
                 }
             });
@@ -212,10 +248,15 @@ impl Sequencer {
                 Ok(Added::Yes) => break,
                 // It is the first of the next request.
                 _ if !draft.is_empty() => break,
-                Ok(Added::Locked(queued)) => return Ok(Step::Locked(queued)),
+                Ok(Added::Locked(queued)) => {
+                    if !continuation.worklist().is_empty() {
+                        self.note_basis(continuation);
+                    }
+                    return Ok(Step::Locked(queued));
+                }
                 Ok(Added::Unfinished(after)) if request.grouping == Grouping::Alone => {
-                    let search = Search::new(state.clone(), command.clone(), after);
-                    return Ok(Step::Search(Box::new(search)));
+                    self.note_basis(continuation);
+                    return Ok(Step::Search(Box::new(Search::new(state.clone(), request, after))));
                 }
                 Ok(Added::Unfinished(_) | Added::LeftToMembers) => {
                     return Ok(self.unevaluated(engine, request));
@@ -225,6 +266,16 @@ impl Sequencer {
         }
         let (entry, link, changes, results) = draft.finish(self.database, &request.commands[0]);
         Ok(Step::Propose(self.propose(&entry, link, changes), results))
+    }
+
+    /// Notes that a statement goes on, without an entry, from what it has seen of the pending proposals.
+    fn note_basis(&self, continuation: &Continuation) {
+        *continuation.basis() = self.pending.back().map(|last| last.position.clone());
+    }
+
+    /// Whether a proposal is not in the log, and the next one doesn't depend on it either.
+    fn has_lost(&self, proposal: &Position) -> bool {
+        proposal.index().is_none() && !self.pending.iter().any(|pending| pending.position.is(proposal))
     }
 
     /// Leaves the evaluation to the members.
@@ -285,6 +336,7 @@ fn evaluate_contained(
     state: &State,
     command: &Command,
     evaluator: Evaluator,
+    leading: Leading<'_>,
 ) -> Result<Effect, StorageError> {
-    contain_panic(|| evaluate(state, command, state.index + 1, evaluator))?
+    contain_panic(|| evaluate(state, command, state.index + 1, evaluator, leading))?
 }

@@ -219,7 +219,7 @@ impl<'a> CollectionReader<'a> {
     }
 
     /// Whether `range` is one of `_id`s, which only lead to the documents.
-    fn is_indirect(&self, source: Source, range: &KeyRange) -> bool {
+    pub fn is_indirect(&self, source: Source, range: &KeyRange) -> bool {
         self.is_sequenced && source == Source::Collection && !range.is_in_insertion_order()
     }
 

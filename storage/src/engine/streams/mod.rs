@@ -45,7 +45,6 @@ pub use self::{
 };
 pub(super) use self::{
     position::Position,
-    retention::CachedRetention,
     signals::{Signals, Touched},
 };
 use super::{Cancel, Engine};

@@ -1,7 +1,5 @@
 //! How long events are kept, and which of them the leader must trim.
 
-use std::sync::{Mutex, PoisonError};
-
 use coffer_proto::internal::v1::{EventsRecord, LostEvents, RetentionRecord, TrimEvents};
 use prost::Message;
 
@@ -18,6 +16,9 @@ pub const RETENTION_PARAMETER: &str = "changeStreamRetention";
 /// The longest that events outlive their time, so that a trim has something to do.
 const MAX_SLACK_MS: i64 = 60_000;
 
+/// How far in the future an event can be before its date counts as wrong.
+const MAX_AHEAD_MS: i64 = 24 * 60 * 60 * 1000;
+
 /// The limits of each database's events.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Retention {
@@ -26,10 +27,6 @@ pub struct Retention {
     /// Their size before compression.
     pub bytes: u64,
 }
-
-/// The parameter, with the number of changes to system records at which it was read.
-#[derive(Default)]
-pub struct CachedRetention(Mutex<Option<(u64, Retention)>>);
 
 impl Default for Retention {
     fn default() -> Self {
@@ -59,25 +56,28 @@ impl Retention {
     }
 }
 
+/// Whether a wrong clock has dated an event.
+fn is_misdated(wall_ms: i64, now_ms: i64) -> bool {
+    wall_ms.saturating_sub(now_ms) > MAX_AHEAD_MS
+}
+
+/// A misdated event is as old as it is ahead, or it would keep all later ones from being trimmed.
+fn age_ms(wall_ms: i64, now_ms: i64) -> i64 {
+    if is_misdated(wall_ms, now_ms) { wall_ms.saturating_sub(now_ms) } else { now_ms.saturating_sub(wall_ms) }
+}
+
 impl Engine {
     /// The setting of the replica set.
     ///
     /// # Errors
     /// The engine is closing, or the disk fails.
     pub fn retention(&self) -> Result<Retention, StorageError> {
-        let cached = || self.retention.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let changes = *self.system_changes.borrow();
-        if let Some((_, retention)) = cached().filter(|(then, _)| *then == changes) {
-            return Ok(retention);
-        }
-        let retention = match self.system_record(SystemKind::Parameter, RETENTION_PARAMETER)? {
-            None => Retention::default(),
+        self.retention.get(self, || match self.system_record(SystemKind::Parameter, RETENTION_PARAMETER)? {
+            None => Ok(Retention::default()),
             Some(record) => wire::decode("retention", &record.value, |r: &RetentionRecord| r.format)
                 .map(|record| Retention { seconds: record.seconds, bytes: record.bytes })
-                .map_err(|source| StorageError::Record { instance: "admin".to_owned(), source })?,
-        };
-        *cached() = Some((changes, retention));
-        Ok(retention)
+                .map_err(|source| StorageError::Record { instance: "admin".to_owned(), source }),
+        })
     }
 
     /// The proposals that bring all databases within the retention at the time `now_ms`. Blocks.
@@ -86,8 +86,7 @@ impl Engine {
     /// As [`Engine::retention`].
     pub fn due_trims(&self, now_ms: i64) -> Result<Vec<TrimEvents>, StorageError> {
         let (retention, mut trims) = (self.retention()?, Vec::new());
-        let is_exceeded =
-            |oldest_ms: i64, bytes| retention.is_exceeded(now_ms.saturating_sub(oldest_ms), bytes);
+        let is_exceeded = |oldest_ms: i64, bytes| retention.is_exceeded(age_ms(oldest_ms, now_ms), bytes);
         for slot in self.slots() {
             let closed = slot.note().closed_stats.unwrap_or_default();
             let state = match slot.instance() {
@@ -105,13 +104,16 @@ impl Engine {
             }
             let last = log.last_early(|record| {
                 !retention.records()
-                    || now_ms.saturating_sub(record.wall_ms) > retention.ms()
+                    || age_ms(record.wall_ms, now_ms) > retention.ms()
                     // An eighth less, so that a steady load is not trimmed at every look.
                     || bytes_from(record) > retention.bytes - retention.bytes / 8
             })?;
-            trims.extend(last.map(|(log_index, record)| TrimEvents {
-                database_id: slot.id().0,
-                through: Some(LostEvents { format: wire::FORMAT, log_index, wall_ms: record.wall_ms }),
+            trims.extend(last.map(|(log_index, record)| {
+                let wall_ms = if is_misdated(record.wall_ms, now_ms) { now_ms } else { record.wall_ms };
+                TrimEvents {
+                    database_id: slot.id().0,
+                    through: Some(LostEvents { format: wire::FORMAT, log_index, wall_ms }),
+                }
             }));
         }
         Ok(trims)

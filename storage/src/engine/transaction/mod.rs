@@ -34,7 +34,7 @@ pub(super) use self::{
 use super::{
     Engine,
     apply::databases_of,
-    evaluate::{Effect, Evaluator, check_unchanged, evaluate, refused},
+    evaluate::{Effect, Evaluator, Leading, Worklist, check_unchanged, evaluate, refused},
     state::{Changes, ReadSet, ReadSnapshot, ReadState, SNAPSHOT_TOO_OLD, State},
 };
 use crate::{contain_panic, error::StorageError, instance::Key};
@@ -76,6 +76,8 @@ pub struct Transaction {
     events: (u32, usize),
     /// The fields by which these name it.
     name: Bytes,
+    /// That of the statement that runs.
+    worklist: Arc<Worklist>,
 }
 
 /// A transaction within one database.
@@ -107,6 +109,7 @@ impl Transaction {
             size: (0, 0),
             events: (0, 0),
             name: Bytes::new(),
+            worklist: Arc::new(Worklist::new(engine.memory())),
         }
     }
 
@@ -190,6 +193,7 @@ impl Transaction {
         command: &Command,
     ) -> Result<Result<CommandResult, Conflict>, StorageError> {
         let (name, id) = (collection_of(command)?, databases_of(command)[0]);
+        let worklist = self.worklist.clone();
         let part = self.part(engine, id)?;
         if let Some(refusal) = refuse_by_kind(&part.own, command, name)? {
             let mut result = refused(refusal);
@@ -199,8 +203,14 @@ impl Transaction {
             }
             return Ok(Ok(result));
         }
-        let effect = contain_panic(|| evaluate(&part.own, command, part.own.index + 1, Evaluator::Leader));
+        let leading =
+            Leading { current_ms: Some(engine.log.wall_clock().now_ms()), worklist: Some(&worklist) };
+        let effect =
+            contain_panic(|| evaluate(&part.own, command, part.own.index + 1, Evaluator::Leader, leading));
         let Effect { changes, events, result, refused_document } = effect?.map_err(lost_database)?;
+        if result.resume_after.is_empty() {
+            worklist.clear();
+        }
         let mut keys = Vec::new();
         if part.base.collection_or_view(name)?.is_some() {
             if !changes.is_empty() && !part.written.contains(name) {

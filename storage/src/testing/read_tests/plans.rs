@@ -156,7 +156,7 @@ fn updates_use_indexes_whose_keys_they_change_and_meet_no_document_twice() {
         (doc! {"$or": [{"total": {"$gte": ORDERS - 300}}, {"_id": 0}]}, 301, (300, 301)),
         (doc! {"status": "sent", "country": "IS"}, 200, (200, 200)),
         (doc! {"$or": [{"status": "sent", "country": "IS"}, {"at": 1}]}, 201, (201, 201)),
-        (doc! {"total": {"$gte": 0}}, 6000, (0, 6000)),
+        (doc! {"total": {"$gte": 0}}, 6000, (6000, 6000)),
     ]
     .into_iter()
     .enumerate()

@@ -1,0 +1,46 @@
+//! The feature version by which the replica set works.
+//!
+//! Once a leader has heard from all members that they know a version, it adds a record for it. Such records are never removed,
+//! so every later leader knows the version, whoever is down, and it never falls.
+
+use std::sync::Arc;
+
+use coffer_keyring::planted;
+
+use super::{Engine, SystemKind, system_cache::SystemCache};
+use crate::{
+    error::StorageError,
+    raft_types::{FEATURE, Membership, feature_of_record},
+};
+
+/// The recorded versions, each with the log index of its record.
+pub type RecordedFeatures = SystemCache<Arc<[(u32, u64)]>>;
+
+impl Engine {
+    /// The highest version with a record. A member that can't read them is about to stop.
+    pub fn recorded_feature(&self) -> Option<u32> {
+        let highest = self.recorded_features().ok()?.iter().map(|(feature, _)| *feature).max();
+        // Planted: a leader that has never heard of one member takes it for the oldest.
+        highest.filter(|_| !planted!(VersionGuessedFromPeers)).map(|feature| feature.min(FEATURE))
+    }
+
+    /// The version in force. Until the log has a record, it is what the member `own_id` has heard of its peers.
+    pub fn feature_in_force(&self, own_id: u64, membership: &Membership) -> u32 {
+        self.recorded_feature().unwrap_or_else(|| self.log.peer_memory().shared_feature(own_id, membership))
+    }
+
+    /// Whether all members knew `feature` before the entry `index`.
+    ///
+    /// # Errors
+    /// As [`Engine::system_record`].
+    pub(super) fn was_in_force(&self, feature: u32, index: u64) -> Result<bool, StorageError> {
+        Ok(self.recorded_features()?.iter().any(|(recorded, since)| *recorded >= feature && *since < index))
+    }
+
+    fn recorded_features(&self) -> Result<Arc<[(u32, u64)]>, StorageError> {
+        self.features.get(self, || {
+            let records = self.system_records(SystemKind::Parameter)?.into_iter();
+            Ok(records.filter_map(|(id, record)| Some((feature_of_record(&id)?, record.revision))).collect())
+        })
+    }
+}
