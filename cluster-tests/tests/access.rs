@@ -4,7 +4,7 @@ use std::fs;
 use std::time::Duration;
 
 use anyhow::ensure;
-use bson::doc;
+use bson::{Document, doc};
 use coffer_cluster_tests::change_stream::{ChangeStream, Scope};
 use coffer_cluster_tests::files::files_under;
 use coffer_cluster_tests::mongo_connection::{MongoConnection, refusal_code};
@@ -14,6 +14,8 @@ use coffer_tls::{ClientTls, Dial as _, Stream};
 use tokio::net::TcpStream;
 
 const SOON: Duration = Duration::from_secs(60);
+
+const UNAUTHORIZED: Option<i32> = Some(13);
 
 /// SASLprep changes its last character.
 const PASSWORD: &str = "p@ss:wörd \u{2168}";
@@ -157,7 +159,6 @@ async fn watch(cluster: &Cluster, scope: Scope<'_>) -> anyhow::Result<ChangeStre
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn streams_show_only_what_their_user_may_read_now() -> anyhow::Result<()> {
-    const UNAUTHORIZED: Option<i32> = Some(13);
     let cluster = ClusterBuilder::new("stream-rights").members(1).start_secured().await?;
     cluster.certs(&["create-client", "app"]).await?;
     create_user(&cluster, "CN=app", "read@shop").await?;
@@ -175,7 +176,7 @@ async fn streams_show_only_what_their_user_may_read_now() -> anyhow::Result<()> 
     let mut set = watch(&cluster, Scope::Set).await?;
     let mut shop = watch(&cluster, Scope::Database("shop")).await?;
     write_to_all().await?;
-    let mut seen = set.take(2).await?;
+    assert_eq!(namespaces(&set.take(2).await?)?, ["shop.rows", "stock.rows"]);
     shop.take(1).await?;
 
     let revoke = async {
@@ -188,9 +189,42 @@ async fn streams_show_only_what_their_user_may_read_now() -> anyhow::Result<()> 
     let refused = waited.unwrap_err();
     assert_eq!(refusal_code(&refused), UNAUTHORIZED, "{refused:#}");
 
-    seen.extend(set.take(1).await?);
-    for (event, database) in seen.iter().zip(["shop", "stock", "stock"]) {
-        assert_eq!(event.get_document("ns")?.get_str("db")?, database);
-    }
+    let refused = set.take(1).await.unwrap_err();
+    assert_eq!(refusal_code(&refused), UNAUTHORIZED, "silence would stand for no changes: {refused:#}");
+
+    let mut set = watch(&cluster, Scope::Set).await?;
+    write_to_all().await?;
+    assert_eq!(namespaces(&set.take(1).await?)?, ["stock.rows"]);
     cluster.finish()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stream_over_the_set_needs_a_right_and_shows_the_collection_of_a_privilege() -> anyhow::Result<()> {
+    let cluster = ClusterBuilder::new("stream-privileges").members(1).start_secured().await?;
+    cluster.certs(&["create-client", "app"]).await?;
+    for (role, actions) in [("finder", r#"["find"]"#), ("watcher", r#"["changeStream"]"#)] {
+        let privilege =
+            format!(r#"{{"resource": {{"db": "shop", "collection": "rows"}}, "actions": {actions}}}"#);
+        let create = format!(r#"{{"createRole": "{role}", "privileges": [{privilege}], "roles": []}}"#);
+        cluster.coffer(&["run-command", "shop", &create]).await?.succeeded()?;
+    }
+    create_user(&cluster, "CN=app", "finder@shop").await?;
+    let refused = watch(&cluster, Scope::Set).await.map(drop).unwrap_err();
+    assert_eq!(refusal_code(&refused), UNAUTHORIZED, "{refused:#}");
+
+    cluster.coffer(&["user", "grant", "CN=app", "watcher@shop"]).await?.succeeded()?;
+    let (mut set, client) = (watch(&cluster, Scope::Set).await?, cluster.client()?);
+    for (database, collection) in [("shop", "secrets"), ("stock", "rows"), ("shop", "rows")] {
+        client.database(database).collection(collection).insert_one(doc! {}).await?;
+    }
+    assert_eq!(namespaces(&set.take(1).await?)?, ["shop.rows"]);
+    cluster.finish()
+}
+
+fn namespaces(events: &[Document]) -> anyhow::Result<Vec<String>> {
+    let of = |event: &Document| {
+        let namespace = event.get_document("ns")?;
+        Ok(format!("{}.{}", namespace.get_str("db")?, namespace.get_str("coll")?))
+    };
+    events.iter().map(of).collect()
 }

@@ -15,6 +15,7 @@ use coffer_proto::internal::v1::GrantedRole;
 use coffer_replica::{
     Deadline, MemberState, ServiceError, Serving, majority_silence, now_ms, term_that_has_begun,
 };
+use coffer_storage::streams::Namespaces;
 use coffer_tls::Presented;
 use openraft::async_runtime::watch::WatchReceiver;
 
@@ -164,6 +165,34 @@ impl Access {
     /// Whether an answer may contain what needs `right`. Nothing is logged.
     pub fn permits(&self, who: &Identity, right: Right, on: Resource<'_>) -> bool {
         !self.is_enforced() || self.holds(who, right, on).unwrap_or(false)
+    }
+
+    /// What a change stream over the whole set may show now. It has shown the events of `before` so far.
+    ///
+    /// # Errors
+    /// `Unauthorized` if that is nothing, or less than before: silence would stand for "no changes". This member doesn't serve.
+    pub fn watchable(
+        &self,
+        who: &Identity,
+        call: &'static str,
+        before: &Namespaces,
+    ) -> Result<Namespaces, ServiceError> {
+        if !self.is_enforced() {
+            return Ok(Namespaces::all());
+        }
+        let users = self.users()?;
+        let now = users.roles.watchable(stored_roles(&users, who).unwrap_or_default());
+        let why = match (now.covers(before), now.is_empty()) {
+            (true, false) => return Ok(now),
+            (true, true) => {
+                "it needs a role such as read, or the actions changeStream and find, on at least one collection"
+            }
+            (false, _) => {
+                "its user has lost the right to some of the events: open a new stream for the others"
+            }
+        };
+        self.refuse(who, call, || format!("not authorized for a change stream over all databases: {why}"))
+            .map(|()| now)
     }
 
     /// An error for a caller who may not be logged in. Why a member doesn't serve can name the customer key.

@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use coffer_document::RESERVED_DATABASES;
 use coffer_proto::internal::v1::{GrantedRole, Privilege, ResourceKind, RoleRecord};
+use coffer_storage::streams::Namespaces;
 
 use crate::rights::{ANY_ACTION, Resource, Right};
 use crate::roles::{Reach, Role, gives};
@@ -50,6 +52,26 @@ impl CustomRoles {
         });
         // Events contain documents.
         is_given && (right != Right::ChangeStream || self.give(granted, Right::Find, on))
+    }
+
+    /// The collections whose events the holder of `granted` may see. Those of the replica set's own databases have none.
+    pub(crate) fn watchable(&self, granted: &[GrantedRole]) -> Namespaces {
+        let with = |right: Right| -> Namespaces {
+            let of_roles = self.inherited(granted).filter_map(|role| {
+                let built_in = Role::of(role).filter(|built_in| built_in.has(right))?;
+                Some(Resource::database(if built_in.is_of_database() { &role.database } else { "" }))
+            });
+            let of_privileges =
+                self.inherited(granted).flat_map(|role| self.privileges(role)).filter_map(|privilege| {
+                    let on = Resource { database: &privilege.database, collection: &privilege.collection };
+                    allows(privilege, right, on).then_some(on)
+                });
+            let has_events = |on: &Resource<'_>| {
+                !RESERVED_DATABASES.contains(&on.database) && !on.collection.starts_with("system.")
+            };
+            of_roles.chain(of_privileges).filter(has_events).map(|on| (on.database, on.collection)).collect()
+        };
+        with(Right::ChangeStream).intersection(&with(Right::Find))
     }
 
     /// Whether one of their privileges is on any part of a resource.
@@ -174,6 +196,14 @@ mod tests {
         for role in ["read@shop", "readAnyDatabase", "clerk"] {
             assert!(!controls("dbOwner", role) && controls("userAdminAnyDatabase", role), "{role}");
         }
+    }
+
+    #[test]
+    fn events_need_the_rights_to_watch_and_to_find() {
+        let watchable = |role: &str| roles().watchable(&[granted(role)]);
+        assert_eq!(watchable("clerk"), Namespaces::from_iter([("books", "")]));
+        assert_eq!([watchable("all"), watchable("backup")], [Namespaces::all(), Namespaces::all()]);
+        assert!(["read", "dbAdmin@shop", "monitor"].into_iter().all(|role| watchable(role).is_empty()));
     }
 
     #[test]

@@ -44,7 +44,7 @@ fn of_pipeline(arguments: &Arguments<'_>) -> Option<Right> {
     let (name, options) = stages.next()??;
     let watches_all = || options.as_document()?.get_bool("allChangesForCluster").ok();
     let right = match name.as_str() {
-        // It shows only the databases that its user may read.
+        // It shows only what its user may watch, which `tail` checks.
         "$changeStream" if watches_all() == Some(true) => return Some(Right::Login),
         "$changeStream" => return Some(Right::ChangeStream),
         "$collStats" => Right::CollStats,

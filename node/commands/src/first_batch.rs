@@ -6,7 +6,7 @@ use bson::Document;
 use bytes::Bytes;
 use coffer_replica::{GivenUp, Permit, Refusal, ServiceError, Serving, blocking};
 use coffer_storage::Cancel;
-use coffer_storage::streams::Tail;
+use coffer_storage::streams::{Namespaces, Tail};
 
 use crate::arguments::Arguments;
 use crate::call::Call;
@@ -118,26 +118,31 @@ impl First {
         call: &Call,
         namespace: String,
         awaits: bool,
-        open: impl FnOnce(&Arc<Serving>, &Rights) -> Result<Option<Box<dyn Tail>>, ServiceError> + Send + 'static,
+        open: impl FnOnce(&Arc<Serving>, &Namespaces) -> Result<Option<Box<dyn Tail>>, ServiceError>
+        + Send
+        + 'static,
     ) -> Result<Reply, ServiceError> {
-        let (given_up, rights) = (GivenUp::default(), Rights::of(call, &namespace));
+        let (given_up, mut rights) =
+            (GivenUp::default(), Rights::of(call, call.right, Namespaces::default())?);
         let cancel = given_up.flag();
         let opened = call.read("the first documents were found", move |serving| {
-            let mut tail = open(serving, &rights)?;
+            let mut tail = open(serving, &rights.visible)?;
             let documents = match &mut tail {
-                Some(tail) => next_batch(tail.as_mut(), &serving.engine, self.documents, &rights, &cancel)?,
+                Some(tail) => {
+                    next_batch(tail.as_mut(), &serving.engine, self.documents, &mut rights, &cancel)?
+                }
                 None => Vec::new(),
             };
-            Ok((tail, documents))
+            Ok((tail, rights, documents))
         });
-        let (tail, documents) = opened.await?;
-        Rights::confirm(call, call.right, &namespace).await?;
+        let (tail, mut rights, documents) = opened.await?;
+        rights.confirm(call, &namespace).await?;
         let resume_token = tail.as_ref().and_then(|tail| tail.resume_token());
         let page = Page { resume_token, ..first_page(call, namespace, documents, 0) };
         let query_bytes = call.command_bytes * PARSED_FACTOR;
         let rest = tail
             .filter(|tail| !tail.is_done())
-            .map(|tail| Reader::Tail(Tailing { tail, awaits, query_bytes }));
+            .map(|tail| Reader::Tail(Tailing { tail, awaits, visible: rights.visible, query_bytes }));
         self.reply(call, page, rest, given_up, Document::new())
     }
 

@@ -7,7 +7,7 @@ use coffer_storage::FindQuery;
 
 use crate::arguments::Arguments;
 use crate::call::{Call, collection, hint};
-use crate::read::{NOT_YET_KNOWN, hint as read_hint, variables};
+use crate::read::{NOT_YET_KNOWN, hint as read_hint, refuse_oplog, variables};
 
 /// Takes the collection, the filter (which is called `filter` by find alone), the hint, the variables and the collation.
 ///
@@ -15,6 +15,7 @@ use crate::read::{NOT_YET_KNOWN, hint as read_hint, variables};
 /// What is wrong with them.
 pub fn read_query(call: &Call, arguments: &mut Arguments<'_>, filter: &str) -> Result<FindQuery, Refusal> {
     let collection = collection(call, arguments)?;
+    refuse_oplog(&call.database, &collection)?;
     let filter = arguments.decoded(filter)?.unwrap_or_default();
     let hint = read_hint(hint(arguments, "hint")?)?;
     let definitions = arguments.document("let")?.unwrap_or_default();

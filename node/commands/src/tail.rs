@@ -3,6 +3,7 @@
 //! Invariants:
 //! - A cursor that waits has no read slot, no thread and no snapshot.
 //! - The rights of its client are checked after it has waited, and again before documents are sent.
+//! - No cursor passes an event in silence because its client has lost a right.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +12,7 @@ use bytes::Bytes;
 use coffer_access::{Access, Identity, Resource, Right};
 use coffer_proto::wire::MAX_BATCH_DOCUMENTS;
 use coffer_replica::{ServiceError, blocking};
-use coffer_storage::streams::{Tail, Wanted};
+use coffer_storage::streams::{Namespaces, Tail, Wanted};
 use coffer_storage::{Cancel, Engine, StorageError};
 use tokio::time::{Instant, sleep_until};
 
@@ -21,54 +22,65 @@ use crate::cursors::{Lease, MAX_BATCH_BYTES, Tailing};
 /// How long `getMore` waits without `maxTimeMS`, as in MongoDB.
 const DEFAULT_WAIT: Duration = Duration::from_secs(1);
 
-/// What a caller may watch with a cursor on one collection, or on all.
-#[derive(Clone)]
+/// The client of a cursor, and what it may be shown.
 pub struct Rights {
     access: Arc<Access>,
     identity: Identity,
-    collection: String,
+    call: &'static str,
+    /// That of the cursor. Only a stream over the whole set needs nothing but a login.
+    right: Right,
+    /// As of the last check. All for other cursors, which have their right or fail.
+    pub visible: Namespaces,
 }
 
 impl Rights {
-    pub fn of(call: &Call, namespace: &str) -> Self {
-        let collection = Resource::of_namespace(namespace).collection.to_owned();
-        Self { access: call.context.access.clone(), identity: call.caller.identity.clone(), collection }
-    }
-
-    pub fn may_read(&self, database: &str) -> bool {
-        self.access.permits(
-            &self.identity,
-            Right::ChangeStream,
-            Resource { database, collection: &self.collection },
-        )
-    }
-
-    /// Checks the `right` of a cursor after a batch was read. Without it, or if this member could not tell, databases
-    /// were passed over, and the cursor must not go on.
+    /// Those of a cursor that needs `right`, and has shown what is `visible` so far.
     ///
     /// # Errors
-    /// As [`Call::require`].
-    pub async fn confirm(call: &Call, right: Right, namespace: &str) -> Result<(), ServiceError> {
-        call.require(right, Resource::of_namespace(namespace)).await
+    /// As [`Access::watchable`].
+    pub fn of(call: &Call, right: Right, visible: Namespaces) -> Result<Self, ServiceError> {
+        let (access, identity) = (call.context.access.clone(), call.caller.identity.clone());
+        let visible = if right == Right::Login { visible } else { Namespaces::all() };
+        let mut rights = Self { access, identity, call: call.name, right, visible };
+        rights.refresh()?;
+        Ok(rights)
+    }
+
+    /// Checks them again after a batch was read, which must not be sent if one is lost.
+    ///
+    /// # Errors
+    /// As [`Call::require`] and [`Access::watchable`].
+    pub async fn confirm(&mut self, call: &Call, namespace: &str) -> Result<(), ServiceError> {
+        call.require(self.right, Resource::of_namespace(namespace)).await?;
+        self.refresh()
+    }
+
+    fn refresh(&mut self) -> Result<(), ServiceError> {
+        if self.right == Right::Login {
+            self.visible = self.access.watchable(&self.identity, self.call, &self.visible)?;
+        }
+        Ok(())
     }
 }
 
 /// At most `documents` that follow now. Blocks.
 ///
 /// # Errors
-/// As [`Tail::next_batch`].
+/// As [`Tail::next_batch`] and [`Access::watchable`].
 pub fn next_batch(
     tail: &mut dyn Tail,
     engine: &Engine,
     documents: usize,
-    rights: &Rights,
+    rights: &mut Rights,
     cancel: &Cancel,
 ) -> Result<Vec<Bytes>, ServiceError> {
     if documents == 0 || !tail.watcher().is_due(engine) {
         return Ok(Vec::new());
     }
-    let (documents, may_read) = (documents.min(MAX_BATCH_DOCUMENTS), &|name: &str| rights.may_read(name));
-    tail.next_batch(engine, &Wanted { documents, bytes: MAX_BATCH_BYTES, may_read, cancel }).map_err(failed)
+    let (documents, through) = (documents.min(MAX_BATCH_DOCUMENTS), engine.published_index());
+    rights.refresh()?;
+    let wanted = Wanted { documents, bytes: MAX_BATCH_BYTES, visible: &rights.visible, through, cancel };
+    tail.next_batch(engine, &wanted).map_err(failed)
 }
 
 /// The error of a tail that can't be opened or read.
@@ -96,25 +108,25 @@ pub async fn await_batch(
     let wait = if tailing.awaits { call.max_time.unwrap_or(DEFAULT_WAIT) } else { Duration::ZERO };
     // Half, so that there is time to answer.
     let until = Instant::now() + wait.min(call.own_deadline.left() / 2);
-    loop {
+    let mut rights = Rights::of(call, lease.right(), std::mem::take(&mut tailing.visible))?;
+    let batch = loop {
         if tailing.tail.watcher().is_due(&serving.engine) {
             let place = context.reads.enter(0, &call.own_deadline).await?;
-            let (engine, rights, cancel) =
-                (serving.engine.clone(), Rights::of(call, namespace), lease.cancel());
+            let (engine, cancel) = (serving.engine.clone(), lease.cancel());
             let batch;
-            (tailing, batch) =
+            (tailing, rights, batch) =
                 blocking("the next documents were found", place, &call.own_deadline, move || {
-                    let batch = next_batch(tailing.tail.as_mut(), &engine, documents, &rights, &cancel)?;
-                    Ok((tailing, batch))
+                    let batch = next_batch(tailing.tail.as_mut(), &engine, documents, &mut rights, &cancel)?;
+                    Ok((tailing, rights, batch))
                 })
                 .await?;
-            Rights::confirm(call, lease.right(), namespace).await?;
+            rights.confirm(call, namespace).await?;
             if !batch.is_empty() || tailing.tail.is_done() {
-                return Ok((tailing, batch));
+                break batch;
             }
         }
         if Instant::now() >= until {
-            return Ok((tailing, Vec::new()));
+            break Vec::new();
         }
         tokio::select! {
             biased;
@@ -126,5 +138,6 @@ pub async fn await_batch(
             () = tailing.tail.watcher().due(&serving.engine) => {}
             () = sleep_until(until) => {}
         }
-    }
+    };
+    Ok((Tailing { visible: rights.visible, ..tailing }, batch))
 }

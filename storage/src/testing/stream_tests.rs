@@ -1,6 +1,7 @@
 //! Change streams on one member: which events they have, where they resume, and when they must refuse to.
 
 mod capped;
+mod scopes;
 mod shared;
 
 use std::sync::Arc;
@@ -22,8 +23,8 @@ use crate::{
     Cancel, StorageError, SystemKind, cluster_time,
     raft_types::{FEATURE, STREAMS_FEATURE, wire},
     streams::{
-        ChangeStream, FullDocument, HISTORY_LOST, Image, RETENTION_PARAMETER, Retention, Shape, Start,
-        StreamRequest, Tail, Wanted, Watched,
+        ChangeStream, FullDocument, HISTORY_LOST, Image, Namespaces, RETENTION_PARAMETER, Retention, Shape,
+        Start, StreamRequest, Tail, Wanted, Watched,
     },
 };
 
@@ -32,6 +33,8 @@ struct Member {
     node: TestNode,
     a: u64,
     b: u64,
+    /// What its streams may show.
+    visible: Namespaces,
     dir: tempfile::TempDir,
 }
 
@@ -73,7 +76,7 @@ impl Member {
         let blank = node.append(EntryPayload::Blank);
         node.engine.apply(&blank).unwrap();
         let [a, b] = ["a", "b"].map(|name| node.run(create_database(name)).database_id);
-        Self { node, a, b, dir }
+        Self { node, a, b, visible: Namespaces::all(), dir }
     }
 
     fn insert(&mut self, database: u64, collection: &str, ids: impl IntoIterator<Item = i32>) -> u64 {
@@ -89,7 +92,7 @@ impl Member {
     }
 
     fn open(&self, request: StreamRequest) -> Result<ChangeStream, i32> {
-        ChangeStream::open(&self.node.engine, request, &|_| true).map_err(|error| code_of(&error))
+        ChangeStream::open(&self.node.engine, request, &self.visible).map_err(|error| code_of(&error))
     }
 
     fn watch(&self, watched: Watched, start: Start) -> ChangeStream {
@@ -103,7 +106,8 @@ impl Member {
         let wanted = Wanted {
             documents,
             bytes: 1 << 20,
-            may_read: &|name| name != "secret",
+            visible: &self.visible,
+            through: self.node.engine.published_index(),
             cancel: &Cancel::default(),
         };
         let batch = tail.next_batch(&self.node.engine, &wanted).map_err(|error| code_of(&error))?;
@@ -153,9 +157,9 @@ fn a_stream_resumes_after_every_event_also_after_a_crash() {
     assert_eq!(all[2].get_document("fullDocument").unwrap(), &large[0]);
 
     member.node.commit();
-    let Member { node, dir, .. } = member;
+    let Member { node, visible, dir, .. } = member;
     node.crash();
-    let member = Member { node: TestNode::open(dir.path(), 1), a, b, dir };
+    let member = Member { node: TestNode::open(dir.path(), 1), a, b, visible, dir };
     for (seen, event) in (1..).zip(&all) {
         assert_eq!(member.events(Watched::Set, Start::ResumeAfter(token(event))).unwrap(), all[seen..]);
     }
@@ -178,17 +182,6 @@ fn writes_to_other_collections_wake_nobody_and_still_move_the_token() {
     assert_ne!(stream.resume_token(), before);
     member.insert(member.a, "c", [2]);
     assert!(stream.watcher().due(&engine).now_or_never().is_some());
-    assert_eq!(told(&member.read(&mut stream).unwrap()), "insert 2");
-}
-
-#[test]
-fn a_stream_over_the_set_hides_what_its_user_may_not_read() {
-    let mut member = Member::new();
-    let secret = member.node.run(create_database("secret")).database_id;
-    let mut stream = member.watch(Watched::Set, Start::Now);
-    member.insert(secret, "c", [1]);
-    member.node.run(drop_database("secret", secret));
-    member.insert(member.a, "c", [2]);
     assert_eq!(told(&member.read(&mut stream).unwrap()), "insert 2");
 }
 
@@ -238,6 +231,21 @@ fn events_are_trimmed_by_age_and_by_size_also_in_a_closed_database() {
     assert_eq!([member.trim(start), member.trim(start)], [1, 0]);
     assert_eq!(member.events(collection(), at(7)), Err(HISTORY_LOST));
     assert_eq!(member.events(collection(), at(8)).unwrap().len(), 2);
+}
+
+#[test]
+fn an_event_that_a_wrong_clock_has_dated_keeps_no_other_beyond_its_time() {
+    const DAY: i64 = 86_400_000;
+    let mut member = Member::new();
+    let (a, start) = (member.a, 1_700_000_000_000);
+    for (id, days) in [(1, 365), (2, 0), (3, 2)] {
+        member.run_with(insert(a, "c", &[doc! {"_id": id}]), |command| command.now_ms = start + days * DAY);
+    }
+    let tokens: Vec<_> = member.events(collection(), from_the_start()).unwrap().iter().map(token).collect();
+    assert_eq!(member.trim(start + 2 * DAY), 1);
+    assert_eq!(member.events(collection(), Start::ResumeAfter(tokens[0].clone())), Err(HISTORY_LOST));
+    let last = Start::At(cluster_time::of_index(member.node.engine.published_index() - 1));
+    assert_eq!(told(&member.events(collection(), last).unwrap()), "insert 3");
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! What a cursor has left to read.
 
-use coffer_storage::streams::Tail;
+use coffer_storage::streams::{Namespaces, Tail};
 
 use super::Batches;
 
@@ -18,6 +18,8 @@ pub struct Tailing {
     pub tail: Box<dyn Tail>,
     /// Whether `getMore` waits for more.
     pub awaits: bool,
+    /// What it has been allowed to show so far.
+    pub visible: Namespaces,
     /// The bytes of its parsed query.
     pub query_bytes: usize,
 }

@@ -20,7 +20,7 @@ use crate::cursors::Batches;
 use crate::first_batch::First;
 use crate::output::{OutputRows, write_rows};
 use crate::query::read_collation;
-use crate::read::{NOT_YET_KNOWN, hint as read_hint, validate_names, variables};
+use crate::read::{NOT_YET_KNOWN, hint as read_hint, refuse_oplog, validate_names, variables};
 use crate::reply::{Page, Reply};
 use crate::transactions::check_pipeline;
 
@@ -44,6 +44,10 @@ pub fn read(call: &Call, mut arguments: Arguments<'_>) -> Result<Aggregation, Se
         }
     };
     validate_names(&call.database, collection.as_deref())?;
+    // Monitors may ask for its statistics.
+    if call.right == Right::Find {
+        collection.iter().try_for_each(|name| refuse_oplog(&call.database, name))?;
+    }
     let stages = arguments.documents("pipeline")?;
     let stages = arguments.required("pipeline", stages)?;
     let mut pipeline = stages.iter().map(|stage| decode_argument(stage)).collect::<Result<Vec<_>, _>>()?;

@@ -57,7 +57,7 @@ pub async fn run(
         agreed(STREAMS_FEATURE, reported_feature(&serving))?;
     }
     first
-        .of_tail(call, namespace, true, move |serving, rights| {
+        .of_tail(call, namespace, true, move |serving, visible| {
             if !serving.engine.retention().map_err(failed)?.records() {
                 return Err(
                     history_lost("the parameter changeStreamRetention has switched recording off").into()
@@ -77,7 +77,7 @@ pub async fn run(
                     .into());
                 }
             }
-            let stream = ChangeStream::open(&serving.engine, request, &|name| rights.may_read(name));
+            let stream = ChangeStream::open(&serving.engine, request, visible);
             Ok(Some(Box::new(stream.map_err(failed)?)))
         })
         .await

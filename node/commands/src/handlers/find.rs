@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bson::Document;
 use coffer_document::{DocumentError, Hint, Projection};
 use coffer_replica::{ServiceError, Serving};
-use coffer_storage::streams::Tail;
+use coffer_storage::streams::{Namespaces, Tail};
 use coffer_storage::{FindQuery, TailableCursor};
 
 use crate::arguments::Arguments;
@@ -15,7 +15,6 @@ use crate::first_batch::First;
 use crate::query::read_query;
 use crate::read::{Scope, in_database};
 use crate::reply::Reply;
-use crate::tail::Rights;
 
 /// The parsed arguments of a find, and the size of its first batch.
 pub fn read(call: &Call, mut arguments: Arguments<'_>) -> Result<(FindQuery, First), ServiceError> {
@@ -70,7 +69,7 @@ pub async fn run(call: &Call, arguments: Arguments<'_>) -> Result<Reply, Service
     let (database, namespace, scope) =
         (call.database.clone(), call.namespace(&query.collection), call.scope());
     if is_tailable {
-        let open = move |serving: &Arc<Serving>, _: &Rights| {
+        let open = move |serving: &Arc<Serving>, _: &Namespaces| {
             let cursor = in_database(serving, &database, "open a cursor", |id| {
                 TailableCursor::open(&serving.engine, &database, FindQuery { database: id, ..query })
             });

@@ -75,3 +75,15 @@ pub(crate) fn validate_names(database: &str, collection: Option<&str>) -> Result
         Some(name) => validate_namespace(database, name.strip_prefix("system.").unwrap_or(name)),
     }
 }
+
+/// Refuses to read the documents of MongoDB's oplog: a tool that tails an empty one would wait for ever.
+///
+/// # Errors
+/// `CommandNotSupported`.
+pub(crate) fn refuse_oplog(database: &str, collection: &str) -> Result<(), DocumentError> {
+    if (database, collection) != ("local", "oplog.rs") {
+        return Ok(());
+    }
+    let message = "Coffer has no oplog: follow changes with change streams, which drivers open with watch()";
+    Err(DocumentError::named(115, "CommandNotSupported", message))
+}

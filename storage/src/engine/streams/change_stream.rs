@@ -9,7 +9,8 @@ use coffer_keyring::planted;
 use coffer_proto::internal::v1::EventKind;
 
 use super::{
-    Batch, FATAL_ERROR, Position, Shape, Start, Tail, Wanted, Watched, Watcher,
+    Batch, FATAL_ERROR, Namespaces, Position, Shape, Start, Tail, Wanted, Watched, Watcher,
+    database_filter::DatabaseFilter,
     merge::{Covered, Found},
     required::RequiredImages,
     show::invalidate,
@@ -20,6 +21,7 @@ use crate::{
     cluster_time,
     engine::{ADMIN, Engine},
     error::StorageError,
+    raft_types::OWN_TOKENS_FEATURE,
 };
 
 /// What a client asks for.
@@ -47,30 +49,39 @@ pub struct ChangeStream {
     shape: Shape,
     pipeline: EventPipeline,
     required: RequiredImages,
+    databases: Arc<DatabaseFilter>,
     splits: bool,
     tokens: Tokens,
     /// Its start time, until an event has reached it.
     not_before_ms: Option<i64>,
     /// The log index of its start time, if that is a cluster time.
     started_at: Option<u64>,
+    /// The event of the token that it was resumed with, until this member has it.
+    unchecked_token: Option<Position>,
+    /// The last event of another collection that it has passed, and the position that its token has instead.
+    passed_over: Option<(Position, Position)>,
     is_invalidated: bool,
 }
 
 impl ChangeStream {
-    /// Opens a stream. `may_read` is as in [`Wanted`]. Blocks.
+    /// Opens a stream. `visible` is as in [`Wanted`]. Blocks.
     ///
     /// # Errors
     /// The pipeline or the token is refused; `ChangeStreamHistoryLost`; as [`Tail::next_batch`].
-    pub fn open(
-        engine: &Engine,
-        request: StreamRequest,
-        may_read: &dyn Fn(&str) -> bool,
-    ) -> Result<Self, StorageError> {
+    pub fn open(engine: &Engine, request: StreamRequest, visible: &Namespaces) -> Result<Self, StorageError> {
         let StreamRequest { watched, start, shape, pipeline: stages, variables, splits, cluster } = request;
         let (pipeline, tokens) = (EventPipeline::parse(&stages, &variables)?, Tokens(cluster));
         let required = RequiredImages::new(shape, &stages, &variables)?;
-        let mut position = start.position(engine, tokens, || Covered::new(engine, &watched, may_read, 0))?;
-        if matches!(start, Start::ResumeAfter(_) | Start::After(_)) && position.number < u32::MAX {
+        // A stream of one database ends with it, whatever it filters for.
+        let databases =
+            Arc::new(DatabaseFilter::new(if watched == Watched::Set { &stages } else { &[] }, &variables));
+        let is_wanted = |name: &str| visible.touches(name) && !databases.excludes(name);
+        let covered = || Covered::new(engine, &watched, &is_wanted, 0..=engine.published_index());
+        let mut position = start.position(engine, tokens, covered)?;
+        let is_at_event =
+            matches!(start, Start::ResumeAfter(_) | Start::After(_)) && position.number < u32::MAX;
+        let unchecked_token = (is_at_event && watched != Watched::Set).then_some(position);
+        if is_at_event {
             // Planted: a resumed stream is off by one.
             if planted!(SkippedEvent) {
                 position = Position::end_of(position.index);
@@ -81,18 +92,48 @@ impl ChangeStream {
         }
         let (watcher, not_before_ms) = (Watcher::new(engine, &watched, position), start.wall_ms());
         let started_at = if let Start::At(time) = start { cluster_time::to_index(time) } else { None };
-        Ok(Self {
+        let mut stream = Self {
             watched,
             watcher,
             shape,
             pipeline,
             required,
+            databases,
             splits,
             tokens,
             not_before_ms,
             started_at,
+            unchecked_token,
+            passed_over: None,
             is_invalidated: false,
-        })
+        };
+        stream.check_token(engine)?;
+        Ok(stream)
+    }
+
+    /// Refuses the token of an event that this stream doesn't have: its client would miss all that came before it.
+    fn check_token(&mut self, engine: &Engine) -> Result<(), StorageError> {
+        let Some(token) = self.unchecked_token.filter(|token| token.index <= engine.published_index()) else {
+            return Ok(());
+        };
+        // Earlier versions have handed out such tokens for the end of a batch.
+        if engine.was_in_force(OWN_TOKENS_FEATURE, token.index)?
+            && Covered::new(engine, &self.watched, &|_| true, token.index..=token.index)?.lacks(token)?
+        {
+            let message = "cannot resume stream; the resume token was not found: it is from an event of another \
+                 collection or database, so watch what the stream of that token has watched";
+            return Err(DocumentError::named(FATAL_ERROR, "ChangeStreamFatalError", message).into());
+        }
+        self.unchecked_token = None;
+        Ok(())
+    }
+
+    /// The position that its token names, which is never at an event of another collection.
+    fn resumable_position(&self) -> Position {
+        match self.passed_over {
+            Some((event, instead)) if event == self.watcher.position => instead,
+            _ => self.watcher.position,
+        }
     }
 
     fn fill(
@@ -101,11 +142,14 @@ impl ChangeStream {
         wanted: &Wanted<'_>,
         batch: &mut Batch<'_>,
     ) -> Result<(), StorageError> {
-        let watched = self.watched.clone();
-        let covered = Covered::new(engine, &watched, wanted.may_read, self.watcher.position.index)?;
+        self.check_token(engine)?;
+        let (watched, databases) = (self.watched.clone(), self.databases.clone());
+        let is_wanted = |name: &str| wanted.visible.touches(name) && !databases.excludes(name);
+        let covered =
+            Covered::new(engine, &watched, &is_wanted, self.watcher.position.index..=wanted.through)?;
         let mut events = covered.merge(&self.watcher)?;
         while let Some(found) = events.next_event()? {
-            if batch.is_complete() || !self.pass(engine, &found, batch)? {
+            if batch.is_complete() || !self.pass(engine, &found, wanted.visible, batch)? {
                 return Ok(());
             }
         }
@@ -114,9 +158,15 @@ impl ChangeStream {
     }
 
     /// Adds what the stream shows of an event. Returns whether the next one can follow.
-    fn pass(&mut self, engine: &Engine, found: &Found, batch: &mut Batch<'_>) -> Result<bool, StorageError> {
+    fn pass(
+        &mut self,
+        engine: &Engine,
+        found: &Found,
+        visible: &Namespaces,
+        batch: &mut Batch<'_>,
+    ) -> Result<bool, StorageError> {
         self.not_before_ms.take_if(|wall_ms| found.wall_ms >= *wall_ms);
-        let is_own = self.not_before_ms.is_none() && self.covers(found);
+        let is_own = self.not_before_ms.is_none() && self.covers(found) && is_visible(found, visible);
         if found.position > self.watcher.position {
             if is_own && self.shape.includes(found.event.kind(), found.event.is_of_view) {
                 let shown = self.shape.show(engine, found, &self.tokens.of(found.position))?;
@@ -124,6 +174,10 @@ impl ChangeStream {
                 if !self.deliver(shown, found.position, batch)? {
                     return Ok(false);
                 }
+            }
+            if !self.watched.names(&found.event) {
+                let before = Position::end_of(found.position.index.saturating_sub(1));
+                self.passed_over = Some((found.position, self.resumable_position().max(before)));
             }
             self.watcher.position = found.position;
         }
@@ -143,8 +197,7 @@ impl ChangeStream {
             Watched::Collection(..) if *database_id == ADMIN && Some(position.index) == self.started_at => {
                 false
             }
-            Watched::Collection(_, name) => event.name == *name || event.to == *name,
-            Watched::Database(_) | Watched::Set => true,
+            watched => watched.names(event),
         }
     }
 
@@ -205,6 +258,13 @@ impl ChangeStream {
     }
 }
 
+/// The drop of a database concerns all who see any of its collections.
+fn is_visible(Found { database, event, .. }: &Found, visible: &Namespaces) -> bool {
+    event.kind() == EventKind::DropDatabase
+        || visible.includes(database, &event.name)
+        || (event.kind() == EventKind::Rename && visible.includes(database, &event.to))
+}
+
 impl Tail for ChangeStream {
     fn watcher(&mut self) -> &mut Watcher {
         &mut self.watcher
@@ -225,6 +285,6 @@ impl Tail for ChangeStream {
     }
 
     fn resume_token(&self) -> Option<RawDocumentBuf> {
-        Some(self.tokens.of(self.watcher.position))
+        Some(self.tokens.of(self.resumable_position()))
     }
 }

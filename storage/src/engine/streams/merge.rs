@@ -1,6 +1,6 @@
 //! The events of the databases that a stream covers, in the order of their positions.
 
-use std::{collections::BTreeMap, sync::Arc, vec};
+use std::{collections::BTreeMap, ops::RangeInclusive, sync::Arc, vec};
 
 use bytes::Bytes;
 use coffer_keyring::DatabaseId;
@@ -37,7 +37,7 @@ pub struct Covered<'a> {
     /// It has every drop of a database that the others lack, also beyond `through`. Absent if there was none.
     pub admin: Option<State>,
     watched: &'a Watched,
-    may_read: &'a dyn Fn(&str) -> bool,
+    is_wanted: &'a dyn Fn(&str) -> bool,
 }
 
 /// The events of one database.
@@ -63,17 +63,17 @@ pub struct Merge<'a> {
 }
 
 impl<'a> Covered<'a> {
-    /// Opens the databases with writes from the entry `from` on. Blocks.
+    /// Opens the wanted databases that may have writes among the published `entries`. Blocks.
     ///
     /// # Errors
     /// `DatabaseNotFound` if one is dropped or replaced just now; the disk fails.
     pub fn new(
         engine: &Engine,
         watched: &'a Watched,
-        may_read: &'a dyn Fn(&str) -> bool,
-        from: u64,
+        is_wanted: &'a dyn Fn(&str) -> bool,
+        entries: RangeInclusive<u64>,
     ) -> Result<Self, StorageError> {
-        let through = engine.published_index();
+        let (from, through) = entries.into_inner();
         let names: Vec<(Arc<str>, DatabaseId)> = match watched.database() {
             Some(name) => engine.database_id(name).map(|id| (name.into(), id)).into_iter().collect(),
             None => engine.databases().names().map(|(name, id)| (name.into(), id)).collect(),
@@ -84,13 +84,13 @@ impl<'a> Covered<'a> {
         for (name, id) in names {
             let slot = engine.databases().get(id)?;
             let writes_end = slot.instance().map_or_else(|| slot.note().writes_end, |open| open.writes_end());
-            if writes_end > from && may_read(&name) {
+            if writes_end > from && is_wanted(&name) {
                 databases.push((name, engine.state(id)?));
             }
         }
         // Last, and as it is written: a name goes after the record of its drop, but before that is published.
         let admin = if is_older { None } else { Some(State::written(engine.admin()?)) };
-        Ok(Self { through, databases, admin, watched, may_read })
+        Ok(Self { through, databases, admin, watched, is_wanted })
     }
 
     /// The states of all, including the admin database.
@@ -112,11 +112,35 @@ impl<'a> Covered<'a> {
             let (index, record) = record?;
             let events = record.events.unwrap_or_default().events.into_iter();
             let covered = events.filter(|event| {
-                self.watched.database().is_none_or(|name| name == event.name) && (self.may_read)(&event.name)
+                self.watched.database().is_none_or(|name| name == event.name) && (self.is_wanted)(&event.name)
             });
             drops.extend(covered.map(|event| (index, record.wall_ms, event)));
         }
         Ok(drops)
+    }
+
+    /// Whether the event at `position` is certainly not one of what is watched. One that is gone may have been.
+    ///
+    /// # Errors
+    /// The disk fails.
+    pub fn lacks(&self, position: Position) -> Result<bool, StorageError> {
+        if self.states().any(|state| complete_from(state, position).is_err())
+            || !self.drops(position.index)?.is_empty()
+        {
+            return Ok(false);
+        }
+        for (_, state) in &self.databases {
+            let Some((index, record)) = EventLog::of(state)?.records(position).next().transpose()? else {
+                continue;
+            };
+            let mut events = record.events.iter().flat_map(|events| &events.events);
+            if index == position.index
+                && events.any(|event| event.number == position.number && self.watched.names(event))
+            {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     /// The events from the position of `watcher` on, including the one that it is at.

@@ -16,12 +16,15 @@
 //! | `position`, `token` | a place among the events of all databases, and its name for clients |
 //! | `signals` | tells readers whether anything has changed for them |
 //! | `merge` | the events of several databases, in order |
+//! | `namespaces`, `database_filter` | what a stream over the whole set may show, and which databases it wants |
 //! | `start` | where a stream begins |
 //! | `change_stream`, `show`, `required`, `split` | from stored events to the documents that clients get |
 
 mod change_stream;
+mod database_filter;
 pub(super) mod log;
 mod merge;
+mod namespaces;
 mod position;
 mod required;
 mod retention;
@@ -38,6 +41,7 @@ use coffer_document::DocumentError;
 
 pub use self::{
     change_stream::{ChangeStream, StreamRequest},
+    namespaces::Namespaces,
     retention::{RETENTION_PARAMETER, Retention},
     show::{FullDocument, Image, Shape},
     signals::{Watched, Watcher},
@@ -82,8 +86,10 @@ pub struct Wanted<'a> {
     pub documents: usize,
     /// At most so many bytes, unless the first document has more.
     pub bytes: usize,
-    /// Whether it may read the database with this name.
-    pub may_read: &'a dyn Fn(&str) -> bool,
+    /// What it may be shown.
+    pub visible: &'a Namespaces,
+    /// No later entry than this published one: `visible` was read after it, so it includes every grant before an event.
+    pub through: u64,
     /// Ends the read.
     pub cancel: &'a Cancel,
 }
@@ -151,7 +157,8 @@ mod tests {
 
     #[test]
     fn a_search_whose_time_is_over_before_it_begins_takes_some_steps() {
-        let wanted = Wanted { documents: 100, bytes: 1000, may_read: &|_| true, cancel: &Cancel::default() };
+        let (visible, cancel) = (&Namespaces::all(), &Cancel::default());
+        let wanted = Wanted { documents: 100, bytes: 1000, visible, through: 0, cancel };
         let mut batch = Batch::new(&wanted);
         batch.begun -= Batch::LONGEST;
         assert_eq!((0..100).find(|_| batch.is_complete()), Some(Batch::FEWEST_STEPS));

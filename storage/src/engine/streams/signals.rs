@@ -11,7 +11,7 @@ use std::{
 
 use bson::DateTime;
 use coffer_keyring::DatabaseId;
-use coffer_proto::internal::v1::{CollectionRecord, EventKind, Events};
+use coffer_proto::internal::v1::{CollectionRecord, Event, EventKind, Events};
 use tokio::sync::watch;
 
 use super::Position;
@@ -85,6 +85,14 @@ impl Watched {
         match self {
             Self::Set => None,
             Self::Database(database) | Self::Collection(database, _) => Some(database),
+        }
+    }
+
+    /// Whether it follows the collection of an event of its databases.
+    pub(super) fn names(&self, event: &Event) -> bool {
+        match self {
+            Self::Collection(_, name) => event.name == *name || event.to == *name,
+            Self::Database(_) | Self::Set => true,
         }
     }
 
