@@ -12,17 +12,17 @@ fn insert(database: &str, collection: &str) -> Document {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_token_of_another_collection_is_refused() -> anyhow::Result<()> {
     let cluster = ClusterBuilder::new("foreign-token").members(1).start().await?;
-    let address = cluster.member(1).address().to_string();
-    let mut connection = MongoConnection::open(&address).await?;
-    let mut orders = ChangeStream::open(&address, Scope::Collection("shop", "orders"), doc! {}).await?;
+    let address = cluster.member(1).address();
+    let mut connection = MongoConnection::open(address).await?;
+    let mut orders = ChangeStream::open(address, Scope::Collection("shop", "orders"), doc! {}).await?;
     for collection in ["orders", "people"] {
         connection.run(&insert("shop", collection), None).await?;
     }
     let event = orders.take(1).await?.remove(0);
     let token = event.get_document("_id")?.get_str("_data")?;
-    let refused = events_after(&address, Scope::Collection("shop", "people"), token, 1).await.map(drop);
+    let refused = events_after(address, Scope::Collection("shop", "people"), token, 1).await.map(drop);
     assert_eq!(refused.as_ref().err().and_then(refusal_code), Some(280), "{refused:?}");
-    let next = events_after(&address, Scope::Database("shop"), token, 1).await?;
+    let next = events_after(address, Scope::Database("shop"), token, 1).await?;
     assert_eq!(next[0].get_document("ns")?.get_str("coll")?, "people");
     cluster.finish()
 }
@@ -30,7 +30,7 @@ async fn the_token_of_another_collection_is_refused() -> anyhow::Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_reader_of_the_oplog_is_sent_to_change_streams() -> anyhow::Result<()> {
     let cluster = ClusterBuilder::new("no-oplog").members(1).start().await?;
-    let mut connection = MongoConnection::open(&cluster.member(1).address().to_string()).await?;
+    let mut connection = MongoConnection::open(cluster.member(1).address()).await?;
     for mut command in [
         doc! { "find": "oplog.rs", "tailable": true, "awaitData": true },
         doc! { "find": "oplog.rs", "sort": { "$natural": -1 }, "limit": 1 },
@@ -48,9 +48,8 @@ async fn a_reader_of_the_oplog_is_sent_to_change_streams() -> anyhow::Result<()>
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stream_over_the_set_outlives_the_drop_of_a_database_that_it_filters_out() -> anyhow::Result<()> {
     let cluster = ClusterBuilder::new("filtered-drop").members(1).start().await?;
-    let address = cluster.member(1).address().to_string();
-    let (mut writer, reader) =
-        (MongoConnection::open(&address).await?, MongoConnection::open(&address).await?);
+    let address = cluster.member(1).address();
+    let (mut writer, reader) = (MongoConnection::open(address).await?, MongoConnection::open(address).await?);
     let filter = Some(doc! { "ns.db": { "$in": ["shop", "stock"] } });
     let (mut stream, _) = ChangeStream::open_on(reader, Scope::Set, doc! {}, filter, 0).await?;
     for command in

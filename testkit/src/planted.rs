@@ -50,7 +50,7 @@ pub enum Bug {
     SkippedEvent,
     /// `storage/src/engine/streams/change_stream.rs`: a resumed change stream gets the event of its token again.
     RepeatedEvent,
-    /// `storage/src/engine/evaluate/selection.rs`: a write of many documents follows an index over several windows.
+    /// `storage/src/engine/evaluate/selection/mod.rs`: a write of many documents follows an index over several windows.
     KeyMovesBetweenWindows,
     /// `storage/src/engine/sequencer/commit.rs`: a serializable commit ignores that an index has got its first array.
     PlanOutsideReadSet,

@@ -19,8 +19,8 @@ pub use feature::{
     STATE_FEATURE, STREAMS_FEATURE, TRANSACTIONS_FEATURE, USERS_FEATURE, record_of_feature, required_feature,
 };
 pub(crate) use feature::{
-    BACKUP_RECORDS, OWN_TOKENS_FEATURE, PARAMETER_RECORDS, ROLE_RECORDS, TRIALS_FEATURE, USER_RECORDS,
-    feature_of_record,
+    BACKUP_RECORDS, OWN_TOKENS_FEATURE, PARAMETER_RECORDS, RECORD_ORDER_FEATURE, ROLE_RECORDS,
+    TRIALS_FEATURE, USER_RECORDS, feature_of_record,
 };
 pub use proposal::{Outcome, Proposal};
 pub use types::{Entry, LeaderId, LogId, Membership, SnapshotMeta, StoredMembership, TypeConfig, Vote};

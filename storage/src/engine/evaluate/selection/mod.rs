@@ -6,18 +6,20 @@
 //! Invariant: a write of many documents changes one that matches from its start to its end exactly once. So it follows an index
 //! only while nothing else can change that, and otherwise a [worklist](super::worklist).
 
+mod record_order;
+
 use bson::Document;
 use coffer_document::{
     Direction, DocumentError, Filter, Hint, Match, Metadata, Plan, PlanRequest, ReadCollection as _, Sort,
-    SortKey, Source, code,
+    SortKey, code,
 };
 use coffer_keyring::planted;
-use coffer_proto::internal::v1::{CollectionRecord, IndexReference, ScanPlace, ScanPosition, ScanWindow};
+use coffer_proto::internal::v1::{CollectionRecord, IndexReference, ScanPosition, ScanWindow};
 
 use super::{
     Evaluation, Evaluator, Worklist, position, scouting,
     window::{Pause, Window, max_documents},
-    worklist::{Portion, has_entries},
+    worklist::has_entries,
 };
 use crate::{
     engine::{
@@ -27,7 +29,7 @@ use crate::{
     },
     error::StorageError,
     instance::{CollectionCatalog, CollectionId, Index},
-    raft_types::{EFFECTS_FEATURE, TRIALS_FEATURE, wire::WireError},
+    raft_types::{EFFECTS_FEATURE, RECORD_ORDER_FEATURE, TRIALS_FEATURE, wire::WireError},
 };
 
 /// How many candidates a sort over several windows keeps, in case the first ones are deleted before the end. If all
@@ -36,9 +38,6 @@ const FIRST_DOCUMENTS: usize = 16;
 
 /// The cells and documents that the search for the nearest match reads, before windows take over.
 const NEAREST_STEPS: usize = 2048;
-
-/// The index entries that one evaluation reads for a worklist, in some milliseconds.
-const LISTED_AT_ONCE: u64 = if cfg!(test) { 100 } else { 32 << 10 };
 
 /// What a command searches for.
 #[derive(Clone)]
@@ -179,7 +178,13 @@ impl<'a> Searched<'a> {
         let id = CollectionId(self.record.id);
         let catalog = self.state.catalog().collection(id);
         let mut begun = position::decode(&wanted.window.after)?;
+        // An effect that is too large for an entry leaves one window to the members.
+        let members_scan =
+            self.evaluator == Evaluator::Members && self.feature >= RECORD_ORDER_FEATURE && wanted.multi;
         match &begun {
+            Some(position) if position.in_record_order && members_scan => {
+                return self.scan_records(wanted, position.scans.first(), &mut take);
+            }
             Some(position) if position.in_record_order && self.tries && wanted.multi => {
                 return self.take_in_record_order(wanted, &catalog, position.scans.first(), None, &mut take);
             }
@@ -203,12 +208,14 @@ impl<'a> Searched<'a> {
         }
         let in_record_order = begun.as_ref().is_some_and(|begun| begun.in_record_order);
         let plan = self.plan(wanted, hint.as_ref(), begun.as_ref(), &view, changes.is_some())?;
+        let begins_in_index = wanted.multi && begun.is_none() && plan.collection_scan().is_none();
+        if members_scan && begins_in_index {
+            return self.scan_records(wanted, None, &mut take);
+        }
         // Planted: other writes move a document's keys past the position of the scan.
         let must_end_at_once = self.evaluator == Evaluator::Sequencer
             && self.tries
-            && wanted.multi
-            && begun.is_none()
-            && plan.collection_scan().is_none()
+            && begins_in_index
             && !planted!(KeyMovesBetweenWindows);
         if let Some(position) = &begun
             && !follows(&plan, &view, position)
@@ -232,55 +239,6 @@ impl<'a> Searched<'a> {
             true => WindowEnd::Restart(position::at_record(Vec::new())),
             false => WindowEnd::Next(next),
         })
-    }
-
-    /// As [`Searched::take`], for many documents from `place` on, or from the first. `by_index` is a plan over all indexes.
-    fn take_in_record_order(
-        &self,
-        wanted: &Selection,
-        catalog: &CollectionCatalog,
-        place: Option<&ScanPlace>,
-        by_index: Option<Plan>,
-        take: &mut dyn FnMut(Match) -> Result<usize, StorageError>,
-    ) -> Result<WindowEnd, StorageError> {
-        let (view, own) = (self.with_all_indexes(catalog), Worklist::default());
-        let worklist = self.worklist.unwrap_or(&own);
-        let owner = (self.state.instance.id().0, self.record.id);
-        let from = match place {
-            Some(ScanPlace { after, with: false, .. }) if !after.is_empty() => [&after[..], &[0]].concat(),
-            Some(ScanPlace { after, .. }) => after.to_vec(),
-            None => Vec::new(),
-        };
-        let mut kept = worklist.listing();
-        // The state of a sequencer changes, so it can't go on with a listing.
-        let is_usable = kept.as_ref().is_some_and(|listing| {
-            place.is_some()
-                && listing.covers(owner, &from)
-                && (listing.is_complete() || self.evaluator != Evaluator::Sequencer)
-        });
-        let listing = match &mut *kept {
-            Some(listing) if is_usable => listing,
-            kept => {
-                let plan = by_index
-                    .map_or_else(|| self.plan(wanted, wanted.hint.as_ref(), None, &view, false), Ok)?;
-                // The hint of such an index selects documents.
-                let is_optional = wanted.hint.is_none() || !omits_documents(&plan, &view);
-                kept.insert(worklist.begin(owner, plan, &from, is_optional))
-            }
-        };
-        listing.read(
-            &view,
-            self.record.documents,
-            if self.worklist.is_some() { LISTED_AT_ONCE } else { u64::MAX },
-        )?;
-        if !listing.is_complete() {
-            return Ok(WindowEnd::Next(position::at_record(from)));
-        }
-        let Portion { plan, next } = listing.portion(&view, &from, max_documents(&wanted.window) as usize);
-        let scans = vec![place.cloned().unwrap_or_default()];
-        let begun = ScanPosition { scans, in_record_order: true, ..ScanPosition::default() };
-        let within = self.take_window(wanted, &view, &plan, begun, take)?;
-        Ok(WindowEnd::Next(next.filter(|_| within.is_empty()).map_or(within, position::at_record)))
     }
 
     /// Runs `plan` for one window from the position `begun`. Returns where the next one starts, if there are more.
@@ -436,30 +394,6 @@ impl<'a> Searched<'a> {
         }
     }
 
-    /// The best plan of an update of many documents, if it can't follow that even for one window: it has several scans, or an
-    /// index that the update `changes`.
-    fn plan_for_worklist(
-        &self,
-        wanted: &Selection,
-        catalog: &CollectionCatalog,
-        changes: Option<&dyn Fn(&str) -> bool>,
-    ) -> Result<Option<Plan>, StorageError> {
-        let Some(changes) = changes.filter(|_| self.tries && wanted.multi) else { return Ok(None) };
-        let indexes = usable_indexes(catalog, &|_| true, None);
-        if indexes.is_empty() {
-            return Ok(None);
-        }
-        let plan = self.plan(wanted, wanted.hint.as_ref(), None, &self.with_all_indexes(catalog), false)?;
-        let is_changed = plan.scans().iter().any(
-            |scan| matches!(scan.source, Source::Index(place) if !has_only(indexes[place], &|path| !changes(path))),
-        );
-        Ok((!plan.reads_all() && (is_changed || plan.scans().len() > 1)).then_some(plan))
-    }
-
-    fn with_all_indexes<'c>(&'c self, catalog: &'c CollectionCatalog) -> CollectionReader<'c> {
-        CollectionReader::new(self.state, self.record, usable_indexes(catalog, &|_| true, None))
-    }
-
     /// An unreadable entry is corrupted: that is an error of this member, whose result must not differ from the
     /// others'.
     fn not_of_the_request(&self, error: StorageError) -> StorageError {
@@ -503,13 +437,6 @@ fn hint(
     let is_there = catalog.indexes.iter().any(|index| is_shown(index) && answers(index));
     let gives_way = is_there && !usable.iter().any(|index| answers(index));
     (!gives_way).then(|| hint.clone())
-}
-
-/// Whether a plan has a sparse or partial index.
-fn omits_documents(plan: &Plan, view: &CollectionReader<'_>) -> bool {
-    let indexes = view.candidates();
-    let omits = |place: usize| indexes[place].spec.is_sparse() || indexes[place].spec.is_partial();
-    plan.scans().iter().any(|scan| matches!(scan.source, Source::Index(place) if omits(place)))
 }
 
 /// Whether plans may use the index at all.
