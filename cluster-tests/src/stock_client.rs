@@ -41,8 +41,8 @@ pub enum Program {
     Mongosh(&'static str),
     /// `compare/replay.py`, with all recorded cases.
     RecordedCases,
-    /// `compare/migration.py`, from one small set of Coffer to another.
-    Migration,
+    /// A part of `compare/migration.py`, from one small set of Coffer to another.
+    Migration(&'static str),
     /// The crate in `clients/rust`.
     Rust,
 }
@@ -105,7 +105,7 @@ impl StockClient {
             Program::RecordedCases => {
                 ("replay", installed.join("python/bin/python"), vec![REPLAY.to_owned()])
             }
-            Program::Migration => {
+            Program::Migration(part) => {
                 let programs = format!(
                     "--coffer={}",
                     crate::binaries::Binaries::find()?.cofferd.with_file_name("").display()
@@ -113,7 +113,7 @@ impl StockClient {
                 (
                     "migration",
                     installed.join("python/bin/python"),
-                    [MIGRATION, "live", "--orders=3000", &programs].map(str::to_owned).into(),
+                    [MIGRATION, part, "--orders=3000", "--pauses=10", &programs].map(str::to_owned).into(),
                 )
             }
             Program::Rust => ("rust", installed.join("rust/debug/coffer-stock-rust-driver"), Vec::new()),

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use coffer_cluster_tests::checkers::Verdict;
-use coffer_cluster_tests::faults::membership::{AddRemove, Replace, Transfer};
+use coffer_cluster_tests::faults::membership::{AddRemove, Replace, StartWithout, Transfer};
 use coffer_cluster_tests::faults::{Battlefield, Fault, Injection, run_settings};
 use coffer_cluster_tests::history::{Event, EventKind, Value};
 use coffer_cluster_tests::workloads::{Clients, ClientsOptions, Members, Session};
@@ -105,4 +105,25 @@ async fn leaders_and_members_change_and_nothing_is_lost() -> anyhow::Result<()> 
     invariants::settled(&mut cluster, &ledger, &options.database, &options.collection, SOON).await?;
     ensure!(cluster.departed().len() == 5);
     cluster.finish()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_majority_that_starts_without_a_member_commits_transactions() -> anyhow::Result<()> {
+    let mut rng = seeded();
+    let mut field = Battlefield::new(ClusterBuilder::new("chaos-faults-absent").start().await?);
+    for (mut fault, members) in [(StartWithout::follower(), 3), (StartWithout::learner(), 4)] {
+        let before = field.cluster.wait_serving(SOON).await?;
+        // It is installed only after a commit.
+        installed(&fault.install(&mut field, &mut rng).await?)?;
+        let running =
+            field.cluster.members_mut().iter_mut().filter_map(|member| member.is_running().then_some(()));
+        ensure!(running.count() == members - 1 && field.cluster.ids().len() == members);
+        ensure!(field.cluster.wait_serving(SOON).await? != before, "member {before} leads on");
+        ensure!(voters(&field.cluster).await? == [1, 2, 3]);
+        fault.lift(&mut field).await?;
+        field.settle().await?;
+        ensure!(field.is_whole() && field.cluster.ids() == [1, 2, 3]);
+    }
+    invariants::identical_members(&mut field.cluster, SOON).await?;
+    field.cluster.finish()
 }

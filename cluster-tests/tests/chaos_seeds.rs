@@ -48,7 +48,13 @@ async fn holds(seed: u64, members: u64, at_once: usize) -> anyhow::Result<()> {
     }
     for history in &done.histories {
         let acknowledged = history.count(EventKind::Ok);
-        ensure!(acknowledged > 100, "{}: only {acknowledged} operations were acknowledged", history.workload);
+        // It makes a dozen calls for two acknowledgements.
+        let least = if history.workload == "txn-predicates" { 20 } else { 100 };
+        ensure!(
+            acknowledged > least,
+            "{}: only {acknowledged} operations were acknowledged",
+            history.workload
+        );
     }
     let installed = done.report.timeline.faults.iter().filter(|span| span.outcome == "installed").count();
     ensure!(installed >= MIN_FAULTS, "only {installed} faults took");

@@ -2,12 +2,14 @@
 //! back.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
-use coffer_cluster_tests::checkers::{Checker as _, IsolationLevel, Verdict};
-use coffer_cluster_tests::history::{EventKind, History, edn};
-use coffer_cluster_tests::workloads::{self, Clients, ClientsOptions};
+use coffer_client::Isolation;
+use coffer_cluster_tests::checkers::{Checker as _, IsolationLevel, NoWriteSkew, Verdict};
+use coffer_cluster_tests::history::{EventKind, History, Value, edn};
+use coffer_cluster_tests::workloads::{self, Clients, ClientsOptions, Predicates};
 use coffer_cluster_tests::{Cluster, ClusterBuilder, wait_for};
 use coffer_testkit::seeded;
 use rand::RngExt as _;
@@ -15,6 +17,10 @@ use rand_chacha::ChaCha8Rng;
 
 /// Steps of each workload.
 const STEPS: u64 = 300;
+
+/// The positions of the kinds of index and read in the value of a claim.
+const INDEX: usize = 1;
+const READ: usize = 2;
 
 /// The functions of each workload, and whether the data sometimes rejects them.
 fn functions(workload: &str) -> BTreeMap<&'static str, bool> {
@@ -30,9 +36,24 @@ fn functions(workload: &str) -> BTreeMap<&'static str, bool> {
         "session" => &[("write", false), ("read", false)],
         "causal" => &[("insert", false), ("read", false)],
         "streams" => &[("write", true), ("bulk", false), ("transaction", true), ("watch", false)],
+        "multi-writes" => &[("move", false)],
+        "txn-predicates" => &[("claim", true), ("read", false)],
+        "stream-times" => &[("write", false)],
+        "drops" => &[("read", false)],
         other => panic!("{other}: what are its functions?"),
     };
     functions.iter().copied().collect()
+}
+
+/// The further functions of a workload, which are expensive and therefore rare.
+fn rare_functions(workload: &str) -> &'static [&'static str] {
+    match workload {
+        "causal" => &["drop"],
+        "multi-writes" => &["update-many", "delete-many", "read"],
+        "stream-times" => &["write-many", "transaction", "watch"],
+        "drops" => &["snapshot", "commit", "drop", "watch"],
+        _ => &[],
+    }
 }
 
 fn members(cluster: &Cluster) -> Vec<(u64, String)> {
@@ -57,12 +78,17 @@ async fn start_all(
     Ok(running)
 }
 
+/// How many ordinary steps one of `clients` counts as: a round of `txn-predicates` has a dozen calls.
+fn weight(clients: &Clients) -> u64 {
+    if clients.workload().name() == "txn-predicates" { 5 } else { 1 }
+}
+
 /// Waits until every workload has made this many further steps.
 async fn progress(running: &[Clients], steps: u64) -> anyhow::Result<()> {
     let before: Vec<u64> = running.iter().map(Clients::steps).collect();
     wait_for("every workload to go on", Duration::from_secs(180), async || {
         let mut both = running.iter().zip(&before);
-        match both.find(|(clients, before)| clients.steps() < **before + steps) {
+        match both.find(|(clients, before)| clients.steps() < **before + steps / weight(clients)) {
             Some((clients, before)) => Err(format!("{clients:?}, from {before} on")),
             None => Ok(()),
         }
@@ -101,8 +127,7 @@ async fn every_workload_does_what_it_says() -> anyhow::Result<()> {
 
         let known = functions(name);
         let mut seen: BTreeSet<_> = history.events.iter().map(|event| event.function.as_str()).collect();
-        // Only in long runs.
-        seen.remove("drop");
+        seen.retain(|function| !rare_functions(name).contains(function));
         // Only at the end, where its checker requires it.
         seen.remove("compare");
         assert_eq!(seen, known.keys().copied().collect(), "{name}");
@@ -170,6 +195,103 @@ async fn write_skew_is_found_under_snapshot_isolation() -> anyhow::Result<()> {
     assert!(violations.iter().all(|violation| violation.what.starts_with("write skew")), "{violations:?}");
     cluster.wait_converged(Duration::from_secs(10)).await?;
     cluster.finish()
+}
+
+/// Transfers leadership until that has happened twice within an `update-many` of `clients`.
+async fn change_leader_during_update(cluster: &Cluster, clients: &Clients) -> anyhow::Result<()> {
+    let open_update = || {
+        let events = clients.recorder().history().events;
+        let last = events.into_iter().rfind(|event| event.function == "update-many");
+        last.filter(|event| event.kind == EventKind::Invoke).map(|event| event.index)
+    };
+    let (admin, mut interrupted) = (cluster.client()?.admin(), None);
+    for _ in 0..2 {
+        let update = wait_for("a change of leader within an update", Duration::from_secs(120), async || {
+            let update = open_update().filter(|update| Some(*update) != interrupted).ok_or("none runs")?;
+            admin.transfer_leader(None).await.map_err(|error| error.to_string())?;
+            if open_update() == Some(update) { Ok(update) } else { Err("it had ended".to_owned()) }
+        });
+        interrupted = Some(update.await?);
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn rare_operations_are_acknowledged_and_break_no_invariant() -> anyhow::Result<()> {
+    let mut rng = seeded();
+    let cluster = ClusterBuilder::new("chaos-rare").start().await?;
+    let mut running = Vec::new();
+    for name in ["multi-writes", "stream-times", "drops"] {
+        let mut options = ClientsOptions::new(rng.random(), members(&cluster));
+        (options.clients, options.pause) = (2, Duration::from_millis(50));
+        running.push(Clients::start(workloads::by_name(name).unwrap().into(), options).await?);
+    }
+    change_leader_during_update(&cluster, &running[0]).await?;
+    for mut clients in running {
+        let name = clients.workload().name();
+        wait_for(&format!("each function of {name}"), Duration::from_secs(180), async || {
+            let history = clients.recorder().history();
+            let missing =
+                rare_functions(name).iter().find(|function| count(&history, function, EventKind::Ok) == 0);
+            missing.map_or(Ok(()), |function| Err(format!("no {function} was acknowledged")))
+        })
+        .await?;
+        let history = clients.finish().await?;
+        holds(&clients, &history);
+    }
+    cluster.finish()
+}
+
+/// Runs `rounds` of `txn-predicates`. Returns the most claims that were acknowledged in one round, for the cases that
+/// agree in `parts` of their values. Each occurs several times, so an election in between changes nothing.
+async fn most_commits(
+    isolation: Isolation,
+    rounds: u64,
+    parts: &[RangeInclusive<usize>],
+) -> anyhow::Result<BTreeMap<Vec<Value>, usize>> {
+    let cluster = ClusterBuilder::new("chaos-predicates").start().await?;
+    let options =
+        ClientsOptions { pause: Duration::ZERO, ..ClientsOptions::new(seeded().random(), members(&cluster)) };
+    let mut clients = Clients::start(Arc::new(Predicates::new(isolation)), options).await?;
+    // In parts, each with its own timeout.
+    while clients.steps() < rounds {
+        progress(std::slice::from_ref(&clients), 100).await?;
+    }
+    let history = clients.finish().await?;
+    assert_eq!(NoWriteSkew.check(&history).is_violated(), isolation == Isolation::Snapshot);
+    let mut commits = BTreeMap::<&[Value], usize>::new();
+    for event in history.events.iter().filter(|event| event.function == "claim") {
+        *commits.entry(event.value.as_list().unwrap()).or_default() +=
+            usize::from(event.kind == EventKind::Ok);
+    }
+    let mut most = BTreeMap::new();
+    for (case, commits) in commits {
+        for part in parts {
+            let known = most.entry(case[part.clone()].to_vec()).or_insert(0);
+            *known = commits.max(*known);
+        }
+    }
+    cluster.finish().map(|()| most)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn one_serializable_claim_commits_with_every_index_and_read() -> anyhow::Result<()> {
+    let rounds = Predicates::combinations();
+    let mut most = most_commits(Isolation::Serializable, rounds, &[INDEX..=READ]).await?;
+    assert_eq!(most.len() as u64, rounds / 4, "an index can't be created");
+    most.retain(|_, commits| *commits != 1);
+    assert_eq!(most, BTreeMap::new());
+    Ok(())
+}
+
+/// So it is the reads that make serializable claims conflict, and not their writes.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn both_claims_commit_under_snapshot_isolation() -> anyhow::Result<()> {
+    let rounds = Predicates::combinations() / 10;
+    let mut most = most_commits(Isolation::Snapshot, rounds, &[INDEX..=INDEX, READ..=READ]).await?;
+    most.retain(|_, commits| *commits != 2);
+    assert_eq!(most, BTreeMap::new());
+    Ok(())
 }
 
 /// Leaders are killed and frozen under all workloads: some outcomes are unknown, and every invariant holds.

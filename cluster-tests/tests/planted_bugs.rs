@@ -70,6 +70,12 @@ const TABLE: &[Planted] = &[
     planted("unknown-without-read-index", COMMITS_IN_FLIGHT, 6, &["was refused but appended"]),
     planted("skipped-event", STREAMS, 1, &["was made but never arrived"]),
     planted("repeated-event", STREAMS, 1, &["arrived twice"]),
+    planted("key-moves-between-windows", MULTI_WRITES, 3, &["documents that matched throughout"]),
+    planted("plan-outside-read-set", PREDICATES, 3, &["write skew in round"]),
+    planted("unordered-log-times", STREAM_TIMES, 3, &["VIOLATED stream-times ordered-times"]),
+    planted("version-guessed-from-peers", DEAD_LEARNER, 3, &["a majority refuses transactions"]),
+    planted("drop-outside-sequencer", DROPS, 6, &["is half applied"]),
+    planted("drop-forgotten-at-restart", DROPS, 6, &["reads [] at index"]),
 ];
 
 /// The report of a member with wrong data.
@@ -133,6 +139,23 @@ const COMMITS_IN_FLIGHT: Sought = Run(&[
 /// Change streams, which are resumed all the time even without faults.
 const STREAMS: Sought =
     Run(&["--minutes", "0.05", "--pause", "5", "--workload", "streams", "--faults", "none"]);
+
+/// Writes of many documents, whose keys change meanwhile.
+const MULTI_WRITES: Sought = Run(&["--minutes", "0.05", "--workload", "multi-writes", "--faults", "none"]);
+
+/// Serializable transactions on new indexes.
+const PREDICATES: Sought = Run(&["--minutes", "0.05", "--workload", "txn-predicates", "--faults", "none"]);
+
+/// Streams from a time, beside a write that waits for a lock.
+const STREAM_TIMES: Sought = Run(&["--minutes", "0.05", "--workload", "stream-times", "--faults", "none"]);
+
+/// Transactions under a leader that has never heard from a learner.
+const DEAD_LEARNER: Sought =
+    Run(&["--minutes", "0.05", "--workload", "txn-snapshot", "--faults", "member-dead-learner"]);
+
+/// Drops of a database during commits, and snapshot reads of it after a restart.
+const DROPS: Sought =
+    Run(&["--minutes", "0.05", "--pause", "10", "--workload", "drops", "--faults", "process-kill-all"]);
 
 /// Without faults.
 const QUIET: Sought = Run(&["--minutes", "0.05", "--workload", "set", "--faults", "none"]);

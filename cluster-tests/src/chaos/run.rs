@@ -56,11 +56,13 @@ pub async fn run_with(
     let watcher = Watcher::start(members.clone(), start);
     let marker = format!("marker-{:016x}{:016x}", rng.random::<u64>(), rng.random::<u64>());
     let markers = Markers::start(&cluster.client()?, marker);
+    let mut field = Battlefield::new(cluster);
     let mut clients = Vec::new();
     for workload in &workloads {
         let own = ClientsOptions {
             clients: options.clients,
             pause: options.pause,
+            clocks: field.clocks.clone(),
             start,
             // The longer the run, the more there is to read.
             finish: LAST_READS + options.length,
@@ -69,7 +71,6 @@ pub async fn run_with(
         clients.push(Clients::start(Arc::clone(workload), own).await?);
     }
 
-    let mut field = Battlefield::new(cluster);
     let schedule = Schedule::new(rng.random(), faults.len());
     let nemesis = Nemesis::new(&mut field, faults, (options.at_once, options.recovery), start, &watcher);
     let faults = nemesis.run(schedule, options.length, options.min_faults).await;

@@ -1,13 +1,14 @@
 //! Assigns checkers to workloads.
 
 use super::{
-    AppendLists, CausalCounts, Checker, ConstantTotal, ExactlyOnce, IsolationLevel, LinearizableAccounts,
-    LinearizableRegister, LostOrPhantom, MonotonicSession, NoNegative, OneWinner, SnapshotScan,
-    StreamedChanges,
+    AppendLists, CausalCounts, ChangedOnce, Checker, CommitsBeforeDrop, ConstantTotal, ExactlyOnce,
+    IsolationLevel, LinearizableAccounts, LinearizableRegister, LostOrPhantom, MonotonicSession, NoNegative,
+    NoWriteSkew, OneWinner, OrderedTimes, RepeatableSnapshots, SnapshotScan, StreamedChanges,
+    TransactionsSupported,
 };
 
 /// The names of all workloads that have checkers.
-pub const WORKLOADS: [&str; 13] = [
+pub const WORKLOADS: [&str; 17] = [
     "register",
     "append",
     "transfers",
@@ -21,6 +22,10 @@ pub const WORKLOADS: [&str; 13] = [
     "txn-serializable",
     "txn-transfers",
     "streams",
+    "multi-writes",
+    "txn-predicates",
+    "stream-times",
+    "drops",
 ];
 
 /// The checkers of the workload `name`; none if it doesn't exist.
@@ -37,9 +42,13 @@ pub fn for_workload(name: &str) -> Vec<Box<dyn Checker>> {
         "retries" => vec![Box::new(ExactlyOnce)],
         "session" => vec![Box::new(MonotonicSession)],
         "causal" => vec![Box::new(CausalCounts)],
-        "txn-snapshot" => vec![Box::new(IsolationLevel::Snapshot)],
+        "txn-snapshot" => vec![Box::new(IsolationLevel::Snapshot), Box::new(TransactionsSupported)],
         "txn-serializable" => vec![Box::new(IsolationLevel::Serializable)],
         "streams" => vec![Box::new(StreamedChanges)],
+        "multi-writes" => vec![Box::new(ChangedOnce)],
+        "txn-predicates" => vec![Box::new(NoWriteSkew)],
+        "stream-times" => vec![Box::new(OrderedTimes)],
+        "drops" => vec![Box::new(CommitsBeforeDrop), Box::new(RepeatableSnapshots)],
         _ => Vec::new(),
     }
 }

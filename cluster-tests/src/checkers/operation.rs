@@ -1,8 +1,8 @@
 //! Operations of a history, for the checkers.
 
-use super::Violation;
 use super::show::Show;
 use super::verdict::MAX_VIOLATIONS;
+use super::{Verdict, Violation};
 use crate::history::{Event, EventKind, History, Value};
 
 /// An invocation with its completion.
@@ -65,6 +65,11 @@ impl<'a> Operation<'a> {
     /// The index of its completion: it took effect before. `u64::MAX` if the outcome is unknown.
     pub fn returned(&self) -> u64 {
         self.completion.filter(|event| event.kind != EventKind::Info).map_or(u64::MAX, |event| event.index)
+    }
+
+    /// The verdict of a checker that can't interpret it.
+    pub(super) fn malformed(&self) -> Verdict {
+        Verdict::Undecided(format!("event {} is not a valid {}", self.invoked(), self.function()))
     }
 
     /// The indexes of its events, as evidence.

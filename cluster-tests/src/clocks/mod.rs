@@ -5,11 +5,15 @@
 //! does the same, but allocates memory to tell the time, and jemalloc reads the time before it can allocate: a member
 //! deadlocks.
 
+mod epoch;
+
 use std::fs::{self, OpenOptions};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
+
+pub use epoch::ClockEpoch;
 
 /// The library, compiled by `build.rs`. Empty on unsupported systems.
 const LIBRARY: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/clock.so"));

@@ -6,6 +6,7 @@ use anyhow::ensure;
 use coffer_keyring::kms::KeyState;
 use coffer_keyring::kms::local::LocalFault;
 
+use crate::clocks::ClockEpoch;
 use crate::cluster::Cluster;
 use crate::member::Member;
 
@@ -17,6 +18,8 @@ const LEAVING: &str = "leaving";
 pub struct Battlefield {
     /// The members, the keys and the processes.
     pub cluster: Cluster,
+    /// Tells workloads when a wall clock is wrong.
+    pub clocks: ClockEpoch,
     /// Members reserved by a fault, by its name: no second fault affects them, except [`Battlefield::everybody`].
     held: Vec<(u64, &'static str)>,
     /// A fault of all members (all killed at once, a ring of partitions) reserves everything.
@@ -46,6 +49,7 @@ impl Battlefield {
         let last_id = cluster.ids().into_iter().max().unwrap_or_default();
         Self {
             cluster,
+            clocks: ClockEpoch::default(),
             held: Vec::new(),
             everybody: None,
             last_id,

@@ -55,6 +55,7 @@ impl Fault for ClockJump {
         };
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
         let offset = offset(rng, i64::try_from(now)?);
+        field.clocks.begin_fault();
         field.cluster.set_clock(id, offset)?;
         self.victim = Some(id);
         Ok(Injection::Installed(format!("the clock of member {id} differs by {offset:+} s")))
@@ -64,6 +65,7 @@ impl Fault for ClockJump {
         if let Some(id) = self.victim.take().filter(|id| field.cluster.ids().contains(id)) {
             field.cluster.set_clock(id, 0)?;
         }
+        field.clocks.end_fault();
         field.release(NAME);
         Ok(())
     }

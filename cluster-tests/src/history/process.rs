@@ -21,6 +21,11 @@ impl Process {
         self.id
     }
 
+    /// Another process of the same history, for an operation that overlaps one of this.
+    pub fn sibling(&self) -> Self {
+        self.recorder.process()
+    }
+
     /// Records the invocation of `function` with `value`. Call it directly before the call is sent.
     pub fn invoke(&mut self, function: &str, value: Value) {
         assert!(self.open.is_none(), "a process has one operation at a time");

@@ -30,6 +30,11 @@ impl Value {
         Self::List(items.into_iter().collect())
     }
 
+    /// A list of numbers.
+    pub fn ints(numbers: impl IntoIterator<Item = i64>) -> Self {
+        Self::list(numbers.into_iter().map(Self::Int))
+    }
+
     /// A map; the last of several entries with the same key counts.
     pub fn map(entries: impl IntoIterator<Item = (Value, Value)>) -> Self {
         let sorted: std::collections::BTreeMap<_, _> = entries.into_iter().collect();
@@ -39,6 +44,12 @@ impl Value {
     /// The number, if it is one.
     pub fn as_int(&self) -> Option<i64> {
         if let Self::Int(number) = self { Some(*number) } else { None }
+    }
+
+    /// The items, if it is a list of `N` numbers.
+    pub fn as_ints<const N: usize>(&self) -> Option<[i64; N]> {
+        let numbers: Option<Vec<i64>> = self.as_list()?.iter().map(Self::as_int).collect();
+        numbers?.try_into().ok()
     }
 
     /// The items, if it is a list.

@@ -58,7 +58,7 @@ pub(super) fn is_acknowledged_write(event: &Event) -> bool {
 
 fn is_write(event: &Event) -> bool {
     let reads = match event.function.as_str() {
-        "read" | "scan" | "watch" | "compare" => true,
+        "read" | "scan" | "watch" | "compare" | "snapshot" => true,
         "txn" => event.value.as_list().is_some_and(|parts| {
             parts
                 .iter()

@@ -12,6 +12,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use super::{MemberClients, Members, Workload, WorkloadContext};
+use crate::clocks::ClockEpoch;
 use crate::history::{History, Recorder};
 
 /// The timeout of a call that sets a workload up. That of its steps may be meant to expire.
@@ -37,6 +38,8 @@ pub struct ClientsOptions {
     pub driver: ClientOptions,
     /// The members, which can change; the drivers start with the initial ones.
     pub members: Members,
+    /// Whether the members' wall clocks are right.
+    pub clocks: ClockEpoch,
     /// The start of the run: time zero of the histories.
     pub start: Instant,
     /// Timeout for the final reads.
@@ -54,6 +57,7 @@ impl ClientsOptions {
             // proxies of the network.
             driver: ClientOptions { deadline: Duration::from_secs(5), ..ClientOptions::default() },
             members: members.into(),
+            clocks: ClockEpoch::default(),
             start: Instant::now(),
             finish: Duration::from_secs(120),
         }
@@ -119,6 +123,7 @@ impl Clients {
         Ok(WorkloadContext {
             client: client.context("a driver for a workload")?,
             members: MemberClients::new(self.options.members.clone(), of_one),
+            clocks: self.options.clocks.clone(),
             database: format!("chaos-{}", self.workload.name()),
         })
     }

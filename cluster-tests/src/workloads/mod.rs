@@ -34,6 +34,18 @@
 //! | `streams` | `write`, `bulk`, `transaction` | `[c …]` | the same | makes the changes `c`, each an insert, update, replacement or delete in database `c mod 2`; only a transaction has both |
 //! | | `watch` | `[s member how]` | `[s [[c time token] …] token]` | one batch of stream `s`; `how` is `:more`, or it starts at `:time`, `:event-token` or `:batch-token` |
 //! | | `compare` | `[s]` | `[s mirror source]` | the hashes of both, after the stream was read to its end |
+//! | `multi-writes` | `update-many`, `delete-many` | `[n filter documents]` | `[n filter reported]` | write `n`, whose `filter` matches `documents` from start to end |
+//! | | `read` | `[n]` | `[n [never once repeatedly others]]` | how often `n` has changed the matching documents, and how many `others` |
+//! | | `move` | `[place]` | `[place]` | changes the index keys of some documents, which still match |
+//! | `txn-predicates` | `claim` | `[round index read contents layout]` | the same | a transaction finds no match, and inserts one for its rival's query; `Fail` "aborted" after a conflict |
+//! | | `read` | `[round]` | `[round matches]` | linearizable count after both claims |
+//! | `stream-times` | `write`, `write-many`, `transaction` | `[n time epoch]` | the same | makes change `n`; `time` is the harness's wall clock in milliseconds, `epoch` a [`ClockEpoch`](crate::clocks::ClockEpoch) |
+//! | | `watch` | `[time first last]` | `[epoch [[n document wall date] …]]` | the events of the changes `first..=last` in a stream from `time`, with their `wallTime` and `$currentDate` |
+//! | `drops` | `commit` | `[round n]` | the same | a transaction inserts `n` into two databases |
+//! | | `drop` | `[round]` | `[round index]` | drops one of them during the commits; `Fail` "missing" if it was gone |
+//! | | `watch` | `[round]` | `[round [[n index] …]]` | the log indexes of the commits, from a stream of the other database |
+//! | | `snapshot` | `nil` | `[index [id …]]` | a snapshot read of the database that will be dropped |
+//! | | `read` | `[index member]` | `[index [id …]]`, `[index :too-old]` | the same read again, `atClusterTime` |
 //!
 //! `txn` and the tuples are compatible with Elle and `jepsen.independent`; `transfers` is Jepsen's bank,
 //! `set` its set.
@@ -58,18 +70,29 @@
 //!   before it was invoked. `txn-transfers` is linearizable per bank, since a transfer writes what it reads.
 //! - `streams`: each stream delivers the changes of its databases ([`streams::COVERED`]) once, in an order that respects
 //!   real time.
+//! - `multi-writes`: an acknowledged write has changed each matching document once, one of unknown outcome at most once.
+//! - `txn-predicates`: at most one claim of a round takes effect.
+//! - `stream-times`: while the clocks are right, times ascend, and a stream has each write invoked from its start on.
+//! - `drops`: no commit follows its round's drop in the log, and a snapshot never shows other data.
 
 pub mod append;
 pub mod causal;
 mod clients;
+pub mod drops;
 pub mod insert_race;
 mod keys;
 mod members;
+pub mod multi_writes;
+mod paced;
+pub mod predicates;
 pub mod register;
+mod replay;
 pub mod retries;
 pub mod scan;
+mod scratch;
 pub mod session;
 pub mod set;
+pub mod stream_times;
 pub mod streams;
 mod transactions;
 pub mod transfers;
@@ -82,14 +105,19 @@ use coffer_client::Isolation;
 pub use append::Append;
 pub use causal::Causal;
 pub use clients::{Clients, ClientsOptions};
+pub use drops::Drops;
 pub use insert_race::InsertRace;
 pub use members::{MemberClients, Members};
+pub use multi_writes::MultiWrites;
+pub use predicates::Predicates;
 pub use register::Register;
 pub use retries::Retries;
 pub use scan::Scan;
 pub use session::Session;
 pub use set::Set;
+pub use stream_times::StreamTimes;
 pub use streams::Streams;
+pub use transactions::{COMMAND_NOT_SUPPORTED, UNSUPPORTED};
 pub use transfers::Transfers;
 pub use txn_append::TxnAppend;
 pub use txn_transfers::TxnTransfers;
@@ -111,6 +139,10 @@ pub fn all() -> Vec<Box<dyn Workload>> {
         Box::new(TxnAppend::new(Isolation::Serializable)),
         Box::new(TxnTransfers::default()),
         Box::new(Streams::default()),
+        Box::new(MultiWrites::default()),
+        Box::new(Predicates::new(Isolation::Serializable)),
+        Box::new(StreamTimes::default()),
+        Box::new(Drops::default()),
     ]
 }
 

@@ -8,6 +8,12 @@ use crate::history::{EventKind, Process};
 /// Databases per workload: with three, a commit has a section that is neither its first nor its last.
 pub(super) const DATABASES: i64 = 3;
 
+/// The reason of a transaction that was refused because a member is said to run an older version.
+pub const UNSUPPORTED: &str = "unsupported";
+
+/// The code of `CommandNotSupported`.
+pub const COMMAND_NOT_SUPPORTED: i32 = 115;
+
 /// The name of the database with the document `id`.
 pub(super) fn database(context: &WorkloadContext, id: i64) -> String {
     format!("{}-{}", context.database, id % DATABASES)
@@ -28,29 +34,52 @@ pub(super) async fn transact<T, F: Future<Output = Result<T, Error>>>(
     isolation: Isolation,
     statements: impl FnOnce(Transaction) -> F,
 ) -> Option<T> {
-    let begun = context.client.begin_transaction(isolation).await;
-    let transaction = begun.inspect_err(|error| aborted(process, error)).ok()?;
-    let result = match statements(transaction.clone()).await {
-        Ok(result) => result,
-        Err(error) => {
-            // Whatever became of the statement, nothing commits it.
-            aborted(process, &error);
-            // It only releases the locks before they expire.
-            let _ = transaction.abort().await;
-            return None;
-        }
-    };
+    let transaction = begin(context, process, isolation).await?;
+    let result = or_abort(&transaction, process, statements(transaction.clone()).await).await?;
+    commit(&transaction, process).await.then_some(result)
+}
+
+/// Begins a transaction, or ends the open operation of `process`.
+pub(super) async fn begin(
+    context: &WorkloadContext,
+    process: &mut Process,
+    isolation: Isolation,
+) -> Option<Transaction> {
+    context.client.begin_transaction(isolation).await.inspect_err(|error| aborted(process, error)).ok()
+}
+
+/// The result of statements. After an error, aborts their transaction and ends the open operation of `process`.
+pub(super) async fn or_abort<T>(
+    transaction: &Transaction,
+    process: &mut Process,
+    result: Result<T, Error>,
+) -> Option<T> {
+    if let Err(error) = &result {
+        // Whatever became of the statement, nothing commits it.
+        aborted(process, error);
+        // It only releases the locks before they expire.
+        let _ = transaction.abort().await;
+    }
+    result.ok()
+}
+
+/// Returns whether the commit was acknowledged. If not, ends the open operation of `process`.
+pub(super) async fn commit(transaction: &Transaction, process: &mut Process) -> bool {
     match transaction.commit().await {
-        Ok(_) => return Some(result),
+        Ok(_) => return true,
         Err(error) if error.kind() == ErrorKind::OutcomeUnknown => {
             process.end(EventKind::Info, "OutcomeUnknown")
         }
         Err(error) => aborted(process, &error),
     }
-    None
+    false
 }
 
 fn aborted(process: &mut Process, error: &Error) {
-    let why = if error.is_transient() { "aborted".to_owned() } else { format!("{:?}", error.kind()) };
+    let why = match error.code() {
+        Some(COMMAND_NOT_SUPPORTED) => UNSUPPORTED.to_owned(),
+        _ if error.is_transient() => "aborted".to_owned(),
+        _ => format!("{:?}", error.kind()),
+    };
     process.end(EventKind::Fail, &why);
 }

@@ -6,6 +6,7 @@ use rand_chacha::ChaCha8Rng;
 
 use super::MemberClients;
 use crate::checkers::Checker;
+use crate::clocks::ClockEpoch;
 use crate::history::Process;
 
 /// The environment of a workload's client.
@@ -15,6 +16,8 @@ pub struct WorkloadContext {
     pub client: Client,
     /// A driver for each single member: for local reads.
     pub members: MemberClients,
+    /// Whether the members' wall clocks are right.
+    pub clocks: ClockEpoch,
     /// The workload's own database, or the prefix of its databases.
     pub database: String,
 }

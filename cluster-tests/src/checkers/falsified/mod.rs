@@ -44,9 +44,12 @@ const UNSEEN: &[(&str, Mistake, &str)] = &[
     ("insert-race", Mistake::UnknownDoneTwice, "the same"),
 ];
 
-/// All workloads but the one of [`streams`].
+/// Workloads without a store here: that of [`streams`], and those of fixed schedules, whose checkers test each outcome.
+const WITHOUT_STORE: [&str; 5] = ["streams", "multi-writes", "txn-predicates", "stream-times", "drops"];
+
+/// The workloads that have a store.
 fn simulated() -> impl Iterator<Item = &'static str> {
-    WORKLOADS.into_iter().filter(|workload| *workload != "streams")
+    WORKLOADS.into_iter().filter(|workload| !WITHOUT_STORE.contains(workload))
 }
 
 /// Whether the bug is found in one of several histories; `None` if it could not happen in any.

@@ -58,9 +58,8 @@ pub(in super::super) async fn victim(
     Ok(Ok(victim))
 }
 
-/// Starts a member under a new id and makes it a voter. If the result isn't [`Injection::Installed`], it has been or
-/// will be removed.
-pub(super) async fn bring_in(field: &mut Battlefield, id: u64) -> anyhow::Result<Injection> {
+/// Starts a member under a new id and adds it as a learner. If that fails, it has been or will be removed.
+pub(super) async fn add_learner(field: &mut Battlefield, id: u64) -> anyhow::Result<Result<(), Injection>> {
     field.cluster.new_member(id)?.start()?;
     let by = Instant::now() + ARRIVES;
     while let Err(error) = field.cluster.member(id).status().await {
@@ -70,17 +69,22 @@ pub(super) async fn bring_in(field: &mut Battlefield, id: u64) -> anyhow::Result
     }
     let admin = operator(field)?.admin();
     let address = field.cluster.member(id).address().to_owned();
-    match answered(admin.add_member(id, &address).await) {
-        Ok(_) => {}
-        Err(Injection::Skipped(why)) => {
-            field.bury(id);
-            return Ok(Injection::Skipped(why));
-        }
-        Err(other) => {
-            field.remove_later(id);
-            return Ok(other);
-        }
+    let added = answered(admin.add_member(id, &address).await).map(drop);
+    match added {
+        Ok(()) => {}
+        Err(Injection::Skipped(_)) => field.bury(id),
+        Err(_) => field.remove_later(id),
     }
+    Ok(added)
+}
+
+/// Starts a member under a new id and makes it a voter. If the result isn't [`Injection::Installed`], it has been or
+/// will be removed.
+pub(super) async fn bring_in(field: &mut Battlefield, id: u64) -> anyhow::Result<Injection> {
+    if let Err(injection) = add_learner(field, id).await? {
+        return Ok(injection);
+    }
+    let admin = operator(field)?.admin();
     let by = Instant::now() + ARRIVES;
     loop {
         match answered(admin.promote_member(id).await) {

@@ -168,7 +168,7 @@ impl Reader {
         let connection = timeout(GREETING, MongoConnection::open(address)).await??;
         let (first, second) = (database(context, 0), database(context, 1));
         let (scope, filter) = match self.stream {
-            // No workload or fault drops a database, which would end this stream.
+            // The filter keeps the drops of other databases from ending this stream.
             0 => (Scope::Set, Some(doc! { "ns.db": { "$in": [&first, &second] } })),
             1 => (Scope::Database(&first), None),
             _ => (Scope::Collection(&second, COLLECTION), None),
