@@ -1,16 +1,23 @@
 //! A rolling upgrade from a release, with TLS and under load. `cluster-tests/released/README.md` says how to run it.
 
 use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::{Context, ensure};
-use coffer_cluster_tests::ClusterBuilder;
+use bson::doc;
+use coffer_client::{Client, CountOptions, Isolation};
 use coffer_cluster_tests::binaries::Binaries;
 use coffer_cluster_tests::write_load::{Load, LoadOptions};
+use coffer_cluster_tests::{Cluster, ClusterBuilder, wait_for};
 use coffer_testkit::seeded;
 use tonic::Code;
 
 use super::thief::{Guise, Thief};
-use super::{SOON, keys_required, nothing_failed, restart, run};
+use super::{SOON, nothing_failed, restart, run};
+
+/// The databases of each transaction.
+const DATABASES: [&str; 2] = ["north", "south"];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the programs of a release in COFFER_RELEASED_BIN_DIR"]
@@ -23,6 +30,16 @@ async fn a_released_set_is_upgraded_member_by_member_without_a_failed_call() -> 
     run(&cluster, &["backup", "set", "--to", &store]).await?;
     let cluster_id = cluster.member(1).status().await?.cluster_id;
     let thief = Thief::new(&cluster, &cluster_id, 3, Guise::WithOwnKey)?;
+    // A released leader refuses transactions until it has heard from every member.
+    for leader in cluster.ids() {
+        cluster.client()?.admin().transfer_leader(Some(leader)).await?;
+        cluster.wait_converged(SOON).await?;
+    }
+    let stop = Arc::new(AtomicBool::new(false));
+    // The first releases have none.
+    let has_transactions = commit(&cluster.client()?, 0).await.is_ok();
+    let (client, stopped) = (cluster.client()?, stop.clone());
+    let transactions = has_transactions.then(|| tokio::spawn(keep_committing(client, stopped)));
     let load =
         Load::start(&cluster.client()?, &LoadOptions { writers: 4, ..LoadOptions::default() }, &mut seeded());
 
@@ -42,7 +59,55 @@ async fn a_released_set_is_upgraded_member_by_member_without_a_failed_call() -> 
         let refused = thief.read_log(member).await?;
         ensure!(refused.is_some_and(|status| status.code() == Code::PermissionDenied));
     }
+    stop.store(true, Ordering::Relaxed);
+    let committed = match transactions {
+        Some(transactions) => transactions.await??,
+        None => 0,
+    };
+    eprintln!("{committed} transactions, and none failed");
+    commit(&cluster.client()?, committed).await?;
+    for database in DATABASES {
+        let commits = cluster.client()?.database(database).collection("commits");
+        ensure!(commits.count(&doc! {}, CountOptions::default()).await?.count == committed + 1);
+    }
     nothing_failed(&mut cluster, load).await?;
     run(&cluster, &["backup", "verify"]).await?;
     cluster.finish()
+}
+
+async fn commit(client: &Client, number: u64) -> coffer_client::Result<()> {
+    let work = |transaction: coffer_client::Transaction| async move {
+        for database in DATABASES {
+            transaction
+                .database(database)
+                .collection("commits")
+                .insert_one(doc! { "_id": number.cast_signed() })
+                .await?;
+        }
+        Ok(())
+    };
+    client.with_transaction(Isolation::Serializable, work).await
+}
+
+/// Commits the numbers from 1 on until `stop`, and returns the next one.
+async fn keep_committing(client: Client, stop: Arc<AtomicBool>) -> anyhow::Result<u64> {
+    let mut number = 1;
+    while !stop.load(Ordering::Relaxed) {
+        commit(&client, number).await.with_context(|| format!("transaction {number}"))?;
+        number += 1;
+    }
+    Ok(number)
+}
+
+/// Waits until all members refuse a certificate alone. Each logs that once, maybe as a member of the release.
+async fn keys_required(cluster: &Cluster) -> anyhow::Result<()> {
+    let says_so = |log: &std::path::PathBuf| {
+        std::fs::read_to_string(log)
+            .is_ok_and(|log| log.contains("peers must show that they can use the customer key"))
+    };
+    wait_for("all members to require keys of their peers", SOON, async || {
+        let lenient = cluster.members().iter().find(|member| !member.logs().iter().any(says_so));
+        lenient.map_or(Ok(()), |member| Err(member.log_tail()))
+    })
+    .await
 }
