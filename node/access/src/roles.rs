@@ -78,7 +78,7 @@ pub const ROLES: &[Role] = &[
     role("dbAdminAnyDatabase", Reach::AnyDatabase, &[LIST, DEFINE, ADMINISTER]),
     role("userAdminAnyDatabase", Reach::AnyDatabase, &[VIEW_USERS, MANAGE_USERS]),
     role("restore", Reach::AnyDatabase, &[READ, WRITE, LIST, DEFINE, ADMINISTER]),
-    role("backup", Reach::Set, &[READ, LIST, VIEW_USERS, &[DumpUsers]]),
+    role("backup", Reach::Set, &[READ, LIST, VIEW_USERS, &[DumpUsers, ServerStatus]]),
     role("monitor", Reach::Set, &[MONITOR]),
     role("clusterMonitor", Reach::Set, &[MONITOR]),
     role("clusterAdmin", Reach::Set, &[MONITOR, OPERATE, &[Acknowledge, BackUp]]),

@@ -36,6 +36,7 @@ pub const SHARED: Fields = &[
     ("$audit", Object),
     ("$client", Object),
     ("bypassEmptyTsReplacement", Flag),
+    (crate::dumps::fence::OWNER, Any),
 ];
 
 /// Commands that accept any further fields: names of parameters or sections, a filter, or what newer drivers add to

@@ -138,7 +138,10 @@ async fn run_listed(call: &Call, arguments: Arguments<'_>) -> Result<Reply, Serv
 }
 
 /// Runs a command in its snapshot or its transaction, which an error in its reply aborts too.
-async fn dispatch_in_scope(call: &Call, arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
+async fn dispatch_in_scope(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
+    if arguments.peek(dumps::fence::OWNER).is_some() {
+        Box::pin(dumps::fence::admit(call, &mut arguments)).await?;
+    }
     let statement = match call.needs_scope() {
         true => Box::pin(call.enter_scope()).await?,
         false => None,

@@ -1,4 +1,4 @@
-//! What `mongodump` and `mongorestore` need beyond ordinary commands: MongoDB's internal collections, and its oplog.
+//! What `mongodump`, `mongorestore` and `coffer migrate` need beyond ordinary commands.
 //!
 //! | file | content |
 //! | --- | --- |
@@ -6,12 +6,14 @@
 //! | `staging` | `tempusers` and `temproles`, from which `_mergeAuthzCollections` takes them back |
 //! | `buckets` | `system.buckets.NAME`, in which a time series is dumped and restored |
 //! | `oplog`, `bucket_oplog` | `applyOps` |
+//! | `fence` | the refusal of a `coffer migrate` that has been replaced |
 //!
 //! Invariant: each needs the rights of the ordinary commands that would have the same effect.
 
 pub mod admin;
 mod bucket_oplog;
 mod buckets;
+pub mod fence;
 pub mod oplog;
 pub mod staging;
 
