@@ -121,7 +121,7 @@ compare: build ## Send the same commands to MongoDB and Coffer, run real applica
 	@scripts/venv.sh cluster-tests/clients/python/requirements.txt "$(COFFER_CLIENTS_DIR)/python/bin/python"
 	"$(COFFER_CLIENTS_DIR)/python/bin/python" $(COMPARE)/compare.py --mongod "$(MONGOD)" --commands "$(COMMANDS)" --seeds $(SEEDS) \
 		--applications "$(COFFER_CLIENTS_DIR)/applications"
-	"$(COFFER_CLIENTS_DIR)/python/bin/python" $(COMPARE)/migration.py dumps live --mongod "$(MONGOD)" --mongodump "$(MONGODUMP)" --orders "$(ORDERS)"
+	"$(COFFER_CLIENTS_DIR)/python/bin/python" $(COMPARE)/migration.py dumps live schedules --mongod "$(MONGOD)" --mongodump "$(MONGODUMP)" --orders "$(ORDERS)"
 
 containers: build ## Check the Helm chart, and start real members from it and from the Compose file; needs helm
 	@scripts/need.sh python

@@ -3,9 +3,12 @@
 import argparse
 import shutil
 import tempfile
+import time
+import traceback
+from functools import partial
 from pathlib import Path
 
-from moving import dumps, live, sets, shop, speed
+from moving import dumps, endings, live, pauses, sets, shop, speed
 
 # For which writers may have to stop.
 MAX_PAUSE_SECONDS = 10
@@ -13,15 +16,20 @@ MAX_PAUSE_SECONDS = 10
 
 def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("parts", nargs="+", choices=["dumps", "live", "speed"])
+    parser.add_argument("parts", nargs="+", choices=["dumps", "live", "schedules", "speed"])
     parser.add_argument("--mongod", help="the program")
     parser.add_argument("--mongodump", default="mongodump", help="the program, with mongorestore beside it")
     parser.add_argument("--coffer", type=Path, default=Path("bin"), help="the directory of the programs")
     parser.add_argument("--orders", type=int, default=1_000_000)
+    parser.add_argument(
+        "--pauses", type=int, default=200, help="of `run` at random moments, in each direction"
+    )
+    parser.add_argument("--seed", type=int, default=1, help="for these moments")
+    parser.add_argument("--only", nargs="+", default=[], metavar="SCHEDULE")
     arguments = parser.parse_args()
     needed = (
         [arguments.mongod or "--mongod", arguments.mongodump]
-        if arguments.parts != ["live"]
+        if {"dumps", "speed"} & set(arguments.parts)
         else [arguments.mongod]
     )
     for program in filter(None, needed):
@@ -30,24 +38,53 @@ def parse_arguments() -> argparse.Namespace:
     return arguments
 
 
+def try_schedules(migration: live.Migration, arguments: argparse.Namespace) -> list[str]:
+    """Returns those that have failed."""
+    own = endings.ALWAYS + ([] if migration.source.is_coffer else endings.FROM_MONGODB)
+    own += [pauses.running_write] if migration.target.is_coffer else []
+    schedules = pauses.HELD_WRITES | {schedule.__name__: schedule for schedule in own}
+    schedules["random_pauses"] = partial(pauses.at_random, arguments.pauses, arguments.seed)
+    way = " to ".join(
+        "Coffer" if side.is_coffer else "MongoDB" for side in (migration.source, migration.target)
+    )
+    failed = []
+    for name, schedule in schedules.items():
+        if arguments.only and name not in arguments.only:
+            continue
+        begun = time.monotonic()
+        migration.reset()
+        try:
+            schedule(migration)
+            print(f"{way}, {name}: passed in {time.monotonic() - begun:.0f} s", flush=True)
+        except AssertionError:
+            print(f"{way}, {name}: FAILED\n{traceback.format_exc()}", flush=True)
+            failed.append(f"{way}, {name}")
+        finally:
+            migration.kill()
+    return failed
+
+
 def run(part: str, arguments: argparse.Namespace, directory: Path) -> None:
     programs, mongod, orders = arguments.coffer, arguments.mongod, arguments.orders
     tools = dumps.Tools(Path(shutil.which(arguments.mongodump) or "").parent)
+    # No schedule has an election.
+    size = 1 if part == "schedules" else 3
     first = (
-        sets.mongodb(mongod, programs, directory / "first")
+        sets.mongodb(mongod, programs, directory / "first", size)
         if mongod
-        else sets.coffer(programs, directory / "first")
+        else sets.coffer(programs, directory / "first", size)
     )
-    with first as source, sets.coffer(programs, directory / "second") as target:
-        source.client.admin.command(
-            "createUser", live.READER, pwd=sets.PASSWORD, roles=["backup", "readAnyDatabase"]
-        )
-        there, back = (
-            live.Migration(programs, source, target),
-            live.Migration(programs, target, source, is_back=True),
-        )
+    with first as source, sets.coffer(programs, directory / "second", size) as target:
+        live.create_reader(source)
+        there = live.Migration(programs, source, target)
+        back = there.reversed()
         if part == "dumps":
             dumps.there_and_back(tools, source, target, directory)
+        elif part == "schedules":
+            failed = [
+                name for way in [there, back][: 2 if mongod else 1] for name in try_schedules(way, arguments)
+            ]
+            assert not failed, failed
         elif part == "speed":
             with sets.mongodb(mongod, programs, directory / "peer") as peer:
                 speed.measure(tools, there, peer, orders)

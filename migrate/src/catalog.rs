@@ -11,7 +11,8 @@ use wildmatch::WildMatch;
 use crate::definition::{Definition, Kind};
 use crate::error::{NAMESPACE_NOT_FOUND, unless};
 use crate::server::documents_in;
-use crate::{Error, Server, state};
+use crate::target::state;
+use crate::{Error, Server};
 
 /// Collections whose indexes are asked for at once.
 const LISTINGS: usize = 8;

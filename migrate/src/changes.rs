@@ -20,12 +20,20 @@ pub struct Change {
 pub enum Subject {
     Document {
         key: Key,
-        is_deleted: bool,
+        operation: Operation,
     },
     /// The options or the indexes.
     Definition,
     /// The name means another collection now, or none. Without a collection, that holds for the whole database.
     Collection,
+}
+
+/// What has happened to a document.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Operation {
+    Insert,
+    Update,
+    Delete,
 }
 
 /// An open stream.
@@ -99,9 +107,14 @@ pub async fn between(
 
 fn read(event: &RawDocument, changes: &mut Vec<Change>) -> Result<(), Error> {
     let (time, kind) = (event.get_timestamp("clusterTime")?.into(), event.get_str("operationType")?);
+    let operation = match kind {
+        "insert" => Operation::Insert,
+        "delete" => Operation::Delete,
+        _ => Operation::Update,
+    };
     for name in ["ns", "to"].into_iter().filter_map(|field| event.get_document(field).ok()) {
         let subject = match (kind, event.get_document("documentKey")) {
-            (_, Ok(key)) => Subject::Document { key: Key::of(key)?, is_deleted: kind == "delete" },
+            (_, Ok(key)) => Subject::Document { key: Key::of(key)?, operation },
             ("create" | "drop" | "dropDatabase" | "rename", _) => Subject::Collection,
             _ => Subject::Definition,
         };

@@ -7,13 +7,15 @@ use bson::{Document, doc};
 use coffer_document::{DocumentError, Filter, IndexSpec, Pipeline, Variables, validate_namespace};
 use serde::Serialize;
 
-use crate::catalog::{Namespace, Selection};
+use crate::catalog::{Catalog, Namespace, Selection};
 use crate::changes::Changes;
 use crate::definition::{Definition, Kind};
 use crate::error::{UNAUTHORIZED, unless};
+use crate::quiet::UNSEEN_TRANSACTIONS;
 use crate::server::documents_in;
-use crate::users::{Entries, TABLES, owns_key};
-use crate::{Error, Server, state};
+use crate::target::state::{self, State};
+use crate::users::{self, Fate, TABLES, owns_key};
+use crate::{Error, Server};
 
 /// Those of `create` that Coffer has.
 const OPTIONS: [&str; 13] = [
@@ -43,6 +45,15 @@ const ROLES_OF_MONGODB: [&str; 7] = [
     "hostManager",
     "searchCoordinator",
 ];
+
+/// The options of [`check`].
+#[derive(Debug)]
+pub struct CheckOptions {
+    /// Whether collections, users and roles that the target already has may be replaced.
+    pub replaces: bool,
+    /// Whether every document is read, to find those that Coffer would refuse.
+    pub reads_documents: bool,
+}
 
 /// An object of the source.
 #[derive(Debug, Serialize)]
@@ -77,6 +88,8 @@ pub enum Verdict {
     Changes,
     /// The target keeps its own.
     Stays,
+    /// Only the target has it, and loses it.
+    Dropped,
     /// It can't move, and `run` doesn't begin.
     Blocks,
 }
@@ -92,23 +105,28 @@ fn blocks(why: impl ToString) -> Remark {
     Some((Verdict::Blocks, why.to_string()))
 }
 
-/// Changes nothing. `target` comes with whether it may be overwritten; without one, it is an empty Coffer.
+/// Changes nothing. Without a `target`, it is an empty Coffer.
 ///
 /// # Errors
 /// A side is unavailable, or refuses to list its collections.
 pub async fn check(
     source: &Server,
-    target: Option<(&Server, bool)>,
+    target: Option<&Server>,
     selection: &Selection,
+    options: &CheckOptions,
 ) -> Result<Vec<Item>, Error> {
-    let mut items = Vec::new();
-    for server in [source].into_iter().chain(target.map(|(target, _)| target)) {
-        match check_stream(server, selection).await {
-            Err(error) if !error.is_transient() => {
-                items.push(item("change stream", &server.set.name, blocks(with_advice(&error))))
-            }
-            checked => checked?,
-        }
+    let mut items =
+        Vec::from_iter(obstacle("login", source, source.require_rights(selection.databases()).await)?);
+    let has_rights = items.is_empty();
+    for server in [source].into_iter().chain(target) {
+        items.extend(obstacle("change stream", server, check_stream(server, selection).await)?);
+    }
+    // What this login sees of the source would mislead.
+    if !has_rights {
+        return Ok(items);
+    }
+    if source.has_streams && source.open_writes(selection).await?.is_none() {
+        items.push(item("login", &source.set.name, Some((Verdict::Changes, UNSEEN_TRANSACTIONS.to_owned()))));
     }
     if unless(&[UNAUTHORIZED], state::read(source).await)?.flatten().is_some() {
         items.push(item(
@@ -117,47 +135,28 @@ pub async fn check(
             blocks("the source is the target of a migration: finish that first"),
         ));
     }
-    // What a migration in progress has made is no obstacle.
-    let target = match target {
-        Some((target, replaces)) => Some((target, replaces || state::read(target).await?.is_some())),
-        None => None,
-    };
-    let is_to_coffer = target.is_none_or(|(target, _)| target.is_coffer);
-    let databases = source.databases().await?;
-    let catalog = source.catalog(&databases, selection).await?;
+    let catalog = source.catalog(&source.databases().await?, selection).await?;
     for pattern in
         selection.include.chunks(1).filter(|pattern| !catalog.keys().any(|name| name.matches(pattern)))
     {
         items.push(item("pattern", &pattern[0], blocks("no collection matches this --include")));
     }
-    for (name, definition) in &catalog {
-        let mut remark =
-            check_collection(name, definition).err().filter(|_| is_to_coffer).and_then(|error| {
-                blocks(format!("{}; change it, or leave it out with --exclude", error.message))
-            });
-        if let (None, Some((target, false))) = (&remark, target)
-            && target.definition(name).await?.is_some()
-        {
-            remark =
-                blocks("the target has it already: replace it with --drop, or leave it out with --exclude");
-        }
-        let size = Some(source.size(name, definition).await?).filter(|_| definition.kind() != Kind::View);
-        items.push(Item {
-            documents: size.map(|size| size.documents),
-            bytes: size.map(|size| size.bytes),
-            ..item(kind_name(definition), name, remark)
-        });
-        for (index, specification) in &definition.indexes {
-            let error = IndexSpec::parse(specification).err().filter(|_| is_to_coffer);
-            items.push(item(
-                "index",
-                format!("{name}: {index}"),
-                error.and_then(|error| blocks(format!("{}; drop it in the source", error.message))),
-            ));
+    let mut plan = Plan { source, target, state: State::default(), is_in_progress: false };
+    if let Some(target) = target {
+        let databases = catalog.keys().map(|name| name.database.as_str()).collect();
+        items.extend(obstacle("login", target, target.require_rights(databases).await)?);
+        match state::read(target).await? {
+            Some(state) => (plan.state, plan.is_in_progress) = (state, true),
+            None => plan.state.finished = state::history(target).await?,
         }
     }
+    plan.state.replaces |= options.replaces;
+    items.extend(plan.handed_over(&catalog).await?);
+    for (name, definition) in &catalog {
+        items.extend(plan.collection(name, definition, options.reads_documents).await?);
+    }
     if !selection.skips_users {
-        match check_users(source, target, is_to_coffer).await {
+        match plan.users().await {
             Err(error) if !error.is_transient() => items.push(item(
                 "users",
                 "admin",
@@ -169,6 +168,124 @@ pub async fn check(
         }
     }
     Ok(items)
+}
+
+/// A lasting failure of a side is an item.
+fn obstacle(kind: &'static str, side: &Server, checked: Result<(), Error>) -> Result<Option<Item>, Error> {
+    match checked {
+        Err(error) if !error.is_transient() => {
+            Ok(Some(item(kind, &side.set.name, blocks(with_advice(&error)))))
+        }
+        checked => checked.map(|()| None),
+    }
+}
+
+/// The migration that `run` would begin or continue.
+struct Plan<'a> {
+    source: &'a Server,
+    target: Option<&'a Server>,
+    state: State,
+    is_in_progress: bool,
+}
+
+impl Plan<'_> {
+    fn is_to_coffer(&self) -> bool {
+        self.target.is_none_or(|target| target.is_coffer)
+    }
+
+    async fn target_has(&self, name: &Namespace) -> Result<bool, Error> {
+        let Some(target) = self.target else { return Ok(false) };
+        Ok(target.definition(name).await?.is_some())
+    }
+
+    /// The first collection that applications may be using in the target by now.
+    async fn handed_over(&self, catalog: &Catalog) -> Result<Option<Item>, Error> {
+        for name in catalog.keys().filter(|_| !self.is_in_progress) {
+            for finished in self.state.finished.iter().filter(|finished| finished.selection.contains(name)) {
+                // From the same source, it would come back even if they have dropped it.
+                if finished.source.is_same(&self.source.set) || self.target_has(name).await? {
+                    return Ok(Some(item(
+                        "migration",
+                        &finished.source.name,
+                        blocks(finished.refusal(name)),
+                    )));
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    async fn collection(
+        &self,
+        name: &Namespace,
+        definition: &Definition,
+        reads_documents: bool,
+    ) -> Result<Vec<Item>, Error> {
+        let unsupported = check_collection(name, definition).err().filter(|_| self.is_to_coffer());
+        // What a migration in progress has made is no obstacle.
+        let may_replace = self.state.replaces || self.is_in_progress;
+        let remark = match unsupported {
+            Some(error) => blocks(format!("{}; change it, or leave it out with --exclude", error.message)),
+            None if !may_replace && self.target_has(name).await? => {
+                blocks("the target has it already: replace it with --drop, or leave it out with --exclude")
+            }
+            None => None,
+        };
+        let size =
+            Some(self.source.size(name, definition).await?).filter(|_| definition.kind() != Kind::View);
+        let mut items = vec![Item {
+            documents: size.map(|size| size.documents),
+            bytes: size.map(|size| size.bytes),
+            ..item(kind_name(definition), name, remark)
+        }];
+        for (index, specification) in &definition.indexes {
+            let error = IndexSpec::parse(specification).err().filter(|_| self.is_to_coffer());
+            items.push(item(
+                "index",
+                format!("{name}: {index}"),
+                error.and_then(|error| blocks(format!("{}; drop it in the source", error.message))),
+            ));
+        }
+        // Whatever Coffer stores, both can.
+        if let Some(size) = size.filter(|_| reads_documents && self.is_to_coffer() && !self.source.is_coffer)
+        {
+            let obstacles = self.source.obstacles_in(name, definition, size).await?;
+            for (which, why) in obstacles.named {
+                items.push(item(
+                    "document",
+                    format!("{name}: {which}"),
+                    blocks(format!("{why}; change it in the source")),
+                ));
+            }
+            if obstacles.further > 0 {
+                items.push(item("documents", name, blocks(format!("{} more can't move", obstacles.further))));
+            }
+        }
+        Ok(items)
+    }
+
+    async fn users(&self) -> Result<Vec<Item>, Error> {
+        if let Some(target) = self.target {
+            // Without this right, Coffer's users would seem to be none.
+            target.run("admin", doc! { "usersInfo": { "forAllDBs": true } }).await?;
+        }
+        let mut items = Vec::new();
+        for table in TABLES {
+            let policy = users::policy(self.source, self.target, &self.state).await?;
+            for account in table.survey(self.source, self.target, policy).await? {
+                let own = account.source.as_ref().and_then(|entry| remark_on(entry, self.is_to_coffer()));
+                let remark = match (account.fate, account.note(), own) {
+                    (Fate::Stays(_), Some(note), _) => Some((Verdict::Stays, note)),
+                    (Fate::Dropped, Some(note), _) => Some((Verdict::Dropped, note)),
+                    (_, Some(note), Some((verdict, own))) => Some((verdict, format!("{note}; {own}"))),
+                    (_, Some(note), None) => Some((Verdict::Changes, note)),
+                    (_, None, own) => own,
+                };
+                items.push(item(table.kind, &account.id[table.kind.len() + 1..], remark));
+            }
+        }
+        Ok(items)
+    }
 }
 
 fn with_advice(error: &Error) -> String {
@@ -210,49 +327,6 @@ fn check_collection(name: &Namespace, definition: &Definition) -> Result<(), Doc
         .map(|validator| Filter::parse_with(validator, variables.clone()))
         .transpose()?;
     Pipeline::parse(&documents_in(options, "pipeline").cloned().collect::<Vec<_>>(), &variables).map(drop)
-}
-
-async fn check_users(
-    source: &Server,
-    target: Option<(&Server, bool)>,
-    is_to_coffer: bool,
-) -> Result<Vec<Item>, Error> {
-    let (mut items, list) = (Vec::new(), doc! { "usersInfo": { "forAllDBs": true } });
-    for table in TABLES {
-        let (entries, mut kept) = (table.read(source).await?, Entries::new());
-        if let Some((target, replaces)) = target {
-            target.run("admin", list.clone()).await?;
-            kept = table.read(target).await?;
-            let protected = table.protected(target, &kept).await?;
-            kept.retain(|id, _| !replaces || protected.contains(id));
-        }
-        for (id, entry) in &entries {
-            let stays = kept
-                .contains_key(id)
-                .then(|| (Verdict::Stays, "the target keeps its own of this name".to_owned()));
-            items.push(item(
-                table.kind,
-                entry.get_str("_id")?,
-                stays.or_else(|| remark_on(entry, is_to_coffer)),
-            ));
-        }
-        // MongoDB shows all or none.
-        if table.kind == "user" && source.is_coffer {
-            for hidden in documents_in(&source.run("admin", list.clone()).await?, "users")
-                .filter(|user| !entries.contains_key(&table.id(user)))
-            {
-                items.push(item(
-                    table.kind,
-                    hidden.get_str("_id")?,
-                    Some((
-                        Verdict::Stays,
-                        "this login may not read its password: use the role root".to_owned(),
-                    )),
-                ));
-            }
-        }
-    }
-    Ok(items)
 }
 
 fn remark_on(entry: &Document, is_to_coffer: bool) -> Remark {

@@ -10,32 +10,34 @@ use crate::catalog::{Catalog, Namespace};
 use crate::definition::Definition;
 use crate::schema::Outcome;
 use crate::server::Time;
-use crate::state::{Copy, Stage};
+use crate::target::state::{Copy, Finished, Stage, State};
 use crate::{Error, Migration, Phase};
 
 /// The collections that belong to a migration.
 pub struct Collections<'m> {
     migration: &'m Migration,
     replaces: bool,
+    /// What these have handed over is never replaced.
+    finished: Vec<Finished>,
     parallel: usize,
     pub copies: BTreeMap<Namespace, Copy>,
     /// The definitions of the source that the target has got from this process.
     pub defined: Catalog,
-    /// Whether the target has its own expiry by now.
-    expires: bool,
 }
 
 impl<'m> Collections<'m> {
-    pub async fn load(migration: &'m Migration, replaces: bool, parallel: usize) -> Result<Self, Error> {
-        let copies = migration.copies().await?.into_iter().map(|copy| (copy.name.clone(), copy)).collect();
-        Ok(Self { migration, replaces, parallel, copies, defined: Catalog::new(), expires: false })
+    pub async fn load(migration: &'m Migration, parallel: usize) -> Result<Self, Error> {
+        let State { replaces, finished, .. } = migration.target.state().await?;
+        let copies =
+            migration.target.copies().await?.into_iter().map(|copy| (copy.name.clone(), copy)).collect();
+        Ok(Self { migration, replaces, finished, parallel, copies, defined: Catalog::new() })
     }
 
     /// Has the next [`Collections::reconcile`] copy some anew.
     pub async fn invalidate(&mut self, is_stale: impl Fn(&Copy) -> bool) -> Result<(), Error> {
         for copy in self.copies.values_mut().filter(|copy| copy.stage != Stage::Stale && is_stale(copy)) {
             copy.stage = Stage::Stale;
-            self.migration.save_copy(copy).await?;
+            self.migration.target.save_copy(copy).await?;
         }
         Ok(())
     }
@@ -46,15 +48,20 @@ impl<'m> Collections<'m> {
         self.reconcile(&databases).await
     }
 
-    /// Gives the target the expiry of the source, as the last step.
-    pub async fn start_expiry(&mut self) -> Result<(), Error> {
-        self.expires = true;
-        let expiring: Catalog = self.defined.extract_if(.., |_, definition| definition.expires()).collect();
-        self.define(&expiring).await.map(drop)
+    /// Gives the target the expiry and the caps of the source, as the last step.
+    pub async fn start_limits(self) -> Result<(), Error> {
+        in_parallel(&self.defined, self.parallel, async |(name, definition)| {
+            for change in definition.limits() {
+                self.migration.target.modify(name, change).await?;
+            }
+            Ok(())
+        })
+        .await
+        .map(drop)
     }
 
     pub async fn reconcile(&mut self, databases: &BTreeSet<String>) -> Result<(), Error> {
-        let (source, phase) = (&self.migration.source, self.migration.status.borrow().phase);
+        let (source, phase) = (&self.migration.source, self.migration.target.progress.status.borrow().phase);
         // Before the catalog, so that whatever outdates it has a later event.
         let now = source.now().await?;
         let catalog = source.catalog(databases, &self.migration.selection).await?;
@@ -83,13 +90,13 @@ impl<'m> Collections<'m> {
         for (name, _) in
             self.copies.extract_if(.., |name, _| name.database == database && !catalog.contains_key(name))
         {
-            self.migration.drop_collection(&name).await?;
+            target.drop_collection(&name).await?;
             // Coffer keeps an empty database, and its key.
             if target.list(database, doc! { "listCollections": 1, "nameOnly": true }).await?.is_empty() {
                 target.change(database, doc! { "dropDatabase": 1 }).await?;
             }
             self.defined.remove(&name);
-            self.migration.forget_copy(&name).await?;
+            self.migration.target.forget_copy(&name).await?;
         }
         Ok(())
     }
@@ -125,6 +132,15 @@ impl<'m> Collections<'m> {
         definition: &Definition,
         now: Time,
     ) -> Result<Option<Copy>, Error> {
+        if let Some(finished) = self.finished.iter().find(|finished| finished.selection.contains(name))
+            && !self.copies.contains_key(name)
+            && self.migration.target.definition(name).await?.is_some()
+        {
+            let refusal = finished.refusal(name);
+            return Err(Error::Refused(format!(
+                "leave {name} out with --exclude, because of an earlier migration: {refusal}"
+            )));
+        }
         match self.copies.get(name) {
             Some(copy) if copy.stage != Stage::Stale && copy.uuid == definition.uuid => {
                 Ok((copy.stage == Stage::Copying).then(|| copy.clone()))
@@ -140,19 +156,30 @@ impl<'m> Collections<'m> {
                 since: now,
                 stage: Stage::Copying,
                 last: None,
+                limits: Some(definition.limits()),
             })),
         }
     }
 
     /// Returns those that need a new copy for it.
     async fn define(&mut self, catalog: &Catalog) -> Result<Vec<Namespace>, Error> {
-        let (migration, expires, mut unfit) = (self.migration, self.expires, Vec::new());
+        let (migration, mut unfit) = (self.migration, Vec::new());
         let changed: Vec<_> =
             catalog.iter().filter(|(name, definition)| self.defined.get(name) != Some(definition)).collect();
+        for (name, definition) in &changed {
+            let limits = Some(definition.limits());
+            if let Some(copy) = self.copies.get_mut(name).filter(|copy| copy.limits != limits) {
+                copy.limits = limits;
+                migration.target.save_copy(copy).await?;
+            }
+        }
         let outcomes = in_parallel(changed, self.parallel, async |(name, definition)| {
             migration.report(|status| status.phase = Phase::Indexing);
-            let wanted = if expires { definition.clone() } else { definition.without_expiry() };
-            Ok((name.clone(), definition.clone(), migration.define(name, &wanted).await?))
+            Ok((
+                name.clone(),
+                definition.clone(),
+                migration.target.define(name, &definition.without_limits()).await?,
+            ))
         });
         for (name, definition, outcome) in outcomes.await? {
             self.defined.remove(&name);

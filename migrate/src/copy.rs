@@ -1,11 +1,14 @@
 //! Copies the documents of a collection.
 
-use bson::{Document, doc};
+use std::collections::BTreeSet;
+
+use bson::{Document, RawArrayBuf, doc};
 
 use crate::catalog::{Namespace, Size};
 use crate::definition::{Definition, Kind};
 use crate::documents::Key;
-use crate::state::{Copy, Stage};
+use crate::server::Batch;
+use crate::target::state::{Copy, Stage};
 use crate::{Error, Migration};
 
 /// Smaller collections are read in the order of their inserts, which they keep, and begin again after a failure. Only the
@@ -27,8 +30,8 @@ impl Migration {
             let before = self.target.size(&name, definition).await?.documents;
             self.report(|status| status.documents += before);
         } else {
-            self.save_copy(&copy).await?;
-            self.recreate(&name, &definition.without_expiry().options).await?;
+            self.target.save_copy(&copy).await?;
+            self.recreate(&name, &definition.without_limits().options).await?;
         }
         // MongoDB takes the `min` of a collated index as a key, not as a value.
         let needs_natural_order = ["capped", "timeseries", "collation"]
@@ -42,18 +45,13 @@ impl Migration {
             self.transfer(&name, find, size.batch(), is_resumable.then_some(&copy)).await?;
         }
         (copy.stage, copy.last) = (Stage::Complete, None);
-        self.save_copy(&copy).await.map(|()| copy)
+        self.target.save_copy(&copy).await.map(|()| copy)
     }
 
     pub(crate) async fn recreate(&self, name: &Namespace, options: &Document) -> Result<(), Error> {
-        self.drop_collection(name).await?;
+        self.target.drop_collection(name).await?;
         let create = doc! { "create": &name.collection }.into_iter().chain(options.clone());
-        self.target.change(&name.database, create.collect()).await.map(drop)
-    }
-
-    pub(crate) async fn drop_collection(&self, name: &Namespace) -> Result<(), Error> {
-        let dropped = self.target.change(&name.database, doc! { "drop": &name.collection }).await;
-        crate::error::unless(&[crate::error::NAMESPACE_NOT_FOUND], dropped).map(drop)
+        self.target.change(&name.database, create.collect()).await
     }
 
     /// Inserts what `find` reads. A duplicate is from an earlier try, and has an event if it has changed since.
@@ -66,18 +64,37 @@ impl Migration {
     ) -> Result<(), Error> {
         let mut batches = self.source.cursor(&name.database, find, batch_size).await?;
         let (mut next, mut reached) = (batches.next().await?, None);
+        // Up to two batches can have arrived after the saved one.
+        let mut may_overlap = resumable.is_some_and(|copy| copy.last.is_some());
         while let Some(batch) = next {
+            let documents = batch.documents()?;
+            let missing = if may_overlap { self.missing_of(name, &batch).await? } else { None };
+            may_overlap = missing.is_some();
+            let new = missing.as_deref().map_or(batch.array(), Ok)?;
             let save = async {
                 let Some((copy, last)) = resumable.zip(reached.take()) else { return Ok(()) };
-                self.save_copy(&Copy { last: Some(doc! { "_id": Key::id(&last) }), ..copy.clone() }).await
+                self.target
+                    .save_copy(&Copy { last: Some(doc! { "_id": Key::id(&last) }), ..copy.clone() })
+                    .await
             };
             // Each to its end: an insert that is left running could meet the next try.
-            let (inserted, saved, read) =
-                tokio::join!(self.insert(name, batch.array()?), save, batches.next());
-            let (documents, duplicates) = (batch.documents()?, inserted?.len());
+            let (inserted, saved, read) = tokio::join!(self.insert(name, new), save, batches.next());
+            let added = new.into_iter().count() - inserted?.len();
             (next, reached) = (saved.and(read)?, documents.last().map(|last| Key::of(last)).transpose()?);
-            self.report(|status| status.documents += (documents.len() - duplicates) as u64);
+            self.report(|status| status.documents += added as u64);
         }
         Ok(())
+    }
+
+    /// The documents of a batch that the target lacks; `None` for all. Each duplicate would cost MongoDB a transaction.
+    async fn missing_of(&self, name: &Namespace, batch: &Batch) -> Result<Option<RawArrayBuf>, Error> {
+        let documents = batch.documents()?;
+        let keys = documents.iter().map(|document| Key::of(document)).collect::<Result<Vec<_>, _>>()?;
+        let (now, mut rest, mut present) = (self.target.now().await?, &keys[..], BTreeSet::new());
+        while !rest.is_empty() {
+            present.extend(self.target.fetch(name, &mut rest, now).await?.1.into_keys());
+        }
+        let missing = documents.into_iter().zip(&keys).filter(|(_, key)| !present.contains(key));
+        Ok((!present.is_empty()).then(|| missing.map(|(document, _)| document).collect()))
     }
 }

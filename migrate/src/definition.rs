@@ -7,6 +7,10 @@ use coffer_document::{Collation, IndexSpec, compare};
 
 pub const EXPIRY: &str = "expireAfterSeconds";
 
+/// The longest expiry of an index, and the largest cap in bytes, that both servers accept.
+pub const NEVER: i32 = i32::MAX;
+const LARGEST_CAP: i64 = 1 << 50;
+
 /// Options that only say how a server stores or has built something.
 const WITHOUT_MEANING: [&str; 12] = [
     "autoIndexId",
@@ -95,14 +99,36 @@ impl Definition {
         self.indexes.values().chain([&self.options]).any(|options| options.contains_key(EXPIRY))
     }
 
-    /// As a target has it until the end. The source may yet prolong the life of its documents, and tells what it deletes.
-    pub fn without_expiry(&self) -> Self {
+    pub fn is_capped(&self) -> bool {
+        self.options.contains_key("capped")
+    }
+
+    /// As a target has it until the end, so that it deletes nothing by itself. The source may yet prolong the life of its
+    /// documents or hold more than its cap, and it tells what it deletes.
+    pub fn without_limits(&self) -> Self {
         let mut held = self.clone();
         held.options.remove(EXPIRY);
         for seconds in held.indexes.values_mut().filter_map(|index| index.get_mut(EXPIRY)) {
-            *seconds = i32::MAX.into();
+            *seconds = NEVER.into();
+        }
+        if self.is_capped() {
+            held.options.insert("size", LARGEST_CAP);
+            held.options.remove("max");
         }
         held
+    }
+
+    /// The arguments of `collMod` that undo [`Definition::without_limits`].
+    pub fn limits(&self) -> Vec<Document> {
+        let of_options = [(EXPIRY, EXPIRY), ("size", "cappedSize"), ("max", "cappedMax")]
+            .into_iter()
+            .filter(|(option, _)| *option == EXPIRY || self.is_capped())
+            .filter_map(|(option, argument)| Some(doc! { argument: self.options.get(option)? }));
+        let of_indexes = self
+            .indexes
+            .iter()
+            .filter_map(|(name, index)| Some(doc! { "index": { "name": name, EXPIRY: index.get(EXPIRY)? } }));
+        of_options.chain(of_indexes).collect()
     }
 
     /// What a `target` has otherwise, in words.
@@ -177,5 +203,24 @@ mod tests {
         };
         assert_eq!(old.differences(&new(doc! { "a": 1, "b": 1 })), [""; 0]);
         assert_eq!(old.differences(&new(doc! { "b": 1, "a": 1 })), ["the index i differs in key"]);
+    }
+
+    #[test]
+    fn the_limits_that_a_target_lacks_can_be_restored_without_the_source() {
+        let capped = |size, seconds| {
+            definition(
+                doc! { "capped": true, "size": size, "max": size },
+                doc! { "name": "i", EXPIRY: seconds },
+            )
+        };
+        assert_eq!(capped(5, 60).without_limits().differences(&capped(9, 0).without_limits()), [""; 0]);
+        assert_eq!(
+            capped(5, 60).limits(),
+            [
+                doc! { "cappedSize": 5 },
+                doc! { "cappedMax": 5 },
+                doc! { "index": { "name": "i", EXPIRY: 60 } }
+            ]
+        );
     }
 }

@@ -1,6 +1,6 @@
 //! Single documents: reading them by their keys, and making the target's equal to the source's.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use bson::raw::{RawBsonRef, cstr};
@@ -8,7 +8,8 @@ use bson::{Bson, Document, RawArrayBuf, RawDocument, RawDocumentBuf, doc, rawdoc
 
 use crate::catalog::Namespace;
 use crate::error::DUPLICATE_KEY;
-use crate::server::{Time, Write};
+use crate::server::Time;
+use crate::target::Write;
 use crate::{Error, Migration, Server};
 
 const MAX_KEYS: usize = 2000;
@@ -85,16 +86,23 @@ impl Migration {
     ///
     /// Returns those that it lacks now, because a document whose own change is still to come has their unique key. They are
     /// deleted meanwhile, so that two which have swapped their keys don't wait for each other.
+    ///
+    /// Those that `move_to_end` get a new place in the natural order, even if the target has them.
     pub(crate) async fn refresh(
         &self,
         name: &Namespace,
         mut keys: &[Key],
+        move_to_end: &BTreeSet<Key>,
         time: Time,
     ) -> Result<Vec<Key>, Error> {
         let mut deferred = Vec::new();
         while !keys.is_empty() {
             let (taken, mut found) = self.source.fetch(name, &mut keys, time).await?;
-            self.delete(name, taken.iter().filter(|key| !found.contains_key(key))).await?;
+            self.delete(
+                name,
+                taken.iter().filter(|key| !found.contains_key(key) || move_to_end.contains(key)),
+            )
+            .await?;
             let mut present: Vec<_> = taken.iter().filter_map(|key| found.remove_entry(key)).collect();
             // Another `_id` that is equal, such as 1.0 for 1.
             present.extend(found);
@@ -134,7 +142,7 @@ impl Migration {
             let key = Key::of(document)?;
             if !error.has_code(&[DUPLICATE_KEY]) {
                 return Err(Error::Refused(format!(
-                    "{error}: change the document with {key} in the source, and repeat the command"
+                    "{error}: change the document with {key} in the source, and repeat the command; `coffer migrate check` finds all such documents"
                 )));
             }
             duplicates.push(key);

@@ -3,9 +3,9 @@
 use std::time::{Duration, Instant};
 
 pub(crate) use coffer_document::code::{DUPLICATE_KEY, NAMESPACE_NOT_FOUND};
-use mongodb::error::ErrorKind;
+use mongodb::error::{self as driver, ErrorKind, WriteFailure};
 
-use crate::Migration;
+use crate::progress::Progress;
 
 pub(crate) const UNAUTHORIZED: i32 = 13;
 pub(crate) const AUTHENTICATION_FAILED: i32 = 18;
@@ -13,9 +13,19 @@ pub(crate) const HISTORY_LOST: i32 = 286;
 
 /// Elections, shutdowns, timeouts and overload; cursors, builds and collections that went away meanwhile. The driver
 /// reports each as a failed login if it interrupts one.
-const TRANSIENT: [i32; 29] = [
-    6, 7, 18, 24, 26, 43, 50, 64, 89, 91, 112, 117, 134, 136, 175, 189, 215, 237, 262, 276, 365, 462, 9001,
-    10107, 11600, 11602, 12587, 13435, 13436,
+const TRANSIENT: [i32; 35] = [
+    6, 7, 18, 24, 26, 43, 50, 64, 89, 91, 112, 117, 133, 134, 136, 175, 189, 215, 234, 237, 246, 251, 262,
+    276, 365, 462, 9001, 10058, 10107, 11600, 11601, 11602, 12587, 13435, 13436,
+];
+
+/// By these, a server or the driver says of any error that it can pass.
+const TRANSIENT_LABELS: [&str; 6] = [
+    driver::RESUMABLE_CHANGE_STREAM_ERROR,
+    driver::RETRYABLE_ERROR,
+    driver::RETRYABLE_WRITE_ERROR,
+    driver::SYSTEM_OVERLOADED_ERROR,
+    driver::TRANSIENT_TRANSACTION_ERROR,
+    driver::UNKNOWN_TRANSACTION_COMMIT_RESULT,
 ];
 
 /// How long a command goes on with failures, of which none is further from the last than [`HEALTHY`].
@@ -49,9 +59,19 @@ pub enum Error {
 }
 
 impl Error {
+    pub(crate) fn of_driver(place: &str, error: &driver::Error) -> Self {
+        Self::of_kind(place, &error.kind).with_labels(|label| error.contains_label(label))
+    }
+
+    fn with_labels(self, has_label: impl Fn(&str) -> bool) -> Self {
+        let is_labelled = TRANSIENT_LABELS.into_iter().any(has_label);
+        if is_labelled && !self.is_transient() { Self::Unavailable(self.to_string()) } else { self }
+    }
+
     /// The driver's own text would quote whole replies.
-    pub(crate) fn of_driver(place: &str, error: &mongodb::error::Error) -> Self {
-        match &*error.kind {
+    fn of_kind(place: &str, kind: &ErrorKind) -> Self {
+        match kind {
+            ErrorKind::Write(WriteFailure::WriteConcernError(_)) => Self::without_majority(place),
             ErrorKind::Command(refusal) => Self::of_server(place, refusal.code, &refusal.message),
             ErrorKind::Authentication { message, .. } => {
                 Self::of_server(place, AUTHENTICATION_FAILED, message)
@@ -72,6 +92,10 @@ impl Error {
             | ErrorKind::DnsResolve { .. }) => Self::Unavailable(format!("{place}: {kind}")),
             kind => Self::Refused(format!("{place}: {kind}")),
         }
+    }
+
+    pub(crate) fn without_majority(place: &str) -> Self {
+        Self::Unavailable(format!("{place}: a write has not reached a majority"))
     }
 
     pub(crate) fn of_server(place: &str, code: i32, message: &str) -> Self {
@@ -100,9 +124,9 @@ pub(crate) fn unless<T>(codes: &[i32], result: Result<T, Error>) -> Result<Optio
     result.map(Some).or_else(|error| if error.has_code(codes) { Ok(None) } else { Err(error) })
 }
 
-impl Migration {
+impl Progress {
     /// Begins `work` again after each failure that can pass.
-    pub(crate) async fn retry<T>(&self, mut work: impl AsyncFnMut() -> Result<T, Error>) -> Result<T, Error> {
+    pub async fn retry<T>(&self, mut work: impl AsyncFnMut() -> Result<T, Error>) -> Result<T, Error> {
         let (mut failing_since, mut last) = (Instant::now(), String::new());
         loop {
             let begun = Instant::now();
@@ -121,5 +145,20 @@ impl Migration {
             last = error;
             tokio::time::sleep(PAUSE).await;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_error_passes_by_its_code_or_its_label() {
+        let passes = |code, label: &str| {
+            Error::of_server("a", code, "b").with_labels(|one| one == label).is_transient()
+        };
+        assert!(passes(133, ""));
+        assert!(passes(8, "ResumableChangeStreamError") && passes(8, "RetryableWriteError"));
+        assert!(!passes(8, "") && !passes(HISTORY_LOST, "NonResumableChangeStreamError"));
     }
 }

@@ -1,17 +1,15 @@
 //! `finish`: brings over the last changes of stopped writers, verifies, and hands the target over.
 
 use std::cell::Cell;
-use std::collections::BTreeMap;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use bson::doc;
-
-use crate::changes::{self, Subject};
 use crate::follow::Follower;
 use crate::server::Time;
-use crate::{Error, Migration, Phase, Verification, state};
+use crate::target::Claim;
+use crate::target::state::State;
+use crate::{Error, Migration, Phase, Verification};
 
-/// Writers that show themselves within this time are found before `run` is stopped.
+/// Writers that show themselves within this time are found before `run` is interrupted.
 const QUIET: Duration = Duration::from_millis(500);
 
 /// The source goes on deleting what expires, which can spoil a round.
@@ -19,74 +17,83 @@ const ROUNDS: usize = 5;
 
 const PARALLEL: usize = 4;
 
+/// The options of [`Migration::finish`].
+#[derive(Debug)]
+pub struct FinishOptions {
+    /// Whether every document is compared, also those that an earlier comparison has found equal.
+    pub compares_all: bool,
+    /// Whether the operator knows that no earlier process is only paused.
+    pub earlier_run_ended: bool,
+}
+
+/// When the writers had stopped, by the source's clock and by this one.
+type Stop = (Time, Instant);
+
 impl Migration {
-    /// Ends the migration, unless the result has differences. It takes over from `run`.
+    /// Ends the migration, unless the result has differences. `run` stands by meanwhile, and goes on if it doesn't end.
     ///
     /// # Errors
-    /// The source is still written, there is no migration, or a side stays unavailable.
-    pub async fn finish(&self) -> Result<Verification, Error> {
-        let stopped = self
+    /// The source is still written, there is no migration, a login lacks a right, or a side stays unavailable.
+    pub async fn finish(&self, options: &FinishOptions) -> Result<Verification, Error> {
+        let stop = self
             .retry(async || {
-                self.state().await?;
-                let stopped = self.source.now().await?;
+                self.target.state().await?;
+                self.require_rights().await?;
+                let (since, stopped) = (self.source.now().await?, Instant::now());
                 tokio::time::sleep(QUIET).await;
-                self.require_quiet(stopped).await.map(|()| stopped)
+                self.require_rest(since, stopped).await.map(|()| (since, stopped))
             })
             .await?;
-        let result = self
-            .as_owner(async |position| self.retry(async || self.complete(position, stopped).await).await)
-            .await?;
-        if result.differences == 0 {
-            self.retry(async || self.target.change(state::DATABASE, doc! { "dropDatabase": 1 }).await)
-                .await?;
-        }
-        Ok(result)
+        let work = async |position: &Cell<Time>| {
+            let (result, state) = self.retry(async || self.complete(position, stop, options).await).await?;
+            if result.differences == 0 {
+                self.target.hand_over(State { selection: self.selection.clone(), ..state }).await?;
+            }
+            Ok(result)
+        };
+        self.target.as_owner(Claim::Finish, work).await
     }
 
-    async fn complete(&self, position: &Cell<Time>, stopped: Time) -> Result<Verification, Error> {
-        let (mut follower, mut result) =
-            (Follower::start(self, position, PARALLEL).await?, Verification::default());
-        self.save("is_copied", true).await?;
-        for _ in 0..ROUNDS {
+    async fn complete(
+        &self,
+        position: &Cell<Time>,
+        (since, stopped): Stop,
+        options: &FinishOptions,
+    ) -> Result<(Verification, State), Error> {
+        if !options.earlier_run_ended {
+            self.target.require_sole_writer().await?;
+        }
+        let (mut follower, mut behind) = (Follower::start(self, position, PARALLEL).await?, None);
+        self.target.save("is_copied", true).await?;
+        for round in 0..ROUNDS {
             self.report(|status| status.phase = Phase::Following);
             follower.catch_up().await?;
             follower.poll().await?;
-            let (state, reached) = (self.state().await?, position.get());
-            let (found, verified) = self.pass(Some(&state), reached, state.verified).await?;
-            result = found;
-            self.require_quiet(stopped).await?;
+            let (state, reached) = (self.target.state().await?, position.get());
+            let earlier = state.verified.filter(|_| round > 0 || !options.compares_all);
+            let whole = match earlier {
+                Some(_) => self.census(&follower.collections.defined, reached).await?,
+                None => Default::default(),
+            };
+            let (result, verified) = self.pass(Some(&state), reached, earlier, whole).await?;
+            self.require_quiet(since).await?;
+            // Once a difference is known, no earlier comparison may hide it.
+            self.target
+                .save_verified(&self.selection, Some(verified).filter(|_| result.differences == 0))
+                .await?;
             if result.differences > 0 {
-                return Ok(result);
+                return Ok((result, state));
             }
-            self.save_verified(&state, Some(verified)).await?;
             if result.pending == 0 {
-                return follower.collections.start_expiry().await.map(|()| result);
+                self.require_rights().await?;
+                self.require_rest(since, stopped).await?;
+                return follower.collections.start_limits().await.map(|()| (result, state));
             }
+            behind = result.behind.into_iter().next();
         }
-        let example =
-            result.behind.first().map(|one| format!(" ({} {})", one.name, one.what)).unwrap_or_default();
+        let example = behind.map(|one| format!(" ({} {})", one.name, one.what)).unwrap_or_default();
         Err(Error::Refused(format!(
             "the two sides don't become equal{example}: stop all writers of both, and finish again"
         )))
-    }
-
-    async fn require_quiet(&self, since: Time) -> Result<(), Error> {
-        // Whether each has had only deletes.
-        let mut written = BTreeMap::new();
-        let note = |change: changes::Change| {
-            *written.entry(change.name).or_insert(true) &=
-                matches!(change.subject, Subject::Document { is_deleted: true, .. })
-        };
-        changes::between(&self.source, &self.selection, [since, self.source.now().await?], note).await?;
-        for (name, only_deletes) in written {
-            if !only_deletes
-                || !self.source.definition(&name).await?.is_some_and(|definition| definition.expires())
-            {
-                return Err(Error::Refused(format!(
-                    "the source is still being written, in {name}: stop all its writers, and finish again"
-                )));
-            }
-        }
-        Ok(())
     }
 }

@@ -6,14 +6,14 @@ use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use crate::catalog::Namespace;
-use crate::changes::{Change, Changes, Subject};
+use crate::changes::{Change, Changes, Operation, Subject};
 use crate::collections::{Collections, in_parallel};
-use crate::definition::Kind;
+use crate::definition::{Definition, Kind};
 use crate::documents::Key;
 use crate::error::{HISTORY_LOST, unless};
 use crate::server::Time;
-use crate::state::{self, State};
-use crate::{Error, Migration, Phase, Verdict};
+use crate::target::state::{self, State};
+use crate::{CheckOptions, Error, Migration, Phase, Verdict};
 
 /// What has no events is compared at most this often, and for a twentieth of the time.
 const POLL: Duration = Duration::from_secs(5);
@@ -36,83 +36,107 @@ pub struct RunOptions {
 }
 
 impl Migration {
-    /// Begins the migration or continues it, until another process takes over.
+    /// Begins the migration or continues it, until it is finished or another `run` takes over.
     ///
     /// # Errors
     /// Something can't move, the source's history has run out, or a side stays unavailable.
     pub async fn run(&self, options: &RunOptions) -> Result<Infallible, Error> {
         self.retry(async || self.begin(options.replaces).await).await?;
-        self.as_owner(async |position| {
-            self.retry(async || self.take_options(options, position).await).await?;
-            self.retry(async || {
-                let mut follower = Follower::start(self, position, options.parallel).await?;
-                loop {
-                    let begun = Instant::now();
-                    follower.poll().await?;
-                    self.save("is_copied", true).await?;
-                    self.report(|status| status.phase = Phase::Following);
-                    let next_poll = Instant::now() + POLL.max(begun.elapsed() * POLL_SHARE);
-                    while Instant::now() < next_poll {
-                        follower.catch_up().await?;
-                    }
+        let (mut has_run, mut has_options) = (false, false);
+        while let Some(claim) = self.retry(async || self.target.await_turn(has_run).await).await? {
+            let work = async |position: &Cell<Time>| {
+                if !has_options {
+                    self.retry(async || self.take_options(options, position).await).await?;
+                    has_options = true;
                 }
-            })
-            .await
-        })
-        .await
+                self.retry(async || self.follow(position, options.parallel).await).await
+            };
+            match self.target.as_owner(claim, work).await {
+                Err(Error::TakenOver) => has_run = true,
+                ended => return ended,
+            }
+        }
+        Err(Error::TakenOver)
+    }
+
+    async fn follow(&self, position: &Cell<Time>, parallel: usize) -> Result<Infallible, Error> {
+        self.require_rights().await?;
+        // A write that comes even later makes a difference, which `finish` finds.
+        self.target.await_earlier_owners().await?;
+        let mut follower = Follower::start(self, position, parallel).await?;
+        loop {
+            let begun = Instant::now();
+            follower.poll().await?;
+            self.target.save("is_copied", true).await?;
+            self.report(|status| status.phase = Phase::Following);
+            let next_poll = Instant::now() + POLL.max(begun.elapsed() * POLL_SHARE);
+            while Instant::now() < next_poll {
+                follower.catch_up().await?;
+            }
+            self.source.require_rights(self.selection.databases()).await?;
+        }
     }
 
     /// Changes nothing unless everything can move.
     async fn begin(&self, replaces: bool) -> Result<(), Error> {
-        if state::read(&self.target).await?.is_some() {
-            return Ok(());
+        if state::read(&self.target).await?.is_none() {
+            self.create(replaces).await?;
         }
-        let items = crate::check(&self.source, Some((&self.target, replaces)), &self.selection).await?;
-        let of = |verdict| items.iter().filter(move |item| item.verdict == verdict).map(ToString::to_string);
-        let obstacles: Vec<_> = of(Verdict::Blocks).collect();
+        // Another process may have begun another migration meanwhile.
+        let state = self.target.state().await?;
+        if state.selection.include != self.selection.include {
+            return Err(Error::Refused(
+                "another migration has just begun in the target: repeat the command".into(),
+            ));
+        }
+        self.selection_in(state).map(drop)
+    }
+
+    async fn create(&self, replaces: bool) -> Result<(), Error> {
+        // The copy reads them all anyway, and stops at one that can't move.
+        let options = CheckOptions { replaces, reads_documents: false };
+        let items = crate::check(&self.source, Some(&self.target), &self.selection, &options).await?;
+        let (obstacles, others): (Vec<_>, Vec<_>) =
+            items.iter().partition(|item| item.verdict == Verdict::Blocks);
         if !obstacles.is_empty() {
             return Err(Error::Refused(format!(
                 "nothing was changed, because not everything can move:\n  {}",
-                obstacles.join("\n  ")
+                obstacles.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n  ")
             )));
         }
-        self.report(|status| status.notices.extend(of(Verdict::Stays).chain(of(Verdict::Changes))));
+        others.iter().filter(|item| !item.note.is_empty()).for_each(|item| self.notice(item.to_string()));
         let databases = self.source.databases().await?;
         let (own, wanted) = tokio::try_join!(
             self.target.catalog(&databases, &self.selection),
             self.source.catalog(&databases, &self.selection)
         )?;
         let foreign: BTreeSet<_> = own.into_keys().filter(|name| !wanted.contains_key(name)).collect();
-        self.report(|status| {
-            status
-                .notices
-                .extend(foreign.iter().map(|name| format!("{name} is only in the target, and stays")))
-        });
-        let (source, selection, position) =
-            (self.source.set.clone(), self.selection.clone(), self.source.now().await?);
-        self.create_state(&State {
-            source,
-            selection,
+        foreign.iter().for_each(|name| self.notice(format!("{name} is only in the target, and stays")));
+        for database in self.target.databases().await?.difference(&databases) {
+            if database != "admin" && self.selection.include.is_empty() {
+                self.notice(format!("the database {database} is only in the target, and stays"));
+            }
+        }
+        let state = State {
+            source: self.source.set.clone(),
+            selection: self.selection.clone(),
             replaces,
-            position,
-            is_copied: false,
+            position: self.source.now().await?,
             foreign,
-            moved: BTreeSet::new(),
-            verified: None,
-            owner: None,
-            released: None,
-        })
-        .await
+            finished: state::history(&self.target).await?,
+            ..State::default()
+        };
+        self.target.create_state(&state).await
     }
 
     async fn take_options(&self, options: &RunOptions, position: &Cell<Time>) -> Result<(), Error> {
-        self.save("selection", &self.selection).await?;
+        self.target.save("selection", &self.selection).await?;
         if options.replaces {
-            self.save("replaces", true).await?;
+            self.target.save("replaces", true).await?;
         }
         if options.restarts || !options.recopy.is_empty() {
-            self.save("is_copied", false).await?;
-            Collections::load(self, false, 1)
+            self.target.save("is_copied", false).await?;
+            Collections::load(self, 1)
                 .await?
                 .invalidate(|copy| options.restarts || copy.name.matches(&options.recopy))
                 .await?;
@@ -121,6 +145,31 @@ impl Migration {
             position.set(self.source.now().await?);
         }
         Ok(())
+    }
+}
+
+/// The documents of a collection that have an event.
+#[derive(Default)]
+struct Changed {
+    /// In the order of their events.
+    keys: Vec<Key>,
+    /// The first time of each.
+    times: BTreeMap<Key, Time>,
+    /// Those that were inserted into a capped collection. They go to its end, even if their `_id` was there before.
+    appended: BTreeSet<Key>,
+}
+
+impl Changed {
+    fn add(&mut self, key: Key, time: Time, is_appended: bool) {
+        let is_new = !self.times.contains_key(&key);
+        if is_appended {
+            if !is_new {
+                self.keys.retain(|other| *other != key);
+            }
+            self.appended.insert(key.clone());
+        }
+        self.keys.extend((is_new || is_appended).then(|| key.clone()));
+        self.times.entry(key).or_insert(time);
     }
 }
 
@@ -143,8 +192,7 @@ impl<'m> Follower<'m> {
         parallel: usize,
     ) -> Result<Self, Error> {
         migration.report(|status| status.lag = None);
-        let mut collections =
-            Collections::load(migration, migration.state().await?.replaces, parallel).await?;
+        let mut collections = Collections::load(migration, parallel).await?;
         collections.reconcile_all().await?;
         Ok(Self { migration, position, parallel, collections, changes: None, deferred: BTreeMap::new() })
     }
@@ -230,25 +278,23 @@ impl<'m> Follower<'m> {
         self.apply_to_catalog(&changes).await?;
         let (migration, count, time) =
             (self.migration, changes.len() as u64, changes.last().map_or(now, |last| last.time.max(now)));
-        let earlier = std::mem::take(&mut self.deferred)
-            .into_iter()
-            .flat_map(|(name, keys)| keys.into_iter().map(move |(key, time)| (name.clone(), key, time)));
+        let earlier = std::mem::take(&mut self.deferred).into_iter().flat_map(|(name, keys)| {
+            keys.into_iter().map(move |(key, time)| (name.clone(), key, time, Operation::Update))
+        });
         let new = changes.into_iter().filter_map(|change| match change.subject {
-            Subject::Document { key, .. } => Some((change.name, key, change.time)),
+            Subject::Document { key, operation } => Some((change.name, key, change.time, operation)),
             _ => None,
         });
-        // The keys in the order of their events, which a capped collection must keep, and the first time of each.
-        let mut changed = BTreeMap::<Namespace, (Vec<Key>, BTreeMap<Key, Time>)>::new();
-        for (name, key, time) in earlier.chain(new) {
+        let mut changed = BTreeMap::<Namespace, Changed>::new();
+        for (name, key, time, operation) in earlier.chain(new) {
             if self.collections.copies.get(&name).is_some_and(|copy| copy.since < time) {
-                let (keys, times) = changed.entry(name).or_default();
-                keys.extend((!times.contains_key(&key)).then(|| key.clone()));
-                times.entry(key).or_insert(time);
+                let is_capped = self.collections.defined.get(&name).is_some_and(Definition::is_capped);
+                changed.entry(name).or_default().add(key, time, is_capped && operation == Operation::Insert);
             }
         }
-        let refreshed = in_parallel(changed, self.parallel, async |(name, (keys, mut times))| {
-            let deferred = migration.refresh(&name, &keys, time).await?;
-            Ok((name, deferred.iter().filter_map(|key| times.remove_entry(key)).collect()))
+        let refreshed = in_parallel(changed, self.parallel, async |(name, mut changed)| {
+            let deferred = migration.refresh(&name, &changed.keys, &changed.appended, time).await?;
+            Ok((name, deferred.iter().filter_map(|key| changed.times.remove_entry(key)).collect()))
         });
         self.deferred = refreshed.await?.into_iter().collect();
         migration.report(|status| status.changes += count);

@@ -6,16 +6,18 @@
 //!
 //! | file | content |
 //! | --- | --- |
-//! | `check`, `follow`, `verify`, `finish` | the four commands |
+//! | `check`, `follow`, `verify`, `finish`, `promote` | the five commands |
 //! | `server`, `changes`, `catalog`, `definition` | reading either side |
+//! | `rights`, `storable`, `quiet` | whether a login sees everything, a document fits, and the source is at rest |
 //! | `collections`, `copy`, `schema`, `documents`, `series`, `users` | making the target equal to the source |
-//! | `state` | how far that is, stored in the target |
+//! | `target` | how far that is, which process may write, and how the others are refused |
 //!
 //! Invariants:
 //! - The source is never written, and nothing is written to a local disk.
 //! - Whatever has no event after the saved position is equal on both sides. Time series, `system.js` and users have no
 //!   events, and are compared instead.
 //! - The target loses only what a migration has made, or was told to replace.
+//! - What a finished migration has handed over is never written again, not even by a process that was paused.
 
 mod catalog;
 mod changes;
@@ -27,62 +29,36 @@ mod documents;
 mod error;
 mod finish;
 mod follow;
+mod progress;
+mod promote;
+mod quiet;
+mod rights;
 mod schema;
 mod series;
 mod server;
-mod state;
+mod storable;
+mod target;
 mod users;
 mod verify;
 
-use std::cell::RefCell;
-use std::time::Duration;
-
 pub use catalog::Selection;
-pub use check::{Item, Verdict, check};
+pub use check::{CheckOptions, Item, Verdict, check};
 pub use error::Error;
+pub use finish::FinishOptions;
 pub use follow::RunOptions;
+pub use progress::{Phase, Status};
+pub use promote::Promotion;
 pub use server::{Endpoint, Server};
+pub use target::Target;
 pub use verify::{Finding, Verification};
+
+use crate::target::state::{self, State};
 
 /// Two replica sets, of which one is made a copy of the other.
 pub struct Migration {
     source: Server,
-    target: Server,
+    target: Target,
     selection: Selection,
-    status: RefCell<Status>,
-}
-
-/// What a command is doing.
-#[derive(Clone, Debug, Default)]
-pub struct Status {
-    /// Its phase.
-    pub phase: Phase,
-    /// Those that it has copied or compared.
-    pub documents: u64,
-    /// Of about how many.
-    pub total_documents: u64,
-    /// The events that it has applied.
-    pub changes: u64,
-    /// The age of the last one; zero if no other is waiting. `None` until the first have been read.
-    pub lag: Option<Duration>,
-    /// What the operator should know, since the last status.
-    pub notices: Vec<String>,
-}
-
-/// See [`Status`].
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Phase {
-    /// Reading both sides.
-    #[default]
-    Starting,
-    /// Copying collections.
-    Copying,
-    /// Building their indexes.
-    Indexing,
-    /// Applying changes.
-    Following,
-    /// Comparing.
-    Verifying,
 }
 
 impl Migration {
@@ -97,27 +73,39 @@ impl Migration {
                     .into(),
             ));
         }
-        let mut migration = Self { source, target, selection, status: RefCell::default() };
+        let mut migration = Self { source, target: Target::new(target).await?, selection };
         if let Some(state) = migration.retry(async || state::read(&migration.target).await).await? {
-            if !state.source.is_same(&migration.source.set) {
-                return Err(Error::Refused(format!(
-                    "the target has an unfinished migration from {}: finish that, or drop the database {} to abandon it",
-                    state.source.hosts.join(","),
-                    state::DATABASE
-                )));
-            }
-            migration.selection = state.selection.narrowed(migration.selection)?;
+            migration.selection = migration.selection_in(state)?;
         }
         Ok(migration)
     }
 
     /// For a display beside the running command.
     pub fn status(&self) -> Status {
-        let mut status = self.status.borrow_mut();
-        Status { notices: std::mem::take(&mut status.notices), ..*status }
+        self.target.status()
+    }
+
+    /// What this command moves of a migration in progress, if that is its own.
+    fn selection_in(&self, state: State) -> Result<Selection, Error> {
+        if !state.source.is_same(&self.source.set) {
+            return Err(Error::Refused(format!(
+                "the target has an unfinished migration from {}: finish that, or drop the database {} to abandon it",
+                state.source.hosts.join(","),
+                state::DATABASE
+            )));
+        }
+        state.selection.narrowed(self.selection.clone())
     }
 
     fn report(&self, change: impl FnOnce(&mut Status)) {
-        change(&mut self.status.borrow_mut());
+        self.target.progress.report(change);
+    }
+
+    fn notice(&self, text: String) {
+        self.target.progress.notice(text);
+    }
+
+    async fn retry<T>(&self, work: impl AsyncFnMut() -> Result<T, Error>) -> Result<T, Error> {
+        self.target.progress.retry(work).await
     }
 }

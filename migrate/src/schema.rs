@@ -1,11 +1,12 @@
 //! Gives a collection of the target the options and indexes of the source's.
 
 use bson::{Bson, Document, doc};
+use coffer_document::code::KEY_TOO_LONG;
 
 use crate::catalog::Namespace;
 use crate::definition::{Definition, EXPIRY, Kind, differing};
 use crate::error::{DUPLICATE_KEY, unless};
-use crate::{Error, Migration};
+use crate::{Error, Target};
 
 const INDEX_CONFLICTS: [i32; 2] = [85, 86];
 const CANNOT_CONVERT_TO_UNIQUE: i32 = 359;
@@ -21,11 +22,14 @@ pub enum Outcome {
     NeedsCopy,
 }
 
-impl Migration {
+impl Target {
     pub(crate) async fn define(&self, name: &Namespace, wanted: &Definition) -> Result<Outcome, Error> {
-        let Some(present) = self.target.definition(name).await? else { return Ok(Outcome::NeedsCopy) };
-        for option in differing(&wanted.options, &present.options) {
-            let Some(change) = modification(wanted, option) else { return Ok(Outcome::NeedsCopy) };
+        let Some(present) = self.definition(name).await? else { return Ok(Outcome::NeedsCopy) };
+        let options = differing(&wanted.options, &present.options);
+        let changes: Option<Vec<_>> =
+            options.into_iter().map(|option| modification(wanted, option)).collect();
+        let Some(changes) = changes else { return Ok(Outcome::NeedsCopy) };
+        for change in changes {
             self.modify(name, change).await?;
         }
         let (mut plain, mut unique, mut is_complete) = (Vec::new(), Vec::new(), true);
@@ -33,9 +37,7 @@ impl Migration {
         for (index, _) in built.extract_if(.., |index, present| {
             !wanted.indexes.get(index).is_some_and(|wanted| can_become(present, wanted))
         }) {
-            self.target
-                .change(&name.database, doc! { "dropIndexes": &name.collection, "index": index })
-                .await?;
+            self.change(&name.database, doc! { "dropIndexes": &name.collection, "index": index }).await?;
         }
         for (index, wanted) in &wanted.indexes {
             match built.get(index) {
@@ -80,7 +82,12 @@ impl Migration {
         // By default, MongoDB waits for every member, also for one that is down.
         let create =
             doc! { "createIndexes": &name.collection, "indexes": indexes, "commitQuorum": "majority" };
-        Ok(unless(&UNFIT_DOCUMENT, self.target.change(&name.database, create).await)?.is_some())
+        match unless(&UNFIT_DOCUMENT, self.change(&name.database, create).await) {
+            Err(error) if error.has_code(&[KEY_TOO_LONG]) => Err(Error::Refused(format!(
+                "{error}: change the documents that `coffer migrate check` names, and add --recopy {name}"
+            ))),
+            built => Ok(built?.is_some()),
+        }
     }
 
     /// Returns whether it is as wanted.
@@ -107,11 +114,9 @@ impl Migration {
         Ok(true)
     }
 
-    async fn modify(&self, name: &Namespace, change: Document) -> Result<(), Error> {
-        self.target
-            .change(&name.database, doc! { "collMod": &name.collection }.into_iter().chain(change).collect())
+    pub(crate) async fn modify(&self, name: &Namespace, change: Document) -> Result<(), Error> {
+        self.change(&name.database, doc! { "collMod": &name.collection }.into_iter().chain(change).collect())
             .await
-            .map(drop)
     }
 }
 
@@ -123,10 +128,14 @@ fn can_become(present: &Document, wanted: &Document) -> bool {
     })
 }
 
-/// The argument of `collMod` for an option. A cap gets none: the target may have evicted what the source has kept.
+/// The argument of `collMod` for an option.
 fn modification(wanted: &Definition, option: &str) -> Option<Document> {
     let default: Bson = match option {
         _ if wanted.kind() == Kind::View => return None,
+        "size" | "max" if wanted.is_capped() => {
+            let argument = if option == "size" { "cappedSize" } else { "cappedMax" };
+            return Some(doc! { argument: wanted.options.get(option).unwrap_or(&0.into()) });
+        }
         "validator" => doc! {}.into(),
         "validationLevel" => "strict".into(),
         "validationAction" => "error".into(),

@@ -3,17 +3,16 @@
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use bson::raw::{CStr, cstr};
-use bson::{Bson, Document, RawArray, RawDocument, RawDocumentBuf, Timestamp, doc, rawdoc};
+use bson::{Bson, Document, RawArray, RawDocument, RawDocumentBuf, Timestamp, doc};
 use futures::TryStreamExt;
-use mongodb::Client;
 use mongodb::options::{AuthMechanism, ClientOptions, ConnectionString, Credential, Tls, TlsOptions};
 use mongodb::raw_batch_cursor::{RawBatch, RawBatchCursor};
+use mongodb::{Client, ClientSession};
 use serde::{Deserialize, Serialize};
 
 use crate::Error;
-use crate::catalog::Namespace;
 use crate::error::AUTHENTICATION_FAILED;
+use crate::target::state::DATABASE;
 
 /// That of MongoDB 6.0, whose change streams were the first to show indexes and options.
 const OLDEST_WIRE_VERSION: i32 = 17;
@@ -116,19 +115,11 @@ impl SetName {
 /// A connected replica set.
 pub struct Server {
     client: Client,
-    side: &'static str,
+    pub(crate) side: &'static str,
     pub(crate) set: SetName,
     pub(crate) is_coffer: bool,
     /// Whether it has the change streams that a live migration needs.
     pub(crate) has_streams: bool,
-}
-
-/// A command that writes a batch.
-#[derive(Clone, Copy)]
-pub(crate) enum Write {
-    Insert,
-    Update,
-    Delete,
 }
 
 impl Server {
@@ -183,51 +174,18 @@ impl Server {
     pub(crate) async fn now(&self) -> Result<Time, Error> {
         let read = |concern| doc! { "find": "none", "singleBatch": true, "readConcern": concern };
         let now = Time::from(
-            self.run(crate::state::DATABASE, read(doc! { "level": "local" }))
-                .await?
-                .get_timestamp("operationTime")?,
+            self.run(DATABASE, read(doc! { "level": "local" })).await?.get_timestamp("operationTime")?,
         );
-        self.run(crate::state::DATABASE, read(now.read_concern())).await.map(|_| now)
+        self.run(DATABASE, read(now.read_concern())).await.map(|_| now)
     }
 
     pub(crate) async fn run(&self, database: &str, command: Document) -> Result<Document, Error> {
-        self.run_raw(database, RawDocumentBuf::try_from(&command)?).await
+        self.run_raw(database, RawDocumentBuf::try_from(&command)?, None).await
     }
 
-    /// Runs a command that changes something, on a majority.
-    pub(crate) async fn change(&self, database: &str, mut command: Document) -> Result<Document, Error> {
-        let place = self.place(database, command.values().next().and_then(Bson::as_str));
-        command.insert("writeConcern", doc! { "w": "majority" });
-        let reply = self.run(database, command).await?;
-        write_errors(&place, &reply)?.pop().map_or(Ok(reply), |(_, error)| Err(error))
-    }
-
-    /// Writes a batch as it is. Returns the places of what was refused.
-    pub(crate) async fn write(
-        &self,
-        to: &Namespace,
-        kind: Write,
-        batch: &RawArray,
-    ) -> Result<Vec<(usize, Error)>, Error> {
-        if batch.is_empty() {
-            return Ok(Vec::new());
-        }
-        let (name, field): (&CStr, &CStr) = match kind {
-            Write::Insert => (cstr!("insert"), cstr!("documents")),
-            Write::Update => (cstr!("update"), cstr!("updates")),
-            Write::Delete => (cstr!("delete"), cstr!("deletes")),
-        };
-        let mut command = RawDocumentBuf::new();
-        command.append(name, to.collection.as_str());
-        command.append(cstr!("ordered"), false);
-        command.append(cstr!("bypassDocumentValidation"), true);
-        command.append(cstr!("bypassEmptyTsReplacement"), true);
-        command.append(cstr!("writeConcern"), rawdoc! { "w": "majority" });
-        command.append(field, batch);
-        write_errors(
-            &self.place(&to.database, Some(&to.collection)),
-            &self.run_raw(&to.database, command).await?,
-        )
+    pub(crate) async fn start_session(&self) -> Result<ClientSession, Error> {
+        let session = self.client.start_session().causal_consistency(false).await;
+        session.map_err(|error| Error::of_driver(self.side, &error))
     }
 
     /// Opens a cursor whose further batches have `batch_size` documents.
@@ -238,7 +196,8 @@ impl Server {
         batch_size: u32,
     ) -> Result<Batches, Error> {
         let place = self.place(database, command.values().next().and_then(Bson::as_str));
-        let (database, is_stream) = (self.client.database(database), command.get_i32("aggregate").is_ok());
+        let is_stream = documents_in(&command, "pipeline").any(|stage| stage.contains_key("$changeStream"));
+        let database = self.client.database(database);
         let opening = database.run_cursor_command(command).batch_size(batch_size);
         let cursor = if is_stream { opening.max_time(AWAIT) } else { opening }.batch().await;
         Ok(Batches { cursor: cursor.map_err(|error| Error::of_driver(&place, &error))?, place })
@@ -255,26 +214,38 @@ impl Server {
         Ok(all)
     }
 
-    async fn run_raw(&self, database: &str, command: RawDocumentBuf) -> Result<Document, Error> {
-        let place = self.place(database, command.iter().next().and_then(|first| first.ok()?.1.as_str()));
-        let reply = self.client.database(database).run_raw_command(command).await;
+    pub(crate) async fn run_raw(
+        &self,
+        database: &str,
+        command: RawDocumentBuf,
+        session: Option<&mut ClientSession>,
+    ) -> Result<Document, Error> {
+        let (place, database) = (self.place_of(database, &command), self.client.database(database));
+        let reply = match session {
+            Some(session) => database.run_raw_command(command).session(session).await,
+            None => database.run_raw_command(command).await,
+        };
         match reply.map_err(|error| Error::of_driver(&place, &error))? {
-            reply if reply.contains_key("writeConcernError") => {
-                Err(Error::Unavailable(format!("{place}: a write has not reached a majority")))
-            }
+            reply if reply.contains_key("writeConcernError") => Err(Error::without_majority(&place)),
             reply => Ok(reply),
         }
     }
 
+    /// The side and the collection of a command, for messages.
+    pub(crate) fn place_of(&self, database: &str, command: &RawDocument) -> String {
+        self.place(database, command.iter().next().and_then(|first| first.ok()?.1.as_str()))
+    }
+
     fn place(&self, database: &str, collection: Option<&str>) -> String {
-        match collection.filter(|_| database != crate::state::DATABASE) {
+        match collection.filter(|_| database != DATABASE) {
             Some(collection) => format!("{}, {database}.{}", self.side, collection.escape_debug()),
             None => self.side.to_owned(),
         }
     }
 }
 
-fn write_errors(place: &str, reply: &Document) -> Result<Vec<(usize, Error)>, Error> {
+/// The places in a batch of what was refused for good.
+pub(crate) fn write_errors(place: &str, reply: &Document) -> Result<Vec<(usize, Error)>, Error> {
     let read =
         |entry: &Document| match Error::of_server(place, entry.get_i32("code")?, entry.get_str("errmsg")?) {
             error if error.is_transient() => Err(error),

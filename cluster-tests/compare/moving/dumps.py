@@ -1,5 +1,7 @@
 """With the real `mongodump` and `mongorestore`."""
 
+import json
+import os
 import subprocess
 from pathlib import Path
 
@@ -8,6 +10,8 @@ from moving.shop import check_equal, check_logins, describe, fill
 from moving.writers import Writers, change_definitions
 
 ORDERS, SENSORS = 5000, 100
+
+MANUAL = Path(__file__).parents[3] / "docs/migrating.md"
 
 
 class Tools:
@@ -21,9 +25,26 @@ class Tools:
         if "--drop" in arguments:
             # mongorestore drops no collection of such a name.
             replica_set.client.shop.system.js.drop()
-        strict = ["--stopOnError"] if tool == "mongorestore" else []
+        strict = ["--stopOnError", "--bypassDocumentValidation"] if tool == "mongorestore" else []
         done = subprocess.run(
             self.command(tool, replica_set, *strict, *arguments), capture_output=True, text=True, check=False
+        )
+        assert done.returncode == 0, done.stderr[-1000:]
+
+    def pipe(self, mongodb: ReplicaSet, coffer: ReplicaSet, directory: Path) -> None:
+        """That of the manual, as it is written there."""
+        lines = MANUAL.read_text().replace("\\\n", "").splitlines()
+        pipe = next(line for line in lines if line.startswith("mongodump "))
+        for name in ("mongodb", "coffer"):
+            (directory / f"{name}.yaml").write_text(f"password: {json.dumps(PASSWORD)}")
+        path = f"{self._directory}:{os.environ['PATH']}"
+        done = subprocess.run(
+            ["bash", "-o", "pipefail", "-c", pipe],
+            cwd=directory,
+            env={"PATH": path, "MONGODB": mongodb.uri(), "COFFER": coffer.uri()},
+            capture_output=True,
+            text=True,
+            check=False,
         )
         assert done.returncode == 0, done.stderr[-1000:]
 
@@ -31,6 +52,8 @@ class Tools:
 def there_and_back(tools: Tools, mongodb: ReplicaSet, coffer: ReplicaSet, directory: Path) -> None:
     fill(mongodb, ORDERS, SENSORS)
     expected, with_uuids = describe(mongodb), describe(mongodb, uuids=True)
+    tools.pipe(mongodb, coffer, directory)
+    check_equal(expected, describe(coffer))
     for source, target, way in ((mongodb, coffer, "in"), (coffer, mongodb, "back")):
         dump, archive = directory / way, f"--archive={directory / way}.gz"
         target.clear()

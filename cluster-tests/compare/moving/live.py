@@ -18,43 +18,73 @@ READER = "reader"
 BEGUN = {"$or": [{"last": {"$ne": None}}, {"_id.coll": "fs.chunks", "stage": "Complete"}]}
 
 
+def create_reader(source: ReplicaSet) -> None:
+    source.client.admin.command("createUser", READER, pwd=PASSWORD, roles=["backup", "readAnyDatabase"])
+
+
 class Migration:
     def __init__(
         self, programs: Path, source: ReplicaSet, target: ReplicaSet, *, is_back: bool = False
     ) -> None:
-        self.source, self.target, self._program = source, target, str(programs / "coffer")
-        # Each way of naming the target.
-        own = [f"--endpoint={target.hosts}", f"--ca-file={target.ca}", f"--user={MOVER}"]
-        self._sides = [source.uri(READER), *([f"--to={target.uri()}"] if is_back else own)]
-        self._passwords = {
-            f"COFFER_{side}PASSWORD": PASSWORD for side in ("SOURCE_", "TARGET_" if is_back else "")
-        }
+        self.source, self.target, self._programs, self._is_back = source, target, programs, is_back
+        self._passwords = {f"COFFER_{side}PASSWORD": PASSWORD for side in ("SOURCE_", "TARGET_", "")}
         self._log, self._start = target.directory / "migrate.log", 0
         self.process: subprocess.Popen[bytes] | None = None
 
-    def step(self, *arguments: str, status: int = 0, says: str = "") -> str:
-        command = [self._program, "migrate", *arguments, *self._sides]
-        done = subprocess.run(
-            command,
+    def reversed(self) -> "Migration":
+        return Migration(self._programs, self.target, self.source, is_back=not self._is_back)
+
+    def reset(self) -> None:
+        """Both sides are as new."""
+        self.kill()
+        self.source.clear()
+        self.target.clear()
+        create_reader(self.source)
+
+    def _command(self, step: str, *arguments: str, to: str = "") -> list[str]:
+        # Each way of naming the target.
+        own = [f"--endpoint={self.target.hosts}", f"--ca-file={self.target.ca}", f"--user={MOVER}"]
+        target = [f"--to={to or self.target.uri()}"] if to or self._is_back else own
+        source = [] if step == "promote" else [self.source.uri(READER)]
+        return [str(self._programs / "coffer"), "migrate", step, *arguments, *source, *target]
+
+    def attempt(self, *arguments: str) -> subprocess.CompletedProcess[str]:
+        return subprocess.run(
+            self._command(*arguments),
             env=environment() | self._passwords,
             stdin=subprocess.DEVNULL,
             capture_output=True,
             text=True,
             check=False,
         )
+
+    def step(self, *arguments: str, status: int = 0, says: str = "") -> str:
+        done = self.attempt(*arguments)
         said = done.stdout + done.stderr
         assert done.returncode == status and says in said and PASSWORD not in said, (
             f"{arguments}: {done.returncode}\n{said}"
         )
         return done.stdout
 
-    def run(self, *arguments: str) -> None:
+    def start(self, *arguments: str, to: str = "") -> subprocess.Popen[bytes]:
+        return start(self._command(*arguments, to=to), self._log, self._passwords)
+
+    def run(self, *arguments: str, to: str = "") -> subprocess.Popen[bytes]:
         """Kills the `run` that there is, and starts another."""
         self.kill()
         self._start = len(self._log.read_text()) if self._log.exists() else 0
-        self.process = start(
-            [self._program, "migrate", "run", *self._sides, *arguments], self._log, self._passwords
-        )
+        self.process = self.start("run", *arguments, to=to)
+        return self.process
+
+    def refuse_run(self, *arguments: str, says: str) -> None:
+        """One that is not refused would never end."""
+        run = self.run(*arguments)
+        wait_for("its refusal", lambda: run.poll() is not None or "following" in self.said())
+        assert run.poll() == 1 and says in self.said(), f"{arguments}: {run.poll()}\n{self.said()}"
+
+    def said(self) -> str:
+        """The output since the last `run` began."""
+        return self._log.read_text()[self._start :]
 
     def kill(self) -> None:
         if self.process:
@@ -65,7 +95,7 @@ class Migration:
         """Without a condition, until `run` says `what`."""
 
         def is_met() -> object:
-            said = self._log.read_text()[self._start :]
+            said = self.said()
             assert self.process and self.process.poll() is None and PASSWORD not in said, said[-3000:]
             return condition() if condition else what in said
 
@@ -142,6 +172,7 @@ def check_endings(migration: Migration) -> None:
     migration.step("verify")
     accounts.insert_one({"_id": "planted"})
     migration.step("finish", status=1, says='"planted" is only in the target')
+    migration.kill()
     for seconds in (0, 86_400):
         source.client.admin.command("setClusterParameter", {"changeStreamRetention": {"seconds": seconds}})
         source.client.bank.accounts.insert_one({"_id": f"with retention {seconds}"})

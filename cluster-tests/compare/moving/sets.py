@@ -1,6 +1,7 @@
-"""Replica sets of three members on loopback, with TLS and logins."""
+"""Replica sets on loopback, with TLS and logins."""
 
 import os
+import signal
 import subprocess
 import time
 from collections.abc import Callable, Iterator
@@ -52,7 +53,8 @@ def output(*command: object) -> str:
 
 
 class ReplicaSet:
-    def __init__(self, directory: Path, commands: dict[str, list[str]]) -> None:
+    def __init__(self, directory: Path, commands: dict[str, list[str]], *, is_coffer: bool) -> None:
+        self.is_coffer = is_coffer
         self.directory, self.ca, self.hosts = directory, directory / "certs/ca.pem", ",".join(commands)
         self._commands = commands
         self._members = {host: self._start(host) for host in commands}
@@ -82,6 +84,18 @@ class ReplicaSet:
         self._members[host].kill()
         self._members[host].wait()
         self._members[host] = self._start(host)
+
+    @contextmanager
+    def frozen(self) -> Iterator[None]:
+        """Meanwhile it answers nobody."""
+        for member in self._members.values():
+            member.send_signal(signal.SIGSTOP)
+        try:
+            yield
+        finally:
+            for member in self._members.values():
+                member.send_signal(signal.SIGCONT)
+            wait_for("a leader", lambda: self.client.admin.command("ping"))
 
     def clear(self) -> None:
         admin = self.client.admin
@@ -114,10 +128,10 @@ class ReplicaSet:
 
 
 @contextmanager
-def coffer(programs: Path, directory: Path) -> Iterator[ReplicaSet]:
+def coffer(programs: Path, directory: Path, size: int = 3) -> Iterator[ReplicaSet]:
     # At an address of its own, no other connection takes the port of a killed member.
     address = f"127.77.{os.getpid() % 250}.{SystemRandom().randrange(1, 255)}"
-    hosts, kms = [f"{address}:{reserve_port()}" for _ in range(3)], directory.with_suffix(".kms")
+    hosts, kms = [f"{address}:{reserve_port()}" for _ in range(size)], directory.with_suffix(".kms")
     created = output(programs / "coffer", "dev-kms", "--dir", kms, "create", "--region", "eu-central-1")
     key = next(word for word in created.split() if word.startswith("arn:"))
     members = ",".join(f"{number}={host}" for number, host in enumerate(hosts, 1))
@@ -131,6 +145,7 @@ def coffer(programs: Path, directory: Path) -> Iterator[ReplicaSet]:
             host: [*program, f"--config={directory}/member-{number}.toml"]
             for number, host in enumerate(hosts, 1)
         },
+        is_coffer=True,
     )
     operator = f"authMechanism=MONGODB-X509&tlsCertificateKeyFile={directory}/certs/operator.pem"
     with made.running(MongoClient(f"mongodb://{made.hosts}/?tls=true&tlsCAFile={made.ca}&{operator}")):
@@ -138,7 +153,7 @@ def coffer(programs: Path, directory: Path) -> Iterator[ReplicaSet]:
 
 
 @contextmanager
-def mongodb(mongod: str, programs: Path, directory: Path) -> Iterator[ReplicaSet]:
+def mongodb(mongod: str, programs: Path, directory: Path, size: int = 3) -> Iterator[ReplicaSet]:
     certs, key_file, commands = directory / "certs", directory / "key", {}
     # Only for its certificates.
     output(programs / "cofferd", "init", "--members", "1=127.0.0.1:1", "--out", directory, "--no-encryption")
@@ -157,10 +172,11 @@ def mongodb(mongod: str, programs: Path, directory: Path) -> Iterator[ReplicaSet
         f"--tlsCertificateKeyFile={certs}/member-1.pem",
     ]
     options += ["--tlsAllowConnectionsWithoutCertificates", "--setParameter=ttlMonitorSleepSecs=2"]
-    for port in [reserve_port() for _ in range(3)]:
+    options += ["--setParameter=enableTestCommands=1"]
+    for port in [reserve_port() for _ in range(size)]:
         (data := directory / str(port)).mkdir()
         commands[f"127.0.0.1:{port}"] = [mongod, *options, f"--port={port}", f"--dbpath={data}"]
-    made = ReplicaSet(directory, commands)
+    made = ReplicaSet(directory, commands, is_coffer=False)
     config = {
         "_id": "moving",
         "members": [{"_id": number, "host": host} for number, host in enumerate(commands)],

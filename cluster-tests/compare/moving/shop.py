@@ -74,6 +74,7 @@ def fill(source: ReplicaSet, orders: int, sensors: int) -> None:
     for name, options in COLLECTIONS.items():
         shop.command("create", name, **options)
     insert_orders(source, range(orders))
+    shop.orders.insert_one({"_id": "older than the validator", "total": -1}, bypass_document_validation=True)
     for number, (name, index) in enumerate(INDEXES):
         shop.command("createIndexes", name, indexes=[{"name": f"index {number}", **index}])
     shop.people.insert_many({"_id": name, "name": name, "age": 30} for name in ("Zoë", "ädam", "Bo", "adam"))
@@ -171,7 +172,7 @@ def _meaning(options: Document) -> Document:
 def describe(replica_set: ReplicaSet, *, uuids: bool = False) -> dict[str, object]:
     """Everything that it has, read without `coffer migrate`."""
     client, found = replica_set.client, dict[str, object]()
-    for database in map(client.get_database, replica_set.databases()):
+    for database in (client[name] for name in replica_set.databases() if name != "coffer_migration"):
         for entry in database.list_collections(filter={"name": {"$not": {"$regex": r"^system\.(?!js)"}}}):
             collection, name = database[entry["name"]], f"{database.name}.{entry['name']}"
             found[f"options of {name}"] = _meaning(entry["options"])

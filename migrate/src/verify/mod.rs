@@ -4,6 +4,7 @@
 //! for it, and else a difference. The next pass needs to compare only what has an event since, on either side. So `finish`
 //! has little left to do while the writers wait.
 
+mod census;
 mod scan;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,8 +19,8 @@ use crate::definition::{Definition, Kind};
 use crate::documents::Key;
 use crate::error::{HISTORY_LOST, unless};
 use crate::server::Time;
-use crate::state::{self, State, Verified};
-use crate::users::TABLES;
+use crate::target::state::{self, State, Verified};
+use crate::users::{Account, TABLES};
 use crate::{Error, Migration, Phase};
 
 /// Keys in memory. With more changes, their collections are compared whole.
@@ -65,6 +66,7 @@ impl Migration {
     /// The first copy is not complete, or a side stays unavailable.
     pub async fn verify(&self) -> Result<Verification, Error> {
         self.source.require_streams().and(self.target.require_streams())?;
+        self.retry(async || self.require_rights().await).await?;
         let (mut verified, mut documents, mut passes) = (None, None, 0);
         loop {
             passes += 1;
@@ -72,11 +74,15 @@ impl Migration {
             let (mut result, is_migrating) = self
                 .retry(async || {
                     let Some(state) = state::read(&self.target).await? else {
-                        return Ok((self.pass(None, self.source.now().await?, None).await?.0, false));
+                        return Ok((
+                            self.pass(None, self.source.now().await?, None, BTreeSet::new()).await?.0,
+                            false,
+                        ));
                     };
-                    let (result, reached) = self.pass(Some(&state), state.position, verified).await?;
+                    let (result, reached) =
+                        self.pass(Some(&state), state.position, verified, BTreeSet::new()).await?;
                     verified = Some(reached).filter(|_| result.differences == 0);
-                    self.save_verified(&state, verified).await.map(|()| (result, true))
+                    self.target.save_verified(&self.selection, verified).await.map(|()| (result, true))
                 })
                 .await?;
             result.documents = *documents.get_or_insert(result.documents);
@@ -87,17 +93,13 @@ impl Migration {
         }
     }
 
-    /// A comparison of a part says nothing about the whole.
-    pub(crate) async fn save_verified(&self, state: &State, verified: Option<Verified>) -> Result<(), Error> {
-        self.save("verified", verified.filter(|_| state.selection == self.selection)).await
-    }
-
-    /// Compares what has changed since an `earlier` pass, or everything.
+    /// Compares what has changed since an `earlier` pass and the collections in `whole`, or everything.
     pub(crate) async fn pass(
         &self,
         state: Option<&State>,
         position: Time,
         earlier: Option<Verified>,
+        whole: BTreeSet<Namespace>,
     ) -> Result<(Verification, Verified), Error> {
         if state.is_some_and(|state| !state.is_copied) {
             return Err(Error::Refused(
@@ -106,7 +108,7 @@ impl Migration {
         }
         let after = Verified { source: position, target: self.target.now().await? };
         let changed = match earlier {
-            Some(earlier) => unless(&[HISTORY_LOST], self.changed(earlier, after).await)?,
+            Some(earlier) => unless(&[HISTORY_LOST], self.changed(earlier, after, whole).await)?,
             None => None,
         };
         let mut pass = Pass {
@@ -121,8 +123,13 @@ impl Migration {
         pass.run().await.map(|()| (pass.result, after))
     }
 
-    async fn changed(&self, from: Verified, to: Verified) -> Result<Changed, Error> {
-        let changed = std::cell::RefCell::new(Changed::default());
+    async fn changed(
+        &self,
+        from: Verified,
+        to: Verified,
+        whole: BTreeSet<Namespace>,
+    ) -> Result<Changed, Error> {
+        let changed = std::cell::RefCell::new(Changed { whole, ..Changed::default() });
         let add = |change| changed.borrow_mut().add(change);
         tokio::try_join!(
             changes::between(&self.source, &self.selection, [from.source, to.source], add),
@@ -168,7 +175,7 @@ impl Pass<'_> {
     async fn run(&mut self) -> Result<(), Error> {
         let Migration { source, target, selection, .. } = self.migration;
         let mut databases = source.databases().await?;
-        databases.extend(self.migration.copies().await?.into_iter().map(|copy| copy.name.database));
+        databases.extend(target.copies().await?.into_iter().map(|copy| copy.name.database));
         let (wanted, present) =
             tokio::try_join!(source.catalog(&databases, selection), target.catalog(&databases, selection))?;
         let mut total = 0;
@@ -186,12 +193,13 @@ impl Pass<'_> {
             }
         }
         for table in TABLES {
-            for one in self.migration.mismatches(table, self.state).await? {
+            for one in self.migration.accounts(table, self.state).await?.into_iter().filter(Account::differs)
+            {
                 self.behind(one.id, describe(one.source.is_some(), one.target.is_some()).to_owned());
             }
         }
         (self.result.collections, self.result.documents) =
-            (wanted.len(), self.migration.status.borrow().documents);
+            (wanted.len(), target.progress.status.borrow().documents);
         self.judge().await
     }
 
@@ -232,7 +240,7 @@ impl Pass<'_> {
 
     fn definition(&mut self, name: &Namespace, wanted: &Definition, present: &Definition) {
         let differences = match self.state {
-            Some(_) => wanted.without_expiry().differences(&present.without_expiry()),
+            Some(_) => wanted.without_limits().differences(&present.without_limits()),
             None => wanted.differences(present),
         };
         let is_converting = present.indexes.values().any(|index| index.contains_key("prepareUnique"));

@@ -10,7 +10,7 @@ use crate::catalog::Namespace;
 use crate::definition::Definition;
 use crate::documents::Key;
 use crate::server::{Batches, Time};
-use crate::state::Verified;
+use crate::target::state::Verified;
 use crate::{Error, Migration, Server};
 
 /// A document, and how it differs.

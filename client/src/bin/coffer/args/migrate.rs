@@ -14,13 +14,58 @@ pub enum Migrate {
         /// Check for a `run --drop`.
         #[arg(long)]
         drop: bool,
+        /// Read only definitions. Otherwise every document of a MongoDB is read, to find those that Coffer would refuse.
+        #[arg(long)]
+        skip_documents: bool,
     },
     /// Copy everything, and then follow the source's changes. Run it again to continue after any interruption.
     Run(RunMigration),
     /// Compare both sides by content, and name what differs. The source can be written meanwhile.
     Verify(Sides),
     /// After the source's writers have stopped: bring over their last changes, verify, and end the migration.
-    Finish(Sides),
+    ///
+    /// If it fails, a `run` that is running goes on. If it succeeds, no `run` writes to these collections again.
+    Finish {
+        #[command(flatten)]
+        sides: Sides,
+        /// Compare every document while the writers wait, also those that `verify` has found equal.
+        #[arg(long)]
+        full: bool,
+        #[command(flatten)]
+        earlier: EarlierRun,
+    },
+    /// If the source is lost: end the migration with what the target has, and switch on its expiry and caps.
+    ///
+    /// Nothing is compared. The target can lack the last changes of the source, and have a part of a transaction.
+    Promote {
+        #[command(flatten)]
+        target: TargetSide,
+        /// Don't ask for confirmation.
+        #[arg(long)]
+        yes: bool,
+        #[command(flatten)]
+        earlier: EarlierRun,
+    },
+}
+
+/// What only the operator can know about an earlier `run`.
+#[derive(Debug, Args)]
+pub struct EarlierRun {
+    /// Go on although an earlier `run` has stopped in the middle of a write to MongoDB. Make sure that its process has
+    /// ended: one that is only paused would still send that write.
+    #[arg(long)]
+    pub earlier_run_ended: bool,
+}
+
+/// The replica set that is written.
+#[derive(Debug, Args)]
+pub struct TargetSide {
+    /// The connection string of the target, such as a MongoDB for the way back [default: the set of --endpoint].
+    #[arg(long, value_name = "TARGET")]
+    pub to: Option<String>,
+    /// A file with the password for --to; otherwise it comes from COFFER_TARGET_PASSWORD, or the terminal.
+    #[arg(long, value_name = "FILE", env = "COFFER_TARGET_PASSWORD_FILE")]
+    pub target_password_file: Option<PathBuf>,
 }
 
 /// The two replica sets, and what moves between them.
@@ -31,12 +76,8 @@ pub struct Sides {
     /// A file with the source's password; otherwise it comes from COFFER_SOURCE_PASSWORD, or the terminal.
     #[arg(long, value_name = "FILE", env = "COFFER_SOURCE_PASSWORD_FILE")]
     pub source_password_file: Option<PathBuf>,
-    /// The connection string of the target, such as a MongoDB for the way back [default: the set of --endpoint].
-    #[arg(long, value_name = "TARGET")]
-    pub to: Option<String>,
-    /// A file with the password for --to; otherwise it comes from COFFER_TARGET_PASSWORD, or the terminal.
-    #[arg(long, value_name = "FILE", env = "COFFER_TARGET_PASSWORD_FILE")]
-    pub target_password_file: Option<PathBuf>,
+    #[command(flatten)]
+    pub target: TargetSide,
     /// Move only this DB or DB.COLLECTION, with * for any text. Can be repeated; later commands remember it.
     #[arg(long, value_name = "PATTERN")]
     pub include: Vec<String>,
@@ -53,7 +94,8 @@ pub struct Sides {
 pub struct RunMigration {
     #[command(flatten)]
     pub sides: Sides,
-    /// Replace the collections, users and roles of the target that the source has too.
+    /// Replace the collections, users and roles of the target that the source has too; never what a finished migration
+    /// has moved.
     #[arg(long)]
     pub drop: bool,
     /// Don't ask for confirmation.

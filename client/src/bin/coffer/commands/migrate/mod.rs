@@ -3,12 +3,13 @@
 mod progress;
 
 use coffer_migrate::{
-    Endpoint, Error, Item, Migration, RunOptions, Selection, Server, Verdict, Verification,
+    CheckOptions, Endpoint, Error, FinishOptions, Item, Migration, Promotion, RunOptions, Selection, Server,
+    Target, Verdict, Verification,
 };
 use serde_json::json;
 
 use self::progress::with_progress;
-use crate::args::{Global, Migrate, RunMigration, Sides};
+use crate::args::{Global, Migrate, RunMigration, Sides, TargetSide};
 use crate::confirm::confirm;
 use crate::failure::Failure;
 use crate::login::password;
@@ -19,7 +20,10 @@ use crate::table::{bytes, counted, documents, grouped, table};
 pub async fn run(global: &Global, step: Migrate) -> Result<(), Failure> {
     let output = &mut Output::new(global.output);
     match step {
-        Migrate::Check { sides, drop } => check(global, output, &sides, drop).await,
+        Migrate::Check { sides, drop, skip_documents } => {
+            let options = CheckOptions { replaces: drop, reads_documents: !skip_documents };
+            check(global, output, &sides, &options).await
+        }
         Migrate::Run(RunMigration { sides, drop, yes, recopy, restart, parallel }) => {
             confirm(
                 "replace the collections, users and roles of the target that the source has too",
@@ -27,7 +31,7 @@ pub async fn run(global: &Global, step: Migrate) -> Result<(), Failure> {
             )?;
             let migration = connect(global, &sides).await?;
             let options = RunOptions { replaces: drop, recopy, restarts: restart, parallel: parallel.into() };
-            let Err(error) = with_progress(&migration, migration.run(&options)).await;
+            let Err(error) = with_progress(|| migration.status(), migration.run(&options)).await;
             match error {
                 Error::TakenOver => Ok(output.print(error, &json!({ "taken_over": true }))?),
                 error => Err(error.into()),
@@ -35,16 +39,25 @@ pub async fn run(global: &Global, step: Migrate) -> Result<(), Failure> {
         }
         Migrate::Verify(sides) => {
             let migration = connect(global, &sides).await?;
-            print_verification(output, &with_progress(&migration, migration.verify()).await?, "")
+            print_verification(output, &with_progress(|| migration.status(), migration.verify()).await?, "")
         }
-        Migrate::Finish(sides) => {
+        Migrate::Finish { sides, full, earlier } => {
+            let options = FinishOptions { compares_all: full, earlier_run_ended: earlier.earlier_run_ended };
             let migration = connect(global, &sides).await?;
-            let result = with_progress(&migration, migration.finish()).await?;
+            let result = with_progress(|| migration.status(), migration.finish(&options)).await?;
             print_verification(
                 output,
                 &result,
                 "the migration is finished: applications can switch to the target",
             )
+        }
+        Migrate::Promote { target, yes, earlier } => {
+            confirm("end the migration without the source, whose last changes the target may lack", yes)?;
+            let server =
+                Server::connect("the target", target_endpoint(global, &target)?, global.timeout).await?;
+            let target = Target::new(server).await?;
+            let result = with_progress(|| target.status(), target.promote(earlier.earlier_run_ended)).await?;
+            print_promotion(output, &result)
         }
     }
 }
@@ -69,20 +82,25 @@ async fn connect(global: &Global, sides: &Sides) -> Result<Migration, Failure> {
     Ok(Migration::new(source, target, selection(sides)).await?)
 }
 
+fn parse(name: &str, uri: &str) -> Result<Endpoint, Failure> {
+    Endpoint::parse(uri).map_err(|problem| Failure::Usage(format!("{name}: {problem}")))
+}
+
 fn endpoints(global: &Global, sides: &Sides) -> Result<(Endpoint, Endpoint), Failure> {
-    let parse = |name: &str, uri: &str| {
-        Endpoint::parse(uri).map_err(|problem| Failure::Usage(format!("{name}: {problem}")))
-    };
     let mut source = parse("the source", &sides.source)?;
     source.ask_password(|user| {
         password(&format!("{user} in the source"), sides.source_password_file.as_deref(), "source-")
     })?;
-    if let Some(uri) = &sides.to {
+    Ok((source, target_endpoint(global, &sides.target)?))
+}
+
+fn target_endpoint(global: &Global, side: &TargetSide) -> Result<Endpoint, Failure> {
+    if let Some(uri) = &side.to {
         let mut target = parse("--to", uri)?;
         target.ask_password(|user| {
-            password(&format!("{user} in the target"), sides.target_password_file.as_deref(), "target-")
+            password(&format!("{user} in the target"), side.target_password_file.as_deref(), "target-")
         })?;
-        return Ok((source, target));
+        return Ok(target);
     }
     let (login, is_direct) = (&global.login, global.only_endpoints && global.endpoints.len() == 1);
     let hosts: Vec<_> =
@@ -96,7 +114,7 @@ fn endpoints(global: &Global, sides: &Sides) -> Result<(Endpoint, Endpoint), Fai
     if login.tls || login.ca_file.is_some() || login.certificate_file.is_some() {
         target.set_tls(login.ca_file.clone(), login.certificate_file.clone());
     }
-    Ok((source, target))
+    Ok(target)
 }
 
 fn selection(sides: &Sides) -> Selection {
@@ -108,22 +126,23 @@ fn selection(sides: &Sides) -> Selection {
 }
 
 /// People ask before they have a replica set of Coffer.
-async fn check(global: &Global, output: &mut Output, sides: &Sides, replaces: bool) -> Result<(), Failure> {
+async fn check(
+    global: &Global,
+    output: &mut Output,
+    sides: &Sides,
+    options: &CheckOptions,
+) -> Result<(), Failure> {
     let (source, target) = endpoints(global, sides)?;
     let source = Server::connect("the source", source, global.timeout).await?;
     let target =
         match Server::connect("the target", target, global.timeout.or(Some(super::GIVE_UP_AFTER))).await {
-            Err(error @ Error::Unavailable(_)) if sides.to.is_none() => {
+            Err(error @ Error::Unavailable(_)) if sides.target.to.is_none() => {
                 eprintln!("{error}; checking for an empty replica set of Coffer");
                 None
             }
             target => Some(target?),
         };
-    print_items(
-        output,
-        &coffer_migrate::check(&source, target.as_ref().map(|target| (target, replaces)), &selection(sides))
-            .await?,
-    )
+    print_items(output, &coffer_migrate::check(&source, target.as_ref(), &selection(sides), options).await?)
 }
 
 fn print_items(output: &mut Output, items: &[Item]) -> Result<(), Failure> {
@@ -133,6 +152,7 @@ fn print_items(output: &mut Output, items: &[Item]) -> Result<(), Failure> {
             Verdict::Moves => "moves",
             Verdict::Changes => "moves, see below",
             Verdict::Stays => "stays",
+            Verdict::Dropped => "is dropped",
             Verdict::Blocks => "can't move",
         };
         let sizes = [item.documents.map(grouped), item.bytes.map(bytes)].map(Option::unwrap_or_default);
@@ -178,6 +198,21 @@ fn print_verification(output: &mut Output, result: &Verification, conclusion: &s
     output.print(lines.iter().map(|line| printable(line) + "\n").collect::<String>(), &json!(result))?;
     let advice = "the two sides differ; during a migration, `coffer migrate run --recopy DB.COLLECTION` copies a collection anew";
     (result.differences == 0).then_some(()).ok_or_else(|| Failure::Refused(advice.to_owned()))
+}
+
+fn print_promotion(output: &mut Output, result: &Promotion) -> Result<(), Failure> {
+    let mut lines: Vec<_> =
+        result.incomplete.iter().map(|one| format!("{}: {}", one.name, one.what)).collect();
+    if !result.is_copied {
+        lines.push(
+            "the copy was not complete: collections, indexes and users can be missing or outdated".to_owned(),
+        );
+    }
+    let is_complete = lines.is_empty();
+    lines.push("the migration has ended without its source: the target may lack the last changes".to_owned());
+    output.print(lines.iter().map(|line| printable(line) + "\n").collect::<String>(), &json!(result))?;
+    let advice = "the target is incomplete: see to what is named before applications switch";
+    is_complete.then_some(()).ok_or_else(|| Failure::Refused(advice.to_owned()))
 }
 
 /// Names and `_id`s must not control the terminal.

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use coffer_migrate::{Migration, Phase, Status};
+use coffer_migrate::{Phase, Status};
 use indicatif::{ProgressBar, ProgressStyle};
 
 use super::printable;
@@ -11,8 +11,8 @@ use crate::table::{counted, documents, grouped};
 const FRAME: Duration = Duration::from_millis(100);
 const LINE: Duration = Duration::from_secs(5);
 
-/// Shows it while `work` runs.
-pub async fn with_progress<T>(migration: &Migration, work: impl Future<Output = T>) -> T {
+/// Shows the `status` while `work` runs.
+pub async fn with_progress<T>(status: impl Fn() -> Status, work: impl Future<Output = T>) -> T {
     let (bar, mut work, mut frames) =
         (ProgressBar::new_spinner(), Box::pin(work), tokio::time::interval(FRAME));
     let (mut phase, mut printed) = (Phase::Starting, Instant::now());
@@ -21,7 +21,7 @@ pub async fn with_progress<T>(migration: &Migration, work: impl Future<Output = 
             result = &mut work => Some(result),
             _ = frames.tick() => None,
         };
-        let status = migration.status();
+        let status = status();
         for notice in &status.notices {
             bar.suspend(|| eprintln!("{}", printable(notice)));
         }
@@ -72,5 +72,6 @@ fn describe(status: &Status) -> String {
             None => "following: reading the first changes".to_owned(),
         },
         Phase::Verifying => format!("comparing: {share}"),
+        Phase::StandingBy => "standing by: another `coffer migrate` is ending the migration".to_owned(),
     }
 }
