@@ -10,7 +10,9 @@ async fn a_shop_moves_whole_while_it_is_written_and_the_command_and_both_leaders
     // Only for its directory: the program starts both sets itself.
     let place = ClusterBuilder::new("migration").members(1).prepare().await?;
     let directory = place.folder().to_str().context("a path")?.to_owned();
-    StockClient::start_in(Program::Migration("live"), &place, vec![("TMPDIR", directory)])?.succeeded().await?;
+    StockClient::start_in(Program::Migration("live"), &place, vec![("TMPDIR", directory)])?
+        .succeeded()
+        .await?;
 
     let with_password =
         place.coffer(&["migrate", "check", "mongodb://ada:hunter2@127.0.0.1:1"]).await?.ended_with(2)?;
