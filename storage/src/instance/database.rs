@@ -92,6 +92,7 @@ impl DatabaseInstance {
         // After opening, everything is in files, since there is no WAL to replay.
         instance.flushed_end.store(applied, Ordering::Release);
         instance.gaps.announce(applied, |_| None);
+        instance.leave_sequence_zero()?;
         instance.pin_written(Arc::new(Catalog::read(&instance)?), applied);
         instance.publish();
         Ok(instance)
@@ -328,6 +329,15 @@ impl DatabaseInstance {
         let mut batch = WriteBatch::default();
         batch.put(key, value);
         self.write_batch(batch)
+    }
+
+    /// Data that was only loaded from tables has the sequence number 0. Compactions take a snapshot with that number for none,
+    /// and remove from it what is deleted later. Writing a key again gives the database a higher one.
+    fn leave_sequence_zero(&self) -> Result<(), StorageError> {
+        if self.db.latest_sequence_number() > 0 {
+            return Ok(());
+        }
+        self.get(Key::APPLIED)?.map_or(Ok(()), |applied| self.write_ahead(Key::APPLIED, &applied))
     }
 
     fn write_batch(&self, batch: WriteBatch) -> Result<(), StorageError> {

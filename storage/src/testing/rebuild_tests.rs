@@ -11,7 +11,7 @@ use coffer_disk::Disk;
 use coffer_keyring::{
     DatabaseId, FormChange, Generation, Keyring, KeystoreParams, RaftGeneration, doubles::TestCmk,
 };
-use coffer_proto::internal::v1::{PeerStamp, RecordLogId, RecordVote};
+use coffer_proto::internal::v1::{PeerStamp, RecordLogId, RecordVote, command::Action};
 use coffer_testkit::{SimDisk, seeds};
 use openraft::{EntryPayload, storage::RaftLogStorage};
 use rand::{RngExt, SeedableRng};
@@ -19,7 +19,7 @@ use rand_chacha::ChaCha8Rng;
 
 use super::{
     TestNode,
-    commands::{create_database, drop_database, insert},
+    commands::{create_database, delete, drop_database, find, insert},
     node::{keyring, plain_keyring},
 };
 use crate::{
@@ -180,6 +180,25 @@ fn on_off_and_on_again_with_everything_carried_over() {
         assert_eq!(now.checkpoint, before.applied.unwrap().index + 1);
         node.crash();
     }
+}
+
+/// Snapshots from the leader and restores load their data in the same way.
+#[test]
+fn a_read_snapshot_of_loaded_data_keeps_what_is_deleted_and_compacted_later() {
+    let (dir, disk) = (tempfile::tempdir().unwrap(), SimDisk::new(1 << 30));
+    let (options, old) = (options(dir.path(), &disk), || plain_keyring(dir.path(), 1));
+    let mut node = TestNode::try_open_with(options.clone(), old()).unwrap();
+    fill(&mut node);
+    node.crash();
+    let old = old();
+    let change = change(dir.path(), &old, 1);
+    rebuild_form(&options, old, change, &GOES_ON).unwrap();
+    let mut node = TestNode::try_open_with(options, keyring(dir.path(), 1)).unwrap();
+    let (id, snapshot) = (node.engine.database_id("a").unwrap(), node.engine.read_snapshot(None));
+    assert_eq!(node.run(Action::Delete(delete(id.0, "c", doc! {}))).deleted, 30);
+    node.engine.compact(id, "c").unwrap();
+    let state = snapshot.read(&node.engine, "a").unwrap();
+    assert_eq!(find(&node, id.0, "c", doc! {}, |query| query.state = Some(state)).unwrap().len(), 30);
 }
 
 /// A power loss at any disk operation: the old or the new form exists completely, and nothing of the other remains
