@@ -108,9 +108,7 @@ pub(super) async fn retire(field: &mut Battlefield, id: u64) -> anyhow::Result<b
         let gone = match admin.remove_member(id).await {
             Ok(_) => true,
             // An earlier call without an answer may have removed it.
-            Err(error) => {
-                error.kind() == ErrorKind::Refused && error.to_string().contains("there are no members")
-            }
+            Err(error) => error.kind() == ErrorKind::Refused && error.to_string().contains("has no member"),
         };
         if gone {
             field.bury(id);
