@@ -111,6 +111,8 @@ async fn leaders_and_members_change_and_nothing_is_lost() -> anyhow::Result<()> 
 async fn a_majority_that_starts_without_a_member_commits_transactions() -> anyhow::Result<()> {
     let mut rng = seeded();
     let mut field = Battlefield::new(ClusterBuilder::new("chaos-faults-absent").start().await?);
+    // A replica set has its version in the log before its first write.
+    field.cluster.client()?.database("first").collection("rows").insert_one(bson::doc! {}).await?;
     for (mut fault, members) in [(StartWithout::follower(), 3), (StartWithout::learner(), 4)] {
         let before = field.cluster.wait_serving(SOON).await?;
         // It is installed only after a commit.

@@ -11,6 +11,7 @@ use crate::leadership::leads;
 use crate::member::{Member, Serving};
 use crate::refusal::{Refusal, RefusalKind};
 use crate::system_records::{self, Expect};
+use crate::time::Deadline;
 
 /// How often a member looks whether all have told a higher version, and how long it waits after a failed record.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -69,23 +70,31 @@ pub async fn raise_feature(member: &Member) -> Infallible {
             let peers = serving.log.peer_memory();
             leads(&metrics).then(|| peers.shared_feature(metrics.id, metrics.membership_config.membership()))
         };
-        let Some(id) = heard.filter(|heard| Some(*heard) > recorded).and_then(record_of_feature) else {
-            // A new replica set has its record before its first write.
-            drop(timeout(POLL_INTERVAL, metrics.changed()).await);
-            continue;
-        };
-        let kind = SystemKind::Parameter.number();
-        match system_records::put(&serving.raft, kind, &id, Expect::Absent, Vec::new(), RECORD_LIMIT).await {
-            Ok(_) => tracing::info!(
-                feature = heard,
-                "all members know a higher feature version, which is now in force"
-            ),
-            Err(error) => {
-                tracing::debug!(%error, "recording the feature version failed and will be retried");
-                sleep(POLL_INTERVAL).await;
-            }
+        match heard.filter(|heard| Some(*heard) > recorded && record_of_feature(*heard).is_some()) {
+            Some(feature) if record(&serving, feature, RECORD_LIMIT).await => {}
+            Some(_) => sleep(POLL_INTERVAL).await,
+            None => drop(timeout(POLL_INTERVAL, metrics.changed()).await),
         }
     }
+}
+
+/// Before a write: gives a new replica set its first record, so that no acknowledged write has used a version that a later leader
+/// doesn't know of. What keeps the record from being written is left for the write to meet.
+pub(crate) async fn record_first_feature(serving: &Serving, deadline: &Deadline) {
+    if serving.engine.recorded_feature().is_none() {
+        record(serving, shared_feature(serving), deadline.left()).await;
+    }
+}
+
+/// Returns whether it has added the record of `feature`.
+async fn record(serving: &Serving, feature: u32, limit: Duration) -> bool {
+    let (Some(id), kind) = (record_of_feature(feature), SystemKind::Parameter.number()) else { return false };
+    let put = system_records::put(&serving.raft, kind, &id, Expect::Absent, Vec::new(), limit).await;
+    match &put {
+        Ok(_) => tracing::info!(feature, "all members know a higher feature version, which is now in force"),
+        Err(error) => tracing::debug!(%error, "the feature version was not recorded"),
+    }
+    put.is_ok()
 }
 
 #[cfg(test)]

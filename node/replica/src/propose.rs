@@ -20,7 +20,7 @@ use openraft::errors::RaftError;
 use prost::Message as _;
 
 use crate::error::{LeaderHint, ServiceError, Uncertainty, interrupted};
-use crate::feature::{agreed, shared_feature};
+use crate::feature::{agreed, record_first_feature, shared_feature};
 use crate::gate::Permit;
 use crate::log_clock::term_that_has_begun;
 use crate::member::Serving;
@@ -306,6 +306,7 @@ impl Proposer {
         if self.term.is_some_and(|only| only != term) {
             return Err(ServiceError::NotLeader(LeaderHint::default()));
         }
+        record_first_feature(serving, deadline).await;
         let continuation = match grouping {
             Grouping::Alone => self.continuation.clone(),
             Grouping::Pipelined | Grouping::Shared { .. } => Continuation::new(serving.engine.memory()),
