@@ -56,7 +56,8 @@ impl Engine {
             }
         }
         // The largest first, since memory is the scarcest resource.
-        open.sort_by_key(|(_, instance)| {
+        // Cached, because writes change the keys meanwhile, and a sort panics on an order that changes.
+        open.sort_by_cached_key(|(_, instance)| {
             std::cmp::Reverse(if instance.is_dirty() { instance.memory() } else { 0 })
         });
         let notes = for_all(&open, |(slot, instance)| match is_over() {
