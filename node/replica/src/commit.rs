@@ -10,7 +10,7 @@ use coffer_storage::transaction::Transaction;
 
 use crate::Boxed;
 use crate::error::{LeaderHint, ServiceError};
-use crate::feature::{agreed, shared_feature};
+use crate::feature::{agreed, record_first_feature, shared_feature};
 use crate::member::Serving;
 use crate::propose::RetryToken;
 use crate::sequencers::{Sequenced, Work};
@@ -41,6 +41,7 @@ impl Serving {
             if stamp.term != term {
                 return Err(ServiceError::NotLeader(LeaderHint::default()));
             }
+            record_first_feature(self, deadline).await;
             let databases = match transaction.has_older_names(&self.engine) {
                 true => self.evaluate(|| transaction.prepare_commit(&self.engine)).await,
                 false => transaction.prepare_commit(&self.engine),

@@ -70,7 +70,7 @@ pub async fn raise_feature(member: &Member) -> Infallible {
             let peers = serving.log.peer_memory();
             leads(&metrics).then(|| peers.shared_feature(metrics.id, metrics.membership_config.membership()))
         };
-        match heard.filter(|heard| Some(*heard) > recorded && record_of_feature(*heard).is_some()) {
+        match heard.filter(|heard| Some(*heard) > recorded) {
             Some(feature) if record(&serving, feature, RECORD_LIMIT).await => {}
             Some(_) => sleep(POLL_INTERVAL).await,
             None => drop(timeout(POLL_INTERVAL, metrics.changed()).await),
