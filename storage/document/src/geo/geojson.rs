@@ -4,12 +4,13 @@ use bson::{Bson, Document};
 use s2rst::s2::{Loop, Point, Polygon, polyline::Polyline};
 
 use super::{
+    crossings::are_valid,
     geometry::{Geometry, Shape},
     position::{Invalid, Position, members, number},
 };
 use crate::{
     limits::{MAX_GEO_RINGS, MAX_GEO_VERTICES},
-    work,
+    memory, work,
 };
 
 /// With it, a polygon is what lies to the left of its ring, even if that is more than a hemisphere.
@@ -125,6 +126,7 @@ impl Reader {
             if points.len() < 4 || points.pop() != points.first().copied() {
                 return Err("a ring must have three different vertices, and end with its first");
             }
+            memory::check().map_err(|_| "the request was interrupted")?;
             let mut ring = Loop::new(points);
             if !is_strict {
                 ring.normalize();
@@ -135,7 +137,7 @@ impl Reader {
             rings.push(ring);
         }
         let polygon = Polygon::from_loops(rings);
-        if polygon.find_validation_error().is_some() || polygon.loops().iter().any(|ring| ring.depth() > 1) {
+        if !are_valid(polygon.loops()) || polygon.loops().iter().any(|ring| ring.depth() > 1) {
             return Err("the rings of a polygon must not cross, repeat a vertex, or lie in a hole");
         }
         Ok(Shape::Polygon(Box::new(polygon)))

@@ -6,12 +6,13 @@
 //! | file | content |
 //! | --- | --- |
 //! | `position`, `geometry`, `overlap` | places and shapes, and how they relate |
-//! | `geojson` | from BSON to those |
+//! | `geojson`, `crossings` | from BSON to those, if they are valid |
 //! | `area`, `near` | `$geoWithin` and `$geoIntersects`; `$near` and its like |
 //! | `surface`, `covering` | what an index spans, and the cells around a shape |
 
 mod area;
 mod covering;
+mod crossings;
 mod geojson;
 mod geometry;
 mod near;

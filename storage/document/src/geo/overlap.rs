@@ -11,7 +11,7 @@ use s2rst::s2::{
 };
 
 use super::geometry::Shape;
-use crate::work;
+use crate::{memory, work};
 
 /// In radians: above the error of rounding, and below a micrometre.
 const TOUCHING: f64 = 1e-13;
@@ -69,8 +69,9 @@ struct Piece {
     is_on_boundary: bool,
 }
 
-/// Splits an edge where the boundary touches it; `None` if they cross.
+/// Splits an edge where the boundary touches it; `None` if they cross, or if the request must end anyway.
 fn pieces((a, b): (Point, Point), polygon: &Polygon, touches: &mut bool) -> Option<Vec<Piece>> {
+    memory::check().ok()?;
     let index = polygon.shape_index();
     let boundary = index.shape(0)?;
     let (mut cuts, mut touching) = (vec![a, b], Vec::new());
