@@ -40,7 +40,7 @@ impl EventPipeline {
     /// `IllegalOperation` for a stage that change streams don't permit; 40602 for another `$changeStream`; 7182802 for
     /// `$changeStreamSplitLargeEvent`; those of [`crate::Pipeline::parse`].
     pub fn parse(stages: &[Document], variables: &Arc<Variables>) -> Result<Self, DocumentError> {
-        let parsed = parse(stages, variables, PipelineKind::Events, 0)?;
+        let parsed = parse(stages, &Default::default(), variables, PipelineKind::Events, 0)?;
         let stages = parsed.stages.into_iter().map(event_stage).collect::<Result<_, _>>()?;
         Ok(Self { stages, variables: variables.clone() })
     }

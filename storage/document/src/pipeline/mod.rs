@@ -69,7 +69,7 @@ use context::Context;
 use execution::Feed;
 use memory::Memory;
 use operator::Operator;
-use parse::Written;
+use parse::{Nested, Written};
 use source::Source;
 use stages::{Match, PipelineKind, Sorting, Stage};
 
@@ -83,6 +83,7 @@ pub struct Pipeline {
     /// The stages after `leading`, as written.
     written: Vec<(String, Bson)>,
     stages: Vec<Stage>,
+    nested: Nested,
     output: Option<Output>,
 }
 
@@ -125,7 +126,18 @@ impl Pipeline {
         place: PipelineKind,
         depth: usize,
     ) -> Result<Self, DocumentError> {
-        let mut parsed = parse::parse(stages, variables, place, depth)?;
+        Self::parse_ending_as(stages, &Nested::default(), variables, place, depth)
+    }
+
+    /// For stages that end with those of the pipeline that has the `known` ones.
+    fn parse_ending_as(
+        stages: &[Document],
+        known: &Nested,
+        variables: &Arc<Variables>,
+        place: PipelineKind,
+        depth: usize,
+    ) -> Result<Self, DocumentError> {
+        let mut parsed = parse::parse(stages, known, variables, place, depth)?;
         reorder::reorder(&mut parsed.stages, variables)?;
         let mut pipeline = Self {
             source: parsed.source,
@@ -143,6 +155,7 @@ impl Pipeline {
             filters: Vec::new(),
             written: Vec::new(),
             stages: Vec::new(),
+            nested: parsed.nested,
             output: parsed.output,
         };
         let mut stages = parsed.stages;

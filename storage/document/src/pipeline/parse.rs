@@ -1,6 +1,6 @@
 //! Parses stages and checks their positions.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use bson::{Bson, Document};
 
@@ -30,11 +30,18 @@ pub(super) struct Parsed {
     pub(super) source: Source,
     pub(super) stages: Vec<Written>,
     pub(super) output: Option<Output>,
+    pub(super) nested: Nested,
 }
 
-/// Reads the stages of a pipeline.
+/// The stages that contain pipelines, by their distance from the end of theirs. A pipeline that ends with the same stages takes them from
+/// here: parsing them again would double the work with each level.
+#[derive(Clone, Default)]
+pub(super) struct Nested(BTreeMap<usize, Stage>);
+
+/// Reads the stages of a pipeline, which ends as the one that had the `known` stages.
 pub(super) fn parse(
     documents: &[Document],
+    known: &Nested,
     variables: &Arc<Variables>,
     place: PipelineKind,
     depth: usize,
@@ -50,7 +57,8 @@ pub(super) fn parse(
             "Maximum number of nested sub-pipelines exceeded. Limit is {MAX_PIPELINE_DEPTH}"
         )));
     }
-    let mut parsed = Parsed { source: Source::Collection, stages: Vec::new(), output: None };
+    let mut parsed =
+        Parsed { source: Source::Collection, stages: Vec::new(), output: None, nested: Nested::default() };
     for (index, document) in documents.iter().enumerate() {
         measure(document)?;
         let (name, argument) = match (document.len(), document.iter().next()) {
@@ -69,6 +77,15 @@ pub(super) fn parse(
             }
             "$out" => parsed.output = Some(Output::Replace(parse_out(argument)?)),
             "$merge" => parsed.output = Some(Output::Merge(MergeStage::parse(argument, variables)?)),
+            "$facet" | "$lookup" | "$unionWith" => {
+                let from_end = documents.len() - index;
+                let stage = match known.0.get(&from_end) {
+                    Some(stage) => stage.clone(),
+                    None => Stage::parse(name, argument, &Scope { variables, depth, index })?,
+                };
+                parsed.nested.0.insert(from_end, stage.clone());
+                parsed.stages.push(Written { name: name.clone(), argument: memory::copy(argument)?, stage });
+            }
             _ => {
                 let scope = Scope { variables, depth, index };
                 match Stage::expand(name, argument)? {

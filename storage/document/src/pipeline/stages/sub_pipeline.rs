@@ -32,21 +32,6 @@ struct JoinedView {
     depth: usize,
 }
 
-impl JoinedView {
-    fn followed_by(
-        &self,
-        stages: &[&[Document]],
-        variables: &Arc<Variables>,
-    ) -> Result<Pipeline, DocumentError> {
-        Pipeline::parse_within(
-            &[&self.stages[..], &stages.concat()].concat(),
-            variables,
-            PipelineKind::Lookup,
-            self.depth,
-        )
-    }
-}
-
 impl SubPipeline {
     /// Parses a pipeline within the stage `name`. Only one that starts with `$documents` needs no collection.
     pub(super) fn parse(
@@ -82,7 +67,8 @@ impl SubPipeline {
         let Some(view) = variables.view(&collection).filter(|_| pipeline.reads_collection()) else {
             return Ok(Self { collection, pipeline, view: None });
         };
-        let whole = Pipeline::parse_within(&[&view.stages[..], &stages].concat(), variables, place, depth)?;
+        let both = [&view.stages[..], &stages].concat();
+        let whole = Pipeline::parse_ending_as(&both, &pipeline.nested, variables, place, depth)?;
         let joined = JoinedView { stages: view.stages.clone(), own_stages: stages, whole, depth };
         Ok(Self { collection: view.source.clone(), pipeline, view: Some(Box::new(joined)) })
     }
@@ -102,8 +88,10 @@ impl SubPipeline {
             (None, _) => {}
             (Some(view), None) => return view.whole.start(&self.collection, None, context),
             (Some(view), Some(filter)) => {
+                let stages = [&view.stages[..], &[doc! {"$match": filter}], &view.own_stages].concat();
+                let (known, variables) = (&self.pipeline.nested, &context.variables);
                 let pipeline =
-                    view.followed_by(&[&[doc! {"$match": filter}], &view.own_stages], &context.variables)?;
+                    Pipeline::parse_ending_as(&stages, known, variables, PipelineKind::Lookup, view.depth)?;
                 return pipeline.start(&self.collection, None, context);
             }
         }
@@ -122,7 +110,8 @@ impl SubPipeline {
     ) -> Result<Option<ForeignTable>, H::Error> {
         if let Some(view) = &self.view {
             let rows =
-                view.followed_by(&[], &context.variables)?.start(&self.collection, None, context.clone())?;
+                Pipeline::parse_within(&view.stages, &context.variables, PipelineKind::Lookup, view.depth)?
+                    .start(&self.collection, None, context.clone())?;
             return ForeignTable::gather(rows, field, context);
         }
         let mut leading = self.pipeline.leading.clone();

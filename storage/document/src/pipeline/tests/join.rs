@@ -1,9 +1,14 @@
 //! `$lookup`, `$graphLookup` and `$unionWith`.
 
-use bson::{Bson, bson};
+use std::sync::Arc;
+
+use bson::{Bson, bson, doc};
 
 use super::{documents, refused, run_on, same};
-use crate::{ExecutionOptions, MAX_FILTER_CONDITIONS, testing::MemoryHost};
+use crate::{
+    Collation, DocumentError, ExecutionOptions, MAX_FILTER_CONDITIONS, MAX_PIPELINE_DEPTH, Pipeline,
+    Variables, View, Views, testing::MemoryHost,
+};
 
 fn check(collections: [(&'static str, Bson); 2], cases: impl IntoIterator<Item = (Bson, Result<Bson, i32>)>) {
     let host = MemoryHost::new(collections.map(|(name, rows)| (name, documents(&rows))));
@@ -290,4 +295,29 @@ fn union_with() {
         (bson!({"$unionWith": {"coll": "d", "pipeline": 1}}), 14),
         (bson!({"$unionWith": {"coll": "d", "pipeline": [{"$merge": "x"}]}}), 31441),
     ]);
+}
+
+/// Parsing each level twice would take a million times as long.
+#[test]
+fn joins_of_a_view_nest_to_the_greatest_depth() {
+    let host = MemoryHost::new([("c", documents(&bson!([{"_id": 1, "shown": true}, {"_id": 2}])))]);
+    let view = View {
+        source: "c".to_owned(),
+        stages: documents(&bson!([{"$match": {"shown": true}}, {"$unset": "shown"}])),
+        collation: Collation::default(),
+    };
+    for equal in [doc! {}, doc! {"localField": "_id", "foreignField": "_id"}] {
+        let (mut stages, mut wanted) = (Vec::new(), doc! {"_id": 1});
+        for _ in 0..MAX_PIPELINE_DEPTH {
+            let mut lookup = doc! {"from": "v", "pipeline": stages, "as": "in"};
+            lookup.extend(equal.clone());
+            (stages, wanted) = (vec![doc! {"$lookup": lookup}], doc! {"_id": 1, "in": [wanted]});
+        }
+        let find = |name: &str| Ok::<_, DocumentError>((name == "v").then(|| view.clone()));
+        let views = Views::resolve("c", &stages, &view.collation, &find).unwrap();
+        let variables = Arc::new(Variables::default().with_views(views));
+        let pipeline = Pipeline::parse(&stages, &variables).unwrap();
+        let mut rows = pipeline.execute(host.clone(), "c", &variables, ExecutionOptions::default()).unwrap();
+        assert_eq!(rows.next().unwrap().unwrap().get("in"), wanted.get("in"));
+    }
 }

@@ -87,7 +87,7 @@ fn pipeline(random: &mut impl RngExt, depth: usize) -> Bson {
 
 /// The pipeline without optimization, and with no operations passed to the store.
 fn verbatim(stages: &[Document]) -> Pipeline {
-    let parsed = parse(stages, &variables(), PipelineKind::Top, 0).unwrap();
+    let parsed = parse(stages, &Default::default(), &variables(), PipelineKind::Top, 0).unwrap();
     let everything = Leading {
         metadata: Default::default(),
         filter: Filter::parse(&doc! {}).unwrap(),
@@ -102,6 +102,7 @@ fn verbatim(stages: &[Document]) -> Pipeline {
         filters: Vec::new(),
         written: Vec::new(),
         stages: parsed.stages.into_iter().map(|stage| stage.stage).collect(),
+        nested: parsed.nested,
         output: None,
     }
 }
