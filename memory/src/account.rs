@@ -7,18 +7,21 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use crate::budget::Budget;
+use crate::consumer::Consumer;
 use crate::scope::Scope;
 
 /// Smaller amounts are not booked, so that most requests never take the budget's lock.
 const UNBOOKED: usize = 32 << 10;
 
-/// Why a request got no more memory.
+/// Why a request must end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Shortage {
     /// It needs more than one request may have, which is this many bytes.
     TooLarge(usize),
     /// Others have the memory. A later attempt can succeed.
     Busy,
+    /// Its deadline has passed, or its caller has gone.
+    Time,
 }
 
 impl fmt::Display for Shortage {
@@ -31,6 +34,7 @@ impl fmt::Display for Shortage {
                 limit >> 20
             ),
             Self::Busy => f.write_str("other requests use the memory of this member; retry later"),
+            Self::Time => f.write_str("operation exceeded time limit"),
         }
     }
 }
@@ -44,6 +48,8 @@ pub enum Mode {
     Count,
     /// Block its thread, or fail.
     Limit,
+    /// The same for want of time alone: its memory is only counted.
+    Pace,
 }
 
 /// The memory of a request, until the last clone is dropped.
@@ -53,21 +59,23 @@ pub struct Account(pub(crate) Arc<Holder>);
 #[derive(Debug)]
 pub(crate) struct Holder {
     pub(crate) budget: Budget,
+    pub(crate) consumer: Consumer,
     /// Below zero if the request has freed what others allocated.
     held: AtomicIsize,
     /// Its part of the budget's total. Changed under the budget's lock.
     pub(crate) booked: AtomicUsize,
-    /// Until when it waits, and for how long at a time; `None` if it must not wait.
+    /// Its deadline, and how long it waits at a time; `None` for memory that is only held.
     pub(crate) waits: Option<(Instant, Duration)>,
-    pub(crate) is_abandoned: AtomicBool,
+    is_abandoned: AtomicBool,
     is_exempt: AtomicBool,
     shortage: OnceLock<Shortage>,
 }
 
 impl Account {
-    pub(crate) fn new(budget: Budget, waits: Option<(Instant, Duration)>) -> Self {
+    pub(crate) fn new(budget: Budget, consumer: Consumer, waits: Option<(Instant, Duration)>) -> Self {
         Self(Arc::new(Holder {
             budget,
+            consumer,
             held: AtomicIsize::new(0),
             booked: AtomicUsize::new(0),
             waits,
@@ -81,6 +89,11 @@ impl Account {
     pub fn measure<T>(&self, mode: Mode, work: impl FnOnce() -> T) -> T {
         let _scope = Scope::enter(Some((self.clone(), mode)));
         work()
+    }
+
+    /// Whose share it uses.
+    pub fn consumer(&self) -> Consumer {
+        self.0.consumer
     }
 
     /// Its bytes, as of the last check.
@@ -99,7 +112,7 @@ impl Account {
         self.0.shortage.get().copied()
     }
 
-    /// Ends its waiting, because its caller has gone.
+    /// Ends its waiting and its work, because its caller has gone.
     pub fn abandon(&self) {
         self.0.is_abandoned.store(true, Relaxed);
     }
@@ -135,6 +148,26 @@ impl Account {
         }
         let claimed = self.0.budget.claim(&self.0, self.held(), more);
         claimed.map_err(|shortage| *self.0.shortage.get_or_init(|| shortage))
+    }
+
+    /// Fails if its time is over.
+    pub(crate) fn check_time(&self, now: Instant) -> Result<(), Shortage> {
+        if self.0.is_over(now) && !self.0.is_exempt.load(Relaxed) {
+            return Err(*self.0.shortage.get_or_init(|| Shortage::Time));
+        }
+        Ok(())
+    }
+}
+
+impl Holder {
+    /// Whether it may go on waiting, as it has `since` then.
+    pub(crate) fn may_wait(&self, since: Instant) -> bool {
+        let now = Instant::now();
+        !self.is_over(now) && self.waits.is_some_and(|(_, patience)| now - since < patience)
+    }
+
+    fn is_over(&self, now: Instant) -> bool {
+        self.is_abandoned.load(Relaxed) || self.waits.is_some_and(|(deadline, _)| now >= deadline)
     }
 }
 

@@ -1,11 +1,13 @@
 //! Decides which request gets memory, which waits, and which is refused.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 use crate::account::{Account, Holder, Shortage};
+use crate::consumer::Consumer;
+use crate::processors::Processors;
 
 /// What a request may hold without asking: a first batch, or some thousand decoded values.
 pub(crate) const SMALL: usize = 2 << 20;
@@ -14,7 +16,7 @@ pub(crate) const SMALL: usize = 2 << 20;
 const TINY: usize = 512 << 10;
 
 /// How soon a waiting request notices its deadline, or that it was abandoned.
-const POLL: Duration = Duration::from_millis(50);
+pub(crate) const POLL: Duration = Duration::from_millis(50);
 
 /// Fewer freed bytes are not worth returning to the system.
 const MIN_PURGED: usize = 32 << 20;
@@ -39,17 +41,30 @@ struct Shared {
     state: Mutex<State>,
     changed: Condvar,
     purge: OnceLock<fn()>,
+    processors: Processors,
 }
 
 #[derive(Debug, Default)]
 struct State {
     total: usize,
+    /// Its parts that are not zero.
+    consumers: BTreeMap<Consumer, usize>,
     /// Given back since the last purge. The allocator may still have it.
     freed: usize,
     turn: Option<Turn>,
-    /// The accounts that wait, and their bytes; the oldest first.
-    waiting: VecDeque<(usize, usize)>,
+    /// The consumer that has had it last.
+    last_turn: Option<Consumer>,
+    /// The oldest first.
+    waiting: VecDeque<Claim>,
     is_closed: bool,
+}
+
+/// An account that wants more than the bytes that it holds.
+#[derive(Clone, Copy, Debug)]
+struct Claim {
+    account: usize,
+    consumer: Consumer,
+    held: usize,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -68,7 +83,7 @@ impl Budget {
     /// A budget of `limit` bytes, for which at most `max_waiting` requests wait.
     pub fn new(limit: usize, max_waiting: usize) -> Self {
         let (state, changed, purge) = Default::default();
-        Self(Arc::new(Shared { limit, max_waiting, state, changed, purge }))
+        Self(Arc::new(Shared { limit, max_waiting, state, changed, purge, processors: Processors::new() }))
     }
 
     /// A budget that never runs out.
@@ -82,14 +97,15 @@ impl Budget {
         self.0.purge.get_or_init(|| purge);
     }
 
-    /// The account of a request that waits for `patience` at a time, and not beyond `deadline`.
-    pub fn account(&self, deadline: Instant, patience: Duration) -> Account {
-        Account::new(self.clone(), Some((deadline, patience)))
+    /// The account of a request that waits for `patience` at a time, and ends at `deadline`.
+    pub fn account(&self, consumer: Consumer, deadline: Instant, patience: Duration) -> Account {
+        self.0.processors.note_request(consumer, Instant::now());
+        Account::new(self.clone(), consumer, Some((deadline, patience)))
     }
 
     /// An account with `bytes` that exist already. It never waits.
     pub fn hold(&self, bytes: usize) -> Account {
-        let account = Account::new(self.clone(), None);
+        let account = Account::new(self.clone(), Consumer::MEMBER, None);
         account.set(bytes);
         account
     }
@@ -116,6 +132,10 @@ impl Budget {
         self.0.changed.notify_all();
     }
 
+    pub(crate) fn processors(&self) -> &Processors {
+        &self.0.processors
+    }
+
     /// Whether work that can use the disk should, before it has to wait.
     pub(crate) fn is_scarce(&self) -> bool {
         self.state().total > self.shared() / 4 * 3
@@ -135,7 +155,8 @@ impl Budget {
 
     /// Books `held`, which is allocated already, and waits until there is room for it and `more`.
     pub(crate) fn claim(&self, holder: &Holder, held: usize, more: usize) -> Result<(), Shortage> {
-        let (account, wanted) = (id(holder), held.saturating_add(more));
+        let claim = Claim { account: id(holder), consumer: holder.consumer, held };
+        let wanted = held.saturating_add(more);
         let mut state = self.state();
         let grows = wanted > holder.booked.load(Relaxed);
         self.set(&mut state, holder, held);
@@ -144,20 +165,23 @@ impl Budget {
             return Err(Shortage::TooLarge(largest));
         }
         let is_small = wanted <= if state.total <= self.0.limit { SMALL } else { TINY };
-        if grows && !is_small && !self.admit(&mut state, account, held, more) {
-            let waiting: usize = state.waiting.iter().map(|(_, bytes)| bytes).sum();
-            if state.waiting.len() >= self.0.max_waiting || waiting + held > self.0.limit / 3 {
+        if grows && !is_small && !self.admit(&mut state, claim, more) {
+            if !self.may_queue(&state, claim) {
                 return Err(Shortage::Busy);
             }
-            state.waiting.push_back((account, held));
+            state.waiting.push_back(claim);
             // The one with the turn doesn't wait for those that wait.
             self.0.changed.notify_all();
             let (mut is_admitted, since) = (false, Instant::now());
-            while !is_admitted && !state.is_closed && is_patient(holder, since) {
+            while !is_admitted
+                && !state.is_closed
+                && holder.may_wait(since)
+                && !self.crowds_turn(&state, claim)
+            {
                 state = self.0.changed.wait_timeout(state, POLL).unwrap_or_else(PoisonError::into_inner).0;
-                is_admitted = self.admit(&mut state, account, held, more);
+                is_admitted = self.admit(&mut state, claim, more);
             }
-            state.waiting.retain(|(other, _)| *other != account);
+            state.waiting.retain(|other| other.account != claim.account);
             if !is_admitted {
                 return Err(Shortage::Busy);
             }
@@ -167,24 +191,66 @@ impl Budget {
         Ok(())
     }
 
+    /// Whether there is room in the queue. Where others have filled it, a consumer's first request still gets in.
+    fn may_queue(&self, state: &State, claim: Claim) -> bool {
+        let bytes = claim.held + state.waiting.iter().map(|other| other.held).sum::<usize>();
+        let (most, most_bytes) = (self.0.max_waiting, self.0.limit / 3);
+        let is_first = state.waiting.iter().all(|other| other.consumer != claim.consumer);
+        if is_first && !state.waiting.is_empty() {
+            return state.waiting.len() < most + most.div_ceil(4) && bytes <= most_bytes + self.reserve();
+        }
+        state.waiting.len() < most && bytes <= most_bytes
+    }
+
+    /// Whether a request that waits has to give up, because the one with the turn needs its memory. The largest of that consumer does.
+    fn crowds_turn(&self, state: &State, claim: Claim) -> bool {
+        let Some(turn) = state.turn.filter(|_| state.last_turn == Some(claim.consumer)) else { return false };
+        let others = || state.waiting.iter().filter(|other| other.account != turn.account);
+        let idle = state
+            .consumers
+            .get(&Consumer::MEMBER)
+            .filter(|_| claim.consumer != Consumer::MEMBER)
+            .unwrap_or(&0);
+        let largest =
+            others().filter(|other| other.consumer == claim.consumer).max_by_key(|other| other.held);
+        largest.is_some_and(|largest| largest.account == claim.account && largest.held > SMALL)
+            && turn.bytes + idle + others().map(|other| other.held).sum::<usize>() > self.0.limit
+    }
+
+    /// What all consumers but the greatest get together, whatever that one holds.
+    fn reserve(&self) -> usize {
+        self.0.limit / 8
+    }
+
     /// Whether an account may go on, if necessary by taking the turn.
-    fn admit(&self, state: &mut State, account: usize, held: usize, more: usize) -> bool {
+    fn admit(&self, state: &mut State, claim: Claim, more: usize) -> bool {
+        let Claim { account, consumer, held } = claim;
+        if state.beside_greatest(consumer).is_some_and(|bytes| bytes + more <= self.reserve()) {
+            return true;
+        }
         let total = state.total + more;
         let fits = total <= self.0.limit;
         match state.turn {
             Some(turn) if turn.account != account => return fits && total - turn.bytes <= self.shared(),
             Some(_) => {}
             None if total <= self.shared() => return true,
-            None if state.waiting.front().is_some_and(|(first, _)| *first != account) => return false,
-            None => state.turn = Some(Turn { account, bytes: held, before: held }),
+            None if state.next_in_line().is_some_and(|next| next.account != account) => return false,
+            None => {
+                state.turn = Some(Turn { account, bytes: held, before: held });
+                state.last_turn = Some(consumer);
+            }
         }
-        let waiting = state.waiting.iter().filter(|(other, _)| *other != account).map(|(_, bytes)| bytes);
+        let waiting = state.waiting.iter().filter(|other| other.account != account).map(|other| other.held);
         fits || state.total.saturating_sub(held + waiting.sum::<usize>()) <= self.shared()
     }
 
     fn set(&self, state: &mut State, holder: &Holder, bytes: usize) {
         let before = holder.booked.swap(bytes, Relaxed);
         state.total = state.total - before + bytes;
+        match state.consumers.get(&holder.consumer).unwrap_or(&0) + bytes - before {
+            0 => state.consumers.remove(&holder.consumer),
+            own => state.consumers.insert(holder.consumer, own),
+        };
         state.freed += before.saturating_sub(bytes);
         if let Some(turn) = state.turn.as_mut().filter(|turn| turn.account == id(holder)) {
             turn.bytes = bytes;
@@ -210,7 +276,17 @@ impl Budget {
     }
 }
 
-fn is_patient(holder: &Holder, since: Instant) -> bool {
-    let has_time = |(deadline, patience)| Instant::now() < deadline && since.elapsed() < patience;
-    !holder.is_abandoned.load(Relaxed) && holder.waits.is_some_and(has_time)
+impl State {
+    /// The bytes of all consumers but the greatest, unless `consumer` is that one.
+    fn beside_greatest(&self, consumer: Consumer) -> Option<usize> {
+        let all = || self.consumers.iter().filter(|(one, _)| **one != Consumer::MEMBER);
+        let (greatest, most) = all().max_by_key(|(_, bytes)| **bytes)?;
+        let is_other = ![*greatest, Consumer::MEMBER].contains(&consumer);
+        is_other.then(|| all().map(|(_, bytes)| bytes).sum::<usize>() - most)
+    }
+
+    /// The oldest that waits; of another consumer than the last one with the turn, if there is any.
+    fn next_in_line(&self) -> Option<&Claim> {
+        self.waiting.iter().find(|claim| Some(claim.consumer) != self.last_turn).or(self.waiting.front())
+    }
 }

@@ -1,25 +1,32 @@
-//! The memory budget of a member's requests.
+//! What the requests of a member may use: memory, processor time, and [pools](Pool) of slots. Each [`Consumer`] has its share.
 //!
 //! Memory is measured, not estimated: [`CountingAllocator`] counts what each thread allocates, and [`Account::measure`]
 //! books that to the request that the thread works for. Code that builds values calls [`check`] as it goes, which waits
-//! or fails if the [`Budget`] has no room.
+//! or fails if the [`Budget`] has no room. The same call ends work at its deadline, and slows long work down while other
+//! consumers have requests.
 //!
 //! Invariants:
 //! - Small requests never wait, and are never refused.
 //! - Larger ones share a quarter of the budget. Beyond that, one at a time has the *turn*, and may take the rest. It never
-//!   waits for those that wait for it, so they can't deadlock.
+//!   waits for those that wait for it, so they can't deadlock: these give up if it needs their memory.
+//! - Whatever the greatest consumer holds, the others together get an eighth without waiting. The turn alternates between consumers.
 //! - A [`Shortage`] is final: every later check fails, and the account keeps it. A caller that asks the account therefore
 //!   can't mistake a swallowed error for a result.
-//! - Outside of [`Mode::Limit`], nothing waits or fails. Log entries are applied there, so that members agree.
+//! - In [`Mode::Count`], nothing waits or fails. Log entries are applied there, so that members agree.
 //!
 //! Not counted: what RocksDB allocates, which has its own limits.
 
 mod account;
 mod allocator;
 mod budget;
+mod consumer;
+mod pool;
+mod processors;
 mod scope;
 
 pub use account::{Account, Mode, Shortage};
 pub use allocator::CountingAllocator;
 pub use budget::{Budget, Usage};
+pub use consumer::Consumer;
+pub use pool::{Pool, Portion};
 pub use scope::{adopt, check, current, exempt, held, is_large, is_scarce, reserve, shortage};

@@ -1,13 +1,18 @@
 //! Which account the present thread works for, and the checks of that work.
 
 use std::cell::{Cell, RefCell};
+use std::time::{Duration, Instant};
 
 use crate::account::{Account, Mode, Shortage};
 use crate::allocator;
-use crate::budget::SMALL;
+use crate::budget::{POLL, SMALL};
+use crate::processors::{SLICE, thread_time};
 
 /// The budget is asked whenever a thread has allocated or freed this much.
 const STEP: usize = 256 << 10;
+
+/// The clock is read once in so many checks.
+const TICKS: u32 = 64;
 
 thread_local! {
     static CURRENT: RefCell<Option<(Account, Mode)>> = const { RefCell::new(None) };
@@ -15,21 +20,35 @@ thread_local! {
     static SEEN: Cell<isize> = const { Cell::new(0) };
     /// The change of that count from which [`check`] asks; 0 after a shortage.
     static SLACK: Cell<usize> = const { Cell::new(usize::MAX) };
+    /// The checks until the clock is read.
+    static TICKS_LEFT: Cell<u32> = const { Cell::new(TICKS) };
+    /// When the slice began that is not paid for yet, and the thread's processor time then.
+    static UNPAID: Cell<Option<(Instant, Duration)>> = const { Cell::new(None) };
 }
 
-/// Restores the account of the enclosing work when it is dropped.
-pub(crate) struct Scope(Option<(Account, Mode)>);
+/// Restores the enclosing work when it is dropped.
+pub(crate) struct Scope {
+    outer: Option<(Account, Mode)>,
+    ticks_left: u32,
+    unpaid: Option<(Instant, Duration)>,
+}
 
 impl Scope {
     pub(crate) fn enter(inner: Option<(Account, Mode)>) -> Self {
-        Self(switch(inner))
+        Self { outer: switch(inner), ticks_left: TICKS_LEFT.replace(TICKS), unpaid: UNPAID.take() }
     }
 }
 
 impl Drop for Scope {
     fn drop(&mut self) {
-        if let Some((account, _)) = switch(self.0.take()) {
+        TICKS_LEFT.set(self.ticks_left);
+        let unpaid = UNPAID.replace(self.unpaid);
+        if let Some((account, _)) = switch(self.outer.take()) {
             account.book();
+            // The consumer's other work waits for it.
+            if let Some((_, before)) = unpaid {
+                charge(&account, before, Instant::now());
+            }
         }
     }
 }
@@ -37,7 +56,7 @@ impl Drop for Scope {
 fn switch(next: Option<(Account, Mode)>) -> Option<(Account, Mode)> {
     SLACK.set(match &next {
         None => usize::MAX,
-        Some((account, Mode::Limit)) if account.shortage().is_some() => 0,
+        Some((account, Mode::Limit | Mode::Pace)) if account.shortage().is_some() => 0,
         Some(_) => STEP,
     });
     let (last, bytes) = (CURRENT.replace(next), take_unseen());
@@ -62,13 +81,17 @@ pub fn shortage() -> Option<Shortage> {
     CURRENT.with_borrow(|current| current.as_ref()?.0.shortage())
 }
 
-/// Books what the present work has allocated, and waits if that is too much. Cheap enough for every value. The caller
-/// must hold no lock that other requests need.
+/// Books what the present work has allocated and computed, and waits if that is too much. Cheap enough for every value. The
+/// caller must hold no lock that other requests need.
 ///
 /// # Errors
 /// The work must end.
 #[inline]
 pub fn check() -> Result<(), Shortage> {
+    match TICKS_LEFT.get() {
+        0 => tick()?,
+        left => TICKS_LEFT.set(left - 1),
+    }
     if unseen().unsigned_abs() < SLACK.get() { Ok(()) } else { claim(0) }
 }
 
@@ -87,9 +110,49 @@ fn claim(more: usize) -> Result<(), Shortage> {
     account.add(take_unseen());
     match mode {
         Mode::Count => account.book(),
+        Mode::Pace => {
+            account.book();
+            account.shortage().map_or(Ok(()), Err)?;
+        }
         Mode::Limit => account.claim(more).inspect_err(|_| SLACK.set(0))?,
     }
     Ok(())
+}
+
+#[cold]
+fn tick() -> Result<(), Shortage> {
+    TICKS_LEFT.set(TICKS);
+    CURRENT.with_borrow(|current| match current {
+        Some((account, Mode::Limit | Mode::Pace)) => pace(account).inspect_err(|_| SLACK.set(0)),
+        Some((_, Mode::Count)) | None => Ok(()),
+    })
+}
+
+/// Ends the work at its deadline, and pays for its last slice if others have requests.
+fn pace(account: &Account) -> Result<(), Shortage> {
+    let (holder, now) = (&account.0, Instant::now());
+    account.check_time(now)?;
+    let is_contested = |now| holder.budget.processors().are_contested(holder.consumer, now);
+    match UNPAID.get() {
+        _ if !is_contested(now) => UNPAID.set(None),
+        Some((began, _)) if now - began < SLICE => {}
+        unpaid => {
+            let paid_at = unpaid.map_or(now, |(_, before)| charge(account, before, now));
+            let mut time = now;
+            while time < paid_at && holder.may_wait(now) && is_contested(time) {
+                #[expect(clippy::disallowed_methods, reason = "the time itself is what it waits for")]
+                std::thread::sleep(POLL.min(paid_at - time));
+                time = Instant::now();
+            }
+            UNPAID.set(Some((time, thread_time())));
+        }
+    }
+    Ok(())
+}
+
+/// Books the processor time of this thread since it was at `before`.
+fn charge(account: &Account, before: Duration, now: Instant) -> Instant {
+    account.0.budget.processors().charge(account.consumer(), thread_time().saturating_sub(before), now)
 }
 
 /// Counts `bytes` that another thread or a library has allocated for the present work; negative when they go.

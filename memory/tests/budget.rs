@@ -5,7 +5,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use coffer_memory::{Account, Budget, CountingAllocator, Mode, Shortage, check, exempt, is_scarce, reserve};
+use coffer_memory::{
+    Account, Budget, Consumer, CountingAllocator, Mode, Shortage, check, exempt, is_scarce, reserve,
+};
 
 #[global_allocator]
 static ALLOCATOR: CountingAllocator<System> = CountingAllocator(System);
@@ -18,7 +20,11 @@ const LIMIT: usize = 128 * MIB;
 const MINUTE: Duration = Duration::from_secs(60);
 
 fn account(budget: &Budget) -> Account {
-    budget.account(Instant::now() + MINUTE, MINUTE)
+    account_of("shop", budget)
+}
+
+fn account_of(database: &str, budget: &Budget) -> Account {
+    budget.account(Consumer::of(None, database), Instant::now() + MINUTE, MINUTE)
 }
 
 fn allocate(mebibytes: usize) -> Result<Vec<Vec<u8>>, Shortage> {
@@ -112,7 +118,8 @@ fn waiting_ends_with_the_deadline_the_caller_or_the_budget() {
     let first = account(&budget);
     let _kept = take(&first, 90).unwrap();
     for (left, patience) in [(Duration::ZERO, MINUTE), (MINUTE, Duration::ZERO)] {
-        assert_eq!(take(&budget.account(Instant::now() + left, patience), 50).unwrap_err(), Shortage::Busy);
+        let request = budget.account(first.consumer(), Instant::now() + left, patience);
+        assert_eq!(take(&request, 50).unwrap_err(), Shortage::Busy);
     }
     let ends: [&dyn Fn(&Account); 2] = [&Account::abandon, &|_| budget.close()];
     for end in ends {
@@ -145,4 +152,62 @@ fn freed_memory_is_returned_before_it_exceeds_the_budget() {
     assert_eq!(PURGES.load(Ordering::Relaxed), 0);
     take(&account(&budget), 90).unwrap();
     assert_eq!(PURGES.load(Ordering::Relaxed), 1);
+}
+
+#[test]
+fn another_consumer_gets_its_share_at_once_and_the_next_turn_although_the_queue_is_full() {
+    let budget = Budget::new(LIMIT, 1);
+    let first = account(&budget);
+    let kept = take(&first, 90).unwrap();
+    let order = std::sync::Mutex::new(Vec::new());
+    let in_turn = |database| {
+        let request = account_of(database, &budget);
+        let _kept = take(&request, 60).unwrap();
+        order.lock().unwrap().push(database);
+    };
+    thread::scope(|scope| {
+        scope.spawn(|| in_turn("shop"));
+        until_waiting(&budget, 1);
+        assert_eq!(take(&account(&budget), 10).unwrap_err(), Shortage::Busy);
+        assert!(take(&account_of("blog", &budget), 10).is_ok());
+        scope.spawn(|| in_turn("blog"));
+        until_waiting(&budget, 2);
+        first.measure(Mode::Limit, || drop(kept));
+    });
+    assert_eq!(order.into_inner().unwrap(), ["blog", "shop"]);
+}
+
+#[test]
+fn work_that_allocates_nothing_ends_at_its_deadline_unless_it_must_not_fail() {
+    let budget = Budget::new(LIMIT, 4);
+    let late = || budget.account(Consumer::MEMBER, Instant::now(), MINUTE);
+    let compute = || (0..1_000).try_for_each(|_| exempt(check).and_then(|()| check()));
+    for mode in [Mode::Limit, Mode::Pace] {
+        let request = late();
+        assert_eq!(request.measure(mode, compute), Err(Shortage::Time));
+        assert_eq!(request.measure(mode, check), Err(Shortage::Time), "it is final");
+    }
+    let abandoned = account(&budget);
+    assert_eq!(abandoned.measure(Mode::Limit, compute), Ok(()));
+    abandoned.abandon();
+    assert_eq!(abandoned.measure(Mode::Limit, compute), Err(Shortage::Time));
+    assert_eq!(late().measure(Mode::Count, compute), Ok(()));
+    let reply = late();
+    reply.exempt();
+    assert_eq!(reply.measure(Mode::Limit, compute), Ok(()));
+    assert!(account(&budget).measure(Mode::Pace, || allocate(200)).is_ok());
+}
+
+#[test]
+fn a_waiting_request_gives_up_when_the_one_with_the_turn_needs_its_memory() {
+    let budget = Budget::new(LIMIT, 4);
+    let (first, second) = (account(&budget), account(&budget));
+    let _kept = take(&first, 50).unwrap();
+    second.set(40 * MIB);
+    thread::scope(|scope| {
+        let waiting = scope.spawn(|| take(&second, 5).map(drop));
+        until_waiting(&budget, 1);
+        let _more = take(&first, 42).unwrap();
+        assert_eq!(waiting.join().unwrap(), Err(Shortage::Busy));
+    });
 }

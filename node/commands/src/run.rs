@@ -7,6 +7,7 @@ use bson::Document;
 use bson::raw::RawBsonRef;
 use bytes::Bytes;
 use coffer_document::{DocumentError, MAX_NAMESPACE_BYTES, decode_event};
+use coffer_memory::Consumer;
 use coffer_proto::wire::MAX_BATCH_BYTES;
 use coffer_replica::{Boxed, Deadline, Refusal, ServiceError};
 use metrics::{counter, histogram};
@@ -79,7 +80,8 @@ async fn run_command(
             let weight = weight::of_command(name, call.command_bytes, &arguments);
             let listed = Box::pin(run_listed(&call, arguments));
             let deadline = if name == "getMore" { &call.own_deadline } else { &call.deadline };
-            context.member.requests().run(weight, call.command_bytes, deadline, listed).await
+            let consumer = Consumer::of(call.client.user, &call.database);
+            context.member.requests().run(consumer, weight, call.command_bytes, deadline, listed).await
         }
     };
     counter!(COMMANDS, "command" => name, "outcome" => if result.is_ok() { "ok" } else { "error" })

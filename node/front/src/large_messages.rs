@@ -1,10 +1,9 @@
 //! The room for large messages, which both protocols share, and how fast they must arrive.
 
-use std::sync::Arc;
 use std::time::Duration;
 
+use coffer_memory::Pool;
 use coffer_replica::Limits;
-use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 /// A message counts as large when this much of it has arrived: a claimed length alone reserves nothing.
@@ -16,9 +15,9 @@ pub const RECEIVE_PAUSE: Duration = Duration::from_secs(10);
 /// The slowest such client, in bytes per second.
 const MIN_RATE: f64 = 32_768.0;
 
-/// One permit for each byte.
-pub fn room(limits: &Limits) -> Arc<Semaphore> {
-    Arc::new(Semaphore::new(limits.message_bytes()))
+/// In bytes.
+pub fn room(limits: &Limits) -> Pool {
+    Pool::new(limits.message_bytes())
 }
 
 /// The deadline for more of a message, after `bytes` have arrived before `deadline`.

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use coffer_memory::Consumer;
 use coffer_proto::internal::v1::Command;
 use coffer_storage::TRANSACTIONS_FEATURE;
 use coffer_storage::raft::wire::FORMAT;
@@ -18,9 +19,9 @@ use crate::submission::{applied, sequenced};
 use crate::time::{Deadline, now_ms};
 
 impl Serving {
-    /// Runs an evaluation of a transaction where it may block.
+    /// Runs an evaluation of a transaction where it may block, within the limits of its request.
     pub async fn evaluate<T>(&self, work: impl FnOnce() -> T) -> T {
-        self.sequencers.evaluate(work).await
+        self.sequencers.evaluate_statement(work).await
     }
 
     /// Commits the transaction `id`, which has begun in `term` and has written something. Returns its log index.
@@ -43,7 +44,11 @@ impl Serving {
             }
             record_first_feature(self, deadline).await;
             let databases = match transaction.has_older_names(&self.engine) {
-                true => self.evaluate(|| transaction.prepare_commit(&self.engine)).await,
+                true => {
+                    self.sequencers
+                        .evaluate(Consumer::current(), || transaction.prepare_commit(&self.engine))
+                        .await
+                }
                 false => transaction.prepare_commit(&self.engine),
             };
             let databases = databases.map_err(|error| ServiceError::in_transaction("commit", &error))?;

@@ -1,13 +1,11 @@
-//! How many calls run at once, how many wait, and how many bytes they hold.
+//! How many calls run at once, how many wait, and how many bytes they hold. Each is a [`Pool`], so no consumer keeps the others out.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use coffer_memory::Mode;
+use coffer_memory::{Consumer, Mode, Pool, Portion};
 use coffer_storage::Cancel;
 use coffer_storage::meter::Meter;
 use metrics::counter;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout_at;
 
 use crate::error::ServiceError;
@@ -30,31 +28,27 @@ pub fn overloaded(queue: &'static str) -> ServiceError {
     ServiceError::Overloaded { queue, retry_after: RETRY_AFTER }
 }
 
-/// Bytes are counted in units of this size.
-const UNIT_BYTES: usize = 1024;
-
 /// A number of places, and a line of bounded length before them.
 #[derive(Clone, Debug)]
 pub struct Gate {
     queue: &'static str,
-    /// The sizes of `places` and of `line`.
-    sizes: (usize, usize),
-    places: Arc<Semaphore>,
-    line: Arc<Semaphore>,
+    places: Pool,
+    /// Those that have a place, and those that wait.
+    line: Pool,
     /// A second line, for calls that [stand aside](Permit::stand_aside).
-    aside: Arc<Semaphore>,
-    bytes: Option<Arc<Semaphore>>,
+    aside: Pool,
+    bytes: Option<Pool>,
 }
 
 /// A place; given back when it is dropped.
 #[derive(Debug)]
 pub struct Permit {
     /// `None` while its call stands aside.
-    place: Option<OwnedSemaphorePermit>,
-    _line: Option<OwnedSemaphorePermit>,
+    place: Option<Portion>,
+    _line: Option<Portion>,
     /// Until it has moved to that line.
-    aside: Option<Arc<Semaphore>>,
-    _bytes: Option<OwnedSemaphorePermit>,
+    aside: Option<Pool>,
+    _bytes: Option<Portion>,
 }
 
 impl Permit {
@@ -63,15 +57,16 @@ impl Permit {
     /// # Errors
     /// As many calls as the line has room for are waiting already.
     pub async fn stand_aside<T>(&mut self, wait: impl Future<Output = T>) -> Result<T, ServiceError> {
+        let Some((places, consumer)) = self.place.as_ref().map(Portion::source) else {
+            return Ok(wait.await);
+        };
         if let Some(aside) = &self.aside {
-            self._line = Some(aside.clone().try_acquire_owned().map_err(|_| overloaded("locked_writes"))?);
+            self._line = Some(aside.try_take(consumer, 1).ok_or_else(|| overloaded("locked_writes"))?);
             self.aside = None;
         }
-        let places = self.place.take().map(|place| place.semaphore().clone());
+        self.place = None;
         let waited = wait.await;
-        if let Some(places) = places {
-            self.place = places.acquire_owned().await.ok();
-        }
+        self.place = Some(places.take(consumer, 1).await);
         Ok(waited)
     }
 }
@@ -79,56 +74,45 @@ impl Permit {
 impl Gate {
     /// `places` calls at once, `line` more that wait; `queue` is the name in metrics.
     pub fn new(queue: &'static str, places: usize, line: usize) -> Self {
-        let all = places.saturating_add(line).min(Semaphore::MAX_PERMITS);
-        let places = places.min(Semaphore::MAX_PERMITS);
-        Self {
-            queue,
-            sizes: (places, all),
-            places: Arc::new(Semaphore::new(places)),
-            line: Arc::new(Semaphore::new(all)),
-            aside: Arc::new(Semaphore::new(all)),
-            bytes: None,
-        }
+        let all = places.saturating_add(line);
+        Self { queue, places: Pool::new(places), line: Pool::new(all), aside: Pool::new(all), bytes: None }
     }
 
     /// The same with a bound on the bytes of all calls, those in line included.
     #[must_use]
-    pub fn with_bytes(mut self, bytes: usize) -> Self {
-        self.bytes = Some(Arc::new(Semaphore::new((bytes / UNIT_BYTES).min(Semaphore::MAX_PERMITS))));
-        self
+    pub fn with_bytes(self, bytes: usize) -> Self {
+        Self { bytes: Some(Pool::new(bytes)), ..self }
     }
 
-    /// Waits for a place for a call that holds `bytes`.
+    /// Waits for a place for the present request, which holds `bytes`.
     ///
     /// # Errors
     /// The line is full, the bytes are used up, or no place came free before the deadline.
     pub async fn enter(&self, bytes: usize, deadline: &Deadline) -> Result<Permit, ServiceError> {
-        let line = self.line.clone().try_acquire_owned().map_err(|_| self.refuse())?;
-        let bytes = match &self.bytes {
-            None => None,
-            Some(budget) => {
-                let units = u32::try_from(bytes.div_ceil(UNIT_BYTES)).unwrap_or(u32::MAX);
-                Some(budget.clone().try_acquire_many_owned(units).map_err(|_| self.refuse())?)
+        self.enter_for(Consumer::current(), bytes, deadline).await
+    }
+
+    /// As [`Gate::enter`], outside of a request.
+    ///
+    /// # Errors
+    /// The same.
+    pub async fn enter_for(
+        &self,
+        consumer: Consumer,
+        bytes: usize,
+        deadline: &Deadline,
+    ) -> Result<Permit, ServiceError> {
+        let take = |pool: &Pool, amount| pool.try_take(consumer, amount).ok_or_else(|| self.refuse());
+        let line = take(&self.line, 1)?;
+        let bytes = self.bytes.as_ref().map(|pool| take(pool, bytes)).transpose()?;
+        // No timer if a place is free.
+        let place = match self.places.try_take(consumer, 1) {
+            Some(place) => place,
+            None => {
+                timeout_at(deadline.at(), self.places.take(consumer, 1)).await.map_err(|_| self.refuse())?
             }
         };
-        // No timer if a place is free. It overtakes nobody: tokio gives free places to those who wait.
-        if let Ok(place) = self.places.clone().try_acquire_owned() {
-            return Ok(Permit {
-                place: Some(place),
-                _line: Some(line),
-                aside: Some(self.aside.clone()),
-                _bytes: bytes,
-            });
-        }
-        match timeout_at(deadline.at(), self.places.clone().acquire_owned()).await {
-            Ok(Ok(place)) => Ok(Permit {
-                place: Some(place),
-                _line: Some(line),
-                aside: Some(self.aside.clone()),
-                _bytes: bytes,
-            }),
-            Ok(Err(_)) | Err(_) => Err(self.refuse()),
-        }
+        Ok(Permit { place: Some(place), _line: Some(line), aside: Some(self.aside.clone()), _bytes: bytes })
     }
 
     /// Waits for a place for more work of a call that must not be refused any more, even if the line is full. Another
@@ -137,9 +121,9 @@ impl Gate {
     /// # Errors
     /// The deadline passed.
     pub async fn reenter(&self, deadline: &Deadline) -> Result<Permit, ServiceError> {
-        match timeout_at(deadline.at(), self.places.clone().acquire_owned()).await {
-            Ok(Ok(place)) => Ok(Permit { place: Some(place), _line: None, aside: None, _bytes: None }),
-            Ok(Err(_)) | Err(_) => Err(ServiceError::Deadline("this member had room to continue")),
+        match timeout_at(deadline.at(), self.places.take(Consumer::current(), 1)).await {
+            Ok(place) => Ok(Permit { place: Some(place), _line: None, aside: None, _bytes: None }),
+            Err(_) => Err(ServiceError::Deadline("this member had room to continue")),
         }
     }
 
@@ -148,19 +132,23 @@ impl Gate {
     /// # Errors
     /// None is free.
     pub fn try_enter(&self) -> Result<Permit, ServiceError> {
-        let line = self.line.clone().try_acquire_owned().map_err(|_| self.refuse())?;
-        let place = self.places.clone().try_acquire_owned().map_err(|_| self.refuse())?;
-        Ok(Permit { place: Some(place), _line: Some(line), aside: None, _bytes: None })
+        let take = |pool: &Pool| pool.try_take(Consumer::current(), 1).ok_or_else(|| self.refuse());
+        Ok(Permit {
+            _line: Some(take(&self.line)?),
+            place: Some(take(&self.places)?),
+            aside: None,
+            _bytes: None,
+        })
     }
 
     /// How many calls have a place.
     pub fn running(&self) -> usize {
-        self.sizes.0 - self.places.available_permits()
+        self.places.used()
     }
 
     /// How many calls wait for one.
     pub fn waiting(&self) -> usize {
-        (self.sizes.1 - self.line.available_permits()).saturating_sub(self.running())
+        self.line.used().saturating_sub(self.running())
     }
 
     fn refuse(&self) -> ServiceError {
@@ -216,6 +204,8 @@ impl Drop for GivenUp {
 mod tests {
     use super::*;
 
+    const UNIT_BYTES: usize = 1024;
+
     #[tokio::test]
     async fn beyond_the_places_calls_wait_and_beyond_the_line_they_are_refused() {
         let gate = Gate::new("writes", 1, 1);
@@ -225,7 +215,7 @@ mod tests {
             let gate = gate.clone();
             async move { gate.enter(0, &deadline).await.is_ok() }
         });
-        while gate.line.available_permits() > 0 {
+        while gate.line.used() < 2 {
             tokio::task::yield_now().await;
         }
         assert!(matches!(gate.enter(0, &deadline).await, Err(ServiceError::Overloaded { .. })));
@@ -241,7 +231,15 @@ mod tests {
         let deadline = Deadline::after(Duration::from_millis(10));
         let _first = gate.enter(0, &deadline).await.unwrap();
         assert!(matches!(gate.enter(0, &deadline).await, Err(ServiceError::Overloaded { .. })));
-        assert_eq!(gate.line.available_permits(), 1, "the place in line is given back");
+        assert_eq!(gate.line.used(), 1, "the place in line is given back");
+    }
+
+    #[tokio::test]
+    async fn a_full_gate_lets_another_consumer_in() {
+        let (gate, deadline) = (Gate::new("reads", 4, 0), Deadline::after(Duration::from_secs(5)));
+        let _all: Vec<_> = std::iter::from_fn(|| gate.try_enter().ok()).collect();
+        assert!(gate.enter(0, &deadline).await.is_err());
+        assert!(gate.enter_for(Consumer::of(None, "blog"), 0, &deadline).await.is_ok());
     }
 
     #[tokio::test]

@@ -311,7 +311,8 @@ impl Proposer {
             Grouping::Alone => self.continuation.clone(),
             Grouping::Pipelined | Grouping::Shared { .. } => Continuation::new(serving.engine.memory()),
         };
-        submit(serving, Request { continuation, ..Request::new(term, commands, grouping) }, true).await
+        submit(serving, Request { continuation, ..Request::new(term, commands, grouping) }, deadline, true)
+            .await
     }
 
     /// Proposes an idempotent command, such as creating something that may exist, only in `term`. `turn` is held until
@@ -378,7 +379,8 @@ pub async fn propose_system(
     let feature = command.feature.max(shared_feature(serving));
     let commands = vec![Command { feature, skips_events: skips_events(serving), ..command }];
     let term = term_that_has_begun(&serving.raft, &deadline).await?;
-    let submitted = submit(serving, Request::new(term, commands, Grouping::Pipelined), false).await?;
+    let submitted =
+        submit(serving, Request::new(term, commands, Grouping::Pipelined), &deadline, false).await?;
     submitted.result(serving, &deadline, None).await
 }
 

@@ -2,18 +2,15 @@
 //!
 //! Invariants:
 //! - The threads that also run Raft only do [light](Weight::Light) work, which the size of a request limits.
-//! - The memory of every request is measured. One that was refused memory fails, whatever its work has made of the error.
+//! - The memory of every request is measured. One that was refused memory, or was interrupted at its deadline, fails, whatever its work has made of the error.
 //! - Those that wait for memory take at most half of the threads and of the read slots, so the others can free it.
 
 use std::future::poll_fn;
 use std::pin::pin;
-use std::sync::Arc;
 use std::task::ready;
 
 use coffer_document::DocumentError;
-use coffer_memory::{Account, Budget, Mode, Shortage};
-use tokio::sync::Semaphore;
-use tokio_util::sync::PollSemaphore;
+use coffer_memory::{Account, Budget, Consumer, Mode, Pool, Shortage};
 
 use crate::error::ServiceError;
 use crate::gate::overloaded;
@@ -36,7 +33,7 @@ impl Weight {
     /// That of the request that this thread works for.
     pub fn current() -> Self {
         match coffer_memory::current() {
-            Some((_, Mode::Limit)) => Self::Heavy,
+            Some((_, Mode::Limit | Mode::Pace)) => Self::Heavy,
             Some((_, Mode::Count)) | None => Self::Light,
         }
     }
@@ -46,7 +43,7 @@ impl Weight {
 #[derive(Clone)]
 pub struct Requests {
     memory: Budget,
-    threads: Arc<Semaphore>,
+    threads: Pool,
     limits: Limits,
 }
 
@@ -62,7 +59,7 @@ impl Drop for Abandon {
 impl Requests {
     pub(crate) fn new(limits: Limits) -> Self {
         let memory = Budget::new(limits.request_memory, limits.max_concurrent_reads.min(THREADS) / 2);
-        Self { memory, threads: Arc::new(Semaphore::new(THREADS)), limits }
+        Self { memory, threads: Pool::new(THREADS), limits }
     }
 
     /// Their budget.
@@ -76,12 +73,13 @@ impl Requests {
     /// Those of `work`; or it needs more memory than it can get.
     pub async fn run<T>(
         &self,
+        consumer: Consumer,
         weight: Weight,
         bytes: usize,
         deadline: &Deadline,
         work: impl Future<Output = Result<T, ServiceError>>,
     ) -> Result<T, ServiceError> {
-        let account = Abandon(self.account(deadline));
+        let account = Abandon(self.account(consumer, deadline));
         account.0.set(bytes);
         let result = self.measure(&account.0, weight, || {}, work).await;
         account.0.shortage().map_or(result, |shortage| Err(refusal(shortage, deadline)))
@@ -91,20 +89,21 @@ impl Requests {
     /// needs between two waits counts.
     ///
     /// # Errors
-    /// That it needs more memory than it can get.
+    /// That it needs more memory than it can get, or was interrupted at its deadline.
     pub async fn run_write<T>(
         &self,
+        consumer: Consumer,
         weight: Weight,
         deadline: &Deadline,
         work: impl Future<Output = T>,
     ) -> Result<T, ServiceError> {
-        let account = self.account(deadline);
+        let account = self.account(consumer, deadline);
         let result = self.measure(&account, weight, || account.set(0), work).await;
         account.shortage().map_or(Ok(result), |shortage| Err(refusal(shortage, deadline)))
     }
 
-    fn account(&self, deadline: &Deadline) -> Account {
-        self.memory.account(deadline.at().into_std(), self.limits.default_deadline)
+    fn account(&self, consumer: Consumer, deadline: &Deadline) -> Account {
+        self.memory.account(consumer, deadline.at().into_std(), self.limits.default_deadline)
     }
 
     async fn measure<T>(
@@ -114,13 +113,15 @@ impl Requests {
         after_poll: impl Fn(),
         work: impl Future<Output = T>,
     ) -> T {
-        let (mut work, mut threads) = (pin!(work), None);
+        let (mut work, mut queued) = (pin!(work), None);
         poll_fn(|context| {
             let polled = match weight {
                 Weight::Light => account.measure(Mode::Count, || work.as_mut().poll(context)),
                 Weight::Heavy => {
-                    let threads = threads.get_or_insert_with(|| PollSemaphore::new(self.threads.clone()));
-                    let _thread = ready!(threads.poll_acquire(context));
+                    let thread =
+                        queued.get_or_insert_with(|| Box::pin(self.threads.take(account.consumer(), 1)));
+                    let _thread = ready!(thread.as_mut().poll(context));
+                    queued = None;
                     coffer_storage::blocking(|| account.measure(Mode::Limit, || work.as_mut().poll(context)))
                 }
             };
@@ -131,13 +132,14 @@ impl Requests {
     }
 }
 
-/// The error of a request that got no more memory.
+/// The error of a request that got no more memory or time.
 pub fn refusal(shortage: Shortage, deadline: &Deadline) -> ServiceError {
     match shortage {
         Shortage::TooLarge(_) => DocumentError::from(shortage).into(),
         Shortage::Busy if deadline.is_over() => {
             ServiceError::Deadline("this member had memory for the request")
         }
+        Shortage::Time => ServiceError::Deadline("the request was evaluated"),
         Shortage::Busy => overloaded("large_requests"),
     }
 }

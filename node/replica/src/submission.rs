@@ -29,6 +29,7 @@ pub(crate) enum Submission {
 pub(crate) async fn submit(
     serving: &Serving,
     request: Request,
+    deadline: &Deadline,
     is_measured: bool,
 ) -> Result<Submission, ServiceError> {
     let (term, trace) = (request.term, is_measured.then(|| serving.log.trace_write()));
@@ -36,7 +37,7 @@ pub(crate) async fn submit(
         return Ok(Submission::Queued(queue(serving, &request.commands[0], term, trace).await));
     };
     Ok(Submission::Sequenced {
-        ticket: serving.sequencers.submit(database, Work::Write(request), trace)?,
+        ticket: serving.sequencers.submit(database, Work::Write(request, *deadline), trace)?,
         is_measured,
     })
 }
@@ -53,7 +54,7 @@ async fn resubmit(
         let stamp = serving.log_clock.stamp(&serving.raft, &serving.engine, deadline).await?;
         request.commands.iter_mut().for_each(|command| command.time_ms = stamp.time_ms);
     }
-    submit(serving, request, is_measured).await
+    submit(serving, request, deadline, is_measured).await
 }
 
 /// Passes a command on the admin database to Raft, only in `term`.

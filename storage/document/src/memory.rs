@@ -1,5 +1,5 @@
-//! Asks the member's memory budget while values are built. Only reads and the checks of writes can be refused: applying
-//! a log entry never is, so results don't depend on the budget.
+//! Asks the member's budget of memory and time while values are built. Only work that is not in the log yet can be refused:
+//! applying a log entry never is, so results don't depend on the budget.
 
 use bson::{Bson, Document};
 use coffer_memory::{Shortage, is_large};
@@ -14,11 +14,14 @@ const MIN_ENTRIES: usize = 3;
 
 impl From<Shortage> for DocumentError {
     fn from(shortage: Shortage) -> Self {
-        Self::exceeded_memory_limit(shortage.to_string())
+        match shortage {
+            Shortage::Time => Self::max_time_ms_expired(shortage.to_string()),
+            Shortage::TooLarge(_) | Shortage::Busy => Self::exceeded_memory_limit(shortage.to_string()),
+        }
     }
 }
 
-/// Books what was allocated so far.
+/// Books what was allocated and computed so far.
 #[inline]
 pub(crate) fn check() -> Result<(), DocumentError> {
     Ok(coffer_memory::check()?)

@@ -5,7 +5,7 @@
 
 use std::cell::Cell;
 
-use crate::{DocumentError, limits::MAX_EXPRESSION_STEPS};
+use crate::{DocumentError, limits::MAX_EXPRESSION_STEPS, memory};
 
 thread_local! {
     static DONE: Cell<u64> = const { Cell::new(0) };
@@ -39,7 +39,7 @@ pub(crate) fn count(steps: usize) {
 ///
 /// # Errors
 ///
-/// `MaxTimeMSExpired`: the evaluation for this document takes too many.
+/// `MaxTimeMSExpired`: the evaluation for this document takes too many. Those of the request's budget.
 pub(crate) fn spend(steps: usize) -> Result<(), DocumentError> {
     count(steps);
     if DONE.get() > END.get() {
@@ -47,7 +47,7 @@ pub(crate) fn spend(steps: usize) -> Result<(), DocumentError> {
             "the conditions take more than {MAX_EXPRESSION_STEPS} steps for one document"
         )));
     }
-    Ok(())
+    memory::check()
 }
 
 /// Evaluates something for one document, within its limit of steps.

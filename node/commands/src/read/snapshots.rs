@@ -1,9 +1,11 @@
 //! The snapshots that clients can name by `atClusterTime`. A member keeps those that it has handed out.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use coffer_memory::Consumer;
 use coffer_storage::{Engine, ReadSnapshot};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
@@ -11,15 +13,15 @@ use tokio_util::sync::CancellationToken;
 /// MongoDB's default of `minSnapshotHistoryWindowInSeconds`.
 const KEPT: Duration = Duration::from_secs(300);
 
-/// Each makes RocksDB keep a version of what has changed. Beyond it the least recently used gives way.
+/// Each makes RocksDB keep a version of what has changed. Beyond it, the consumer with the most loses its least recently used one.
 const MAX_KEPT: usize = 1024;
 
 /// How often old ones are released.
 const LOOK: Duration = Duration::from_secs(5);
 
-/// By their log indexes.
+/// By their log indexes, for each consumer that uses one.
 #[derive(Default)]
-pub struct KeptSnapshots(Mutex<BTreeMap<u64, Kept>>);
+pub struct KeptSnapshots(Mutex<BTreeMap<(u64, Consumer), Kept>>);
 
 struct Kept {
     snapshot: Arc<ReadSnapshot>,
@@ -31,22 +33,33 @@ impl KeptSnapshots {
     /// The snapshot at the applied index `at`, or of the published state.
     pub(crate) fn get(&self, engine: &Engine, at: Option<u64>) -> Arc<ReadSnapshot> {
         let (mut kept, now) = (self.kept(), Instant::now());
-        let known = at.and_then(|at| kept.get(&at)).map(|known| known.snapshot.clone());
-        let snapshot = known.unwrap_or_else(|| engine.read_snapshot(at));
+        let known =
+            at.and_then(|at| kept.range((at, Consumer::MEMBER)..).next().filter(|(key, _)| key.0 == at));
+        let (snapshot, taken) = match known {
+            Some((_, known)) => (known.snapshot.clone(), known.taken),
+            None => (engine.read_snapshot(at), now),
+        };
         // Times that nobody was given must not take the room of those that sessions use.
-        if at.is_some_and(|at| at < engine.published_index() && !kept.contains_key(&at)) {
+        if known.is_none() && at.is_some_and(|at| at < engine.published_index()) {
             return snapshot;
         }
-        let entry = kept.entry(snapshot.index()).or_insert(Kept { snapshot, taken: now, used: now });
+        let entry = kept.entry((snapshot.index(), Consumer::current())).or_insert(Kept {
+            snapshot,
+            taken,
+            used: now,
+        });
         entry.used = now;
         if at.is_none() {
             entry.taken = now;
         }
         let snapshot = entry.snapshot.clone();
-        if kept.len() > MAX_KEPT
-            && let Some(idlest) = kept.iter().min_by_key(|(_, one)| one.used).map(|(index, _)| *index)
-        {
-            kept.remove(&idlest);
+        if kept.len() > MAX_KEPT {
+            let mut counts = BTreeMap::<Consumer, usize>::new();
+            kept.keys().for_each(|(_, consumer)| *counts.entry(*consumer).or_default() += 1);
+            let first = kept.iter().min_by_key(|((_, consumer), one)| (Reverse(counts[consumer]), one.used));
+            if let Some(first) = first.map(|(key, _)| *key) {
+                kept.remove(&first);
+            }
         }
         snapshot
     }
@@ -66,7 +79,7 @@ impl KeptSnapshots {
         });
     }
 
-    fn kept(&self) -> MutexGuard<'_, BTreeMap<u64, Kept>> {
+    fn kept(&self) -> MutexGuard<'_, BTreeMap<(u64, Consumer), Kept>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

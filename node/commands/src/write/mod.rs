@@ -7,6 +7,7 @@ use bson::{RawArrayBuf, RawDocument};
 use bytes::Bytes;
 use coffer_document::DocumentError;
 use coffer_keyring::DatabaseId;
+use coffer_memory::Consumer;
 use coffer_proto::internal::v1::command::Action;
 use coffer_proto::internal::v1::{CommandResult, CreateDatabase};
 use coffer_replica::{
@@ -175,7 +176,8 @@ where
         request.exempt();
     }
     let (requests, weight) = (context.member.requests().clone(), Weight::current());
-    let place = context.writes.enter(bytes, &deadline).await?;
+    let (consumer, is_plain) = (Consumer::current(), transaction.is_none());
+    let place = context.writes.enter_for(consumer, bytes, &deadline).await?;
     let commands = Proposer::new(serving.clone(), deadline, token.clone(), place);
     // If a member with an earlier version becomes the leader, it returns `_id`s without a time for a retry.
     let feature = shared_feature(&serving);
@@ -197,7 +199,12 @@ where
         new_databases,
     }));
     detached(async move {
-        let result = requests.run_write(weight, &deadline, write).await;
+        let result =
+            requests.run_write(consumer, weight, &deadline, write).await.map_err(|error| match error {
+                // It has replaced the write's own result, which may have left a proposal open.
+                ServiceError::Deadline(_) if is_plain => error.after_effect(),
+                error => error,
+            });
         result.map_err(|error| begun.interrupt(error))?.map_err(|error| begun.adjust(error))
     })
     .await

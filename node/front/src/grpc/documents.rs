@@ -7,6 +7,7 @@ use coffer_commands::cursors::Client;
 use coffer_commands::monitor::{Observation, Operation};
 use coffer_commands::read::Scope;
 use coffer_commands::{Caller, Command, Context, Reply};
+use coffer_memory::Consumer;
 use coffer_proto::v1;
 use coffer_proto::v1::documents_server::Documents;
 use coffer_replica::{RetryToken, ServiceError};
@@ -80,9 +81,8 @@ async fn typed<
     let mut observation = Observation::begin(context, who, operation, request.query());
     // Boxed, since it has kilobytes.
     let call: BoxFuture<'_, _> = Box::pin(run(joined.scope(), request));
-    joined.finish(
-        context.member.requests().run(weight, bytes, &deadline, observation.run(call, R::returned)).await,
-    )
+    let (consumer, call) = (Consumer::of(who.owner(), &database), observation.run(call, R::returned));
+    joined.finish(context.member.requests().run(consumer, weight, bytes, &deadline, call).await)
 }
 
 /// Makes a retry token that of its user. An invalid one is left to be refused.

@@ -9,20 +9,20 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
-use coffer_memory::{Account, Budget};
+use coffer_memory::{Account, Budget, Consumer, Pool, Portion};
 use coffer_replica::{ServiceError, overloaded};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use http::{Request, Response};
 use http_body::{Frame, SizeHint};
 use http_body_util::BodyExt as _;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Sleep, sleep};
 use tonic::Status;
 use tonic::body::Body;
 use tonic::server::NamedService;
 use tower::Service;
 
+use super::guard::caller;
 use super::status::to_status;
 use crate::large_messages::{LARGE_BYTES, RECEIVE_PAUSE, extend};
 
@@ -30,7 +30,7 @@ use crate::large_messages::{LARGE_BYTES, RECEIVE_PAUSE, extend};
 #[derive(Clone)]
 pub struct Counted<S> {
     pub(super) inner: S,
-    pub(super) room: Arc<Semaphore>,
+    pub(super) room: Pool,
     pub(super) memory: Budget,
 }
 
@@ -53,8 +53,10 @@ where
     fn call(&mut self, request: Request<Body>) -> Self::Future {
         let (room, memory) = (self.room.clone(), self.memory.clone());
         let taken = Arc::new(Mutex::new(None));
-        let request = request
-            .map(|body| Body::new(Receiving { body, room, taken: taken.clone(), received: 0, pause: None }));
+        let consumer = Consumer::user(caller(request.extensions()).ok().and_then(|who| who.owner()));
+        let request = request.map(|body| {
+            Body::new(Receiving { body, room, consumer, taken: taken.clone(), received: 0, pause: None })
+        });
         let count = move |bytes: Bytes| match bytes.len() < LARGE_BYTES {
             true => bytes,
             false => Bytes::from_owner(Sending { _memory: memory.hold(bytes.len()), bytes }),
@@ -69,9 +71,10 @@ where
 /// The body of a request.
 struct Receiving {
     body: Body,
-    room: Arc<Semaphore>,
+    room: Pool,
+    consumer: Consumer,
     /// Shared with the call, which keeps the message after the body has ended.
-    taken: Arc<Mutex<Option<OwnedSemaphorePermit>>>,
+    taken: Arc<Mutex<Option<Portion>>>,
     received: usize,
     /// Ends a large message that stalls, since it has room that others need.
     pause: Option<Pin<Box<Sleep>>>,
@@ -79,9 +82,7 @@ struct Receiving {
 
 impl Receiving {
     fn take_room(&mut self, bytes: usize) -> Result<(), ServiceError> {
-        let permits = u32::try_from(bytes).unwrap_or(u32::MAX);
-        let more =
-            self.room.clone().try_acquire_many_owned(permits).map_err(|_| overloaded("large_requests"))?;
+        let more = self.room.try_take(self.consumer, bytes).ok_or_else(|| overloaded("large_requests"))?;
         match &mut *self.taken.lock().unwrap_or_else(PoisonError::into_inner) {
             Some(taken) => taken.merge(more),
             none => *none = Some(more),

@@ -42,6 +42,7 @@ use std::sync::Arc;
 
 use coffer_commands::Context;
 use coffer_keys::rotation::Rotator;
+use coffer_memory::Pool;
 use coffer_proto::internal::v1::members_server::MembersServer;
 use coffer_proto::v1::admin_server::AdminServer;
 use coffer_proto::v1::change_streams_server::ChangeStreamsServer;
@@ -49,10 +50,9 @@ use coffer_proto::v1::documents_server::DocumentsServer;
 use coffer_proto::v1::transactions_server::TransactionsServer;
 use coffer_proto::wire::MAX_CLIENT_MESSAGE_BYTES;
 use coffer_replica::MAX_MESSAGE_BYTES;
-use tokio::sync::Semaphore;
 
 /// The service that answers applications, with its limits. Its large messages take `room`.
-pub fn documents(context: Context, room: Arc<Semaphore>) -> Counted<DocumentsServer<DocumentsService>> {
+pub fn documents(context: Context, room: Pool) -> Counted<DocumentsServer<DocumentsService>> {
     let memory = context.member.requests().memory().clone();
     let inner = DocumentsServer::new(DocumentsService::new(context))
         .max_decoding_message_size(MAX_CLIENT_MESSAGE_BYTES)
@@ -66,10 +66,7 @@ pub fn transactions(context: Context) -> TransactionsServer<TransactionsService>
 }
 
 /// The service that streams changes, with the same limits as [`documents()`].
-pub fn change_streams(
-    context: Context,
-    room: Arc<Semaphore>,
-) -> Counted<ChangeStreamsServer<ChangeStreamsService>> {
+pub fn change_streams(context: Context, room: Pool) -> Counted<ChangeStreamsServer<ChangeStreamsService>> {
     let memory = context.member.requests().memory().clone();
     let inner = ChangeStreamsServer::new(ChangeStreamsService::new(context))
         .max_decoding_message_size(MAX_CLIENT_MESSAGE_BYTES)

@@ -12,6 +12,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use coffer_commands::cursors::{Rows, StreamPlace};
+use coffer_memory::Consumer;
 use coffer_proto::v1::FindResponse;
 use coffer_replica::{
     Deadline, Gate, GivenUp, Member, MemberState, NotServing, Requests, ServiceError, Weight, blocking,
@@ -91,14 +92,16 @@ pub struct CursorTask {
 }
 
 impl CursorTask {
-    /// Begins to read on; `first` was read already.
+    /// Begins to read on, for the consumer of the present request; `first` was read already.
     pub fn start(self, first: FindResponse, given_up: GivenUp) -> FindStream {
         let (sender, queue) = mpsc::channel(QUEUE);
         let fault = Arc::new(OnceLock::new());
         let rest = Rest { queue, fault: fault.clone(), ended: false, _given_up: given_up };
+        let consumer = Consumer::current();
         tokio::spawn(async move {
             let member = self.member.clone();
             let reading = Reading {
+                consumer,
                 applied_index: self.applied_index,
                 batch_documents: self.batch_documents,
                 batch_bytes: self.batch_bytes,
@@ -128,6 +131,7 @@ impl CursorTask {
 
 /// How batches are read.
 struct Reading {
+    consumer: Consumer,
     applied_index: u64,
     batch_documents: usize,
     batch_bytes: usize,
@@ -141,19 +145,19 @@ async fn read_on(
     reading: &Reading,
     place: &StreamPlace,
 ) -> Result<(), ServiceError> {
-    let Reading { applied_index, batch_documents, batch_bytes, ref reads, ref requests } = *reading;
+    let Reading { consumer, applied_index, batch_documents, batch_bytes, ref reads, ref requests } = *reading;
     loop {
         let held = cursor.query_bytes() + cursor.held_bytes();
         let Some(room) = room(sender, PATIENCE, place, held).await? else { return Ok(()) };
         let mut documents = Vec::new();
         if !cursor.is_done() {
             let deadline = Deadline::after(BATCH_LIMIT);
-            let entered = reads.enter(0, &deadline).await?;
+            let entered = reads.enter_for(consumer, 0, &deadline).await?;
             let read = blocking("the next documents were found", entered, &deadline, move || {
                 let documents = Rows::next_batch(&mut cursor, batch_documents, batch_bytes)?;
                 Ok((cursor, documents))
             });
-            (cursor, documents) = requests.run(Weight::Light, held, &deadline, read).await?;
+            (cursor, documents) = requests.run(consumer, Weight::Light, held, &deadline, read).await?;
         }
         // The end is seen late where nothing more matches.
         if documents.is_empty() {

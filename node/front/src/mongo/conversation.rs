@@ -13,6 +13,7 @@ use bson::spec::BinarySubtype;
 use bson::{RawArrayBuf, RawDocument, RawDocumentBuf, rawdoc};
 use bytes::Bytes;
 use coffer_commands::{Caller, Context, Reply, cluster_time, is_write};
+use coffer_memory::Consumer;
 use coffer_replica::ServiceError;
 use coffer_wire::{Compressor, ErrorKind, Refusal, Request, Responder, fields};
 use tokio::time::{Instant, sleep, timeout};
@@ -84,6 +85,7 @@ impl<'a> Conversation<'a> {
                     }
                     greeted = true;
                     self.caller.identity = self.caller.identity.remote.identity();
+                    self.socket.consumer = Consumer::user(self.caller.identity.owner());
                 }
                 Err(refusal) => {
                     let mut reply = Vec::new();

@@ -12,13 +12,12 @@ mod fail_point;
 mod forward;
 mod socket;
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use coffer_commands::{Caller, Context, DriverConnection};
+use coffer_memory::Pool;
 use coffer_replica::queue_refused;
 use metrics::gauge;
-use tokio::sync::Semaphore;
 
 use self::conversation::Conversation;
 pub(crate) use self::forward::answer_forwarded;
@@ -35,12 +34,12 @@ const RESERVED_SHARE: usize = 16;
 pub(crate) struct MongoService {
     context: Context,
     /// Bytes for the large messages of all connections.
-    memory: Arc<Semaphore>,
+    memory: Pool,
 }
 
 impl MongoService {
     /// The service on a port with `max_connections` and `memory` for the large messages of all protocols.
-    pub fn new(context: Context, max_connections: usize, memory: Arc<Semaphore>) -> Self {
+    pub fn new(context: Context, max_connections: usize, memory: Pool) -> Self {
         context.activity.traffic.limit.store(max_connections - max_connections / RESERVED_SHARE, Relaxed);
         Self { context, memory }
     }

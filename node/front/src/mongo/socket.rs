@@ -5,15 +5,14 @@
 //! - Large messages share a budget. Without room in it they are not read, so TCP makes their clients wait.
 
 use std::io;
-use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use coffer_commands::Traffic;
+use coffer_memory::{Consumer, Pool, Portion};
 use coffer_proto::wire::MAX_BATCH_BYTES;
 use coffer_wire::{MAX_BYTES_BEFORE_LOGIN, Message, MessageBuffer, Refusal, Request};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::incoming::{Connection, FIRST_MESSAGE_LIMIT};
@@ -29,15 +28,24 @@ pub const INLINE_BYTES: usize = 64 << 10;
 pub struct Socket<'a> {
     connection: Connection,
     input: MessageBuffer,
-    memory: &'a Arc<Semaphore>,
+    memory: &'a Pool,
+    /// The user who is logged in.
+    pub consumer: Consumer,
     /// Held until the next message is awaited.
-    reserved: Option<OwnedSemaphorePermit>,
+    reserved: Option<Portion>,
     traffic: &'a Traffic,
 }
 
 impl<'a> Socket<'a> {
-    pub fn new(connection: Connection, memory: &'a Arc<Semaphore>, traffic: &'a Traffic) -> Self {
-        Self { connection, input: MessageBuffer::default(), memory, reserved: None, traffic }
+    pub fn new(connection: Connection, memory: &'a Pool, traffic: &'a Traffic) -> Self {
+        Self {
+            connection,
+            input: MessageBuffer::default(),
+            memory,
+            consumer: Consumer::MEMBER,
+            reserved: None,
+            traffic,
+        }
     }
 
     /// The next request, or why it is invalid. That of a client that is not `trusted` yet must be short and quick.
@@ -55,7 +63,7 @@ impl<'a> Socket<'a> {
         self.traffic.bytes_in.fetch_add(message.size() as u64, Relaxed);
         let size = message.decoded_size().min(limit);
         if size >= LARGE_BYTES && self.reserved.is_none() {
-            self.reserve(size).await?;
+            self.reserve(size).await;
         }
         if message.is_compressed() && size.max(message.size()) > INLINE_BYTES {
             return Ok(tokio::task::spawn_blocking(move || Request::decode(message, limit)).await?);
@@ -71,7 +79,7 @@ impl<'a> Socket<'a> {
                 return Ok(message);
             }
             if received >= LARGE_BYTES && self.reserved.is_none() {
-                self.reserve(self.input.claimed_size().min(limit)).await?;
+                self.reserve(self.input.claimed_size().min(limit)).await;
                 deadline = Instant::now() + RECEIVE_PAUSE;
             }
             let bytes = timeout_at(deadline, self.read()).await??;
@@ -82,10 +90,8 @@ impl<'a> Socket<'a> {
         }
     }
 
-    async fn reserve(&mut self, bytes: usize) -> io::Result<()> {
-        let bytes = u32::try_from(bytes).map_err(io::Error::other)?;
-        self.reserved = self.memory.clone().acquire_many_owned(bytes).await.ok();
-        Ok(())
+    async fn reserve(&mut self, bytes: usize) {
+        self.reserved = Some(self.memory.take(self.consumer, bytes).await);
     }
 
     /// Gives back the room of the last request, so that a client that doesn't read its reply can't keep it.

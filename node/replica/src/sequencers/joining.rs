@@ -61,7 +61,7 @@ fn with_followers(request: &Request, waiting: &VecDeque<Job>) -> Option<Request>
     let first = joinable(request)?;
     let is_alike = |next: &&Command| (next.feature, next.skips_events) == (first.feature, first.skips_events);
     let followers = waiting.iter().map_while(|job| match &job.work {
-        Work::Write(next) if next.term == request.term && !job.caller.is_closed() => {
+        Work::Write(next, _) if next.term == request.term && !job.caller.is_closed() => {
             joinable(next).filter(is_alike)
         }
         _ => None,

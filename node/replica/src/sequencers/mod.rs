@@ -14,7 +14,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use coffer_keyring::DatabaseId;
-use coffer_memory::Mode;
+use coffer_memory::{Consumer, Mode, Pool};
 use coffer_proto::internal::v1::CommandResult;
 use coffer_storage::raft::Raft;
 use coffer_storage::sequencer::{Commit, Request, Search, Sequencer, Step, are_short};
@@ -22,7 +22,7 @@ use coffer_storage::transaction::Queued as Locked;
 use coffer_storage::write_stages::WriteTrace;
 use coffer_storage::{Engine, StorageError, blocking};
 use openraft::async_runtime::watch::WatchReceiver;
-use tokio::sync::{Semaphore, mpsc, oneshot, watch};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{timeout, timeout_at};
 
 use crate::error::{LeaderHint, ServiceError, Uncertainty};
@@ -42,6 +42,9 @@ const SEARCH_SLICE: Duration = Duration::from_millis(20);
 
 /// Databases that can be evaluated at once even on few processors, so that some slow ones don't hold up the rest.
 const MIN_THREADS: usize = 4;
+
+/// The same for the light statements of transactions.
+const MIN_STATEMENT_THREADS: usize = 16;
 
 /// How often writes behind a barrier check that this member can still commit it.
 const LEADERSHIP_CHECK: Duration = Duration::from_millis(100);
@@ -64,7 +67,8 @@ pub(crate) enum Sequenced {
 
 /// What a task is asked for.
 pub(crate) enum Work {
-    Write(Request),
+    /// Its evaluation ends at the deadline.
+    Write(Request, Deadline),
     /// Its sequencer, for a commit in this term.
     Lend(u64),
     /// With the sequencers of all other databases of the transaction.
@@ -82,7 +86,7 @@ pub(crate) struct Loan {
 impl Work {
     fn term(&self) -> u64 {
         match self {
-            Self::Write(request) => request.term,
+            Self::Write(request, _) => request.term,
             Self::Lend(term) => *term,
             Self::Commit(commit, _) => commit.term,
         }
@@ -103,6 +107,7 @@ type Caller = oneshot::Sender<Result<Sequenced, ServiceError>>;
 
 struct Job {
     work: Work,
+    consumer: Consumer,
     trace: Option<Arc<WriteTrace>>,
     caller: Caller,
     /// Those of the later jobs in its entry.
@@ -115,17 +120,25 @@ pub(crate) struct Sequencers {
     engine: Arc<Engine>,
     proposals: ProposalQueue,
     queues: Mutex<HashMap<DatabaseId, mpsc::Sender<Job>>>,
-    /// These limit threads and memory: both kinds of work are counted in the budget, but never refused.
-    evaluations: Semaphore,
-    searches: Semaphore,
+    /// These limit threads and memory: the memory of both kinds of work is counted in the budget, but never refused.
+    evaluations: Pool,
+    searches: Pool,
+    /// Transactions have threads of their own, so that theirs hold up no sequencer.
+    statements: Pool,
 }
 
 impl Sequencers {
     pub(crate) fn new(raft: Raft, engine: Arc<Engine>, proposals: ProposalQueue) -> Arc<Self> {
         let processors = std::thread::available_parallelism().map_or(1, NonZero::get);
-        let (evaluations, searches) =
-            (Semaphore::new(processors.max(MIN_THREADS)), Semaphore::new(processors));
-        Arc::new(Self { raft, engine, proposals, queues: Mutex::default(), evaluations, searches })
+        Arc::new(Self {
+            raft,
+            engine,
+            proposals,
+            queues: Mutex::default(),
+            evaluations: Pool::new(processors.max(MIN_THREADS)),
+            searches: Pool::new(processors.max(MIN_THREADS)),
+            statements: Pool::new(processors.max(MIN_STATEMENT_THREADS)),
+        })
     }
 
     /// Adds a request behind the others of its database.
@@ -145,7 +158,8 @@ impl Sequencers {
             tokio::spawn(Task::new(self.clone(), database).run(jobs));
             queue
         });
-        queue.try_send(Job { work, trace, caller, joined: Vec::new() }).map_err(|_| overloaded("writes"))?;
+        let job = Job { work, consumer: Consumer::current(), trace, caller, joined: Vec::new() };
+        queue.try_send(job).map_err(|_| overloaded("writes"))?;
         Ok(ticket)
     }
 
@@ -158,24 +172,36 @@ impl Sequencers {
         mut search: Box<Search>,
         deadline: &Deadline,
     ) -> Result<Request, ServiceError> {
+        let consumer = Consumer::current();
         while !deadline.is_over()
-            && let Ok(_thread) = timeout_at(deadline.at(), self.searches.acquire()).await
+            && let Ok(_thread) = timeout_at(deadline.at(), self.searches.take(consumer, 1)).await
         {
-            if self.counted(|| search.advance(SEARCH_SLICE)) {
+            let account = self.engine.memory().account(consumer, deadline.at().into_std(), deadline.left());
+            if blocking(|| account.measure(Mode::Pace, || search.advance(SEARCH_SLICE)))
+                && !deadline.is_over()
+            {
                 return Ok(search.into_request());
             }
         }
         Err(ServiceError::OutcomeUnknown(Uncertainty::Deadline))
     }
 
-    /// Runs an evaluation that needs no sequencer where it may block.
-    pub(crate) async fn evaluate<T>(&self, work: impl FnOnce() -> T) -> T {
-        let _thread = self.evaluations.acquire().await;
-        self.counted(work)
+    /// Runs work that must not be refused where it may block.
+    pub(crate) async fn evaluate<T>(&self, consumer: Consumer, work: impl FnOnce() -> T) -> T {
+        let _thread = self.evaluations.take(consumer, 1).await;
+        blocking(|| self.engine.memory().hold(0).measure(Mode::Count, work))
     }
 
-    fn counted<T>(&self, work: impl FnOnce() -> T) -> T {
-        blocking(|| self.engine.memory().hold(0).measure(Mode::Count, work))
+    /// Runs a part of a transaction's statement where it may block, within the memory and the time of its request.
+    pub(crate) async fn evaluate_statement<T>(&self, work: impl FnOnce() -> T) -> T {
+        match coffer_memory::current() {
+            Some((_, Mode::Limit | Mode::Pace)) => work(),
+            Some((account, Mode::Count)) => {
+                let _thread = self.statements.take(account.consumer(), 1).await;
+                blocking(|| account.measure(Mode::Limit, work))
+            }
+            None => self.evaluate(Consumer::MEMBER, work).await,
+        }
     }
 
     fn not_leader(&self) -> ServiceError {
@@ -231,7 +257,7 @@ impl Task {
             }
             // Its entry would wait for the earlier ones anyway, so calls that have arrived get the chance to join it.
             if !self.in_flight.is_closed()
-                && matches!(self.waiting.front(), Some(Job { work: Work::Write(request), .. }) if joining::joinable(request).is_some())
+                && matches!(self.waiting.front(), Some(Job { work: Work::Write(request, _), .. }) if joining::joinable(request).is_some())
             {
                 tokio::task::yield_now().await;
             }
@@ -241,8 +267,10 @@ impl Task {
                 self.waiting.push_back(job);
             }
             let shared = self.shared.clone();
-            let steps =
-                if self.is_short() { self.evaluate() } else { shared.evaluate(|| self.evaluate()).await };
+            let steps = match self.waiting.front().filter(|_| !self.is_short()) {
+                Some(first) => shared.evaluate(first.consumer, || self.evaluate(true)).await,
+                None => self.evaluate(false),
+            };
             if steps.is_empty() && !self.waiting.is_empty() {
                 self.wait_for_barrier().await;
             }
@@ -261,19 +289,20 @@ impl Task {
             self.waiting.iter().map(|job| &job.work).take_while(|work| !matches!(work, Work::Lend(_)));
         let requests = step
             .clone()
-            .filter_map(|work| if let Work::Write(request) = work { Some(request) } else { None });
+            .filter_map(|work| if let Work::Write(request, _) = work { Some(request) } else { None });
         are_short(&self.shared.engine, requests) && !step.any(|work| matches!(work, Work::Commit(..)))
     }
 
-    /// Takes waiting jobs until one is blocked or wants the sequencer, or the time of a step is over.
-    fn evaluate(&mut self) -> Vec<(Job, Option<Result<Step, StorageError>>)> {
+    /// Takes waiting jobs until one is blocked or wants the sequencer, or the time of a step is over. Those that
+    /// `can_be_long` end at their deadlines.
+    fn evaluate(&mut self, can_be_long: bool) -> Vec<(Job, Option<Result<Step, StorageError>>)> {
         let (engine, begun, mut steps) = (&self.shared.engine, Instant::now(), Vec::new());
         while (steps.is_empty() || begun.elapsed() < LONGEST_STEP)
             && let Some(mut job) = self.waiting.pop_front_if(|job| match &job.work {
                 // Also if its caller has gone: `is_short` has not looked beyond it.
                 Work::Lend(term) => !self.sequencer.is_blocked_in(engine, *term),
                 _ if job.caller.is_closed() => true,
-                Work::Write(request) => !self.sequencer.is_blocked(engine, request),
+                Work::Write(request, _) => !self.sequencer.is_blocked(engine, request),
                 Work::Commit(commit, _) => !self.sequencer.is_blocked_in(engine, commit.term),
             })
         {
@@ -283,13 +312,19 @@ impl Task {
                     break;
                 }
                 _ if job.caller.is_closed() => continue,
-                Work::Write(request) => joining::sequence(
-                    &mut self.sequencer,
-                    engine,
-                    request,
-                    &mut self.waiting,
-                    &mut job.joined,
-                ),
+                Work::Write(request, deadline) => {
+                    let (sequencer, waiting) = (&mut self.sequencer, &mut self.waiting);
+                    let mut sequence =
+                        || joining::sequence(sequencer, engine, request, waiting, &mut job.joined);
+                    if can_be_long {
+                        // It never waits, since the other writes of its database would wait too.
+                        let account =
+                            engine.memory().account(job.consumer, deadline.at().into_std(), Duration::ZERO);
+                        account.measure(Mode::Pace, sequence)
+                    } else {
+                        sequence()
+                    }
+                }
                 Work::Commit(commit, loans) => {
                     let borrowed = loans.iter_mut().map(|loan| &mut loan.sequencer);
                     commit.sequence(engine, &mut borrowed.chain([&mut self.sequencer]).collect::<Vec<_>>())
@@ -324,7 +359,7 @@ impl Task {
                 job.trace.iter().for_each(|trace| trace.add_writes(job.joined.len()));
                 let proposal = match &job.work {
                     // Older members take `$$NOW` from it, which all windows of a write share.
-                    Work::Write(request) if !request.is_evaluated() => proposal,
+                    Work::Write(request, _) if !request.is_evaluated() => proposal,
                     _ => proposal.dated_by_log(),
                 };
                 let (mut queued, answer) = Queued::new(proposal, job.work.term(), job.trace);
@@ -346,10 +381,12 @@ impl Task {
             Ok(Step::Search(search)) => Ok(Sequenced::Search(search)),
             Ok(Step::Unshared) => Ok(Sequenced::Unshared),
             Ok(Step::Locked(locked)) => match job.work {
-                Work::Write(request) => Ok(Sequenced::Locked(Request { turn: None, ..request }, locked)),
+                Work::Write(request, _) => Ok(Sequenced::Locked(Request { turn: None, ..request }, locked)),
                 Work::Lend(_) | Work::Commit(..) => unreachable!("only plain writes wait for locks"),
             },
             Err(StorageError::Document(error)) => Err(ServiceError::Transaction(error.into())),
+            // As if its caller had stopped waiting first, so that a client gets one answer for both.
+            Err(StorageError::Cancelled) => Err(ServiceError::OutcomeUnknown(Uncertainty::Deadline)),
             Ok(Step::TermEnded) => Err(self.shared.not_leader()),
             Err(error @ StorageError::Panicked) => {
                 Err(ServiceError::from_storage("evaluate a write", &error))

@@ -171,7 +171,7 @@ impl Pattern {
                 return Err(too_long());
             }
             steps.set(sum);
-            Ok(())
+            crate::memory::check()
         });
         work::spend(steps.get())?;
         answer

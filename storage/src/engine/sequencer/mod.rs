@@ -184,7 +184,7 @@ impl Sequencer {
     /// Evaluates a request that [is not blocked](Sequencer::is_blocked). Blocks.
     ///
     /// # Errors
-    /// `Panicked`. After other errors the member stops, so that one with a working disk leads.
+    /// `Panicked`; `Cancelled` if the time of the request that this thread works for is over. After other errors the member stops, so that one with a working disk leads.
     pub fn sequence(&mut self, engine: &Engine, request: &Request) -> Result<Step, StorageError> {
         if request.term != self.term
             || request.continuation.basis().as_ref().is_some_and(|basis| self.has_lost(basis))
@@ -240,7 +240,10 @@ impl Sequencer {
                     Grouping::Alone if search::may_have_missed(command, &effect.result, continuation) => {
                         Ok(Added::Unfinished(Bytes::new()))
                     }
-                    _ => draft.add(state, command, effect, (&engine.conflicts, request.turn.as_ref())),
+                    // A deadline must not leave the overlay half changed.
+                    _ => coffer_memory::exempt(|| {
+                        draft.add(state, command, effect, (&engine.conflicts, request.turn.as_ref()))
+                    }),
                 }
             });
             match added {
@@ -323,7 +326,7 @@ impl Sequencer {
 /// Stops the member after an error that is neither the request's nor a panic, so that one with a working disk leads.
 fn stop_on_fault(engine: &Engine, step: Result<Step, StorageError>) -> Result<Step, StorageError> {
     if let Err(error) = &step
-        && !matches!(error, StorageError::Panicked | StorageError::Document(_))
+        && !matches!(error, StorageError::Panicked | StorageError::Cancelled | StorageError::Document(_))
         && !engine.is_closed()
     {
         engine.log.fail(&format!("evaluate a write: {error}"));
@@ -338,5 +341,7 @@ fn evaluate_contained(
     evaluator: Evaluator,
     leading: Leading<'_>,
 ) -> Result<Effect, StorageError> {
-    contain_panic(|| evaluate(state, command, state.index + 1, evaluator, leading))?
+    let effect = contain_panic(|| evaluate(state, command, state.index + 1, evaluator, leading))?;
+    // An evaluation that was interrupted may have taken that for an error of the command, or for a document that doesn't match.
+    coffer_memory::shortage().map_or(effect, |_| Err(StorageError::Cancelled))
 }
