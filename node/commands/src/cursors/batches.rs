@@ -15,12 +15,16 @@ pub struct Batches {
     rows: Box<dyn Rows>,
     /// Read already, and too large for the batch that it was read for.
     ahead: Option<Bytes>,
+    /// What the request would hold if the last batch had left nothing behind, and the [`Batches::held_bytes`] before it.
+    expected: Option<(usize, usize)>,
+    /// The most that a batch has left behind besides, such as an array that `$unwind` is in the middle of.
+    state_bytes: usize,
 }
 
 impl Batches {
     /// Batches of `rows`.
     pub fn new(rows: impl Rows + 'static) -> Self {
-        Self { rows: Box::new(rows), ahead: None }
+        Self { rows: Box::new(rows), ahead: None, expected: None, state_bytes: 0 }
     }
 
     /// The next documents: at most `documents`, fewer if they are large. Empty at the end, or if none are requested.
@@ -33,6 +37,7 @@ impl Batches {
         if documents == 0 {
             return Ok(Vec::new());
         }
+        let (before, reported) = (coffer_memory::held(), self.held_bytes());
         let mut batch: Vec<Bytes> = self.ahead.take().into_iter().collect();
         let mut bytes = batch.iter().map(Bytes::len).sum::<usize>();
         while batch.len() < documents && bytes < MAX_BATCH_BYTES && !self.rows.is_done() {
@@ -43,6 +48,8 @@ impl Batches {
             bytes += more.iter().map(Bytes::len).sum::<usize>();
             batch.extend(more);
         }
+        // Twice, since buffers have spare capacity.
+        self.expected = Some((before + 2 * (bytes + size_of_val(&*batch)), reported));
         // Only the last one can be too much.
         if bytes > MAX_BATCH_BYTES && batch.len() > 1 {
             self.ahead = batch.pop();
@@ -60,9 +67,16 @@ impl Batches {
         self.ahead.as_ref().map_or(0, Bytes::len) + self.rows.held_bytes()
     }
 
-    /// Bytes of the parsed query, which stay in memory.
+    /// Bytes of the parsed query and its state, which stay in memory.
     pub fn query_bytes(&self) -> usize {
-        self.rows.query_bytes()
+        self.rows.query_bytes() + self.state_bytes
+    }
+
+    /// Notes what the last batch has left behind. For the request that has read it.
+    pub(super) fn measure(&mut self) {
+        let Some((before, reported)) = self.expected.take() else { return };
+        let left = coffer_memory::held().saturating_sub(before + self.held_bytes().saturating_sub(reported));
+        self.state_bytes = self.state_bytes.max(left);
     }
 
     /// Whether the database is gone, so that nothing more can be read.

@@ -44,8 +44,8 @@ impl fmt::Display for Why {
             ),
             Self::TooLarge(most) => write!(
                 f,
-                "the results of idle cursors exceeded {most} bytes of memory, and this was the least \
-                 recently used"
+                "the queries and results of idle cursors exceeded {most} bytes of memory, and this was the least \
+                 recently used of the client with the most"
             ),
             Self::Session => f.write_str("its session has ended"),
             Self::Transaction => f.write_str("its transaction has ended"),

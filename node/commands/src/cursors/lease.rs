@@ -50,6 +50,11 @@ impl Lease {
         self.cursor.as_ref().map_or(Right::Find, |cursor| cursor.right)
     }
 
+    /// What else it needs.
+    pub fn needs(&self) -> Option<&crate::needs::Needs> {
+        self.cursor.as_ref().map(|cursor| &cursor.needs)
+    }
+
     /// What is set when the cursor is closed.
     pub fn cancel(&self) -> Cancel {
         self.cursor.as_ref().map(|cursor| cursor.given_up.flag()).unwrap_or_default()

@@ -7,8 +7,8 @@ use coffer_replica::Limits;
 /// Bytes that the results of all idle cursors have in memory together. A result that does not fit goes to disk.
 const MAX_HELD_BYTES: usize = 16 << 20;
 
-/// Cursors that have been idle for less are in active use. If only such are left, the host with the most cursors loses
-/// one.
+/// Cursors that have been idle for less are in active use. If the user with the most cursors has only such, its host with
+/// the most loses one.
 const AT_WORK: Duration = Duration::from_secs(60);
 
 /// See the module.

@@ -3,9 +3,9 @@
 //! Invariants:
 //! - A cursor returns each document once. It reads one snapshot of its database, or holds none if it follows new writes.
 //! - Its id is unguessable, and the only way to access it.
-//! - Other clients' open cursors never cause an error: at the limit, the least recently used cursor is closed, and its
-//!   owner gets the reason. A result that fits into one batch needs no cursor.
-//! - An idle cursor uses no thread, no iterator and no read slot. The memory of all idle cursors is limited; the rest
+//! - Other clients' open cursors never cause an error: at a limit, the user who has most loses a cursor, and
+//!   gets the reason. A result that fits into one batch needs no cursor.
+//! - An idle cursor uses no thread, no iterator and no read slot. The memory of all idle cursors is measured and limited; the rest
 //!   of a sorted result is moved to encrypted files.
 //! - Idle cursors are closed after a timeout, and when their session, their database or the member ends.
 //! - The memory of a batch is limited by the size of a reply, however many documents are requested.
@@ -14,6 +14,7 @@ mod batches;
 mod client;
 mod ended;
 mod lease;
+mod ledger;
 mod limits;
 mod open;
 mod queues;
@@ -28,6 +29,7 @@ pub use batches::Batches;
 pub(crate) use batches::MAX_BATCH_BYTES;
 pub use client::Client;
 pub(crate) use lease::Lease;
+pub(crate) use ledger::{Group, Ledger};
 pub use limits::CursorLimits;
 pub use reader::{Reader, Tailing};
 pub use rows::{Listed, Rows};

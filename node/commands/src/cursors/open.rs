@@ -1,7 +1,6 @@
 //! The open cursors, and which of them give way: what is under the lock.
 
-use std::collections::{BTreeMap, HashMap};
-use std::net::IpAddr;
+use std::collections::HashMap;
 use std::time::Duration;
 
 use coffer_replica::ServiceError;
@@ -12,7 +11,7 @@ use tokio_util::sync::CancellationToken;
 use super::client::Owner;
 use super::ended::{Ended, Why};
 use super::queues::Queues;
-use super::{Client, Counted, CursorLimits, Opened, Reader};
+use super::{Client, Counted, CursorLimits, Group, Ledger, Opened, Reader};
 
 /// Cursors that hold more than this in memory are ended where all of them hold too much.
 pub(super) const LARGE_BYTES: usize = 16 << 10;
@@ -26,10 +25,10 @@ pub(super) struct Open {
     pub(super) by_id: HashMap<i64, Slot>,
     /// Cursors of commands.
     owners: Queues<Owner>,
-    /// All cursors.
-    hosts: Queues<Option<IpAddr>>,
-    /// Cursors that wait with more than [`LARGE_BYTES`], by their turns.
-    large: BTreeMap<u64, i64>,
+    /// All cursors that wait, each with the weight 1.
+    waiting: Ledger<i64>,
+    /// Those with more than [`LARGE_BYTES`], by these.
+    large: Ledger<i64>,
     pub(super) held_bytes: usize,
     pub(super) streams: usize,
     next_turn: u64,
@@ -44,6 +43,7 @@ pub(super) struct Open {
 pub(super) struct Slot {
     pub(super) client: Client,
     pub(super) kind: Kind,
+    path: [Group; 2],
     waits: Option<Waits>,
     _counted: Counted,
 }
@@ -107,20 +107,23 @@ impl Open {
             let first = self.first_to_go(limits.at_work).ok_or_else(|| refused("cursors", "cursors"))?;
             self.end(first, Why::TooMany(limits.max_open));
         }
-        self.hosts.open(client.host());
         match owner {
             Some(owner) => self.owners.open(owner),
             None => self.streams += 1,
         }
-        self.by_id.insert(id, Slot { client, kind, waits: None, _counted: Counted::new() });
+        self.by_id.insert(
+            id,
+            Slot { client, kind, path: Group::host_of(&client), waits: None, _counted: Counted::new() },
+        );
         Ok(())
     }
 
     fn first_to_go(&self, at_work: Duration) -> Option<i64> {
-        let first = self.hosts.first()?;
+        let of_user = self.waiting.heaviest()?;
+        let (_, &first) = of_user.oldest()?;
         let waits = self.by_id.get(&first).and_then(|slot| slot.waits.as_ref());
         let is_idle = waits.is_some_and(|waits| waits.since.elapsed() >= at_work);
-        if is_idle { Some(first) } else { self.hosts.first_of_greatest() }
+        if is_idle { Some(first) } else { of_user.heaviest_entries().next().map(|(_, id)| *id) }
     }
 
     /// Notes that a cursor waits from now on, with so much in memory. Others give way where all hold too much.
@@ -130,40 +133,49 @@ impl Open {
         let turn = self.next_turn;
         self.next_turn += 1;
         slot.waits = Some(Waits { turn, since: Instant::now(), held_bytes });
-        self.hosts.wait(slot.client.host(), turn, id);
+        self.waiting.add(&slot.path, turn, 1, id);
         if matches!(slot.kind, Kind::Command { .. }) {
             self.owners.wait(slot.client.owner(), turn, id);
         }
         self.held_bytes += held_bytes;
         if held_bytes > LARGE_BYTES {
-            self.large.insert(turn, id);
+            self.large.add(&slot.path, turn, held_bytes, id);
         }
-        // One alone may hold what it needs.
-        while self.held_bytes > limits.max_bytes
-            && self.large.len() > 1
-            && let Some((_, first)) = self.large.first_key_value()
-        {
-            self.end(*first, Why::TooLarge(limits.max_bytes));
+        while let Some(first) = self.first_beyond(limits.max_bytes) {
+            self.end(first, Why::TooLarge(limits.max_bytes));
         }
     }
 
-    /// Notes that a cursor is read.
+    /// The cursor that gives way if all hold more than `max_bytes`. One alone may hold what it needs.
+    fn first_beyond(&self, max_bytes: usize) -> Option<i64> {
+        let excess = self.large.total().checked_sub(max_bytes).filter(|excess| *excess > 0)?;
+        let mut of_host = self.large.heaviest_entries();
+        let &(bytes, first) = of_host.next()?;
+        (bytes < excess || of_host.next().is_some()).then_some(first)
+    }
+
+    /// Notes that a cursor is read, and that its memory is that of a request.
     pub(super) fn go_on(&mut self, id: i64) {
+        self.await_data(id);
         let Some(slot) = self.by_id.get_mut(&id) else { return };
         let Some(Waits { turn, held_bytes, .. }) = slot.waits.take() else { return };
-        self.hosts.go_on(slot.client.host(), turn);
-        if matches!(slot.kind, Kind::Command { .. }) {
-            self.owners.go_on(slot.client.owner(), turn);
-        }
         self.held_bytes -= held_bytes;
-        self.large.remove(&turn);
+        self.large.remove(&slot.path, turn);
+    }
+
+    /// Notes that a tail is read. It spends that time waiting too, so its memory still counts here.
+    pub(super) fn await_data(&mut self, id: i64) {
+        let Some(Slot { client, kind, path, waits: Some(waits), .. }) = self.by_id.get(&id) else { return };
+        self.waiting.remove(path, waits.turn);
+        if matches!(kind, Kind::Command { .. }) {
+            self.owners.go_on(client.owner(), waits.turn);
+        }
     }
 
     /// Takes a cursor out, and ends what reads it.
     pub(super) fn remove(&mut self, id: i64) {
         self.go_on(id);
         let Some(slot) = self.by_id.remove(&id) else { return };
-        self.hosts.close(slot.client.host(), None);
         match &slot.kind {
             Kind::Command { cancel, ended, .. } => {
                 self.owners.close(slot.client.owner(), None);

@@ -59,18 +59,6 @@ impl<K: Hash + Eq + Copy> Queues<K> {
     pub fn first_of(&self, owner: K) -> Option<i64> {
         self.0.get(&owner)?.waiting.values().next().copied()
     }
-
-    /// Of all cursors the one that waits for longest.
-    pub fn first(&self) -> Option<i64> {
-        let firsts = self.0.values().filter_map(|queue| queue.waiting.first_key_value());
-        firsts.min().map(|(_, id)| *id)
-    }
-
-    /// The same of the owner with the most cursors.
-    pub fn first_of_greatest(&self) -> Option<i64> {
-        let waiting = self.0.values().filter(|queue| !queue.waiting.is_empty());
-        waiting.max_by_key(|queue| queue.open)?.waiting.values().next().copied()
-    }
 }
 
 #[cfg(test)]
@@ -84,17 +72,16 @@ mod tests {
             queues.open(owner);
             queues.wait(owner, turn, i64::try_from(turn).unwrap() * 10);
         }
-        assert_eq!((queues.first(), queues.first_of_greatest()), (Some(10), Some(20)));
         assert_eq!((queues.first_of('b'), queues.count('b'), queues.count('c')), (Some(20), 3, 0));
         queues.go_on('a', 1);
-        assert_eq!((queues.first(), queues.count('a')), (Some(20), 2));
+        assert_eq!((queues.first_of('a'), queues.count('a')), (Some(40), 2));
         queues.wait('a', 6, 10);
         queues.close('b', Some(2));
         queues.close('b', Some(3));
-        assert_eq!((queues.first(), queues.first_of_greatest()), (Some(40), Some(40)));
+        assert_eq!((queues.first_of('a'), queues.first_of('b')), (Some(40), Some(50)));
         queues.close('b', Some(5));
         queues.close('a', Some(4));
         queues.close('a', Some(6));
-        assert!(queues.0.is_empty() && queues.first().is_none() && queues.first_of_greatest().is_none());
+        assert!(queues.0.is_empty());
     }
 }

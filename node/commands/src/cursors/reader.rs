@@ -20,7 +20,7 @@ pub struct Tailing {
     pub awaits: bool,
     /// What it has been allowed to show so far.
     pub visible: Namespaces,
-    /// The bytes of its parsed query.
+    /// The bytes of its parsed query and its variables, as measured when it was opened.
     pub query_bytes: usize,
 }
 

@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use coffer_access::Right;
+use coffer_document::DocumentError;
 use coffer_memory::{Account, Budget};
 use coffer_replica::{GivenUp, Refusal, RefusalKind, ServiceError};
 use coffer_storage::Engine;
@@ -40,6 +41,8 @@ pub struct Opened {
     pub client: Client,
     /// What its client needs for each further batch.
     pub right: Right,
+    /// What else it needs for them.
+    pub needs: crate::needs::Needs,
     /// The log index of its snapshot.
     pub applied_index: u64,
     /// Its name in a snapshot session.
@@ -80,14 +83,22 @@ impl Cursors {
     /// Keeps a cursor; answers its id. Others give way if need be.
     ///
     /// # Errors
-    /// All cursors are being read just now, or the member stops.
+    /// All cursors are being read just now, or the member stops; it is a tail with more memory than all may have.
     pub fn keep(&self, cursor: Opened, reader: impl Into<Reader>) -> Result<i64, ServiceError> {
-        let id = new_id()?;
+        let (id, reader) = (new_id()?, reader.into());
+        if matches!(reader, Reader::Tail(_)) && reader.memory_bytes() > self.limits.max_bytes {
+            let message = format!(
+                "the query would keep more than {} MiB of memory while its cursor waits: use fewer or smaller values, \
+                 or raise limits.memory",
+                self.limits.max_bytes >> 20
+            );
+            return Err(DocumentError::exceeded_memory_limit(message).into());
+        }
         let (namespace, cancel) = (cursor.namespace.clone(), cursor.given_up.flag());
         let kind = Kind::Command { namespace, cancel, ended: CancellationToken::new(), idle: None };
         self.change(|open| {
             open.insert(id, cursor.client, kind, &self.limits)?;
-            self.set_idle(open, id, cursor, reader.into());
+            self.set_idle(open, id, cursor, reader);
             Ok(id)
         })
     }
@@ -123,6 +134,7 @@ impl Cursors {
         if held > LARGE_BYTES && self.change(|open| open.held_bytes) + held > self.limits.spill_bytes {
             batches.set_aside(engine);
         }
+        batches.measure();
     }
 
     /// Takes a cursor to read a batch. It is closed unless it is put back.
@@ -153,7 +165,10 @@ impl Cursors {
                 Refusal::named(12051, "CursorInUse", format!("cursor id {id} is already in use"))
             })?;
             let ended = ended.clone();
-            open.go_on(id);
+            match idle.reader {
+                Reader::Tail(_) => open.await_data(id),
+                Reader::Batches(_) => open.go_on(id),
+            }
             Ok((idle, ended))
         })?;
         Ok((Lease::new(self.clone(), id, idle.cursor, ended), idle.reader))
@@ -324,6 +339,7 @@ mod tests {
     fn open_with(cursors: &Cursors, client: Client, bytes: usize) -> Result<i64, ServiceError> {
         let opened = Opened {
             right: Right::Find,
+            needs: Default::default(),
             namespace: "shop.rows".to_owned(),
             client,
             applied_index: 1,
@@ -447,6 +463,24 @@ mod tests {
         assert!(is_open(&cursors, larger), "one alone may hold what it needs");
         cursors.kill(larger, None);
         assert_eq!(cursors.change(|open| open.held_bytes), 5);
+    }
+
+    #[tokio::test]
+    async fn the_user_with_the_most_cursors_or_memory_loses_its_own() {
+        let of = |user: u8, session: u8| Client {
+            user: Some([user; 32]),
+            session: Some([session; 16]),
+            ..client(1)
+        };
+        for (bytes, max_open) in [(5, 5), (300_000, 100)] {
+            let cursors =
+                cursors_within(CursorLimits { max_open, ..cursors(Duration::from_secs(60)).limits });
+            let oldest = open_with(&cursors, of(1, 0), bytes).unwrap();
+            let flood: Vec<_> =
+                (1..=20).map(|session| open_with(&cursors, of(2, session), bytes).unwrap()).collect();
+            assert!(is_open(&cursors, oldest) && is_open(&cursors, flood[19]));
+            assert!(cursors.count() <= 5, "{bytes}");
+        }
     }
 
     #[tokio::test]

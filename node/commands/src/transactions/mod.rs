@@ -11,8 +11,10 @@ mod open;
 mod parameter;
 mod sessions;
 mod statement;
+mod totals;
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use bson::spec::BinarySubtype;
@@ -32,11 +34,12 @@ use tokio::time::{sleep, timeout};
 
 pub(crate) use self::arguments::Step;
 pub use self::arguments::{check_pipeline, ends_transaction};
+use self::open::Stage;
 pub use self::open::{Abort, SessionTransaction};
-use self::open::{Stage, Totals};
 pub(crate) use self::parameter::{ISOLATION_PARAMETER, level_name, stored_isolation};
 use self::sessions::Sessions;
 pub use self::statement::Statement;
+use self::totals::Totals;
 use crate::context::Context;
 use crate::cursors::Client;
 
@@ -199,7 +202,7 @@ impl Transactions {
 
     /// How many were started, committed and aborted.
     pub(crate) fn totals(&self) -> [u64; 3] {
-        self.totals.counts()
+        self.totals.counts.each_ref().map(|count| count.load(Relaxed))
     }
 
     /// The session's last transaction, which an earlier leader may have committed.

@@ -1,14 +1,14 @@
 //! One transaction of a session, from its start to its end.
 
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
-use coffer_memory::{Account, Budget};
-use coffer_replica::{Limits, Refusal, RetryToken, ServiceError, overloaded};
+use coffer_replica::{Refusal, RetryToken, ServiceError};
 use coffer_storage::transaction::{Isolation, Transaction};
 use metrics::counter;
 
+use super::totals::{Resource, Share, Totals};
 use super::{Start, TRANSACTIONS_ABORTED, TRANSACTIONS_COMMITTED, no_such_transaction, too_old, unknown};
 use crate::cursors::{Client, Cursors};
 
@@ -29,6 +29,8 @@ pub enum Abort {
     Superseded,
     /// This member no longer leads in its term.
     LeaderChanged,
+    /// Another client needed its room.
+    Displaced,
 }
 
 impl Abort {
@@ -42,6 +44,10 @@ impl Abort {
             Self::Killed => ("killed", "its session was killed"),
             Self::Superseded => ("superseded", "its session has used a higher number"),
             Self::LeaderChanged => ("leader_changed", "the leader changed"),
+            Self::Displaced => (
+                "displaced",
+                "the leader had no room for more, and its client had the most open transactions, or the largest",
+            ),
         }
     }
 }
@@ -83,65 +89,6 @@ struct Progress {
     cursors: Option<Arc<Cursors>>,
 }
 
-/// What all open transactions use, and how many there were.
-pub(super) struct Totals {
-    limits: Limits,
-    memory: Budget,
-    open: AtomicUsize,
-    bytes: AtomicUsize,
-    /// Started, committed and aborted ones.
-    counts: [AtomicU64; 3],
-}
-
-/// One transaction's part of the totals.
-struct Share {
-    totals: Arc<Totals>,
-    bytes: usize,
-    memory: Account,
-}
-
-impl Totals {
-    pub(super) fn new(limits: &Limits, memory: &Budget) -> Self {
-        Self {
-            limits: *limits,
-            memory: memory.clone(),
-            open: 0.into(),
-            bytes: 0.into(),
-            counts: Default::default(),
-        }
-    }
-
-    pub(super) fn counts(&self) -> [u64; 3] {
-        self.counts.each_ref().map(|count| count.load(Relaxed))
-    }
-}
-
-impl Share {
-    fn resize(&mut self, bytes: usize) -> Result<(), ServiceError> {
-        let (before, limit) =
-            (std::mem::replace(&mut self.bytes, bytes), self.totals.limits.transaction_bytes());
-        let others = self.totals.bytes.fetch_add(bytes.wrapping_sub(before), Relaxed) - before;
-        self.memory.set(bytes);
-        if bytes > limit {
-            let message =
-                format!("the transaction needs more than {limit} bytes of this member's memory: split it");
-            return Err(ServiceError::Transaction(Refusal::named(
-                388,
-                "TransactionTooLargeForCache",
-                message,
-            )));
-        }
-        if bytes > before && others + bytes > limit { Err(overloaded("transaction_bytes")) } else { Ok(()) }
-    }
-}
-
-impl Drop for Share {
-    fn drop(&mut self) {
-        self.totals.open.fetch_sub(1, Relaxed);
-        self.totals.bytes.fetch_sub(self.bytes, Relaxed);
-    }
-}
-
 impl SessionTransaction {
     /// # Errors
     /// Too many are open.
@@ -153,14 +100,12 @@ impl SessionTransaction {
         transaction: Transaction,
         totals: &Arc<Totals>,
     ) -> Result<Arc<Self>, ServiceError> {
-        let share = Share { totals: totals.clone(), bytes: 0, memory: totals.memory.hold(0) };
-        if totals.open.fetch_add(1, Relaxed) >= totals.limits.max_open_transactions {
-            return Err(overloaded("transactions"));
-        }
-        totals.counts[0].fetch_add(1, Relaxed);
         let new = Self::ended(id, Stage::Open(Some(Box::new(transaction))));
-        new.progress().share = Some(share);
-        Ok(Arc::new(Self { client, session: start.session, isolation, ..new }))
+        let new = Arc::new(Self { client, session: start.session, isolation, ..new });
+        new.progress().share = Some(totals.share(&client, Arc::downgrade(&new)));
+        totals.make_room(Resource::Count, &client)?;
+        totals.counts[0].fetch_add(1, Relaxed);
+        Ok(new)
     }
 
     /// One of which only the end is known.
@@ -203,11 +148,17 @@ impl SessionTransaction {
     pub(crate) fn with<T>(&self, work: impl FnOnce(&mut Transaction) -> T) -> Result<T, ServiceError> {
         let mut transaction = self.take(Stage::Open(None))?;
         let result = work(&mut transaction);
-        let Progress { stage, share, .. } = &mut *self.progress();
-        stage.check_open()?;
         let bytes = transaction.memory_bytes();
-        *stage = Stage::Open(Some(transaction));
-        share.iter_mut().filter(|share| share.bytes != bytes).try_for_each(|share| share.resize(bytes))?;
+        let mut progress = self.progress();
+        progress.stage.check_open()?;
+        progress.stage = Stage::Open(Some(transaction));
+        if let Some(share) = &mut progress.share
+            && share.resize(bytes)?
+        {
+            let totals = share.totals.clone();
+            drop(progress);
+            totals.make_room(Resource::Bytes, &self.client)?;
+        }
         Ok(result)
     }
 
@@ -228,14 +179,19 @@ impl SessionTransaction {
 
     /// Aborts it if it is open.
     pub fn abort(&self, why: Abort) {
-        self.end_if(|stage| matches!(stage, Stage::Open(_)), Stage::Aborted(why));
+        self.try_abort(why);
     }
 
-    /// Gives it its last stage, if its present one `is_meant`.
-    pub(super) fn end_if(&self, is_meant: impl FnOnce(&Stage) -> bool, last: Stage) {
+    /// The same; returns whether it was open.
+    pub(super) fn try_abort(&self, why: Abort) -> bool {
+        self.end_if(|stage| matches!(stage, Stage::Open(_)), Stage::Aborted(why))
+    }
+
+    /// Gives it its last stage if its present one `is_meant`, and returns whether it was.
+    pub(super) fn end_if(&self, is_meant: impl FnOnce(&Stage) -> bool, last: Stage) -> bool {
         let mut progress = self.progress();
         if !is_meant(&progress.stage) {
-            return;
+            return false;
         }
         let (share, cursors) = (progress.share.take(), progress.cursors.take());
         let counts = share.as_ref().map(|share| &share.totals.counts);
@@ -256,6 +212,7 @@ impl SessionTransaction {
         if let Some(cursors) = cursors {
             cursors.end_transaction(|client| client.session == session && client.transaction == number);
         }
+        true
     }
 
     fn progress(&self) -> MutexGuard<'_, Progress> {

@@ -3,11 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::CommandResult;
 use coffer_proto::internal::v1::command::Action;
 use coffer_replica::{Deadline, Proposer, ServiceError, Serving, warned};
-use coffer_storage::transaction::{Transaction, WRITE_CONFLICT, write_conflict};
+use coffer_storage::transaction::{Isolation, Transaction, WRITE_CONFLICT, write_conflict};
 use coffer_storage::{Engine, ReadState};
 use metrics::counter;
 use tokio::sync::OwnedMutexGuard;
@@ -52,8 +53,13 @@ impl Statement {
     /// Ends the turn of a command with this result.
     ///
     /// # Errors
-    /// That of the result.
+    /// That of the result; or there is no room for what the transaction has read.
     pub fn finish<T>(mut self, result: Result<T, ServiceError>) -> Result<T, ServiceError> {
+        // Queries note their ranges without asking for room.
+        let result = match self.transaction.isolation {
+            Isolation::Serializable => result.and_then(|value| self.transaction.with(|_| value)),
+            Isolation::Snapshot => result,
+        };
         match &result {
             Ok(_) => self.has_succeeded = true,
             Err(ServiceError::Transaction(refusal)) if refusal.code == WRITE_CONFLICT => {
@@ -122,8 +128,12 @@ impl SessionTransaction {
         &self,
         serving: &Serving,
         (proposer, deadline): (&mut Proposer, &Deadline),
-        action: Action,
+        mut action: Action,
     ) -> Result<CommandResult, ServiceError> {
+        // A slice would keep its whole message in memory until the transaction ends.
+        if let Action::Insert(insert) = &mut action {
+            insert.documents.iter_mut().for_each(|document| *document = Bytes::copy_from_slice(document));
+        }
         let (command, engine, patience) =
             (proposer.command(action)?, &serving.engine, deadline.within(RESTART_WAIT));
         loop {

@@ -33,6 +33,7 @@ impl AggregateQuery {
         let name = self.collection.clone().unwrap_or_default();
         let views =
             Views::resolve(&name, &self.pipeline, self.variables.collation(), &|name| state.view(name))?;
+        views.check_not_bypassed()?;
         if name == DEFINITIONS {
             self.collection = None;
             self.pipeline.insert(0, doc! { "$documents": { "$literal": definitions(engine, state)? } });

@@ -15,6 +15,9 @@ const MAX_BYTES: usize = 1 << 20;
 /// A letter and a number: see [`Key`].
 const PREFIX_BYTES: usize = 5;
 
+/// What a range or a name needs in memory besides its bytes.
+const ENTRY_BYTES: usize = 96;
+
 /// See the module. It may contain more than was read, never less.
 #[derive(Default)]
 pub struct ReadSet(Mutex<Reads>);
@@ -27,13 +30,19 @@ struct Reads {
     is_coarse: bool,
     /// Their records change with every insert, so they are compared by what they mean.
     collections: BTreeSet<String>,
+    name_bytes: usize,
 }
 
 impl ReadSet {
     /// Notes a single key.
     pub(super) fn note_key(&self, key: &[u8]) {
         match key.strip_prefix(Key::COLLECTIONS) {
-            Some(name) => drop(self.reads().collections.insert(String::from_utf8_lossy(name).into_owned())),
+            Some(name) => {
+                let mut reads = self.reads();
+                if reads.collections.insert(String::from_utf8_lossy(name).into_owned()) {
+                    reads.name_bytes += name.len();
+                }
+            }
             None => self.note(key..&[key, &[0]].concat()),
         }
     }
@@ -46,7 +55,7 @@ impl ReadSet {
         let mut reads = self.reads();
         reads.add(range);
         if !reads.is_coarse && (reads.ranges.len() > MAX_RANGES || reads.bytes > MAX_BYTES) {
-            reads.is_coarse = true;
+            (reads.is_coarse, reads.bytes) = (true, 0);
             std::mem::take(&mut reads.ranges).iter().for_each(|(start, end)| reads.add(start..end));
         }
     }
@@ -64,6 +73,12 @@ impl ReadSet {
     /// The names of the collections, also of those that were not found.
     pub fn collections(&self) -> BTreeSet<String> {
         self.reads().collections.clone()
+    }
+
+    /// About the memory that it needs.
+    pub fn memory_bytes(&self) -> usize {
+        let reads = self.reads();
+        reads.bytes + reads.name_bytes + (reads.ranges.len() + reads.collections.len()) * ENTRY_BYTES
     }
 
     fn reads(&self) -> MutexGuard<'_, Reads> {

@@ -134,9 +134,11 @@ impl Transaction {
         self.parts.values().any(|part| part.base.instance.is_closed())
     }
 
-    /// About the memory that its changes need.
+    /// About the memory that its changes need, and what it remembers of its reads.
     pub fn memory_bytes(&self) -> usize {
-        self.size.0 + self.size.1 * KEY_OVERHEAD_BYTES + self.events.1
+        let reads = self.parts.values().filter_map(|part| part.reads.as_deref()).map(ReadSet::memory_bytes);
+        let keys = self.size.1 + self.absent.len();
+        self.size.0 + keys * KEY_OVERHEAD_BYTES + self.events.1 + reads.sum::<usize>()
     }
 
     /// Whether it can still [take a new snapshot](Transaction::restart) unnoticed.
