@@ -59,7 +59,7 @@ async fn guess_the_answer(cluster: &Cluster, cluster_id: &str) -> anyhow::Result
     let (thief, member) = (Thief::new(cluster, cluster_id, STOLEN, Guise::WithOwnKey)?, cluster.member(1));
     let public_key = thief.prove(b"")[..32].to_vec().into();
     let key = pb::PeerKeyRecord { member_id: STOLEN, public_key, incarnation: u64::MAX, master_version: 9 };
-    let statement = pb::PeerKeys { keys: vec![key], required: false }.encode_to_vec();
+    let statement = pb::PeerKeys { keys: vec![key], ..Default::default() }.encode_to_vec();
     let signed = [b"coffer statement v1", cluster_id.as_bytes(), &STOLEN.to_be_bytes(), &statement].concat();
     let mut sent = pb::Introduction {
         proof: thief.prove(&signed).into(),

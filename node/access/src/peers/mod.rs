@@ -55,6 +55,9 @@ async fn follow(access: Arc<Access>) {
         if has_tls && is_member(member) && peers.keys().all(|peer| known.borrow().knows(*peer)) {
             trust.require();
         }
+        if let Some(log) = member.log().filter(|_| has_tls) {
+            trust.note_members(log);
+        }
         let now = known.borrow_and_update().clone();
         store(member, &now).await;
         if !has_tls {

@@ -2,11 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use coffer_proto::internal::v1::{PeerKeyRecord, PeerKeys};
+use coffer_proto::internal::v1::{PeerKeyRecord, PeerKeys, SeenMember};
 use coffer_tls::PublicKey;
 
 /// Keys that are kept. A replica set has at most 15 members; the rest belong to removed ones.
 const MAX_KEYS: usize = 64;
+
+/// Present and former members that are remembered; the oldest make room.
+const MAX_SEEN: usize = 256;
 
 /// What a member knows.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -15,12 +18,15 @@ pub struct KnownKeys {
     pub(super) own: Option<PeerKeyRecord>,
     peers: BTreeMap<u64, PeerKeyRecord>,
     is_required: bool,
+    /// For each, the log index of a committed membership that has it.
+    seen: BTreeMap<u64, u64>,
 }
 
 impl KnownKeys {
-    /// What a member with encryption off has stored counts for nothing: anybody could have written it.
+    /// What a member with encryption off has stored admits nobody: anybody could have written it.
     pub(super) fn new(own: PeerKeyRecord, stored: PeerKeys) -> Self {
         let mut known = Self { own: Some(own), ..Self::default() };
+        known.note_seen(stored.seen);
         if known.verifies() {
             known.peers = stored.keys.into_iter().map(|key| (key.member_id, key)).collect();
             known.is_required = stored.required;
@@ -45,7 +51,29 @@ impl KnownKeys {
 
     /// What is kept in the log.
     pub fn stored(&self) -> PeerKeys {
-        PeerKeys { keys: self.peers.values().cloned().collect(), required: self.is_required }
+        PeerKeys {
+            keys: self.peers.values().cloned().collect(),
+            required: self.is_required,
+            seen: self.seen.iter().map(|(&member_id, &index)| SeenMember { member_id, index }).collect(),
+        }
+    }
+
+    /// Whether `member` was one before the membership at `index`. A member that lags knows nothing of that for a leader
+    /// that joined meanwhile.
+    pub(super) fn was_member_before(&self, member: u64, index: u64) -> bool {
+        self.seen.get(&member).is_some_and(|seen| *seen < index)
+    }
+
+    /// Remembers members beyond their removal.
+    pub(super) fn note_seen(&mut self, members: impl IntoIterator<Item = SeenMember>) {
+        for SeenMember { member_id, index } in members.into_iter().take(MAX_SEEN) {
+            self.seen.entry(member_id).or_insert(index);
+        }
+        while self.seen.len() > MAX_SEEN
+            && let Some(oldest) = self.seen.iter().min_by_key(|(_, index)| **index).map(|(id, _)| *id)
+        {
+            self.seen.remove(&oldest);
+        }
     }
 
     /// What peers are told.
@@ -92,7 +120,10 @@ impl KnownKeys {
                 self.pin(key, members);
             }
         }
-        self.is_required |= is_member && statement.required;
+        if is_member {
+            self.is_required |= statement.required;
+            self.note_seen(statement.seen.iter().copied());
+        }
     }
 
     /// Makes `key` the only accepted one of its member.
@@ -133,7 +164,7 @@ mod tests {
     }
 
     fn keys(keys: &[PeerKeyRecord], required: bool) -> PeerKeys {
-        PeerKeys { keys: keys.to_vec(), required }
+        PeerKeys { keys: keys.to_vec(), required, seen: Vec::new() }
     }
 
     #[test]
@@ -186,6 +217,20 @@ mod tests {
         known.require();
         assert_eq!(known.stored(), PeerKeys::default());
         assert!(known.accepts(&key(2, 9)) && known.admits(2, None).is_ok());
+    }
+
+    #[test]
+    fn former_members_are_remembered_and_told_but_only_members_are_believed() {
+        let mut told = KnownKeys::new(key(2, 1), PeerKeys::default());
+        told.note_seen([(3, 10), (3, 20), (4, 30)].map(|(member_id, index)| SeenMember { member_id, index }));
+        let mut known = KnownKeys::new(key(1, 1), keys(&[key(2, 1)], true));
+        known.learn(2, &told.statement(), &[public(2, 1)], &[].into());
+        assert!(!known.was_member_before(3, 20));
+        known.learn(2, &told.statement(), &[public(2, 1)], &[2].into());
+        let mut known = KnownKeys::new(key(1, 1), known.stored());
+        assert_eq!([3, 4, 5].map(|member| known.was_member_before(member, 20)), [true, false, false]);
+        known.note_seen((100..400).map(|id| SeenMember { member_id: id, index: id }));
+        assert!(known.seen.len() == MAX_SEEN && !known.was_member_before(3, 20));
     }
 
     #[test]

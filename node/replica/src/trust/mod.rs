@@ -6,6 +6,7 @@
 //! Invariants:
 //! - Admitting a connection never needs KMS.
 //! - A key becomes known only by a challenge under the customer key, or by the signature of a known key.
+//! - A member that has applied a removal knows of it without a leader, and after a restart.
 //! - Keys are required from the moment that all members had one, and then for as long as this member is encrypted.
 //!   Before that, a member of an earlier version may be in the replica set.
 
@@ -16,7 +17,7 @@ use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use coffer_keyring::{Keyring, KeystoreError, PeerKey};
-use coffer_proto::internal::v1::{Introduction, PeerKeyRecord, PeerKeys};
+use coffer_proto::internal::v1::{Introduction, PeerKeyRecord, PeerKeys, SeenMember};
 use coffer_storage::LogStore;
 use coffer_tls::{MemberTls, Presented, PublicKey, Signer, ToPeer, signers};
 use prost::Message;
@@ -117,6 +118,21 @@ impl PeerTrust {
         self.known.borrow().admits(peer.member.ok_or("is not a member")?, peer.keys.as_deref())
     }
 
+    /// Remembers the members that `log` has applied.
+    pub fn note_members(&self, log: &LogStore) {
+        if let Some((index, members)) = applied_members(log) {
+            let seen = members.into_iter().map(|member_id| SeenMember { member_id, index });
+            self.change(|known| known.note_seen(seen));
+        }
+    }
+
+    /// Whether `log` has applied the removal of `member`.
+    pub fn was_removed(&self, member: u64, log: &LogStore) -> bool {
+        applied_members(log).is_some_and(|(index, members)| {
+            !members.contains(&member) && self.known.borrow().was_member_before(member, index)
+        })
+    }
+
     /// This member's signed statement; `None` without TLS, or until [`Self::start`].
     pub fn introduction(&self) -> Option<Introduction> {
         let ((tls, _), own) = (self.tls.get()?, self.own()?);
@@ -188,6 +204,12 @@ impl PeerTrust {
             *known != before
         });
     }
+}
+
+/// The last applied membership: its log index, and its members.
+fn applied_members(log: &LogStore) -> Option<(u64, Vec<u64>)> {
+    let stored = log.known_membership()?;
+    Some((stored.log_id().as_ref()?.index(), stored.membership().nodes().map(|(id, _)| *id).collect()))
 }
 
 #[derive(Debug)]
