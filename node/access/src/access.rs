@@ -135,11 +135,37 @@ impl Access {
         right: Right,
         on: Resource<'_>,
     ) -> Result<(), ServiceError> {
+        let needs_leader = OF_LEADER.iter().any(|rights| rights.contains(&right));
+        self.decide(who, call, right, on, needs_leader).await
+    }
+
+    /// The same for a call that changes nothing, such as the `explain` of a write: a follower decides on any right.
+    ///
+    /// # Errors
+    /// As [`Access::authorize`].
+    pub async fn authorize_read(
+        &self,
+        who: &Identity,
+        call: &'static str,
+        right: Right,
+        on: Resource<'_>,
+    ) -> Result<(), ServiceError> {
+        self.decide(who, call, right, on, false).await
+    }
+
+    async fn decide(
+        &self,
+        who: &Identity,
+        call: &'static str,
+        right: Right,
+        on: Resource<'_>,
+        needs_leader: bool,
+    ) -> Result<(), ServiceError> {
         if right == Right::Anyone || self.settings.identity_mode == IdentityMode::Off {
             return Ok(());
         }
         if self.is_enforced() && who.login.is_some() {
-            self.await_current(right).await?;
+            self.await_current(right, needs_leader).await?;
         }
         match self.holds(who, right, on) {
             Ok(true) => {}
@@ -214,7 +240,7 @@ impl Access {
             || self.has_privilege_in(who, on)
     }
 
-    /// Whether a custom role gives the caller anything on a collection, or on any part of a database.
+    /// Whether a role gives the caller anything on a collection, or on any part of a database.
     pub fn has_privilege_in(&self, who: &Identity, on: Resource<'_>) -> bool {
         self.users().is_ok_and(|users| users.roles.touch(self.roles_in(&users, who), on))
     }
@@ -277,7 +303,7 @@ impl Access {
     }
 
     /// The name of a user or a role for logs, which are not encrypted: its database is given by its id.
-    pub(crate) fn qualify(&self, name: &str, database: &str) -> String {
+    pub fn qualify(&self, name: &str, database: &str) -> String {
         if matches!(database, "admin" | EXTERNAL) {
             return name.to_owned();
         }
@@ -352,10 +378,9 @@ impl Access {
     }
 
     /// Waits until this member's users are current enough to decide on `right`.
-    async fn await_current(&self, right: Right) -> Result<(), ServiceError> {
+    async fn await_current(&self, right: Right, needs_leader: bool) -> Result<(), ServiceError> {
         let Ok(serving) = self.keys.member.serving() else { return Ok(()) };
         let deadline = Deadline::after(self.keys.member.limits().default_deadline);
-        let needs_leader = OF_LEADER.iter().any(|rights| rights.contains(&right));
         let leads = serving.raft.metrics().borrow_watched().state.is_leader();
         // The status must be available when nothing else is.
         if needs_leader || (leads && (right.is_of_database() || OPERATE.contains(&right))) {
@@ -387,13 +412,18 @@ impl Access {
         })
     }
 
-    /// Whether `id` is certainly no member. A member that lags can't tell: it must accept a leader that joined meanwhile.
+    /// Whether `id` is certainly no member. A member that may lag can tell that only of removed ones: it must accept a
+    /// leader that joined meanwhile.
     fn is_outsider(&self, id: u64) -> bool {
-        let Ok(serving) = self.keys.member.serving() else { return false };
+        let member = &self.keys.member;
+        let was_removed = || member.log().is_some_and(|log| member.trust().was_removed(id, log));
+        let Ok(serving) = member.serving() else { return was_removed() };
         let metrics = serving.raft.server_metrics().borrow_watched().clone();
         let memberships = [metrics.membership_config, metrics.committed_membership_config];
         let is_known = memberships.iter().any(|stored| stored.membership().get_node(&id).is_some());
-        !is_known && metrics.current_leader != Some(id) && self.staleness(&serving) < IN_TOUCH
+        !is_known
+            && metrics.current_leader != Some(id)
+            && (self.staleness(&serving) < IN_TOUCH || was_removed())
     }
 }
 

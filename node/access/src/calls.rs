@@ -128,6 +128,7 @@ pub const CALLS: &[(Right, &[&str])] = &[
     (
         Right::OwnKey,
         &[
+            "Backups/DeleteBackups",
             "Backups/RewrapBackups",
             "Backups/ShredBackups",
             "KeyAdmin/DeferRotation",
@@ -141,7 +142,7 @@ pub const CALLS: &[(Right, &[&str])] = &[
     (Right::Override, &["KeyAdmin/KmsOverride", "KmsAccess/TestRole"]),
     (Right::BackUp, &["Backups/ShipLog", "Backups/StartBackup", "Backups/StartBackupTest"]),
     (Right::ManageBackups, &["Backups/AcceptRestore", "Backups/SetBackups", "Backups/StartRestore"]),
-    (Right::Audit, &["KeyAdmin/VerifyAudit", "Monitoring/ReadAudit"]),
+    (Right::Audit, &["KeyAdmin/VerifyAudit", "Monitoring/ListRoleHolders", "Monitoring/ReadAudit"]),
     (Right::Join, &["BackupPeers/NameOrigin", "Members/Introduce", "Members/NameKey", "Raft/Recall"]),
     (Right::Peer, &["Members/TellDenied"]),
     (

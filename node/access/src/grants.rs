@@ -1,28 +1,32 @@
 //! What granted roles give, with all that custom roles inherit, and who may grant them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use coffer_document::RESERVED_DATABASES;
 use coffer_proto::internal::v1::{GrantedRole, Privilege, ResourceKind, RoleRecord};
 use coffer_storage::streams::Namespaces;
 
-use crate::rights::{ANY_ACTION, Resource, Right};
+use crate::rights::{ANY_ACTION, PROFILE, Resource, Right};
 use crate::roles::{Reach, Role, gives};
-use crate::users::UserName;
+use crate::users::{Records, UserName};
 
-/// All custom roles. A grant of a role that doesn't exist gives nothing.
+/// All custom roles. A grant of a role that doesn't exist gives nothing. Clones share them.
 #[derive(Clone, Default)]
-pub struct CustomRoles(pub(crate) BTreeMap<UserName, RoleRecord>);
+pub struct CustomRoles(pub(crate) Arc<Records<RoleRecord>>);
 
 impl CustomRoles {
     /// By their databases and names.
     pub fn iter(&self) -> impl Iterator<Item = &RoleRecord> {
-        self.0.values()
+        self.0.values().map(Arc::as_ref)
     }
 
     /// The one that a grant means.
     pub fn get(&self, granted: &GrantedRole) -> Option<&RoleRecord> {
-        Role::of(granted).is_none().then(|| self.0.get(&UserName::new(&granted.database, &granted.role)))?
+        Role::of(granted)
+            .is_none()
+            .then(|| self.0.get(&UserName::new(&granted.database, &granted.role)))?
+            .map(Arc::as_ref)
     }
 
     /// `granted` and all roles that they inherit. Each custom role is entered once.
@@ -40,14 +44,22 @@ impl CustomRoles {
         })
     }
 
-    pub(crate) fn insert(&mut self, role: RoleRecord) {
-        self.0.insert(UserName::new(&role.database, &role.name), role);
+    /// Copies the list if it is shared, but none of the roles.
+    pub(crate) fn edit(&mut self) -> &mut Records<RoleRecord> {
+        Arc::make_mut(&mut self.0)
+    }
+
+    pub(crate) fn insert(&mut self, role: impl Into<Arc<RoleRecord>>) {
+        let role = role.into();
+        self.edit().insert(UserName::new(&role.database, &role.name), role);
     }
 
     /// Whether the holder of `granted` has `right`.
     pub(crate) fn give(&self, granted: &[GrantedRole], right: Right, on: Resource<'_>) -> bool {
+        let reads_profile = right == Right::Find && on.collection == PROFILE;
         let is_given = self.inherited(granted).any(|role| {
             gives(role, right, on.database)
+                || (reads_profile && gives(role, Right::ReadProfile, on.database))
                 || self.privileges(role).iter().any(|privilege| allows(privilege, right, on))
         });
         // Events contain documents.
@@ -80,38 +92,51 @@ impl CustomRoles {
         granted: impl Iterator<Item = &'a GrantedRole>,
         on: Resource<'_>,
     ) -> bool {
-        self.inherited(granted).flat_map(|role| self.privileges(role)).any(|privilege| {
-            covers(
-                privilege,
-                if on.collection.is_empty() {
-                    Resource { collection: &privilege.collection, ..on }
-                } else {
-                    on
-                },
-            )
+        let touches = |privilege: &Privilege| {
+            let collection = if on.collection.is_empty() { &privilege.collection } else { on.collection };
+            covers(privilege, Resource { collection, ..on })
+        };
+        // Each built-in role has one of the two.
+        self.inherited(granted).any(|role| {
+            gives(role, Right::CollStats, on.database)
+                || gives(role, Right::ViewUser, on.database)
+                || self.privileges(role).iter().any(touches)
         })
     }
 
     /// Whether all that `granted` gives lies where a caller `has` the `right` to grant or revoke.
-    pub(crate) fn is_within(
-        &self,
-        granted: &GrantedRole,
+    pub(crate) fn is_within<'a>(
+        &'a self,
+        granted: impl IntoIterator<Item = &'a GrantedRole>,
         right: Right,
         has: impl Fn(Right, &str) -> bool,
     ) -> bool {
-        let reaches = |privilege: &Privilege| {
-            matches!(privilege.kind(), ResourceKind::Collection | ResourceKind::Buckets)
-                && has(right, &privilege.database)
-        };
         has(Right::ManageAllUsers, "")
-            || self.inherited([granted]).all(|role| match Role::of(role).map(|role| role.reach) {
-                Some(Reach::Database) => has(right, &role.database),
-                Some(Reach::AnyDatabase) => has(right, ""),
-                Some(Reach::Set) => false,
+            || self.reached(granted).is_some_and(|databases| databases.iter().all(|name| has(right, name)))
+    }
+
+    /// The databases on which `granted` gives anything, with an empty name for all; `None` if it reaches the replica set.
+    fn reached<'a>(
+        &'a self,
+        granted: impl IntoIterator<Item = &'a GrantedRole>,
+    ) -> Option<BTreeSet<&'a str>> {
+        let (mut databases, mut seen) = (BTreeSet::new(), BTreeSet::new());
+        for role in self.inherited(granted).filter(|role| seen.insert((&role.database, &role.role))) {
+            match Role::of(role).map(|role| role.reach) {
+                Some(Reach::Set) => return None,
+                Some(Reach::AnyDatabase) => _ = databases.insert(""),
                 // It may be built into a later version.
-                None if role.database == "admin" && self.get(role).is_none() => false,
-                None => has(right, &role.database) && self.privileges(role).iter().all(reaches),
-            })
+                None if role.database == "admin" && self.get(role).is_none() => return None,
+                Some(Reach::Database) | None => _ = databases.insert(role.database.as_str()),
+            }
+            for privilege in self.privileges(role) {
+                if !matches!(privilege.kind(), ResourceKind::Collection | ResourceKind::Buckets) {
+                    return None;
+                }
+                databases.insert(privilege.database.as_str());
+            }
+        }
+        Some(databases)
     }
 
     fn privileges(&self, granted: &GrantedRole) -> &[Privilege] {
@@ -120,6 +145,11 @@ impl CustomRoles {
 }
 
 fn allows(privilege: &Privilege, right: Right, on: Resource<'_>) -> bool {
+    if right == Right::ReadProfile {
+        // As in MongoDB, a privilege on all collections doesn't mean this one.
+        let is_meant = privilege.kind() == ResourceKind::Any || privilege.collection == PROFILE;
+        return is_meant && allows(privilege, Right::Find, Resource { collection: PROFILE, ..on });
+    }
     let is_there = match right.is_of_database() {
         true => covers(privilege, on),
         false => matches!(privilege.kind(), ResourceKind::Cluster | ResourceKind::Any),
@@ -177,7 +207,7 @@ mod tests {
     }
 
     fn controls(own: &str, other: &str) -> bool {
-        roles().is_within(&granted(other), Right::GrantRole, |right, database| has(own, right, database))
+        roles().is_within([&granted(other)], Right::GrantRole, |right, database| has(own, right, database))
     }
 
     #[test]

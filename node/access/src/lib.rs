@@ -35,7 +35,7 @@ pub use calls::{CALLS, right_of};
 pub use grants::CustomRoles;
 pub use peers::verify_peers;
 pub use remote::{Identity, Login, Remote};
-pub use rights::{Resource, Right};
+pub use rights::{PROFILE, Resource, Right};
 pub use roles::{ROLES, Role};
 pub use scram::Mechanism;
 pub use settings::{AccessSettings, IdentityMode, TlsMode};

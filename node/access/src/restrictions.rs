@@ -1,11 +1,13 @@
 //! `authenticationRestrictions`: from and to which addresses a user may connect.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use coffer_proto::internal::v1::{AddressRanges, Restriction};
+use coffer_proto::internal::v1::{AddressRanges, GrantedRole, Restriction};
 use coffer_replica::Refusal;
 use ipnet::IpNet;
 
+use crate::grants::CustomRoles;
 use crate::remote::Remote;
 use crate::users::{UserName, Users};
 
@@ -17,14 +19,26 @@ impl Users {
                 && contains(one.server_address.as_ref(), remote.called.get().copied())
         };
         self.get(name).is_some_and(|user| {
-            let of_roles = self
-                .roles
-                .inherited(&user.roles)
-                .filter_map(|role| Some(&self.roles.get(role)?.restrictions));
-            of_roles
-                .chain([&user.restrictions])
+            self.roles
+                .restrictions(&user.roles)
+                .into_values()
+                .chain([user.restrictions.as_slice()])
                 .all(|choices| choices.is_empty() || choices.iter().any(is_met))
         })
+    }
+}
+
+impl CustomRoles {
+    /// Those that the holder of `granted` must meet, by the databases and names of their roles.
+    pub(crate) fn restrictions<'a>(
+        &'a self,
+        granted: &'a [GrantedRole],
+    ) -> BTreeMap<(&'a str, &'a str), &'a [Restriction]> {
+        self.inherited(granted)
+            .filter_map(|role| self.get(role))
+            .filter(|role| !role.restrictions.is_empty())
+            .map(|role| ((role.database.as_str(), role.name.as_str()), role.restrictions.as_slice()))
+            .collect()
     }
 }
 

@@ -1,5 +1,8 @@
 //! Rights, and what they are needed on.
 
+use std::collections::HashSet;
+use std::sync::LazyLock;
+
 /// Declares [`Right`]. Custom roles can give those that are one of MongoDB's actions, and none of Coffer's own.
 macro_rules! rights {
     (
@@ -8,7 +11,7 @@ macro_rules! rights {
         own { $($(#[$comment:meta])* $own:ident,)* }
     ) => {
         /// What a caller must have.
-        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         pub enum Right {
             $(#[doc = concat!("MongoDB's action `", $database_action, "`.")] $of_database,)*
             $(#[doc = concat!("MongoDB's action `", $set_action, "`.")] $of_set,)*
@@ -95,6 +98,8 @@ rights! {
         ManageAllUsers,
         /// Read the keys of passwords, except those of project owners.
         DumpUsers,
+        /// Read the profile of a database, with who has sent each command. Custom roles give it by `find` on its name.
+        ReadProfile,
         /// See the state of members and keys.
         Status,
         /// Acknowledge alerts.
@@ -120,6 +125,9 @@ rights! {
     }
 }
 
+/// The collection of [`Right::ReadProfile`].
+pub const PROFILE: &str = "system.profile";
+
 /// Stands for all actions.
 pub(crate) const ANY_ACTION: &str = "anyAction";
 
@@ -142,7 +150,10 @@ const OTHER_ACTIONS: &str = "\
 
 /// Whether MongoDB has an action of this name.
 pub(crate) fn is_action(name: &str) -> bool {
-    name == ANY_ACTION || ACTIONS.contains(&name) || OTHER_ACTIONS.split(' ').any(|other| other == name)
+    static ALL: LazyLock<HashSet<&str>> = LazyLock::new(|| {
+        OTHER_ACTIONS.split(' ').chain(ACTIONS.iter().copied()).chain([ANY_ACTION]).collect()
+    });
+    ALL.contains(name)
 }
 
 /// What a right is needed on. An empty name stands for all.

@@ -30,6 +30,8 @@ const READ: &[Right] = &[Find, ChangeStream, DbHash];
 const LIST: &[Right] = &[ListCollections, ListIndexes, CollStats, DbStats, IndexStats];
 const WRITE: &[Right] = &[Insert, Update, Remove];
 const DEFINE: &[Right] = &[CreateCollection, CreateIndex, DropCollection, DropIndex, RenameCollection];
+const CAP: &[Right] = &[ConvertToCapped];
+const PROFILES: &[Right] = &[ReadProfile];
 const ADMINISTER: &[Right] =
     &[BypassDocumentValidation, CollMod, Compact, ConvertToCapped, DropDatabase, EnableProfiler, Validate];
 const VIEW_USERS: &[Right] = &[ViewUser, ViewRole];
@@ -69,19 +71,23 @@ const BACKUPS: &[Right] = &[BackUp, ManageBackups];
 /// All roles.
 pub const ROLES: &[Role] = &[
     role("read", Reach::Database, &[READ, LIST]),
-    role("readWrite", Reach::Database, &[READ, WRITE, LIST, DEFINE]),
-    role("dbAdmin", Reach::Database, &[LIST, DEFINE, ADMINISTER]),
+    role("readWrite", Reach::Database, &[READ, WRITE, LIST, DEFINE, CAP]),
+    role("dbAdmin", Reach::Database, &[LIST, DEFINE, ADMINISTER, PROFILES]),
     role("userAdmin", Reach::Database, &[VIEW_USERS, MANAGE_USERS]),
-    role("dbOwner", Reach::Database, &[READ, WRITE, LIST, DEFINE, ADMINISTER, VIEW_USERS, MANAGE_USERS]),
+    role(
+        "dbOwner",
+        Reach::Database,
+        &[READ, WRITE, LIST, DEFINE, ADMINISTER, PROFILES, VIEW_USERS, MANAGE_USERS],
+    ),
     role("readAnyDatabase", Reach::AnyDatabase, &[READ, LIST]),
-    role("readWriteAnyDatabase", Reach::AnyDatabase, &[READ, WRITE, LIST, DEFINE]),
-    role("dbAdminAnyDatabase", Reach::AnyDatabase, &[LIST, DEFINE, ADMINISTER]),
+    role("readWriteAnyDatabase", Reach::AnyDatabase, &[READ, WRITE, LIST, DEFINE, CAP]),
+    role("dbAdminAnyDatabase", Reach::AnyDatabase, &[LIST, DEFINE, ADMINISTER, PROFILES]),
     role("userAdminAnyDatabase", Reach::AnyDatabase, &[VIEW_USERS, MANAGE_USERS]),
     role("restore", Reach::AnyDatabase, &[READ, WRITE, LIST, DEFINE, ADMINISTER]),
-    role("backup", Reach::Set, &[READ, LIST, VIEW_USERS, &[DumpUsers, ServerStatus]]),
+    role("backup", Reach::Set, &[READ, LIST, PROFILES, VIEW_USERS, &[DumpUsers, ServerStatus]]),
     role("monitor", Reach::Set, &[MONITOR]),
-    role("clusterMonitor", Reach::Set, &[MONITOR]),
-    role("clusterAdmin", Reach::Set, &[MONITOR, OPERATE, &[Acknowledge, BackUp]]),
+    role("clusterMonitor", Reach::Set, &[MONITOR, PROFILES]),
+    role("clusterAdmin", Reach::Set, &[MONITOR, PROFILES, OPERATE, &[Acknowledge, BackUp]]),
     role("projectOwner", Reach::Set, &[MONITOR, OWNER, BACKUPS, &[OwnKey, Override]]),
     role(ORGANIZATION_OWNER, Reach::Set, &[MONITOR, OWNER, VIEW_USERS, MANAGE_USERS, &[ManageAllUsers]]),
     role(
@@ -93,6 +99,7 @@ pub const ROLES: &[Role] = &[
             LIST,
             DEFINE,
             ADMINISTER,
+            PROFILES,
             VIEW_USERS,
             MANAGE_USERS,
             MONITOR,

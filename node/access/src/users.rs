@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
+use bytes::Bytes;
 use coffer_proto::internal::v1::{AccessRecord, RoleRecord, ScramKeys, UserRecord};
 use coffer_replica::ServiceError;
 use coffer_storage::{Engine, StorageError, SystemKind};
-use prost::Message;
+use prost::{DecodeError, Message};
 use ring::digest::{SHA256, digest};
 
 use crate::grants::CustomRoles;
@@ -41,19 +42,50 @@ impl UserName {
     }
 }
 
+/// Successive states share the records that are the same in them.
+pub(crate) type Records<R> = BTreeMap<UserName, Arc<R>>;
+
+/// A system record, decoded.
+#[derive(Clone)]
+enum Decoded {
+    User(Arc<UserRecord>),
+    Role(Arc<RoleRecord>),
+    Shared(AccessRecord),
+}
+
+impl Decoded {
+    fn new(kind: SystemKind, id: &str, bytes: Bytes) -> Result<Self, DecodeError> {
+        Ok(if kind == SystemKind::Role {
+            let mut role = RoleRecord::decode(bytes)?;
+            // Their spare room would be half of a large role.
+            role.privileges.iter_mut().for_each(|privilege| privilege.actions.shrink_to_fit());
+            role.privileges.shrink_to_fit();
+            Self::Role(role.into())
+        } else if id.is_empty() {
+            Self::Shared(AccessRecord::decode(bytes)?)
+        } else {
+            Self::User(UserRecord::decode(bytes)?.into())
+        })
+    }
+}
+
 /// Users and custom roles at one moment.
 #[derive(Clone, Default)]
 pub(crate) struct Users {
-    pub by_name: BTreeMap<UserName, UserRecord>,
+    pub by_name: Records<UserRecord>,
     pub roles: CustomRoles,
     pub shared: AccessRecord,
-    /// Of the records, by their kinds and ids.
-    pub revisions: BTreeMap<(SystemKind, String), u64>,
+    /// The records with their revisions, by their kinds and ids.
+    stored: BTreeMap<(SystemKind, String), (u64, Decoded)>,
 }
 
 impl Users {
     pub fn get(&self, name: &UserName) -> Option<&UserRecord> {
-        self.by_name.get(name)
+        self.by_name.get(name).map(Arc::as_ref)
+    }
+
+    pub fn revision(&self, key: &(SystemKind, String)) -> Option<u64> {
+        self.stored.get(key).map(|(revision, _)| *revision)
     }
 
     /// The keys of a user's password. Whether it exists can't be told from them.
@@ -64,7 +96,8 @@ impl Users {
         self.get(name).and_then(|user| mechanism.keys_of(user).cloned()).unwrap_or(decoy)
     }
 
-    fn read(engine: &Engine) -> Result<Self, ServiceError> {
+    /// Decodes only the records that differ from those of `earlier`.
+    fn read(engine: &Engine, earlier: Option<&Self>) -> Result<Self, ServiceError> {
         let failed = |error| match error {
             StorageError::DatabaseNotFound(_) => ServiceError::ReadNotConfirmed("this member is stopping"),
             error => ServiceError::from_storage("read the users", &error),
@@ -73,15 +106,19 @@ impl Users {
         let mut users = Self::default();
         for kind in [SystemKind::User, SystemKind::Role] {
             for (id, record) in engine.system_records(kind).map_err(failed)? {
-                if kind == SystemKind::Role {
-                    users.roles.insert(RoleRecord::decode(record.value).map_err(invalid)?);
-                } else if id.is_empty() {
-                    users.shared = AccessRecord::decode(record.value).map_err(invalid)?;
-                } else {
-                    let user = UserRecord::decode(record.value).map_err(invalid)?;
-                    users.by_name.insert(UserName::new(&user.database, &user.name), user);
+                let key = (kind, id);
+                let decoded = match earlier.and_then(|earlier| earlier.stored.get(&key)) {
+                    Some((revision, same)) if *revision == record.revision => same.clone(),
+                    _ => Decoded::new(kind, &key.1, record.value).map_err(invalid)?,
+                };
+                match decoded.clone() {
+                    Decoded::User(user) => {
+                        _ = users.by_name.insert(UserName::new(&user.database, &user.name), user)
+                    }
+                    Decoded::Role(role) => users.roles.insert(role),
+                    Decoded::Shared(shared) => users.shared = shared,
                 }
-                users.revisions.insert((kind, id), record.revision);
+                users.stored.insert(key, (record.revision, decoded));
             }
         }
         Ok(users)
@@ -100,7 +137,10 @@ impl UserCache {
         let changes = *engine.system_changes().borrow();
         match &*cached {
             Some((seen, users)) if *seen == changes => Ok(users.clone()),
-            _ => Ok(cached.insert((changes, Arc::new(Users::read(engine)?))).1.clone()),
+            earlier => {
+                let users = Users::read(engine, earlier.as_ref().map(|(_, users)| users.as_ref()))?;
+                Ok(cached.insert((changes, Arc::new(users))).1.clone())
+            }
         }
     }
 }

@@ -14,18 +14,17 @@ use crate::arguments::{Arguments, whole};
 use crate::call::Call;
 use crate::dumps;
 use crate::fields::{changes_users, of_command};
+use crate::handlers::operations;
 use crate::kinds::Kind;
-
-/// Stages that read no collection, and that tools append to statistics.
-const RESHAPING: [&str; 8] =
-    ["$addFields", "$count", "$group", "$limit", "$match", "$project", "$set", "$sort"];
+use crate::needs::right_of_source;
 
 /// What a command needs on its own collection or database.
 pub fn own_right(name: &str, database: &str, arguments: &Arguments<'_>) -> Right {
     match name {
-        "aggregate" => of_pipeline(arguments).unwrap_or(Right::Find),
-        "applyOps" | "bulkWrite" | "create" | "dataSize" | "explain" | "filemd5" | "renameCollection"
-        | "usersInfo" => Right::Login,
+        "aggregate" => of_pipeline(database, arguments).unwrap_or(Right::Find),
+        "applyOps" | "bulkWrite" | "create" | "dataSize" | "explain" | "filemd5" | "killOp"
+        | "renameCollection" | "usersInfo" => Right::Login,
+        "currentOp" if is_set(arguments, "$ownOps") => Right::Login,
         "listCollections" if is_set(arguments, "authorizedCollections") && is_set(arguments, "nameOnly") => {
             Right::Login
         }
@@ -36,25 +35,27 @@ pub fn own_right(name: &str, database: &str, arguments: &Arguments<'_>) -> Right
     }
 }
 
-/// The right of a pipeline that doesn't simply read documents.
-fn of_pipeline(arguments: &Arguments<'_>) -> Option<Right> {
+/// What a pipeline needs for its first stage; `None` if it has no valid one. The handler checks what the others read and write.
+fn of_pipeline(database: &str, arguments: &Arguments<'_>) -> Option<Right> {
     let stages = arguments.only("pipeline").documents("pipeline").ok()??;
-    let mut stages =
-        stages.iter().map(|stage| bson::RawDocument::from_bytes(stage).ok()?.iter().next()?.ok());
-    let (name, options) = stages.next()??;
-    let watches_all = || options.as_document()?.get_bool("allChangesForCluster").ok();
-    let right = match name.as_str() {
+    let mut fields = bson::RawDocument::from_bytes(stages.first()?).ok()?.iter();
+    let (name, options) = fields.next()?.ok().filter(|_| fields.next().is_none())?;
+    let is_on =
+        |option| options.as_document().is_some_and(|options| options.get_bool(option).unwrap_or(false));
+    // With a name, even an error would tell whether that is a view.
+    let has_no_collection = own_collection(arguments).is_none();
+    Some(match name.as_str() {
         // It shows only what its user may watch, which `tail` checks.
-        "$changeStream" if watches_all() == Some(true) => return Some(Right::Login),
-        "$changeStream" => return Some(Right::ChangeStream),
-        "$collStats" => Right::CollStats,
-        "$indexStats" => Right::IndexStats,
-        "$currentOp" => Right::Inprog,
-        // They check the right for the sessions of others themselves.
-        "$listLocalSessions" | "$listSessions" => Right::Login,
-        _ => return None,
-    };
-    stages.all(|stage| stage.is_some_and(|(name, _)| RESHAPING.contains(&name.as_str()))).then_some(right)
+        "$changeStream" if is_on("allChangesForCluster") && database == "admin" && has_no_collection => {
+            Right::Login
+        }
+        "$changeStream" => Right::ChangeStream,
+        "$currentOp" if is_on("allUsers") => Right::Inprog,
+        "$documents" if has_no_collection => Right::Login,
+        // They refuse a wrong place before they read, and show only what their user may see.
+        "$currentOp" | "$listLocalSessions" | "$listSessions" => Right::Login,
+        other => right_of_source(Some(other)),
+    })
 }
 
 /// The collection that a command names in its first field.
@@ -73,10 +74,39 @@ pub async fn authorize(call: &Call, arguments: &Arguments<'_>) -> Result<(), Ser
         return Ok(());
     }
     let own = call.resource(own_collection(arguments).unwrap_or_default());
-    call.require(call.right, own).await?;
+    // Not one of its `Needs`: a cursor keeps this right itself.
+    call.context.access.authorize(&call.caller.identity, call.name, call.right, own).await?;
+    authorize_arguments(call, call.name, call.right, own, arguments).await
+}
+
+/// Admits the `explain` of a command for those who may run it.
+///
+/// # Errors
+/// As [`Call::require`].
+pub async fn authorize_explained(
+    call: &Call,
+    name: &str,
+    arguments: &Arguments<'_>,
+) -> Result<(), ServiceError> {
+    let (right, own) = (
+        own_right(name, &call.database, arguments),
+        call.resource(own_collection(arguments).unwrap_or_default()),
+    );
+    call.require(right, own).await?;
+    authorize_arguments(call, name, right, own, arguments).await
+}
+
+/// What the arguments of a command call for, besides its `right` on its `own` collection.
+async fn authorize_arguments(
+    call: &Call,
+    name: &str,
+    right: Right,
+    own: Resource<'_>,
+    arguments: &Arguments<'_>,
+) -> Result<(), ServiceError> {
     let bypass = is_set(arguments, "bypassDocumentValidation");
-    match call.name {
-        "insert" | "delete" if call.right != Right::Login => call.require_write(&[], own, bypass).await,
+    match name {
+        "insert" | "delete" if right != Right::Login => call.require_write(&[], own, bypass).await,
         "update" => {
             let inserts = !call.may(Right::Insert, own) && has_upsert(arguments)?;
             call.require_write(if inserts { &[Right::Insert] } else { &[] }, own, bypass).await
@@ -86,6 +116,9 @@ pub async fn authorize(call: &Call, arguments: &Arguments<'_>) -> Result<(), Ser
         }
         "findAndModify" => call.require_write(of_update(is_set(arguments, "upsert")), own, bypass).await,
         "bulkWrite" => authorize_bulk(call, arguments, bypass).await,
+        "killOp" if !operations::names_own(call, arguments) => {
+            call.require(Right::KillOp, Resource::SET).await
+        }
         "dataSize" => {
             let namespace = arguments.first().and_then(|field| arguments.peek(field)?.as_str());
             call.require(Right::Find, Resource::of_namespace(namespace.unwrap_or_default())).await

@@ -4,12 +4,12 @@
 //! are accepted without effect.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
-use bson::Timestamp;
 use bson::raw::RawBsonRef;
 use bson::spec::BinarySubtype;
+use bson::{Document, Timestamp};
 use bytes::Bytes;
 use coffer_access::manage::{self, Change};
 use coffer_access::{Resource, Right};
@@ -25,6 +25,7 @@ use crate::context::Context;
 use crate::cursors::Client;
 use crate::fields::is_write;
 use crate::monitor::ShapeId;
+use crate::needs::{Needs, rights_of_joins};
 use crate::read::Scope;
 use crate::reply::Reply;
 use crate::timestamps::EmptyTimestamps;
@@ -59,6 +60,8 @@ pub struct Call {
     pub caller: Caller,
     /// What it needs on its collection or database, also for further batches.
     pub right: Right,
+    /// What else they need; `None` if it opens no cursor that reads.
+    needs: Option<Mutex<Needs>>,
     /// The database that it was sent to.
     pub database: String,
     pub deadline: Deadline,
@@ -161,6 +164,8 @@ impl Call {
             name,
             caller,
             right,
+            needs: matches!(name, "aggregate" | "find" | "listCollections" | "listIndexes")
+                .then(Mutex::default),
             database,
             deadline,
             max_time,
@@ -286,7 +291,26 @@ impl Call {
     /// # Errors
     /// As [`coffer_access::Access::authorize`].
     pub async fn require(&self, right: Right, on: Resource<'_>) -> Result<(), ServiceError> {
-        self.context.access.authorize(&self.caller.identity, self.name, right, on).await
+        let (access, who) = (&self.context.access, &self.caller.identity);
+        if self.name == "explain" {
+            return access.authorize_read(who, self.name, right, on).await;
+        }
+        access.authorize(who, self.name, right, on).await?;
+        self.note_need(right, on);
+        Ok(())
+    }
+
+    fn note_need(&self, right: Right, on: Resource<'_>) {
+        if let Some(needs) = self.needs.as_ref().filter(|_| self.context.access.is_enforced()) {
+            needs.lock().unwrap_or_else(PoisonError::into_inner).add(right, on);
+        }
+    }
+
+    /// Takes the rights that it has used so far, for its cursor.
+    pub fn take_needs(&self) -> Needs {
+        let take =
+            |needs: &Mutex<Needs>| std::mem::take(&mut *needs.lock().unwrap_or_else(PoisonError::into_inner));
+        self.needs.as_ref().map(take).unwrap_or_default()
     }
 
     /// The same for a write, which needs more if it bypasses validation.
@@ -307,20 +331,25 @@ impl Call {
         Ok(())
     }
 
-    /// The same for reads of further collections of its database.
+    /// The same for all that `stages` join.
     ///
     /// # Errors
     /// As [`Call::require`].
-    pub async fn require_reads(&self, collections: Vec<&str>) -> Result<(), ServiceError> {
-        for collection in collections {
-            self.require(Right::Find, self.resource(collection)).await?;
+    pub async fn require_joins(&self, stages: &[Document]) -> Result<(), ServiceError> {
+        let needed = rights_of_joins(stages, |right| self.may(right, self.resource("")));
+        for (right, collection) in needed {
+            self.require(right, self.resource(collection)).await?;
         }
         Ok(())
     }
 
-    /// Whether the reply may contain what needs `right`.
+    /// Whether the reply may contain what needs `right`. If so, its cursor ends when the right is lost.
     pub fn may(&self, right: Right, on: Resource<'_>) -> bool {
-        self.context.access.permits(&self.caller.identity, right, on)
+        let may = self.context.access.permits(&self.caller.identity, right, on);
+        if may {
+            self.note_need(right, on);
+        }
+        may
     }
 
     /// See [`manage::change`].

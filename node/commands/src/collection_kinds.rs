@@ -4,12 +4,13 @@ use bson::Document;
 use bson::raw::RawBsonRef;
 use bytes::Bytes;
 use coffer_access::Right;
-use coffer_document::{DocumentError, IndexSpec, Views, decode_argument, validate_collection_name};
+use coffer_document::{DocumentError, IndexSpec, decode_argument, validate_collection_name};
 use coffer_proto::internal::v1::{Bucketing, CollectionOptions, TimeSeries, ViewDefinition};
 use coffer_replica::{Refusal, ServiceError};
 
 use crate::arguments::Arguments;
 use crate::call::Call;
+use crate::needs::{first_name, right_of_source};
 use crate::write::stages_to_bytes;
 
 /// With the seconds that MongoDB's buckets span for each.
@@ -62,13 +63,18 @@ pub fn read_view(arguments: &mut Arguments<'_>) -> Result<(Option<String>, Optio
 
 /// Refuses a view through which its author could read more than directly.
 pub async fn authorize_view(call: &Call, name: &str, view: &ViewDefinition) -> Result<(), ServiceError> {
-    if !call.may(Right::Find, call.resource(name)) || call.may(Right::Find, call.resource("")) {
+    if call.context.access.settings.is_open() || !call.may(Right::Find, call.resource(name)) {
         return Ok(());
     }
-    let stages = decode_argument(&view.pipeline)?;
-    let mut sources = Views::joined(stages.values().filter_map(bson::Bson::as_document));
-    sources.push(&view.source);
-    call.require_reads(sources).await
+    let stages: Vec<_> = match view.pipeline.is_empty() {
+        true => Vec::new(),
+        false => decode_argument(&view.pipeline)?
+            .values()
+            .filter_map(|stage| stage.as_document().cloned())
+            .collect(),
+    };
+    call.require(right_of_source(first_name(stages.first())), call.resource(&view.source)).await?;
+    call.require_joins(&stages).await
 }
 
 /// `expireAfterSeconds`; -1 for `off`.

@@ -17,9 +17,6 @@ use crate::tail::{Rights, next_batch};
 /// Documents of a first batch whose size the command leaves open, as in MongoDB.
 const DOCUMENTS: usize = 101;
 
-/// About how many times larger a query is when it is parsed.
-const PARSED_FACTOR: usize = 8;
-
 /// What a command wants of its first batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct First {
@@ -127,19 +124,19 @@ impl First {
         let cancel = given_up.flag();
         let opened = call.read("the first documents were found", move |serving| {
             let mut tail = open(serving, &rights.visible)?;
+            let query_bytes = coffer_memory::held();
             let documents = match &mut tail {
                 Some(tail) => {
                     next_batch(tail.as_mut(), &serving.engine, self.documents, &mut rights, &cancel)?
                 }
                 None => Vec::new(),
             };
-            Ok((tail, rights, documents))
+            Ok((tail, query_bytes, rights, documents))
         });
-        let (tail, mut rights, documents) = opened.await?;
+        let (tail, query_bytes, mut rights, documents) = opened.await?;
         rights.confirm(call, &namespace).await?;
         let resume_token = tail.as_ref().and_then(|tail| tail.resume_token());
         let page = Page { resume_token, ..first_page(call, namespace, documents, 0) };
-        let query_bytes = call.command_bytes * PARSED_FACTOR;
         let rest = tail
             .filter(|tail| !tail.is_done())
             .map(|tail| Reader::Tail(Tailing { tail, awaits, visible: rights.visible, query_bytes }));
@@ -191,6 +188,7 @@ impl First {
                 namespace: page.namespace.clone(),
                 client: call.client,
                 right: call.right,
+                needs: call.take_needs(),
                 applied_index: page.applied_index,
                 at_cluster_time: page.at_cluster_time,
                 is_patient: self.is_patient,

@@ -30,6 +30,7 @@ mod kinds;
 mod latency;
 pub mod maintenance;
 pub mod monitor;
+pub mod needs;
 mod nested;
 pub mod output;
 mod query;

@@ -113,7 +113,7 @@ async fn reply(
 async fn documents(call: &Call, collection: &str) -> Result<Vec<Document>, ServiceError> {
     drop(call.begin_read().await?);
     if collection == profiler::COLLECTION {
-        return profile::documents(call).await;
+        return profile::documents(call);
     }
     let mut documents = admin::documents(call, collection)?;
     // Reads of keys are logged, and counts are not.

@@ -120,8 +120,10 @@ fn read_privilege(privilege: &Bytes) -> Result<Privilege, Refusal> {
     })
 }
 
-pub fn show_privileges(privileges: &[Privilege]) -> Vec<Document> {
+pub fn show_privileges(privileges: &[Privilege]) -> Result<Vec<Document>, DocumentError> {
     let show = |privilege: &Privilege| {
+        // Each is some times larger as a document.
+        coffer_memory::check()?;
         let Privilege { database, collection, actions, .. } = privilege;
         let resource = match privilege.kind() {
             ResourceKind::Collection => doc! { "db": database, "collection": collection },
@@ -130,7 +132,7 @@ pub fn show_privileges(privileges: &[Privilege]) -> Vec<Document> {
             ResourceKind::Cluster => doc! { "cluster": true },
             ResourceKind::Any => doc! { "anyResource": true },
         };
-        doc! { "resource": resource, "actions": actions }
+        Ok(doc! { "resource": resource, "actions": actions })
     };
     privileges.iter().map(show).collect()
 }
@@ -251,15 +253,15 @@ pub fn read_role(document: &Bytes) -> Result<RoleRecord, Refusal> {
 }
 
 /// The reverse of [`read_role`].
-pub fn dump_role(role: &RoleRecord) -> Document {
+pub fn dump_role(role: &RoleRecord) -> Result<Document, DocumentError> {
     let shown = doc! {
         "_id": format!("{}.{}", role.database, role.name),
         "role": &role.name,
         "db": &role.database,
-        "privileges": show_privileges(&role.privileges),
+        "privileges": show_privileges(&role.privileges)?,
         "roles": show_roles(&role.roles),
     };
-    with_restrictions(shown, &role.restrictions)
+    Ok(with_restrictions(shown, &role.restrictions))
 }
 
 fn with_restrictions(mut shown: Document, restrictions: &[Restriction]) -> Document {

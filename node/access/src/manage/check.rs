@@ -1,20 +1,18 @@
 //! Judges a change by what differs afterwards, whichever command has made it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use coffer_proto::internal::v1::{GrantedRole, RoleRecord, UserRecord};
 use coffer_replica::{Refusal, ServiceError, agreed, shared_feature};
 use coffer_storage::DUMPS_FEATURE;
 use prost::Message;
 
-use super::{Edit, add_privileges};
+use super::{Edit, add_privileges, limits};
 use crate::roles::owns_key;
-use crate::users::{EXTERNAL, FORMAT, UserName, Users};
+use crate::users::{EXTERNAL, FORMAT, Records, UserName, Users};
 use crate::{CustomRoles, Mechanism, Resource, Right, Role};
 
-/// Of 4,096 system records; keys and alerts need the rest.
-const MAX_USERS: usize = 2048;
-const MAX_CUSTOM_ROLES: usize = 640;
 /// That of every system record.
 const MAX_RECORD_BYTES: usize = 64 << 10;
 const MAX_GRANTS: usize = 256;
@@ -30,16 +28,13 @@ const EXTENDED_FORMAT: u32 = 2;
 impl Edit {
     /// Gives what has changed its stored form, or refuses it. `reach` is the right that is needed wherever it has any.
     pub(super) fn check(&self, before: &Users, after: &mut Users, reach: Right) -> Result<(), ServiceError> {
-        if after.by_name.len() > MAX_USERS || after.roles.0.len() > MAX_CUSTOM_ROLES {
-            let message = format!(
-                "the limit of {MAX_USERS} users or {MAX_CUSTOM_ROLES} custom roles has been reached: drop one first"
-            );
-            return Err(Refusal::argument(message).into());
-        }
+        // What users change of their own is small, and must work in a full database.
+        let has_share = !self.is_own && !self.access.permits(&self.who, Right::GrantRole, Resource::SET);
+        limits::check(before, after, has_share)?;
         let is_supported = || agreed(DUMPS_FEATURE, shared_feature(&self.serving));
         for name in changed(&before.roles.0, &after.roles.0) {
             is_supported()?;
-            after.roles.0.get_mut(&name).map(finish_role).transpose()?;
+            after.roles.edit().get_mut(&name).map(Arc::make_mut).map(finish_role).transpose()?;
             let own = grant_of(&name);
             if after
                 .roles
@@ -49,18 +44,18 @@ impl Edit {
                 return Err(invalid_role(&name.name, "would inherit itself").into());
             }
             for state in [before, after].into_iter().filter(|state| state.roles.0.contains_key(&name)) {
-                self.check_reach(before, state, &own, reach)?;
+                self.check_reach(before, state, &[&own], reach)?;
             }
         }
         for name in changed(&before.by_name, &after.by_name) {
-            if let Some(user) = after.by_name.get_mut(&name) {
+            if let Some(user) = after.by_name.get_mut(&name).map(Arc::make_mut) {
                 finish_user(user)?;
                 (user.format == EXTENDED_FORMAT).then(is_supported).transpose()?;
             }
             self.check_user_reach(before, before, &name, reach)?;
             self.check_user_reach(before, after, &name, reach)?;
         }
-        Ok(())
+        self.check_restricted_holders(before, after, reach)
     }
 
     /// The caller has its rights of `now`, and the user those of `state`.
@@ -71,40 +66,86 @@ impl Edit {
         name: &UserName,
         reach: Right,
     ) -> Result<(), ServiceError> {
-        let roles =
-            state.get(name).into_iter().flat_map(|user| &user.roles).chain(self.access.operator_role(name));
-        roles.filter(|_| !self.is_own).try_for_each(|role| self.check_reach(now, state, role, reach))
+        if self.is_own { Ok(()) } else { self.check_reach(now, state, &self.roles_of(state, name), reach) }
+    }
+
+    /// The restrictions of a role hold for all rights of its holders, so a change of them is one of these users.
+    fn check_restricted_holders(
+        &self,
+        before: &Users,
+        after: &Users,
+        reach: Right,
+    ) -> Result<(), ServiceError> {
+        let is_restricted = |state: &Users| state.roles.iter().any(|role| !role.restrictions.is_empty());
+        if Arc::ptr_eq(&before.roles.0, &after.roles.0) || !(is_restricted(before) || is_restricted(after)) {
+            return Ok(());
+        }
+        let differs = |name: &&UserName| {
+            let role = [grant_of(name)];
+            before.roles.restrictions(&role) != after.roles.restrictions(&role)
+        };
+        let names: BTreeSet<_> = before.roles.0.keys().chain(after.roles.0.keys()).collect();
+        let affected: BTreeSet<_> = names.into_iter().filter(differs).collect();
+        let is_affected = |role: &&GrantedRole| affected.contains(&UserName::new(&role.database, &role.role));
+        for (name, user) in &before.by_name {
+            if let Some(role) = user.roles.iter().find(is_affected)
+                && !self.controls(before, before, &self.roles_of(before, name), reach)
+            {
+                return self.access.refuse(&self.who, self.call, || {
+                    format!(
+                        "not authorized to change the authenticationRestrictions that come with the role {}@{}: \
+                         a user who holds it has roles that reach further than your own",
+                        role.role, role.database
+                    )
+                });
+            }
+        }
+        Ok(())
+    }
+
+    fn roles_of<'a>(&'a self, state: &'a Users, name: &UserName) -> Vec<&'a GrantedRole> {
+        let stored = state.get(name).into_iter().flat_map(|user| &user.roles);
+        stored.chain(self.access.operator_role(name)).collect()
     }
 
     fn check_reach(
         &self,
         now: &Users,
         state: &Users,
-        role: &GrantedRole,
+        roles: &[&GrantedRole],
         reach: Right,
     ) -> Result<(), ServiceError> {
-        let own: Vec<_> = self.access.roles_in(now, &self.who).cloned().collect();
-        if state.roles.is_within(role, reach, |right, database| {
-            now.roles.give(&own, right, Resource::database(database))
-        }) {
+        // All at once first, which visits each inherited role once.
+        if self.controls(now, state, roles, reach) {
             return Ok(());
         }
         let message = || {
+            let beyond = roles.iter().find(|role| !self.controls(now, state, &[**role], reach));
+            let name = beyond.map(|role| format!("{}@{}", role.role, role.database)).unwrap_or_default();
             format!(
-                "not authorized to manage the role {}@{} or users with it: it reaches further than your own",
-                role.role, role.database
+                "not authorized to manage the role {name} or users with it: it reaches further than your own"
             )
         };
         self.access.refuse(&self.who, self.call, message)
     }
+
+    fn controls(&self, now: &Users, state: &Users, roles: &[&GrantedRole], reach: Right) -> bool {
+        let own: Vec<_> = self.access.roles_in(now, &self.who).cloned().collect();
+        state.roles.is_within(roles.iter().copied(), reach, |right, database| {
+            now.roles.give(&own, right, Resource::database(database))
+        })
+    }
 }
 
 /// The names whose records differ, or are on one side only.
-pub fn changed<R: PartialEq>(
-    before: &BTreeMap<UserName, R>,
-    after: &BTreeMap<UserName, R>,
-) -> BTreeSet<UserName> {
-    before.keys().chain(after.keys()).filter(|name| before.get(name) != after.get(name)).cloned().collect()
+pub fn changed<R: PartialEq>(before: &Records<R>, after: &Records<R>) -> BTreeSet<UserName> {
+    let is_same = |name: &UserName| {
+        before
+            .get(name)
+            .zip(after.get(name))
+            .is_some_and(|(one, other)| Arc::ptr_eq(one, other) || one == other)
+    };
+    before.keys().chain(after.keys()).filter(|name| !is_same(name)).cloned().collect()
 }
 
 pub fn grant_of(name: &UserName) -> GrantedRole {

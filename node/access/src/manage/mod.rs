@@ -1,15 +1,17 @@
 //! Creates, changes and drops users and roles, on the leader.
 //!
-//! `users`, `roles` and `restore` make a change in a copy of all of them. `check` judges the difference, and `store`
-//! writes it.
+//! `users`, `roles` and `restore` make a change in a copy of all of them. `check` and `limits` judge the difference,
+//! and `store` writes it.
 //!
 //! Invariants:
 //! - A caller changes a user or a role only if it may grant all that this has, before and after. Otherwise it could take
 //!   a greater role by setting a password.
+//! - The same holds for each user whose restrictions change with a role. Otherwise it could lock out a greater user.
 //! - A change that is refused has written nothing. One of several records that is interrupted is completed by repeating it.
 //! - Control of the customer key is announced before it is given, in a record that outlives the user.
 
 mod check;
+mod limits;
 mod restore;
 mod roles;
 mod show;
@@ -24,7 +26,7 @@ use tokio::time::timeout_at;
 
 pub use self::restore::{Replaced, Restored};
 pub use self::roles::{RoleChange, RoleFields, add_privileges};
-pub use self::show::{custom_roles, dumped_users, has_users, list, note_dump};
+pub use self::show::{custom_roles, dumped_users, has_users, list, list_where, note_dump};
 pub use self::users::{UserChange, UserFields};
 use crate::access::Access;
 use crate::remote::Identity;
@@ -126,7 +128,7 @@ impl Edit {
             }
             Change::Role(name, change) => change.apply(&mut after.roles, &name)?,
             Change::DropUsers(database) => after.by_name.retain(|name, _| name.database != database),
-            Change::DropRoles(database) => after.roles.0.retain(|name, _| name.database != database),
+            Change::DropRoles(database) => after.roles.edit().retain(|name, _| name.database != database),
             Change::Restore(restored) => restored.apply(&mut after, &self.who)?,
         }
         self.check(&before, &mut after, reach)?;

@@ -62,7 +62,7 @@ impl Restored {
                 || is_own(name)
                 || user.roles.iter().any(owns_key)
         });
-        all.roles.0.retain(|name, _| !(is_meant(&name.database) && self.replaced_roles.includes(name)));
+        all.roles.edit().retain(|name, _| !(is_meant(&name.database) && self.replaced_roles.includes(name)));
         let grant =
             |role: &RoleRecord| GrantedRole { role: role.name.clone(), database: role.database.clone() };
         let taken: Vec<_> = self.roles.iter().map(grant).filter(|role| Role::of(role).is_some()).collect();
@@ -76,13 +76,13 @@ impl Restored {
             |roles: Vec<GrantedRole>| roles.into_iter().map(rename).filter(|role| !owns_key(role)).collect();
         for role in self.roles.into_iter().filter(|role| is_meant(&role.database)) {
             let role = RoleRecord { name: rename(grant(&role)).role, roles: adapt(role.roles), ..role };
-            all.roles.0.entry(UserName::new(&role.database, &role.name)).or_insert(role);
+            all.roles.edit().entry(UserName::new(&role.database, &role.name)).or_insert_with(|| role.into());
         }
         for user in self.users.into_iter().filter(|user| is_meant(&user.database)) {
             // Users from before MongoDB 4.0 have none.
             let id = if user.id.len() == 16 { user.id } else { random::<16>()?.to_vec().into() };
             let user = UserRecord { id, roles: adapt(user.roles), ..user };
-            all.by_name.entry(UserName::new(&user.database, &user.name)).or_insert(user);
+            all.by_name.entry(UserName::new(&user.database, &user.name)).or_insert_with(|| user.into());
         }
         Ok(())
     }

@@ -1,6 +1,7 @@
 //! The changes of one custom role.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use coffer_proto::internal::v1::{GrantedRole, Privilege, Restriction, RoleRecord};
 use coffer_replica::Refusal;
@@ -52,7 +53,7 @@ impl RoleChange {
         if Role::of(&own).is_some() {
             return Err(Refusal::argument(format!("{subject} is a built-in role and cannot be modified")));
         }
-        let mut role = match (roles.0.remove(name), &self) {
+        let mut role = match (roles.edit().remove(name), &self) {
             (Some(_), Self::Create(_)) => {
                 return Err(Refusal::named(
                     51002,
@@ -60,7 +61,7 @@ impl RoleChange {
                     format!("Role \"{subject}\" already exists"),
                 ));
             }
-            (Some(role), _) => role,
+            (Some(role), _) => Arc::unwrap_or_clone(role),
             (None, Self::Create(_)) => RoleRecord {
                 database: name.database.clone(),
                 name: name.name.clone(),
@@ -99,10 +100,9 @@ impl RoleFields {
 
     /// A dump can have brought actions of a later MongoDB, which are `held`.
     fn check_actions(&self, held: &[Privilege]) -> Result<(), Refusal> {
+        let held: BTreeSet<_> = held.iter().flat_map(|privilege| &privilege.actions).collect();
         let mut actions = self.privileges.iter().flatten().flat_map(|privilege| &privilege.actions);
-        match actions
-            .find(|action| !is_action(action) && !held.iter().any(|own| own.actions.contains(action)))
-        {
+        match actions.find(|action| !is_action(action) && !held.contains(action)) {
             Some(action) => {
                 Err(Refusal::argument(format!("Unknown action type in privilege set: '{action:.64}'")))
             }
@@ -113,9 +113,11 @@ impl RoleFields {
     fn revoke_from(self, role: &mut RoleRecord) -> Result<(), Refusal> {
         self.check_actions(&role.privileges)?;
         role.roles.retain(|inherited| !self.roles.iter().flatten().any(|revoked| revoked == inherited));
-        for revoked in add_privileges(self.privileges.unwrap_or_default()) {
-            if let Some(own) = role.privileges.iter_mut().find(|own| resource(own) == resource(&revoked)) {
-                own.actions.retain(|action| !revoked.actions.contains(action));
+        let revoked = add_privileges(self.privileges.unwrap_or_default());
+        let revoked: BTreeMap<_, _> = revoked.iter().map(|one| (resource(one), &one.actions)).collect();
+        for own in &mut role.privileges {
+            if let Some(actions) = revoked.get(&resource(own)).copied() {
+                own.actions.retain(|action| !actions.contains(action));
             }
         }
         role.privileges.retain(|own| !own.actions.is_empty());
@@ -146,10 +148,15 @@ fn resource(privilege: &Privilege) -> (i32, &str, &str) {
 
 /// Takes dropped roles from their holders, who must not get a later one of the same name.
 pub(super) fn revoke_dropped(before: &CustomRoles, after: &mut Users) {
-    let dropped: Vec<_> =
-        before.0.keys().filter(|name| !after.roles.0.contains_key(name)).map(grant_of).collect();
-    let of_roles = after.roles.0.values_mut().map(|role| &mut role.roles);
-    for held in after.by_name.values_mut().map(|user| &mut user.roles).chain(of_roles) {
-        held.retain(|role| !dropped.contains(role));
+    let dropped: BTreeSet<_> = before.0.keys().filter(|name| !after.roles.0.contains_key(name)).collect();
+    if dropped.is_empty() {
+        return;
+    }
+    let is_kept = |role: &GrantedRole| !dropped.contains(&UserName::new(&role.database, &role.role));
+    for user in after.by_name.values_mut().filter(|user| !user.roles.iter().all(is_kept)) {
+        Arc::make_mut(user).roles.retain(is_kept);
+    }
+    for role in after.roles.edit().values_mut().filter(|role| !role.roles.iter().all(is_kept)) {
+        Arc::make_mut(role).roles.retain(is_kept);
     }
 }

@@ -1,6 +1,7 @@
 //! Writes the records that a change has made, and logs each.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use coffer_keyring::audit::{AuditAction, AuditEvent};
 use coffer_proto::internal::v1::{GrantedRole, OwnerGrant, UserRecord};
@@ -60,7 +61,7 @@ impl Edit {
 
     /// Resources are left out: logs are not encrypted.
     fn role_record(&self, name: &UserName, after: &Users) -> (Record, AuditAction) {
-        let role = after.roles.0.get(name);
+        let role = after.roles.0.get(name).map(Arc::as_ref);
         let actions =
             role.iter().flat_map(|role| &role.privileges).flat_map(|privilege| privilege.actions.clone());
         let grants: BTreeSet<_> =
@@ -122,7 +123,7 @@ impl Edit {
     }
 
     async fn put(&self, before: &Users, Record { key, value }: Record) -> Result<(), ServiceError> {
-        let expect = before.revisions.get(&key).copied().map_or(Expect::Absent, Expect::Revision);
+        let expect = before.revision(&key).map_or(Expect::Absent, Expect::Revision);
         let (raft, (kind, id), limit) = (&self.serving.raft, key, self.deadline.left());
         let stored = match value {
             Some(value) => system_records::put(raft, kind.number(), &id, expect, value, limit).await,

@@ -1,5 +1,7 @@
 //! The changes of one user.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use coffer_proto::internal::v1::{GrantedRole, Restriction, ScramKeys, UserRecord};
 use coffer_replica::{Refusal, ServiceError, shared_feature};
@@ -88,7 +90,7 @@ impl UserChange {
                     Refusal::named(51003, "Location51003", format!("{subject} already exists")).into()
                 );
             }
-            (Some(user), _) => user,
+            (Some(user), _) => Arc::unwrap_or_clone(user),
             (None, Self::Create(_)) => new_user(name.clone())?,
             // An operator has no record until it gets a further role.
             (None, Self::Grant(_)) if edit.access.operator_role(&name).is_some() => new_user(name.clone())?,
@@ -114,7 +116,7 @@ impl UserChange {
                 user.custom_data = fields.custom_data.unwrap_or(user.custom_data);
             }
         }
-        users.by_name.insert(name, user);
+        users.by_name.insert(name, user.into());
         Ok(())
     }
 }

@@ -34,13 +34,18 @@ pub fn documents(call: &Call, collection: &str) -> Result<Vec<Document>, Service
     Ok(match collection {
         USERS => manage::dumped_users(access, &call.caller.identity)?
             .iter()
-            .map(dump_user)
+            // Asked again, so that the cursor ends with the right.
+            .filter(|user| {
+                call.may(Right::DumpUsers, Resource::SET)
+                    || call.may(Right::ChangePassword, Resource::database(&user.database))
+            })
+            .map(|user| dump_user(user))
             .collect::<Result<_, _>>()?,
         ROLES => manage::custom_roles(access)?
             .iter()
             .filter(|role| call.may(Right::ViewRole, Resource::database(&role.database)))
             .map(dump_role)
-            .collect(),
+            .collect::<Result<_, _>>()?,
         _ => vec![doc! { "_id": "authSchema", "currentVersion": SCHEMA_VERSION }],
     })
 }

@@ -26,6 +26,8 @@ pub(super) const COLLECTIONS: [&str; 2] = [USERS, ROLES];
 
 /// Of all logins together. The largest number of users needs a tenth of it.
 const MAX_BYTES: usize = 16 << 20;
+/// Of one database, unless an administrator of all databases restores it.
+const MAX_DATABASE_BYTES: usize = MAX_BYTES / 8;
 const LIFETIME: Duration = Duration::from_secs(600);
 
 type Login = Option<[u8; 32]>;
@@ -34,9 +36,12 @@ type Login = Option<[u8; 32]>;
 #[derive(Default)]
 pub struct Staging(Mutex<Staged>);
 
+/// A user or a role, with its database.
+type Held = (String, Bytes);
+
 #[derive(Default)]
 struct Staged {
-    collections: BTreeMap<(Login, String), (Instant, Vec<Bytes>)>,
+    collections: BTreeMap<(Login, String), (Instant, Vec<Held>)>,
     /// Who has begun a restore at this member. For others, a missing collection may have been lost with a leader.
     announced: BTreeSet<Login>,
 }
@@ -77,15 +82,25 @@ pub(super) async fn run(
     }
     refuse_unless_leader(&call.context.serving()?.raft)?;
     let documents = arguments.batch("documents")?;
+    let mut added = Vec::new();
     for document in &documents {
         let database =
             if collection == USERS { read_user(document)?.database } else { read_role(document)?.database };
         call.require(Right::CreateUser, Resource::database(&database)).await?;
+        // A copy, which doesn't hold the whole message.
+        added.push((database, Bytes::copy_from_slice(document)));
     }
+    let has_share = !call.may(Right::CreateUser, Resource::SET);
     let mut staged = staged(call);
-    if staged.collections.values().flat_map(|(_, held)| held).chain(&documents).map(Bytes::len).sum::<usize>()
-        > MAX_BYTES
-    {
+    let mut bytes = BTreeMap::<&str, usize>::new();
+    for (database, document) in staged.collections.values().flat_map(|(_, held)| held).chain(&added) {
+        *bytes.entry(database).or_default() += document.len();
+    }
+    if has_share && added.iter().any(|(database, _)| bytes[database.as_str()] > MAX_DATABASE_BYTES) {
+        let message = "the users and roles that are being restored exceed 2 MiB in one database: let a user administrator of all databases restore them";
+        return Err(Refusal::argument(message).into());
+    }
+    if bytes.values().sum::<usize>() > MAX_BYTES {
         return Err(Refusal::argument(
             "the users and roles that are being restored exceed 16 MiB: restore them by database",
         )
@@ -93,8 +108,7 @@ pub(super) async fn run(
     }
     let (since, held) = staged.collections.entry(key).or_insert_with(|| (Instant::now(), Vec::new()));
     *since = Instant::now();
-    // Copies, which don't hold the whole message.
-    held.extend(documents.iter().map(|document| Bytes::copy_from_slice(document)));
+    held.extend(added);
     Reply::new(doc! { "n": count(documents.len() as u64) }, 0)
 }
 
@@ -122,7 +136,7 @@ pub async fn merge(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, S
 fn contents(call: &Call, collection: &str) -> Result<Vec<Bytes>, Refusal> {
     let staged = staged(call);
     match staged.collections.get(&(call.client.user, collection.to_owned())) {
-        Some((_, documents)) => Ok(documents.clone()),
+        Some((_, held)) => Ok(held.iter().map(|(_, document)| document.clone()).collect()),
         None if staged.announced.contains(&call.client.user) => Ok(Vec::new()),
         None => Err(Refusal::namespace_not_found(format!(
             "admin.{collection} is not on this member, perhaps after an election: restore again"

@@ -4,12 +4,12 @@ use bson::Document;
 use bson::raw::RawBsonRef;
 use coffer_access::{Resource, Right};
 use coffer_document::{
-    DocumentError, MergeStage, Output, Views, WhenMatched, WhenNotMatched, decode_argument,
+    DocumentError, MergeStage, Output, Pipeline, WhenMatched, WhenNotMatched, decode_argument,
     validate_database_name,
 };
 use coffer_replica::{GivenUp, Refusal, ServiceError};
-use coffer_storage::AggregateQuery;
 use coffer_storage::transaction::not_supported;
+use coffer_storage::{AggregateQuery, Operation};
 
 use super::change_stream;
 use super::explain::explain;
@@ -26,11 +26,24 @@ use crate::transactions::check_pipeline;
 
 /// The parsed arguments of an aggregation.
 pub struct Aggregation {
-    /// The pipeline and what it reads.
-    pub query: AggregateQuery,
+    query: AggregateQuery,
     first: Option<First>,
     explain: bool,
     bypass_validation: bool,
+}
+
+impl Aggregation {
+    /// What is explained, for those who may run it.
+    pub async fn explained(self, call: &Call) -> Result<Operation, ServiceError> {
+        call.require_joins(&self.query.pipeline).await?;
+        if let Some(last) = self.query.pipeline.last().filter(|stage| is_output(stage))
+            && let Some(output) =
+                Pipeline::parse(std::slice::from_ref(last), &self.query.variables)?.output().cloned()
+        {
+            require_output(call, &output, self.bypass_validation).await?;
+        }
+        Ok(Operation::Aggregate(self.query))
+    }
 }
 
 /// Reads the arguments.
@@ -78,12 +91,13 @@ pub fn read(call: &Call, mut arguments: Arguments<'_>) -> Result<Aggregation, Se
 
 /// Runs a pipeline, and answers with its rows or writes them where its last stage says.
 pub async fn run(call: &Call, arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
-    let Aggregation { mut query, first, explain: explains, bypass_validation } = read(call, arguments)?;
-    call.require_reads(Views::joined(&query.pipeline)).await?;
-    let is_stream = query.pipeline.first().is_some_and(|stage| stage.contains_key(change_stream::STAGE));
-    if explains {
-        return explain(call, coffer_storage::Operation::Aggregate(query), Default::default()).await;
+    let aggregation = read(call, arguments)?;
+    if aggregation.explain {
+        return explain(call, aggregation.explained(call).await?, Default::default()).await;
     }
+    let Aggregation { mut query, first, bypass_validation, .. } = aggregation;
+    call.require_joins(&query.pipeline).await?;
+    let is_stream = query.pipeline.first().is_some_and(|stage| stage.contains_key(change_stream::STAGE));
     let first = first.ok_or_else(|| {
         DocumentError::failed_to_parse(
             "The 'cursor' option is required, except for aggregate with the explain argument",
@@ -96,8 +110,7 @@ pub async fn run(call: &Call, arguments: Arguments<'_>) -> Result<Reply, Service
     }
     crate::system_collections::expand(call, &mut query).await?;
     // Only the engine can parse the pipeline, because that depends on the default collation.
-    if !query.pipeline.last().is_some_and(|stage| stage.contains_key("$out") || stage.contains_key("$merge"))
-    {
+    if !query.pipeline.last().is_some_and(is_output) {
         return reply(call, query, first, namespace).await;
     }
     let (database, scope) = (call.database.clone(), call.scope());
@@ -115,14 +128,7 @@ pub async fn run(call: &Call, arguments: Arguments<'_>) -> Result<Reply, Service
     let cursor = cursor.await?;
     let (output, variables) =
         cursor.output().cloned().zip(cursor.output_variables().cloned()).ok_or(ServiceError::Internal)?;
-    // Reserved databases can be read, but not written.
-    let (Output::Replace(target) | Output::Merge(MergeStage { into: target, .. })) = &output;
-    let target = Resource {
-        database: target.database.as_deref().unwrap_or(&database),
-        collection: &target.collection,
-    };
-    validate_database_name(target.database)?;
-    call.require_write(rights_of(&output), target, bypass_validation).await?;
+    require_output(call, &output, bypass_validation).await?;
     let rows = OutputRows {
         cursor: Some(cursor),
         context: call.context.clone(),
@@ -161,6 +167,21 @@ pub async fn reply(
             Ok((Batches::new(cursor), applied_index))
         })
         .await
+}
+
+fn is_output(stage: &Document) -> bool {
+    stage.contains_key("$out") || stage.contains_key("$merge")
+}
+
+async fn require_output(call: &Call, output: &Output, bypass_validation: bool) -> Result<(), ServiceError> {
+    let (Output::Replace(target) | Output::Merge(MergeStage { into: target, .. })) = output;
+    let target = Resource {
+        database: target.database.as_deref().unwrap_or(&call.database),
+        collection: &target.collection,
+    };
+    // Reserved databases can be read, but not written.
+    validate_database_name(target.database)?;
+    call.require_write(rights_of(output), target, bypass_validation).await
 }
 
 fn rights_of(output: &Output) -> &'static [Right] {

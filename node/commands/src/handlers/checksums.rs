@@ -3,6 +3,7 @@
 use std::time::Instant;
 
 use bson::{Bson, Document, doc};
+use coffer_access::Right;
 use coffer_document::{DocumentError, Hint, compare, decode_fields};
 use coffer_replica::{GivenUp, ServiceError};
 use coffer_storage::{Cancel, Engine, FindQuery, StorageError};
@@ -109,7 +110,7 @@ pub async fn file_md5(call: &Call, arguments: Arguments<'_>) -> Result<Reply, Se
         }
     };
     validate_names(&call.database, Some(&collection))?;
-    call.require_reads(vec![&collection]).await?;
+    call.require(Right::Find, call.resource(&collection)).await?;
     let filter = doc! { "files_id": { "$eq": arguments.remove("filemd5") }, "n": { "$gte": 0 } };
     let (database, given_up) = (call.database.clone(), GivenUp::default());
     let cancel = given_up.flag();

@@ -1,7 +1,7 @@
 //! `explain`.
 
 use bson::{Document, doc};
-use coffer_document::{Views, decode_document};
+use coffer_document::decode_document;
 use coffer_proto::internal::v1::Command;
 use coffer_proto::internal::v1::command::Action;
 use coffer_replica::{GivenUp, Refusal, ServiceError, now_ms};
@@ -9,10 +9,13 @@ use coffer_storage::{Cancel, FEATURE, Operation, Verbosity};
 
 use super::{aggregate, count, delete, distinct, find, find_and_modify, update};
 use crate::arguments::Arguments;
-use crate::authorize::own_collection;
+use crate::authorize::authorize_explained;
 use crate::call::Call;
+use crate::fields::of_command;
 use crate::read::in_database;
 use crate::reply::Reply;
+
+const EXPLAINED: [&str; 7] = ["aggregate", "count", "delete", "distinct", "find", "findAndModify", "update"];
 
 /// Tells how a command would find its documents, and with `executionStats` what that took. Nothing is written.
 pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
@@ -31,7 +34,11 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
     arguments.finish()?;
     let (name, mut inner) = Arguments::read_command(&command)?;
     Call::ignore_shared(&mut inner);
-    call.require_reads(vec![own_collection(&inner).unwrap_or_default()]).await?;
+    let known = of_command(name).map(|(name, ..)| name).filter(|name| EXPLAINED.contains(name));
+    let name = known.ok_or_else(|| {
+        Refusal::named(59, "CommandNotFound", format!("Explain failed due to unknown command: {name}"))
+    })?;
+    authorize_explained(call, name, &inner).await?;
     let operation = match name {
         "find" => Operation::Find(find::read(call, inner)?.0),
         "count" => Operation::Count(count::read(call, inner)?),
@@ -39,18 +46,10 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
             let (query, key) = distinct::read(call, inner)?;
             Operation::Distinct(query, key)
         }
-        "aggregate" => {
-            let query = aggregate::read(call, inner)?.query;
-            call.require_reads(Views::joined(&query.pipeline)).await?;
-            Operation::Aggregate(query)
-        }
+        "aggregate" => aggregate::read(call, inner)?.explained(call).await?,
         "update" => written(Action::Update(update::read_single(call, inner)?)),
         "delete" => written(Action::Delete(delete::read_single(call, inner)?)),
-        "findAndModify" | "findandmodify" => written(find_and_modify::read(call, inner)?),
-        _ => {
-            let message = format!("Explain failed due to unknown command: {name}");
-            return Err(Refusal::named(59, "CommandNotFound", message).into());
-        }
+        _ => written(find_and_modify::read(call, inner)?),
     };
     let mut reply = explanation(call, operation, verbosity).await?;
     reply.insert("command", decode_document(&command)?);

@@ -31,6 +31,9 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
     call.context.serving()?;
     let (lease, reader) = call.context.open_cursors.lease(id, &namespace, &call.client)?;
     call.require(lease.right(), call.resource(collection)).await?;
+    if let Some(needs) = lease.needs() {
+        needs.confirm(&call.context.access, &call.caller.identity).await?;
+    }
     let (waits, shape) = (matches!(reader, Reader::Tail(_)), lease.shape());
     let batch = pin!(next_batch(call, (lease, reader), (id, namespace), documents));
     if waits {

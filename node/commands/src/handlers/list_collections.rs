@@ -1,7 +1,7 @@
 //! `listCollections`.
 
 use bson::{Document, doc};
-use coffer_access::Right;
+use coffer_access::{PROFILE, Right};
 use coffer_document::{Collation, Filter, IndexSpec};
 use coffer_replica::ServiceError;
 use coffer_storage::{CollectionSummary, options_document};
@@ -42,7 +42,10 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
     let own = collections.iter().filter(|collection| sees_all || has_privilege(&collection.name)).map(show);
     let (mut documents, name_of) = (Vec::new(), |shown| only(shown, &["name", "type"]));
     for shown in own.chain(
-        admin::listing(call)?.into_iter().chain(super::profile::listing(call).filter(|_| sees_all)).map(Ok),
+        admin::listing(call)?
+            .into_iter()
+            .chain(super::profile::listing(call).filter(|_| sees_all || has_privilege(PROFILE)))
+            .map(Ok),
     ) {
         let shown = if sees_all { shown? } else { name_of(shown?) };
         if filter.matches(&shown)? {

@@ -10,7 +10,7 @@ use coffer_document::{DocumentError, Filter, decode_document};
 use coffer_replica::{Refusal, ServiceError};
 
 use crate::activity::{OpClass, RunningCommand, Usage};
-use crate::arguments::Arguments;
+use crate::arguments::{Arguments, whole};
 use crate::call::Call;
 use crate::cursors::Client;
 use crate::reply::{Reply, long};
@@ -24,10 +24,11 @@ const MAX_LISTED: usize = 5000;
 
 /// `currentOp`: the running commands and idle transactions that match its other fields.
 pub fn current(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
-    arguments.ignore(&["currentOp", "$all", "$ownOps"]);
+    let of_all_users = !arguments.flag("$ownOps")?;
+    arguments.ignore(&["currentOp", "$all"]);
     let filter = Filter::parse(&arguments.rest()?)?;
     let mut matching = Vec::new();
-    for command in running(call, true) {
+    for command in running(call, of_all_users, true) {
         if filter.matches(&command)? {
             matching.push(command);
         }
@@ -38,7 +39,7 @@ pub fn current(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Servi
 /// Replaces a leading `$currentOp` by its documents. Idle connections are never listed, and idle sessions only in a transaction.
 ///
 /// # Errors
-/// `InvalidNamespace` outside of `admin`.
+/// `InvalidNamespace` outside of `admin`; `TypeMismatch`.
 pub fn expand_stage(call: &Call, pipeline: &mut [Document]) -> Result<(), Refusal> {
     let Some(stage) =
         pipeline.first_mut().filter(|stage| stage.len() == 1 && stage.contains_key("$currentOp"))
@@ -49,14 +50,21 @@ pub fn expand_stage(call: &Call, pipeline: &mut [Document]) -> Result<(), Refusa
         let message = "$currentOp must be run against the 'admin' database with {aggregate: 1}";
         return Err(DocumentError::invalid_namespace(message).into());
     }
-    let with_idle =
-        stage.get_document("$currentOp").map(|options| options.get_bool("idleSessions").unwrap_or(true));
-    *stage = doc! { "$documents": { "$literal": running(call, with_idle.unwrap_or(true)) } };
+    let option =
+        |name: &str| match stage.get_document("$currentOp").ok().and_then(|options| options.get(name)) {
+            None => Ok(None),
+            Some(value) => value.as_bool().map(Some).ok_or_else(|| {
+                DocumentError::type_mismatch(format!("'$currentOp.{name}' must be true or false"))
+            }),
+        };
+    let listed = running(call, option("allUsers")?.unwrap_or(false), option("idleSessions")?.unwrap_or(true));
+    *stage = doc! { "$documents": { "$literal": listed } };
     Ok(())
 }
 
-fn running(call: &Call, with_idle: bool) -> Vec<Document> {
-    let (sees_all, transactions) = (call.may(Right::Inprog, Resource::SET), call.context.transactions.open());
+fn running(call: &Call, of_all_users: bool, with_idle: bool) -> Vec<Document> {
+    let sees_all = of_all_users && call.may(Right::Inprog, Resource::SET);
+    let transactions = call.context.transactions.open();
     let is_shown = |client: &Client| sees_all || client.user == call.client.user;
     let by_client: HashMap<_, _> =
         transactions.iter().map(|open| ((open.client.session, open.client.transaction), open)).collect();
@@ -136,6 +144,14 @@ fn show(call: &Call, id: i32, command: &RunningCommand) -> Document {
         shown.extend(doc! { "desc": format!("conn{}", connection.id), "connectionId": connection.id });
     }
     shown
+}
+
+/// Whether a `killOp` is about a command of its own user, which needs no right.
+pub fn names_own(call: &Call, arguments: &Arguments<'_>) -> bool {
+    let id = arguments.peek("op").and_then(whole).and_then(|id| i32::try_from(id).ok());
+    id.is_some_and(|id| {
+        call.context.activity.running().get(&id).is_some_and(|named| named.client.user == call.client.user)
+    })
 }
 
 /// `killOp`: interrupts a read. A write runs to its end.

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use bson::{Document, RawBsonRef, doc};
+use bson::{Bson, Document, RawBsonRef, doc};
 use coffer_access::Right;
 use coffer_document::{DocumentError, Filter, decode_document};
 use coffer_replica::{Refusal, ServiceError, Weight};
@@ -112,18 +112,28 @@ pub fn listing(call: &Call) -> Option<Document> {
     })
 }
 
-/// Its documents, the oldest first. They have values of all collections, so they need the right to read all.
-pub async fn documents(call: &Call) -> Result<Vec<Document>, ServiceError> {
-    call.require(Right::Find, call.resource("")).await?;
+/// Its documents, the oldest first. Those who may only read the database don't learn who else uses it.
+pub fn documents(call: &Call) -> Result<Vec<Document>, ServiceError> {
+    let engine = &call.context.serving()?.engine;
     let entries =
-        call.context
-            .monitor
-            .profiler
-            .read(&call.context.serving()?.engine, &call.database, |profile| profile.collection.clone());
-    Ok(entries
+        call.context.monitor.profiler.read(engine, &call.database, |profile| profile.collection.clone());
+    let mut documents = entries
         .unwrap_or_default()
         .documents
         .iter()
         .map(|entry| decode_document(entry))
-        .collect::<Result<_, _>>()?)
+        .collect::<Result<Vec<_>, _>>()?;
+    if !call.may(Right::ReadProfile, call.resource("")) {
+        let login = call.caller.identity.login.as_ref();
+        let own = Bson::from(Vec::from_iter(
+            login.map(|login| doc! { "user": &login.name.name, "db": &login.name.database }),
+        ));
+        for entry in documents.iter_mut().filter(|entry| entry.get("allUsers") != Some(&own)) {
+            // A refusal names its user.
+            for field in ["user", "allUsers", "client", "errMsg"] {
+                entry.remove(field);
+            }
+        }
+    }
+    Ok(documents)
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use bson::raw::RawBsonRef;
 use bson::{Document, doc};
 use coffer_access::manage::{self, add_privileges};
-use coffer_access::{CustomRoles, EXTERNAL, Mechanism, ROLES, Resource, Right, Role, UserName};
+use coffer_access::{CustomRoles, EXTERNAL, Mechanism, PROFILE, ROLES, Resource, Right, Role, UserName};
 use coffer_document::{DocumentError, Filter, MAX_DOCUMENT_BYTES};
 use coffer_proto::internal::v1::{GrantedRole, Privilege, ResourceKind, UserRecord};
 use coffer_replica::ServiceError;
@@ -40,16 +40,21 @@ pub async fn users(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, S
         }
     }
     let (details, mut shown) = (Details::read(call, &mut arguments).await?, List::default());
-    for user in manage::list(&call.context.access)? {
+    let is_wanted = |user: &UserName| {
         let (database, name) = (Some(user.database.as_str()), Some(user.name.as_str()));
-        if [(None, None), (database, None), (database, name)].iter().any(|way| wanted.contains(way)) {
-            let mut user = details.user(&user)?;
-            if !with_custom_data {
-                user.remove("customData");
-            }
-            if filter.matches(&user)? {
-                shown.push(user)?;
-            }
+        [(None, None), (database, None), (database, name)].iter().any(|way| wanted.contains(way))
+    };
+    for user in manage::list_where(&call.context.access, is_wanted)? {
+        // Those that the filter drops don't fill the reply, however many privileges they have.
+        if call.deadline.is_over() {
+            return Err(ServiceError::Deadline("the users were listed"));
+        }
+        let mut user = details.user(&user)?;
+        if !with_custom_data {
+            user.remove("customData");
+        }
+        if filter.matches(&user)? {
+            shown.push(user)?;
         }
     }
     Reply::new(doc! { "users": shown.documents }, 0)
@@ -82,7 +87,7 @@ pub async fn roles(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, S
     let mut shown = List::default();
     for role in names.into_iter().map(granted) {
         if Role::of(&role).is_some() || (details.custom.get(&role).is_some() && is_visible(&role)) {
-            shown.push(details.role(role))?;
+            shown.push(details.role(role)?)?;
         }
     }
     Reply::new(doc! { "roles": shown.documents }, 0)
@@ -97,7 +102,7 @@ pub fn connection_status(call: &Call, mut arguments: Arguments<'_>) -> Result<Re
     let roles = inherited(&custom, &access.roles(identity));
     let mut info = doc! { "authenticatedUsers": users.collect::<Vec<_>>(), "authenticatedUserRoles": show_roles(&roles) };
     if arguments.flag("showPrivileges")? {
-        info.insert("authenticatedUserPrivileges", privileges(&custom, &roles));
+        info.insert("authenticatedUserPrivileges", privileges(&custom, &roles)?);
     }
     Reply::new(doc! { "authInfo": info }, 0)
 }
@@ -149,7 +154,7 @@ impl Details {
             mechanisms.chain((user.database == EXTERNAL).then_some("external")).collect::<Vec<_>>(),
         );
         if self.with_privileges || self.with_restrictions {
-            shown.extend(doc! { "inheritedRoles": show_roles(&roles), "inheritedPrivileges": privileges(&self.custom, &roles) });
+            shown.extend(doc! { "inheritedRoles": show_roles(&roles), "inheritedPrivileges": privileges(&self.custom, &roles)? });
             shown.insert("inheritedAuthenticationRestrictions", self.restrictions(&roles));
         }
         if self.with_restrictions {
@@ -158,7 +163,7 @@ impl Details {
         Ok(shown)
     }
 
-    fn role(&self, role: GrantedRole) -> Document {
+    fn role(&self, role: GrantedRole) -> Result<Document, DocumentError> {
         let (record, all) = (self.custom.get(&role), inherited(&self.custom, std::slice::from_ref(&role)));
         let (own, others) = all.split_at(1);
         let mut shown =
@@ -171,12 +176,12 @@ impl Details {
             "inheritedRoles": show_roles(others),
         });
         if self.with_privileges {
-            shown.extend(doc! { "privileges": privileges(&self.custom, own), "inheritedPrivileges": privileges(&self.custom, &all) });
+            shown.extend(doc! { "privileges": privileges(&self.custom, own)?, "inheritedPrivileges": privileges(&self.custom, &all)? });
         }
         if self.with_restrictions {
             shown.extend(doc! { RESTRICTIONS: self.restrictions(own), "inheritedAuthenticationRestrictions": self.restrictions(&all) });
         }
-        shown
+        Ok(shown)
     }
 
     fn restrictions(&self, roles: &[GrantedRole]) -> Vec<Vec<Document>> {
@@ -195,17 +200,20 @@ fn inherited(custom: &CustomRoles, roles: &[GrantedRole]) -> Vec<GrantedRole> {
 }
 
 /// Those that `roles` have themselves, from which GUIs learn what to offer.
-fn privileges(custom: &CustomRoles, roles: &[GrantedRole]) -> Vec<Document> {
+fn privileges(custom: &CustomRoles, roles: &[GrantedRole]) -> Result<Vec<Document>, DocumentError> {
     let mut privileges = Vec::new();
     for granted in roles {
+        coffer_memory::check()?;
         privileges.extend(custom.get(granted).into_iter().flat_map(|role| role.privileges.clone()));
         let Some(role) = Role::of(granted) else { continue };
         privileges.extend(role.rights().map(|right| {
+            let (right, collection) =
+                if right == Right::ReadProfile { (Right::Find, PROFILE) } else { (right, "") };
             Privilege {
                 kind: if right.is_of_database() { ResourceKind::Collection } else { ResourceKind::Cluster }
                     .into(),
                 database: if role.is_of_database() { granted.database.clone() } else { String::new() },
-                collection: String::new(),
+                collection: collection.to_owned(),
                 actions: right
                     .action()
                     .iter()

@@ -3,7 +3,8 @@
 use bytes::Bytes;
 use coffer_access::{Identity, Resource, Right, right_of};
 use coffer_commands::Context;
-use coffer_document::{Views, decode_argument};
+use coffer_commands::needs::{first_name, right_of_source, rights_of_joins};
+use coffer_document::decode_argument;
 use coffer_proto::v1;
 use coffer_replica::ServiceError;
 
@@ -71,13 +72,21 @@ pub async fn authorize(
     if request.is_upsert() {
         access.authorize(who, call, Right::Insert, on).await?;
     }
-    if !request.stages().is_empty() && !access.permits(who, Right::Find, Resource::database(on.database)) {
-        for stage in request.stages() {
-            let stage = decode_argument(stage)?;
-            for collection in Views::joined([&stage]) {
-                access.authorize(who, call, Right::Find, Resource { collection, ..on }).await?;
-            }
-        }
+    let whole = Resource::database(on.database);
+    let may_read_all = || {
+        [Right::Find, Right::CollStats, Right::IndexStats]
+            .into_iter()
+            .all(|right| access.permits(who, right, whole))
+    };
+    if request.stages().is_empty() || may_read_all() {
+        return Ok(());
+    }
+    let stages =
+        request.stages().iter().map(|stage| decode_argument(stage)).collect::<Result<Vec<_>, _>>()?;
+    access.authorize(who, call, right_of_source(first_name(stages.first())), on).await?;
+    let needed = rights_of_joins(&stages, |right| access.permits(who, right, whole));
+    for (right, collection) in needed {
+        access.authorize(who, call, right, Resource { collection, ..on }).await?;
     }
     Ok(())
 }

@@ -2,14 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use bson::{Document, doc};
 use coffer_access::{CALLS, ROLES};
 use coffer_commands::NAMES;
 use coffer_proto::v1::RunCommandRequest;
-use coffer_tls::{Authority, Holder};
+use coffer_tls::{Authority, Holder, MemberTls};
 use futures::future::join_all;
+use openraft::ChangeMembers;
 
 use super::visitor::Visitor;
 use super::{PASSWORD, Secured, granted, member_tls};
@@ -226,5 +228,38 @@ async fn a_members_certificate_counts_only_for_its_id_and_while_it_is_a_member()
             "{call} as {claim}"
         );
     }
+    secured.set.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_removed_member_is_refused_without_a_leader_and_after_a_restart() {
+    let mut secured = Secured::start(2).await;
+    let [removed, _] = secured.join(3).await;
+    let passes = async |secured: &Secured, id: u64, tls: &Arc<MemberTls>, call: &str| {
+        let mut grpc = secured.visitor(secured.set.member(1), None).peer(tls.clone()).grpc(None);
+        grpc.claims_member = id;
+        grpc.passes(&format!("/coffer.internal.v1.{call}"), 1.0_f32).await
+    };
+    let log = secured.set.member(1).serving().log.clone();
+    let is_stored = || {
+        let stored = log.peer_keys();
+        stored.keys.iter().any(|key| key.member_id == 3) && stored.seen.iter().any(|seen| seen.member_id == 3)
+    };
+    while !is_stored() {
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    drop(log);
+    assert!(passes(&secured, 3, &removed, "Raft/Vote").await);
+    secured.set.stop_process(3).await;
+    let leader = secured.set.leader().await;
+    leader.raft().change_membership(ChangeMembers::RemoveNodes([3].into()), false).await.unwrap();
+    secured.set.applied_everywhere(leader.last_index()).await;
+
+    secured.set.stop_process(2).await;
+    let address = secured.set.stop_process(1).await;
+    secured.set.restart_process(1, &address).await;
+    assert!(!passes(&secured, 3, &removed, "Raft/Vote").await);
+    let unknown = member_tls(&secured.set, &secured.authority, 4);
+    assert!(passes(&secured, 4, &unknown, "Members/TellDenied").await, "it may have joined meanwhile");
     secured.set.stop().await;
 }

@@ -3,7 +3,9 @@
 mod dumps;
 mod logins;
 mod matrix;
+mod reach;
 mod roles;
+mod shares;
 mod users;
 mod visitor;
 

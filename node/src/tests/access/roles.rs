@@ -8,16 +8,16 @@ use super::visitor::SecureWire;
 use super::{PASSWORD, Secured, granted};
 use crate::tests::commands::{batch, samples};
 
-fn on(collection: &str, actions: &[&str]) -> Document {
+pub fn on(collection: &str, actions: &[&str]) -> Document {
     doc! { "resource": { "db": "shop", "collection": collection }, "actions": actions }
 }
 
-fn set_privileges(privileges: &[Document]) -> Document {
+pub fn set_privileges(privileges: &[Document]) -> Document {
     doc! { "updateRole": "clerk", "privileges": privileges, "$db": "admin" }
 }
 
 /// The connections of a root, and of `ada` with the role `clerk`.
-async fn with_clerk(secured: &Secured, privileges: &[Document]) -> (SecureWire, SecureWire) {
+pub async fn with_clerk(secured: &Secured, privileges: &[Document]) -> (SecureWire, SecureWire) {
     let (mut root, ada) = (secured.user("root", &["root"]).await, secured.user("ada", &[]).await);
     root.ok(doc! { "createRole": "clerk", "privileges": privileges, "roles": [], "$db": "admin" }).await;
     root.ok(doc! { "grantRolesToUser": "ada", "roles": ["clerk"], "$db": "admin" }).await;
@@ -227,20 +227,39 @@ async fn sha_1_is_off_unless_it_is_turned_on() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_profile_needs_the_right_to_read_its_whole_database_and_has_no_passwords() {
+async fn a_profile_names_other_users_only_to_administrators_and_has_no_passwords() {
     let secured = Secured::start(1).await;
-    let (mut root, ada) =
-        with_clerk(&secured, &[on("rows", &["find"]), on("system.profile", &["find"])]).await;
+    let (mut root, mut ada) = with_clerk(&secured, &[on("rows", &["find"])]).await;
+    let (mut reader, mut watcher) =
+        (secured.user("reader", &["read"]).await, secured.user("watcher", &["monitor"]).await);
     root.ok(doc! { "profile": 2 }).await;
     root.ok(doc! { "find": "secret" }).await;
     root.ok(doc! { "createUser": "bob", "pwd": PASSWORD, "roles": [] }).await;
-    let entries = root.ok(doc! { "find": "system.profile" }).await.to_string();
-    assert!(entries.contains("root@admin") && !entries.contains(PASSWORD), "{entries}");
+    let join = doc! { "aggregate": "rows", "pipeline": [{ "$unionWith": "secret" }], "cursor": {} };
+    assert_eq!(ada.code(join).await, 13);
+    reader.ok(doc! { "find": "rows" }).await;
+
+    let find = doc! { "find": "system.profile" };
+    let entries = batch(&reader.ok(find.clone()).await).0;
+    assert_eq!(
+        Vec::from_iter(entries.iter().map(|entry| entry.contains_key("client"))),
+        [false, false, true]
+    );
+    let text = format!("{entries:?}");
+    assert!(text.contains("reader@admin") && !text.contains("root") && !text.contains("ada"), "{text}");
+    let of_root = doc! { "count": "system.profile", "query": { "user": "root@admin" } };
+    assert_eq!(reader.ok(of_root).await.get_i32("n").unwrap(), 0);
+
+    assert_eq!([ada.code(find.clone()).await, watcher.code(find.clone()).await], [13, 13]);
+    root.ok(set_privileges(&[on("system.profile", &["find"])])).await;
     for mut user in
-        [ada, secured.user("keeper", &["dbAdmin"]).await, secured.user("watcher", &["monitor"]).await]
+        [ada, secured.user("keeper", &["dbAdmin"]).await, secured.user("tool", &["clusterMonitor"]).await]
     {
-        assert_eq!(user.code(doc! { "find": "system.profile" }).await, 13);
-        assert_eq!(user.code(doc! { "aggregate": "system.profile", "pipeline": [], "cursor": {} }).await, 13);
+        for read in [find.clone(), doc! { "aggregate": "system.profile", "pipeline": [], "cursor": {} }] {
+            let entries = user.ok(read).await.to_string();
+            assert!(entries.contains("root@admin") && !entries.contains(PASSWORD), "{entries}");
+        }
+        assert_eq!(user.code(doc! { "find": "secret" }).await, 13);
     }
     secured.set.stop().await;
 }

@@ -118,7 +118,7 @@ async fn no_command_reaches_beyond_the_databases_of_its_user() {
         doc! { "bulkWrite": 1, "ops": [{ "delete": 1, "filter": {} }], "nsInfo": [{ "ns": "shop.rows" }, { "ns": "staff.rows" }] },
         doc! { "insert": "rows", "documents": [{}], "bypassDocumentValidation": true },
         doc! { "usersInfo": { "user": "root", "db": "admin" } },
-        doc! { "aggregate": 1, "pipeline": [{ "$currentOp": {} }, { "$skip": 0 }], "cursor": {}, "$db": "admin" },
+        doc! { "aggregate": 1, "pipeline": [{ "$currentOp": { "allUsers": true } }], "cursor": {}, "$db": "admin" },
         pipeline(doc! { "$out": &other }),
         pipeline(doc! { "$merge": { "into": &other } }),
     ] {

@@ -4,11 +4,16 @@ use std::collections::BTreeMap;
 
 use bson::{Bson, Document};
 
-use crate::{Collation, DocumentError, MAX_DOCUMENT_BYTES, decode::measure, limits::MAX_VIEW_DEPTH};
+use crate::{
+    Collation, DocumentError, MAX_DOCUMENT_BYTES, Metadata, decode::measure, limits::MAX_VIEW_DEPTH,
+};
 
 /// What each use of a view counts towards the size limit, besides its stages. Views that each join the next one twice
 /// would otherwise be parsed a million times.
 const USE_BYTES: usize = 4 << 10;
+
+/// Stages that leave all fields of the rows that they pass.
+const SELECTING: [&str; 6] = ["$geoNear", "$limit", "$match", "$sample", "$skip", "$sort"];
 
 /// The definition of a view.
 #[derive(Clone)]
@@ -23,7 +28,11 @@ pub struct View {
 
 /// Views by name, each as one pipeline over a collection.
 #[derive(Default)]
-pub struct Views(BTreeMap<String, View>);
+pub struct Views {
+    by_name: BTreeMap<String, View>,
+    /// One whose reader asks for stored values that it may hide.
+    bypassed: Option<String>,
+}
 
 type Find<'f, E> = dyn Fn(&str) -> Result<Option<View>, E> + 'f;
 
@@ -40,23 +49,39 @@ impl Views {
         find: &Find<'_, E>,
     ) -> Result<Self, E> {
         let mut resolver = Resolver { views: Self::default(), collation, find, trail: Vec::new(), bytes: 0 };
-        resolver.name(source)?;
+        resolver.read(source, stages)?;
         resolver.joins(stages)?;
         Ok(resolver.views)
     }
 
-    /// The collections and views that `stages` join, at any depth. Whatever is malformed is left to the parser.
-    pub fn joined<'s>(stages: impl IntoIterator<Item = &'s Document>) -> Vec<&'s str> {
-        let mut names = Vec::new();
+    /// Refuses a read that would get around a view: `indexKey` and `geoNearPoint` are copies of stored fields.
+    ///
+    /// # Errors
+    /// `OptionNotSupportedOnView`.
+    pub fn check_not_bypassed(&self) -> Result<(), DocumentError> {
+        self.bypassed.as_ref().map_or(Ok(()), |name| {
+            Err(DocumentError::option_not_supported_on_view(format!(
+                "the $meta indexKey and geoNearPoint could show fields that the view '{name}' hides: use them in its own pipeline"
+            )))
+        })
+    }
+
+    /// The collections and views that `stages` join, at any depth, each with the stages that get its rows. Whatever is
+    /// malformed is left to the parser.
+    pub fn joins<'s>(stages: impl IntoIterator<Item = &'s Document>) -> Vec<(&'s str, &'s [Bson])> {
+        let mut joins = Vec::<(&str, &[Bson])>::new();
         for (stage, argument) in stages.into_iter().flatten() {
             match (stage.as_str(), argument) {
-                ("$unionWith", Bson::String(name)) => names.push(name.as_str()),
+                ("$unionWith", Bson::String(name)) => joins.push((name, &[])),
                 ("$lookup" | "$graphLookup" | "$unionWith" | "$facet", Bson::Document(options)) => {
+                    let pipeline = options.get("pipeline").and_then(Bson::as_array);
                     for (option, value) in options {
                         match value {
-                            Bson::String(name) if option == "from" || option == "coll" => names.push(name),
+                            Bson::String(name) if option == "from" || option == "coll" => {
+                                joins.push((name, pipeline.map_or(&[], Vec::as_slice)));
+                            }
                             Bson::Array(inner) => {
-                                names.extend(Self::joined(inner.iter().filter_map(Bson::as_document)))
+                                joins.extend(Self::joins(inner.iter().filter_map(Bson::as_document)))
                             }
                             _ => {}
                         }
@@ -65,12 +90,12 @@ impl Views {
                 _ => {}
             }
         }
-        names
+        joins
     }
 
     /// `None` for a collection.
     pub fn get(&self, name: &str) -> Option<&View> {
-        self.0.get(name)
+        self.by_name.get(name)
     }
 }
 
@@ -84,19 +109,31 @@ struct Resolver<'r, E> {
 }
 
 impl<E: From<DocumentError>> Resolver<'_, E> {
+    /// Resolves a name whose rows go to `stages`.
+    fn read<'s>(&mut self, name: &str, stages: impl IntoIterator<Item = &'s Document>) -> Result<(), E> {
+        self.name(name)?;
+        let hides =
+            |view: &View| view.stages.iter().flatten().any(|(stage, _)| !SELECTING.contains(&stage.as_str()));
+        let copies = |stage| Metadata::used_by(stage).has_any(Metadata::INDEX_KEY | Metadata::POINT);
+        if self.views.get(name).is_some_and(hides) && stages.into_iter().any(copies) {
+            self.views.bypassed = Some(name.to_owned());
+        }
+        Ok(())
+    }
+
     fn name(&mut self, name: &str) -> Result<(), E> {
         let Some(mut view) = (self.find)(name)? else { return Ok(()) };
         self.bytes += USE_BYTES + view.stages.iter().map(measure).sum::<Result<usize, _>>()?;
         self.check(name, &view)?;
         self.trail.push(name.to_owned());
-        self.name(&view.source)?;
+        self.read(&view.source, &view.stages)?;
         self.joins(&view.stages)?;
         self.trail.pop();
         if let Some(inner) = self.views.get(&view.source) {
             view.source.clone_from(&inner.source);
             view.stages.splice(..0, inner.stages.iter().cloned());
         }
-        self.views.0.insert(name.to_owned(), view);
+        self.views.by_name.insert(name.to_owned(), view);
         Ok(())
     }
 
@@ -129,6 +166,9 @@ impl<E: From<DocumentError>> Resolver<'_, E> {
     }
 
     fn joins(&mut self, stages: &[Document]) -> Result<(), E> {
-        Views::joined(stages).into_iter().try_for_each(|name| self.name(name))
+        let joins = Views::joins(stages);
+        joins
+            .into_iter()
+            .try_for_each(|(name, stages)| self.read(name, stages.iter().filter_map(Bson::as_document)))
     }
 }
