@@ -20,6 +20,7 @@ from generate.commands import Commands
 from interleaving import Sessions
 from known import Difference, explain
 from plans import PlanComparison
+from rights import compare_rights
 from searches import SearchComparison
 from shrink import shrink
 from streams import StreamComparison
@@ -216,6 +217,9 @@ def main() -> int:
                     found += compare_transactions(uri, coffer, arguments)
                 if arguments.histories:
                     found += compare_streams(uri, coffer, arguments)
+        # It needs servers of its own, with logins.
+        if "://" not in arguments.mongod + arguments.coffer:
+            found += compare_rights(arguments.mongod, Path(arguments.coffer), directory)
         if arguments.applications:
             found += run_applications(coffer, arguments.applications)
     return 1 if found else 0
