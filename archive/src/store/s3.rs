@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use coffer_keyring::kms::aws::{Bucket, BucketError, Retention, VersionQuery};
 use coffer_proto::v1::ObjectLock;
+use ring::digest::{SHA256, digest};
 use tokio::runtime::Handle;
 
 use super::versions::{Original, Originals};
@@ -26,6 +27,9 @@ const MAX_FOLDERS: usize = 1024;
 /// How long versions are not asked for after a refusal, which the bucket's access log would show each time.
 const REFUSED: Duration = Duration::from_secs(60);
 
+/// Most pairs of versions whose comparisons are remembered, in 17 bytes each.
+const MAX_COMPARED: usize = 800_000;
+
 /// The ids of the hidden objects in a folder, by their keys.
 type HiddenVersions = BTreeMap<String, String>;
 
@@ -40,6 +44,8 @@ pub(super) struct S3 {
     runtime: Handle,
     folders: Mutex<HashMap<String, (Instant, HiddenVersions)>>,
     versions_refused: Mutex<Option<Instant>>,
+    /// Whether two versions have the same bytes, by a hash of what names them.
+    compared: Mutex<HashMap<[u8; 16], bool>>,
 }
 
 impl From<BucketError> for Failure {
@@ -50,8 +56,8 @@ impl From<BucketError> for Failure {
 
 impl S3 {
     pub(super) fn new(bucket: Bucket, prefix: String, lock: ObjectLock, runtime: Handle) -> Self {
-        let (folders, versions_refused) = Default::default();
-        Self { bucket: Arc::new(bucket), prefix, lock, runtime, folders, versions_refused }
+        let (folders, versions_refused, compared) = Default::default();
+        Self { bucket: Arc::new(bucket), prefix, lock, runtime, folders, versions_refused, compared }
     }
 
     fn key(&self, name: &str) -> String {
@@ -129,7 +135,7 @@ impl S3 {
         let hidden = listed
             .iter()
             .flat_map(|(originals, _)| &originals.0)
-            .filter(|(_, original)| original.is_hidden());
+            .filter(|(_, original)| original.may_be_hidden());
         let hidden = hidden.map(|(key, original)| (key.clone(), original.id.clone())).collect();
         let mut known = lock(&self.folders);
         if known.len() >= MAX_FOLDERS {
@@ -167,6 +173,30 @@ impl S3 {
             Some(version) => Ok(version),
             None => self.list_originals(folder).map(|_| known().flatten()),
         }
+    }
+
+    /// Whether the version on an original has the same bytes. False if one of them can't be read to find out.
+    fn is_copied(&self, name: &str, original: &Original) -> Result<bool, Failure> {
+        let Some(shown) = original.possible_copy() else { return Ok(false) };
+        let pair = [name, &original.id, &original.tag, &shown.id, &shown.tag].join("\n");
+        let pair = *digest(&SHA256, pair.as_bytes()).as_ref().first_chunk().expect("a SHA-256 has 32 bytes");
+        if let Some(known) = lock(&self.compared).get(&pair) {
+            return Ok(*known);
+        }
+        let hash = |id: &String| -> Result<Option<Vec<u8>>, Failure> {
+            match self.read(name, Some(id.clone()))? {
+                Err(error) if error.is_denied() || error.is_archived() => Ok(None),
+                bytes => Ok(bytes?.map(|bytes| digest(&SHA256, &bytes).as_ref().to_vec())),
+            }
+        };
+        let Some(first) = hash(&original.id)? else { return Ok(false) };
+        let Some(current) = hash(&shown.id)? else { return Ok(false) };
+        let mut compared = lock(&self.compared);
+        if compared.len() >= MAX_COMPARED {
+            compared.clear();
+        }
+        compared.insert(pair, first == current);
+        Ok(first == current)
     }
 
     fn read_hidden(&self, name: &str, version: String) -> Result<Option<Bytes>, Failure> {
@@ -248,8 +278,15 @@ impl Backend for S3 {
     fn hidden(&self, prefix: &str, after: &str) -> Result<Vec<String>, Failure> {
         let originals =
             self.originals(prefix, after, false)?.into_iter().flat_map(|(originals, _)| originals.0);
-        let hidden = originals.filter(|(_, original)| original.is_hidden());
-        Ok(hidden.filter_map(|(key, _)| Some(key.strip_prefix(&self.prefix)?.to_owned())).collect())
+        let mut hidden = Vec::new();
+        for (key, original) in originals.filter(|(_, original)| original.may_be_hidden()) {
+            if let Some(name) = key.strip_prefix(&self.prefix)
+                && !self.is_copied(name, &original)?
+            {
+                hidden.push(name.to_owned());
+            }
+        }
+        Ok(hidden)
     }
 
     fn undelete(&self, name: &str) -> Result<(), Failure> {

@@ -11,15 +11,31 @@ use coffer_keyring::kms::aws::Version;
 pub(super) struct Original {
     pub(super) id: String,
     pub(super) size: u64,
-    tag: String,
-    /// The tag of what a plain read returns; `None`: nothing.
-    shown: Option<String>,
+    pub(super) tag: String,
+    /// What a plain read returns; `None`: nothing.
+    shown: Option<Shown>,
+}
+
+/// The current version of an object.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Shown {
+    pub(super) id: String,
+    size: u64,
+    pub(super) tag: String,
 }
 
 impl Original {
-    /// A copy over itself, as for another storage class, hides nothing.
-    pub(super) fn is_hidden(&self) -> bool {
-        self.shown.as_ref() != Some(&self.tag)
+    /// False if a plain read is known to return its bytes. A copy over itself, as for another storage class, hides nothing.
+    pub(super) fn may_be_hidden(&self) -> bool {
+        self.shown.as_ref().is_none_or(|shown| {
+            shown.id != self.id && (shown.size != self.size || shown.tag != self.tag || self.tag.is_empty())
+        })
+    }
+
+    /// The version on it if only its bytes can tell whether that is a copy. Different ETags don't: under SSE-KMS and
+    /// for an upload in parts, they are no hash of the content (`Object`, S3 API Reference).
+    pub(super) fn possible_copy(&self) -> Option<&Shown> {
+        self.shown.as_ref().filter(|shown| self.may_be_hidden() && shown.size == self.size)
     }
 }
 
@@ -33,15 +49,15 @@ impl Originals {
         let Version { key, id, is_latest, content: Some((size, tag)) } = version else { return };
         let shown = match self.0.remove(&key) {
             Some(newer) => newer.shown,
-            None => is_latest.then(|| tag.clone()),
+            None => is_latest.then(|| Shown { id: id.clone(), size, tag: tag.clone() }),
         };
         self.0.insert(key, Original { id, size, tag, shown });
     }
 
-    /// Forgets those that are not hidden, except for the last, which the next page can continue.
+    /// Forgets those that can't be hidden, except for the last, which the next page can continue.
     pub(super) fn keep_hidden(&mut self) {
         let last = self.0.pop_last();
-        self.0.retain(|_, original| original.is_hidden());
+        self.0.retain(|_, original| original.may_be_hidden());
         self.0.extend(last);
     }
 }
@@ -58,7 +74,7 @@ mod tests {
             originals.add(Version { key: "k".to_owned(), id: at.to_string(), is_latest: at == 0, content });
             originals.keep_hidden();
         }
-        originals.0.remove("k").map(|original| (original.id.clone(), original.is_hidden()))
+        originals.0.remove("k").map(|original| (original.id.clone(), original.may_be_hidden()))
     }
 
     #[test]
@@ -74,5 +90,27 @@ mod tests {
             assert_eq!(original(tags), Some((first.to_string(), is_hidden)), "{tags}");
         }
         assert_eq!(original("--"), None);
+    }
+
+    #[test]
+    fn tags_that_differ_or_are_missing_decide_nothing() {
+        for (new, old, is_compared) in [
+            ((1, "b"), (1, "a"), true),
+            ((1, ""), (1, ""), true),
+            ((1, "a"), (1, "a"), false),
+            ((2, "b"), (1, "a"), false),
+        ] {
+            let mut originals = Originals::default();
+            for (id, (size, tag)) in [("new", new), ("old", old)] {
+                let content = Some((size, tag.to_owned()));
+                originals.add(Version {
+                    key: "k".to_owned(),
+                    id: id.to_owned(),
+                    is_latest: id == "new",
+                    content,
+                });
+            }
+            assert_eq!(originals.0["k"].possible_copy().is_some(), is_compared, "{new:?} on {old:?}");
+        }
     }
 }
