@@ -54,9 +54,9 @@ pub use checkpoint::{Checkpointer, CheckpointerHandle};
 pub use engine::{
     ADMIN, AggregateQuery, BuildProgress, Cancel, CollectionHash, CollectionStats, CollectionSummary, Cursor,
     DatabaseLoader, DatabaseStats, DatabaseSummary, Engine, FindQuery, IndexStats, IndexSummary, LogHold,
-    Observer, Operation, ReadSnapshot, ReadState, Restoration, SNAPSHOT_TOO_OLD, StateHash, SystemKind,
-    SystemRecord, TEMPORARY_PREFIX, TailableCursor, TtlIndex, UNACCEPTED_RESTORE, Verbosity, check_delete,
-    check_update, check_update_and_insert, options_document,
+    Observer, Operation, ReadSnapshot, ReadState, Restoration, SNAPSHOT_TOO_OLD, Sample, StateHash,
+    SystemKind, SystemRecord, TEMPORARY_PREFIX, TailableCursor, TtlIndex, UNACCEPTED_RESTORE, Verbosity,
+    check_delete, check_update, check_update_and_insert, options_document,
 };
 pub use engine::{sequencer, streams, transaction};
 pub use error::StorageError;
@@ -64,9 +64,9 @@ pub use log::{LogStore, PeerMemory, WallClock, went_back};
 pub use options::StorageOptions;
 pub use panics::{contain_panic, panic_is_contained};
 pub use raft_types::{
-    BACKUP_FEATURE, DUMPS_FEATURE, EFFECTS_FEATURE, FEATURE, INSERTION_ORDER_FEATURE,
-    PRIVATE_NETWORK_FEATURE, RESTORED_BUCKETS_PREFIX, STATE_FEATURE, STREAMS_FEATURE, TRANSACTIONS_FEATURE,
-    USERS_FEATURE, record_of_feature, required_feature,
+    BACKUP_DELETION_FEATURE, BACKUP_FEATURE, DUMPS_FEATURE, EFFECTS_FEATURE, FEATURE,
+    INSERTION_ORDER_FEATURE, PRIVATE_NETWORK_FEATURE, RESTORED_BUCKETS_PREFIX, STATE_FEATURE,
+    STREAMS_FEATURE, TRANSACTIONS_FEATURE, USERS_FEATURE, record_of_feature, required_feature,
 };
 pub use rotation::{DatabaseKeyProgress, DropState, rebuild_form, remove_clear_copies};
 pub use snapshot::{PinnedDatabase, PinnedDatabases, SnapshotReceiver, SnapshotSource};

@@ -42,8 +42,8 @@ pub use evaluate::{check_delete, check_update, check_update_and_insert};
 pub use log_archive::LogHold;
 pub use query::{
     AggregateQuery, BuildProgress, CollectionHash, CollectionStats, CollectionSummary, Cursor, DatabaseStats,
-    DatabaseSummary, FindQuery, IndexStats, IndexSummary, Observer, Operation, StateHash, TailableCursor,
-    TtlIndex, Verbosity, options_document,
+    DatabaseSummary, FindQuery, IndexStats, IndexSummary, Observer, Operation, Sample, StateHash,
+    TailableCursor, TtlIndex, Verbosity, options_document,
 };
 pub use restoration::{DatabaseLoader, Restoration, UNACCEPTED_RESTORE};
 pub use snapshot_traffic::{Sending, SendingGuard, StagingGuard, StagingPlace};

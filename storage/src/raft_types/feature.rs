@@ -14,7 +14,7 @@ use prost::Message;
 /// streams, capped collections, and plans by trial. 10: views, time series and clustered collections; text, geospatial and
 /// wildcard indexes; other rules of evaluation. 11: custom roles, restrictions and SCRAM-SHA-1; restored UUIDs and buckets.
 /// 12: times that ascend in the log; resume tokens that name only events of their own stream; writes of many documents in the order
-/// of their records.
+/// of their records; deletions of backups.
 pub const FEATURE: u32 = 12;
 
 /// The first feature version whose streams hand out no token at the event of another collection.
@@ -22,6 +22,9 @@ pub const OWN_TOKENS_FEATURE: u32 = 12;
 
 /// The first feature version whose members follow no index in a write of many documents.
 pub const RECORD_ORDER_FEATURE: u32 = 12;
+
+/// The first feature version whose members keep and finish the deletions in the record of backups.
+pub const BACKUP_DELETION_FEATURE: u32 = 12;
 
 /// Before a feature version: the id of the parameter which records that all members know it.
 const FEATURE_RECORD_PREFIX: &str = "featureVersion.";

@@ -1,7 +1,7 @@
 //! What operations cost: totals, the log of slow ones, their shapes, and MongoDB's profiler.
 //!
 //! Invariants:
-//! - Shapes have names, and profiles have values too. Both stay in memory, and go with their database.
+//! - Shapes show names, and profiles values too. A shape keeps the values of one call, only to try indexes. All stay in memory, and go with their database.
 //! - The log and the metrics get neither. The id of a shape is a keyed hash, so names can't be guessed from it.
 
 mod advice;
@@ -19,7 +19,7 @@ use coffer_storage::Engine;
 use metrics::gauge;
 
 pub use self::observation::{Observation, Operation};
-pub use self::shape::Query;
+pub use self::shape::{Query, stop_after};
 pub use self::shapes::{ShapeId, list};
 use crate::context::Context;
 

@@ -17,6 +17,8 @@ pub struct Query {
     pub sort: Bytes,
     /// The stages.
     pub pipeline: Vec<Bytes>,
+    /// The matches after which it stops, including skipped ones.
+    pub limit: Option<u64>,
     /// Whether it names a collation or an index, so that a plain new index would not be used.
     pub is_constrained: bool,
 }
@@ -27,20 +29,28 @@ impl Query {
         let all = |field| arguments.only(field).documents(field).ok().flatten().unwrap_or_default();
         let statements = match name {
             "find" => return (Self::of(arguments, "filter"), None),
-            "count" | "distinct" | "findAndModify" => return (Self::of(arguments, "query"), None),
+            "count" | "distinct" => return (Self::of(arguments, "query"), None),
+            "findAndModify" => return (Self { limit: Some(1), ..Self::of(arguments, "query") }, None),
             "aggregate" => return (Self { pipeline: all("pipeline"), ..Self::of(arguments, "") }, None),
             "update" => all("updates"),
             "delete" => all("deletes"),
             _ => Vec::new(),
         };
         let first = statements.into_iter().next();
-        let query = first.as_ref().and_then(|first| Some(Self::of(&Arguments::read(name, first).ok()?, "q")));
+        let query = first.as_ref().and_then(|first| {
+            let statement = Arguments::read(name, first).ok()?;
+            let is_single = name == "update" && statement.peek("multi") != Some(RawBsonRef::Boolean(true));
+            let query = Self::of(&statement, "q");
+            Some(Self { limit: is_single.then_some(1).or(query.limit), ..query })
+        });
         (query.unwrap_or_default(), first)
     }
 
     fn of(arguments: &Arguments<'_>, filter: &str) -> Self {
         let part = |field| Some(arguments.bytes_of(arguments.peek(field)?.as_document()?.as_bytes()));
+        let count = |field| arguments.peek(field).map_or(0, as_count);
         Self {
+            limit: stop_after(count("skip"), count("limit")),
             filter: part(filter).unwrap_or_default(),
             sort: part("sort").unwrap_or_default(),
             pipeline: Vec::new(),
@@ -56,6 +66,16 @@ impl Query {
         }
         text.0
     }
+}
+
+/// [`Query::limit`] for a skip, and a limit that is 0 for none.
+pub fn stop_after(skip: u64, limit: u64) -> Option<u64> {
+    (limit > 0).then(|| skip.saturating_add(limit))
+}
+
+/// A skip or a limit; 0 if it is no number.
+pub(super) fn as_count(value: RawBsonRef<'_>) -> u64 {
+    as_double(value).map_or(0, |number| number.abs() as u64)
 }
 
 /// The fields of a document, as far as they are valid.
@@ -147,12 +167,12 @@ impl Text {
 }
 
 #[cfg(test)]
-pub(super) mod tests {
+mod tests {
     use bson::{Document, doc};
 
     use super::*;
 
-    pub fn query(command: Document) -> Query {
+    fn query(command: Document) -> Query {
         let body = Bytes::from(command.to_vec().unwrap());
         let (name, arguments) = Arguments::read_command(&body).unwrap();
         Query::of_command(name, &arguments).0

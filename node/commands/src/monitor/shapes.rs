@@ -5,6 +5,7 @@ use std::collections::HashMap;
 use std::fmt;
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Mutex;
+use std::time::Duration;
 
 use coffer_access::{Identity, Resource, Right};
 use coffer_document::{MAX_NAMESPACE_BYTES, decode_document};
@@ -14,17 +15,21 @@ use coffer_replica::{Deadline, ServiceError};
 use coffer_storage::Engine;
 use coffer_storage::meter::{AccessPath, PlanSummary};
 
-use super::advice::{IndexKey, indexes_for};
+use super::advice::{Adviser, Example, MIN_GAIN};
 use super::observation::{Cost, Operation};
 use super::{Query, lock};
 use crate::context::Context;
 use crate::read;
 
-/// Each takes at most 5 KiB. Beyond it, the quarter with the least time goes.
+/// Each takes at most 12 KiB. Beyond it, the quarter with the least time goes.
 const MAX_SHAPES: usize = 2000;
-/// An index is suggested if a call examines this much, and this many times what it needs.
+/// Indexes are tried if a call examines this much, and several times what it needs.
 const MIN_EXAMINED: u64 = 1000;
-const MIN_WASTE: u64 = 5;
+/// A call that examines less is not kept for that. The first batch of a cursor may be a small part of its work.
+const MIN_EXAMPLE: u64 = 100;
+/// Of one list: the shapes for which they are tried, and the time for that.
+const MAX_ADVISED: usize = 32;
+const ADVICE_TIME: Duration = Duration::from_secs(5);
 
 /// Names a shape on this member, until its restart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -48,7 +53,8 @@ struct Shape {
     totals: QueryShape,
     matches: u64,
     plan: Option<PlanSummary>,
-    indexes: Vec<IndexKey>,
+    /// An expensive call, and what it examined.
+    example: Option<(Example, u64)>,
 }
 
 impl Shapes {
@@ -72,7 +78,7 @@ impl Shapes {
         database: impl FnOnce() -> Option<DatabaseId>,
     ) -> Option<PlanSummary> {
         if let Some(known) = lock(&self.all).get_mut(&id) {
-            return known.add(query.is_some(), cost);
+            return known.add(query, cost);
         }
         let query = query.filter(|_| operation.collection.len() <= MAX_NAMESPACE_BYTES)?;
         let database = database()?;
@@ -85,14 +91,14 @@ impl Shapes {
                 shape: query.shape(),
                 ..QueryShape::default()
             };
-            let new = Shape { database, totals, matches: 0, plan: None, indexes: indexes_for(query) };
+            let new = Shape { database, totals, matches: 0, plan: None, example: None };
             let mut all = lock(&self.all);
             if all.len() >= MAX_SHAPES {
                 let mut times: Vec<_> = all.values().map(|shape| shape.totals.total_micros).collect();
                 let least = *times.select_nth_unstable(MAX_SHAPES / 4).1;
                 all.retain(|_, shape| shape.totals.total_micros > least);
             }
-            all.entry(id).or_insert(new).add(true, cost)
+            all.entry(id).or_insert(new).add(Some(query), cost)
         })
     }
 
@@ -102,7 +108,18 @@ impl Shapes {
 }
 
 impl Shape {
-    fn add(&mut self, is_call: bool, Cost { micros, read, returned }: &Cost) -> Option<PlanSummary> {
+    fn add(&mut self, query: Option<&Query>, Cost { micros, read, returned }: &Cost) -> Option<PlanSummary> {
+        let examined = read.keys.max(read.documents);
+        // Only for one that is twice as expensive, so that few calls pay for a copy.
+        if examined >= self.example.as_ref().map_or(MIN_EXAMPLE, |(_, known)| known.saturating_mul(2))
+            && let Some(query) = query
+        {
+            coffer_memory::exempt(|| {
+                let example = Example::of(query, read.matches.max(*returned));
+                self.example = example.map(|example| (example, examined)).or(self.example.take());
+            });
+        }
+        let is_call = query.is_some();
         let totals = &mut self.totals;
         totals.calls += u64::from(is_call);
         totals.total_micros += micros;
@@ -129,26 +146,31 @@ impl Shape {
         };
         // Cheap calls must not hide the one that took most of the time.
         let calls = calls.min(total_micros.div_ceil(max_micros.max(1)));
-        keys_examined.max(documents_examined) >= (MIN_EXAMINED * calls).max(needed.saturating_mul(MIN_WASTE))
+        keys_examined.max(documents_examined) >= (MIN_EXAMINED * calls).max(needed.saturating_mul(MIN_GAIN))
     }
 
-    /// Blocks.
-    fn show(self, engine: &Engine) -> QueryShape {
-        let mut suggested_indexes = Vec::new();
-        if !self.indexes.is_empty()
-            && self.is_wasteful()
-            && let Ok(Some(existing)) = engine.list_indexes(self.database, &self.totals.collection)
-        {
-            let patterns =
-                || existing.iter().filter_map(|index| index.specification.get_document("key").ok());
-            let missing =
-                self.indexes.iter().filter(|key| !patterns().any(|pattern| key.is_served_by(pattern)));
-            suggested_indexes.extend(missing.map(IndexKey::to_json));
-        }
+    fn show(self) -> QueryShape {
+        let new = self.totals.advice.iter().flat_map(|advice| &advice.indexes).filter(|index| !index.hidden);
         QueryShape {
             plan: self.plan.as_ref().map(plan_text).unwrap_or_default(),
-            suggested_indexes,
+            suggested_indexes: new.map(|index| index.key.clone()).collect(),
             ..self.totals
+        }
+    }
+}
+
+/// Tries indexes for the first wasteful shapes, with one sample in memory at a time. Blocks.
+fn advise(shapes: &mut [Shape], engine: &Engine, deadline: Deadline) {
+    let wasteful = shapes.iter_mut().filter(|shape| shape.example.is_some() && shape.is_wasteful());
+    let mut left: Vec<_> = wasteful.take(MAX_ADVISED).collect();
+    while let Some(first) = left.first().filter(|_| !deadline.is_over()) {
+        let (database, collection) = (first.database, first.totals.collection.clone());
+        let adviser = Adviser::new(engine, database, &collection, deadline);
+        for shape in
+            left.extract_if(.., |shape| shape.database == database && shape.totals.collection == collection)
+        {
+            let both = adviser.as_ref().zip(shape.example.as_ref());
+            shape.totals.advice = both.and_then(|(adviser, (example, _))| adviser.advise(example));
         }
     }
 }
@@ -179,6 +201,7 @@ pub async fn list(
     wanted: QueriesRequest,
 ) -> Result<Vec<QueryShape>, ServiceError> {
     let (monitor, access, who) = (context.monitor.clone(), context.access.clone(), who.clone());
+    let advice_deadline = deadline.within(ADVICE_TIME.min(deadline.left() / 2));
     read::run(context, deadline, ReadConcern::Local, "the queries were listed", move |serving| {
         monitor.forget_dropped(&serving.engine);
         let mut shapes: Vec<_> = lock(&monitor.shapes.all).values().cloned().collect();
@@ -189,7 +212,8 @@ pub async fn list(
         });
         shapes.sort_by_key(|shape| Reverse(shape.totals.total_micros));
         shapes.truncate(if wanted.limit == 0 { MAX_SHAPES } else { wanted.limit as usize });
-        Ok(shapes.into_iter().map(|shape| shape.show(&serving.engine)).collect())
+        advise(&mut shapes, &serving.engine, advice_deadline);
+        Ok(shapes.into_iter().map(Shape::show).collect())
     })
     .await
 }

@@ -1,6 +1,6 @@
 //! The typed calls of `coffer.v1.Documents` as the monitor of queries sees them.
 
-use coffer_commands::monitor::Query;
+use coffer_commands::monitor::{Query, stop_after};
 use coffer_proto::v1;
 
 use super::stream::FindStream;
@@ -29,6 +29,7 @@ impl Monitored for v1::FindRequest {
         Query {
             filter: self.filter.clone(),
             sort: self.sort.clone(),
+            limit: stop_after(self.skip, self.limit),
             is_constrained: self.hint.is_some(),
             ..Query::default()
         }
@@ -57,7 +58,12 @@ impl Monitored for v1::CountRequest {
     type Answer = v1::CountResponse;
 
     fn query(&self) -> Query {
-        Query { filter: self.filter.clone(), is_constrained: self.hint.is_some(), ..Query::default() }
+        Query {
+            filter: self.filter.clone(),
+            limit: stop_after(self.skip, self.limit),
+            is_constrained: self.hint.is_some(),
+            ..Query::default()
+        }
     }
 
     fn returned(answer: &Self::Answer) -> u64 {
@@ -73,6 +79,7 @@ impl Monitored for v1::UpdateRequest {
         Query {
             filter: self.filter.clone(),
             sort: self.sort.clone(),
+            limit: (!self.multi).then_some(1),
             is_constrained: self.hint.is_some(),
             ..Query::default()
         }
@@ -88,7 +95,12 @@ impl Monitored for v1::DeleteRequest {
     type Answer = v1::DeleteResponse;
 
     fn query(&self) -> Query {
-        Query { filter: self.filter.clone(), is_constrained: self.hint.is_some(), ..Query::default() }
+        Query {
+            filter: self.filter.clone(),
+            limit: (!self.multi).then_some(1),
+            is_constrained: self.hint.is_some(),
+            ..Query::default()
+        }
     }
 
     fn returned(answer: &Self::Answer) -> u64 {

@@ -1,5 +1,6 @@
 //! MongoDB's commands, as a client sends them.
 
+mod advice;
 mod arguments;
 mod bad_input;
 mod bulk_databases;

@@ -3,7 +3,7 @@
 use std::fmt::Write;
 use std::time::Duration;
 
-use coffer_client::monitoring::{QueriesRequest, QueryShape, merge};
+use coffer_client::monitoring::{AdvisedIndex, QueriesRequest, QueryShape, merge};
 use serde_json::{Value, json};
 
 use super::Context;
@@ -55,18 +55,41 @@ fn text(shape: &QueryShape) -> String {
             grouped(each(shape.returned))
         ));
     }
-    lines.extend(
-        shape
-            .suggested_indexes
-            .iter()
-            .map(|key| format!("  index: coffer index create {} {}", quoted(&namespace), quoted(key))),
-    );
+    lines.extend(advised(shape).iter().map(|index| format!("  index: {}", command(shape, index))));
+    if let Some(advice) = &shape.advice {
+        lines.push(format!(
+            "  gain:  a call would examine about {} instead of {}, tried on a sample of {}",
+            grouped(advice.examined_after),
+            grouped(advice.examined_before),
+            documents(advice.sampled)
+        ));
+    }
     lines.push(format!("  id:    {}", shape.ids.join(", ")));
     // Other users chose the names, which must not steer this terminal.
     lines.iter().fold(String::new(), |mut text, line| {
         let _ = writeln!(text, "{}", line.replace(char::is_control, "\u{fffd}"));
         text
     })
+}
+
+/// Older members send only keys.
+fn advised(shape: &QueryShape) -> Vec<AdvisedIndex> {
+    let plain = |key: &String| AdvisedIndex { key: key.clone(), ..AdvisedIndex::default() };
+    shape
+        .advice
+        .clone()
+        .map_or_else(|| shape.suggested_indexes.iter().map(plain).collect(), |advice| advice.indexes)
+}
+
+fn command(shape: &QueryShape, index: &AdvisedIndex) -> String {
+    if index.hidden {
+        let (collection, name) = (json!(shape.collection), json!(index.name));
+        let unhide = format!(r#"{{"collMod": {collection}, "index": {{"name": {name}, "hidden": false}}}}"#);
+        return format!("coffer run-command {} {}", quoted(&shape.database), quoted(&unhide));
+    }
+    let namespace = quoted(&format!("{}.{}", shape.database, shape.collection));
+    let name = if index.name.is_empty() { String::new() } else { format!(" --name={}", quoted(&index.name)) };
+    format!("coffer index create {namespace} {}{name}", quoted(&index.key))
 }
 
 /// One word for a shell.
@@ -89,6 +112,12 @@ fn to_json(shape: &QueryShape) -> Value {
         "documents_examined": shape.documents_examined,
         "returned": shape.returned,
         "suggested_indexes": shape.suggested_indexes,
+        "advice": shape.advice.as_ref().map(|advice| json!({
+            "indexes": Vec::from_iter(advice.indexes.iter().map(|one| json!({ "key": one.key, "name": one.name, "hidden": one.hidden }))),
+            "examined_before": advice.examined_before,
+            "examined_after": advice.examined_after,
+            "sampled": advice.sampled,
+        })),
     })
 }
 
