@@ -108,13 +108,21 @@ impl Catalog {
     /// # Errors
     /// It fails, or is no store.
     pub fn read(store: &Store, cluster: &ClusterId) -> Result<Self> {
+        Self::read_except(store, cluster, &[])
+    }
+
+    /// Reads one store without some chains, whose objects may vanish meanwhile.
+    ///
+    /// # Errors
+    /// It fails, or is no store.
+    pub fn read_except(store: &Store, cluster: &ClusterId, skipped: &[u64]) -> Result<Self> {
         store.check()?;
         let mut catalog = Self::default();
         let folder = format!("{cluster}/");
         let ids: BTreeSet<u64> =
             store.list(&folder)?.iter().filter_map(|one| one.name.parse().ok()).collect();
         check_count(&folder, ids.len())?;
-        for id in ids {
+        for id in ids.into_iter().filter(|id| !skipped.contains(id)) {
             let place = ChainPlace { store: store.clone(), cluster: cluster.clone(), id };
             let Some(segments) = catalog.unless_unread(place.segments(), id, &[])? else { continue };
             let read = catalog.read_chain(place, &segments);

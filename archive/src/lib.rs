@@ -1,7 +1,8 @@
 //! Backups as they lie in a store. `FORMAT.md` draws the objects.
 //!
 //! ```text
-//! catalog, target, expiry     what a store holds; what restores a moment; what can go
+//! catalog, target             what a store holds; what restores a moment
+//! expiry, deletion            what can go; what an owner has ordered to go
 //! snapshot, segment           the state at one log id, in chunks; the committed log
 //! chain                       both under one key, which the customer key wraps
 //! object, head                encrypted frames; readable JSON with a checksum
@@ -23,6 +24,7 @@
 mod catalog;
 mod chain;
 mod cmks;
+mod deletion;
 mod error;
 pub mod expiry;
 mod head;
@@ -38,6 +40,7 @@ mod verify;
 pub use catalog::{Catalog, ListedChain};
 pub use chain::{Chain, ChainHead, ChainPlace};
 pub use cmks::Cmks;
+pub use deletion::Deletion;
 pub use error::ArchiveError;
 pub use hidden::hidden_text;
 pub use segment::{LogPosition, LogReader, Segment, SegmentName};

@@ -4,13 +4,15 @@ use std::sync::Arc;
 
 use coffer_proto::v1::backups_client::BackupsClient;
 use coffer_proto::v1::{
-    AcceptRestoreRequest, BackupJob, BackupStatus, ListBackupKeysRequest, ListBackupKeysResponse,
-    ListBackupsRequest, ListBackupsResponse, RestoreJob, RewrapBackupsRequest, RewrapBackupsResponse,
-    SetBackupsRequest, SetBackupsResponse, ShipLogRequest, ShowBackupsRequest, ShredBackupsRequest,
-    ShredBackupsResponse, StartBackupRequest, StartBackupTestRequest, StartRestoreRequest,
+    AcceptRestoreRequest, BackupJob, BackupStatus, DeleteBackupsRequest, DeleteBackupsResponse,
+    ListBackupKeysRequest, ListBackupKeysResponse, ListBackupsRequest, ListBackupsResponse, RestoreJob,
+    RewrapBackupsRequest, RewrapBackupsResponse, SetBackupsRequest, SetBackupsResponse, ShipLogRequest,
+    ShowBackupsRequest, ShredBackupsRequest, ShredBackupsResponse, StartBackupRequest,
+    StartBackupTestRequest, StartRestoreRequest,
 };
 
 use crate::Result;
+use crate::backups::DeletionTarget;
 use crate::call::Caller;
 use crate::operation::Plan;
 
@@ -113,6 +115,16 @@ impl BackupAdmin {
     pub async fn shred(&self, database: &str) -> Result<ShredBackupsResponse> {
         let send = |channel, request| async move { BackupsClient::new(channel).shred_backups(request).await };
         self.caller.ask_leader(Plan::ADMIN, ShredBackupsRequest { database: database.to_owned() }, send).await
+    }
+
+    /// Deletes a backup, a chain, or all that is not encrypted. If the store is slow, it goes on after the answer.
+    ///
+    /// # Errors
+    /// It doesn't exist or is locked, a restore or a backup uses it, or the store refuses.
+    pub async fn delete(&self, target: DeletionTarget) -> Result<DeleteBackupsResponse> {
+        let send =
+            |channel, request| async move { BackupsClient::new(channel).delete_backups(request).await };
+        self.caller.ask_leader(Plan::ADMIN, DeleteBackupsRequest { target: Some(target) }, send).await
     }
 
     /// Starts to restore a database or a collection under a new name; [`BackupAdmin::show`] has its outcome.

@@ -112,11 +112,12 @@ pub mod keys {
 
 /// The messages of the backup service.
 pub mod backups {
+    pub use coffer_proto::v1::delete_backups_request::Target as DeletionTarget;
     pub use coffer_proto::v1::restore_target::Target;
     pub use coffer_proto::v1::{
-        BackupInfo, BackupJob, BackupKey, BackupPolicy, BackupStatus, BackupStore, ListBackupKeysResponse,
-        ListBackupsResponse, LoggedWrite, ObjectLock, RestorableRange, RestoreJob, RestoreTarget,
-        RewrapBackupsResponse, SetBackupsRequest, SetBackupsResponse, ShredBackupsResponse,
-        StartBackupRequest, StartRestoreRequest,
+        BackupCheck, BackupInfo, BackupJob, BackupKey, BackupKeyCheck, BackupPolicy, BackupStatus,
+        BackupStore, CheckOutcome, DeleteBackupsResponse, ListBackupKeysResponse, ListBackupsResponse,
+        LoggedWrite, ObjectLock, RestorableRange, RestoreJob, RestoreTarget, RewrapBackupsResponse,
+        SetBackupsRequest, SetBackupsResponse, ShredBackupsResponse, StartBackupRequest, StartRestoreRequest,
     };
 }

@@ -232,6 +232,12 @@ groups:
         annotations:
           summary: Delete markers or overwrites hide objects of backups
           runbook_url: "{{ $externalLabels.coffer_console }}/help/CK0087"
+      - alert: CofferBackupUnencrypted
+        expr: coffer_alerts{kind="backup_unencrypted"} > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Encryption is on, but the store has backups that need no key
+          runbook_url: "{{ $externalLabels.coffer_console }}/help/CK0088"
 
   - name: coffer-admin
     rules:

@@ -62,6 +62,8 @@ impl ManifestHead {
             cmk_arn: chain.cmk().map(ToString::to_string).unwrap_or_default(),
             left_out: self.left_out,
             description: self.description.clone(),
+            key_check: None,
+            locked_until_ms: 0,
         }
     }
 

@@ -192,6 +192,19 @@ impl Store {
         Ok(listed)
     }
 
+    /// Whether any object is listed below a folder. A directory can have empty folders, from writes that failed.
+    ///
+    /// # Errors
+    /// The store fails.
+    pub fn has_objects(&self, folder: &str) -> Result<bool> {
+        for Listed { name, size } in self.list(folder)? {
+            if size.is_some() || self.has_objects(&format!("{folder}{name}/"))? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     /// Deletes an object.
     ///
     /// # Errors

@@ -1,6 +1,7 @@
 //! Backups written to a store in memory, which can fail in the ways of real ones, and read back.
 
 mod damage;
+mod deletion;
 mod expiry;
 mod keys;
 mod memory;

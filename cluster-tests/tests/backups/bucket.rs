@@ -62,6 +62,25 @@ fn objects(cluster: &Cluster, part: &str) -> Vec<String> {
     keys.filter(|key| key.contains(part) && !key.contains("/probes/")).map(str::to_owned).collect()
 }
 
+/// Uploads a text object again as one part. As under SSE-KMS, the same bytes then have another ETag.
+fn copy_with_another_tag(cluster: &Cluster, key: &str) -> anyhow::Result<()> {
+    let s3 = |method, query: &str, body: &str| {
+        cluster.aws().owner().s3(&format!("{method} /backups/{key}{query}"), "", body)
+    };
+    let element = |text: &str, name: &str| {
+        let rest = text.split(&format!("<{name}>")).nth(1).with_context(|| format!("{name} in {text}"))?;
+        anyhow::Ok(rest.split('<').next().unwrap_or_default().to_owned())
+    };
+    let upload = format!("?uploadId={}", element(&s3("POST", "?uploads", ""), "UploadId")?);
+    s3("PUT", &format!("{upload}&partNumber=1"), &s3("GET", "", ""));
+    let tag = element(&s3("GET", &upload, ""), "ETag")?;
+    let parts = format!("<Part><PartNumber>1</PartNumber><ETag>{tag}</ETag></Part>");
+    s3("POST", &upload, &format!("<CompleteMultipartUpload>{parts}</CompleteMultipartUpload>"));
+    let versions = cluster.aws().owner().s3(&format!("GET /backups?versions&prefix={key}"), "", "");
+    assert!(versions.matches("<ETag>").count() == 2 && element(&versions, "ETag")? != tag, "{versions}");
+    Ok(())
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn deletions_and_overwrites_hide_no_locked_backup() -> anyhow::Result<()> {
     let mut cluster = start("backup-hidden").await?;
@@ -81,6 +100,7 @@ async fn deletions_and_overwrites_hide_no_locked_backup() -> anyhow::Result<()> 
     assert!(tool(&cluster, "verify", &[], 65).await?.contains("CK0087"));
     alert(&cluster, "backup_hidden", true).await?;
     tool(&cluster, "undelete", &[], 0).await?;
+    copy_with_another_tag(&cluster, &objects(&cluster, "/chain.1.json")[0])?;
     tool(&cluster, "verify", &[], 0).await?;
     alert(&cluster, "backup_hidden", false).await?;
 
@@ -117,6 +137,16 @@ async fn a_lock_that_is_turned_on_starts_a_locked_chain() -> anyhow::Result<()> 
     for key in chain {
         assert!(owner.s3(&format!("GET /backups/{key}?retention"), "", "").contains("COMPLIANCE"), "{key}");
     }
+
+    let delete = async |id: u64| cluster.coffer(&["backup", "delete", &id.to_string(), "--yes"]).await;
+    let refused = delete(newest.id).await?;
+    assert!(refused.status != 0 && refused.stderr.contains("is locked in the store until"), "{refused:?}");
+    // The lock holds the end of the older chain's log, which only the store knows.
+    run(&cluster, &["backup", "flush"]).await?;
+    let refused = delete(unlocked).await?;
+    assert!(refused.status != 0 && refused.stderr.contains("the store refuses"), "{refused:?}");
+    assert_eq!(cluster.client()?.backups().list(None).await?.backups.len(), 2);
+    run(&cluster, &["restore", "shop", "--as", "back", "--backup", &unlocked.to_string()]).await?;
     finish(cluster, &[])
 }
 

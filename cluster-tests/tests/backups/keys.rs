@@ -3,12 +3,13 @@
 use std::collections::BTreeSet;
 
 use anyhow::Context;
+use coffer_client::backups::{BackupCheck, CheckOutcome};
 use coffer_cluster_tests::dev_kms::{HOME_REGION, OTHER_REGION};
 use coffer_cluster_tests::{Cluster, wait_for};
 use coffer_keyring::kms::local::LocalKmsAdmin;
 use coffer_keyring::kms::{KeyArn, Region};
 
-use super::{SOON, alert, back_up, builder, finish, idle, newer, run};
+use super::{SOON, alert, back_up, builder, finish, idle, mount, newer, run};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_tool_opens_a_backup_while_its_key_is_disabled() -> anyhow::Result<()> {
@@ -104,14 +105,29 @@ async fn replace_key(cluster: &Cluster, last_backup: u64) -> anyhow::Result<KeyA
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_old_key_that_backups_need_is_watched() -> anyhow::Result<()> {
     let cluster = builder("backup-watched").members(1).start().await?;
-    back_up(&cluster).await?;
+    let store = back_up(&cluster).await?;
     replace_key(&cluster, idle(&cluster).await?).await?;
     // After the look at the stores that follows a backup.
     run(&cluster, &["backup", "list"]).await?;
     cluster.kms().disable()?;
     alert(&cluster, "backup_key_unusable", true).await?;
+    let listed = cluster.client()?.backups().list(None).await?;
+    let outcomes = listed.backups.iter().map(|backup| backup.key_check.as_ref().map(BackupCheck::outcome));
+    assert_eq!(Vec::from_iter(outcomes), [Some(CheckOutcome::Bad), Some(CheckOutcome::Good)]);
+    assert!(listed.ranges.iter().all(|range| range.from_index >= listed.backups[1].log_index), "{listed:?}");
+    assert!(run(&cluster, &["backup", "list"]).await?.contains("KEY UNUSABLE"));
+    assert!(run(&cluster, &["backup", "progress"]).await?.contains("can't be opened with"));
     cluster.kms().enable()?;
     alert(&cluster, "backup_key_unusable", false).await?;
+
+    mount(&store, false)?;
+    let keys = cluster.client()?.backups().keys().await?.keys;
+    assert!(
+        keys.iter()
+            .all(|key| key.check.as_ref().is_some_and(|check| check.outcome() == CheckOutcome::Unknown))
+    );
+    assert!(cluster.coffer(&["backup", "list"]).await?.stdout.contains("it is unknown which backups"));
+    mount(&store, true)?;
     finish(cluster, &["CK0083"])
 }
 

@@ -1,6 +1,7 @@
 //! Backups and restores. The format, and stores that misbehave, are tested in `coffer-archive`.
 
 mod bucket;
+mod deleting;
 mod keys;
 mod kinds;
 mod moments;

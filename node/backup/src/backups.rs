@@ -18,6 +18,7 @@ use tokio::sync::watch;
 
 use crate::error::{Result, refuse};
 use crate::leader::Leading;
+use crate::record::pending_deletions;
 
 /// This member's own settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -143,11 +144,14 @@ impl Backups {
         Ok(lock(&self.chains).entry(id).or_insert(chain).clone())
     }
 
-    /// What all stores hold. A chain that has backups, but that this replica set didn't create, is left out. Blocks.
+    /// What all stores hold. A chain that has backups, but that this replica set didn't create, is left out, and so is
+    /// what is being deleted. Blocks.
     pub(crate) fn catalog(&self, record: &BackupRecord) -> Result<Catalog> {
         let mut catalog = Catalog::default();
+        let cluster = &self.keys.member.identity().cluster_id;
+        let going: Vec<_> = pending_deletions(record).filter(|one| one.whole).map(|one| one.chain).collect();
         for store in record.stores.iter().rev() {
-            let read = Catalog::read(&self.store(record, store.id)?, &self.keys.member.identity().cluster_id);
+            let read = Catalog::read_except(&self.store(record, store.id)?, cluster, &going);
             let chains = record.chains.iter().filter(|chain| chain.store == store.id);
             catalog.merge(read, chains.map(|chain| chain.id).max().unwrap_or(0));
         }
@@ -156,6 +160,11 @@ impl Backups {
             Some(chain) => chain.cmk_arn.is_empty() == listed.head.cmk().is_none(),
             None => listed.backups.is_empty(),
         });
+        for listed in &mut catalog.chains {
+            listed
+                .backups
+                .retain(|backup| pending_deletions(record).all(|one| !one.backups.contains(&backup.id)));
+        }
         Ok(catalog)
     }
 

@@ -13,11 +13,13 @@
 //! - Only applied entries are shipped, and no member purges an entry before that, up to its limit.
 //! - A chain is in the record before anything is written to it, and until its head is gone from the store. A customer
 //!   key that the record doesn't name is therefore not needed.
+//! - A deletion is in the record before any object goes. From then on, no call or job sees its backups.
 //! - No failure of the store or of KMS delays a write.
 
 mod backups;
 pub mod calls;
 mod changes;
+mod checks;
 mod error;
 mod extract;
 mod leader;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use coffer_keys::rotation::read_backups;
-use coffer_proto::internal::v1::{BackupRecord, ChainRecord, OpenChain};
+use coffer_proto::internal::v1::{BackupRecord, ChainRecord, DeletionRecord, OpenChain};
 use coffer_replica::system_records::{PutError, put};
 use coffer_replica::{Deadline, LeaderHint, ServiceError, Serving, Uncertainty, linearize};
 use coffer_storage::raft::wire::FORMAT;
@@ -75,6 +75,24 @@ pub(crate) fn open_chains(
     record: &BackupRecord,
 ) -> impl DoubleEndedIterator<Item = (&ChainRecord, &OpenChain)> {
     record.chains.iter().filter_map(|chain| Some((chain, chain.open.as_ref()?)))
+}
+
+/// The chains whose backups and log need no key.
+pub(crate) fn plain_chains(record: &BackupRecord) -> impl Iterator<Item = &ChainRecord> {
+    record.chains.iter().filter(|chain| chain.cmk_arn.is_empty())
+}
+
+/// The deletions that have not ended.
+pub(crate) fn pending_deletions(record: &BackupRecord) -> impl Iterator<Item = &DeletionRecord> {
+    record.deletions.iter().filter(|deletion| deletion.ended_ms == 0)
+}
+
+/// Removes the former stores that have no chains.
+pub(crate) fn drop_empty_stores(record: &mut BackupRecord) {
+    let current = record.stores.last().map(|store| store.id);
+    record.stores.retain(|store| {
+        Some(store.id) == current || record.chains.iter().any(|chain| chain.store == store.id)
+    });
 }
 
 /// The next id: the time, unless the clock was set back.

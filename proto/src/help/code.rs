@@ -182,6 +182,8 @@ table! {
         "run `cofferd restore` again, with the same --at on every machine";
     BackupHidden "CK0087" "backup-hidden" "somebody has deleted or overwritten objects of backups"
         "find out who it was, and run `cofferd backup undelete URL`";
+    BackupUnencrypted "CK0088" "backup-unencrypted" "encryption is on, but the store has backups that need no key"
+        "delete them with `coffer backup delete --unencrypted`";
 
     // The console and monitoring.
     MemberDown "CK0090" "member-down" "a member is down"

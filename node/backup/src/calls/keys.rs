@@ -1,23 +1,25 @@
 //! Which customer keys backups need; rewraps; and the destruction of a dropped database's keys.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use coffer_archive::{ArchiveError, Catalog, Chain, ListedChain, Manifest, time_text};
 use coffer_keyring::DatabaseId;
-use coffer_keyring::kms::KeyArn;
+use coffer_keyring::kms::{KeyArn, KmsErrorClass};
 use coffer_keys::rotation::plan::{backup_cmks, is_same_key};
 use coffer_proto::internal::v1::{BackupRecord, ChainRecord};
 use coffer_proto::v1::{
-    BackupKey, ListBackupKeysResponse, ObjectLock, RewrapBackupsRequest, RewrapBackupsResponse,
-    ShredBackupsResponse,
+    BackupCheck, BackupKey, CheckOutcome, ListBackupKeysResponse, ObjectLock, RewrapBackupsRequest,
+    RewrapBackupsResponse, ShredBackupsResponse,
 };
 use coffer_replica::{Deadline, Serving, now_ms};
 
 use super::settings::invalid;
 use super::{leading, take_turn};
 use crate::backups::Backups;
+use crate::checks::found;
 use crate::error::{Result, blocking, refuse};
+use crate::leader::needed_keys::needed;
 use crate::leader::wanted_cmk;
 use crate::record::{self, edit, open_chains, require_store};
 
@@ -32,21 +34,18 @@ pub async fn list_keys(backups: &Arc<Backups>, deadline: &Deadline) -> Result<Li
     let current = wanted_cmk(&backups, &serving)?.map(|cmk| cmk.to_string());
     blocking(move || {
         let (catalog, _turn) = (backups.catalog(&record)?, turn);
-        let (failed, infos) = (check_keys(&backups, &record, &catalog), catalog.infos());
-        let keys = backup_cmks(&record).into_iter().map(|(cmk_arn, kept_until_ms)| BackupKey {
-            current: current.as_ref().is_some_and(|current| is_same_key(current, &cmk_arn)),
-            backups: infos
-                .iter()
-                .filter(|info| is_same_key(&info.cmk_arn, &cmk_arn))
-                .map(|info| info.id)
-                .collect(),
-            kept_until_ms,
-            problem: failed
-                .iter()
-                .find(|(cmk, _)| is_same_key(cmk, &cmk_arn))
-                .map(|(_, error)| error.to_string())
-                .unwrap_or_default(),
-            cmk_arn,
+        let infos = catalog.infos();
+        let keys = backup_cmks(&record).into_iter().map(|(cmk_arn, kept_until_ms)| {
+            let check = check_key(&backups, &record, &catalog, &cmk_arn);
+            let own = infos.iter().filter(|info| is_same_key(&info.cmk_arn, &cmk_arn));
+            BackupKey {
+                current: current.as_ref().is_some_and(|current| is_same_key(current, &cmk_arn)),
+                backups: own.map(|info| info.id).collect(),
+                kept_until_ms,
+                problem: check.as_ref().map(|check| check.reason.clone()).unwrap_or_default(),
+                check,
+                cmk_arn,
+            }
         });
         backups.leading.survey.notify_one();
         backups.leading.try_keys.notify_one();
@@ -58,16 +57,23 @@ pub async fn list_keys(backups: &Arc<Backups>, deadline: &Deadline) -> Result<Li
     .await
 }
 
-/// Has KMS unwrap the key of every chain with backups. Returns the customer keys with which that fails. Blocks.
-fn check_keys(backups: &Backups, record: &BackupRecord, catalog: &Catalog) -> BTreeMap<String, ArchiveError> {
-    let (cmks, mut failed) = (backups.cmks(record), BTreeMap::new());
-    for chain in catalog.chains.iter().filter(|chain| !chain.backups.is_empty()) {
-        let cmk = chain.head.cmk().map(ToString::to_string).unwrap_or_default();
-        if !failed.contains_key(&cmk) {
-            failed.extend(chain.open(&cmks).err().map(|error| (cmk, error)));
+/// Has KMS unwrap the key of every chain with backups under `cmk`; `None` if there is nothing to unwrap. Blocks.
+fn check_key(backups: &Backups, record: &BackupRecord, catalog: &Catalog, cmk: &str) -> Option<BackupCheck> {
+    let (cmks, mut check) = (backups.cmks(record), None);
+    let needed = needed(record).into_iter().filter(|(arn, _)| is_same_key(arn, cmk));
+    for chain in needed.flat_map(|(_, chains)| chains) {
+        let listed = catalog.chains.iter().find(|listed| listed.head.id == chain.id);
+        match listed.map(|listed| listed.open(&cmks)) {
+            Some(Ok(_)) => check = check.or_else(|| Some(found(CheckOutcome::Good, ""))),
+            Some(Err(error)) => {
+                let is_outage = matches!(&error, ArchiveError::Kms { source, .. }
+                    if matches!(source.class, KmsErrorClass::Unreachable | KmsErrorClass::NoVerdict));
+                return Some(found(if is_outage { CheckOutcome::Unknown } else { CheckOutcome::Bad }, error));
+            }
+            None => check = Some(found(CheckOutcome::Unknown, format!("chain {} can't be listed", chain.id))),
         }
     }
-    failed
+    check
 }
 
 /// Moves closed chains to another customer key. After a failure, the same call continues.

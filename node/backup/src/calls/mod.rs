@@ -1,6 +1,7 @@
 //! The calls of the service `coffer.v1.Backups`, on the leader.
 
 mod around;
+mod delete;
 mod keys;
 mod restore;
 mod settings;
@@ -12,6 +13,7 @@ use coffer_replica::{Deadline, ServiceError, Serving, refuse_unless_leader};
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::timeout_at;
 
+pub use delete::delete;
 pub use keys::{list_keys, rewrap, shred};
 pub use restore::{accept_restore, start_restore};
 pub use settings::{set, start_backup, start_test};

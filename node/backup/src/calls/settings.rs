@@ -22,7 +22,7 @@ use crate::leader::schedule::{self, Moment};
 use crate::leader::wanted_cmk;
 use crate::peers;
 use crate::policy::{HOUR_MS, Policy, check_keep, millis};
-use crate::record::{self, edit, next_id, open_chains, policy, require_store};
+use crate::record::{self, edit, next_id, open_chains, plain_chains, policy, require_store};
 
 /// Most stores with backups at a time.
 const MAX_STORES: usize = 4;
@@ -98,6 +98,12 @@ pub async fn set(
         Ok(())
     };
     let (record, ()) = edit(&serving, change).await?;
+    if plain_chains(&record).count() < plain_chains(&before).count() && forgotten.is_some() {
+        warnings.push(
+            "the forgotten store had backups without encryption: if it still exists, delete them there (CK0088)"
+                .to_owned(),
+        );
+    }
     // Those of the last look may be of other credentials.
     let status = BackupStatus { warnings: Vec::new(), ..status(backups, &serving, record)? };
     backups.audit(format!(
@@ -215,6 +221,7 @@ fn forget(record: &mut BackupRecord, url: &str) -> Result<()> {
     })?;
     record.stores.retain(|store| store.id != id);
     record.chains.retain(|chain| chain.store != id);
+    record.deletions.retain(|deletion| deletion.store != id);
     Ok(())
 }
 

@@ -4,18 +4,25 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use coffer_proto::internal::v1::{BackupRecord, JobRecord};
-use coffer_proto::v1::{BackupJob, BackupStatus, ListBackupsRequest, ListBackupsResponse};
+use coffer_proto::v1::{BackupJob, BackupStatus, CheckOutcome, ListBackupsRequest, ListBackupsResponse};
 use coffer_replica::{Deadline, Serving};
+use tokio::time::timeout_at;
 
 use super::around::around;
+use super::delete::locked_until_ms;
 use super::{leading, take_turn};
 use crate::backups::{Backups, lock};
+use crate::checks;
 use crate::error::{Result, blocking, refuse};
+use crate::leader::deletions;
 use crate::leader::schedule::next_backup_ms;
-use crate::record::{self, open_chains, policy, require_store};
+use crate::record::{self, open_chains, pending_deletions, plain_chains, policy, require_store};
 
 /// How long a list of writes waits for the latest ones to be shipped.
 const SHIPMENT: Duration = Duration::from_secs(5);
+
+/// How long a list waits for the first try of a key.
+const FIRST_TRY: Duration = Duration::from_secs(3);
 
 /// The settings and the progress.
 ///
@@ -48,6 +55,10 @@ pub(super) fn status(backups: &Backups, serving: &Serving, mut record: BackupRec
     problems.extend(Some(record.damage.clone()).filter(|damage| !damage.is_empty()));
     let hidden = lock(&leading.hidden).clone();
     problems.extend(hidden.problem);
+    let keys = checks::of_keys(backups, &record);
+    let bad = keys.iter().filter(|key| checks::outcome(key) == CheckOutcome::Bad);
+    problems.extend(bad.filter_map(checks::key_text));
+    let store_check = (!record.stores.is_empty()).then(|| checks::of_stores(backups, &record));
     let store = record.stores.pop().and_then(|store| store.location);
     Ok(BackupStatus {
         next_backup_ms: if store.is_none() || policy.paused { 0 } else { next_backup_ms(&record) },
@@ -57,7 +68,11 @@ pub(super) fn status(backups: &Backups, serving: &Serving, mut record: BackupRec
             .job
             .as_ref()
             .map(|job| BackupJob { read_bytes: *lock(&leading.read_bytes), ..public_job(job) }),
-        newest: record.newest,
+        unencrypted_chains: plain_chains(&record).map(|chain| chain.id).collect(),
+        deleting_chains: pending_deletions(&record).map(|deletion| deletion.chain).collect(),
+        newest: record.newest.map(|newest| checks::with_key(&keys, newest)),
+        keys,
+        store_check,
         shipped_index: shipped.index,
         shipped_ms: shipped.until_ms,
         tested_job: record.tested_job,
@@ -99,10 +114,11 @@ pub async fn list(
         let shipped = backups.leading.ship_now(&deadline.within(SHIPMENT)).await;
         warnings.extend(shipped.err().map(|error| format!("the latest writes may be missing: {error}")));
     }
+    try_new_keys(backups, &serving, &deadline.within(FIRST_TRY)).await?;
     let turn = take_turn(backups, deadline).await?;
     let (backups, record) = (backups.clone(), record::latest(&serving).await?);
     blocking(move || {
-        let (catalog, _turn) = (backups.catalog(&record)?, turn);
+        let (mut catalog, _turn) = (backups.catalog(&record)?, turn);
         let (around, unlisted) = match request.around_ms {
             0 => Default::default(),
             time_ms => around(&catalog, &backups.cmks(&record), &serving.engine, time_ms),
@@ -110,8 +126,24 @@ pub async fn list(
         let hidden = lock(&backups.leading.hidden).clone();
         warnings.extend(unlisted.into_iter().chain(hidden.problem).chain(hidden.warnings));
         warnings.extend(catalog.archived.iter().map(ToString::to_string));
+        let keys = checks::of_keys(&backups, &record);
+        warnings.extend(keys.iter().filter_map(checks::key_text));
+        let pending = pending_deletions(&record).map(deletions::describe);
+        warnings
+            .extend(pending.map(|what| format!("the store still has parts of {what}: the deletion goes on")));
+        let mut infos: Vec<_> =
+            catalog.infos().into_iter().map(|info| checks::with_key(&keys, info)).collect();
+        for ((listed, _), info) in catalog.backups().zip(&mut infos) {
+            let chain = record.chains.iter().find(|chain| chain.id == listed.head.id);
+            info.locked_until_ms = chain.map_or(0, |chain| locked_until_ms(chain, listed, info.id));
+        }
+        catalog.chains.retain(|listed| {
+            let check = listed.head.cmk().and_then(|cmk| checks::of_key(&keys, &cmk.to_string()));
+            check.is_none_or(|check| check.outcome() != CheckOutcome::Bad)
+        });
         Ok(ListBackupsResponse {
-            backups: catalog.infos(),
+            backups: infos,
+            keys,
             ranges: catalog.ranges(),
             problems: catalog.problems.iter().map(ToString::to_string).collect(),
             around,
@@ -119,4 +151,19 @@ pub async fn list(
         })
     })
     .await
+}
+
+/// Waits until each needed key was tried, which it is not just after an election or the first backup under it.
+async fn try_new_keys(backups: &Backups, serving: &Serving, deadline: &Deadline) -> Result<()> {
+    loop {
+        let tried = backups.leading.keys_tried.notified();
+        let keys = checks::of_keys(backups, &record::read(&serving.engine)?);
+        if keys.iter().flat_map(|key| &key.check).all(|check| check.checked_ms != 0) {
+            return Ok(());
+        }
+        backups.leading.try_keys.notify_one();
+        if timeout_at(deadline.at(), tried).await.is_err() {
+            return Ok(());
+        }
+    }
 }

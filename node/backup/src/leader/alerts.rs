@@ -8,10 +8,10 @@ use coffer_proto::internal::v1::BackupRecord;
 use coffer_replica::{Serving, now_ms};
 use metrics::gauge;
 
-use super::{BACKUP_TIME, Task};
+use super::{BACKUP_TIME, Task, is_encrypted};
 use crate::backups::{Backups, lock};
 use crate::error::Result;
-use crate::record::policy;
+use crate::record::{plain_chains, policy};
 
 /// Intervals of shipping after which a failure is an alert: a minute by default.
 const PATIENCE: u32 = 6;
@@ -49,6 +49,9 @@ pub(super) fn raise(backups: &Backups, serving: &Serving, record: &BackupRecord)
         Some(record.damage.clone()).filter(|what| !what.is_empty()).or(untested),
     );
 
+    let plain = is_encrypted(serving)?.then(|| plain_text(record)).flatten();
+    alerts.set_of_set(AlertKind::BackupUnencrypted, plain);
+
     let restored = serving.engine.unaccepted_restore()?;
     let waits = restored.map(|origin| {
         format!("documents don't expire until `coffer restore accept`: this is a restore of {origin}")
@@ -57,4 +60,16 @@ pub(super) fn raise(backups: &Backups, serving: &Serving, record: &BackupRecord)
 
     gauge!(BACKUP_TIME).set(record.newest.as_ref().map_or(0, |backup| backup.time_ms / 1000) as f64);
     Ok(())
+}
+
+fn plain_text(record: &BackupRecord) -> Option<String> {
+    let until_ms = plain_chains(record).map(|chain| chain.kept_until_ms).max()?;
+    let stores =
+        record.stores.iter().filter(|store| plain_chains(record).any(|chain| chain.store == store.id));
+    let urls: Vec<_> = stores.filter_map(|store| Some(store.location.as_ref()?.url.as_str())).collect();
+    let kept = if until_ms == 0 { String::new() } else { format!(", kept until {}", time_text(until_ms)) };
+    Some(format!(
+        "backups or log that were stored with encryption off are readable without a key in {}{kept}",
+        urls.join(", ")
+    ))
 }

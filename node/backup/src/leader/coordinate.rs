@@ -252,6 +252,7 @@ impl Coordinator<'_> {
                     "stored a backup"
                 );
                 self.backups.leading.survey.notify_one();
+                self.backups.leading.try_keys.notify_one();
             }
             Outcome::Passed(id) => tracing::info!(id, "a backup passed its test"),
             Outcome::Failed(why) | Outcome::Damaged(why) => {

@@ -24,6 +24,8 @@ const COMPLETE: Duration = Duration::from_secs(3600);
 /// What the last complete look has found.
 #[derive(Clone, Default)]
 pub(crate) struct Hidden {
+    /// False before the first one.
+    pub(crate) is_known: bool,
     pub(crate) problem: Option<String>,
     /// Of stores in which it can't see everything.
     pub(crate) warnings: Vec<String>,
@@ -90,7 +92,7 @@ fn look(backups: &Backups, record: &BackupRecord) -> Result<Hidden> {
             example = example.or_else(|| Some((store.id, names.first()?.clone())));
         }
     }
-    Ok(Hidden { problem: hidden_text(&names), warnings, example })
+    Ok(Hidden { is_known: true, problem: hidden_text(&names), warnings, example })
 }
 
 fn warnings(backups: &Backups, record: &BackupRecord) -> Vec<String> {

@@ -2,11 +2,12 @@
 
 mod alerts;
 mod coordinate;
+pub(crate) mod deletions;
 mod hidden;
-mod needed_keys;
+pub(crate) mod needed_keys;
 pub(crate) mod schedule;
 mod ship;
-mod survey;
+pub(crate) mod survey;
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -15,6 +16,7 @@ use std::time::{Duration, Instant};
 
 use coffer_keyring::kms::KeyArn;
 use coffer_keys::rotation::ordered_encryption;
+use coffer_proto::v1::BackupCheck;
 use coffer_replica::{Deadline, LeadershipWatch, ServiceError, Serving, now_ms};
 use metrics::gauge;
 use tokio::sync::{Notify, watch};
@@ -47,6 +49,11 @@ pub(crate) struct Leading {
     pub(crate) survey: Notify,
     /// Asks for a try of the customer keys.
     pub(crate) try_keys: Notify,
+    /// The last try of each key, and the notice that a round of tries has ended.
+    pub(crate) key_checks: Mutex<BTreeMap<String, BackupCheck>>,
+    pub(crate) keys_tried: Notify,
+    /// The last look at the stores.
+    pub(crate) surveyed: Mutex<Option<BackupCheck>>,
     /// What is hidden in the stores, and the request to look again.
     pub(crate) hidden: Mutex<hidden::Hidden>,
     pub(crate) look_for_hidden: Notify,
@@ -69,6 +76,7 @@ pub(crate) enum Task {
     Job,
     Chain,
     Survey,
+    Deletion,
 }
 
 impl Leading {
@@ -99,10 +107,15 @@ impl Leading {
     }
 }
 
-/// The customer key of new backups; `None` with encryption off. An order counts at once, so that no backup is taken
-/// without encryption while the members still encrypt their data.
+/// Whether new backups are encrypted. An order counts at once, so that no backup is taken without encryption while the
+/// members still encrypt their data.
+pub(crate) fn is_encrypted(serving: &Serving) -> Result<bool> {
+    Ok(ordered_encryption(&serving.engine)?.unwrap_or(serving.keyring.encryption_enabled()))
+}
+
+/// The customer key of new backups; `None` with encryption off.
 pub(crate) fn wanted_cmk(backups: &Backups, serving: &Serving) -> Result<Option<KeyArn>> {
-    if !ordered_encryption(&serving.engine)?.unwrap_or(serving.keyring.encryption_enabled()) {
+    if !is_encrypted(serving)? {
         return Ok(None);
     }
     backups.keys.access.cmk().map(Some).ok_or_else(|| refuse("the replica set has no customer key yet"))
@@ -123,7 +136,10 @@ pub(crate) async fn lead(backups: &Arc<Backups>, serving: &Arc<Serving>) -> Infa
             never = survey::run(backups, serving) => match never {},
             never = hidden::run(backups, serving) => match never {},
             never = needed_keys::run(backups, serving) => match never {},
+            never = deletions::run(backups, serving) => match never {},
         }
+        lock(&backups.leading.key_checks).clear();
+        *lock(&backups.leading.surveyed) = None;
         *lock(&backups.leading.hidden) = hidden::Hidden::default();
         lock(&backups.leading.problems).clear();
         backups.leading.shipped.send_replace(Shipped::default());

@@ -11,15 +11,17 @@ use coffer_keyring::kms::{KmsError, KmsErrorClass};
 use coffer_keys::alerts::AlertKind;
 use coffer_keys::rotation::plan::is_same_key;
 use coffer_proto::internal::v1::{BackupRecord, ChainRecord};
+use coffer_proto::v1::{BackupCheck, CheckOutcome};
 use coffer_replica::Serving;
 use tokio::time::timeout;
 
-use crate::backups::Backups;
+use crate::backups::{Backups, lock};
+use crate::checks::found;
 use crate::error::{BackupError, Result, blocking};
-use crate::record;
+use crate::record::{self, pending_deletions};
 
 /// Intervals of shipping between two tries of a key: 30 seconds by default, as for the members' own key.
-const PERIOD: u32 = 3;
+pub(crate) const PERIOD: u32 = 3;
 
 #[derive(Default)]
 struct Tries {
@@ -35,6 +37,16 @@ struct Tried {
     /// Refusals in a row, and the reason of the last.
     refusals: u32,
     why: String,
+    check: BackupCheck,
+}
+
+impl Tried {
+    /// A try has told nothing: a refusal stands, and a success no longer counts.
+    fn doubt(&mut self, why: impl ToString) {
+        if self.refusals == 0 {
+            self.check = found(CheckOutcome::Unknown, why);
+        }
+    }
 }
 
 pub(super) async fn run(backups: &Arc<Backups>, serving: &Serving) -> Infallible {
@@ -43,6 +55,9 @@ pub(super) async fn run(backups: &Arc<Backups>, serving: &Serving) -> Infallible
         if let Ok(record) = record::read(&serving.engine) {
             let (shared, read) = (backups.clone(), record.clone());
             tries = blocking(move || Ok(tries.try_all(&shared, &read))).await.unwrap_or_default();
+            let checks = tries.keys.iter().map(|(cmk, tried)| (cmk.clone(), tried.check.clone()));
+            *lock(&backups.leading.key_checks) = checks.collect();
+            backups.leading.keys_tried.notify_waiters();
             tries.raise(backups, &record);
         }
         drop(timeout(backups.limits.ship_interval * PERIOD, backups.leading.try_keys.notified()).await);
@@ -50,9 +65,12 @@ pub(super) async fn run(backups: &Arc<Backups>, serving: &Serving) -> Infallible
 }
 
 /// The chains with backups, by their keys.
-fn needed(record: &BackupRecord) -> BTreeMap<&str, Vec<&ChainRecord>> {
+pub(crate) fn needed(record: &BackupRecord) -> BTreeMap<&str, Vec<&ChainRecord>> {
     let mut keys = BTreeMap::<_, Vec<_>>::new();
-    for chain in record.chains.iter().filter(|chain| chain.kept_until_ms != 0 && !chain.cmk_arn.is_empty()) {
+    let stays =
+        |chain: &&ChainRecord| pending_deletions(record).all(|one| !one.whole || one.chain != chain.id);
+    let chains = record.chains.iter().filter(stays);
+    for chain in chains.filter(|chain| chain.kept_until_ms != 0 && !chain.cmk_arn.is_empty()) {
         keys.entry(chain.cmk_arn.as_str()).or_default().push(chain);
     }
     keys
@@ -72,21 +90,31 @@ impl Tries {
                 Ok(()) => None,
                 Err(BackupError::Archive(ArchiveError::Kms { source, .. })) => match source.class {
                     KmsErrorClass::Denied | KmsErrorClass::Misconfigured => Some(reason(&source)),
-                    KmsErrorClass::Unreachable | KmsErrorClass::NoVerdict => continue,
-                },
-                // Without a head, as of an archived chain, only the key's state is known.
-                Err(_) => match revoked_state(backups, cmk) {
-                    // Another chain of it may have one.
-                    None if !tried.why.starts_with(STATE) => {
-                        tried.turn += 1;
+                    KmsErrorClass::Unreachable | KmsErrorClass::NoVerdict => {
+                        tried.doubt(reason(&source));
                         continue;
                     }
-                    state => state.map(|state| format!("{STATE}{state}")),
+                },
+                // Without a head, as of an archived chain, only the key's state is known.
+                Err(error) => match revoked_state(backups, cmk) {
+                    // Another chain of it may have one.
+                    None => {
+                        if tried.why.starts_with(STATE) {
+                            *tried = Tried { turn, ..Tried::default() };
+                        }
+                        tried.turn += 1;
+                        tried.doubt(error);
+                        continue;
+                    }
+                    Some(state) => Some(format!("{STATE}{state}")),
                 },
             };
             *tried = match why {
-                Some(why) => Tried { turn, refusals: tried.refusals.saturating_add(1), why },
-                None => Tried { turn: turn + 1, ..Tried::default() },
+                Some(why) => {
+                    let check = found(CheckOutcome::Bad, &why);
+                    Tried { turn, refusals: tried.refusals.saturating_add(1), why, check }
+                }
+                None => Tried { turn: turn + 1, check: found(CheckOutcome::Good, ""), ..Tried::default() },
             };
         }
         self

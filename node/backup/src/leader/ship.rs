@@ -18,7 +18,7 @@ use super::{BACKUP_LAG, RETRY, Shipped, Task, schedule};
 use crate::backups::Backups;
 use crate::error::{BackupError, Result, blocking};
 use crate::peers::{self, SEGMENT_BYTES};
-use crate::record::{self, RAFT_LIMIT, edit, open_chains};
+use crate::record::{self, RAFT_LIMIT, edit, open_chains, policy};
 
 /// How often the size of the unshipped log is checked.
 const LOOK: Duration = Duration::from_millis(100);
@@ -53,7 +53,9 @@ struct Shipper<'a> {
 pub(super) async fn run(backups: &Arc<Backups>, serving: &Arc<Serving>) -> Infallible {
     let (shipper, mut cursors) = (Shipper { backups, serving }, HashMap::new());
     let (mut changes, mut wanted) = (serving.engine.system_changes(), backups.leading.wanted_ms.subscribe());
-    let mut complete_ms = now_ms();
+    // Until the store has answered, a new leader knows only of the newest backup.
+    let newest = record::read(&serving.engine).ok().and_then(|record| record.newest);
+    let mut complete_ms = newest.map_or_else(now_ms, |backup| backup.time_ms);
     loop {
         changes.mark_unchanged();
         let wanted_ms = *wanted.borrow_and_update();
@@ -66,16 +68,21 @@ pub(super) async fn run(backups: &Arc<Backups>, serving: &Arc<Serving>) -> Infal
                 cursor.problem = shipper.ship(&record, chain.id, open, cursor).await.err();
             }
         }
-        shipper.publish(&cursors, &mut complete_ms);
+        shipper.publish(&record, &cursors, &mut complete_ms);
         if cursors.values().any(|cursor| cursor.is_behind) {
             continue;
         }
         tokio::select! {
-            () = sleep(LOOK), if !cursors.is_empty() => {}
+            () = sleep(LOOK), if !is_off(&record) => {}
             _ = changes.changed() => {}
             _ = wanted.changed() => {}
         }
     }
+}
+
+/// Whether nothing is meant to be stored. Otherwise writes also lag while no chain can take them.
+fn is_off(record: &BackupRecord) -> bool {
+    record.stores.is_empty() || policy(record).paused
 }
 
 impl Shipper<'_> {
@@ -214,7 +221,7 @@ impl Shipper<'_> {
     }
 
     /// `complete_ms`: the last time at which everything is known to have been in the store.
-    fn publish(&self, cursors: &HashMap<u64, Cursor>, complete_ms: &mut i64) {
+    fn publish(&self, record: &BackupRecord, cursors: &HashMap<u64, Cursor>, complete_ms: &mut i64) {
         let (leading, alerts) = (&self.backups.leading, &self.backups.keys.alerts);
         let positions = || cursors.values().map(|cursor| cursor.position.unwrap_or_default());
         let shipped = Shipped {
@@ -223,7 +230,7 @@ impl Shipper<'_> {
             last_segment: cursors.values().map(|cursor| cursor.last_segment).min().unwrap_or(0),
         };
         leading.shipped.send_if_modified(|known| std::mem::replace(known, shipped) != shipped);
-        let is_complete = cursors.is_empty() || shipped.index >= self.applied();
+        let is_complete = is_off(record) || (!cursors.is_empty() && shipped.index >= self.applied());
         *complete_ms = if is_complete { now_ms() } else { shipped.until_ms.max(*complete_ms) };
         gauge!(BACKUP_LAG).set((now_ms() - *complete_ms).max(0) as f64 / 1000.0);
         let problem = cursors.values().find_map(|cursor| cursor.problem.as_ref());

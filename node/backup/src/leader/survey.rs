@@ -8,16 +8,17 @@ use std::time::Duration;
 use coffer_archive::expiry::{self, Rules};
 use coffer_archive::{Catalog, ListedChain, ManifestHead};
 use coffer_proto::internal::v1::{BackupRecord, ChainRecord, RewrappedKey};
-use coffer_proto::v1::ObjectLock;
+use coffer_proto::v1::{CheckOutcome, ObjectLock};
 use coffer_replica::{Serving, now_ms};
 use tokio::time::timeout;
 
 use super::{Task, schedule};
-use crate::backups::Backups;
+use crate::backups::{Backups, lock};
+use crate::checks::found;
 use crate::error::{BackupError, Result, blocking};
-use crate::record::{self, edit, open_chains, policy};
+use crate::record::{self, drop_empty_stores, edit, open_chains, pending_deletions, policy};
 
-const PERIOD: Duration = Duration::from_secs(3600);
+pub(crate) const PERIOD: Duration = Duration::from_secs(3600);
 
 /// The period while a store fails.
 const RETRY: Duration = Duration::from_secs(30);
@@ -40,6 +41,11 @@ pub(super) async fn run(backups: &Arc<Backups>, serving: &Arc<Serving>) -> Infal
     loop {
         let is_set_up = record::read(&serving.engine).is_ok_and(|record| !record.stores.is_empty());
         let problem = if is_set_up { survey(backups, serving).await.err() } else { None };
+        *lock(&backups.leading.surveyed) = is_set_up.then(|| match &problem {
+            None => found(CheckOutcome::Good, ""),
+            Some(error) if error.is_damage() => found(CheckOutcome::Bad, error),
+            Some(error) => found(CheckOutcome::Unknown, error),
+        });
         let pause = if problem.is_some() { RETRY } else { PERIOD };
         backups
             .leading
@@ -57,10 +63,7 @@ async fn survey(backups: &Arc<Backups>, serving: &Serving) -> Result<()> {
     let change = |record: &mut BackupRecord| {
         record.chains.retain(|chain| chain.open.is_some() || !gone.contains(&chain.id));
         record.rewrapped_keys.clone_from(&rewrapped_keys);
-        let current = record.stores.last().map(|store| store.id);
-        record.stores.retain(|store| {
-            Some(store.id) == current || record.chains.iter().any(|chain| chain.store == store.id)
-        });
+        drop_empty_stores(record);
         if let Some(id) = lost.filter(|id| record.newest.as_ref().is_some_and(|newest| newest.id == *id)) {
             schedule::damaged(
                 record,
@@ -99,7 +102,11 @@ fn look(backups: &Backups, record: &BackupRecord) -> Result<Findings> {
                 .any(|store| store.lock() != ObjectLock::None)
                 || record.chains.iter().any(|chain| chain.lock() != ObjectLock::None),
         };
-        for expired in expiry::plan(&catalog, &rules) {
+        // The store may still refuse a deletion, whose backups then need what they needed before.
+        let is_settled =
+            |chain: &ListedChain| pending_deletions(record).all(|one| one.chain != chain.head.id);
+        for expired in expiry::plan(&catalog, &rules).into_iter().filter(|expired| is_settled(expired.chain))
+        {
             match expired.delete(rules.now_ms) {
                 Ok(0) => {}
                 Ok(objects) => {
@@ -109,7 +116,8 @@ fn look(backups: &Backups, record: &BackupRecord) -> Result<Findings> {
             }
         }
     }
-    for chain in record.chains.iter().filter(|chain| chain.open.is_none()) {
+    let is_deleting = |id| pending_deletions(record).any(|one| one.chain == id);
+    for chain in record.chains.iter().filter(|chain| chain.open.is_none() && !is_deleting(chain.id)) {
         match is_gone(backups, record, chain) {
             Ok(true) => findings.gone.push(chain.id),
             Ok(false) => {}
@@ -130,7 +138,9 @@ fn is_gone(backups: &Backups, record: &BackupRecord, chain: &ChainRecord) -> Res
             return Ok(false);
         }
     }
-    Ok(place.store.check().map(|()| true)?)
+    place.store.check()?;
+    // Without encryption, the other objects are readable without the head.
+    Ok(!chain.cmk_arn.is_empty() || !place.store.has_objects(&place.name(""))?)
 }
 
 /// The keys that open chains only through heads that a rewrap could not delete.

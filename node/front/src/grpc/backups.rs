@@ -110,6 +110,16 @@ impl backups_server::Backups for BackupsService {
         .await
     }
 
+    async fn delete_backups(
+        &self,
+        request: Request<v1::DeleteBackupsRequest>,
+    ) -> Answer<v1::DeleteBackupsResponse> {
+        self.run("DeleteBackups", request, |backups, asked, until| async move {
+            calls::delete(&backups, asked, &until).await
+        })
+        .await
+    }
+
     async fn start_restore(&self, request: Request<v1::StartRestoreRequest>) -> Answer<v1::RestoreJob> {
         self.run("StartRestore", request, |backups, asked, _| async move {
             calls::start_restore(&backups, asked).await

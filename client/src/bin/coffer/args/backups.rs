@@ -50,6 +50,15 @@ pub enum Backup {
         #[arg(long, value_name = "ARN")]
         to: Option<String>,
     },
+    /// Delete a backup, a chain, or everything that was stored with encryption off.
+    Delete {
+        /// What to delete.
+        #[command(flatten)]
+        target: DeleteTarget,
+        /// Skip the confirmation.
+        #[arg(long)]
+        yes: bool,
+    },
     /// Make a dropped database unreadable in all backups.
     Shred {
         /// Its name.
@@ -67,6 +76,21 @@ pub enum Backup {
         #[arg(long)]
         yes: bool,
     },
+}
+
+/// `coffer backup delete`.
+#[derive(Debug, ClapArgs)]
+#[group(required = true, multiple = false)]
+pub struct DeleteTarget {
+    /// The id of a backup. The last one of a chain takes the chain's log with it.
+    #[arg(value_name = "BACKUP")]
+    pub backup: Option<u64>,
+    /// A chain: a full backup, its increments, and their log.
+    #[arg(long, value_name = "ID")]
+    pub chain: Option<u64>,
+    /// All backups and all log that need no key.
+    #[arg(long)]
+    pub unencrypted: bool,
 }
 
 /// `coffer backup set`.

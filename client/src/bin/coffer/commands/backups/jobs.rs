@@ -1,9 +1,11 @@
-//! Starts backups, tests and restores, and waits for them. They continue if `coffer` is interrupted.
+//! Starts backups, tests, deletions and restores, and waits for them. They continue if `coffer` is interrupted.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use coffer_client::backups::{BackupStatus, RestoreTarget, StartBackupRequest, StartRestoreRequest, Target};
+use coffer_client::backups::{
+    BackupStatus, DeletionTarget, RestoreTarget, StartBackupRequest, StartRestoreRequest, Target,
+};
 use coffer_keyring::moment::Moment;
 use serde_json::json;
 
@@ -79,7 +81,9 @@ pub(super) async fn test(cx: &mut Context) -> Result<(), Failure> {
     let id = cx.client.backups().start_test().await?.id;
     let status = wait_for_job(cx, id).await?;
     if status.tested_job != id {
-        return Err(Failure::Refused("the test gave way to a backup: start it again".to_owned()));
+        return Err(Failure::Refused(
+            "the test gave way to a backup or a deletion: start it again".to_owned(),
+        ));
     }
     if !status.test_failure.is_empty() {
         return Err(Failure::Refused(format!("the test failed: {} (CK0082)", status.test_failure)));
@@ -90,6 +94,28 @@ pub(super) async fn test(cx: &mut Context) -> Result<(), Failure> {
         format!("backup {backup} and its log restore the members' data"),
         &json!({ "passed": backup }),
     )?)
+}
+
+pub(super) async fn delete(cx: &mut Context, target: DeletionTarget) -> Result<(), Failure> {
+    let done = cx.client.backups().delete(target).await?;
+    warn(&done.warnings);
+    let what = match done.chains.len() as u64 {
+        0 => counted(done.backups.len() as u64, "backup"),
+        chains => format!(
+            "{} and the log of {}",
+            counted(done.backups.len() as u64, "backup"),
+            counted(chains, "chain")
+        ),
+    };
+    let text = match done.pending {
+        true => format!("deleting {what}: it is not finished while `coffer backup progress` shows it"),
+        false if done.backups.is_empty() && done.chains.is_empty() => {
+            "the replica set has no backups that need no key".to_owned()
+        }
+        false => format!("deleted {what}"),
+    };
+    let json = json!({ "backups": done.backups, "chains": done.chains, "pending": done.pending, "warnings": done.warnings });
+    Ok(cx.output.print(text, &json)?)
 }
 
 /// Runs `coffer restore`.

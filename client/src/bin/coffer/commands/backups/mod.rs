@@ -1,9 +1,12 @@
 //! `coffer backup` and `coffer restore`.
 
+mod checks;
 mod jobs;
 mod show;
 
-use coffer_client::backups::{BackupPolicy, BackupStore, ObjectLock, SetBackupsRequest, StartBackupRequest};
+use coffer_client::backups::{
+    BackupPolicy, BackupStore, DeletionTarget, ObjectLock, SetBackupsRequest, StartBackupRequest,
+};
 use serde_json::json;
 
 pub use jobs::restore;
@@ -53,6 +56,19 @@ pub async fn run(cx: &mut Context, args: Backup) -> Result<(), Failure> {
                 counted(done.chains, "chain")
             );
             Ok(cx.output.print(text, &json!({ "chains": done.chains, "warnings": done.warnings }))?)
+        }
+        Backup::Delete { target, yes } => {
+            let (target, what) = match (target.backup, target.chain) {
+                (Some(id), _) => (DeletionTarget::BackupId(id), format!("backup {id}")),
+                (None, Some(id)) => {
+                    (DeletionTarget::Chain(id), format!("all backups and the log of chain {id}"))
+                }
+                (None, None) => {
+                    (DeletionTarget::Unencrypted(true), "all backups and log that need no key".to_owned())
+                }
+            };
+            confirm(&format!("delete {what} for good"), yes)?;
+            jobs::delete(cx, target).await
         }
         Backup::Shred { database, yes } => {
             confirm(&format!("make the dropped database {database} unreadable in all backups"), yes)?;

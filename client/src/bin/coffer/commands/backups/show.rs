@@ -6,11 +6,13 @@ use coffer_client::backups::{
     BackupInfo, BackupStatus, ListBackupKeysResponse, ListBackupsResponse, ObjectLock, RestoreJob,
 };
 use coffer_keyring::Timestamp;
+use coffer_proto::check::Outcome;
 use serde_json::{Value, json};
 
+use super::checks::{self, check};
 use super::{Context, warn};
 use crate::failure::Failure;
-use crate::table::{bytes, documents, table};
+use crate::table::{bytes, counted, documents, table};
 
 /// Milliseconds since 1970 as RFC 3339; empty for 0.
 pub fn time(time_ms: i64) -> String {
@@ -30,7 +32,8 @@ pub(super) fn backup_json(backup: &BackupInfo) -> Value {
         "id": backup.id, "chain": backup.chain, "time": exact(backup.time_ms), "log_index": backup.log_index,
         "full": backup.full, "on_demand": backup.on_demand, "tested": backup.tested, "description": backup.description,
         "data_bytes": backup.data_bytes, "stored_bytes": backup.stored_bytes, "kept_until": time(backup.kept_until_ms),
-        "cmk_arn": backup.cmk_arn, "left_out": backup.left_out,
+        "cmk_arn": backup.cmk_arn, "left_out": backup.left_out, "locked_until": time(backup.locked_until_ms),
+        "key_check": (!backup.cmk_arn.is_empty()).then(|| check(backup.key_check.as_ref())),
     })
 }
 
@@ -60,6 +63,8 @@ pub(super) fn status(cx: &mut Context, status: &BackupStatus) -> Result<(), Fail
         "warnings": status.warnings,
         "restores": status.restores.iter().map(restore_json).collect::<Vec<_>>(),
         "former_stores": status.former_stores, "restored_from": status.restored_from,
+        "keys": checks::keys_json(&status.keys), "store_check": check(status.store_check.as_ref()),
+        "unencrypted_chains": status.unencrypted_chains, "deleting_chains": status.deleting_chains,
     });
     Ok(cx.output.print(status_text(status), &json)?)
 }
@@ -132,11 +137,19 @@ fn status_text(status: &BackupStatus) -> String {
             "log",
             format!("shipped through index {}, at {}", status.shipped_index, time(status.shipped_ms)),
         );
+    } else if !policy.paused() {
+        line("log", "UNKNOWN: this leader has not shipped it yet".to_owned());
     }
-    if status.tested_ms != 0 {
-        let outcome = if status.test_failure.is_empty() { "passed" } else { &status.test_failure };
-        line("tested", format!("{}: {outcome}", time(status.tested_ms)));
+    line("tested", test_text(status));
+    line("contents", checks::text(status.store_check.as_ref(), "nothing was missing in the listings"));
+    for key in &status.keys {
+        line("key", format!("{}: {}", key.cmk_arn, checks::text(key.check.as_ref(), "opened its backups")));
     }
+    if !status.unencrypted_chains.is_empty() {
+        let chains = counted(status.unencrypted_chains.len() as u64, "chain");
+        line("PLAIN", format!("anybody who can read the store can read {chains} of backups"));
+    }
+    status.deleting_chains.iter().for_each(|chain| line("deleting", format!("in chain {chain}")));
     if let Some(job) = &status.job {
         let place = match job.member_id {
             0 => "starts".to_owned(),
@@ -157,13 +170,26 @@ fn status_text(status: &BackupStatus) -> String {
     text
 }
 
+fn test_text(status: &BackupStatus) -> String {
+    let at = time(status.tested_ms);
+    match status.test_failure.as_str() {
+        _ if status.tested_ms == 0 => "never".to_owned(),
+        "" if status.newest.as_ref().is_some_and(|newest| newest.tested) => format!("{at}: passed"),
+        "" => format!("{at}: passed, with another backup than the newest"),
+        failure => format!("{at}: {failure}"),
+    }
+}
+
 pub(super) fn list(cx: &mut Context, listed: &ListBackupsResponse) -> Result<(), Failure> {
     let mut rows =
         table(&["BACKUP", "TIME", "KIND", "LOG INDEX", "DATA", "STORED", "KEPT UNTIL", "NOTES"], &[3, 4, 5]);
     for backup in &listed.backups {
-        let lacks = format!("lacks {} dropped meanwhile", crate::table::counted(backup.left_out, "database"));
+        let lacks = format!("lacks {} dropped meanwhile", counted(backup.left_out, "database"));
+        let key = (!backup.cmk_arn.is_empty()).then(|| check(backup.key_check.as_ref()).outcome());
         let notes = [
-            (backup.cmk_arn.is_empty(), "NOT ENCRYPTED"),
+            (key.is_none(), "NOT ENCRYPTED"),
+            (key == Some(Outcome::Bad), "KEY UNUSABLE"),
+            (key == Some(Outcome::Unknown), "key not checked"),
             (backup.tested, "tested"),
             (backup.left_out > 0, &lacks),
         ];
@@ -183,7 +209,11 @@ pub(super) fn list(cx: &mut Context, listed: &ListBackupsResponse) -> Result<(),
                 .replace(char::is_control, " "),
         ]);
     }
-    let mut text = if listed.backups.is_empty() { "no backups\n".to_owned() } else { format!("{rows}\n") };
+    let mut text = match (listed.backups.is_empty(), listed.problems.is_empty()) {
+        (true, true) => "no backups\n".to_owned(),
+        (true, false) => "it is unknown which backups there are\n".to_owned(),
+        (false, _) => format!("{rows}\n"),
+    };
     let mut ranges = Vec::new();
     for range in &listed.ranges {
         let (from, to) = (exact(range.from_ms), exact(range.to_ms));
@@ -197,7 +227,10 @@ pub(super) fn list(cx: &mut Context, listed: &ListBackupsResponse) -> Result<(),
         );
     }
     let backups: Vec<_> = listed.backups.iter().map(backup_json).collect();
-    let json = json!({ "backups": backups, "ranges": ranges, "problems": listed.problems, "warnings": listed.warnings });
+    let json = json!({
+        "backups": backups, "ranges": ranges, "problems": listed.problems, "warnings": listed.warnings,
+        "keys": checks::keys_json(&listed.keys),
+    });
     cx.output.print(text, &json)?;
     warn(&listed.warnings);
     complete(&listed.problems, "the list is incomplete")
@@ -223,8 +256,11 @@ pub(super) fn writes(cx: &mut Context, listed: &ListBackupsResponse) -> Result<(
             name.replace(char::is_control, " "),
         ]);
     }
-    let text =
-        if writes.is_empty() { "the log has no writes near this time".to_owned() } else { rows.to_string() };
+    let text = match (writes.is_empty(), listed.problems.is_empty() && listed.warnings.is_empty()) {
+        (true, true) => "the log has no writes near this time".to_owned(),
+        (true, false) => "found no writes near this time in the log that could be read".to_owned(),
+        (false, _) => rows.to_string(),
+    };
     cx.output.print(
         text,
         &json!({ "writes": writes, "problems": listed.problems, "warnings": listed.warnings }),
@@ -250,12 +286,15 @@ pub(super) fn keys(cx: &mut Context, listed: &ListBackupKeysResponse) -> Result<
         if key.kept_until_ms != 0 {
             let _ = writeln!(text, "  kept at least until {}", time(key.kept_until_ms));
         }
-        if !key.problem.is_empty() {
+        let check = check(key.check.as_ref());
+        if key.check.is_some() && check.outcome() != Outcome::Bad {
+            let _ = writeln!(text, "  {}", checks::text(key.check.as_ref(), "opened them"));
+        } else if !key.problem.is_empty() {
             let _ = writeln!(text, "  PROBLEM: {} (CK0083)", key.problem);
         }
         keys.push(json!({
             "cmk_arn": key.cmk_arn, "current": key.current, "backups": key.backups,
-            "kept_until": time(key.kept_until_ms), "problem": key.problem,
+            "kept_until": time(key.kept_until_ms), "problem": key.problem, "check": check,
         }));
     }
     text += if keys.is_empty() { "no backup needs a key" } else { "no backup needs another key" };

@@ -1,0 +1,113 @@
+//! What the leader knows of keys and stores. What it has not checked, or not lately, is unknown.
+
+use std::time::Duration;
+
+use coffer_archive::time_text;
+use coffer_keys::rotation::plan::is_same_key;
+use coffer_proto::internal::v1::{BackupRecord, ChainRecord};
+use coffer_proto::v1::{BackupCheck, BackupInfo, BackupKeyCheck, CheckOutcome};
+use coffer_replica::now_ms;
+
+use crate::backups::{Backups, lock};
+use crate::leader::{Task, needed_keys, survey};
+
+/// How much later than its period a check may be repeated and still count.
+const GRACE: Duration = Duration::from_secs(120);
+
+/// A check that ends now.
+pub(crate) fn found(outcome: CheckOutcome, reason: impl ToString) -> BackupCheck {
+    BackupCheck { outcome: outcome.into(), checked_ms: now_ms(), reason: reason.to_string() }
+}
+
+fn unknown(checked_ms: i64, reason: impl ToString) -> BackupCheck {
+    BackupCheck { checked_ms, ..found(CheckOutcome::Unknown, reason) }
+}
+
+/// The last check of something that is checked every `period`.
+fn current(last: Option<BackupCheck>, period: Duration) -> BackupCheck {
+    let Some(last) = last else { return unknown(0, "this leader has not checked it yet") };
+    let age = Duration::from_millis(now_ms().abs_diff(last.checked_ms));
+    if last.outcome() == CheckOutcome::Good && age > period + GRACE {
+        return unknown(last.checked_ms, "the next check is overdue");
+    }
+    last
+}
+
+/// Whether each customer key that backups need opens them.
+pub(crate) fn of_keys(backups: &Backups, record: &BackupRecord) -> Vec<BackupKeyCheck> {
+    let known = lock(&backups.leading.key_checks).clone();
+    let period = backups.limits.ship_interval * needed_keys::PERIOD;
+    let check = |(cmk, chains): (&str, Vec<&ChainRecord>)| BackupKeyCheck {
+        cmk_arn: cmk.to_owned(),
+        check: Some(current(known.get(cmk).cloned(), period)),
+        kept_until_ms: chains.iter().map(|chain| chain.kept_until_ms).max().unwrap_or(0),
+    };
+    needed_keys::needed(record).into_iter().map(check).collect()
+}
+
+/// The outcome for one key.
+pub(crate) fn outcome(key: &BackupKeyCheck) -> CheckOutcome {
+    key.check.as_ref().map_or(CheckOutcome::Unknown, BackupCheck::outcome)
+}
+
+/// The check among `keys` of the key `cmk`; `None` for the empty one.
+pub(crate) fn of_key(keys: &[BackupKeyCheck], cmk: &str) -> Option<BackupCheck> {
+    let own = keys.iter().find(|key| is_same_key(&key.cmk_arn, cmk)).and_then(|key| key.check.clone());
+    (!cmk.is_empty()).then(|| own.unwrap_or_else(|| current(None, Duration::ZERO)))
+}
+
+/// A backup with the check of its key.
+pub(crate) fn with_key(keys: &[BackupKeyCheck], backup: BackupInfo) -> BackupInfo {
+    BackupInfo { key_check: of_key(keys, &backup.cmk_arn), ..backup }
+}
+
+/// What to tell people of a key that is not known to be good.
+pub(crate) fn key_text(key: &BackupKeyCheck) -> Option<String> {
+    let (cmk, reason) = (&key.cmk_arn, key.check.as_ref().map_or("", |check| &check.reason));
+    match outcome(key) {
+        CheckOutcome::Good => None,
+        CheckOutcome::Bad => Some(format!(
+            "backups that are kept until {} can't be opened with {cmk}: {reason} (CK0083)",
+            time_text(key.kept_until_ms)
+        )),
+        CheckOutcome::Unknown => Some(format!("it is unknown whether {cmk} opens its backups: {reason}")),
+    }
+}
+
+/// Whether the stores have what they should.
+pub(crate) fn of_stores(backups: &Backups, record: &BackupRecord) -> BackupCheck {
+    let leading = &backups.leading;
+    let surveyed = current(lock(&leading.surveyed).clone(), survey::PERIOD);
+    let hidden = lock(&leading.hidden).clone();
+    let outage = lock(&leading.problems).get(&Task::Log).map(|(_, text)| text.clone());
+    let damage = Some(record.damage.clone()).filter(|what| !what.is_empty()).or(hidden.problem);
+    let blind = (!hidden.is_known).then(|| "this leader has not looked for hidden objects yet".to_owned());
+    match (damage, outage.or(blind).or(hidden.warnings.into_iter().next())) {
+        (Some(what), _) => BackupCheck { checked_ms: surveyed.checked_ms, ..found(CheckOutcome::Bad, what) },
+        (None, Some(doubt)) if surveyed.outcome() == CheckOutcome::Good => {
+            unknown(surveyed.checked_ms, doubt)
+        }
+        (None, _) => surveyed,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use CheckOutcome::{Bad, Good, Unknown};
+
+    use super::*;
+
+    #[test]
+    fn only_a_recent_check_is_good() {
+        let aged =
+            |outcome, age_ms| Some(BackupCheck { checked_ms: now_ms() - age_ms, ..found(outcome, "") });
+        for (last, wanted) in [
+            (None, Unknown),
+            (aged(Good, 0), Good),
+            (aged(Good, 600_000), Unknown),
+            (aged(Bad, 600_000), Bad),
+        ] {
+            assert_eq!(current(last, Duration::from_secs(30)).outcome(), wanted);
+        }
+    }
+}

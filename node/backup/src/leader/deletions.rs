@@ -1,0 +1,139 @@
+//! Carries out the deletions in the record, also those that an earlier leader began.
+//!
+//! Invariant: a chain stays in the record until the store lists nothing of it.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+
+use coffer_archive::{ArchiveError, ChainPlace, Deletion};
+use coffer_proto::internal::v1::{BackupRecord, DeletionRecord};
+use coffer_proto::v1::BackupInfo;
+use coffer_replica::{Serving, now_ms};
+use tokio::time::timeout;
+
+use super::Task;
+use crate::backups::Backups;
+use crate::error::{Result, blocking, refuse};
+use crate::record::{self, drop_empty_stores, edit, pending_deletions, short};
+
+/// Intervals of shipping between two tries, and between two sweeps: 30 seconds by default.
+const PERIOD: u32 = 3;
+
+/// How long the folder of a deleted chain is swept: a write that was under way, with its retries, can still arrive.
+const SWEEPING_MS: i64 = 15 * 60 * 1000;
+
+pub(super) async fn run(backups: &Arc<Backups>, serving: &Serving) -> Infallible {
+    let mut changes = serving.engine.system_changes();
+    let pending = |record: &BackupRecord| pending_deletions(record).map(|one| one.id).collect::<Vec<_>>();
+    loop {
+        let record = Arc::new(record::read(&serving.engine).unwrap_or_default());
+        let mut problem = None;
+        for deletion in &record.deletions {
+            let failed = step(backups, serving, &record, deletion).await.err();
+            problem = problem.or(failed.map(|error| format!("can't delete {}: {error}", describe(deletion))));
+        }
+        backups.leading.note(Task::Deletion, problem);
+        let tried = pending(&record);
+        let ordered = async {
+            loop {
+                changes.mark_unchanged();
+                let now = pending(&record::read(&serving.engine).unwrap_or_default());
+                if now.iter().any(|id| !tried.contains(id)) {
+                    return;
+                }
+                // The sender lives as long as this future.
+                drop(changes.changed().await);
+            }
+        };
+        drop(timeout(backups.limits.ship_interval * PERIOD, ordered).await);
+    }
+}
+
+/// Such as `backup 5 of chain 4`.
+pub(crate) fn describe(deletion: &DeletionRecord) -> String {
+    let ids = deletion.backups.iter().map(u64::to_string).collect::<Vec<_>>().join(", ");
+    match (deletion.whole, deletion.chain) {
+        (true, chain) if ids.is_empty() => format!("chain {chain}"),
+        (true, chain) => format!("chain {chain} with its log and its backups ({ids})"),
+        (false, chain) => format!("backup {ids} of chain {chain}"),
+    }
+}
+
+async fn step(
+    backups: &Arc<Backups>,
+    serving: &Serving,
+    record: &Arc<BackupRecord>,
+    deletion: &DeletionRecord,
+) -> Result<()> {
+    let has_store = record.stores.iter().any(|store| store.id == deletion.store);
+    let has_ended = deletion.ended_ms != 0;
+    let mut refusal = None;
+    if has_store && (!has_ended || (deletion.whole && deletion.refusal.is_empty())) {
+        let (backups, record, deletion) = (backups.clone(), record.clone(), deletion.clone());
+        match blocking(move || carry_out(&backups, &record, deletion)).await {
+            // An outage of the store has its own alert.
+            Err(_) if has_ended => return Ok(()),
+            outcome => refusal = outcome?,
+        }
+    }
+    if !has_store || (has_ended && now_ms() - deletion.ended_ms > SWEEPING_MS) {
+        let forget = |record: &mut BackupRecord| {
+            record.deletions.retain(|one| one.id != deletion.id);
+            Ok(())
+        };
+        edit(serving, forget).await?;
+    } else if !has_ended {
+        let change = |record: &mut BackupRecord| Ok(end(record, deletion.id, refusal.as_deref(), now_ms()));
+        if edit(serving, change).await?.1 {
+            let outcome = if refusal.is_some() { "the store refused to delete" } else { "deleted" };
+            backups.audit(format!("{outcome} {}", describe(deletion)));
+            backups.leading.survey.notify_one();
+            backups.leading.try_keys.notify_one();
+            backups.leading.look_for_hidden.notify_one();
+        }
+    }
+    Ok(())
+}
+
+/// Returns why the store refuses, if it does before any backup is lost. Blocks.
+fn carry_out(backups: &Backups, record: &BackupRecord, ordered: DeletionRecord) -> Result<Option<String>> {
+    let cluster = backups.keys.member.identity().cluster_id.clone();
+    let place = ChainPlace { store: backups.store(record, ordered.store)?, cluster, id: ordered.chain };
+    let deletion = Deletion { backups: ordered.backups, whole: ordered.whole, unshared: ordered.unshared };
+    match deletion.run(&place) {
+        Err(error @ ArchiveError::Store { action: "delete", transient: false, .. })
+            if deletion.is_untouched(&place)? =>
+        {
+            return Ok(Some(error.to_string()));
+        }
+        done => done?,
+    }
+    if deletion.whole && place.store.has_objects(&place.name(""))? {
+        return Err(refuse("the store still lists objects of it"));
+    }
+    Ok(None)
+}
+
+/// Records that a deletion is done, or undoes its order. False if it has already ended.
+fn end(record: &mut BackupRecord, id: u64, refusal: Option<&str>, now_ms: i64) -> bool {
+    let found = record.deletions.iter_mut().find(|one| one.id == id && one.ended_ms == 0);
+    let Some(deletion) = found else { return false };
+    deletion.ended_ms = now_ms;
+    deletion.refusal = short(refusal.unwrap_or_default());
+    let newest = deletion.newest.take();
+    let id_of = |backup: &BackupInfo| backup.id;
+    let DeletionRecord { chain: chain_id, whole, kept_until_ms, newest_left, .. } = *deletion;
+    if refusal.is_some() {
+        if newest.as_ref().map(id_of) > record.newest.as_ref().map(id_of) {
+            record.newest = newest;
+        }
+    } else if whole {
+        record.chains.retain(|chain| chain.id != chain_id);
+        drop_empty_stores(record);
+    } else if record.newest.as_ref().map(id_of) == Some(newest_left) {
+        // Otherwise a backup was stored since the order, which may be kept for longer.
+        let own = record.chains.iter_mut().filter(|chain| chain.id == chain_id);
+        own.for_each(|chain| chain.kept_until_ms = kept_until_ms);
+    }
+    true
+}
