@@ -12,6 +12,7 @@ import subprocess
 import tempfile
 import time
 import uuid
+from collections.abc import Iterable
 from pathlib import Path
 
 import requests
@@ -109,17 +110,20 @@ def helm(folder):
     (container,) = template["spec"]["containers"]
     ports = {port["name"]: port["containerPort"] for port in container["ports"]}
 
-    def probe(kind, status, text=""):
+    # Otherwise the first pod would wait for a majority that can't be started or found.
+    assert objects["StatefulSet"]["spec"]["podManagementPolicy"] == "Parallel"
+    assert objects["Service"]["spec"]["publishNotReadyAddresses"]
+
+    def probe(kind: str, status: int, text: str = "", numbers: Iterable[int] = HOSTS) -> None:
         request = container[f"{kind}Probe"]["httpGet"]
-        for host in HOSTS.values():
+        for host in (HOSTS[number] for number in numbers):
             until(f"http://{host}:{ports[request['port']]}{request['path']}", status, text)
 
-    commands = [pod(folder, number, objects) for number in HOSTS]
+    commands = {number: pod(folder, number, objects) for number in HOSTS}
     for is_revoked in (False, True):
         with contextlib.ExitStack() as stack:
             run(*kms, "disable" if is_revoked else "enable", key)
-            for command in commands:
-                start(stack, command)
+            members = {number: start(stack, command) for number, command in commands.items()}
             if is_revoked:
                 probe("readiness", 503, "sealed")
                 probe("liveness", 200)
@@ -127,6 +131,15 @@ def helm(folder):
             probe("readiness", 200)
             for host in HOSTS.values():
                 until(f"http://{host}:{ports['metrics']}/metrics", text=r"\ncoffer_raft_applied_index [1-9]")
+            # A rolling restart, in the order of a StatefulSet.
+            for number in reversed(HOSTS):
+                members[number].terminate()
+                members[number].wait()
+                members[number] = start(stack, commands[number])
+                probe("readiness", 200)
+            members[2].kill()
+            members[3].kill()
+            probe("readiness", 503, "no majority", [1])
 
 
 def compose(folder):

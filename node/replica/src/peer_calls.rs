@@ -108,7 +108,16 @@ impl PeerCall {
     /// # Errors
     /// There was no answer, or the peer's version doesn't support the call.
     pub async fn await_applied(&mut self, index: u64) -> Result<(), PeerCallError> {
-        let request = self.route.request(pb::AwaitAppliedRequest { index });
+        let request = self.route.request(pb::AwaitAppliedRequest { index, confirm_leader: false });
+        within(self.limit, self.stub.await_applied(request)).await.map(drop)
+    }
+
+    /// Has a majority confirm that the peer leads. A peer of an earlier version only shows that it serves.
+    ///
+    /// # Errors
+    /// There was no answer, or no such majority.
+    pub async fn confirm_leader(&mut self) -> Result<(), PeerCallError> {
+        let request = self.route.request(pb::AwaitAppliedRequest { index: 0, confirm_leader: true });
         within(self.limit, self.stub.await_applied(request)).await.map(drop)
     }
 

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use coffer_keys::Keys;
-use coffer_replica::MemberState;
-use http::{Method, Request, Response, StatusCode, header};
+use coffer_replica::{MemberState, check_quorum};
+use http::{Method, Request, Response, StatusCode, Uri, header};
 use http_body_util::Full;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
@@ -50,8 +50,8 @@ async fn answer_all(keys: Arc<Keys>, listener: TcpListener, handle: PrometheusHa
         let (keys, handle) = (keys.clone(), handle.clone());
         tokio::spawn(async move {
             let service = service_fn(move |request: Request<Incoming>| {
-                let response = answer(&keys, &handle, request.method(), request.uri().path());
-                async move { Ok::<_, Infallible>(response) }
+                let (keys, handle, (head, _)) = (keys.clone(), handle.clone(), request.into_parts());
+                async move { Ok::<_, Infallible>(answer(&keys, &handle, &head.method, &head.uri).await) }
             });
             let connection = http1::Builder::new()
                 .timer(TokioTimer::new())
@@ -65,16 +65,22 @@ async fn answer_all(keys: Arc<Keys>, listener: TcpListener, handle: PrometheusHa
     }
 }
 
-fn answer(keys: &Keys, handle: &PrometheusHandle, method: &Method, path: &str) -> Response<Full<Bytes>> {
+async fn answer(keys: &Keys, handle: &PrometheusHandle, method: &Method, uri: &Uri) -> Response<Full<Bytes>> {
     if method != Method::GET && method != Method::HEAD {
         return text(StatusCode::METHOD_NOT_ALLOWED, "only GET is supported\n".to_owned());
     }
-    match path {
+    match uri.path() {
         "/metrics" => text(StatusCode::OK, crate::metrics::page(keys, handle)),
         // Alive, sealed or not: a supervisor that restarts a sealed member only delays it.
         "/livez" => text(StatusCode::OK, "alive\n".to_owned()),
         "/readyz" => {
             let condition = keys.member.condition();
+            let wants_quorum = uri.query().is_some_and(|query| query.split('&').any(is_quorum));
+            if let (true, Ok(serving)) = (wants_quorum, keys.member.serving())
+                && let Err(why) = check_quorum(&keys.member, &serving).await
+            {
+                return text(StatusCode::SERVICE_UNAVAILABLE, format!("{}: {why}\n", condition.state));
+            }
             let status = match condition.state {
                 MemberState::Serving => StatusCode::OK,
                 _ => StatusCode::SERVICE_UNAVAILABLE,
@@ -83,6 +89,11 @@ fn answer(keys: &Keys, handle: &PrometheusHandle, method: &Method, path: &str) -
         }
         _ => text(StatusCode::NOT_FOUND, "use /metrics, /livez or /readyz\n".to_owned()),
     }
+}
+
+/// Some probes write a parameter without a value as `quorum=`.
+fn is_quorum(parameter: &str) -> bool {
+    parameter.split('=').next() == Some("quorum")
 }
 
 fn text(status: StatusCode, body: String) -> Response<Full<Bytes>> {

@@ -65,8 +65,9 @@ spec:
             periodSeconds: 20
             timeoutSeconds: 10
             failureThreshold: 6
+          # Only a voter of a working majority counts for the disruption budget. Starting and finding peers don't wait for it.
           readinessProbe:
-            httpGet: {path: /readyz, port: metrics}
+            httpGet: {path: "/readyz?quorum", port: metrics}
             periodSeconds: 5
             timeoutSeconds: 4
           resources: {{- toYaml .Values.resources | nindent 12 }}

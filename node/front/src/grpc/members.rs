@@ -9,7 +9,7 @@ use coffer_keys::{cmk, rotation};
 use coffer_proto::internal::v1 as pb;
 use coffer_proto::internal::v1::members_server::Members;
 use coffer_replica::transport::admit;
-use coffer_replica::{Deadline, Member, NotServing, wait_applied};
+use coffer_replica::{Deadline, Member, NotServing, linearize, wait_applied};
 use tokio::sync::Semaphore;
 use tonic::{Request, Response, Status};
 
@@ -102,9 +102,16 @@ impl Members for MembersService {
         admit(&self.member, &request)?;
         let serving = self.member.serving().map_err(not_serving)?;
         let deadline = Deadline::after(self.member.limits().default_deadline);
-        let applied = wait_applied(&serving.engine, request.get_ref().index, &deadline);
+        let pb::AwaitAppliedRequest { index, confirm_leader } = request.into_inner();
+        let applied = async {
+            if confirm_leader {
+                linearize(&serving.raft, &deadline).await?;
+            }
+            wait_applied(&serving.engine, index, &deadline).await
+        };
         match self.member.draining().run_until_cancelled(applied).await {
             Some(Ok(())) => Ok(Response::new(pb::AwaitAppliedResponse {})),
+            Some(Err(error)) if confirm_leader => Err(Status::unavailable(error.to_string())),
             Some(Err(_)) | None => Err(Status::unavailable("this member has not applied the entry")),
         }
     }
