@@ -482,6 +482,8 @@ async fn encryption_is_turned_on_and_off() {
 async fn alerts_are_shown_and_acknowledged() {
     let (leader, follower) = pair().await;
     let both = [&follower, &leader];
+    assert!(text(&run_on(&both, &["alerts"]).await.stdout).starts_with("UNKNOWN"));
+    leader.set_keys(|keys| keys.alerts.complete = true);
     assert!(text(&run_on(&both, &["alerts"]).await.stdout).contains("no alerts"));
     let alert = Alert {
         id: "2/failed_over/".into(),
@@ -496,7 +498,6 @@ async fn alerts_are_shown_and_acknowledged() {
     // A sealed member only knows its own alerts.
     follower.seal("KMS does not answer");
     follower.set_keys(|keys| keys.alerts.alerts = vec![alert.clone()]);
-    leader.set_keys(|keys| keys.alerts.complete = true);
     let shown = out(&run_on(&both, &["alerts"]).await);
     assert!(shown.contains("2/failed_over/") && shown.contains("warning"), "{shown}");
     assert!(shown.contains("failed over to eu-west-1 (CK0010; see `coffer explain CK0010`)"), "{shown}");
@@ -543,6 +544,9 @@ async fn an_audit_log_that_does_not_verify_ends_with_1() {
     assert!(text(&output.stderr).contains("the audit log of member 2 is invalid (CK0053;"));
     // A log that could not be checked does not count as valid.
     follower.set_keys(|keys| keys.audit.valid = true);
+    let uncompared = run_on(&both, &["audit", "verify", "--all"]).await;
+    assert_eq!(uncompared.status.code(), Some(3));
+    assert!(text(&uncompared.stdout).contains("audit log NOT VERIFIED"));
     let gone = run_with_gone(&leader).await;
     assert_eq!(gone.status.code(), Some(3), "{}", text(&gone.stderr));
 }

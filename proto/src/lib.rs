@@ -20,6 +20,7 @@ pub mod internal {
     }
 }
 
+pub mod check;
 pub mod help;
 pub mod inventory;
 pub mod wire;

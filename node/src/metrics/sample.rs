@@ -122,7 +122,12 @@ fn take_kms(keys: &Keys) {
     for verdict in VERDICTS {
         gauge!("coffer_kms_verdict", "verdict" => verdict).set(flag(verdict == kms.verdict));
     }
-    gauge!("coffer_kms_last_probe_age_seconds").set(number(kms.last_probe_age_ms()) / 1000.0);
+    // Without any probe, 0 would read as "just checked".
+    let probe_age = match kms.last_probe {
+        None if kms.enabled => keys.member.uptime().as_secs_f64(),
+        _ => number(kms.last_probe_age_ms()) / 1000.0,
+    };
+    gauge!("coffer_kms_last_probe_age_seconds").set(probe_age);
     gauge!("coffer_kms_denied_in_a_row").set(f64::from(kms.denied_in_a_row));
     gauge!("coffer_kms_verdict_age_seconds").set(number(since(kms.verdict_since)) / 1000.0);
     gauge!("coffer_kms_next_probe_seconds").set(number(until(kms.next_probe)) / 1000.0);
@@ -164,8 +169,10 @@ fn take_raft(serving: &Serving) {
     gauge!("coffer_raft_leader_id").set(number(raft.current_leader.unwrap_or(0)));
     gauge!("coffer_raft_applied_index").set(index(serving.engine.applied().as_ref()));
     gauge!("coffer_checkpoint_index").set(number(serving.engine.checkpoint_index()));
+    let unanswered =
+        if raft.state == ServerState::Leader { serving.since.elapsed().as_secs_f64() } else { 0.0 };
     let age = raft.last_quorum_acked.map(|at| at.elapsed().as_secs_f64());
-    gauge!("coffer_raft_quorum_age_seconds").set(age.unwrap_or(0.0));
+    gauge!("coffer_raft_quorum_age_seconds").set(age.unwrap_or(unanswered));
     let last = raft.last_log_index.unwrap_or(0);
     // Members are few and their ids fixed, so they may be labels.
     for (peer, matched) in raft.replication.into_iter().flatten() {

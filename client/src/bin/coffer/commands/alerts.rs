@@ -6,10 +6,11 @@ use std::collections::btree_map::Entry;
 
 use coffer_client::keys::{Alert, AlertSeverity, AlertsResponse};
 use coffer_client::status::MemberState;
+use coffer_proto::check::Check;
 use serde_json::{Value, json};
 
 use super::Context;
-use super::reach::{Asked, Otherwise, answered, ask, choose, chosen, leader};
+use super::reach::{Asked, Otherwise, answered, ask, choose, leader, now_ms};
 use crate::args::{Alerts, AlertsCommand, Members};
 use crate::failure::Failure;
 use crate::help::pointer;
@@ -20,15 +21,25 @@ pub async fn run(cx: &mut Context, args: Alerts) -> Result<(), Failure> {
     match args.command {
         Some(AlertsCommand::Ack { id, by }) => acknowledge(cx, &id, &by).await,
         None => {
-            let endpoints = chosen(cx, args.members, Otherwise::Every).await?;
+            let (asked_ms, reports) = (now_ms(), cx.client.admin().status_all().await);
+            let endpoints = choose(&reports, args.members, Otherwise::Every)?;
             let keys = cx.client.key_admin();
             let asked = ask(&endpoints, async |endpoint| keys.alerts(&endpoint, args.history).await).await;
-            let complete = asked.answers.iter().any(|(_, answer)| answer.complete);
+            // Only a leader keeps the records of the others' alerts current.
+            let complete =
+                leader(&reports).is_some() && asked.answers.iter().any(|(_, answer)| answer.complete);
             let alerts = merge(asked.answers.iter().map(|(_, answer)| answer));
             let json: Vec<Value> = alerts.iter().map(to_json).collect();
-            let text = text(&alerts, args.history);
-            cx.output
-                .print(text, &json!({ "alerts": json, "complete": complete, "failed": asked.failed() }))?;
+            let check = match alerts.iter().any(|alert| alert.resolved.is_empty()) {
+                false if !complete || reports.iter().any(|report| answered(report).is_none()) => {
+                    Check::UNKNOWN
+                }
+                false if !asked.failures.is_empty() => Check::UNKNOWN,
+                has_open => Check::of(!has_open, asked_ms),
+            };
+            let json =
+                json!({ "alerts": json, "complete": complete, "failed": asked.failed(), "check": check });
+            cx.output.print(text(&alerts, args.history, check), &json)?;
             asked.settle("did not return its alerts")?;
             if !complete {
                 eprintln!(
@@ -75,7 +86,10 @@ fn merge<'a>(answers: impl Iterator<Item = &'a AlertsResponse>) -> Vec<Alert> {
     alerts
 }
 
-fn text(alerts: &[Alert], history: bool) -> String {
+fn text(alerts: &[Alert], history: bool, check: Check) -> String {
+    if alerts.is_empty() && !check.is_good() {
+        return "UNKNOWN: no alert was reported, but a member or the leader is missing".to_owned();
+    }
     if alerts.is_empty() {
         return if history { "no open or resolved alerts" } else { "no alerts" }.to_owned();
     }
@@ -206,12 +220,13 @@ mod tests {
     #[test]
     fn history_says_what_is_over() {
         let over = Alert { resolved: "2026-11-24T11:00:00Z".into(), ..alert("0/cmk_age/", 0, "old") };
-        let shown = text(&[over, alert("1/x/", 1, "y")], true);
+        let shown = text(&[over, alert("1/x/", 1, "y")], true, Check::bad(1));
         assert!(
             shown.contains("RESOLVED") && shown.contains("11:00:00Z") && shown.contains("open"),
             "{shown}"
         );
         assert!(shown.contains("all"), "{shown}");
-        assert_eq!(text(&[], false), "no alerts");
+        assert_eq!(text(&[], false, Check::good(1)), "no alerts");
+        assert!(text(&[], false, Check::UNKNOWN).starts_with("UNKNOWN"));
     }
 }

@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 
 use coffer_client::status::{MemberState, StateHashResponse};
+use coffer_proto::check::Check;
 use futures::future::join_all;
 use serde_json::{Value, json};
 
+use super::reach::now_ms;
 use super::{Context, no_service};
 use crate::args::Hash;
 use crate::failure::Failure;
@@ -24,7 +26,7 @@ struct Answer {
 pub async fn run(cx: &mut Context, args: Hash) -> Result<(), Failure> {
     let admin = cx.client.admin();
     let reports = admin.status_all().await;
-    let asked = reports.len();
+    let (asked, asked_ms) = (reports.len(), now_ms());
     let members: Vec<(u64, String)> = reports
         .iter()
         .filter_map(|report| {
@@ -94,10 +96,17 @@ pub async fn run(cx: &mut Context, args: Hash) -> Result<(), Failure> {
         Verdict::Differ(collections) => format!("members DIFFER in: {}", collections.join(", ")),
         Verdict::Moving => "not comparable: the data changed while the members were read".to_owned(),
     };
+    let is_whole = answers.len() == asked && asked > 1 && !answers[0].hash.collections.is_empty();
+    let check = match verdict {
+        Verdict::Differ(_) => Check::bad(asked_ms),
+        Verdict::Agree if is_whole => Check::good(asked_ms),
+        Verdict::Agree | Verdict::Moving => Check::UNKNOWN,
+    };
     let text = format!("{rows}\n{said}");
     cx.output.print(text, &json!({
         "database": args.database,
         "verdict": match verdict { Verdict::Agree => "agree", Verdict::Differ(_) => "differ", Verdict::Moving => "moving" },
+        "check": check,
         "members": answers.iter().map(to_json).collect::<Vec<_>>(),
     }))?;
     match verdict {

@@ -69,6 +69,11 @@ pub fn leader(reports: &[MemberReport]) -> Option<&MemberReport> {
         .max_by_key(|report| answered(report).map(|status| status.term))
 }
 
+/// The time of a check, in milliseconds since 1970.
+pub fn now_ms() -> i64 {
+    bson::DateTime::now().timestamp_millis()
+}
+
 /// The member's status, if it answered.
 pub fn answered(report: &MemberReport) -> Option<&StatusResponse> {
     report.status.as_ref().ok()
