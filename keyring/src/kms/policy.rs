@@ -1,7 +1,7 @@
 //! Generates the AWS policies that members need.
 //!
 //! Invariants:
-//! - Least privilege: the three actions on the key's ARNs, and assuming the role that has them.
+//! - Least privilege: the three actions on the key's ARNs, seeing the state of its other replicas, and assuming the role that has them.
 //! - The output is a pure function of the request.
 
 use std::collections::BTreeMap;
@@ -18,6 +18,9 @@ pub const ACTIONS: [&str; 3] = ["kms:Encrypt", "kms:Decrypt", "kms:DescribeKey"]
 /// assumes a role ("Grant Pods access to AWS resources based on tags" in the EKS User Guide), which requires
 /// `sts:TagSession`.
 const ASSUME: [&str; 2] = ["sts:AssumeRole", "sts:TagSession"];
+
+/// Of the policy language.
+const VERSION: &str = "2012-10-17";
 
 /// The input for the policies.
 #[derive(Clone, Debug)]
@@ -126,7 +129,7 @@ impl Statement {
     }
 
     fn policy(self) -> String {
-        text(&KeyPolicy { version: "2012-10-17", statement: vec![self] })
+        text(&KeyPolicy { version: VERSION, statement: vec![self] })
     }
 }
 
@@ -161,7 +164,13 @@ pub fn policies(request: &PolicyRequest<'_>) -> Result<Policies, PolicyError> {
     let from = |statement: Statement| statement.when("IpAddress", "aws:SourceIp", addresses.clone());
 
     let user = request.role.unwrap_or(request.identity);
-    let key_use = from(Statement::allow("CofferUsesTheKey", &ACTIONS, keys.clone())).policy();
+    let mut statement = vec![from(Statement::allow("CofferUsesTheKey", &ACTIONS, keys.clone()))];
+    if request.cmk.is_multi_region() {
+        // A replica in any Region opens the data, so the list of keys needs the state of each.
+        let anywhere = request.cmk.to_string().replacen(&format!(":{}:", request.cmk.region()), ":*:", 1);
+        statement.push(from(Statement::allow("CofferSeesAllReplicas", &["kms:DescribeKey"], vec![anywhere])));
+    }
+    let key_use = text(&KeyPolicy { version: VERSION, statement });
     let assume_role = request
         .role
         .map(|role| from(Statement::allow("CofferAssumesTheRole", &ASSUME, vec![role.to_string()])).policy());
@@ -175,7 +184,7 @@ pub fn policies(request: &PolicyRequest<'_>) -> Result<Policies, PolicyError> {
     if foreign {
         notes.push(format!(
             "the key is in the account {} and its user in {}: add the statement to the key policy in every \
-             Region ({})",
+             Region ({}), and allow kms:DescribeKey on any other replica",
             request.cmk.account(),
             user.account(),
             keys.join(", "),

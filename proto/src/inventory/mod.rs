@@ -2,7 +2,8 @@
 //!
 //! Invariants:
 //! - A key that opened something stays in the list, since copies that were made until then still open with it.
-//! - A replica counts as able to open data unless KMS has said otherwise.
+//! - A replica stays in the list too: Regions can disagree on the replicas, and only its own can say that it is gone.
+//! - A replica counts as able to open data unless KMS has said otherwise at its last check.
 
 #[cfg(test)]
 mod tests;
@@ -10,6 +11,7 @@ mod text;
 
 pub use text::{lines, summary};
 
+use crate::check::Check;
 pub use crate::v1::{InventoryKey, KeyInventory, KeyReplica, KeyUse};
 
 /// Where a member keeps its list, in its data directory.
@@ -43,6 +45,22 @@ pub fn merge<'a>(lists: impl IntoIterator<Item = &'a KeyInventory>) -> Option<Ke
 }
 
 impl KeyInventory {
+    /// Whether no key and no replica opens anything, and nothing is readable without one.
+    pub fn closed(&self) -> Check {
+        let replicas = self.used_keys().flat_map(|key| &key.replicas).map(KeyReplica::closed);
+        let listings = self.used_keys().filter(|key| key.is_multi_region());
+        let unencrypted = self.has_unencrypted_data().then(|| Check::bad(self.updated_ms));
+        Check::all(replicas.chain(listings.map(|key| Check::good(key.replicas_listed_ms))).chain(unencrypted))
+    }
+
+    fn used_keys(&self) -> impl Iterator<Item = &InventoryKey> {
+        self.keys.iter().filter(|key| !key.opens.is_empty())
+    }
+
+    fn has_unencrypted_data(&self) -> bool {
+        self.unencrypted.iter().any(|one| one.kind != COPIES)
+    }
+
     /// The uses of a key, which is added if it is new. The empty ARN stands for no key.
     pub fn uses_mut(&mut self, cmk_arn: &str) -> &mut Vec<KeyUse> {
         if cmk_arn.is_empty() { &mut self.unencrypted } else { &mut self.key_mut(cmk_arn).opens }
@@ -131,26 +149,30 @@ impl InventoryKey {
         &mut self.replicas[at]
     }
 
-    /// KMS has listed exactly these replicas.
+    /// KMS has listed these replicas. Those that are known besides stay.
     pub fn set_replicas(&mut self, arns: &[String], listed_ms: i64) {
-        self.replicas.retain(|replica| arns.contains(&replica.arn));
         arns.iter().for_each(|arn| _ = self.replica_mut(arn));
-        self.replicas_listed_ms = listed_ms;
+        self.replicas_listed_ms = self.replicas_listed_ms.max(listed_ms);
     }
 
     fn inherit_replicas(&mut self, older: &Self) {
-        if older.replicas_listed_ms > self.replicas_listed_ms {
-            let arns: Vec<_> = older.replicas.iter().map(|replica| replica.arn.clone()).collect();
-            self.set_replicas(&arns, older.replicas_listed_ms);
-        }
+        self.replicas_listed_ms = self.replicas_listed_ms.max(older.replicas_listed_ms);
         for old in &older.replicas {
-            if self.replicas_listed_ms != 0 && self.replicas.iter().all(|own| own.arn != old.arn) {
-                continue;
-            }
             let own = self.replica_mut(&old.arn);
-            if old.state_ms > own.state_ms || (own.state_ms == 0 && own.error_code.is_empty()) {
+            // A failed check keeps the time of the state before it.
+            if old.state_ms > own.state_ms || (old.state_ms == own.state_ms && own.error_code.is_empty()) {
                 *own = KeyReplica { configured: own.configured, ..old.clone() };
             }
+        }
+    }
+}
+
+impl KeyReplica {
+    /// Whether it opens nothing. After a failed check that is unknown: it may have been enabled since.
+    pub fn closed(&self) -> Check {
+        match self.state.is_empty() || !self.error_code.is_empty() {
+            true => Check::UNKNOWN,
+            false => Check::of(!self.can_open, self.state_ms),
         }
     }
 }

@@ -32,11 +32,38 @@ fn a_replica_opens_data_while_the_home_key_is_disabled() {
             "  opens 1 chain of backups in the former store s3://old".to_owned(),
             "  in eu-central-1: Disabled at 1970-01-01T00:00:02Z".to_owned(),
             "  in eu-west-1 (not a configured Region): state unknown".to_owned(),
-            format!("1 of 2 keys and replicas can still open data: {REPLICA}."),
+            format!("1 of 2 keys and replicas could not be checked, and may open data: {REPLICA}."),
         ]
     );
-    see(&mut list, REPLICA, "Disabled", 3000);
-    assert!(summary(&list).starts_with("None"));
+    see(&mut list, REPLICA, "Enabled", 3000);
+    assert_eq!(summary(&list), format!("1 of 2 keys and replicas can still open data: {REPLICA}."));
+    see(&mut list, REPLICA, "Disabled", 4000);
+    assert_eq!(summary(&list), "None of these keys and replicas could open data at 1970-01-01T00:00:01Z.");
+}
+
+#[test]
+fn no_all_clear_rests_on_what_was_not_seen() {
+    let mut list = under(HOME, 1);
+    see(&mut list, HOME, "Disabled", 2000);
+    let is_clear = |list: &KeyInventory| {
+        assert_eq!(summary(list).contains("None"), list.closed().is_good());
+        list.closed().is_good()
+    };
+    assert!(!is_clear(&list), "the replicas were never listed");
+    list.keys[0].set_replicas(&[HOME.to_owned()], 2000);
+    assert!(is_clear(&list));
+
+    let (mut failed, mut wider, mut plain) = (list.clone(), list.clone(), list.clone());
+    failed.keys[0].replica_mut(HOME).error_code = "AccessDeniedException".to_owned();
+    wider.keys[0].replica_mut(REPLICA);
+    plain.unencrypted.push(KeyUse::backups("/store", false, 1, 0));
+    assert!(!is_clear(&plain));
+    list.keys[0].set_replicas(&[HOME.to_owned()], 3000);
+    for other in [&failed, &wider] {
+        for lists in [[&list, other], [other, &list]] {
+            assert!(!is_clear(&merge(lists).unwrap()), "{other:?}");
+        }
+    }
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! The list as people read it: in a terminal, a log and a mail.
 
 use super::{BACKUPS, COPIES, KeyInventory, KeyReplica, KeyUse, MEMBERS};
+use crate::check::{Outcome, time_text as time};
 
 impl KeyUse {
     /// The data directories of these members.
@@ -68,21 +69,39 @@ pub fn lines(inventory: &KeyInventory) -> Vec<String> {
 
 /// What is left to disable, if nothing is to be readable.
 pub fn summary(inventory: &KeyInventory) -> String {
-    let used = || inventory.keys.iter().filter(|key| !key.opens.is_empty());
-    let all = || used().flat_map(|key| &key.replicas);
-    let open: Vec<_> = all().filter(|replica| replica.can_open).map(|replica| replica.arn.as_str()).collect();
-    let mut text = match (open.len(), all().count()) {
-        (_, 0) => "No key is in use.".to_owned(),
-        (0, _) => "None of these keys and replicas could open data when it was last checked.".to_owned(),
-        (count, of) => format!("{count} of {of} keys and replicas can still open data: {}.", open.join(", ")),
+    let all = || inventory.used_keys().flat_map(|key| &key.replicas);
+    let having = |outcome: Outcome| -> Vec<_> {
+        all().filter(|one| one.closed().outcome() == outcome).map(|one| one.arn.as_str()).collect()
     };
-    if used().any(|key| key.is_multi_region() && key.replicas_listed_ms == 0) {
-        text += " There may be more replicas.";
+    let (open, unknown) = (having(Outcome::Bad), having(Outcome::Unknown));
+    let (count, closed) = (all().count(), inventory.closed());
+    let mut sentences = Vec::new();
+    if count == 0 {
+        sentences.push("No key is in use.".to_owned());
     }
-    if inventory.unencrypted.iter().any(|one| one.kind != COPIES) {
-        text += " Some data is not encrypted.";
+    if let Some(checked_ms) = closed.checked_ms().filter(|_| closed.is_good()) {
+        sentences.push(format!("None of these keys and replicas could open data at {}.", time(checked_ms)));
     }
-    text
+    if !open.is_empty() {
+        let (some, arns) = (open.len(), open.join(", "));
+        sentences.push(format!("{some} of {count} keys and replicas can still open data: {arns}."));
+    }
+    if !unknown.is_empty() {
+        let (some, arns) = (unknown.len(), unknown.join(", "));
+        sentences.push(format!(
+            "{some} of {count} keys and replicas could not be checked, and may open data: {arns}."
+        ));
+    }
+    if sentences.is_empty() {
+        sentences.push("The listed keys and replicas don't open data.".to_owned());
+    }
+    if inventory.used_keys().any(|key| key.is_multi_region() && key.replicas_listed_ms == 0) {
+        sentences.push("There may be more replicas.".to_owned());
+    }
+    if inventory.has_unencrypted_data() {
+        sentences.push("Some data is not encrypted.".to_owned());
+    }
+    sentences.join(" ")
 }
 
 fn state(replica: &KeyReplica) -> String {
@@ -94,11 +113,6 @@ fn state(replica: &KeyReplica) -> String {
         text += &format!("; the last check failed: {}", replica.error_code);
     }
     text
-}
-
-fn time(time_ms: i64) -> String {
-    prost_types::Timestamp { seconds: time_ms.clamp(0, i64::from(u32::MAX) * 1000) / 1000, nanos: 0 }
-        .to_string()
 }
 
 fn plural(count: u64) -> &'static str {

@@ -34,31 +34,20 @@ pub(super) async fn describe(access: &KeyAccess, arn: &str) -> Answer {
 /// Enters the answer about the replica `arn`.
 pub(super) fn enter(list: &mut KeyInventory, arn: &str, answer: &Answer, asked_ms: i64) {
     let Some(key) = list.keys.iter_mut().find(|key| key.has(arn)) else { return };
-    // A listing in the same round may have shown that the Region has no replica.
-    if key.replicas.iter().any(|replica| replica.arn == arn) {
-        let replica = key.replica_mut(arn);
-        match answer {
-            // A probe has answered meanwhile.
-            _ if asked_ms < replica.state_ms => {}
-            Ok(description) => set_state(replica, &description.state, asked_ms),
-            Err(error) if error.code == "NotFoundException" => {
-                set_state(replica, &KeyState::Other(DELETED.to_owned()), asked_ms);
-            }
-            Err(error) => replica.error_code.clone_from(&error.code),
+    let replica = key.replica_mut(arn);
+    match answer {
+        // A probe has answered meanwhile.
+        _ if asked_ms < replica.state_ms => {}
+        Ok(description) => set_state(replica, &description.state, asked_ms),
+        Err(error) if error.code == "NotFoundException" => {
+            set_state(replica, &KeyState::Other(DELETED.to_owned()), asked_ms);
         }
+        Err(error) => replica.error_code.clone_from(&error.code),
     }
     let Ok(description) = answer else { return };
     let regions = description.multi_region.iter().flat_map(|all| all.replicas.iter().chain([&all.primary]));
-    let listed =
-        regions.filter_map(|region| description.arn.in_region(region).ok()).map(|arn| arn.to_string());
-    // Regions can disagree for a while: one that was seen stays until it is gone itself.
-    let seen = key
-        .replicas
-        .iter()
-        .filter(|one| !matches!(one.state.as_str(), "" | DELETED))
-        .map(|one| one.arn.clone());
-    let arns: Vec<_> = listed.chain(seen).chain([arn.to_owned()]).collect();
-    key.set_replicas(&arns, asked_ms);
+    let listed = regions.filter_map(|region| description.arn.in_region(region).ok());
+    key.set_replicas(&listed.map(|arn| arn.to_string()).collect::<Vec<_>>(), asked_ms);
 }
 
 /// Enters the key states that new probes were denied with, so that the first status with a denial has them.
@@ -109,9 +98,31 @@ mod tests {
     use coffer_keyring::MemberId;
     use coffer_keyring::kms::Region;
     use coffer_keyring::kms::local::{LocalKms, LocalKmsAdmin};
+    use coffer_proto::inventory::KeyUse;
 
     use super::*;
     use crate::cmk::EncryptionSection;
+
+    #[tokio::test]
+    async fn a_replica_that_cannot_be_described_outlasts_a_listing_without_it() {
+        let dir = tempfile::tempdir().unwrap();
+        let admin = LocalKmsAdmin::new(dir.path());
+        let home = admin.create(&Region::parse("eu-central-1").unwrap(), true).unwrap();
+        let kms = Arc::new(LocalKms::open(dir.path()).unwrap());
+        let access = KeyAccess::with(&EncryptionSection::default(), MemberId(1), kms);
+        let alone = describe(&access, &home.to_string()).await;
+        let alone = alone.map(|described| KeyDescription { state: KeyState::Disabled, ..described });
+        let away = admin.replicate(&home, &Region::parse("us-east-1").unwrap()).unwrap();
+        let (home, away) = (home.to_string(), away.to_string());
+        let mut list = KeyInventory::default();
+        list.uses_mut(&home).push(KeyUse::members(vec![1]));
+        enter(&mut list, &home, &describe(&access, &home).await, 1);
+        enter(&mut list, &away, &Err(KmsError::from_code("AccessDeniedException", "")), 2);
+        enter(&mut list, &home, &alone, 3);
+        assert_eq!((list.keys[0].replicas.len(), list.closed().is_good()), (2, false));
+        enter(&mut list, &away, &Err(KmsError::from_code("NotFoundException", "")), 4);
+        assert!(list.closed().is_good());
+    }
 
     #[tokio::test]
     async fn replicas_are_found_and_an_outage_keeps_their_last_state() {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use coffer_keyring::kms::KmsErrorClass;
-use coffer_proto::inventory::{self, DELETED, KeyInventory};
+use coffer_proto::inventory::{self, DELETED, InventoryKey, KeyInventory};
 use coffer_replica::now_ms;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
@@ -47,8 +47,8 @@ pub async fn watch(keys: Arc<Keys>, data_dir: PathBuf, interval: Duration) -> In
         }
         update(&keys, &mut compiled, interval * OFTEN).await;
         let list = keys.inventory.get();
-        for key in list.iter().flat_map(|list| &list.keys) {
-            for replica in key.replicas.iter().filter(|one| !key.is_former() || one.state != DELETED) {
+        for key in list.iter().flat_map(|list| &list.keys).filter(|key| !is_gone(key)) {
+            for replica in &key.replicas {
                 if due.get(&replica.arn).is_none_or(|at| at.is_some_and(|at| at <= now)) {
                     due.insert(replica.arn.clone(), None);
                     let (access, arn, is_former) =
@@ -73,6 +73,12 @@ pub async fn watch(keys: Arc<Keys>, data_dir: PathBuf, interval: Duration) -> In
             }
         }
     }
+}
+
+/// While one replica is left, the others can be created again.
+fn is_gone(key: &InventoryKey) -> bool {
+    key.is_former()
+        && key.replicas.iter().all(|replica| replica.state == DELETED && replica.closed().is_good())
 }
 
 /// Compiles the list again if the member serves, and a record or its key has changed, or `period` is over.

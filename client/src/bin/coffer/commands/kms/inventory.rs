@@ -59,6 +59,13 @@ fn read_one(path: &Path) -> Result<KeyInventory, Failure> {
 
 fn print(output: &mut Output, list: &KeyInventory) -> Result<(), Failure> {
     let mut json = inventory::to_json(list);
+    json["closed"] = json!(list.closed());
+    // What is unknown counts as able to open data, whatever was last seen.
+    for (place, key) in list.keys.iter().enumerate() {
+        for (at, replica) in key.replicas.iter().enumerate() {
+            json["keys"][place]["replicas"][at]["can_open"] = json!(!replica.closed().is_good());
+        }
+    }
     json["summary"] = json!(inventory::summary(list));
     Ok(output.print(inventory::lines(list).join("\n"), &json)?)
 }
