@@ -112,8 +112,25 @@ impl KeyAdmin {
         region: &str,
         trust_cmk_arn: &str,
     ) -> Result<KmsOverrideResponse> {
-        let request =
-            KmsOverrideRequest { region: region.to_owned(), trust_cmk_arn: trust_cmk_arn.to_owned() };
+        self.kms_override_for("", endpoint, region, trust_cmk_arn).await
+    }
+
+    /// [`Self::kms_override`] on behalf of a `person`, whom the audit log names after the caller.
+    ///
+    /// # Errors
+    /// [`Error::Refused`] says why it is not possible.
+    pub async fn kms_override_for(
+        &self,
+        person: &str,
+        endpoint: &str,
+        region: &str,
+        trust_cmk_arn: &str,
+    ) -> Result<KmsOverrideResponse> {
+        let request = KmsOverrideRequest {
+            region: region.to_owned(),
+            trust_cmk_arn: trust_cmk_arn.to_owned(),
+            on_behalf_of: person.to_owned(),
+        };
         let limit = self.caller.options.deadline;
         let send = |channel, request| async move { client(channel).kms_override(request).await };
         self.caller.ask_member(endpoint, limit, request, send).await

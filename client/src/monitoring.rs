@@ -3,8 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+pub use coffer_proto::check::{Check, Outcome};
 use coffer_proto::v1::monitoring_client::MonitoringClient;
-pub use coffer_proto::v1::{QueriesRequest, QueryShape, ReadAuditRequest, ReadAuditResponse};
+pub use coffer_proto::v1::{
+    AdvisedIndex, IndexAdvice, ListRoleHoldersRequest, ListRoleHoldersResponse, QueriesRequest, QueryShape,
+    ReadAuditRequest, ReadAuditResponse, RoleHolder,
+};
 use coffer_proto::wire::MAX_CLIENT_MESSAGE_BYTES;
 
 use crate::Result;
@@ -38,6 +42,21 @@ impl Monitoring {
     pub async fn read_audit(&self, endpoint: &str, request: ReadAuditRequest) -> Result<ReadAuditResponse> {
         let send = |channel, request| async move { MonitoringClient::new(channel).read_audit(request).await };
         self.0.ask_member(endpoint, self.0.options.deadline, request, send).await
+    }
+
+    /// The users with their roles, and those whom a member's configuration gives rights.
+    ///
+    /// # Errors
+    ///
+    /// It doesn't serve or answer, is of an older version, or the caller is no owner.
+    pub async fn role_holders(&self, endpoint: &str) -> Result<ListRoleHoldersResponse> {
+        let send = |channel, request| async move {
+            MonitoringClient::new(channel)
+                .max_decoding_message_size(MAX_CLIENT_MESSAGE_BYTES)
+                .list_role_holders(request)
+                .await
+        };
+        self.0.ask_member(endpoint, self.0.options.deadline, ListRoleHoldersRequest {}, send).await
     }
 }
 

@@ -593,7 +593,11 @@ async fn a_sealed_member_answers_what_concerns_its_key() {
     assert_eq!(keys.kms_show(&member.address).await.unwrap().active_region, "eu-west-1");
     assert!(keys.alerts(&member.address, true).await.unwrap().alerts.is_empty());
     keys.kms_override(&member.address, "us-west-2", "arn:x").await.unwrap();
-    let sent = KmsOverrideRequest { region: "us-west-2".into(), trust_cmk_arn: "arn:x".into() };
+    let sent = KmsOverrideRequest {
+        region: "us-west-2".into(),
+        trust_cmk_arn: "arn:x".into(),
+        ..Default::default()
+    };
     assert_eq!(
         member.key_calls(),
         [KeyCall::Show, KeyCall::Alerts(AlertsRequest { history: true }), KeyCall::Override(sent)]

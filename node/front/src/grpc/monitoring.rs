@@ -1,9 +1,11 @@
 //! The service `coffer.v1.Monitoring`.
 
+use coffer_access::{Access, manage};
 use coffer_commands::{Context, monitor};
 use coffer_keys::audit;
 use coffer_proto::v1;
 use coffer_proto::v1::monitoring_server::Monitoring;
+use coffer_replica::ServiceError;
 use tonic::{Request, Response, Status};
 
 use super::call::{answer, deadline};
@@ -40,4 +42,24 @@ impl Monitoring for MonitoringService {
         )
         .await
     }
+
+    async fn list_role_holders(
+        &self,
+        request: Request<v1::ListRoleHoldersRequest>,
+    ) -> Result<Response<v1::ListRoleHoldersResponse>, Status> {
+        answer(&self.0, "ListRoleHolders", request.metadata(), async { role_holders(&self.0.access) }).await
+    }
+}
+
+fn role_holders(access: &Access) -> Result<v1::ListRoleHoldersResponse, ServiceError> {
+    let users = manage::list(access)?.into_iter().map(|user| v1::RoleHolder {
+        name: access.qualify(&user.name, &user.database),
+        roles: user.roles.iter().map(|role| access.qualify(&role.role, &role.database)).collect(),
+    });
+    Ok(v1::ListRoleHoldersResponse {
+        users: users.collect(),
+        operators: access.settings.operators.clone(),
+        consoles: access.settings.consoles.clone(),
+        enforced: access.is_enforced(),
+    })
 }

@@ -95,6 +95,8 @@ kinds! {
     RestoreNotAccepted "restore_not_accepted" false RestoreNotAccepted;
     /// Delete markers or overwrites hide objects of backups.
     BackupHidden "backup_hidden" true BackupHidden;
+    /// Encryption is on, but a store still has backups or log without a key.
+    BackupUnencrypted "backup_unencrypted" false BackupUnencrypted;
 }
 
 #[cfg(test)]

@@ -51,15 +51,19 @@ impl KeyNews {
                 AuditEvent::new(AuditAction::VerdictChanged { region, from, to: "denied".to_owned(), code })
                     .by(format!("member {by}"))
             }
-            KeyEvent::Chosen { region: Some(region) } => {
-                AuditEvent::new(AuditAction::OverrideSet { detail: format!("Region {region}") }).by(OPERATOR)
+            KeyEvent::Chosen { region, by } => {
+                let event = AuditEvent::new(match region {
+                    Some(region) => AuditAction::OverrideSet { detail: format!("Region {region}") },
+                    None => AuditAction::OverrideCleared { detail: "Region".to_owned() },
+                });
+                match by {
+                    Some(by) => event.by(by.clone()),
+                    None => event,
+                }
             }
-            KeyEvent::Chosen { region: None } => {
-                AuditEvent::new(AuditAction::OverrideCleared { detail: "Region".to_owned() }).by(OPERATOR)
-            }
-            KeyEvent::Trusted { cmk } => {
+            KeyEvent::Trusted { cmk, by } => {
                 AuditEvent::new(AuditAction::OverrideSet { detail: format!("trusted key {cmk}") })
-                    .by(OPERATOR)
+                    .by(by.clone())
             }
             KeyEvent::Revoked { reason } => {
                 let region = self.key.upgrade().and_then(|key| key.active_region());
@@ -78,9 +82,6 @@ impl KeyNews {
         self.verdicts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
-
-/// Who chooses for one member.
-const OPERATOR: &str = "operator";
 
 impl KeyObserver for KeyNews {
     fn event(&self, event: &KeyEvent) {
@@ -119,10 +120,8 @@ mod tests {
         assert_eq!(denied["outcome"], json!({ "failed": "request r-1" }));
         let told = KeyEvent::Told { by: 2, region: Region::parse("eu-central-1").unwrap(), confirmed: true };
         assert_eq!(shown(&told)["who"], json!("member 2"));
-        let chosen = shown(&KeyEvent::Chosen { region: None });
-        assert_eq!(
-            (&chosen["who"], &chosen["event"]["what"]),
-            (&json!("operator"), &json!("override_cleared"))
-        );
+        let chosen = shown(&KeyEvent::Chosen { region: None, by: Some("ada".to_owned()) });
+        assert_eq!((&chosen["who"], &chosen["event"]["what"]), (&json!("ada"), &json!("override_cleared")));
+        assert_eq!(shown(&KeyEvent::Chosen { region: None, by: None })["who"], json!("member"));
     }
 }

@@ -343,7 +343,7 @@ impl KeyAccess {
     ///
     /// # Errors
     /// It can't be stored, and has no effect.
-    pub fn choose(&self, region: Option<Region>) -> Result<Option<RegionChoice>, String> {
+    pub fn choose(&self, region: Option<Region>, by: &str) -> Result<Option<RegionChoice>, String> {
         let version = self.settings().version;
         let choice = region.clone().map(|region| RegionChoice::new(region, version));
         if let Some(files) = self.files().as_ref() {
@@ -356,14 +356,14 @@ impl KeyAccess {
             written.map_err(|error| format!("{}: {error}", files.choice.path().display()))?;
         }
         self.write().choice.clone_from(&choice);
-        self.event(&KeyEvent::Chosen { region });
+        self.event(&KeyEvent::Chosen { region, by: Some(by.to_owned()) });
         self.changed();
         Ok(choice)
     }
 
     /// An operator confirms `cmk` as the right key for this member's keystore.
-    pub fn trust(&self, cmk: KeyArn) {
-        self.event(&KeyEvent::Trusted { cmk: cmk.to_string() });
+    pub fn trust(&self, cmk: KeyArn, by: &str) {
+        self.event(&KeyEvent::Trusted { cmk: cmk.to_string(), by: by.to_owned() });
         self.write().trusted = Some(cmk);
         self.changed();
     }
@@ -439,7 +439,7 @@ impl KeyAccess {
 
     fn forget_choice(&self) {
         tracing::info!("the new settings of the replica set end the Region override");
-        self.event(&KeyEvent::Chosen { region: None });
+        self.event(&KeyEvent::Chosen { region: None, by: None });
         if let Some(files) = self.files().as_ref()
             && let Err(error) = files.choice.remove()
         {

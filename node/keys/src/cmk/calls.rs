@@ -19,6 +19,9 @@ use super::kms_status::verdict_name;
 use super::observer::KeyEvent;
 use crate::Keys;
 
+/// The longest email address.
+const MAX_NAME_CHARS: usize = 254;
+
 /// A peer reports a denial that results from the key's state. Only reports about this member's own key are accepted.
 pub fn tell_denied(
     keys: &Keys,
@@ -100,18 +103,22 @@ pub fn warnings(key: &KeyAccess) -> Vec<String> {
 /// Chooses a Region for this member alone, or takes that back; or says which key is the right one for its keystore.
 pub async fn kms_override(
     keys: &Arc<Keys>,
+    caller: &str,
     request: v1::KmsOverrideRequest,
 ) -> Result<v1::KmsOverrideResponse, Status> {
     let key = &keys.access;
+    // Only the caller's own name is proven, so it comes first.
+    let person: String = request.on_behalf_of.chars().take(MAX_NAME_CHARS).collect();
+    let by = if person.is_empty() { caller.to_owned() } else { format!("{caller} for {person}") };
     let mut findings = Vec::new();
     if !request.trust_cmk_arn.is_empty() {
         match KeyArn::parse(&request.trust_cmk_arn) {
-            Ok(cmk) => key.trust(cmk),
+            Ok(cmk) => key.trust(cmk, &by),
             Err(error) => findings.push(Finding::from(&error)),
         }
     }
     if findings.is_empty() && (request.trust_cmk_arn.is_empty() || !request.region.is_empty()) {
-        findings = choose(keys, &request.region).await?;
+        findings = choose(keys, &request.region, &by).await?;
     }
     Ok(v1::KmsOverrideResponse {
         member_id: keys.member.identity().member_id.0,
@@ -120,7 +127,7 @@ pub async fn kms_override(
     })
 }
 
-async fn choose(keys: &Arc<Keys>, region: &str) -> Result<Vec<Finding>, Status> {
+async fn choose(keys: &Arc<Keys>, region: &str, by: &str) -> Result<Vec<Finding>, Status> {
     let key = &keys.access;
     let region = match region {
         "" => None,
@@ -145,7 +152,7 @@ async fn choose(keys: &Arc<Keys>, region: &str) -> Result<Vec<Finding>, Status> 
             return Ok(vec![refusal(&refused, region)]);
         }
     }
-    key.choose(region).map_err(Status::internal)?;
+    key.choose(region, by).map_err(Status::internal)?;
     Ok(Vec::new())
 }
 

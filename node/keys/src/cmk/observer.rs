@@ -37,15 +37,19 @@ pub enum KeyEvent {
         /// Whether the peer confirmed it.
         confirmed: bool,
     },
-    /// An operator chose a Region for this member, or, with none, took that back.
+    /// Somebody chose a Region for this member, or, with none, took that back.
     Chosen {
         /// The Region.
         region: Option<Region>,
+        /// Who called; `None` if new settings have ended the choice.
+        by: Option<String>,
     },
-    /// An operator said that this key is the right one for the keystore.
+    /// Somebody said that this key is the right one for the keystore.
     Trusted {
         /// ARN of the key.
         cmk: String,
+        /// Who called.
+        by: String,
     },
     /// Access is revoked: the member shuts down.
     Revoked {

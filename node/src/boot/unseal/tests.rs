@@ -239,10 +239,10 @@ async fn an_operators_choice_is_tried_at_once_and_survives_a_restart() {
     scene.home_asked(3).await;
     let request =
         |region: &str| KmsOverrideRequest { region: region.to_owned(), ..KmsOverrideRequest::default() };
-    let refused = kms_override(&single.keys, request("us-east-1")).await.unwrap();
+    let refused = kms_override(&single.keys, "ada", request("us-east-1")).await.unwrap();
     assert_eq!(refused.findings[0].help_code, "CK0024", "{refused:?}");
     assert!(refused.r#override.is_none());
-    let accepted = kms_override(&single.keys, request("eu-west-1")).await.unwrap();
+    let accepted = kms_override(&single.keys, "ada", request("eu-west-1")).await.unwrap();
     assert_eq!(accepted.findings, []);
     let unsealed = timeout(PATIENCE, asking).await.unwrap().unwrap().unwrap();
     assert_eq!(unsealed.unsealing.region, scene.away);
@@ -275,11 +275,11 @@ async fn a_keystore_under_another_key_waits_for_somebody_to_vouch() {
     scene.reached("it says so", || keys.member.condition().reason.contains("CK0025")).await;
     let before = scene.calls.home.load(Ordering::SeqCst);
     let wrong = KmsOverrideRequest { trust_cmk_arn: other.to_string(), ..KmsOverrideRequest::default() };
-    kms_override(keys, wrong).await.unwrap();
+    kms_override(keys, "ada", wrong).await.unwrap();
     tokio::task::yield_now().await;
     assert!(!asking.is_finished());
     assert_eq!(scene.calls.home.load(Ordering::SeqCst), before, "nothing was unwrapped");
     let right = KmsOverrideRequest { trust_cmk_arn: scene.cmk.to_string(), ..KmsOverrideRequest::default() };
-    kms_override(keys, right).await.unwrap();
+    kms_override(keys, "ada", right).await.unwrap();
     timeout(PATIENCE, asking).await.unwrap().unwrap().unwrap();
 }
