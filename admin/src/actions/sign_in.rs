@@ -93,18 +93,18 @@ pub async fn require_factor(scope: &mut Scope, is_required: bool) -> Result<()> 
     scope.change(Right::ManageOrganization, set).await
 }
 
-/// Binds a person to the subject that the provider has named, or checks that it is the same as before.
-pub async fn recognize(scope: &mut Scope, identity: &(String, String)) -> Result<()> {
-    match scope.account.provider_identity.as_ref().filter(|(issuer, _)| *issuer == identity.0) {
-        Some(known) if known == identity => return Ok(()),
-        Some(_) => {
-            return Err(Problem::unauthorized(
-                "This address belonged to another account of the provider. Ask an owner to reset your sign-in.",
-            ));
-        }
-        None => {}
+/// Checks that the subject that the provider has named is the person's, or can be linked. It changes nothing.
+pub fn recognize(scope: &Scope, identity: &(String, String)) -> Result<()> {
+    if is_linked(&scope.account, identity)? { Ok(()) } else { scope.may_change(Right::OwnLogin) }
+}
+
+/// Binds a person who has shown all factors to that subject.
+pub async fn link(scope: &mut Scope, identity: &(String, String)) -> Result<()> {
+    if is_linked(scope.current_account(), identity)? {
+        return Ok(());
     }
     let bind = |account: &mut Account| {
+        is_linked(account, identity)?;
         // Whoever has the link could set this person's password.
         if let Login::Person { invitation, .. } = &mut account.login {
             *invitation = None;
@@ -113,6 +113,16 @@ pub async fn recognize(scope: &mut Scope, identity: &(String, String)) -> Result
         Ok(("JOINED_ORG", format!("Linked the account to {}", identity.0)))
     };
     edit(scope, Right::OwnLogin, scope.account.id, bind).await
+}
+
+/// Fails if the account is linked to another subject of that provider.
+fn is_linked(account: &Account, identity: &(String, String)) -> Result<bool> {
+    match account.provider_identity.as_ref().filter(|(issuer, _)| *issuer == identity.0) {
+        Some(known) if known != identity => Err(Problem::unauthorized(
+            "This address belonged to another account of the provider. Ask an owner to reset your sign-in.",
+        )),
+        known => Ok(known.is_some()),
+    }
 }
 
 fn wrong_code() -> Problem {

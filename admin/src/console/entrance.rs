@@ -85,25 +85,18 @@ pub async fn login(console: &Console, request: &Request, form: Option<Fields>) -
         ));
     }
     let scope = scope.ok_or_else(|| Problem::internal("a password was right without an account"))?;
-    Ok(admit(
-        console,
-        &scope,
-        FirstStep {
-            way: "a password".to_owned(),
-            next: next.to_owned(),
-            draft: Fields::decode(draft.as_bytes()),
-        },
-    ))
+    let (way, draft) = ("a password".to_owned(), Fields::decode(draft.as_bytes()));
+    admit(console, scope, FirstStep { way, next: next.to_owned(), draft, identity: None }).await
 }
 
 /// The one way from a first proof to a session, so that none can pass by the second factor.
-pub fn admit(console: &Console, scope: &Scope, first: FirstStep) -> Response {
+pub async fn admit(console: &Console, scope: Scope, first: FirstStep) -> Result<Response> {
     if scope.current_account().second_factor.is_none() {
-        return open_session(console, scope, first);
+        return open_session(console, scope, first).await;
     }
     let mut session = Session::new(scope.current_account(), Fields::default(), Instant::now());
     session.awaiting_code = Some(first);
-    Response::redirect("/login/code").with("set-cookie", console.sessions.begin(session))
+    Ok(Response::redirect("/login/code").with("set-cookie", console.sessions.begin(session)))
 }
 
 pub async fn code(console: &Console, request: &Request, form: Option<Fields>) -> Result<Response> {
@@ -113,11 +106,8 @@ pub async fn code(console: &Console, request: &Request, form: Option<Fields>) ->
     match sign_in::check_code(&mut scope, form.get("code")).await {
         Ok(second) => {
             console.sessions.end(&session);
-            Ok(open_session(
-                console,
-                &scope,
-                FirstStep { way: format!("{} and {second}", first.way), ..first },
-            ))
+            open_session(console, scope, FirstStep { way: format!("{} and {second}", first.way), ..first })
+                .await
         }
         Err(problem) => {
             refused(&scope, &problem);
@@ -126,13 +116,20 @@ pub async fn code(console: &Console, request: &Request, form: Option<Fields>) ->
     }
 }
 
-fn open_session(console: &Console, scope: &Scope, FirstStep { way, next, draft }: FirstStep) -> Response {
+async fn open_session(console: &Console, mut scope: Scope, first: FirstStep) -> Result<Response> {
+    let FirstStep { way, next, draft, identity } = first;
+    if let Some(identity) = identity
+        && let Err(problem) = sign_in::link(&mut scope, &identity).await
+    {
+        refused(&scope, &problem);
+        return Ok(failed(start(console, (&problem).into())?, &problem));
+    }
     tracing::info!(account = %scope.account.id, address = %scope.address, "signed in");
     scope.note(Topic::SignIns, ("SIGNED_IN", format!("Signed in with {way}")));
     // Only a page of the console, never another website.
     let is_page = console.routes.at(next.split('?').next().unwrap_or_default()).is_ok();
     let cookie = console.sessions.begin(Session::new(scope.current_account(), draft, Instant::now()));
-    Response::redirect(if is_page { &next } else { "/" }).with("set-cookie", cookie)
+    Ok(Response::redirect(if is_page { &next } else { "/" }).with("set-cookie", cookie))
 }
 
 pub fn refused(scope: &Scope, problem: &Problem) {
@@ -156,11 +153,9 @@ pub async fn join(console: &Console, request: &Request, form: Option<Fields>) ->
     if let Err(problem) = set_password(&mut scope, &form).await {
         return Ok(failed(html(&JoinPage { message: Some((&problem).into()), scope: &scope })?, &problem));
     }
-    Ok(admit(
-        console,
-        &scope,
-        FirstStep { way: "an invitation".to_owned(), next: String::new(), draft: Fields::default() },
-    ))
+    let way = "an invitation".to_owned();
+    admit(console, scope, FirstStep { way, next: String::new(), draft: Fields::default(), identity: None })
+        .await
 }
 
 /// Takes the fields of `new_password.html`.

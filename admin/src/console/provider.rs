@@ -36,22 +36,20 @@ pub async fn come_back(console: &Console, request: &Request) -> Result<Response>
         Ok(found) => found,
         Err(problem) => return turn_away(console, request, &problem),
     };
-    let Some(mut scope) = entrance::person(console, request, &email) else {
+    let Some(scope) = entrance::person(console, request, &email) else {
         return turn_away(
             console,
             request,
             &Problem::unauthorized("Your email address has no account here. Ask an owner to invite you."),
         );
     };
-    if let Err(problem) = sign_in::recognize(&mut scope, &identity).await {
+    if let Err(problem) = sign_in::recognize(&scope, &identity) {
         entrance::refused(&scope, &problem);
         return back_to_start(console, &problem);
     }
-    Ok(entrance::admit(
-        console,
-        &scope,
-        FirstStep { way: provider.name.clone(), next, draft: Fields::default() },
-    ))
+    let first =
+        FirstStep { way: provider.name.clone(), next, draft: Fields::default(), identity: Some(identity) };
+    entrance::admit(console, scope, first).await
 }
 
 async fn identify(console: &Console, request: &Request, provider: &Provider) -> Result<(Person, String)> {

@@ -50,6 +50,8 @@ pub struct FirstStep {
     pub way: String,
     pub next: String,
     pub draft: Fields,
+    /// The issuer and the subject at the provider. They are linked only when the sign-in is complete.
+    pub identity: Option<(String, String)>,
 }
 
 impl Session {

@@ -1,7 +1,6 @@
 //! OpenID Connect: the code flow with PKCE. The provider is asked only while somebody signs in by it.
 
 use std::io;
-use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use coffer_tls::ClientTls;
@@ -14,17 +13,17 @@ use openidconnect::{
     PkceCodeVerifier, RedirectUrl, RequestTokenError, Scope, TokenResponse,
 };
 use serde::{Deserialize, Serialize};
+use tokio::sync::Mutex;
 use url::Url;
 
 use crate::config::{OidcSection, read_line};
 use crate::outgoing;
 use crate::problem::{Problem, Result};
-use crate::sync::lock;
 
 /// For one request to the provider, and for its answer.
 const LIMIT: Duration = Duration::from_secs(5);
 const MAX_BYTES: usize = 1 << 20;
-/// Its endpoints and keys are kept this long, so that strangers can't flood it through the console.
+/// Its endpoints and keys, or the failure to get them, are kept this long, so that strangers can't flood it through the console.
 const DISCOVERY_LIFETIME: Duration = Duration::from_secs(10);
 
 type Client = CoreClient<
@@ -45,7 +44,7 @@ pub struct Provider {
     redirect: RedirectUrl,
     trusts_email: bool,
     tls: ClientTls,
-    discovered: Mutex<Option<(Instant, CoreProviderMetadata)>>,
+    discovered: Mutex<Option<(Instant, Result<CoreProviderMetadata>)>>,
 }
 
 /// What the browser keeps between the two steps.
@@ -115,8 +114,13 @@ impl Provider {
             },
         )?;
         let token = tokens.id_token().ok_or_else(|| self.refused("its answer has no ID token"))?;
-        let claims =
-            token.claims(&client.id_token_verifier(), &attempt.nonce).map_err(|error| self.refused(error))?;
+        let verifier = client.id_token_verifier().set_other_audience_verifier_fn(|_| true);
+        let claims = token.claims(&verifier, &attempt.nonce).map_err(|error| self.refused(error))?;
+        // Another audience has this token too. It must have been issued to this client, which the library doesn't check.
+        let is_shared = claims.audiences().iter().any(|audience| audience.as_str() != self.id.as_str());
+        if is_shared && claims.authorized_party() != Some(&self.id) {
+            return Err(self.refused("its token has other audiences, and its azp is not this client"));
+        }
         let (mut email, mut is_verified) = (claims.email().cloned(), claims.email_verified());
         if email.is_none() || (is_verified.is_none() && !self.trusts_email) {
             let request = client
@@ -140,14 +144,16 @@ impl Provider {
     }
 
     async fn client(&self) -> Result<Client> {
-        let known = lock(&self.discovered).clone().filter(|(at, _)| at.elapsed() < DISCOVERY_LIFETIME);
-        let (_, metadata) = match known {
-            Some(known) => known,
+        // Those who come meanwhile wait for this answer.
+        let mut discovered = self.discovered.lock().await;
+        let metadata = match discovered.as_ref().filter(|(at, _)| at.elapsed() < DISCOVERY_LIFETIME) {
+            Some((_, known)) => known.clone()?,
             None => {
-                let found = CoreProviderMetadata::discover_async(self.issuer.clone(), self)
-                    .await
-                    .map_err(|error| self.unavailable(&error))?;
-                lock(&self.discovered).insert((Instant::now(), found)).clone()
+                let found = CoreProviderMetadata::discover_async(self.issuer.clone(), self).await;
+                discovered
+                    .insert((Instant::now(), found.map_err(|error| self.unavailable(&error))))
+                    .1
+                    .clone()?
             }
         };
         Ok(CoreClient::from_provider_metadata(metadata, self.id.clone(), Some(self.secret.clone()))
@@ -183,5 +189,45 @@ impl<'a> AsyncHttpClient<'a> for Provider {
 
     fn call(&'a self, request: HttpRequest) -> Self::Future {
         Box::pin(async { tokio::time::timeout(LIMIT, self.fetch(request)).await? })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use coffer_tls::{Authority, CA_FILE};
+    use futures::future::join_all;
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_provider_that_fails_is_asked_once_however_many_sign_in() {
+        let (listener, folder) =
+            (TcpListener::bind("127.0.0.1:0").await.unwrap(), tempfile::tempdir().unwrap());
+        let (client_secret_file, ca) = (folder.path().join("secret"), folder.path().join("ca"));
+        std::fs::write(&client_secret_file, "secret").unwrap();
+        Authority::create(&ca, "test").unwrap();
+        let options = OidcSection {
+            name: None,
+            issuer: format!("https://{}", listener.local_addr().unwrap()),
+            client_id: "coffer".to_owned(),
+            client_secret_file,
+            ca_file: Some(ca.join(CA_FILE)),
+            trust_email: false,
+        };
+        let provider = Provider::new(&options, "https://localhost/login/callback".to_owned()).unwrap();
+        let mut connections = 0;
+        let hang_up = async {
+            while listener.accept().await.is_ok() {
+                connections += 1;
+            }
+        };
+        let sign_in = async {
+            for _ in 0..3 {
+                assert!(join_all((0..5).map(|_| provider.begin())).await.iter().all(Result::is_err));
+            }
+        };
+        tokio::select! { () = hang_up => {}, () = sign_in => {} }
+        assert_eq!(connections, 1);
     }
 }

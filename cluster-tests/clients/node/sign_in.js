@@ -50,7 +50,9 @@ async function openId(page, provider) {
   await byProvider(page, "eve@example.com", "has no account here");
   await byProvider(page, `${scene.person[0]} unverified`, "has not verified your email");
   await byProvider(page, `${BOB[0]} another`, "belonged to another account");
-  for (const forgery of [{ isForeignKey: true }, { aud: "other" }, { iss: "https://other.example" }, { nonce: "x" }, { exp: 1 }]) {
+  const shared = { aud: ["coffer", "other"] };
+  const foreign = [{ isForeignKey: true }, { aud: "other" }, { iss: "https://other.example" }, { ...shared, azp: "other" }];
+  for (const forgery of [...foreign, { nonce: "x" }, { exp: 1 }]) {
     provider.forgery = forgery;
     await byProvider(page, "Bob@example.com", "was not accepted");
   }
@@ -58,8 +60,8 @@ async function openId(page, provider) {
   await page.context().clearCookies();
   await page.reload();
   await see("was not begun in this browser");
-  // Signed again but unchanged, it passes: the refusals were for the changes.
-  provider.forgery = {};
+  // Signed again and issued to this client, it passes: the refusals were for the changes.
+  provider.forgery = { ...shared, azp: "coffer" };
   await byProvider(page, "Bob@example.com", "Invite a person");
 }
 
@@ -81,11 +83,14 @@ async function secondFactor(page) {
   await inspect("wrong-code");
   const used = code(secret, 1);
   await enter(used, "Invite a person");
+  // Without the second factor, another subject with this address gets no hold on the account.
+  await byProvider(page, `${scene.person[0]} another`, "From your authenticator app");
   await byProvider(page, scene.person[0], "From your authenticator app");
   await enter(used, "already used");
   await enter(recovery[0], "Invite a person");
   await follow("Activity");
   for (const text of ["Example ID and a recovery code", "a password and an authenticator app", "already used", "was not accepted"]) await see(text);
+  await byProvider(page, `${scene.person[0]} another`, "belonged to another account");
   writeFileSync(scene.codes, [used, ...recovery].join("\n"));
 }
 
