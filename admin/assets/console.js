@@ -9,6 +9,8 @@ let sessionEnd = Date.now() + main.dataset.session * 1000;
 
 /** Changes only the nodes that differ, so that focus, selection and a screen reader's place stay. */
 function update(shown, fresh) {
+  // The time of a state's check is no news.
+  if (shown.title && fresh.title) shown.title = fresh.title;
   if (shown.isEqualNode(fresh)) return;
   if (!shown.cloneNode().isEqualNode(fresh.cloneNode())) return shown.replaceWith(fresh);
   const children = [...fresh.childNodes];

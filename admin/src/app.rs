@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, Weak};
+use std::time::Duration;
 
 use crate::activity::Activity;
 use crate::alerts::{Books, Inventory};
 use crate::config::Config;
 use crate::fleet::Fleet;
-use crate::login::Passwords;
+use crate::login::{Buckets, Passwords};
 use crate::model::{Cluster, Id, Project, ProjectKey};
 use crate::notices::Mailer;
 use crate::records::{Database, PendingKeys, Records, RecordsKey, StateDir, UsedCodes};
@@ -24,6 +25,8 @@ pub struct App {
     pub used_codes: UsedCodes,
     pub mailer: Option<Mailer>,
     pub passwords: Passwords,
+    /// By cluster. A verification reads whole logs, and every reader of a report can cause one.
+    pub verifications: Buckets,
     turns: Mutex<HashMap<Id, Weak<tokio::sync::Mutex<()>>>>,
 }
 
@@ -46,6 +49,7 @@ impl App {
             books: Books::load(local)?,
             mailer: config.smtp.as_ref().map(|smtp| Mailer::new(smtp, config.host())).transpose()?,
             passwords: Passwords::default(),
+            verifications: Buckets::new(10, Duration::from_secs(60)),
             turns: Mutex::default(),
             config,
             key,

@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 
 use coffer_client::status::MemberState;
+use coffer_proto::check::{Check, Outcome};
 
 use crate::actions::Scope;
 
 /// All are gauges. `docs/monitoring.md` lists them.
-const METRICS: [(&str, &str); 8] = [
+const METRICS: [(&str, &str); 10] = [
     ("build_info", "Always 1; the version is a label"),
     ("records_available", "1 if changes can be stored"),
     ("activity_writable", "1 if the activity can be written to the local disk"),
@@ -17,6 +18,8 @@ const METRICS: [(&str, &str); 8] = [
     ("members", "Members of a cluster"),
     ("members_serving", "Members that serve"),
     ("members_denied", "Members that were denied the key when they last answered"),
+    ("check", "1 for the state of a check of a cluster, 0 for the others: good, bad or unknown"),
+    ("check_timestamp_seconds", "When it was checked, in seconds since 1970; 0 if it was not"),
 ];
 
 /// Values by metric and labels.
@@ -29,6 +32,18 @@ impl Samples {
         let labels: Vec<_> =
             labels.iter().map(|(name, text)| format!("{name}=\"{}\"", escaped(text))).collect();
         *self.0.entry(name).or_default().entry(labels.join(",")).or_default() += value;
+    }
+
+    fn add_check(&mut self, labels: &[(&str, &str)], check: Check) {
+        for state in Outcome::ALL {
+            self.add(
+                "check",
+                &[labels, &[("state", state.name())]].concat(),
+                (check.outcome() == state).into(),
+            );
+        }
+        let seconds = check.checked_ms().unwrap_or(0) / 1000;
+        self.add("check_timestamp_seconds", labels, seconds.try_into().unwrap_or(0));
     }
 }
 
@@ -64,6 +79,11 @@ pub fn page(scope: &Scope) -> String {
                 view.members.iter().filter(|member| member.is(MemberState::Serving)).count(),
             );
             samples.add("members_denied", &labels, app.denied_members(project, cluster).len());
+            for (name, check) in
+                [("key", view.key_check()), ("backups", view.backups_check()), ("reporting", view.heard())]
+            {
+                samples.add_check(&[own, labels[1], ("check", name)], check);
+            }
         }
     }
     for (name, help) in METRICS {

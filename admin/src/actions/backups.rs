@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use coffer_client::BackupAdmin;
 use coffer_client::backups::{
-    BackupJob, BackupPolicy, BackupStore, RestoreJob, RestoreTarget, SetBackupsRequest, StartBackupRequest,
-    StartRestoreRequest, Target,
+    BackupJob, BackupPolicy, BackupStore, DeleteBackupsResponse, DeletionTarget, RestoreJob, RestoreTarget,
+    SetBackupsRequest, StartBackupRequest, StartRestoreRequest, Target,
 };
 
 use super::Scope;
@@ -88,6 +88,17 @@ pub async fn take(
     let request = StartBackupRequest { full: false, keep_seconds: keep_seconds.unwrap_or(0), description };
     let deed = ("CPS_ON_DEMAND_SNAPSHOT_REQUESTED", "take a backup".to_owned());
     order(scope, name, Right::BackUp, deed, |backups| async move { backups.start(request).await }).await
+}
+
+/// Deletes backups for good. The cluster refuses while a lock or a restore needs them.
+pub async fn delete(scope: &mut Scope, name: &str, target: DeletionTarget) -> Result<DeleteBackupsResponse> {
+    let text = match target {
+        DeletionTarget::BackupId(id) => format!("delete the backup {id}"),
+        DeletionTarget::Chain(id) => format!("delete the chain {id} of backups"),
+        DeletionTarget::Unencrypted(_) => "delete the unencrypted backups".to_owned(),
+    };
+    let call = |backups: BackupAdmin| async move { backups.delete(target).await };
+    order(scope, name, Right::OwnKey, ("CPS_SNAPSHOT_DELETED_AUDIT", text), call).await
 }
 
 /// Starts a test of the newest backup.

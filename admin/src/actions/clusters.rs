@@ -7,10 +7,10 @@ use coffer_client::monitoring::{QueriesRequest, QueryShape, merge};
 use futures::future::join_all;
 
 use super::{Scope, key};
-use crate::background::{follow, verification};
+use crate::background::follow;
 use crate::fleet::{Findings, Link, connect};
 use crate::model::{
-    self, Cluster, Feature, IamRole, Project, ProjectKey, Right, Source, Topic, listed, parse_region,
+    self, Cluster, Feature, IamRole, Project, ProjectKey, Right, Topic, listed, parse_region,
 };
 use crate::problem::{Problem, Result, within};
 
@@ -215,11 +215,16 @@ pub async fn choose_region(scope: &mut Scope, name: &str, member: &str, region: 
     }
     let region = if region.is_empty() { String::new() } else { parse_region(region)? };
     tracing::info!(account = %scope.account.id, address = %scope.address, cluster = %cluster.id, member.id, region, "overriding a Region");
-    let mut findings = Findings::default();
+    let (mut findings, person) = (Findings::default(), scope.author().name);
     findings.add(
         name,
         Some(member.id),
-        Ok(link.client()?.key_admin().kms_override(&member.endpoint, &region, "").await?.findings),
+        Ok(link
+            .client()?
+            .key_admin()
+            .kms_override_for(&person, &member.endpoint, &region, "")
+            .await?
+            .findings),
     );
     findings.verdict()?;
     let text = format!(
@@ -232,37 +237,6 @@ pub async fn choose_region(scope: &mut Scope, name: &str, member: &str, region: 
     }
     link.read_status().await;
     Ok(())
-}
-
-/// Has every member verify its audit log, and returns a line for each.
-pub async fn verify_audit(scope: &Scope, name: &str) -> Result<Vec<String>> {
-    scope.require(Right::ManageProject)?;
-    let cluster = scope.project()?.cluster(name)?;
-    let (link, place) = (scope.app.fleet.link(cluster), scope.place(scope.project()?, cluster));
-    let (keys, endpoints) = (link.client()?.key_admin(), link.view().endpoints());
-    let answers = join_all(endpoints.values().map(|endpoint| keys.verify_audit(endpoint))).await;
-    for (id, log) in
-        endpoints.keys().zip(&answers).filter_map(|(id, answer)| Some((*id, answer.as_ref().ok()?)))
-    {
-        scope
-            .app
-            .activity
-            .record(place.organization, verification(&scope.author(), place, Source::new(cluster, id), log));
-    }
-    let lines = endpoints.keys().zip(&answers).map(|(id, answer)| match answer {
-        Ok(log) if log.valid => {
-            format!("Member {id}: {} lines are intact, from {} to {}.", log.lines, log.first, log.last)
-        }
-        Ok(log) => format!("Member {id}: {}", listed(&log.problems)),
-        Err(error) => format!("Member {id} was not checked: {error}"),
-    });
-    match answers.iter().all(|answer| answer.as_ref().is_ok_and(|log| log.valid)) {
-        true => Ok(lines.collect()),
-        false => Err(Problem {
-            findings: lines.collect(),
-            ..Problem::conflict("AUDIT_LOG_INVALID", "Not all audit logs could be verified. (CK0053)")
-        }),
-    }
 }
 
 /// The most expensive shapes of queries, and the members that have not listed theirs.

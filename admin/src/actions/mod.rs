@@ -2,6 +2,7 @@
 
 pub mod accounts;
 pub mod alerting;
+pub mod audit;
 pub mod backups;
 pub mod clusters;
 pub mod database_users;

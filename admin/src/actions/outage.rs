@@ -126,8 +126,8 @@ async fn try_everywhere(scope: &Scope, wanted: &Project, home: &str) -> Result<(
         findings.append(answers.findings);
     }
     findings.verdict()?;
-    let (mut findings, mut moved) = (Findings::default(), Vec::new());
-    let all = join_all(links.iter().map(|(cluster, link)| move_sealed(cluster, link, home))).await;
+    let (mut findings, mut moved, person) = (Findings::default(), Vec::new(), scope.author().name);
+    let all = join_all(links.iter().map(|(cluster, link)| move_sealed(cluster, link, home, &person))).await;
     for ((cluster, _), answers) in links.iter().zip(all) {
         is_tested |= answers.is_tested;
         findings.append(answers.findings);
@@ -168,11 +168,11 @@ async fn ask_leader(cluster: &Cluster, link: &Link, wanted: &Project) -> Answers
     answers
 }
 
-async fn move_sealed(cluster: &Cluster, link: &Link, home: &str) -> Answers {
+async fn move_sealed(cluster: &Cluster, link: &Link, home: &str, person: &str) -> Answers {
     let (view, mut answers) = (link.view(), Answers::default());
     let sealed: Vec<_> = view.members.iter().filter(|member| member.is(MemberState::Sealed)).collect();
     let calls = sealed.iter().map(|member| async {
-        Ok(link.client()?.key_admin().kms_override(&member.endpoint, home, "").await?.findings)
+        Ok(link.client()?.key_admin().kms_override_for(person, &member.endpoint, home, "").await?.findings)
     });
     for (found, member) in join_all(calls).await.into_iter().zip(&sealed) {
         let found: Result<Vec<_>> = found;

@@ -1,7 +1,6 @@
 //! Who acts, in which organization and project.
 
 use std::net::IpAddr;
-use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,12 +8,11 @@ use futures::future::join_all;
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::timeout;
 
-use crate::activity::report::Report;
 use crate::activity::{Filter, Found};
 use crate::app::App;
 use crate::background::{Place, follow, store_pending};
 use crate::fleet::View;
-use crate::model::{Account, Author, Cluster, Event, Id, Moment, Organization, Project, Right, Topic};
+use crate::model::{Account, Author, Cluster, Event, Id, Organization, Project, Right, Topic};
 use crate::problem::{Problem, Result};
 use crate::records::EventFilter;
 
@@ -92,13 +90,6 @@ impl Scope {
             .map_or_else(|| self.require(Right::SeeOrganization).map(|()| self.organization.id), Ok)?;
         self.app.activity.flush().await;
         self.app.activity.with(move |journal| journal.find(owner, &filter)).await
-    }
-
-    pub async fn report(&self, period: RangeInclusive<Moment>) -> Result<Report> {
-        let (project, organization) =
-            (self.project()?.id, self.require(Right::SeeOrganization).ok().map(|()| self.organization.id));
-        self.app.activity.flush().await;
-        self.app.activity.with(move |journal| Report::read(journal, project, organization, &period)).await
     }
 
     /// Adds what changes no record to the activity, also in an outage.

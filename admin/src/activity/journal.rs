@@ -14,7 +14,7 @@ use std::time::Instant;
 
 use redb::{Database, ReadableDatabase, ReadableTable, Table, TableDefinition, WriteTransaction};
 
-use super::{Filter, Found, Position};
+use super::{Filter, Found, Position, key_states};
 use crate::model::{Author, Event, Fact, Held, Holdings, Id, Moment, Topic};
 use crate::records::RecordsKey;
 use crate::sync::lock;
@@ -211,7 +211,14 @@ impl<'a> Writer<'a> {
             return Ok(());
         }
         let (is_complete, mut changes) = (before.is_none(), current.clone());
-        for (holder, had) in before.unwrap_or_default() {
+        let before = before.unwrap_or_default();
+        if of == Held::KeyStates {
+            for text in key_states::news(&before, current) {
+                let event = Event::new(&Author::console(), project, "KEY_STATE_CHANGED", text);
+                self.put(organization, &event.about(Topic::Revocations), true)?;
+            }
+        }
+        for (holder, had) in before {
             if *changes.entry(holder.clone()).or_default() == had {
                 changes.remove(&holder);
             }

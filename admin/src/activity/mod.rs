@@ -6,8 +6,10 @@
 //! - It has no names of databases or collections: those stay under the key of their cluster.
 
 pub mod audit_line;
+mod database_names;
 mod filter;
 mod journal;
+pub mod key_states;
 pub mod report;
 pub mod witness;
 
@@ -17,6 +19,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+pub use database_names::DatabaseNames;
 pub use filter::{Filter, Found, Position};
 pub use journal::{Entry, Journal};
 

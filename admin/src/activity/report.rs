@@ -1,10 +1,12 @@
 //! What an auditor asks about a project and a period.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
+use coffer_proto::check::Check;
+
 use super::journal::{Result, own_list};
-use super::{Filter, Journal};
+use super::{DatabaseNames, Filter, Journal, key_states};
 use crate::model::{Event, Fact, Held, Id, Moment, Source, Topic};
 
 /// Of one topic: a printed report with more is of no use.
@@ -14,6 +16,8 @@ const MAX_EVENTS: usize = 5000;
 #[derive(Default)]
 pub struct Report {
     pub keys: Vec<Tenure>,
+    /// The states of keys other than enabled.
+    pub key_states: Vec<Tenure>,
     pub roles: Vec<Tenure>,
     pub rotations: Vec<Event>,
     pub revocations: Vec<Revocation>,
@@ -34,6 +38,8 @@ pub struct Tenure {
     pub from: Moment,
     pub held: String,
     pub until: Option<Moment>,
+    /// That of a database user or an operator.
+    pub cluster: Option<Id>,
 }
 
 /// On one member.
@@ -69,7 +75,16 @@ impl Report {
         if let Some(organization) = organization {
             roles.extend(tenures(&all(own_list(organization), Topic::Holdings, &ever)?, Held::Roles));
         }
-        for list in [&mut keys, &mut roles] {
+        let clusters = holdings.iter().filter_map(|event| match event.fact {
+            Some(Fact::Holdings { of: Held::Users(cluster), .. }) => Some(cluster),
+            _ => None,
+        });
+        for cluster in clusters.collect::<BTreeSet<_>>() {
+            roles.extend(tenures(&holdings, Held::Users(cluster)));
+        }
+        let mut key_states = tenures(&holdings, Held::KeyStates);
+        key_states.retain(|one| one.held != key_states::ENABLED);
+        for list in [&mut keys, &mut key_states, &mut roles] {
             list.retain(|one| overlaps(one.from, one.until));
             list.sort();
         }
@@ -92,11 +107,45 @@ impl Report {
             access: all(project, Topic::Access, period)?,
             since: holdings.first().map(|first| first.created),
             keys,
+            key_states,
             roles,
             revocations,
             audit_logs,
             is_cut,
         })
+    }
+
+    /// Whether the audit logs were verified through `until`, for these `members`. Former members that the report
+    /// quotes count too, through their last event.
+    pub fn chains(&self, members: impl Iterator<Item = Source>, until: Moment) -> BTreeMap<Source, Check> {
+        let mut needed = BTreeMap::<Source, Moment>::new();
+        for event in
+            self.rotations.iter().chain(&self.backup_tests).chain(&self.access).chain(&self.audit_logs)
+        {
+            if let Some(source) = &event.source {
+                let last = needed.entry(source.clone()).or_default();
+                *last = event.created.min(until).max(*last);
+            }
+        }
+        needed.extend(members.map(|member| (member, until)));
+        let check = |source: &Source| {
+            let own = self.audit_logs.iter().filter(|event| event.source.as_ref() == Some(source));
+            Check::all(own.filter_map(|event| match event.fact {
+                Some(Fact::Passed(passed)) => Some(Check::of(passed, event.created.millis())),
+                _ => None,
+            }))
+        };
+        needed.iter().map(|(source, last)| (source.clone(), check(source).since(last.millis()))).collect()
+    }
+
+    pub fn name_databases(&mut self, names: &DatabaseNames) {
+        self.rotations.iter_mut().chain(&mut self.access).for_each(|event| names.fill_event(event));
+        for Tenure { holder, held, cluster, .. } in &mut self.roles {
+            if let Some(cluster) = *cluster {
+                names.fill(cluster, holder);
+                names.fill(cluster, held);
+            }
+        }
     }
 }
 
@@ -107,6 +156,7 @@ fn tenures(events: &[Event], wanted: Held) -> Vec<Tenure> {
         held: held.clone(),
         from,
         until,
+        cluster: if let Held::Users(cluster) = wanted { Some(cluster) } else { None },
     };
     for event in events {
         let Some(Fact::Holdings { of, changes, is_complete }) = &event.fact else { continue };
@@ -189,6 +239,28 @@ mod tests {
             Vec::from_iter(rows),
             [(1, 10, Some(30), Some(90)), (2, 10, Some(32), None), (1, 99, None, None)]
         );
+    }
+
+    #[test]
+    fn a_verification_covers_only_what_came_before_it() {
+        let cluster = examples::cluster();
+        let event = |time, member, fact| {
+            let mut event = Event::new(&Author::console(), None, "", String::new());
+            event.created = Moment(time);
+            event.on(Source::new(&cluster, member), fact)
+        };
+        let passed = |member| event(10, member, Some(Fact::Passed(true)));
+        // Members 3 and 4 were removed.
+        let report = Report {
+            audit_logs: vec![passed(1), passed(3), passed(4)],
+            rotations: vec![event(9, 3, None), event(11, 4, None)],
+            ..Report::default()
+        };
+        let good = |until| {
+            let chains = report.chains([1, 2].map(|id| Source::new(&cluster, id)).into_iter(), Moment(until));
+            Vec::from_iter(chains.values().map(|check| check.is_good()))
+        };
+        assert_eq!([good(10), good(20)], [[true, false, true, true], [false, false, true, false]]);
     }
 
     #[test]

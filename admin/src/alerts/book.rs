@@ -144,6 +144,11 @@ impl Book {
         self.open().filter(move |alert| alert.cluster_id() == Some(cluster) && alert.condition.is_denial())
     }
 
+    /// A cluster's open alerts of one kind.
+    pub fn open_of<'a>(&'a self, cluster: Id, kind: &'a str) -> impl Iterator<Item = &'a Alert> {
+        self.open().filter(move |alert| alert.cluster_id() == Some(cluster) && alert.condition.kind == kind)
+    }
+
     pub fn inventory(&self, cluster: Id) -> Option<&Inventory> {
         self.inventories.get(&cluster).filter(|known| known.is_known())
     }
@@ -172,10 +177,11 @@ impl Book {
                 continue;
             };
             let (old, unheard) = (&alert.condition, &alert.condition.witnesses & &seen.unheard);
-            let current = seen
-                .conditions
-                .extract_if(.., |new| (&new.kind, &new.subject) == (&old.kind, &old.subject))
-                .next();
+            // An older version may have stored it without its subject.
+            let is_same = |new: &mut Condition| {
+                new.kind == old.kind && (new.subject == old.subject || old.subject.is_empty())
+            };
+            let current = seen.conditions.extract_if(.., is_same).next();
             if current.is_some() || !unheard.is_empty() {
                 let mut new =
                     current.unwrap_or_else(|| Condition { witnesses: BTreeSet::new(), ..old.clone() });

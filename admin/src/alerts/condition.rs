@@ -50,6 +50,9 @@ pub struct Observation {
 impl Condition {
     /// It is news, and no problem.
     pub const DATA_GRANT: &str = "data_access_granted";
+    /// Its subject is the key.
+    pub const BACKUP_KEY_UNUSABLE: &str = "backup_key_unusable";
+    pub const BACKUP_UNENCRYPTED: &str = "backup_unencrypted";
 
     fn new(kind: &str, witness: u64, help_code: &str, text: String) -> Self {
         Self {
@@ -72,7 +75,8 @@ impl Condition {
             | "database_rotation_delayed"
             | "rotation_held_up"
             | "settings_refused"
-            | "settings_differ" => AlertType::Stalled,
+            | "settings_differ"
+            | Self::BACKUP_UNENCRYPTED => AlertType::Stalled,
             "member_down" | "member_sealed" | "member_hidden" => AlertType::MemberDown,
             "owners_changed" | "owner_granted" | Self::DATA_GRANT => AlertType::OwnersChanged,
             _ => AlertType::Other,
@@ -119,6 +123,7 @@ impl Condition {
             "settings_differ" => {
                 "ask the cluster's operators why. Saving the key under Advanced applies the project's settings again"
             }
+            Self::BACKUP_UNENCRYPTED => "delete the unencrypted backups on the cluster's page Backups",
             "owners_changed" => "check that this was intended. If not, correct it under Access",
             _ => help::find(&self.help_code).map_or("open the cluster in the console", |code| code.remedy()),
         };
@@ -134,7 +139,8 @@ impl Condition {
 impl From<&Alert> for Condition {
     fn from(alert: &Alert) -> Self {
         // Each key and each grant is news. Other subjects, such as Regions, are parts of one problem.
-        let is_news = matches!(alert.kind.as_str(), "old_cmk_needed" | "owner_granted");
+        let is_news =
+            matches!(alert.kind.as_str(), "old_cmk_needed" | "owner_granted" | Self::BACKUP_KEY_UNUSABLE);
         Self {
             subject: alert.id.splitn(3, '/').nth(2).filter(|_| is_news).unwrap_or_default().to_owned(),
             critical: alert.severity() == AlertSeverity::Critical,

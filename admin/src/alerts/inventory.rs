@@ -6,7 +6,7 @@ use prost::Message;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::model::{Holdings, Moment};
+use crate::model::{CheckView, Holdings, Moment};
 
 /// Its times change every minute, which alone is written to the disk only this often.
 const SAVE_PERIOD_MS: i64 = 15 * 60 * 1000;
@@ -82,6 +82,8 @@ impl Inventory {
 pub struct InventoryView {
     /// How many keys and replicas can still open data, as a sentence.
     summary: String,
+    /// `GOOD` if no key and no replica opens anything, and nothing is readable without one.
+    closed: CheckView,
     /// When members last read what the keys open.
     updated: Option<Moment>,
     /// The current key comes first.
@@ -112,7 +114,7 @@ struct ReplicaView {
     state: Option<String>,
     /// When that was. Only running members ask KMS.
     checked: Option<Moment>,
-    /// True unless its state is known to prevent that.
+    /// True unless its last check has found a state that prevents that.
     can_open: bool,
     /// Why the last check failed.
     error_code: Option<String>,
@@ -132,6 +134,7 @@ impl From<&Inventory> for InventoryView {
     fn from(known: &Inventory) -> Self {
         Self {
             summary: known.summary(),
+            closed: known.0.closed().into(),
             updated: Moment::if_set(known.0.updated_ms),
             keys: known.0.keys.iter().map(KeyView::from).collect(),
             unencrypted: known.0.unencrypted.iter().map(UseView::from).collect(),
@@ -158,7 +161,7 @@ impl From<&KeyReplica> for ReplicaView {
             configured: replica.configured,
             state: given(&replica.state),
             checked: Moment::if_set(replica.state_ms),
-            can_open: replica.can_open,
+            can_open: !replica.closed().is_good(),
             error_code: given(&replica.error_code),
         }
     }

@@ -5,6 +5,7 @@ use std::collections::HashMap;
 use coffer_client::keys::VerifyAuditResponse;
 use coffer_client::monitoring::ReadAuditRequest;
 use coffer_client::status::MemberState;
+use coffer_proto::check::Outcome;
 
 use super::Place;
 use crate::activity::{Entry, audit_line};
@@ -12,8 +13,12 @@ use crate::app::App;
 use crate::fleet::{Link, MemberView};
 use crate::model::{Author, DAY, Event, Fact, Moment, Source, Topic, listed};
 use crate::problem::Result;
+use crate::sync::lock;
 
 const VERIFICATION_PERIOD: u64 = 7 * DAY.unsigned_abs();
+
+/// How long a verification is postponed that found no head to compare with.
+const HEAD_SECONDS: i64 = 5;
 
 /// Reads the logs of one cluster.
 pub struct AuditReader<'a> {
@@ -21,6 +26,7 @@ pub struct AuditReader<'a> {
     place: Place,
     link: &'a Link,
     marks: HashMap<(u64, Mark), u64>,
+    postponed: HashMap<u64, Moment>,
 }
 
 /// The last line that was read of each log, and the time of the last verification. Their names are stored.
@@ -29,11 +35,13 @@ enum Mark {
     Keys,
     Access,
     Verified,
+    /// Kept apart, so that a member is verified as soon as it has a key.
+    VerifiedWithoutKey,
 }
 
 impl<'a> AuditReader<'a> {
     pub fn new(app: &'a App, place: Place, link: &'a Link) -> Self {
-        Self { app, place, link, marks: HashMap::new() }
+        Self { app, place, link, marks: HashMap::new(), postponed: HashMap::new() }
     }
 
     /// Calls only members whose status shows news. Returns whether all have answered.
@@ -55,9 +63,12 @@ impl<'a> AuditReader<'a> {
             return Ok(());
         };
         let Some(source) = self.place.source(self.app, member.id) else { return Ok(()) };
+        let mut is_complete = true;
         for (log, lines) in [(Mark::Keys, usage.key_audit_lines), (Mark::Access, usage.access_audit_lines)] {
             let after = self.mark(member.id, log).await?;
             if lines == after || lines == 0 {
+                // A log that isn't open has no lines.
+                is_complete &= lines == after;
                 continue;
             }
             let request = ReadAuditRequest { access: log == Mark::Access, after };
@@ -83,19 +94,31 @@ impl<'a> AuditReader<'a> {
                 });
                 self.record(member.id, log, answer.through, events.collect::<Vec<_>>());
             }
+            is_complete &= self.mark(member.id, log).await? >= lines;
         }
-        let now = Moment::now().0.cast_unsigned();
-        if member.is(MemberState::Serving)
-            && self.mark(member.id, Mark::Verified).await? + VERIFICATION_PERIOD < now
-        {
-            let log = self.link.client()?.key_admin().verify_audit(&member.endpoint).await?;
-            self.record(
-                member.id,
-                Mark::Verified,
-                now,
-                [verification(&Author::console(), self.place, source, &log)],
-            );
+        if is_complete {
+            lock(&self.link.recorded).lines.insert(member.id, member.heard);
         }
+        self.verify_weekly(member, source).await
+    }
+
+    async fn verify_weekly(&mut self, member: &MemberView, source: Source) -> Result<()> {
+        let now = Moment::now();
+        let mark = if member.encryption().is_some() { Mark::Verified } else { Mark::VerifiedWithoutKey };
+        let is_due = member.is(MemberState::Serving)
+            && self.postponed.get(&member.id).is_none_or(|until| *until <= now)
+            && self.mark(member.id, mark).await? + VERIFICATION_PERIOD < now.0.cast_unsigned();
+        if !is_due || self.link.view().leader().is_none() {
+            return Ok(());
+        }
+        let log = self.link.client()?.key_admin().verify_audit(&member.endpoint).await?;
+        // The leader records the head of a new member within moments.
+        if log.check(now.millis()).outcome() == Outcome::Unknown && mark == Mark::Verified {
+            self.postponed.insert(member.id, now.plus(HEAD_SECONDS));
+            return Ok(());
+        }
+        let event = verification(&Author::console(), self.place, source, &log, now);
+        self.record(member.id, mark, now.0.cast_unsigned(), [event]);
         Ok(())
     }
 
@@ -120,15 +143,31 @@ impl<'a> AuditReader<'a> {
     }
 }
 
-pub fn verification(author: &Author, place: Place, source: Source, log: &VerifyAuditResponse) -> Event {
-    let text = match log.valid {
-        true => format!(
-            "Verified the audit logs: the chain of {} key events is intact, as is that of access",
-            log.lines
+/// The event of a verification. It has the time at which that was `asked` for: later lines may not be covered.
+pub fn verification(
+    author: &Author,
+    place: Place,
+    source: Source,
+    log: &VerifyAuditResponse,
+    asked: Moment,
+) -> Event {
+    let (text, fact) = match log.check(asked.millis()).outcome() {
+        Outcome::Good => (
+            format!("Verified the audit logs: the chain of {} key events is intact, as is that of access", log.lines),
+            Some(Fact::Passed(true)),
         ),
-        false => format!("Found the audit logs invalid: {}", listed(log.problems.iter().take(5))),
+        Outcome::Unknown => (
+            "Could not verify the audit logs: their chains are intact, but there is no head to show that they are whole. \
+             The member doesn't serve, or has never had a key"
+                .to_owned(),
+            None,
+        ),
+        Outcome::Bad => (
+            format!("Found the audit logs invalid: {}", listed(log.problems.iter().take(5))),
+            Some(Fact::Passed(false)),
+        ),
     };
-    Event::new(author, Some(place.project), "AUDIT_LOGS_VERIFIED", text)
-        .about(Topic::AuditLogs)
-        .on(source, Some(Fact::Passed(log.valid)))
+    let mut event = Event::new(author, Some(place.project), "AUDIT_LOGS_VERIFIED", text);
+    event.created = asked;
+    event.about(Topic::AuditLogs).on(source, fact)
 }

@@ -5,6 +5,7 @@ mod audit_logs;
 mod courier;
 mod follow;
 mod outage;
+mod role_holders;
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -17,6 +18,7 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
+use crate::activity::key_states;
 use crate::activity::witness::Witness;
 use crate::alerts::{Alert, Observation, Recipient};
 use crate::app::App;
@@ -117,15 +119,16 @@ fn raise_alerts(app: &App, organization: &Organization, project: &Project) {
         all
     };
     let patience = app.config.notices.patience.0.as_secs().try_into().unwrap_or(i64::MAX);
-    let keys = app.books.with(project.id, |book| {
+    let (keys, states) = app.books.with(project.id, |book| {
         book.update(seen, now, patience, recipients);
         let holdings = project
             .clusters
             .values()
             .filter_map(|cluster| Some(book.inventory(cluster.id)?.holdings(&cluster.name)));
-        holdings.flatten().collect()
+        (holdings.flatten().collect(), key_states::of(project, book))
     });
     app.activity.track(organization.id, Some(project.id), Held::Keys, keys);
+    app.activity.track(organization.id, Some(project.id), Held::KeyStates, states);
 }
 
 /// Separate loops, so that a slow leader never delays the news of a denial.
@@ -148,6 +151,12 @@ async fn watch(app: Arc<App>, place: Place, link: Arc<Link>) {
         let mut reader = audit_logs::AuditReader::new(&app, place, &link);
         loop {
             sleep(if reader.step().await { PERIOD } else { RETRY_PERIOD }).await;
+        }
+    };
+    let roles = async {
+        let mut reader = role_holders::RoleReader::default();
+        loop {
+            sleep(if reader.step(&app, place, &link).await { PERIOD } else { RETRY_PERIOD }).await;
         }
     };
     let details = async {
@@ -174,7 +183,7 @@ async fn watch(app: Arc<App>, place: Place, link: Arc<Link>) {
             sleep(if has_called { RETRY_PERIOD } else { PERIOD }).await;
         }
     };
-    tokio::join!(status, details, sealed, audit);
+    tokio::join!(status, details, sealed, audit, roles);
 }
 
 fn record_revocation(app: &App, place: Place, (member, fact, text): (u64, Fact, String)) {

@@ -133,6 +133,7 @@ impl Console {
             token: session.form_token.0.clone(),
             new_factor: session.new_factor.clone(),
             seconds_left,
+            is_refresh: !request.header("x-refresh").is_empty(),
         };
         let response =
             if is_post { self.submit(&mut visit, &session).await } else { pages::show(&visit).await };

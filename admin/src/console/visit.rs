@@ -6,6 +6,8 @@ use super::pages::Page;
 use super::revocation::Revocation;
 use super::widgets::{Field, Form, Message, Prose};
 use crate::actions::Scope;
+use crate::alerts::Condition;
+use crate::fleet::is_same_key;
 use crate::model::{Cluster, Feature, Project, Right, Secret, listed};
 use crate::problem::{Problem, Result};
 use crate::web::Fields;
@@ -23,6 +25,8 @@ pub struct Visit {
     pub token: String,
     pub new_factor: Secret,
     pub seconds_left: u64,
+    /// The page updates itself, and takes only its live parts from the answer.
+    pub is_refresh: bool,
 }
 
 /// The result of a form.
@@ -197,21 +201,43 @@ impl Visit {
         self.projects().flat_map(|project| self.old_keys_of(project)).collect()
     }
 
+    /// The keys that don't open the backups that need them.
+    pub fn unusable_keys(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        for project in self.projects() {
+            self.scope.app.books.with(project.id, |book| {
+                let open = book.open().filter(|alert| alert.condition.kind == Condition::BACKUP_KEY_UNUSABLE);
+                lines.extend(open.map(|alert| {
+                    format!("{} / {}: {}", project.name, alert.cluster_name(), alert.condition.text)
+                }));
+            });
+        }
+        lines
+    }
+
     fn old_keys_of(&self, project: &Project) -> Vec<String> {
         let mut lines = Vec::new();
         for (cluster, view) in self.scope.views(project) {
             let (name, needed) =
                 (|| format!("{} / {}", project.name, cluster.name), view.old_keys(project, cluster));
+            let open = |kind: &str| -> Vec<Condition> {
+                let books = &self.scope.app.books;
+                books.with(project.id, |book| {
+                    book.open_of(cluster.id, kind).map(|one| one.condition.clone()).collect()
+                })
+            };
+            // For these, the warning comes too late: they have their own banner.
+            let mut named = needed.clone();
+            for unusable in open(Condition::BACKUP_KEY_UNUSABLE) {
+                named.entry(unusable.subject).or_default();
+            }
             if view.details.is_none() && needed.is_empty() {
                 // No leader has answered since the start, so only the alerts remember.
-                self.scope.app.books.with(project.id, |book| {
-                    let open = book.open().filter(|alert| {
-                        alert.cluster_id() == Some(cluster.id) && alert.condition.kind == "old_cmk_needed"
-                    });
-                    lines.extend(open.map(|alert| format!("{}: {}", name(), alert.condition.text)));
-                });
+                let mut alerts = open("old_cmk_needed");
+                alerts.retain(|alert| !named.keys().any(|key| is_same_key(key, &alert.subject)));
+                lines.extend(alerts.iter().map(|alert| format!("{}: {}", name(), alert.text)));
             }
-            lines.extend(view.old_key_notices(&needed).map(|notice| format!("{}: {notice}", name())));
+            lines.extend(view.old_key_notices(&named).map(|notice| format!("{}: {notice}", name())));
             for (key, members) in needed {
                 let (noun, verb) = if members.len() == 1 { ("member", "needs") } else { ("members", "need") };
                 lines.push(format!("{}: {noun} {} {verb} {key}", name(), listed(members)));

@@ -4,18 +4,24 @@ use std::fmt::Display;
 
 use askama::Template;
 use askama::filters::HtmlSafe;
+use coffer_proto::check::Check;
 use coffer_proto::help::{self, HelpCode};
 
 use super::visit::Visit;
 use crate::fleet::Health;
+use crate::model::Moment;
 use crate::problem::Problem;
 
-/// A word and a shape, never a colour alone.
+/// A word and a shape, never a colour alone. It is green only by a [`Check`] that is good.
 #[derive(Clone, Copy, Template)]
-#[template(ext = "html", source = r#"<span class="state {{ tone }}">{{ word }}</span>"#)]
+#[template(
+    ext = "html",
+    source = r#"<span{% if let Some(at) = confirmed %} title="Confirmed at {{ at.readable() }}"{% endif %} class="state {{ tone }}">{{ word }}</span>"#
+)]
 pub struct State {
     tone: &'static str,
     word: &'static str,
+    confirmed: Option<Moment>,
 }
 
 impl HtmlSafe for State {}
@@ -23,27 +29,35 @@ impl HtmlSafe for State {}
 impl State {
     pub const UNKNOWN: Self = Self::neutral("Unknown");
 
-    pub const fn good(word: &'static str) -> Self {
-        Self { tone: "good", word }
+    /// `word` in green, or else unknown.
+    pub fn good(word: &'static str, check: Check) -> Self {
+        match check.is_good() {
+            true => Self { tone: "good", word, confirmed: Moment::of_check(check) },
+            false => Self::UNKNOWN,
+        }
+    }
+
+    /// This one if it is green, or else `other`.
+    pub fn or(self, other: Self) -> Self {
+        if self.tone == "good" { self } else { other }
     }
 
     pub const fn neutral(word: &'static str) -> Self {
-        Self { tone: "neutral", word }
+        Self { tone: "neutral", word, confirmed: None }
     }
 
     pub const fn warning(word: &'static str) -> Self {
-        Self { tone: "warning", word }
+        Self { tone: "warning", word, confirmed: None }
     }
 
     pub const fn bad(word: &'static str) -> Self {
-        Self { tone: "bad", word }
+        Self { tone: "bad", word, confirmed: None }
     }
-}
 
-impl From<Health> for State {
-    fn from(health: Health) -> Self {
+    /// `check` must confirm that a key is accessible.
+    pub fn of_key(health: Health, check: Check) -> Self {
         match health {
-            Health::Accessible => Self::good("Key accessible"),
+            Health::Accessible => Self::good("Key accessible", check),
             Health::NotEncrypted => Self::warning("Not encrypted"),
             Health::Unknown => Self::UNKNOWN,
             Health::Throttled => Self::warning("KMS throttled"),

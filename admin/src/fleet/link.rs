@@ -1,11 +1,13 @@
 //! The connection to one replica set, and the calls that keep its [`View`] current.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
 use coffer_client::keys::KeyWorkResponse;
 use coffer_client::status::StatusResponse;
 use coffer_client::{Client, ClientOptions, KeyAdmin};
+use coffer_proto::check::Check;
 use futures::future::join_all;
 use tokio::time::timeout;
 
@@ -39,12 +41,22 @@ pub struct Link {
     client: OnceLock<Client>,
     view: Mutex<Arc<View>>,
     pub history: Mutex<History>,
+    pub recorded: Mutex<Recorded>,
     /// When a page last asked for the contents.
     contents_wanted: Mutex<Option<Instant>>,
     /// When the details were read, and at which [`Link::marks`]. Held while they are read, so that old ones can't win.
     details_read: tokio::sync::Mutex<Option<(Instant, Marks)>>,
     /// Held while the project's settings are applied.
     pub following: tokio::sync::Mutex<()>,
+}
+
+/// How far the activity has followed the cluster since `coffer-admin` started.
+#[derive(Clone, Default)]
+pub struct Recorded {
+    /// By member: it has all lines of the audit logs up to this time.
+    pub lines: BTreeMap<u64, Moment>,
+    /// Whether it has the holders of roles, from all members.
+    pub role_holders: Option<Check>,
 }
 
 /// For each member: its term, settings version, keystore generation, and number of alerts and notices.
@@ -70,6 +82,7 @@ impl Link {
             cluster: cluster.clone(),
             client: OnceLock::new(),
             history: Mutex::default(),
+            recorded: Mutex::default(),
             contents_wanted: Mutex::default(),
             view: Mutex::new(Arc::new(View { members, ..View::default() })),
             details_read: tokio::sync::Mutex::default(),
@@ -171,6 +184,15 @@ impl Link {
         drop(timeout(CONTENTS_WAIT, read).await);
     }
 
+    /// The names of its databases by their ids; none unless a leader answers in time.
+    pub async fn database_names(&self) -> BTreeMap<u64, String> {
+        let listed = async {
+            self.view().leader()?;
+            timeout(STATUS_LIMIT, self.client().ok()?.list_databases()).await.ok()?.ok()
+        };
+        listed.await.into_iter().flatten().map(|database| (database.id, database.name)).collect()
+    }
+
     pub async fn are_details_due(&self) -> bool {
         let (read, view) = (self.details_read.lock().await, self.view());
         let is_current =
@@ -190,7 +212,7 @@ impl Link {
         let mut alerts = keys.alerts(&leader, false).await?.alerts;
         alerts.retain(|alert| alert.member_id == 0);
         let backups = self.client()?.backups().show().await.ok();
-        let details = Details { settings, access, work, alerts, backups };
+        let details = Details { settings, access, work, alerts, backups, read: Moment::now() };
         let certificate_end = self.config.certificate_end(&self.cluster.credentials);
         self.update(|view| {
             (view.details, view.switched_to, view.certificate_end) =

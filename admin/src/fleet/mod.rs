@@ -1,5 +1,6 @@
 //! The adopted replica sets: connections to them, and what they last said. Pages read that, and never wait for a member.
 
+pub mod checks;
 mod contents;
 mod denial;
 mod findings;

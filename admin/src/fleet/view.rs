@@ -49,6 +49,7 @@ pub struct Details {
     pub alerts: Vec<Alert>,
     /// `None` if it doesn't say, as older versions don't.
     pub backups: Option<BackupStatus>,
+    pub read: Moment,
 }
 
 /// The state of a member, the best first.
@@ -292,7 +293,7 @@ pub mod examples {
             encryption: Some(key),
             ..Default::default()
         };
-        MemberView { id, status: Some(status), ..MemberView::default() }
+        MemberView { id, status: Some(status), heard: Moment::now(), ..MemberView::default() }
     }
 
     /// A healthy leader that has given its details.
@@ -300,7 +301,10 @@ pub mod examples {
         let mut leader = member(1, "accessible");
         leader.status.as_mut().unwrap().set_role(RaftRole::Leader);
         let access = KmsAccessSettings { cmk_arn: KEY.to_owned(), ..Default::default() };
-        View { details: Some(Details { access, ..Details::default() }), ..view([leader]) }
+        View {
+            details: Some(Details { access, read: Moment::now(), ..Details::default() }),
+            ..view([leader])
+        }
     }
 
     pub fn down(member: MemberView) -> MemberView {

@@ -85,6 +85,10 @@ pub enum Held {
     Roles,
     /// The data and the backups of clusters have keys.
     Keys,
+    /// Keys and replicas have states in KMS.
+    KeyStates,
+    /// The database users and the operators of this cluster have roles.
+    Users(Id),
 }
 
 pub type Holdings = BTreeMap<String, Vec<String>>;

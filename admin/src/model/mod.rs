@@ -20,4 +20,4 @@ pub use key::{IamRole, KeyChange, ProjectKey, parse_region};
 pub use organization::Organization;
 pub use project::{Cluster, Feature, MAX_CLUSTERS, Project, Revisions, Window};
 pub use roles::{OrgRole, ProjectRole, Right, Role};
-pub use values::{DAY, HOUR, Id, Moment, Secret, email, listed, name, text};
+pub use values::{CheckView, DAY, HOUR, Id, Moment, Secret, email, listed, name, text};

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::fmt;
 use std::str::FromStr;
 
+use coffer_proto::check::Check;
 use ring::digest::{SHA256, digest};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
@@ -98,6 +99,15 @@ impl Moment {
         (milliseconds != 0).then(|| Self::of_millis(milliseconds))
     }
 
+    pub fn millis(self) -> i64 {
+        self.0.saturating_mul(1000)
+    }
+
+    /// When a check was made.
+    pub fn of_check(check: Check) -> Option<Self> {
+        check.checked_ms().map(Self::of_millis)
+    }
+
     pub fn plus(self, seconds: i64) -> Self {
         Self(self.0.saturating_add(seconds))
     }
@@ -127,6 +137,21 @@ impl FromStr for Moment {
     fn from_str(text: &str) -> Result<Self> {
         let time = OffsetDateTime::parse(text, &Rfc3339).map(|time| Self(time.unix_timestamp()));
         time.map_err(|_| Problem::invalid("Write a time with its zone, like 2030-01-31T08:00:00Z."))
+    }
+}
+
+/// What a check has found. Only `GOOD` is an all-clear.
+#[derive(Serialize, JsonSchema)]
+pub struct CheckView {
+    /// `GOOD`, `BAD` or `UNKNOWN`.
+    state: String,
+    /// When it was checked. If it is unknown: when it was last good.
+    checked: Option<Moment>,
+}
+
+impl From<Check> for CheckView {
+    fn from(check: Check) -> Self {
+        Self { state: check.outcome().name().to_uppercase(), checked: Moment::of_check(check) }
     }
 }
 

@@ -2,6 +2,7 @@
 
 mod access;
 mod activity;
+mod all_clear;
 mod backups;
 mod browser;
 mod clients;

@@ -247,7 +247,55 @@ async function backups() {
   await see(/the restore \d+ is complete/);
 }
 
+/** All replicas are disabled, except one that members may not describe. */
+async function hiddenReplica() {
+  for (const link of ["Shop", "orders"]) await follow(link);
+  const list = page.locator("#inventory");
+  await watch(list.getByRole("row", { name: /sa-east-1.*Assume so.*AccessDenied/ }));
+  await see("1 of 4 keys and replicas could not be checked");
+  assert.equal(await page.getByText("None of these").count(), 0);
+  await inspect("hidden-replica");
+}
+
+/** One backup needs no key, and another needs `scene.key`, which is disabled. */
+async function allClear() {
+  for (const link of ["Shop", "orders", "Manage backups"]) await follow(link);
+  const rows = (table, name) => page.getByRole("table", { name: table }).getByRole("row", { name }).count();
+  await see("Some backups can't be restored");
+  assert.equal(await page.locator("#state .state").textContent(), "At risk");
+  assert.equal(await page.getByText("Do not disable or delete").count(), 0);
+  assert.equal(await rows("Backups", new RegExp(`Can't be opened ${scene.key}`)), 1);
+  await inspect("backups-at-risk");
+  await page.locator("#delete-unencrypted-confirm").fill("orders");
+  await press("Delete unencrypted backups");
+  await see("Backups that were deleted: 1");
+  assert.equal(await rows("Backups", /Not encrypted/), 0);
+  assert.equal(await page.getByText("Every moment from").count(), 1, "only that of the current key");
+
+  await fill("Description", "to be deleted");
+  await press("Take backup");
+  await until(async () => (await follow("Reload"), await rows("Backups", /to be deleted/)));
+  await page.locator("#delete-confirm").fill("other");
+  await press("Delete backup");
+  await see("Type orders to confirm.");
+  await page.locator("#delete-confirm").fill("orders");
+  await press("Delete backup");
+  await see("Backups that were deleted: 1");
+  assert.equal(await rows("Backups", /to be deleted/), 0);
+
+  const opened = new Date().toISOString().slice(0, 19).replace("T", " ");
+  await follow("Report");
+  const chains = await page.locator("dl div", { hasText: "Audit chains" }).innerText();
+  assert(/\bVerified\s+up to (.*) UTC/.exec(chains)[1] >= opened, chains);
+  assert.equal(await rows("disabled or refused", new RegExp(`${scene.key} (Disabled|unusable).*Now`)), 2);
+  assert.equal(await rows("Who held", /database user app readWrite@coffer_admin.*Now/), 1);
+  assert.equal(await rows("Who held", /operator CN=operator organizationOwner .can take control of the key/), 1);
+  assert.equal(await rows("Changes of accounts", /user app. Its roles: readWrite@coffer_admin/), 1);
+  await inspect("verified-report");
+}
+
 browse((opened) => {
   page = opened;
-  return { protect, protectWithoutScripts: protect, tune, revoke, revoked, rescue, backups }[scene.part]();
+  const parts = { protect, tune, revoke, revoked, rescue, backups, hiddenReplica, allClear };
+  return { ...parts, protectWithoutScripts: protect }[scene.part]();
 });

@@ -58,7 +58,9 @@ def configuration():
 
 def every_alert_has_a_rule_and_a_page():
     source = (ROOT / "admin/src/alerts/condition.rs").read_text()
-    of_console = set(re.findall(r'(?:Condition::new\(|lasting\(|&str =|else \{\s*\()\s*"([a-z_]+)"', source))
+    # It names the members' alerts about backups, but doesn't raise them.
+    raised = r'(?:Condition::new\(|lasting\(|&str =|else \{\s*\()\s*"(?!backup_)([a-z_]+)"'
+    of_console = set(re.findall(raised, source))
     of_members = {series["metric"]["kind"] for series in query("coffer_alerts")}
     for metric, kinds in [("coffer_alerts", of_members), ("coffer_admin_alerts", of_console)]:
         assert {

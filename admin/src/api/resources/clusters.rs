@@ -11,7 +11,7 @@ use crate::api::call::{Call, Page};
 use crate::api::operation::{Operation, operation, unsupported};
 use crate::api::version::{FIRST, Prefix};
 use crate::fleet::{Health, MemberView};
-use crate::model::{Cluster, Id, Moment, Right};
+use crate::model::{CheckView, Cluster, Id, Moment, Right};
 use crate::problem::{Problem, Result};
 
 const VERSIONS: &[&str] = &[FIRST, "2023-02-01", SHARDS_LISTED];
@@ -121,11 +121,14 @@ struct MemberReport {
     id: u64,
     endpoint: String,
     health: Health,
+    /// Whether it can use the key.
+    key_check: CheckView,
     /// Why it doesn't serve or answer.
     reason: String,
     /// The key that wraps its master key.
     key_arn: Option<String>,
     region: Option<String>,
+    /// Also true while neither it nor a leader has said which key it has.
     needs_old_key: bool,
 }
 
@@ -250,10 +253,12 @@ async fn members(call: Call, (): ()) -> Result<Page<MemberReport>> {
         id: member.id,
         endpoint: member.endpoint.clone(),
         health: member.health(),
+        key_check: member.key_check().into(),
         reason: member.reason().to_owned(),
         key_arn: member.encryption().map(|key| key.cmk_arn.clone()),
         region: member.encryption().map(|key| region_name(&key.region)),
-        needs_old_key: old_keys.values().any(|members| members.contains(&member.id)),
+        needs_old_key: old_keys.values().any(|members| members.contains(&member.id))
+            || (member.status.is_none() && view.details.is_none()),
     }))
 }
 

@@ -2,6 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use coffer_client::status::RegionStatus;
+use coffer_keyring::kms::help_codes;
+use coffer_proto::check::Outcome;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -10,7 +13,7 @@ use crate::actions::key;
 use crate::api::call::{Call, Page};
 use crate::api::operation::{Operation, operation, unsupported};
 use crate::api::version::Prefix;
-use crate::fleet::MemberView;
+use crate::fleet::{MemberView, region_help};
 use crate::model::{Id, KeyChange, ProjectKey, Right};
 use crate::problem::{Problem, Result};
 
@@ -88,7 +91,7 @@ struct PrivateEndpoint {
     id: Id,
     cloud_provider: &'static str,
     region_name: String,
-    /// `ACTIVE` or `FAILED`.
+    /// `ACTIVE`, `FAILED`, or `INITIATING` while a member has not confirmed it.
     status: &'static str,
     error_message: Option<String>,
 }
@@ -179,26 +182,47 @@ async fn test(mut call: Call, body: EncryptionAtRest) -> Result<TestResult> {
 
 async fn endpoints(call: Call, (): ()) -> Result<Page<PrivateEndpoint>> {
     let project = call.scope.project()?;
-    let mut failures = BTreeMap::<String, Option<String>>::new();
+    // By Region: the worst that a member has found.
+    let mut worst = BTreeMap::<String, (Outcome, Option<String>)>::new();
     for (cluster, view) in call.scope.views(project) {
-        let private = view
-            .members
-            .iter()
-            .filter_map(MemberView::encryption)
-            .filter(|key| key.private_network == "active");
-        for region in private.flat_map(|key| &key.regions) {
-            let failure = failures.entry(region.region.clone()).or_default();
-            if region.verdict == "unreachable" {
-                *failure =
-                    Some(format!("Cluster {} can't reach KMS: {}", cluster.name, region.last_error_code));
+        for member in &view.members {
+            let private = member.encryption().filter(|key| key.private_network == "active");
+            for region in private.iter().flat_map(|key| &key.regions) {
+                let found = reach(&cluster.name, member, region);
+                let known = worst.entry(region.region.clone()).or_insert((Outcome::Good, None));
+                *known = found.max(known.clone());
             }
         }
     }
-    call.page(failures.into_iter().map(|(region, error_message)| PrivateEndpoint {
+    call.page(worst.into_iter().map(|(region, (outcome, error_message))| PrivateEndpoint {
         id: project.id.derive(&region),
         cloud_provider: "AWS",
         region_name: region_name(&region),
-        status: if error_message.is_some() { "FAILED" } else { "ACTIVE" },
+        status: match outcome {
+            Outcome::Good => "ACTIVE",
+            Outcome::Unknown => "INITIATING",
+            Outcome::Bad => "FAILED",
+        },
         error_message,
     }))
+}
+
+/// Whether a member reaches KMS privately in a Region, and why not.
+fn reach(cluster: &str, member: &MemberView, region: &RegionStatus) -> (Outcome, Option<String>) {
+    let is_public =
+        member.encryption().is_some_and(|key| region_help(key, region) == help_codes::PUBLIC_ENDPOINT);
+    if region.verdict == "unreachable" || is_public {
+        return (
+            Outcome::Bad,
+            Some(format!("Cluster {cluster} can't reach KMS: {}", region.last_error_code)),
+        );
+    }
+    // A denial is an answer too.
+    let has_answered = matches!(region.verdict.as_str(), "accessible" | "denied" | "throttled");
+    match has_answered && member.probed(region.last_probe_age_ms).is_good() {
+        true => (Outcome::Good, None),
+        false => {
+            (Outcome::Unknown, Some(format!("Cluster {cluster}, member {} has not confirmed it", member.id)))
+        }
+    }
 }

@@ -4,8 +4,8 @@ use askama::Template;
 use http::StatusCode;
 
 use super::members::cluster_choices;
-use crate::actions::clusters;
-use crate::activity::{Filter, Found};
+use crate::actions::audit;
+use crate::activity::{DatabaseNames, Filter, Found};
 use crate::console::html;
 use crate::console::visit::{Done, Next, Visit};
 use crate::model::{Event, Right, Topic};
@@ -35,8 +35,17 @@ fn project_name(v: &Visit, event: &Event) -> String {
     event.project.map(name).unwrap_or_default()
 }
 
+async fn find(v: &Visit, limit: usize) -> Result<Found> {
+    let mut found = v.scope.activity(Filter::read(&v.query, limit)?).await?;
+    let clusters =
+        found.events.iter().filter(|_| !v.is_refresh).filter_map(DatabaseNames::needed_by).collect();
+    let names = audit::database_names(&v.scope, clusters).await;
+    found.events.iter_mut().for_each(|event| names.fill_event(event));
+    Ok(found)
+}
+
 pub async fn show(v: &Visit) -> Result<Response> {
-    let (found, mut query) = (v.scope.activity(Filter::read(&v.query, PAGE)?).await?, v.query.clone());
+    let (found, mut query) = (find(v, PAGE).await?, v.query.clone());
     query.0.retain(|(name, _)| name != "start");
     let topics = Topic::SHOWN.map(|(topic, label)| (topic.name(), label.to_owned())).into();
     html(&ActivityPage {
@@ -49,7 +58,7 @@ pub async fn show(v: &Visit) -> Result<Response> {
 }
 
 pub async fn export(v: &Visit) -> Result<Response> {
-    let Found { events, next: None } = v.scope.activity(Filter::read(&v.query, FILE)?).await? else {
+    let Found { events, next: None } = find(v, FILE).await? else {
         return Err(Problem::bad(
             "LIMIT_EXCEEDED",
             format!("A file has at most {FILE} events. Choose a shorter period, or a topic."),
@@ -92,7 +101,7 @@ fn inert(cell: &str) -> String {
 }
 
 pub async fn verify(v: &Visit) -> Result<Done> {
-    let lines = clusters::verify_audit(&v.scope, v.form.get("cluster")).await?;
+    let lines = audit::verify(&v.scope, v.form.get("cluster")).await?;
     Ok(Done::new("All audit logs are intact.").with_lines(lines).then(Next::Stay))
 }
 

@@ -3,6 +3,7 @@
 use askama::Template;
 use coffer_keyring::kms::policy::{Policies, PolicyRequest, policies, trust_policy};
 use coffer_keyring::kms::{IamArn, KeyArn, parse_names};
+use coffer_proto::check::Check;
 
 use super::members::{ClusterRow, cluster_rows};
 use crate::actions::{clusters, iam_roles, key};
@@ -46,7 +47,11 @@ pub fn show(v: &Visit) -> Result<Response> {
         None => State::neutral("Off"),
         Some(_) if is_denied => State::bad("Key denied"),
         Some(_) if rows.is_empty() => State::warning("Not tested"),
-        Some(_) => State::good("On"),
+        Some(_) => {
+            let users = rows.iter().filter(|row| row.view.is_encrypted() != Some(false));
+            State::good("On", Check::all(users.map(|row| row.view.key_check())))
+                .or(State::neutral("On, not confirmed"))
+        }
     };
     let form = match key.is_multi_region() && !is_denied {
         true => v.rescue_form("key", Right::OwnKey),
@@ -110,8 +115,10 @@ fn role_state(project: &Project, role: &IamRole) -> State {
     match (&role.arn, project.authorized(role)) {
         (None, _) => State::warning("Not authorized"),
         (Some(_), None) => State::warning("Not tested"),
-        _ if project.uses(role) => State::good("In use"),
-        _ => State::good("Authorized"),
+        (Some(_), Some(tested)) => State::good(
+            if project.uses(role) { "In use" } else { "Authorized" },
+            Check::good(tested.millis()),
+        ),
     }
 }
 

@@ -24,6 +24,8 @@ struct AlertsPage<'a> {
     v: &'a Visit,
     project: &'a Project,
     alerts: Vec<Alert>,
+    /// The clusters whose alerts may be missing.
+    unheard: Vec<&'a str>,
     /// By recipient: how many notices wait, and why.
     waiting: BTreeMap<String, (usize, String)>,
     undelivered: u64,
@@ -66,7 +68,10 @@ pub fn show(v: &Visit) -> Result<Response> {
         choices(AlertType::ALL.map(AlertType::label)),
         project.key_age_days().unwrap_or(DEFAULT_KEY_AGE_DAYS),
     );
-    html(&AlertsPage { v, project, alerts, waiting, undelivered, types, days })
+    let views = v.scope.views(project).into_iter();
+    let unheard =
+        views.filter(|(_, view)| !view.heard().is_good()).map(|(one, _)| one.name.as_str()).collect();
+    html(&AlertsPage { v, project, alerts, unheard, waiting, undelivered, types, days })
 }
 
 fn waiting(project: &Project, book: &Book) -> BTreeMap<String, (usize, String)> {

@@ -6,15 +6,19 @@ use std::time::Duration;
 use askama::Template;
 use bytesize::ByteSize;
 use coffer_client::backups::{
-    BackupPolicy, BackupStatus, BackupStore, ListBackupsResponse, ObjectLock, RestoreJob, Target,
+    BackupInfo, BackupPolicy, BackupStatus, BackupStore, DeletionTarget, ListBackupsResponse, ObjectLock,
+    RestoreJob, Target,
 };
 use coffer_keyring::moment::{self, parse_moment};
+use coffer_proto::check::{Check, Outcome};
 
+use super::members::ClusterRow;
 use super::timeline::Timeline;
-use crate::actions::backups;
+use crate::actions::{Scope, backups};
 use crate::console::html;
 use crate::console::visit::{Done, Visit};
 use crate::console::widgets::{State, choices};
+use crate::fleet::checks::{backups_check, reported};
 use crate::model::{Cluster, DAY, Moment, Right};
 use crate::problem::{Problem, Result};
 use crate::web::Response;
@@ -27,6 +31,9 @@ const LISTING: Duration = Duration::from_secs(5);
 struct BackupsPage<'a> {
     v: &'a Visit,
     cluster: &'a Cluster,
+    state: State,
+    /// Encryption is on, and backups from before need no key.
+    has_unencrypted: bool,
     status: BackupStatus,
     store: BackupStore,
     policy: BackupPolicy,
@@ -55,8 +62,30 @@ impl BackupsPage<'_> {
         format!("{from} as {to}")
     }
 
+    fn key_state(backup: &BackupInfo) -> State {
+        match reported(backup.key_check.as_ref()) {
+            _ if backup.cmk_arn.is_empty() => State::warning("Not encrypted"),
+            check if check.outcome() == Outcome::Bad => State::bad("Can't be opened"),
+            check => State::good("Opens", check),
+        }
+    }
+
+    /// The newest first.
+    fn backup_choices(&self) -> Vec<(String, String)> {
+        let label = |backup: &BackupInfo| {
+            let note = if backup.cmk_arn.is_empty() { ", not encrypted" } else { "" };
+            format!("{}, log index {}{note}", Self::time(&backup.time_ms), backup.log_index)
+        };
+        self.listed.backups.iter().rev().map(|backup| (backup.id.to_string(), label(backup))).collect()
+    }
+
+    fn problems(&self) -> BTreeSet<&String> {
+        self.status.problems.iter().chain(&self.listed.problems).collect()
+    }
+
     fn warnings(&self) -> BTreeSet<&String> {
-        self.status.warnings.iter().chain(&self.listed.warnings).collect()
+        let all: BTreeSet<_> = self.status.warnings.iter().chain(&self.listed.warnings).collect();
+        &all - &self.problems()
     }
 
     /// The keys of listed backups but that of the newest.
@@ -64,20 +93,6 @@ impl BackupsPage<'_> {
         let current = self.status.newest.as_ref().map(|backup| &backup.cmk_arn);
         let keys = self.listed.backups.iter().map(|backup| &backup.cmk_arn);
         choices(keys.filter(|key| !key.is_empty() && Some(*key) != current).collect::<BTreeSet<_>>())
-    }
-}
-
-/// The state of a cluster's backups in a word.
-pub fn state(status: Option<&BackupStatus>) -> State {
-    match status {
-        None => State::UNKNOWN,
-        Some(status) if status.store.is_none() => State::warning("Off"),
-        Some(status) if status.policy.unwrap_or_default().paused() => State::warning("Paused"),
-        Some(status) if !status.problems.is_empty() || !status.test_failure.is_empty() => {
-            State::bad("Failing")
-        }
-        Some(status) if status.newest.is_none() => State::neutral("Starting"),
-        Some(_) => State::good("On"),
     }
 }
 
@@ -95,19 +110,26 @@ pub async fn show(v: &Visit) -> Result<Response> {
         None => ListBackupsResponse::default(),
     };
     let (store, policy) = (status.store.clone().unwrap_or_default(), status.policy.unwrap_or_default());
+    let (row, now) = (ClusterRow::new(v, v.scope.project()?, cluster), Moment::now());
+    let listing = Check::of(listed.problems.is_empty(), now.millis());
     html(&BackupsPage {
         v,
         cluster,
+        state: row.backups_by(Some(&status), backups_check(&status, now).and(listing)),
+        has_unencrypted: !status.unencrypted_chains.is_empty() && row.view.is_encrypted() == Some(true),
         status,
         store,
         policy,
-        timeline: Timeline::of(&listed, Moment::now()),
+        timeline: Timeline::of(&listed, now),
         listed,
     })
 }
 
 pub async fn act(v: &mut Visit) -> Result<Done> {
     let name = v.cluster()?.name.clone();
+    if v.form.get("action").starts_with("delete") {
+        v.confirm(&name)?;
+    }
     let Visit { scope, form, .. } = v;
     let text = |field| form.get(field).trim().to_owned();
     let seconds = |field| match text(field) {
@@ -160,7 +182,20 @@ pub async fn act(v: &mut Visit) -> Result<Done> {
         "rewrap" => {
             ("The backups were moved to the current key.", backups::rewrap(scope, &name, &text("key")).await?)
         }
+        "delete" => return delete(scope, &name, DeletionTarget::BackupId(form.required("backup")?)).await,
+        "delete-unencrypted" => return delete(scope, &name, DeletionTarget::Unencrypted(true)).await,
         _ => return Done::unknown(),
     };
     Ok(Done::new(done).with_lines(warnings))
+}
+
+async fn delete(scope: &mut Scope, cluster: &str, target: DeletionTarget) -> Result<Done> {
+    let deleted = backups::delete(scope, cluster, target).await?;
+    let done = match deleted.pending {
+        true => Done::with_warning(
+            "The deletion has begun, and continues by itself. The store still has the data.",
+        ),
+        false => Done::new(format!("Backups that were deleted: {}.", deleted.backups.len())),
+    };
+    Ok(done.with_lines(deleted.warnings))
 }

@@ -2,8 +2,9 @@
 
 use askama::Template;
 use askama::filters::HtmlSafe;
-use coffer_client::inventory::{InventoryKey, KeyReplica};
+use coffer_client::inventory::{DELETED, InventoryKey, KeyReplica};
 use coffer_client::keys::MemberKeys;
+use coffer_proto::check::Check;
 
 use super::members::ClusterRow;
 use crate::console::widgets::{State, span};
@@ -68,7 +69,7 @@ fn customer_key(row: &ClusterRow<'_>, key: &InventoryKey) -> Key {
         title: if key.current { "Your key" } else { "A former key" }.to_owned(),
         name: key.cmk_arn.clone(),
         note: created.map(|at| format!("In KMS, {}", age(&at.to_string()))).unwrap_or_default(),
-        states: key.replicas.iter().map(replica).collect(),
+        states: key.replicas.iter().map(|one| replica(row, one)).collect(),
         below: row
             .view
             .members
@@ -80,11 +81,16 @@ fn customer_key(row: &ClusterRow<'_>, key: &InventoryKey) -> Key {
     }
 }
 
-fn replica(replica: &KeyReplica) -> (String, State) {
+fn replica(row: &ClusterRow<'_>, replica: &KeyReplica) -> (String, State) {
+    // Only running members ask KMS.
+    let is_watched =
+        replica.error_code.is_empty() && row.view.members.iter().any(|one| one.current().is_some());
     let state = match replica.state.as_str() {
         "" => State::UNKNOWN,
         "Disabled" => State::bad("Disabled"),
-        _ if replica.can_open => State::good("Enabled"),
+        DELETED => State::neutral("Not in KMS"),
+        _ if replica.can_open && is_watched => State::good("Enabled", Check::good(replica.state_ms)),
+        _ if replica.can_open => State::UNKNOWN,
         _ => State::bad("Unusable"),
     };
     (replica.arn.split(':').nth(3).unwrap_or_default().to_owned(), state)
@@ -93,7 +99,7 @@ fn replica(replica: &KeyReplica) -> (String, State) {
 fn master_key(row: &ClusterRow<'_>, member: &MemberView) -> Key {
     let mut key = Key {
         title: format!("Master key of member {}", member.id),
-        states: vec![(String::new(), member.health().into())],
+        states: vec![(String::new(), State::of_key(member.health(), member.key_check()))],
         ..Key::default()
     };
     let is_own = |report: &&MemberKeys| report.member_id == member.id && !report.reported.is_empty();

@@ -2,9 +2,11 @@
 
 use std::sync::Arc;
 
+use coffer_client::backups::BackupStatus;
 use coffer_client::status::{EncryptionStatus, MemberState, RaftRole, RegionStatus};
+use coffer_proto::check::{Check, Outcome};
 
-use crate::alerts::Inventory;
+use crate::alerts::{Condition, Inventory};
 use crate::console::visit::Visit;
 use crate::console::widgets::{State, choices, span};
 use crate::fleet::{Health, MemberView, View, region_help};
@@ -21,6 +23,8 @@ pub struct ClusterRow<'a> {
     health: Health,
     /// The kinds of its open critical alerts.
     critical: Vec<String>,
+    /// Encryption is on, but backups from before need no key.
+    pub has_unencrypted_backups: bool,
 }
 
 pub struct MemberRow<'a> {
@@ -50,11 +54,13 @@ pub fn cluster_choices(project: &Project) -> Vec<(String, String)> {
 impl<'a> ClusterRow<'a> {
     pub fn new(v: &Visit, project: &Project, cluster: &'a Cluster) -> Self {
         let (app, view) = (&v.scope.app, v.scope.app.fleet.view(cluster));
-        let critical = app.books.with(project.id, |book| {
-            let own = book
-                .open()
-                .filter(|alert| alert.cluster_id() == Some(cluster.id) && alert.condition.critical);
-            own.map(|alert| alert.condition.kind.clone()).collect()
+        let (critical, has_unencrypted_backups) = app.books.with(project.id, |book| {
+            let own = book.open().filter(|alert| alert.cluster_id() == Some(cluster.id));
+            let critical = own.filter(|alert| alert.condition.critical);
+            (
+                critical.map(|alert| alert.condition.kind.clone()).collect(),
+                book.open_of(cluster.id, Condition::BACKUP_UNENCRYPTED).next().is_some(),
+            )
         });
         Self {
             health: if app.denied_members(project, cluster).is_empty() {
@@ -63,6 +69,7 @@ impl<'a> ClusterRow<'a> {
                 Health::Denied
             },
             critical,
+            has_unencrypted_backups,
             inventory: app.inventory(project, cluster),
             cluster,
             href: format!("{}/clusters/{}", v.base(), cluster.id),
@@ -73,21 +80,28 @@ impl<'a> ClusterRow<'a> {
 
     /// The state of the key on the member that is worst off.
     pub fn key_state(&self) -> State {
-        self.health.into()
+        State::of_key(self.health, self.view.key_check())
     }
 
     /// The worst of that state and its critical alerts, after a rank that grows with it.
     pub fn worst(&self) -> ((bool, Health), State) {
         let has = |is: fn(&str) -> bool| self.critical.iter().any(|kind| is(kind));
-        let state = match self.health {
-            health if health >= Health::Down => health.into(),
+        let heard = self.view.heard();
+        let health = match self.health {
+            Health::Accessible if !heard.is_good() => Health::Unknown,
+            Health::Accessible if self.has_unencrypted_backups => Health::NotEncrypted,
+            health => health,
+        };
+        let state = match health {
+            _ if health >= Health::Down => self.key_state(),
             _ if has(|kind| kind.starts_with("backup_")) => State::bad("Backups at risk"),
             _ if has(|kind| kind != "kms_unreachable") => State::bad("Critical alert"),
             Health::Unreachable if !self.critical.is_empty() => State::bad("KMS unreachable"),
             _ if !self.critical.is_empty() => State::bad("Critical alert"),
-            health => health.into(),
+            Health::NotEncrypted if self.has_unencrypted_backups => State::warning("Unencrypted backups"),
+            _ => State::of_key(health, self.view.key_check().and(heard)),
         };
-        ((self.health >= Health::Down || !self.critical.is_empty(), self.health), state)
+        ((health >= Health::Down || !self.critical.is_empty(), health), state)
     }
 
     pub fn state(&self) -> State {
@@ -99,10 +113,23 @@ impl<'a> ClusterRow<'a> {
     }
 
     pub fn backups(&self) -> State {
-        match self.view.backups() {
+        self.backups_by(
+            self.view.backups().filter(|_| self.view.leader().is_some()),
+            self.view.backups_check(),
+        )
+    }
+
+    /// The state of its backups in a word, by a `status` and its `check`.
+    pub fn backups_by(&self, status: Option<&BackupStatus>, check: Check) -> State {
+        match status {
             _ if self.critical.iter().any(|kind| kind.starts_with("backup_")) => State::bad("At risk"),
-            // Old good news is no news.
-            status => super::backups::state(status.filter(|_| self.view.leader().is_some())),
+            None => State::UNKNOWN,
+            Some(status) if status.store.is_none() => State::warning("Off"),
+            Some(status) if status.policy.unwrap_or_default().paused() => State::warning("Paused"),
+            Some(_) if check.outcome() == Outcome::Bad => State::bad("Failing"),
+            Some(status) if status.newest.is_none() => State::neutral("Starting"),
+            Some(_) if self.has_unencrypted_backups => State::warning("On, some unencrypted"),
+            Some(_) => State::good("On", check).or(State::neutral("On, not confirmed")),
         }
     }
 
@@ -110,7 +137,11 @@ impl<'a> ClusterRow<'a> {
         match (self.view.is_encrypted(), self.is_updating) {
             _ if self.health == Health::Denied => State::bad("On, key denied"),
             (None, _) => State::UNKNOWN,
-            (Some(true), false) => State::good("On"),
+            (Some(true), false) if self.has_unencrypted_backups => {
+                State::warning("On, except for old backups")
+            }
+            (Some(true), false) => State::good("On", self.view.encryption_check(|key| key.enabled))
+                .or(State::neutral("On, not confirmed")),
             (Some(true), true) => State::warning("On, updating"),
             (Some(false), false) => State::neutral("Off"),
             (Some(false), true) => State::warning("Off, updating"),
@@ -118,9 +149,10 @@ impl<'a> ClusterRow<'a> {
     }
 
     pub fn private_network(&self) -> State {
-        self.view
-            .is_private()
-            .map_or(State::UNKNOWN, |is| if is { State::good("Active") } else { State::neutral("Inactive") })
+        match self.view.is_private() {
+            Some(false) => State::neutral("Inactive"),
+            _ => State::good("Active", self.view.encryption_check(|key| key.private_network == "active")),
+        }
     }
 
     pub fn serving(&self) -> String {
@@ -142,12 +174,13 @@ impl<'a> ClusterRow<'a> {
 
 impl<'a> MemberRow<'a> {
     pub fn state(&self) -> State {
+        let heard = self.member.check(|_| true);
         match self.member.current().map(|status| (status.state(), status.role())) {
             None if self.member.silence.is_some() => State::bad("Down"),
             None | Some((MemberState::Unspecified, _)) => State::UNKNOWN,
-            Some((MemberState::Serving, RaftRole::Leader)) => State::good("Leader"),
-            Some((MemberState::Serving, RaftRole::Follower)) => State::good("Follower"),
-            Some((MemberState::Serving, RaftRole::Learner)) => State::good("Learner"),
+            Some((MemberState::Serving, RaftRole::Leader)) => State::good("Leader", heard),
+            Some((MemberState::Serving, RaftRole::Follower)) => State::good("Follower", heard),
+            Some((MemberState::Serving, RaftRole::Learner)) => State::good("Learner", heard),
             Some((MemberState::Serving, _)) => State::warning("Electing"),
             Some((MemberState::Sealed, _)) => State::bad("Sealed"),
             Some((MemberState::Starting | MemberState::Recovering, _)) => State::warning("Starting"),
@@ -156,7 +189,7 @@ impl<'a> MemberRow<'a> {
     }
 
     pub fn health(&self) -> State {
-        self.member.health().into()
+        State::of_key(self.member.health(), self.member.key_check())
     }
 
     pub fn lag(&self) -> String {
@@ -200,8 +233,7 @@ impl<'a> MemberRow<'a> {
                 (false, true) => "fallback, in use",
                 (false, false) => "fallback",
             },
-            // Old good news is no news.
-            state: if answers || health != Health::Accessible { health.into() } else { State::UNKNOWN },
+            state: State::of_key(health, self.member.probed(region.last_probe_age_ms)),
             since: (is_main && answers).then(|| ago(key.verdict_age_ms)),
             error: &region.last_error_code,
             help_code: region_help(key, region),

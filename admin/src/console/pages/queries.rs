@@ -1,7 +1,7 @@
 //! The most expensive queries of a cluster, and the indexes that would help.
 
 use askama::Template;
-use coffer_client::monitoring::QueryShape;
+use coffer_client::monitoring::{AdvisedIndex, QueryShape};
 use serde_json::json;
 
 use crate::actions::clusters;
@@ -37,18 +37,36 @@ impl QueriesPage<'_> {
         ]
     }
 
+    /// Older members send only keys.
+    fn advised(shape: &QueryShape) -> Vec<AdvisedIndex> {
+        let plain = |key: &String| AdvisedIndex { key: key.clone(), ..AdvisedIndex::default() };
+        match &shape.advice {
+            Some(advice) => advice.indexes.clone(),
+            None => shape.suggested_indexes.iter().map(plain).collect(),
+        }
+    }
+
+    fn gain(shape: &QueryShape) -> Option<String> {
+        let advice = shape.advice.as_ref()?;
+        let [after, before, sampled] =
+            [advice.examined_after, advice.examined_before, advice.sampled].map(|count| number(count as f64));
+        Some(format!("A call would examine about {after} instead of {before}, tried on {sampled} documents."))
+    }
+
     /// For mongosh, each once.
     fn commands(&self) -> Vec<String> {
         let mut commands = Vec::new();
-        for (shape, key) in
-            self.shapes.iter().flat_map(|shape| shape.suggested_indexes.iter().map(move |key| (shape, key)))
-        {
-            let command = format!(
-                "db.getSiblingDB({}).getCollection({}).createIndex({key})",
-                json!(shape.database),
-                json!(shape.collection)
-            );
-            commands.extend((!commands.contains(&command)).then_some(command));
+        for shape in &self.shapes {
+            for AdvisedIndex { key, name, hidden } in Self::advised(shape) {
+                let call = match (hidden, name.is_empty()) {
+                    (true, _) => format!("unhideIndex({})", json!(name)),
+                    (false, true) => format!("createIndex({key})"),
+                    (false, false) => format!("createIndex({key}, {})", json!({ "name": name })),
+                };
+                let (database, collection) = (json!(shape.database), json!(shape.collection));
+                let command = format!("db.getSiblingDB({database}).getCollection({collection}).{call}");
+                commands.extend((!commands.contains(&command)).then_some(command));
+            }
         }
         commands
     }

@@ -1,19 +1,28 @@
 //! The report for an auditor, as a page and as a file that needs nothing else.
 
+use std::collections::BTreeMap;
+
 use askama::Template;
 use askama::filters::HtmlSafe;
+use coffer_proto::check::{Check, Outcome};
 
+use crate::actions::audit;
 use crate::activity::Filter;
-use crate::activity::report::{Report, Revocation};
+use crate::activity::report::{Report, Revocation, Tenure};
 use crate::console::visit::Visit;
 use crate::console::widgets::{State, span};
 use crate::console::{STYLE, html};
-use crate::model::{DAY, Event, Fact, Moment, Project, Source};
+use crate::fleet::checks;
+use crate::model::{DAY, Event, Fact, Id, Moment, Project, Source};
 use crate::problem::Result;
+use crate::sync::lock;
 use crate::web::Response;
 
 /// A quarter.
 const DEFAULT_PERIOD: i64 = 90 * DAY;
+
+/// The lines of a member that answers reach the activity within this time. The report says up to when it has them.
+const COPY_SECONDS: i64 = 15;
 
 #[derive(Template)]
 #[template(path = "widgets/report.html")]
@@ -23,6 +32,12 @@ struct Content<'a> {
     from: Moment,
     until: Moment,
     report: Report,
+    /// Whether each member's audit logs were verified through the period.
+    chains: BTreeMap<Source, Check>,
+    /// Whether the activity has their lines.
+    copied: BTreeMap<Source, Check>,
+    /// By cluster: whether its database users and operators are known now.
+    role_holders: BTreeMap<Id, Check>,
 }
 
 impl HtmlSafe for Content<'_> {}
@@ -50,7 +65,21 @@ impl<'a> Content<'a> {
         } else {
             from.min(until)
         };
-        Ok(Self { v, project: v.scope.project()?, from, until, report: v.scope.report(from..=until).await? })
+        let project = v.scope.project()?;
+        // Before the journal is read, which then has at least that much.
+        let (mut copied, mut role_holders) = (BTreeMap::new(), BTreeMap::new());
+        for (cluster, view) in v.scope.views(project) {
+            let recorded = lock(&v.scope.app.fleet.link(cluster).recorded).clone();
+            for member in &view.members {
+                let check =
+                    recorded.lines.get(&member.id).map_or(Check::UNKNOWN, |at| Check::good(at.millis()));
+                let delay = if member.current().is_some() { COPY_SECONDS } else { 0 };
+                copied.insert(Source::new(cluster, member.id), check.since(until.plus(-delay).millis()));
+            }
+            role_holders.insert(cluster.id, checks::current(recorded.role_holders.unwrap_or(Check::UNKNOWN)));
+        }
+        let (report, chains) = audit::report(&v.scope, from..=until, !v.is_refresh).await?;
+        Ok(Self { v, project, from, until, report, chains, copied, role_holders })
     }
 
     fn time(at: &Option<Moment>, otherwise: &str) -> String {
@@ -63,32 +92,62 @@ impl<'a> Content<'a> {
 
     fn result(event: &Event) -> Option<State> {
         let Some(Fact::Passed(passed)) = event.fact else { return None };
-        Some(if passed { State::good("Passed") } else { State::bad("Failed") })
+        Some(State::good("Passed", Check::of(passed, event.created.millis())).or(State::bad("Failed")))
     }
 
-    fn unverified(&self) -> Vec<Source> {
-        let verified: Vec<_> = self
-            .report
-            .audit_logs
-            .iter()
-            .filter(|event| event.fact.is_some())
-            .filter_map(|event| event.source.as_ref())
-            .collect();
-        let members = self
-            .project
-            .clusters
-            .values()
-            .flat_map(|cluster| cluster.endpoints.keys().map(|id| Source::new(cluster, *id)));
-        members.filter(|member| !verified.contains(&member)).collect()
+    /// Who held a role when its cluster was last read may not hold it now.
+    fn end(&self, tenure: &Tenure) -> String {
+        let is_current = |cluster: Id| self.role_holders.get(&cluster).is_some_and(|check| check.is_good());
+        Self::time(&tenure.until, if tenure.cluster.is_none_or(is_current) { "Now" } else { "Unknown" })
     }
 
-    fn chains(&self) -> State {
-        match &self.report.audit_logs {
-            all if all.iter().any(|event| event.fact == Some(Fact::Passed(false))) => State::bad("Invalid"),
-            all if all.is_empty() || !self.unverified().is_empty() => State::warning("Not all verified"),
-            _ => State::good("Verified"),
+    fn unlisted_clusters(&self) -> Vec<&str> {
+        let unlisted = self.role_holders.iter().filter(|(_, check)| !check.is_good());
+        unlisted.filter_map(|(id, _)| self.project.clusters.get(id)).map(|one| one.name.as_str()).collect()
+    }
+
+    fn chains_state(&self) -> (State, String) {
+        let check = Check::all(self.chains.values().copied());
+        match check.outcome() {
+            Outcome::Bad => (State::bad("Invalid"), String::new()),
+            _ => (State::good("Verified", check).or(State::warning("Not all verified")), up_to(check)),
         }
     }
+
+    fn copied_state(&self) -> (State, String) {
+        let check = Check::all(self.copied.values().copied());
+        (State::good("Recorded", check).or(State::warning("Not all recorded")), up_to(check))
+    }
+
+    fn unverified(&self) -> Vec<String> {
+        unknown(&self.chains)
+    }
+
+    fn uncopied(&self) -> Vec<String> {
+        unknown(&self.copied)
+    }
+
+    /// What an empty list of events means.
+    fn none(&self) -> &'static str {
+        match Check::all(self.copied.values().copied()).is_good() {
+            true => "None in this period.",
+            false => "None is known, but events of members may be missing.",
+        }
+    }
+}
+
+fn up_to(check: Check) -> String {
+    Moment::of_check(check).map(|at| format!("up to {}", at.readable())).unwrap_or_default()
+}
+
+/// The members whose checks are unknown, with how far each is known.
+fn unknown(checks: &BTreeMap<Source, Check>) -> Vec<String> {
+    let unknown = checks.iter().filter(|(_, check)| check.outcome() == Outcome::Unknown);
+    let line = |(member, check): (&Source, &Check)| match Moment::of_check(*check) {
+        Some(at) => format!("{member}, after {}", at.readable()),
+        None => member.to_string(),
+    };
+    unknown.map(line).collect()
 }
 
 pub async fn show(v: &Visit) -> Result<Response> {

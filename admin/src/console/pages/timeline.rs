@@ -3,7 +3,9 @@
 use askama::Template;
 use askama::filters::HtmlSafe;
 use coffer_client::backups::ListBackupsResponse;
+use coffer_proto::check::Outcome;
 
+use crate::fleet::checks::reported;
 use crate::model::Moment;
 
 /// Places are percentages of its width.
@@ -11,6 +13,8 @@ use crate::model::Moment;
 #[template(path = "widgets/timeline.html")]
 pub struct Timeline {
     start: Moment,
+    /// Whether every key was tried. Members then leave out the periods of those that failed.
+    is_confirmed: bool,
     /// The place and the width of each period in which every moment can be restored, and its times.
     periods: Vec<(f64, f64, Moment, Moment)>,
     /// The place and the time of each, and whether it was tested.
@@ -43,15 +47,34 @@ impl Timeline {
             .backups
             .iter()
             .map(|backup| (width(backup.time_ms - start), Moment::of_millis(backup.time_ms), backup.tested));
-        Some(Self { start: Moment::of_millis(start), periods: periods.collect(), backups: backups.collect() })
+        let mut encrypted = listed.backups.iter().filter(|backup| !backup.cmk_arn.is_empty());
+        let is_confirmed =
+            encrypted.all(|backup| reported(backup.key_check.as_ref()).outcome() != Outcome::Unknown);
+        Some(Self {
+            start: Moment::of_millis(start),
+            is_confirmed,
+            periods: periods.collect(),
+            backups: backups.collect(),
+        })
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use coffer_client::backups::RestorableRange;
+    use coffer_client::backups::{BackupInfo, RestorableRange};
 
     use super::*;
+
+    #[test]
+    fn no_moment_is_promised_under_a_key_that_was_not_tried() {
+        let listed = ListBackupsResponse {
+            backups: vec![BackupInfo { cmk_arn: "arn".to_owned(), ..Default::default() }],
+            ranges: vec![RestorableRange::default()],
+            ..Default::default()
+        };
+        let shown = Timeline::of(&listed, Moment(200)).unwrap().to_string();
+        assert!(shown.contains("unconfirmed") && !shown.contains("Every moment"), "{shown}");
+    }
 
     #[test]
     fn gaps_and_what_is_not_stored_yet_stay_empty() {

@@ -121,7 +121,9 @@ impl Double {
                 RunCommandResponse { reply: bson::doc! { "ok": 1.0 }.to_vec().ok()?.into(), applied_index: 0 }
                     .encode_to_vec()
             }
-            "VerifyAudit" => VerifyAuditResponse { valid: true, ..Default::default() }.encode_to_vec(),
+            "VerifyAudit" => {
+                VerifyAuditResponse { valid: true, replicated_line: 1, ..Default::default() }.encode_to_vec()
+            }
             _ => Vec::new(),
         })
     }

@@ -2,7 +2,7 @@
 
 use std::num::NonZeroU16;
 
-use coffer_client::backups::{BackupInfo, BackupJob};
+use coffer_client::backups::{BackupInfo, BackupJob, DeletionTarget};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -10,7 +10,7 @@ use super::{id_text, parse_id, reader};
 use crate::actions::backups;
 use crate::api::call::{Call, Page};
 use crate::api::operation::{Operation, operation};
-use crate::model::{DAY, Moment};
+use crate::model::{DAY, Moment, Right};
 use crate::problem::{Problem, Result};
 
 pub fn operations() -> Vec<Operation> {
@@ -18,6 +18,7 @@ pub fn operations() -> Vec<Operation> {
         operation("GET C/backup/snapshots", "List backups, the newest first", list),
         operation("GET C/backup/snapshots/{snapshotId}", "Get a backup", get),
         operation("POST C/backup/snapshots", "Take a backup", take),
+        operation("DELETE C/backup/snapshots/{snapshotId}", "Delete a backup", delete),
     ]
 }
 
@@ -102,8 +103,25 @@ async fn list(call: Call, (): ()) -> Result<Page<Snapshot>> {
 }
 
 async fn get(call: Call, (): ()) -> Result<Snapshot> {
-    let (id, (snapshots, why)) =
-        (id_text(parse_id(call.path.get("snapshotId"), "backup")?), all(&call).await?);
+    find(&call, parse_id(call.path.get("snapshotId"), "backup")?).await
+}
+
+async fn delete(mut call: Call, (): ()) -> Result<()> {
+    call.scope.require(Right::OwnKey)?;
+    let id = parse_id(call.path.get("snapshotId"), "backup")?;
+    if find(&call, id).await?.status != "completed" {
+        return Err(Problem::conflict(
+            "CLUSTER_REFUSED",
+            "This backup still runs. Delete it when it is complete.",
+        ));
+    }
+    backups::delete(&mut call.scope, call.path.get("clusterName"), DeletionTarget::BackupId(id))
+        .await
+        .map(drop)
+}
+
+async fn find(call: &Call, id: u64) -> Result<Snapshot> {
+    let (id, (snapshots, why)) = (id_text(id), all(call).await?);
     let absent =
         || why.map_or_else(|| Problem::not_found("RESOURCE_NOT_FOUND", "backup"), |why| unreadable(&why));
     snapshots.into_iter().find(|snapshot| snapshot.id == id).ok_or_else(absent)

@@ -1,6 +1,6 @@
 //! What Atlas has no calls for: the store, tests, and the keys that backups need.
 
-use coffer_client::backups::{BackupPolicy, BackupStore, ObjectLock};
+use coffer_client::backups::{BackupPolicy, BackupStore, DeletionTarget, ObjectLock};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -9,7 +9,8 @@ use crate::actions::backups;
 use crate::api::call::Call;
 use crate::api::operation::{Operation, operation};
 use crate::api::version::Prefix;
-use crate::model::Moment;
+use crate::fleet::checks::{backups_check, reported};
+use crate::model::{CheckView, Moment};
 use crate::problem::Result;
 
 pub fn operations() -> Vec<Operation> {
@@ -18,6 +19,7 @@ pub fn operations() -> Vec<Operation> {
         operation("PATCH C/backup", "Set up, move, pause or resume the backups", change),
         operation("POST C/backup/tests", "Have a member restore the newest backup and check it", test)
             .status(202),
+        operation("DELETE C/backup/unencrypted", "Delete all backups that need no key", delete_unencrypted),
         operation("GET C/backup/keys", "List the customer keys that backups need", keys),
         operation(
             "POST C/backup/rewraps",
@@ -61,13 +63,15 @@ struct BackupChange {
 #[derive(Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 struct BackupState {
+    /// Whether backups are taken, and the store and all their keys give them back.
+    check: CheckView,
     store: Option<Store>,
     paused: bool,
     expire: bool,
     /// All writes before this time are in the store.
     shipped_until: Option<Moment>,
     tested_at: Option<Moment>,
-    /// Empty if the last test passed.
+    /// Empty if the last test passed, or if there was none.
     test_failure: String,
     /// What fails now, and warnings.
     problems: Vec<String>,
@@ -88,6 +92,8 @@ struct BackupKey {
     current: bool,
     snapshot_ids: Vec<String>,
     needed_until: Moment,
+    /// Whether it opens them.
+    check: CheckView,
     /// Why it can't open them now; empty if it can.
     problem: String,
 }
@@ -125,6 +131,7 @@ async fn get(call: Call, (): ()) -> Result<BackupState> {
     let status = reader(&call).await?.show().await?;
     let policy = status.policy.unwrap_or_default();
     Ok(BackupState {
+        check: backups_check(&status, Moment::now()).into(),
         store: status.store.map(Store::from),
         paused: policy.paused(),
         expire: policy.expire(),
@@ -148,9 +155,16 @@ async fn test(mut call: Call, (): ()) -> Result<()> {
     backups::test(&mut call.scope, call.path.get("clusterName")).await
 }
 
+async fn delete_unencrypted(mut call: Call, (): ()) -> Result<()> {
+    backups::delete(&mut call.scope, call.path.get("clusterName"), DeletionTarget::Unencrypted(true))
+        .await
+        .map(drop)
+}
+
 async fn keys(call: Call, (): ()) -> Result<BackupKeys> {
     let listed = reader(&call).await?.keys().await?;
     let keys = listed.keys.into_iter().map(|key| BackupKey {
+        check: reported(key.check.as_ref()).into(),
         key_arn: key.cmk_arn,
         current: key.current,
         snapshot_ids: key.backups.into_iter().map(id_text).collect(),
