@@ -142,5 +142,8 @@ pub(crate) const MAX_GEO_VERTICES: usize = 250_000;
 /// The rings of a polygon, each of which is compared with each other.
 pub(crate) const MAX_GEO_RINGS: usize = 5000;
 
+/// The entries in S2's indexes of a geometry's edges, of four bytes each. Borders and coasts take a few for each vertex.
+pub(crate) const MAX_GEO_INDEX_ENTRIES: usize = 16_000_000;
+
 /// Views that read each other, as in MongoDB.
 pub(crate) const MAX_VIEW_DEPTH: usize = 20;

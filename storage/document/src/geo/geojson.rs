@@ -5,6 +5,7 @@ use s2rst::s2::{Loop, Point, Polygon, polyline::Polyline};
 
 use super::{
     crossings::are_valid,
+    density::fits_index,
     geometry::{Geometry, Shape},
     position::{Invalid, Position, members, number},
 };
@@ -30,7 +31,7 @@ impl Geometry {
         let is_pair = members(value).take(2).filter_map(number).count() == 2;
         match value {
             Bson::Document(object) if !is_pair => {
-                let mut reader = Reader { shapes: Vec::new(), vertices: 0, is_query };
+                let mut reader = Reader { shapes: Vec::new(), vertices: 0, index_entries: 0, is_query };
                 let position = reader.object(object, true)?;
                 Ok(Self { shapes: reader.shapes, position })
             }
@@ -48,6 +49,7 @@ impl Geometry {
 struct Reader {
     shapes: Vec<Shape>,
     vertices: usize,
+    index_entries: usize,
     is_query: bool,
 }
 
@@ -126,7 +128,7 @@ impl Reader {
             if points.len() < 4 || points.pop() != points.first().copied() {
                 return Err("a ring must have three different vertices, and end with its first");
             }
-            memory::check().map_err(|_| "the request was interrupted")?;
+            self.check_density(&[&points])?;
             let mut ring = Loop::new(points);
             if !is_strict {
                 ring.normalize();
@@ -136,11 +138,20 @@ impl Reader {
             }
             rings.push(ring);
         }
+        if rings.len() > 1 {
+            self.check_density(&rings.iter().map(Loop::vertices).collect::<Vec<_>>())?;
+        }
         let polygon = Polygon::from_loops(rings);
         if !are_valid(polygon.loops()) || polygon.loops().iter().any(|ring| ring.depth() > 1) {
             return Err("the rings of a polygon must not cross, repeat a vertex, or lie in a hole");
         }
         Ok(Shape::Polygon(Box::new(polygon)))
+    }
+
+    fn check_density(&mut self, rings: &[&[Point]]) -> Result<(), Invalid> {
+        let fits = memory::check().is_ok() && fits_index(rings, &mut self.index_entries);
+        fits.then_some(())
+            .ok_or("thousands of long edges run beside thousands of short ones; simplify the polygon")
     }
 }
 

@@ -6,13 +6,14 @@
 //! | file | content |
 //! | --- | --- |
 //! | `position`, `geometry`, `overlap` | places and shapes, and how they relate |
-//! | `geojson`, `crossings` | from BSON to those, if they are valid |
+//! | `geojson`, `crossings`, `density` | from BSON to those, if they are valid |
 //! | `area`, `near` | `$geoWithin` and `$geoIntersects`; `$near` and its like |
 //! | `surface`, `covering` | what an index spans, and the cells around a shape |
 
 mod area;
 mod covering;
 mod crossings;
+mod density;
 mod geojson;
 mod geometry;
 mod near;
