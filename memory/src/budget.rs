@@ -92,7 +92,7 @@ impl Budget {
     }
 
     /// Sets the function that makes the allocator return its free memory to the system. It is called when free and used
-    /// memory together exceed the budget.
+    /// memory together exceed three quarters of the budget.
     pub fn set_purge(&self, purge: fn()) {
         self.0.purge.get_or_init(|| purge);
     }
@@ -160,9 +160,8 @@ impl Budget {
         let mut state = self.state();
         let grows = wanted > holder.booked.load(Relaxed);
         self.set(&mut state, holder, held);
-        let largest = self.0.limit - self.shared();
-        if wanted > largest {
-            return Err(Shortage::TooLarge(largest));
+        if wanted > self.largest() {
+            return Err(Shortage::TooLarge(self.largest()));
         }
         let is_small = wanted <= if state.total <= self.0.limit { SMALL } else { TINY };
         if grows && !is_small && !self.admit(&mut state, claim, more) {
@@ -205,16 +204,22 @@ impl Budget {
     /// Whether a request that waits has to give up, because the one with the turn needs its memory. The largest of that consumer does.
     fn crowds_turn(&self, state: &State, claim: Claim) -> bool {
         let Some(turn) = state.turn.filter(|_| state.last_turn == Some(claim.consumer)) else { return false };
-        let others = || state.waiting.iter().filter(|other| other.account != turn.account);
-        let idle = state
-            .consumers
-            .get(&Consumer::MEMBER)
-            .filter(|_| claim.consumer != Consumer::MEMBER)
-            .unwrap_or(&0);
-        let largest =
-            others().filter(|other| other.consumer == claim.consumer).max_by_key(|other| other.held);
-        largest.is_some_and(|largest| largest.account == claim.account && largest.held > SMALL)
-            && turn.bytes + idle + others().map(|other| other.held).sum::<usize>() > self.0.limit
+        let own = || {
+            state
+                .waiting
+                .iter()
+                .filter(|other| other.consumer == claim.consumer && other.account != turn.account)
+        };
+        let idle = state.consumers.get(&Consumer::MEMBER).filter(|_| claim.consumer != Consumer::MEMBER);
+        let bytes = turn.bytes + idle.unwrap_or(&0) + own().map(|other| other.held).sum::<usize>();
+        bytes > self.0.limit - self.reserve()
+            && claim.held > SMALL
+            && own().max_by_key(|other| other.held).is_some_and(|largest| largest.account == claim.account)
+    }
+
+    /// What one request may have.
+    fn largest(&self) -> usize {
+        self.0.limit - self.shared()
     }
 
     /// What all consumers but the greatest get together, whatever that one holds.
@@ -229,9 +234,10 @@ impl Budget {
             return true;
         }
         let total = state.total + more;
-        let fits = total <= self.0.limit;
         match state.turn {
-            Some(turn) if turn.account != account => return fits && total - turn.bytes <= self.shared(),
+            Some(turn) if turn.account != account => {
+                return total <= self.largest() && total - turn.bytes <= self.shared();
+            }
             Some(_) => {}
             None if total <= self.shared() => return true,
             None if state.next_in_line().is_some_and(|next| next.account != account) => return false,
@@ -241,7 +247,7 @@ impl Budget {
             }
         }
         let waiting = state.waiting.iter().filter(|other| other.account != account).map(|other| other.held);
-        fits || state.total.saturating_sub(held + waiting.sum::<usize>()) <= self.shared()
+        total <= self.0.limit || state.total.saturating_sub(held + waiting.sum::<usize>()) <= self.shared()
     }
 
     fn set(&self, state: &mut State, holder: &Holder, bytes: usize) {
@@ -264,7 +270,7 @@ impl Budget {
     }
 
     fn purge(&self, mut state: MutexGuard<'_, State>) {
-        if state.freed >= MIN_PURGED && state.total + state.freed > self.0.limit {
+        if state.freed >= MIN_PURGED && state.total + state.freed > self.largest() {
             state.freed = 0;
             drop(state);
             self.0.purge.get().inspect(|purge| purge());

@@ -14,6 +14,19 @@ const STEP: usize = 256 << 10;
 /// The clock is read once in so many checks.
 const TICKS: u32 = 64;
 
+/// How long work that is over its share keeps a processor from threads that have woken. The kernel would leave it milliseconds.
+const YIELD_INTERVAL: Duration = Duration::from_micros(100);
+
+/// Processor time that is not paid for yet.
+#[derive(Clone, Copy)]
+struct Slice {
+    began: Instant,
+    /// The thread's processor time then.
+    before: Duration,
+    /// Only if its consumer was over its share.
+    next_yield: Option<Instant>,
+}
+
 thread_local! {
     static CURRENT: RefCell<Option<(Account, Mode)>> = const { RefCell::new(None) };
     /// The allocator's count when the account last got it.
@@ -22,15 +35,14 @@ thread_local! {
     static SLACK: Cell<usize> = const { Cell::new(usize::MAX) };
     /// The checks until the clock is read.
     static TICKS_LEFT: Cell<u32> = const { Cell::new(TICKS) };
-    /// When the slice began that is not paid for yet, and the thread's processor time then.
-    static UNPAID: Cell<Option<(Instant, Duration)>> = const { Cell::new(None) };
+    static UNPAID: Cell<Option<Slice>> = const { Cell::new(None) };
 }
 
 /// Restores the enclosing work when it is dropped.
 pub(crate) struct Scope {
     outer: Option<(Account, Mode)>,
     ticks_left: u32,
-    unpaid: Option<(Instant, Duration)>,
+    unpaid: Option<Slice>,
 }
 
 impl Scope {
@@ -46,8 +58,8 @@ impl Drop for Scope {
         if let Some((account, _)) = switch(self.outer.take()) {
             account.book();
             // The consumer's other work waits for it.
-            if let Some((_, before)) = unpaid {
-                charge(&account, before, Instant::now());
+            if let Some(slice) = unpaid {
+                charge(&account, slice.before, Instant::now());
             }
         }
     }
@@ -135,16 +147,22 @@ fn pace(account: &Account) -> Result<(), Shortage> {
     let is_contested = |now| holder.budget.processors().are_contested(holder.consumer, now);
     match UNPAID.get() {
         _ if !is_contested(now) => UNPAID.set(None),
-        Some((began, _)) if now - began < SLICE => {}
+        Some(slice) if now - slice.began < SLICE => {
+            if slice.next_yield.is_some_and(|at| at <= now) {
+                std::thread::yield_now();
+                UNPAID.set(Some(Slice { next_yield: Some(Instant::now() + YIELD_INTERVAL), ..slice }));
+            }
+        }
         unpaid => {
-            let paid_at = unpaid.map_or(now, |(_, before)| charge(account, before, now));
+            let paid_at = unpaid.map_or(now, |slice| charge(account, slice.before, now));
             let mut time = now;
             while time < paid_at && holder.may_wait(now) && is_contested(time) {
                 #[expect(clippy::disallowed_methods, reason = "the time itself is what it waits for")]
                 std::thread::sleep(POLL.min(paid_at - time));
                 time = Instant::now();
             }
-            UNPAID.set(Some((time, thread_time())));
+            let next_yield = (paid_at > now).then_some(time);
+            UNPAID.set(Some(Slice { began: time, before: thread_time(), next_yield }));
         }
     }
     Ok(())
