@@ -7,7 +7,7 @@ use std::fmt;
 
 use anyhow::{Context as _, ensure};
 use bson::{Document, RawDocument, RawDocumentBuf, doc};
-use coffer_tls::Stream;
+use coffer_tls::{ClientTls, Dial as _, Stream};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpStream;
 
@@ -72,6 +72,28 @@ impl MongoConnection {
     }
 }
 
+impl MongoConnection<Box<dyn Stream>> {
+    /// As [`MongoConnection::open`]; with TLS if `tls` has a CA, and logged in by its certificate if it has one.
+    ///
+    /// # Errors
+    /// If the member can't be reached, or refuses the handshake or the login.
+    pub async fn open_as(address: &str, tls: &ClientTls) -> anyhow::Result<Self> {
+        let stream = TcpStream::connect(address).await.with_context(|| format!("connecting to {address}"))?;
+        stream.set_nodelay(true)?;
+        let stream: Box<dyn Stream> = match tls.ca {
+            Some(_) => Box::new(tls.secure("127.0.0.1", stream).await?),
+            None => Box::new(stream),
+        };
+        let mut connection = Self::greet(stream).await?;
+        if tls.certificate.is_some() {
+            connection
+                .run(&doc! { "authenticate": 1, "mechanism": "MONGODB-X509", "$db": "$external" }, None)
+                .await?;
+        }
+        Ok(connection)
+    }
+}
+
 impl<S: Stream> MongoConnection<S> {
     /// Sends `hello` on a new connection, such as one with TLS.
     ///
@@ -119,6 +141,7 @@ impl<S: Stream> MongoConnection<S> {
     pub async fn exchange_raw(&mut self, message: &[u8]) -> anyhow::Result<RawDocumentBuf> {
         let id = i32::from_le_bytes(*message.as_chunks().0.get(1).context("a message without a header")?);
         self.stream.write_all(message).await?;
+        self.stream.flush().await?;
 
         let mut prefix = [0; PREFIX_BYTES];
         self.stream.read_exact(&mut prefix).await.context("waiting for a reply")?;

@@ -7,6 +7,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use async_trait::async_trait;
 use bson::{Document, RawArrayBuf, RawDocumentBuf, rawdoc};
+use coffer_tls::Stream;
 use rand_chacha::ChaCha8Rng;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -15,13 +16,13 @@ use super::{DATABASE, target};
 use crate::faults::{Battlefield, Fault, Injection};
 use crate::mongo_connection::{MongoConnection, raw_message};
 
-const AT_ONCE: usize = 30;
+pub(super) const AT_ONCE: usize = 30;
 
 /// The `maxTimeMS` of each request.
 const DEADLINE_MS: i32 = 10_000;
 
 /// How long storing the data may take. Other faults can be active.
-const FILLING: Duration = Duration::from_secs(60);
+pub(super) const FILLING: Duration = Duration::from_secs(60);
 
 /// The collection `rows` has this many batches of documents of a kilobyte: 160 MB.
 const BATCHES: i32 = 40;
@@ -49,7 +50,7 @@ impl Heavy {
     pub const ALL: [Self; 6] =
         [Self::LargeDocument, Self::LargeIn, Self::Group, Self::Sort, Self::LargePipeline, Self::SlowLet];
 
-    fn command(self) -> RawDocumentBuf {
+    pub(super) fn command(self) -> RawDocumentBuf {
         let aggregate = |collection: &str, pipeline: RawArrayBuf| {
             rawdoc! { "aggregate": collection, "pipeline": pipeline, "cursor": {}, "allowDiskUse": true }
         };
@@ -88,20 +89,19 @@ impl Heavy {
     }
 
     /// Stores the data that the command reads, unless it is there.
-    async fn fill(self, address: &str) -> anyhow::Result<()> {
-        let mut connection = MongoConnection::open(address).await?;
+    pub(super) async fn fill(self, connection: &mut MongoConnection<impl Stream>) -> anyhow::Result<()> {
         match self {
             Self::LargeDocument => {
                 let items: RawArrayBuf = (0..500_000).map(|n| rawdoc! { "n": n }).collect();
                 let wide = || [rawdoc! { "_id": 0, "items": items }].into_iter().collect();
-                insert(&mut connection, "wide", 0, wide).await
+                insert(connection, "wide", 0, wide).await
             }
             Self::Group | Self::Sort => {
                 let text = "x".repeat(1_000);
                 let row = |id: i32| rawdoc! { "_id": id, "key": id * 7_919 % 40_009, "text": text.as_str() };
                 for first in (0..BATCHES).map(|batch| batch * BATCH) {
                     let last = first + BATCH - 1;
-                    insert(&mut connection, "rows", last, || (first..=last).map(row).collect()).await?;
+                    insert(connection, "rows", last, || (first..=last).map(row).collect()).await?;
                 }
                 Ok(())
             }
@@ -116,7 +116,7 @@ fn integers(count: i32) -> RawArrayBuf {
 
 /// Inserts `documents`, unless the one with the `_id` `last` is there.
 async fn insert(
-    connection: &mut MongoConnection,
+    connection: &mut MongoConnection<impl Stream>,
     collection: &str,
     last: i32,
     documents: impl FnOnce() -> RawArrayBuf,
@@ -157,7 +157,8 @@ impl ClientHeavy {
     }
 
     async fn start(&mut self, address: &str) -> anyhow::Result<()> {
-        timeout(FILLING, self.request.fill(address)).await.context("storing the data")??;
+        let filling = async { self.request.fill(&mut MongoConnection::open(address).await?).await };
+        timeout(FILLING, filling).await.context("storing the data")??;
         let message: Arc<[u8]> = raw_message(1, &self.request.command())?.into();
         for _ in 0..AT_ONCE {
             let (address, message) = (address.to_owned(), Arc::clone(&message));

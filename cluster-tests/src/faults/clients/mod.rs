@@ -3,7 +3,9 @@
 //! No member is reserved for these: other clients must not be affected. Workloads check this during the fault, and
 //! [`crate::chaos::serves_again`] afterwards, since leftovers can last for long.
 
+mod abuses;
 mod flood;
+mod greedy;
 mod heavy;
 mod line;
 mod sessions;
@@ -11,7 +13,9 @@ mod silent;
 mod stalled;
 mod vanished;
 
+pub use abuses::{Abuse, in_new_transaction};
 pub use flood::ClientFlood;
+pub use greedy::{ClientGreedy, Outcomes};
 pub use heavy::{ClientHeavy, Heavy};
 pub use line::Line;
 pub use sessions::ClientSessions;
@@ -27,7 +31,7 @@ use coffer_client::{Client, ClientOptions, Collection, Error, FindOptions, Inser
 use super::{Battlefield, Fault, Injection, leader};
 
 /// The database that these clients use.
-const DATABASE: &str = "chaos-clients";
+pub const DATABASE: &str = "chaos-clients";
 
 /// Documents to read, and the text size of each: together far more than a connection buffers.
 const DOCUMENTS: i64 = 64;
@@ -50,7 +54,8 @@ pub fn client_faults() -> Vec<Box<dyn Fault>> {
 
 /// A fresh one of each fault that takes both cores of a small machine for seconds.
 pub fn heavy_faults() -> Vec<Box<dyn Fault>> {
-    Heavy::ALL.map(|request| Box::new(ClientHeavy::new(request)) as Box<dyn Fault>).into()
+    let single = Heavy::ALL.map(|request| Box::new(ClientHeavy::new(request)) as Box<dyn Fault>);
+    single.into_iter().chain([Box::new(ClientGreedy::default()) as Box<dyn Fault>]).collect()
 }
 
 /// A driver with a single address.
