@@ -14,6 +14,9 @@ use crate::consumer::Consumer;
 /// Work that ends within one slice never waits.
 pub(crate) const SLICE: Duration = Duration::from_millis(2);
 
+/// How far work that doesn't sleep puts its consumer into debt. Without a bound, many short requests would starve its long ones.
+const MAX_UNPAID: Duration = Duration::from_millis(8);
+
 /// How long after its last request a consumer still counts.
 const ACTIVE: Duration = Duration::from_secs(1);
 
@@ -57,13 +60,14 @@ impl Processors {
         self.millis(now) < until.load(Relaxed)
     }
 
-    /// Books processor time that was spent until `now`, and returns when the work may go on.
-    pub(crate) fn charge(&self, consumer: Consumer, spent: Duration, now: Instant) -> Instant {
+    /// Books processor time that was spent until `now`, and returns when the work may go on if it `pays`.
+    pub(crate) fn charge(&self, consumer: Consumer, spent: Duration, now: Instant, pays: bool) -> Instant {
         let began = now.checked_sub(spent).unwrap_or(now);
         let mut paid_at = self.paid_at.lock().unwrap_or_else(PoisonError::into_inner);
         paid_at.retain(|_, at| *at + ACTIVE > now);
         let at = paid_at.entry(consumer).or_insert(began);
-        *at = began.max(*at) + spent * 2 / self.count;
+        let owed = began.max(*at) + spent * 2 / self.count;
+        *at = if pays { owed } else { owed.min(now + MAX_UNPAID).max(*at) };
         *at
     }
 
@@ -108,12 +112,22 @@ mod tests {
         let processors = Processors::counting(8);
         let (slice, now) = (Duration::from_millis(4), processors.origin + Duration::from_secs(1));
         let waits: Vec<_> = (0..6)
-            .map(|_| processors.charge(ONE, slice, now).saturating_duration_since(now).as_millis())
+            .map(|_| processors.charge(ONE, slice, now, true).saturating_duration_since(now).as_millis())
             .collect();
         assert_eq!(waits, [0, 0, 0, 0, 1, 2]);
-        assert!(processors.charge(OTHER, slice, now) <= now, "each pays for its own");
+        assert!(processors.charge(OTHER, slice, now, true) <= now, "each pays for its own");
         let later = now + Duration::from_secs(5);
-        assert!(processors.charge(ONE, slice, later) <= later);
+        assert!(processors.charge(ONE, slice, later, true) <= later);
         assert_eq!(processors.paid_at.lock().unwrap().len(), 1);
+    }
+
+    #[test]
+    fn work_that_never_sleeps_delays_that_which_does_by_little() {
+        let processors = Processors::counting(2);
+        let now = processors.origin + Duration::from_secs(1);
+        for _ in 0..10_000 {
+            processors.charge(ONE, SLICE, now, false);
+        }
+        assert_eq!(processors.charge(ONE, SLICE, now, true), now + MAX_UNPAID + SLICE);
     }
 }

@@ -59,7 +59,7 @@ impl Drop for Scope {
             account.book();
             // The consumer's other work waits for it.
             if let Some(slice) = unpaid {
-                charge(&account, slice.before, Instant::now());
+                charge(&account, slice.before, Instant::now(), false);
             }
         }
     }
@@ -154,7 +154,8 @@ fn pace(account: &Account) -> Result<(), Shortage> {
             }
         }
         unpaid => {
-            let paid_at = unpaid.map_or(now, |slice| charge(account, slice.before, now));
+            let paid_at =
+                unpaid.map_or(now, |slice| charge(account, slice.before, now, holder.may_wait(now)));
             let mut time = now;
             while time < paid_at && holder.may_wait(now) && is_contested(time) {
                 #[expect(clippy::disallowed_methods, reason = "the time itself is what it waits for")]
@@ -169,8 +170,8 @@ fn pace(account: &Account) -> Result<(), Shortage> {
 }
 
 /// Books the processor time of this thread since it was at `before`.
-fn charge(account: &Account, before: Duration, now: Instant) -> Instant {
-    account.0.budget.processors().charge(account.consumer(), thread_time().saturating_sub(before), now)
+fn charge(account: &Account, before: Duration, now: Instant, pays: bool) -> Instant {
+    account.0.budget.processors().charge(account.consumer(), thread_time().saturating_sub(before), now, pays)
 }
 
 /// Counts `bytes` that another thread or a library has allocated for the present work; negative when they go.
