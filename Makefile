@@ -110,12 +110,12 @@ clients: ## Install MongoDB's drivers, API clients, Chromium and Prometheus for 
 	@scripts/need.sh rust python node openssl curl chromium prometheus
 	@scripts/stock-clients.sh "$(COFFER_CLIENTS_DIR)"
 
-soak: chaos ## Run the simulations, a minute beside a greedy user, and a long chaos test with random seeds: MINUTES=60 MEMBERS=3 SEED=random OUT=soak
+soak: chaos ## Run the simulations, a long chaos test with random seeds, and a minute beside a greedy user: MINUTES=60 MEMBERS=3 SEED=random OUT=soak
 	bin/chaos/coffer-chaos simulate every-sync --seeds 0..1000
 	first=$(or $(SEED),$$SRANDOM); for name in $(SIMULATIONS); do \
 		bin/chaos/coffer-chaos simulate "$$name" --seeds "$$first..$$((first + 1000000))" --seconds 30; done
-	COFFER_TEST_GREEDY_SECONDS=60 $(CARGO) test $(TESTS) --test processes -- --nocapture neighbours::a_greedy
 	bin/chaos/coffer-chaos run --minutes "$(MINUTES)" --members "$(MEMBERS)" --out "$(OUT)" $(if $(SEED),--seed "$(SEED)")
+	COFFER_TEST_GREEDY_SECONDS=60 $(CARGO) test $(TESTS) --test processes -- --nocapture neighbours::a_greedy
 
 compare: build ## Send the same commands to MongoDB and Coffer, run real applications, and move data both ways: MONGOD=mongod MONGODUMP=mongodump COMMANDS=100000 SEEDS='1 2 3'
 	@scripts/need.sh python prose
