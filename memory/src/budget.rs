@@ -34,13 +34,24 @@ pub struct Usage {
     pub waiting: usize,
 }
 
+/// The process whose requests have a budget. It also has memory that nobody books: messages in transfer, stacks, free pages.
+#[derive(Clone, Copy, Debug)]
+pub struct Process {
+    /// The bytes that it may have besides the budget.
+    pub other_parts: usize,
+    /// Reads the bytes that it has, by the system's count.
+    pub resident: fn() -> usize,
+    /// Makes the allocator return its free memory to the system.
+    pub purge: fn(),
+}
+
 #[derive(Debug)]
 struct Shared {
     limit: usize,
     max_waiting: usize,
     state: Mutex<State>,
     changed: Condvar,
-    purge: OnceLock<fn()>,
+    process: OnceLock<Process>,
     processors: Processors,
 }
 
@@ -73,6 +84,8 @@ struct Turn {
     bytes: usize,
     /// What it held when it got the turn. It passes it on when it is back there.
     before: usize,
+    /// Whether the process was close to its limit when the turn last grew.
+    is_process_full: bool,
 }
 
 fn id(holder: &Holder) -> usize {
@@ -82,8 +95,8 @@ fn id(holder: &Holder) -> usize {
 impl Budget {
     /// A budget of `limit` bytes, for which at most `max_waiting` requests wait.
     pub fn new(limit: usize, max_waiting: usize) -> Self {
-        let (state, changed, purge) = Default::default();
-        Self(Arc::new(Shared { limit, max_waiting, state, changed, purge, processors: Processors::new() }))
+        let (state, changed, process) = Default::default();
+        Self(Arc::new(Shared { limit, max_waiting, state, changed, process, processors: Processors::new() }))
     }
 
     /// A budget that never runs out.
@@ -91,10 +104,9 @@ impl Budget {
         Self::new(usize::MAX / 4, 0)
     }
 
-    /// Sets the function that makes the allocator return its free memory to the system. It is called when free and used
-    /// memory together exceed three quarters of the budget.
-    pub fn set_purge(&self, purge: fn()) {
-        self.0.purge.get_or_init(|| purge);
+    /// Lets it keep the whole of `process` within bounds, and not only what is booked.
+    pub fn set_process(&self, process: Process) {
+        self.0.process.get_or_init(|| process);
     }
 
     /// The account of a request that waits for `patience` at a time, and ends at `deadline`.
@@ -157,11 +169,15 @@ impl Budget {
     pub(crate) fn claim(&self, holder: &Holder, held: usize, more: usize) -> Result<(), Shortage> {
         let claim = Claim { account: id(holder), consumer: holder.consumer, held };
         let wanted = held.saturating_add(more);
-        let mut state = self.state();
         let grows = wanted > holder.booked.load(Relaxed);
+        let is_process_full = grows && wanted > self.shared() && self.is_process_full(more);
+        let mut state = self.state();
         self.set(&mut state, holder, held);
         if wanted > self.largest() {
             return Err(Shortage::TooLarge(self.largest()));
+        }
+        if is_process_full && state.beside(claim) > self.reserve() / 4 {
+            return Err(Shortage::Busy);
         }
         let is_small = wanted <= if state.total <= self.0.limit { SMALL } else { TINY };
         if grows && !is_small && !self.admit(&mut state, claim, more) {
@@ -185,9 +201,27 @@ impl Budget {
                 return Err(Shortage::Busy);
             }
         }
+        if let Some(turn) = state.turn.as_mut().filter(|turn| turn.account == claim.account) {
+            turn.is_process_full = is_process_full;
+        }
+        if is_process_full {
+            self.0.changed.notify_all();
+        }
         self.set(&mut state, holder, wanted);
         self.purge(state);
         Ok(())
+    }
+
+    /// Whether `more` would take the process close to its limit. A fifth of the budget is left for what grows without asking.
+    fn is_process_full(&self, more: usize) -> bool {
+        let Some(process) = self.0.process.get() else { return false };
+        let most = process.other_parts.saturating_add(self.0.limit - self.0.limit / 5);
+        let is_full = || (process.resident)().saturating_add(more) > most;
+        if is_full() {
+            (process.purge)();
+            return is_full();
+        }
+        false
     }
 
     /// Whether there is room in the queue. Where others have filled it, a consumer's first request still gets in.
@@ -212,7 +246,7 @@ impl Budget {
         };
         let idle = state.consumers.get(&Consumer::MEMBER).filter(|_| claim.consumer != Consumer::MEMBER);
         let bytes = turn.bytes + idle.unwrap_or(&0) + own().map(|other| other.held).sum::<usize>();
-        bytes > self.0.limit - self.reserve()
+        (bytes > self.0.limit - self.reserve() || turn.is_process_full)
             && claim.held > SMALL
             && own().max_by_key(|other| other.held).is_some_and(|largest| largest.account == claim.account)
     }
@@ -242,12 +276,11 @@ impl Budget {
             None if total <= self.shared() => return true,
             None if state.next_in_line().is_some_and(|next| next.account != account) => return false,
             None => {
-                state.turn = Some(Turn { account, bytes: held, before: held });
+                state.turn = Some(Turn { account, bytes: held, before: held, is_process_full: false });
                 state.last_turn = Some(consumer);
             }
         }
-        let waiting = state.waiting.iter().filter(|other| other.account != account).map(|other| other.held);
-        total <= self.0.limit || state.total.saturating_sub(held + waiting.sum::<usize>()) <= self.shared()
+        total <= self.0.limit || state.beside(claim) <= self.shared()
     }
 
     fn set(&self, state: &mut State, holder: &Holder, bytes: usize) {
@@ -269,11 +302,12 @@ impl Budget {
         }
     }
 
+    /// Returns free pages when they and the booked memory together exceed three quarters of the budget.
     fn purge(&self, mut state: MutexGuard<'_, State>) {
         if state.freed >= MIN_PURGED && state.total + state.freed > self.largest() {
             state.freed = 0;
             drop(state);
-            self.0.purge.get().inspect(|purge| purge());
+            self.0.process.get().inspect(|process| (process.purge)());
         }
     }
 
@@ -283,6 +317,12 @@ impl Budget {
 }
 
 impl State {
+    /// The bytes that neither `claim` holds nor a request that waits.
+    fn beside(&self, claim: Claim) -> usize {
+        let waiting = self.waiting.iter().filter(|other| other.account != claim.account);
+        self.total.saturating_sub(claim.held + waiting.map(|other| other.held).sum::<usize>())
+    }
+
     /// The bytes of all consumers but the greatest, unless `consumer` is that one.
     fn beside_greatest(&self, consumer: Consumer) -> Option<usize> {
         let all = || self.consumers.iter().filter(|(one, _)| **one != Consumer::MEMBER);

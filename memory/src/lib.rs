@@ -9,6 +9,7 @@
 //! - Small requests never wait, and are never refused.
 //! - Larger ones share a quarter of the budget. Beyond that, one at a time has the *turn*, and may take the rest. It never
 //!   waits for those that wait for it, so they can't deadlock: these give up if it needs their memory.
+//! - While the [`Process`] is close to its limit, a request grows beyond that quarter only if little else is booked.
 //! - Whatever the greatest consumer holds, the others together get an eighth without waiting. The turn alternates between consumers.
 //! - A [`Shortage`] is final: every later check fails, and the account keeps it. A caller that asks the account therefore
 //!   can't mistake a swallowed error for a result.
@@ -26,7 +27,7 @@ mod scope;
 
 pub use account::{Account, Mode, Shortage};
 pub use allocator::CountingAllocator;
-pub use budget::{Budget, Usage};
+pub use budget::{Budget, Process, Usage};
 pub use consumer::Consumer;
 pub use pool::{Pool, Portion};
 pub use scope::{adopt, check, current, exempt, held, is_large, is_scarce, reserve, shortage};

@@ -6,7 +6,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use coffer_memory::{
-    Account, Budget, Consumer, CountingAllocator, Mode, Shortage, check, exempt, is_scarce, reserve,
+    Account, Budget, Consumer, CountingAllocator, Mode, Process, Shortage, check, exempt, is_scarce, reserve,
 };
 
 #[global_allocator]
@@ -147,11 +147,53 @@ fn an_exempt_request_passes_its_turn_on_and_is_not_refused() {
 fn freed_memory_is_returned_before_it_exceeds_the_budget() {
     static PURGES: AtomicUsize = AtomicUsize::new(0);
     let budget = Budget::new(LIMIT, 0);
-    budget.set_purge(|| _ = PURGES.fetch_add(1, Ordering::Relaxed));
+    let purge = || _ = PURGES.fetch_add(1, Ordering::Relaxed);
+    budget.set_process(Process { other_parts: 0, resident: || 0, purge });
     take(&account(&budget), 90).unwrap();
     assert_eq!(PURGES.load(Ordering::Relaxed), 0);
     take(&account(&budget), 90).unwrap();
     assert_eq!(PURGES.load(Ordering::Relaxed), 1);
+}
+
+fn full_process() -> Budget {
+    let budget = Budget::new(LIMIT, 4);
+    budget.set_process(Process { other_parts: 100 * MIB, resident: || 100 * MIB + LIMIT, purge: || {} });
+    budget
+}
+
+#[test]
+fn in_a_full_process_a_very_large_request_runs_only_alone() {
+    let budget = full_process();
+    let idle_cursors = budget.hold(10 * MIB);
+    assert_eq!(take(&account(&budget), 40).unwrap_err(), Shortage::Busy);
+    assert!(take(&account(&budget), 30).is_ok());
+    drop(idle_cursors);
+    assert!(take(&account(&budget), 90).is_ok());
+}
+
+#[test]
+fn in_a_full_process_those_that_wait_give_way_to_the_turn() {
+    let budget = full_process();
+    let (first, second) = (account(&budget), account(&budget));
+    let _idle_cursors = budget.hold(3 * MIB);
+    let _kept = take(&second, 10).unwrap();
+    let _also_kept = take(&first, 30).unwrap();
+    thread::scope(|scope| {
+        let waiter = scope.spawn(|| take(&second, 40).map(drop));
+        until_waiting(&budget, 1);
+        first.measure(Mode::Limit, || reserve(5 * MIB)).unwrap();
+        assert_eq!(waiter.join().unwrap(), Err(Shortage::Busy));
+    });
+}
+
+#[test]
+fn free_pages_are_returned_before_the_process_counts_as_full() {
+    static RESIDENT: AtomicUsize = AtomicUsize::new(LIMIT);
+    let budget = Budget::new(LIMIT, 4);
+    let (resident, purge) = (|| RESIDENT.load(Ordering::Relaxed), || RESIDENT.store(0, Ordering::Relaxed));
+    budget.set_process(Process { other_parts: 0, resident, purge });
+    let _idle_cursors = budget.hold(10 * MIB);
+    assert!(take(&account(&budget), 40).is_ok());
 }
 
 #[test]

@@ -134,7 +134,7 @@ async fn start(config: &Config, stop: &mut Stop) -> Result<Ended, BootError> {
         data_dir = %data_dir.path().display(),
         "cofferd"
     );
-    let MemoryPlan { budget, block_cache, requests, is_overdrawn } = config.memory();
+    let MemoryPlan { budget, block_cache, requests, is_overdrawn, other_parts } = config.memory();
     tracing::info!(budget, block_cache, requests, "memory in bytes");
     if is_overdrawn {
         tracing::warn!(
@@ -145,7 +145,7 @@ async fn start(config: &Config, stop: &mut Stop) -> Result<Ended, BootError> {
     let access = KeyAccess::new(&config.encryption, identity.member_id)?;
     access.open_files(&config.storage.keyring_dir(), config.health.key_store());
     let member = Member::new(identity, config.member_limits());
-    member.requests().memory().set_purge(machine_memory::purge);
+    member.requests().memory().set_process(machine_memory::process(other_parts));
     let keys = Keys::new(member.clone(), access);
     let rotator = Rotator::new(keys.clone());
     let options =

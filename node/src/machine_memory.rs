@@ -1,7 +1,9 @@
-//! How much memory this process may use, and returning what it has freed.
+//! How much memory this process may use, how much it has, and returning what it has freed.
 
 use std::fs;
 use std::path::Path;
+
+use coffer_memory::Process;
 
 /// The bytes of the machine.
 pub fn physical() -> u64 {
@@ -37,9 +39,22 @@ fn lowest_limit(groups: &str, root: &Path) -> Option<u64> {
     files.iter().filter_map(|file| fs::read_to_string(file).ok()?.trim().parse().ok()).min()
 }
 
+/// This process, which may have `other_parts` bytes besides those of its requests.
+pub fn process(other_parts: u64) -> Process {
+    Process { other_parts: usize::try_from(other_parts).unwrap_or(usize::MAX), resident, purge }
+}
+
+/// The bytes of this process that are in memory; 0 where the system doesn't tell.
+fn resident() -> usize {
+    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
+    let kibibytes: Option<usize> = line.and_then(|line| line.trim_end_matches("kB").trim().parse().ok());
+    kibibytes.unwrap_or(0) << 10
+}
+
 /// Returns the free pages of all of jemalloc's arenas, which would otherwise keep them for ten seconds.
 #[expect(unsafe_code, reason = "jemalloc has only a C interface")]
-pub fn purge() {
+fn purge() {
     use std::ptr::null_mut;
     // 4096 is `MALLCTL_ARENAS_ALL`. SAFETY: the name is a C string, and this control neither reads nor writes a value.
     unsafe {
@@ -50,6 +65,12 @@ pub fn purge() {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn written_pages_count_as_resident() {
+        let block = std::hint::black_box(vec![1_u8; 64 << 20]);
+        assert!((block.len() as u64..physical()).contains(&(resident() as u64)));
+    }
 
     #[test]
     fn the_lowest_limit_on_the_way_to_the_root_counts() {

@@ -23,6 +23,8 @@ pub struct MemoryPlan {
     pub block_cache: u64,
     /// All requests together.
     pub requests: u64,
+    /// The cache, the write buffers and the program together.
+    pub other_parts: u64,
     /// Whether the options leave requests too little, so that the member can exceed its budget.
     pub is_overdrawn: bool,
 }
@@ -38,14 +40,13 @@ impl Config {
         let automatic = (physical / 2).min(cgroup.map_or(u64::MAX, |limit| limit / 4 * 3));
         let budget = self.limits.memory.or(automatic.max(MIN_BUDGET.0));
         let block_cache = self.storage.block_cache.or(budget / 4);
-        let left = budget
-            .saturating_sub(block_cache)
-            .saturating_sub(self.storage.write_buffers.0)
-            .saturating_sub(BASE);
+        let other_parts = block_cache.saturating_add(self.storage.write_buffers.0).saturating_add(BASE);
+        let left = budget.saturating_sub(other_parts);
         MemoryPlan {
             budget,
             block_cache,
             requests: left.max(MIN_REQUESTS),
+            other_parts,
             is_overdrawn: left < MIN_REQUESTS,
         }
     }
