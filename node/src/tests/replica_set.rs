@@ -22,7 +22,7 @@ use coffer_proto::v1::key_admin_client::KeyAdminClient;
 use coffer_proto::wire::MAX_CLIENT_MESSAGE_BYTES;
 use coffer_replica::{Limits, LogClock, Member, MemberIdentity, MemberState, Serving, now_ms, set_up_raft};
 use coffer_storage::raft::Raft;
-use coffer_storage::{Checkpointer, CheckpointerHandle, Engine, LogStore, StorageOptions};
+use coffer_storage::{Checkpointer, CheckpointerHandle, Engine, FEATURE, LogStore, StorageOptions};
 use coffer_testkit::SimDisk;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::{BasicNode, Config, SnapshotPolicy};
@@ -155,7 +155,15 @@ impl ReplicaSet {
         let members: BTreeMap<u64, BasicNode> =
             self.members.iter().map(|member| (member.id, BasicNode::new(&member.address))).collect();
         self.members[0].raft().initialize(members).await.unwrap();
-        self.leader().await;
+        // The leader adds this entry by itself, and tests that count entries must not take it for theirs.
+        until("the feature version is recorded", || async {
+            self.leads().is_some_and(|leader| {
+                let engine = leader.serving().engine.clone();
+                let published = leader.raft().metrics().borrow_watched().last_applied;
+                engine.recorded_feature() == Some(FEATURE) && published == engine.applied()
+            })
+        })
+        .await;
     }
 
     /// Somebody sets the wall clocks of all members forward, or back.
