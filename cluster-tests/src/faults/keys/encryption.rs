@@ -1,9 +1,10 @@
 //! Encryption is disabled and enabled again.
 
+use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use anyhow::ensure;
+use anyhow::bail;
 use async_trait::async_trait;
 use coffer_proto::v1::MemberState;
 use rand_chacha::ChaCha8Rng;
@@ -12,8 +13,8 @@ use tokio::time::Instant;
 use super::super::calls::{answered, operator};
 use super::super::{Battlefield, Fault, Injection};
 
-/// Timeout for enabling it: each member restarts, copies its data and catches up, one after the other.
-const TURNED_ON: Duration = Duration::from_secs(120);
+/// How long enabling it may make no progress. All of it takes up to six copies of the data, which grows with the run.
+const STALLED: Duration = Duration::from_secs(120);
 
 /// Between two looks.
 const PAUSE: Duration = Duration::from_millis(200);
@@ -74,7 +75,7 @@ impl Fault for EncryptionOff {
 
     async fn lift(&mut self, field: &mut Battlefield) -> anyhow::Result<()> {
         let keys = operator(field)?.key_admin();
-        let by = Instant::now() + TURNED_ON;
+        let (mut by, mut stages) = (Instant::now() + STALLED, BTreeSet::new());
         let (mut asked, mut last) = (false, String::new());
         while Instant::now() < by {
             if !asked {
@@ -90,15 +91,16 @@ impl Fault for EncryptionOff {
                     }
                     Some(why) => last = why,
                 }
+                if stages.insert(last.clone()) {
+                    by = Instant::now() + STALLED;
+                }
             }
             tokio::time::sleep(PAUSE).await;
         }
-        ensure!(
-            false,
-            "{TURNED_ON:?} after the request, encryption is not on everywhere: {last}\n{}",
+        bail!(
+            "no progress for {STALLED:?}, and encryption is not on everywhere: {last}\n{}",
             field.cluster.log_tails()
-        );
-        Ok(())
+        )
     }
 }
 
