@@ -19,6 +19,8 @@ const ERRORS: &[&str] = &[
     "is less than required disk buffer",
     "is less than needed headroom",
     "Cannot clear hard error",
+    // RocksDB, for a compaction that it has no room for.
+    "background compaction error: Compaction too large",
     "No space left on device",
     "os error 28",
     "Input/output error",
