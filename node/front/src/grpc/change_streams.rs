@@ -79,16 +79,19 @@ async fn open(
     };
     let (sender, queue) = mpsc::channel(1);
     let task = tokio::spawn(async move {
-        tokio::select! {
-            // In this order: commands fail in other ways on a member that stops.
+        let draining = cursor.context.member.draining();
+        let stopping = || {
+            let reason = "it ends its change streams".to_owned();
+            ServiceError::NotServing(NotServing { state: MemberState::Stopping, reason })
+        };
+        let result = tokio::select! {
             biased;
-            () = cursor.context.member.draining().cancelled() => Err(ServiceError::NotServing(NotServing {
-                state: MemberState::Stopping,
-                reason: "it ends its change streams".to_owned(),
-            })),
+            () = draining.cancelled() => Err(stopping()),
             () = sender.closed() => Ok(()),
             result = cursor.forward(response, &sender) => result,
-        }
+        };
+        // A stop that begins during a batch closes the cursor, and clients would not resume after that error.
+        result.map_err(|error| if draining.is_cancelled() { stopping() } else { error })
     });
     // The queue ends with the task, whose error follows the responses.
     let error = stream::once(task).filter_map(|ended| async move {
