@@ -172,3 +172,18 @@ async fn no_acknowledged_write_is_lost_by_power_losses() -> anyhow::Result<()> {
     invariants::settled(&mut cluster, &ledger, &options.database, &options.collection, SOON).await?;
     cluster.finish()
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_disk_that_hangs_does_not_keep_a_member_from_ending() -> anyhow::Result<()> {
+    let mut cluster = ClusterBuilder::new("hanging-disk").members(1).chaos_build().start().await?;
+    let orders = cluster.client()?.database("shop").collection("orders");
+    orders.insert_one(bson::doc! { "_id": 1 }).await?;
+    // The last checkpoint and the audit log then wait for longer than this test does.
+    cluster.member(1).chaos("disk slow-sync 60000ms").await?;
+    cluster.member_mut(1).terminate()?;
+    ensure!(cluster.member_mut(1).exited(SOON).await?.success());
+    cluster.member_mut(1).start()?;
+    cluster.wait_serving(SOON).await?;
+    ensure!(orders.find_one(&bson::doc! { "_id": 1 }, Default::default()).await?.is_some());
+    cluster.finish_expecting(&expected())
+}

@@ -1,7 +1,6 @@
 //! The exit statuses of `cofferd`; docs/exit-status.md describes what to do about each.
 
 use std::fmt;
-use std::process::ExitCode;
 
 use coffer_proto::help::HelpCode;
 
@@ -106,12 +105,6 @@ impl fmt::Display for Exit {
             Self::WentBack => "the data directory is outdated",
             Self::Killed => "a second signal",
         })
-    }
-}
-
-impl From<Exit> for ExitCode {
-    fn from(exit: Exit) -> Self {
-        Self::from(exit.code())
     }
 }
 

@@ -29,4 +29,5 @@ mod test_pause;
 #[cfg(test)]
 mod tests;
 
+pub use process::end;
 pub use program::program;

@@ -32,7 +32,7 @@ use crate::attend::attend;
 use crate::boot::{BootError, DataDir, IdentityFile, Opened, Origin, Ports, Running};
 use crate::config::{Config, MemoryPlan};
 use crate::exit::Exit;
-use crate::process::{Signals, hangups, possible_connections};
+use crate::process::{self, Signals, hangups, possible_connections};
 use crate::{boot, compare, machine_memory, metrics};
 
 type Server = JoinHandle<Result<(), tonic::transport::Error>>;
@@ -264,6 +264,8 @@ async fn serve(
         }
     };
     let restart = matches!(end, End::Restart);
+    // A member that hangs instead of restarting must be started by its supervisor.
+    process::end_after(config.stop.longest(), if restart { Exit::Storage } else { exit });
     let reason = match end {
         End::Failed(reason) => {
             // Nothing is transferred, flushed or waited for: the next start continues with the content of the disk.

@@ -1,7 +1,5 @@
 //! `cofferd`: one member of a Coffer replica set.
 
-use std::process::ExitCode;
-
 use clap::Parser;
 use coffer_keyring::secret::WipingAllocator;
 use coffer_memory::CountingAllocator;
@@ -12,6 +10,6 @@ use tikv_jemallocator::Jemalloc;
 #[global_allocator]
 static ALLOCATOR: CountingAllocator<WipingAllocator<Jemalloc>> = CountingAllocator(WipingAllocator(Jemalloc));
 
-fn main() -> ExitCode {
-    coffer_node::program(coffer_node::args::Args::parse()).into()
+fn main() -> ! {
+    coffer_node::end(coffer_node::program(coffer_node::args::Args::parse()))
 }

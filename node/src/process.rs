@@ -1,12 +1,15 @@
-//! The daemon's use of the operating system: limits, signals, panics, and restarting itself.
+//! The daemon's use of the operating system: limits, signals, panics, ending and restarting itself.
 
+use std::io::Write as _;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
-use std::{env, io, panic};
+use std::time::Duration;
+use std::{env, io, panic, thread};
 
 use rustix::process::{DumpableBehavior, Resource, Rlimit, getrlimit, set_dumpable_behavior, setrlimit};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
+use crate::exit::Exit;
 use crate::test_pause;
 
 /// Files that a member with a few hundred databases keeps open.
@@ -50,6 +53,40 @@ pub(crate) fn possible_connections(configured: usize) -> usize {
         tracing::info!(connections, "the limit of open files allows fewer than listen.max_connections");
     }
     connections
+}
+
+/// What an orderly end may take beyond its time, for the audit log and the last destructors.
+const END_GRACE: Duration = Duration::from_secs(3);
+
+/// How long the last line of the log may take.
+const LAST_LINE: Duration = Duration::from_millis(100);
+
+/// Ends the process without the C++ destructors of `exit`: RocksDB's waits for its background threads, which can hang on the disk.
+#[expect(unsafe_code, reason = "the standard library has no `_exit`")]
+pub fn end(exit: Exit) -> ! {
+    drop(io::stdout().flush());
+    // SAFETY: it has no preconditions.
+    unsafe { libc::_exit(exit.code().into()) }
+}
+
+/// Ends the process shortly after `time`, unless it has ended by then: any lock or destructor can wait for a disk that hangs.
+#[expect(clippy::disallowed_methods, reason = "a deadline that must not depend on the runtime")]
+pub(crate) fn end_after(time: Duration, exit: Exit) {
+    // Unit tests stop members within their own process.
+    if cfg!(test) || test_pause::is_set() {
+        return;
+    }
+    let watchdog = thread::Builder::new().name("watchdog".to_owned()).spawn(move || {
+        thread::sleep(time + END_GRACE);
+        // The log can be on that disk too.
+        let tell = move || tracing::warn!(status = exit.code(), reason = %exit, "exit, although closing has not ended");
+        drop(thread::Builder::new().spawn(tell));
+        thread::sleep(LAST_LINE);
+        end(exit)
+    });
+    if let Err(error) = watchdog {
+        tracing::warn!(%error, "can't limit the time until the exit");
+    }
 }
 
 /// The file of the running program, even if another one has replaced it: a restart is no upgrade (proc(5)).

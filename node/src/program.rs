@@ -18,8 +18,7 @@ use crate::{init_config, life, logging, manual, process, restore, test_pause};
 /// never delays heartbeats.
 const MIN_WORKERS: usize = 2;
 
-/// What reads, writes or closes at a second signal gets this long: the storage library aborts the process where the process
-/// ends under its threads, and its status would be lost.
+/// What reads, writes or closes at a second signal gets this long.
 const KILLED_GRACE: Duration = Duration::from_secs(1);
 
 /// Runs `cofferd`. Errors of the configuration are printed, everything later is logged.
@@ -81,6 +80,10 @@ fn run(args: &RunArgs) -> Exit {
         }
     };
     let life::Ended { exit, by, restart } = runtime.block_on(life::life(&config));
+    process::end_after(
+        by.saturating_duration_since(Instant::now()),
+        if restart { Exit::Storage } else { exit },
+    );
     match exit {
         Exit::Killed => runtime.shutdown_timeout(KILLED_GRACE),
         // Lets blocking operations finish before the process ends, with a time limit: a disk that hangs must not keep a

@@ -24,6 +24,11 @@ impl Default for StopSection {
 }
 
 impl StopSection {
+    /// From the decision to stop until all is closed.
+    pub(crate) fn longest(&self) -> std::time::Duration {
+        self.drain_timeout.0 + self.close_timeout.0
+    }
+
     /// Notes what is wrong.
     pub(super) fn check(&self, problems: &mut Problems) {
         for (key, span) in [
