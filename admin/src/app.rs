@@ -1,8 +1,10 @@
 //! What requests and background tasks share.
 
 use std::collections::{BTreeSet, HashMap};
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
+
+use parking_lot::Mutex;
 
 use crate::activity::Activity;
 use crate::alerts::{Books, Inventory};

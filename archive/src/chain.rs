@@ -6,13 +6,14 @@
 //! - A key is in the store before anything is encrypted under it.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use coffer_keyring::ClusterId;
 use coffer_keyring::kms::{EncryptionContext, IamArn, KeyArn};
 use coffer_keyring::secret::{SecretArena, SecretKey};
 use coffer_proto::internal::v1::DroppedDatabase;
+use parking_lot::{Mutex, MutexGuard};
 use prost::Message;
 use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
@@ -307,5 +308,5 @@ impl Chain {
 }
 
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+    mutex.lock()
 }

@@ -2,7 +2,7 @@
 
 use std::future::Future;
 use std::pin::Pin;
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use coffer_proto::v1::StatusResponse;
@@ -11,6 +11,7 @@ use coffer_proto::v1::{MemberState, StatusRequest};
 use coffer_proto::wire::{CLUSTER_ID_METADATA, MAX_CLIENT_MESSAGE_BYTES};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::{Instant, timeout};
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::{Request, Status};
@@ -76,7 +77,7 @@ impl Caller {
     }
 
     pub(crate) fn topology(&self) -> MutexGuard<'_, Topology> {
-        self.topology.lock().unwrap_or_else(PoisonError::into_inner)
+        self.topology.lock()
     }
 
     pub(crate) fn channel(&self, address: &str) -> Result<Channel> {

@@ -7,8 +7,9 @@
 //! connection; the connection's is as large as all of its streams' together.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::{Mutex, MutexGuard};
 use tonic::transport::Endpoint;
 
 use crate::credentials::{Channel, Credentials};
@@ -94,7 +95,7 @@ impl Channels {
     }
 
     fn open(&self) -> MutexGuard<'_, HashMap<String, Vec<Connection>>> {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
+        self.open.lock()
     }
 }
 

@@ -5,10 +5,11 @@
 //! - A session whose write has no answer is never reused: that write may still be in transit, and must not meet a later
 //!   one of its session.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use coffer_proto::v1::RetryToken;
+use parking_lot::Mutex;
 
 /// Most idle sessions. Others are discarded after use.
 const MAX_IDLE: usize = 64;
@@ -28,7 +29,7 @@ pub(crate) struct SessionPool {
 impl SessionPool {
     /// Takes an idle session for one write, or creates one.
     pub(crate) fn lease(&self) -> SessionLease {
-        let idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner).pop();
+        let idle = self.idle.lock().pop();
         let mut session = idle.unwrap_or_else(|| Session { id: rand::random(), next_sequence: 1 });
         let sequence = session.next_sequence;
         session.next_sequence += 1;
@@ -60,7 +61,7 @@ impl SessionLease {
 
     /// Returns the session to the pool, after a definite answer. A lease that is dropped discards its session.
     pub(crate) fn settle(self) {
-        let mut idle = self.pool.idle.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut idle = self.pool.idle.lock();
         if idle.len() < MAX_IDLE {
             idle.push(self.session);
         }
@@ -103,6 +104,6 @@ mod tests {
         let pool = SessionPool::default();
         let many: Vec<_> = (0..MAX_IDLE + 10).map(|_| pool.lease()).collect();
         many.into_iter().for_each(SessionLease::settle);
-        assert_eq!(pool.idle.lock().unwrap().len(), MAX_IDLE);
+        assert_eq!(pool.idle.lock().len(), MAX_IDLE);
     }
 }

@@ -6,12 +6,13 @@
 //! - A transaction has its session until it has ended with an answer.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use coffer_proto::v1;
 use coffer_proto::v1::transactions_client::TransactionsClient;
 use coffer_proto::wire::TRANSACTION_METADATA;
+use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 use tonic::Request;
 use tonic::metadata::{Ascii, MetadataValue};
@@ -208,7 +209,7 @@ impl Transaction {
 impl Shared {
     fn settle<T>(&self, result: Result<T>) -> Result<T> {
         if matches!(result, Ok(_) | Err(Error::Refused { .. }))
-            && let Some(session) = self.session.lock().unwrap_or_else(PoisonError::into_inner).take()
+            && let Some(session) = self.session.lock().take()
         {
             session.settle();
         }

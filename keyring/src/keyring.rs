@@ -19,7 +19,9 @@ mod wipe_tests;
 
 use std::collections::{BTreeMap, HashMap};
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard};
+use std::sync::Arc;
+
+use parking_lot::{Mutex, MutexGuard, RwLock, RwLockReadGuard};
 
 use self::audience::Audience;
 use self::forge::Forge;
@@ -215,12 +217,12 @@ impl Keyring {
 
     fn view(&self) -> RwLockReadGuard<'_, View> {
         // The view is updated field by field after the disk; no statement between can panic.
-        self.inner.view.read().unwrap_or_else(PoisonError::into_inner)
+        self.inner.view.read()
     }
 
     fn writer(&self) -> MutexGuard<'_, Writer> {
         // The writer's state changes only in `replace`, which marks itself as failed.
-        self.inner.writer.lock().unwrap_or_else(PoisonError::into_inner)
+        self.inner.writer.lock()
     }
 
     fn body(&self) -> KeystoreBody {
@@ -284,7 +286,7 @@ impl Keyring {
             return Err(error.into());
         }
         {
-            let mut view = self.inner.view.write().unwrap_or_else(PoisonError::into_inner);
+            let mut view = self.inner.view.write();
             view.body = Arc::new(body);
             view.encrypted = master.is_some();
             change(&mut view);

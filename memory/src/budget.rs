@@ -2,8 +2,10 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
+
+use parking_lot::{Condvar, Mutex, MutexGuard};
 
 use crate::account::{Account, Holder, Shortage};
 use crate::consumer::Consumer;
@@ -134,13 +136,13 @@ impl Budget {
 
     /// Its present state.
     pub fn usage(&self) -> Usage {
-        let state = self.state();
+        let state = self.0.state.lock();
         Usage { bytes: state.total, waiting: state.waiting.len() }
     }
 
     /// Ends all waiting, now and later.
     pub fn close(&self) {
-        self.state().is_closed = true;
+        self.0.state.lock().is_closed = true;
         self.0.changed.notify_all();
     }
 
@@ -150,17 +152,17 @@ impl Budget {
 
     /// Whether work that can use the disk should, before it has to wait.
     pub(crate) fn is_scarce(&self) -> bool {
-        self.state().total > self.shared() / 4 * 3
+        self.0.state.lock().total > self.shared() / 4 * 3
     }
 
     pub(crate) fn book(&self, holder: &Holder, bytes: usize) {
-        let mut state = self.state();
+        let mut state = self.0.state.lock();
         self.set(&mut state, holder, bytes);
         self.purge(state);
     }
 
     pub(crate) fn pass_turn(&self, holder: &Holder) {
-        if self.state().turn.take_if(|turn| turn.account == id(holder)).is_some() {
+        if self.0.state.lock().turn.take_if(|turn| turn.account == id(holder)).is_some() {
             self.0.changed.notify_all();
         }
     }
@@ -171,7 +173,7 @@ impl Budget {
         let wanted = held.saturating_add(more);
         let grows = wanted > holder.booked.load(Relaxed);
         let is_process_full = grows && wanted > self.shared() && self.is_process_full(more);
-        let mut state = self.state();
+        let mut state = self.0.state.lock();
         self.set(&mut state, holder, held);
         if wanted > self.largest() {
             return Err(Shortage::TooLarge(self.largest()));
@@ -193,7 +195,7 @@ impl Budget {
                 && holder.may_wait(since)
                 && !self.crowds_turn(&state, claim)
             {
-                state = self.0.changed.wait_timeout(state, POLL).unwrap_or_else(PoisonError::into_inner).0;
+                self.0.changed.wait_for(&mut state, POLL);
                 is_admitted = self.admit(&mut state, claim, more);
             }
             state.waiting.retain(|other| other.account != claim.account);
@@ -309,10 +311,6 @@ impl Budget {
             drop(state);
             self.0.process.get().inspect(|process| (process.purge)());
         }
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

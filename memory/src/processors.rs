@@ -6,8 +6,9 @@
 use std::collections::BTreeMap;
 use std::num::NonZero;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
 
 use crate::consumer::Consumer;
 
@@ -63,7 +64,7 @@ impl Processors {
     /// Books processor time that was spent until `now`, and returns when the work may go on if it `pays`.
     pub(crate) fn charge(&self, consumer: Consumer, spent: Duration, now: Instant, pays: bool) -> Instant {
         let began = now.checked_sub(spent).unwrap_or(now);
-        let mut paid_at = self.paid_at.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut paid_at = self.paid_at.lock();
         paid_at.retain(|_, at| *at + ACTIVE > now);
         let at = paid_at.entry(consumer).or_insert(began);
         let owed = began.max(*at) + spent * 2 / self.count;
@@ -118,7 +119,7 @@ mod tests {
         assert!(processors.charge(OTHER, slice, now, true) <= now, "each pays for its own");
         let later = now + Duration::from_secs(5);
         assert!(processors.charge(ONE, slice, later, true) <= later);
-        assert_eq!(processors.paid_at.lock().unwrap().len(), 1);
+        assert_eq!(processors.paid_at.lock().len(), 1);
     }
 
     #[test]

@@ -201,11 +201,11 @@ fn another_consumer_gets_its_share_at_once_and_the_next_turn_although_the_queue_
     let budget = Budget::new(LIMIT, 1);
     let first = account(&budget);
     let kept = take(&first, 90).unwrap();
-    let order = std::sync::Mutex::new(Vec::new());
+    let order = parking_lot::Mutex::new(Vec::new());
     let in_turn = |database| {
         let request = account_of(database, &budget);
         let _kept = take(&request, 60).unwrap();
-        order.lock().unwrap().push(database);
+        order.lock().push(database);
     };
     thread::scope(|scope| {
         scope.spawn(|| in_turn("shop"));

@@ -1,8 +1,9 @@
 //! Captures the log messages of a test.
 
 use std::fmt::{Debug, Write};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use tracing::field::{Field, Visit};
 use tracing::{Event, Level, Metadata, Subscriber, span};
 
@@ -23,7 +24,7 @@ impl LogEar {
     /// All messages so far, each with its fields.
     #[must_use]
     pub fn heard(&self) -> Vec<(Level, String)> {
-        self.heard.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.heard.lock().clone()
     }
 }
 
@@ -51,7 +52,7 @@ impl Subscriber for LogEar {
     fn event(&self, event: &Event<'_>) {
         let mut text = Text(String::new());
         event.record(&mut text);
-        self.heard.lock().unwrap_or_else(PoisonError::into_inner).push((*event.metadata().level(), text.0));
+        self.heard.lock().push((*event.metadata().level(), text.0));
     }
 
     fn enter(&self, _: &span::Id) {}

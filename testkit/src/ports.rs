@@ -6,9 +6,9 @@
 use std::{
     io,
     net::{Ipv4Addr, SocketAddr},
-    sync::{Mutex, PoisonError},
 };
 
+use parking_lot::Mutex;
 use socket2::{Domain, Socket, Type};
 
 static HOLDERS: Mutex<Vec<Socket>> = Mutex::new(Vec::new());
@@ -22,7 +22,7 @@ pub fn reserve_address() -> io::Result<SocketAddr> {
     holder.set_reuse_address(true)?;
     holder.bind(&SocketAddr::from((Ipv4Addr::LOCALHOST, 0)).into())?;
     let address = holder.local_addr()?.as_socket().ok_or(io::ErrorKind::AddrNotAvailable)?;
-    HOLDERS.lock().unwrap_or_else(PoisonError::into_inner).push(holder);
+    HOLDERS.lock().push(holder);
     Ok(address)
 }
 

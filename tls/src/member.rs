@@ -6,9 +6,10 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 use std::time::SystemTime;
 
+use parking_lot::RwLock;
 use tokio_rustls::LazyConfigAcceptor;
 use tokio_rustls::rustls::pki_types::{CertificateDer, UnixTime};
 use tokio_rustls::rustls::server::danger::ClientCertVerifier;
@@ -104,13 +105,13 @@ impl MemberTls {
             Ok(loaded) => (loaded, Ok(())),
             Err(error) => (self.files.renew_revocations(&self.loaded(), &revocations)?, Err(error)),
         };
-        *self.loaded.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(loaded);
+        *self.loaded.write() = Arc::new(loaded);
         result
     }
 
     /// Proves `key` to peers from now on, and the last few keys before it, which a peer that was away may know instead.
     pub fn show_key(&self, key: Arc<dyn Signer>) {
-        let mut keys = self.keys.write().unwrap_or_else(PoisonError::into_inner);
+        let mut keys = self.keys.write();
         keys.insert(0, key);
         keys.truncate(proof::MAX_KEYS);
     }
@@ -169,7 +170,7 @@ impl MemberTls {
     }
 
     pub(crate) fn keys(&self) -> Vec<Arc<dyn Signer>> {
-        self.keys.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.keys.read().clone()
     }
 
     pub(crate) fn peer_identity(&self) -> Arc<CertifiedKey> {
@@ -185,7 +186,7 @@ impl MemberTls {
     }
 
     fn loaded(&self) -> Arc<Loaded> {
-        self.loaded.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.loaded.read().clone()
     }
 }
 

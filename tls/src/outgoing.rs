@@ -3,10 +3,11 @@
 use std::io;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::task::{Context, Poll};
 
 use futures::task::AtomicWaker;
+use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use crate::{Presented, Stream};
@@ -31,14 +32,14 @@ impl Outgoing {
     pub(crate) fn add<S: Stream>(&self, stream: S, peer: Presented, condition: Condition) -> Closable<S> {
         let link =
             Arc::new(Link { peer, condition, is_closed: AtomicBool::new(false), task: AtomicWaker::new() });
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.0.lock();
         all.retain(|link| link.strong_count() > 0);
         all.push(Arc::downgrade(&link));
         Closable { stream, link }
     }
 
     pub(crate) fn open(&self) -> Vec<Arc<Link>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).iter().filter_map(Weak::upgrade).collect()
+        self.0.lock().iter().filter_map(Weak::upgrade).collect()
     }
 }
 

@@ -15,13 +15,15 @@ pub mod witness;
 
 use std::collections::HashMap;
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 pub use database_names::DatabaseNames;
 pub use filter::{Filter, Found, Position};
 pub use journal::{Entry, Journal};
+
+use parking_lot::Mutex;
 
 use crate::login::Buckets;
 use crate::model::{Event, Held, Holdings, Id, Organization, Topic};

@@ -8,12 +8,14 @@ mod inventory;
 mod payload;
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 pub use book::{Acknowledgement, Alert, Book, Notice, Recipient};
 pub use condition::{Condition, Observation};
 pub use inventory::{Inventory, InventoryView};
 pub use payload::AlertView;
+
+use parking_lot::Mutex;
 
 use crate::model::Id;
 use crate::records::StateDir;

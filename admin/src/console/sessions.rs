@@ -1,8 +1,9 @@
 //! The sessions of people. They are kept in memory, so signing in needs no replica set.
 
 use std::collections::HashMap;
-use std::sync::Mutex;
 use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
 
 use super::widgets::Message;
 use crate::model::{Account, Id, Login, Secret};

@@ -1,7 +1,7 @@
 //! The connection to one replica set, and the calls that keep its [`View`] current.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use coffer_client::keys::KeyWorkResponse;
@@ -9,6 +9,7 @@ use coffer_client::status::StatusResponse;
 use coffer_client::{Client, ClientOptions, KeyAdmin};
 use coffer_proto::check::Check;
 use futures::future::join_all;
+use parking_lot::Mutex;
 use tokio::time::timeout;
 
 use super::contents::Contents;

@@ -9,7 +9,7 @@ mod link;
 mod view;
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 pub use denial::{Denial, region_help};
 pub use findings::Findings;
@@ -18,6 +18,8 @@ pub use link::{Link, connect};
 #[cfg(test)]
 pub use view::examples;
 pub use view::{Health, MemberView, View, is_same_key};
+
+use parking_lot::Mutex;
 
 use crate::config::Config;
 use crate::model::{Cluster, Id};

@@ -1,9 +1,9 @@
 //! HTTP Digest authentication (RFC 7616) as Atlas has it: MD5 and `qop=auth`.
 
 use std::collections::{HashMap, HashSet};
-use std::sync::Mutex;
 
 use md5::{Digest, Md5};
+use parking_lot::Mutex;
 use ring::hmac;
 use subtle::ConstantTimeEq;
 

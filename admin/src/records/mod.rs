@@ -12,14 +12,16 @@ mod state_dir;
 mod used_codes;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
 
 pub use database::{Database, EventFilter};
 pub use pending::{PendingKey, PendingKeys};
 pub use seal::RecordsKey;
 pub use state_dir::StateDir;
 pub use used_codes::UsedCodes;
+
+use parking_lot::Mutex;
 
 use crate::model::{Account, Event, Id, Organization};
 use crate::problem::{Problem, Result};

@@ -1,8 +1,9 @@
 //! Home Regions that owners chose during an outage, on the local disk until the records can take them.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use super::StateDir;

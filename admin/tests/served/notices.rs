@@ -78,7 +78,7 @@ async fn each_notice_arrives_once_and_in_order_over_a_minute_away_and_restarts()
             hooks.until("webhooks", |inbox| inbox.letters.len() >= count).await?,
         ))
     };
-    let set_away = |is_away| [&mail, &hooks].map(|receiver| receiver.inbox.lock().unwrap().is_away = is_away);
+    let set_away = |is_away| [&mail, &hooks].map(|receiver| receiver.inbox.lock().is_away = is_away);
 
     double.with(|script| script.alerts.push((ALERTS[0].0, ALERTS[0].1)));
     arrived(1).await?;
@@ -136,7 +136,7 @@ async fn mail_waits_for_a_relay_rule_and_a_quota_but_not_for_a_missing_mailbox()
     let rejections =
         [vec!["550 5.4.5 daily quota exceeded", "550 relay not permitted"], vec!["550 5.1.1 no such user"]];
     for (rejections, (kind, help_code, _)) in rejections.into_iter().zip(ALERTS) {
-        mail.inbox.lock().unwrap().rejections = rejections;
+        mail.inbox.lock().rejections = rejections;
         double.with(|script| script.alerts.push((kind, help_code)));
         mail.until(kind, |inbox| inbox.rejections.is_empty() && inbox.letters.len() == 1).await?;
     }
@@ -146,7 +146,7 @@ async fn mail_waits_for_a_relay_rule_and_a_quota_but_not_for_a_missing_mailbox()
         letters[0].body.starts_with(ALERTS[0].2) && letters[1].body.starts_with(ALERTS[3].2),
         "{letters:?}"
     );
-    assert_eq!(mail.inbox.lock().unwrap().greeting, "EHLO localhost\r\n");
+    assert_eq!(mail.inbox.lock().greeting, "EHLO localhost\r\n");
     admin.stop().await?;
     cluster.finish()
 }

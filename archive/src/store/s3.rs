@@ -4,12 +4,13 @@
 //! delete markers and overwrites lie on it.
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use coffer_keyring::kms::aws::{Bucket, BucketError, Retention, VersionQuery};
 use coffer_proto::v1::ObjectLock;
+use parking_lot::Mutex;
 use ring::digest::{SHA256, digest};
 use tokio::runtime::Handle;
 

@@ -1,10 +1,10 @@
 //! A store in memory, and its faults.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard};
 
 use bytes::Bytes;
 use coffer_archive::store::{Backend, Failure, Listed};
+use parking_lot::{Mutex, MutexGuard};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
@@ -44,7 +44,7 @@ impl Memory {
     }
 
     pub fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap()
+        self.0.lock()
     }
 
     /// Ends all faults; what was late arrives.

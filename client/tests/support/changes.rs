@@ -1,7 +1,7 @@
 //! Scripted change streams.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use bson::{Document, doc};
 use bytes::Bytes;
@@ -10,6 +10,7 @@ use coffer_proto::v1::watch_request::Start;
 use coffer_proto::v1::{WatchRequest, WatchResponse};
 use futures::StreamExt;
 use futures::stream::BoxStream;
+use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::{Code, Request, Response, Status};
@@ -28,12 +29,12 @@ impl FakeChanges {
     pub fn answer(&self, answers: impl IntoIterator<Item = Answer>) -> mpsc::UnboundedSender<Answer> {
         let (sender, script) = mpsc::unbounded_channel();
         answers.into_iter().for_each(|answer| sender.send(answer).unwrap());
-        self.scripts.lock().unwrap().push_back(script);
+        self.scripts.lock().push_back(script);
         sender
     }
 
     pub fn requests(&self) -> Vec<WatchRequest> {
-        self.requests.lock().unwrap().clone()
+        self.requests.lock().clone()
     }
 
     /// Where each call has started.
@@ -47,8 +48,8 @@ impl ChangeStreams for FakeChanges {
     type WatchStream = BoxStream<'static, Answer>;
 
     async fn watch(&self, request: Request<WatchRequest>) -> Result<Response<Self::WatchStream>, Status> {
-        self.requests.lock().unwrap().push(request.into_inner());
-        let script = self.scripts.lock().unwrap().pop_front();
+        self.requests.lock().push(request.into_inner());
+        let script = self.scripts.lock().pop_front();
         let script = script.ok_or_else(|| super::failure(Code::Unavailable, "NOT_SERVING", &[]))?;
         Ok(Response::new(UnboundedReceiverStream::new(script).boxed()))
     }

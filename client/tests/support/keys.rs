@@ -40,16 +40,16 @@ pub struct FakeKeys {
 impl FakeMember {
     /// Sets the answers of the key service.
     pub fn set_keys(&self, change: impl FnOnce(&mut FakeKeys)) {
-        change(&mut self.keys().lock().unwrap());
+        change(&mut self.keys().lock());
     }
 
     /// The calls of the key service since the last call of this function.
     pub fn key_calls(&self) -> Vec<KeyCall> {
-        std::mem::take(&mut self.keys().lock().unwrap().calls)
+        std::mem::take(&mut self.keys().lock().calls)
     }
 
     fn answer<T>(&self, call: KeyCall, get: impl FnOnce(&mut FakeKeys) -> T) -> Result<Response<T>, Status> {
-        let mut keys = self.keys().lock().unwrap();
+        let mut keys = self.keys().lock();
         keys.calls.push(call);
         Ok(Response::new(get(&mut keys)))
     }
@@ -57,7 +57,7 @@ impl FakeMember {
     /// As [`FakeMember::answer`], unless the member is set to reject or isn't the leader.
     fn lead<T>(&self, call: KeyCall, get: impl FnOnce(&mut FakeKeys) -> T) -> Result<Response<T>, Status> {
         self.leads()?;
-        if let Some(status) = self.keys().lock().unwrap().refuse.clone() {
+        if let Some(status) = self.keys().lock().refuse.clone() {
             return Err(status);
         }
         self.answer(call, get)

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use bson::{Bson, Document, doc};
 use bytes::Bytes;
@@ -14,6 +14,7 @@ use coffer_proto::v1::key_admin_server::KeyAdminServer;
 use coffer_proto::v1::*;
 use coffer_proto::wire::MAX_CLIENT_MESSAGE_BYTES;
 use futures::Stream;
+use parking_lot::Mutex;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio_stream::wrappers::TcpListenerStream;
@@ -97,12 +98,12 @@ impl FakeMember {
     }
 
     pub fn set_status(&self, change: impl FnOnce(&mut StatusResponse)) {
-        change(&mut self.inner.status.lock().unwrap());
+        change(&mut self.inner.status.lock());
     }
 
     /// Makes it report `leader` as the leader, and reject writes accordingly.
     pub fn follow(&self, leader: &FakeMember, term: u64) {
-        let id = leader.inner.status.lock().unwrap().member_id;
+        let id = leader.inner.status.lock().member_id;
         let address = leader.address.clone();
         self.set_status(|status| {
             status.role = RaftRole::Follower.into();
@@ -125,7 +126,7 @@ impl FakeMember {
 
     /// Rejects calls that need the leader, and names it.
     pub(super) fn leads(&self) -> Result<(), Status> {
-        let status = self.inner.status.lock().unwrap();
+        let status = self.inner.status.lock();
         match (status.state(), status.role()) {
             (MemberState::Serving, RaftRole::Leader) => Ok(()),
             (MemberState::Sealed, _) => Err(super::failure(tonic::Code::Unavailable, "SEALED", &[])),
@@ -136,12 +137,12 @@ impl FakeMember {
     /// Answers commands like this after these steps.
     pub fn answer_commands(&self, steps: impl IntoIterator<Item = Step>, reply: Document) {
         self.inner.command.push(steps);
-        *self.inner.reply.lock().unwrap() = Some(reply);
+        *self.inner.reply.lock() = Some(reply);
     }
 
     /// The received commands, each with its token.
     pub fn commands(&self) -> Vec<(Document, Option<RetryToken>)> {
-        let commands = self.inner.commands.lock().unwrap();
+        let commands = self.inner.commands.lock();
         let decoded = |sent: &RunCommandRequest| Document::from_reader(&sent.command[..]).unwrap();
         commands.iter().map(|sent| (decoded(sent), sent.retry_token.clone())).collect()
     }
@@ -152,7 +153,7 @@ impl FakeMember {
 
     /// Sets the key hierarchy that it reports.
     pub fn set_hierarchy(&self, keys: KeysResponse) {
-        *self.inner.hierarchy.lock().unwrap() = keys;
+        *self.inner.hierarchy.lock() = keys;
     }
 
     pub fn on_insert(&self, steps: impl IntoIterator<Item = Step>) {
@@ -160,7 +161,7 @@ impl FakeMember {
     }
 
     pub fn refuse_whole_inserts(&self) {
-        *self.inner.refuses_whole_inserts.lock().unwrap() = true;
+        *self.inner.refuses_whole_inserts.lock() = true;
     }
 
     pub fn on_find(&self, steps: impl IntoIterator<Item = Step>) {
@@ -172,12 +173,12 @@ impl FakeMember {
     }
 
     pub fn stream(&self, answers: Vec<Result<FindResponse, Status>>, stall: bool) {
-        *self.inner.stream.lock().unwrap() = Some(answers);
-        *self.inner.stall.lock().unwrap() = stall;
+        *self.inner.stream.lock() = Some(answers);
+        *self.inner.stall.lock() = stall;
     }
 
     pub fn inserts(&self) -> Vec<InsertRequest> {
-        self.inner.inserts.lock().unwrap().clone()
+        self.inner.inserts.lock().clone()
     }
 
     pub fn tokens(&self) -> Vec<RetryToken> {
@@ -185,19 +186,19 @@ impl FakeMember {
     }
 
     pub fn finds(&self) -> usize {
-        self.inner.finds.lock().unwrap().len()
+        self.inner.finds.lock().len()
     }
 
     pub fn changes(&self) -> usize {
-        self.inner.changes.lock().unwrap().len()
+        self.inner.changes.lock().len()
     }
 
     pub fn timeouts(&self) -> Vec<String> {
-        self.inner.timeouts.lock().unwrap().clone()
+        self.inner.timeouts.lock().clone()
     }
 
     pub fn stored(&self) -> Vec<Document> {
-        self.inner.documents.lock().unwrap().values().cloned().collect()
+        self.inner.documents.lock().values().cloned().collect()
     }
 
     /// Waits until this many inserts have arrived.
@@ -206,11 +207,11 @@ impl FakeMember {
     }
 
     fn insert_now(&self, request: &InsertRequest) -> Result<InsertResponse, Status> {
-        let mut stored = self.inner.documents.lock().unwrap();
+        let mut stored = self.inner.documents.lock();
         let mut answer = InsertResponse { applied_index: 7, ..InsertResponse::default() };
         let documents = request.documents.iter().map(|bytes| Document::from_reader(bytes.as_ref()).unwrap());
         let documents: Vec<Document> = documents.collect();
-        let whole = !request.unordered || *self.inner.refuses_whole_inserts.lock().unwrap();
+        let whole = !request.unordered || *self.inner.refuses_whole_inserts.lock();
         if whole && documents.iter().any(|document| document.get_array("_id").is_ok()) {
             let code = [("code", "53"), ("code_name", "InvalidIdField")];
             return Err(super::failure(tonic::Code::InvalidArgument, "REFUSED", &code));
@@ -247,7 +248,7 @@ impl FakeMember {
     }
 
     fn find_now(&self, request: &FindRequest) -> Vec<Result<FindResponse, Status>> {
-        if let Some(answers) = self.inner.stream.lock().unwrap().clone() {
+        if let Some(answers) = self.inner.stream.lock().clone() {
             return answers;
         }
         let filter = Document::from_reader(request.filter.as_ref()).unwrap();
@@ -282,9 +283,9 @@ impl Documents for FakeMember {
 
     async fn insert(&self, request: Request<InsertRequest>) -> Result<Response<InsertResponse>, Status> {
         let timeout = request.metadata().get("grpc-timeout").map(|value| value.to_str().unwrap().to_owned());
-        self.inner.timeouts.lock().unwrap().extend(timeout);
+        self.inner.timeouts.lock().extend(timeout);
         let request = request.into_inner();
-        self.inner.inserts.lock().unwrap().push(request.clone());
+        self.inner.inserts.lock().push(request.clone());
         self.arrived.send_modify(|arrived| *arrived += 1);
         self.inner.insert.play(async { self.insert_now(&request) }).await
     }
@@ -294,9 +295,9 @@ impl Documents for FakeMember {
             return Err(Status::invalid_argument("a query is not over at a time that is known before"));
         }
         let request = request.into_inner();
-        self.inner.finds.lock().unwrap().push(request.clone());
+        self.inner.finds.lock().push(request.clone());
         let batches = self.find_now(&request);
-        let stall = *self.inner.stall.lock().unwrap();
+        let stall = *self.inner.stall.lock();
         self.inner
             .find
             .play(async {
@@ -321,8 +322,8 @@ impl Documents for FakeMember {
         &self,
         request: Request<RunCommandRequest>,
     ) -> Result<Response<RunCommandResponse>, Status> {
-        self.inner.commands.lock().unwrap().push(request.into_inner());
-        let reply = self.inner.reply.lock().unwrap().clone().unwrap_or_else(|| doc! { "ok": 1.0 });
+        self.inner.commands.lock().push(request.into_inner());
+        let reply = self.inner.reply.lock().clone().unwrap_or_else(|| doc! { "ok": 1.0 });
         let reply = reply.to_vec().unwrap().into();
         self.inner.command.play(async { Ok(RunCommandResponse { reply, applied_index: 12 }) }).await
     }
@@ -337,7 +338,7 @@ impl Documents for FakeMember {
     }
 
     async fn delete(&self, _: Request<DeleteRequest>) -> Result<Response<DeleteResponse>, Status> {
-        let deleted = std::mem::take(&mut *self.inner.documents.lock().unwrap()).len() as u64;
+        let deleted = std::mem::take(&mut *self.inner.documents.lock()).len() as u64;
         Ok(Response::new(DeleteResponse { deleted, applied_index: 9 }))
     }
 
@@ -390,15 +391,15 @@ impl Documents for FakeMember {
 #[tonic::async_trait]
 impl Admin for FakeMember {
     async fn status(&self, _: Request<StatusRequest>) -> Result<Response<StatusResponse>, Status> {
-        Ok(Response::new(self.inner.status.lock().unwrap().clone()))
+        Ok(Response::new(self.inner.status.lock().clone()))
     }
 
     async fn keys(&self, _: Request<KeysRequest>) -> Result<Response<KeysResponse>, Status> {
-        let status = self.inner.status.lock().unwrap().clone();
+        let status = self.inner.status.lock().clone();
         if status.state() == MemberState::Sealed {
             return Err(super::failure(tonic::Code::Unavailable, "SEALED", &[]));
         }
-        let hierarchy = self.inner.hierarchy.lock().unwrap().clone();
+        let hierarchy = self.inner.hierarchy.lock().clone();
         Ok(Response::new(KeysResponse { member_id: status.member_id, ..hierarchy }))
     }
 
@@ -413,7 +414,7 @@ impl Admin for FakeMember {
         &self,
         request: Request<AddMemberRequest>,
     ) -> Result<Response<AddMemberResponse>, Status> {
-        self.inner.changes.lock().unwrap().push(request.into_inner());
+        self.inner.changes.lock().push(request.into_inner());
         self.inner.change.play(async { Ok(AddMemberResponse::default()) }).await
     }
 

@@ -1,7 +1,8 @@
 //! A proxy to a member whose connections can be cut.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
@@ -22,7 +23,7 @@ impl Proxy {
         tokio::spawn(async move {
             while let Ok((mut from, _)) = listener.accept().await {
                 let target = target.clone();
-                open.lock().unwrap().spawn(async move {
+                open.lock().spawn(async move {
                     if let Ok(mut to) = TcpStream::connect(target).await {
                         let _ = tokio::io::copy_bidirectional(&mut from, &mut to).await;
                     }
@@ -34,6 +35,6 @@ impl Proxy {
 
     /// Cuts every connection; new ones are forwarded again.
     pub fn cut(&self) {
-        self.open.lock().unwrap().abort_all();
+        self.open.lock().abort_all();
     }
 }

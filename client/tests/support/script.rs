@@ -2,8 +2,9 @@
 
 use std::collections::VecDeque;
 use std::future::Future;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tonic::{Response, Status};
 
@@ -30,14 +31,14 @@ pub struct Script {
 
 impl Script {
     pub fn push(&self, steps: impl IntoIterator<Item = Step>) {
-        self.steps.lock().unwrap_or_else(PoisonError::into_inner).extend(steps);
+        self.steps.lock().extend(steps);
     }
 
     pub async fn play<T>(
         &self,
         serve: impl Future<Output = Result<T, Status>>,
     ) -> Result<Response<T>, Status> {
-        let step = self.steps.lock().unwrap_or_else(PoisonError::into_inner).pop_front();
+        let step = self.steps.lock().pop_front();
         match step.unwrap_or(Step::Serve) {
             Step::Serve => serve.await.map(Response::new),
             Step::ServeAndFail(status) => {

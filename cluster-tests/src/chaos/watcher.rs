@@ -1,12 +1,13 @@
 //! Monitors the leader and the progress of members from outside.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use coffer_proto::v1::admin_client::AdminClient;
 use coffer_proto::v1::{RaftRole, StatusRequest, StatusResponse};
 use futures::future::join_all;
+use parking_lot::Mutex;
 use tokio::task::JoinHandle;
 use tonic::transport::{Channel, Endpoint};
 
@@ -48,12 +49,12 @@ impl Watcher {
 
     /// Whether any reported progress decreased.
     pub fn forward(&self) -> ForwardOnly {
-        self.forward.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.forward.lock().clone()
     }
 
     /// Who led when.
     pub fn leaderships(&self) -> Vec<Leadership> {
-        self.seen.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.seen.lock().clone()
     }
 }
 
@@ -87,8 +88,8 @@ async fn watch(
         let asked = channels.iter().map(|(id, (_, channel))| ask(*id, channel.clone()));
         let answers = join_all(asked).await;
         let at = u64::try_from(start.elapsed().as_nanos()).unwrap_or(u64::MAX);
-        let mut seen = seen.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut forward = forward.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut seen = seen.lock();
+        let mut forward = forward.lock();
         for (id, status) in answers.into_iter().flatten() {
             forward.note(&status);
             if status.role() == RaftRole::Leader {

@@ -1,7 +1,9 @@
 //! Records the operations of clients.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Instant;
+
+use parking_lot::Mutex;
 
 use super::{Event, EventKind, History, Process, Value};
 
@@ -35,23 +37,23 @@ impl Recorder {
 
     /// Whether the history is full.
     pub fn is_full(&self) -> bool {
-        self.lock().history.events.len() >= MAX_EVENTS
+        self.shared.lock().history.events.len() >= MAX_EVENTS
     }
 
     /// The events recorded so far.
     pub fn history(&self) -> History {
-        self.lock().history.clone()
+        self.shared.lock().history.clone()
     }
 
     /// Moves the recorded events out, without a copy.
     pub fn take(&self) -> History {
-        let mut shared = self.lock();
+        let mut shared = self.shared.lock();
         let workload = shared.history.workload.clone();
         std::mem::replace(&mut shared.history, History { workload, events: Vec::new() })
     }
 
     pub(super) fn next_process(&self) -> u64 {
-        let mut shared = self.lock();
+        let mut shared = self.shared.lock();
         shared.next_process += 1;
         shared.next_process - 1
     }
@@ -64,15 +66,11 @@ impl Recorder {
         value: Value,
         error: Option<String>,
     ) {
-        let mut shared = self.lock();
+        let mut shared = self.shared.lock();
         // Under the lock, so that index and time have the same order.
         let time = u64::try_from(self.start.elapsed().as_nanos()).unwrap_or(u64::MAX);
         let index = shared.history.events.len() as u64;
         let function = function.to_owned();
         shared.history.events.push(Event { index, time, process, kind, function, value, error });
-    }
-
-    fn lock(&self) -> std::sync::MutexGuard<'_, Shared> {
-        self.shared.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -1,8 +1,8 @@
 //! One directed link.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use rand::{RngExt as _, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use tokio::sync::watch;
@@ -45,13 +45,9 @@ impl Link {
         Self { state: watch::Sender::new(LinkState::OPEN), inner: Mutex::new(inner) }
     }
 
-    fn inner(&self) -> MutexGuard<'_, Inner> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(super) fn set(&self, state: LinkState) {
         // Data queued while the link was slow doesn't delay it after it becomes fast.
-        self.inner().busy_until = Instant::now();
+        self.inner.lock().busy_until = Instant::now();
         self.state.send_replace(state);
     }
 
@@ -60,18 +56,18 @@ impl Link {
     }
 
     pub(super) fn counts(&self) -> LinkCounts {
-        self.inner().counts
+        self.inner.lock().counts
     }
 
     pub(super) fn count(&self, change: impl FnOnce(&mut LinkCounts)) {
-        change(&mut self.inner().counts);
+        change(&mut self.inner.lock().counts);
     }
 
     /// The current delay of a segment.
     pub(super) fn latency(&self) -> Duration {
         let state = self.state();
         let jitter = u64::try_from(state.jitter.as_micros()).unwrap_or(u64::MAX);
-        state.delay + Duration::from_micros(self.inner().rng.random_range(0..=jitter))
+        state.delay + Duration::from_micros(self.inner.lock().rng.random_range(0..=jitter))
     }
 
     pub(super) fn is_open(&self) -> bool {
@@ -102,7 +98,7 @@ impl Link {
             sleep(pause).await;
         }
         let state = self.state();
-        let lost = fate(state, &mut self.inner().rng);
+        let lost = fate(state, &mut self.inner.lock().rng);
         let lost = lost.ok_or_else(|| self.broken())?;
         if lost > 0 {
             self.count(|counts| counts.losses += 1);
@@ -111,7 +107,7 @@ impl Link {
         if let Some(bandwidth) = state.bandwidth {
             let takes = Duration::from_secs_f64(bytes as f64 / bandwidth.max(1) as f64);
             let through = {
-                let inner = &mut self.inner();
+                let inner = &mut self.inner.lock();
                 inner.busy_until = inner.busy_until.max(Instant::now()) + takes;
                 inner.busy_until
             };

@@ -1,9 +1,10 @@
 //! The address at which one member reaches another.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::RwLock;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
@@ -27,7 +28,7 @@ pub(super) async fn listen(listener: TcpListener, to: u64, ways: Ways, addresses
                     tokio::time::sleep(Duration::from_millis(10)).await;
                     continue;
                 };
-                let address = addresses.read().unwrap_or_else(PoisonError::into_inner).get(&to).cloned();
+                let address = addresses.read().get(&to).cloned();
                 connections.spawn(serve(dialler, ways.clone(), address));
             }
             Some(_) = connections.join_next() => {}

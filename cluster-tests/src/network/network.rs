@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use anyhow::Context;
 use tokio::task::JoinSet;
@@ -63,7 +63,7 @@ impl Network {
 
     /// Sets the address of member `id`. Until then, connections to it are reset.
     pub fn know(&self, id: u64, address: &str) {
-        let mut addresses = self.addresses.write().unwrap_or_else(PoisonError::into_inner);
+        let mut addresses = self.addresses.write();
         addresses.insert(self.place(id), address.to_owned());
     }
 

@@ -3,12 +3,12 @@
 use std::{
     ops::Range,
     panic::{AssertUnwindSafe, catch_unwind},
-    sync::{Mutex, PoisonError},
     thread,
     time::{Duration, Instant},
 };
 
 use coffer_testkit::simulation::{Failure, Simulation, Stats};
+use parking_lot::Mutex;
 
 use super::SimulationReport;
 
@@ -30,14 +30,14 @@ pub fn run_simulation(simulation: &Simulation, seeds: Range<u64>, limit: Duratio
     let progress = Progress { seeds, run: 0, stats: Stats::default(), failures: Vec::new() };
     let progress = Mutex::new(progress);
     let next = || {
-        let mut progress = progress.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut progress = progress.lock();
         let ended = began.elapsed() >= limit || progress.failures.len() >= ENOUGH_FAILURES;
         if ended { None } else { progress.seeds.next() }
     };
     let work = || {
         while let Some(seed) = next() {
             let outcome = one(simulation, seed);
-            let mut progress = progress.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut progress = progress.lock();
             progress.run += 1;
             match outcome {
                 Ok(stats) => progress.stats.merge(&stats),
@@ -53,7 +53,7 @@ pub fn run_simulation(simulation: &Simulation, seeds: Range<u64>, limit: Duratio
         }
         work();
     });
-    let mut progress = progress.into_inner().unwrap_or_else(PoisonError::into_inner);
+    let mut progress = progress.into_inner();
     progress.failures.sort_by_key(|failure| failure.seed);
     SimulationReport {
         name: simulation.name.to_owned(),

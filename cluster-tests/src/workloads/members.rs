@@ -1,9 +1,10 @@
 //! The list of members, for clients that query each separately.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use coffer_client::{Client, ClientOptions};
+use parking_lot::Mutex;
 
 /// The current members, by id, with their addresses. Clones share one list, which is updated when the replica set
 /// changes.
@@ -13,12 +14,12 @@ pub struct Members(Arc<Mutex<BTreeMap<u64, String>>>);
 impl Members {
     /// Says who they are now.
     pub fn set(&self, members: BTreeMap<u64, String>) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = members;
+        *self.0.lock() = members;
     }
 
     /// Who they are now.
     pub fn now(&self) -> BTreeMap<u64, String> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.0.lock().clone()
     }
 }
 
@@ -51,7 +52,7 @@ impl MemberClients {
     /// The current members, each with its driver.
     pub fn now(&self) -> Vec<(u64, Client)> {
         let members = self.members.now();
-        let mut connected = self.connected.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut connected = self.connected.lock();
         connected.retain(|address, _| members.values().any(|own| own == address));
         let mut clients = Vec::with_capacity(members.len());
         for (id, address) in members {
@@ -83,6 +84,6 @@ mod tests {
         // All initial members were replaced.
         members.set(BTreeMap::from([(4, address(4)), (5, address(5))]));
         assert_eq!(ids(), [4, 5]);
-        assert_eq!(clients.connected.lock().unwrap().len(), 2);
+        assert_eq!(clients.connected.lock().len(), 2);
     }
 }

@@ -1,12 +1,12 @@
 //! Registers: one document per key, with reads, writes, and compare-and-set.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use bson::doc;
 use coffer_client::{ClientOptions, Collection, UpdateOptions};
+use parking_lot::Mutex;
 use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 
@@ -43,7 +43,7 @@ impl Default for Register {
 
 impl Register {
     fn see(&self, key: i64, value: i64) {
-        let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut seen = self.seen.lock();
         seen.insert(key, value);
         while seen.len() > 4 * usize::try_from(WIDTH).unwrap_or_default() {
             seen.pop_first();
@@ -125,7 +125,7 @@ impl Workload for Register {
     async fn step(&self, context: &WorkloadContext, process: &mut Process, rng: &mut ChaCha8Rng) {
         let (registers, key) = (registers(context), self.keys.pick(rng));
         let choice = rng.random_range(0..10);
-        let seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner).get(&key).copied();
+        let seen = self.seen.lock().get(&key).copied();
         match (choice, seen) {
             // The others stay connected to a leader that was deposed without noticing, which writers must leave.
             _ if rng.get_stream() % READERS == READERS - 1 => drop(self.read(&registers, process, key).await),

@@ -3,9 +3,9 @@
 //! Invariant: no name is used twice, so that a late call of unknown outcome can't affect another round.
 
 use std::collections::BTreeSet;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use coffer_client::{Database, Error};
+use parking_lot::Mutex;
 
 use super::keys::Unique;
 
@@ -25,13 +25,13 @@ impl Scratch {
     /// Begins the next round.
     pub(super) fn begin(&self) -> i64 {
         let round = self.rounds.next();
-        self.open().insert(round);
+        self.open.lock().insert(round);
         round
     }
 
     /// Leaves the collections of `round` to [`Scratch::drop_ended`].
     pub(super) fn end(&self, round: i64) {
-        self.open().remove(&round);
+        self.open.lock().remove(&round);
     }
 
     /// Drops the collections of all rounds that have ended, including those that an earlier call failed to drop.
@@ -39,14 +39,10 @@ impl Scratch {
         for collection in database.list_collections().await? {
             let round =
                 collection.name.strip_prefix("round").and_then(|rest| rest.split('-').next()?.parse().ok());
-            if round.is_some_and(|round| !self.open().contains(&round)) {
+            if round.is_some_and(|round| !self.open.lock().contains(&round)) {
                 database.collection(collection.name).drop().await?;
             }
         }
         Ok(())
-    }
-
-    fn open(&self) -> MutexGuard<'_, BTreeSet<i64>> {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -1,7 +1,7 @@
 //! A member's files without the customer key, and a member whose certificate was revoked.
 
 use std::error::Error;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Instant;
 
 use anyhow::{Context, ensure};
@@ -10,6 +10,7 @@ use coffer_cluster_tests::{Cluster, ClusterBuilder, invariants, wait_for};
 use coffer_proto::internal::v1 as pb;
 use coffer_proto::internal::v1::members_client::MembersClient;
 use coffer_proto::v1::MemberState;
+use parking_lot::Mutex;
 use prost::Message;
 use tonic::Code;
 
@@ -97,7 +98,7 @@ async fn a_stolen_disk_gets_nothing_from_the_running_set() -> anyhow::Result<()>
         let leader = cluster.member(1).client()?;
         leader.database("shop").collection("orders").insert_one(bson::doc! {}).await?;
         wait_for("the leader to try often", SOON, async || {
-            let heard = heard.lock().unwrap();
+            let heard = heard.lock();
             if heard.connections >= 8 || heard.calls.contains("Raft/Append") {
                 Ok(())
             } else {
@@ -106,7 +107,7 @@ async fn a_stolen_disk_gets_nothing_from_the_running_set() -> anyhow::Result<()>
         })
         .await?;
         server.shutdown().await;
-        let heard = heard.lock().unwrap();
+        let heard = heard.lock();
         ensure!(
             heard.calls.iter().all(|call| WITHOUT_DATA.contains(&call.as_str())),
             "as {guise:?}: {heard:?}"

@@ -3,12 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::io;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use anyhow::Context;
 use coffer_cluster_tests::{Cluster, Member};
 use coffer_proto::wire::{CLUSTER_ID_METADATA, FROM_METADATA, TO_METADATA};
 use coffer_tls::{ClientTls, Dial, MemberFiles, MemberTls, PublicKey, Signer, Stream};
+use parking_lot::Mutex;
 use ring::signature::{Ed25519KeyPair, KeyPair};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
@@ -120,7 +121,7 @@ impl Thief {
         let (connected, connections) = futures::channel::mpsc::unbounded::<io::Result<_>>();
         let calls = heard.clone();
         let service = tower::service_fn(move |request: http::Request<tonic::body::Body>| {
-            calls.lock().unwrap().calls.insert(name(request.uri().path()));
+            calls.lock().calls.insert(name(request.uri().path()));
             async { Ok::<_, Infallible>(Status::unavailable("busy").into_http::<tonic::body::Body>()) }
         });
         tasks.spawn(async { drop(Server::builder().serve_with_incoming(service, connections).await) });
@@ -128,7 +129,7 @@ impl Thief {
             let mut open = JoinSet::new();
             while let Ok((stream, _)) = listener.accept().await {
                 let Ok((mut stream, _)) = tls.accept(stream).await else { continue };
-                heard.lock().unwrap().connections += 1;
+                heard.lock().connections += 1;
                 let (mut near, far) = tokio::io::duplex(1 << 16);
                 drop(connected.unbounded_send(Ok(far)));
                 open.spawn(async move { tokio::io::copy_bidirectional(&mut stream, &mut near).await });

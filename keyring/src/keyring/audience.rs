@@ -1,6 +1,8 @@
 //! Delivers key events to a listener.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 
 use crate::audit::{AuditAction, AuditEvent, AuditSink};
 
@@ -25,7 +27,7 @@ impl Audience {
         if events.is_empty() {
             return;
         }
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
         match &state.sink {
             Some(sink) => sink.record(events),
             None => {
@@ -38,7 +40,7 @@ impl Audience {
 
     /// Sends `sink` all buffered and future events.
     pub(super) fn listen(&self, sink: Arc<dyn AuditSink>) {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
         let mut events = std::mem::take(&mut state.waiting);
         let lost = std::mem::take(&mut state.lost);
         if lost > 0 {

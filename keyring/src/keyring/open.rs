@@ -1,9 +1,10 @@
 //! Creates and opens keyrings.
 
 use std::path::Path;
-use std::sync::{Arc, Mutex, RwLock};
+use std::sync::Arc;
 
 use coffer_disk::{Disk, machine_disk};
+use parking_lot::{Mutex, RwLock};
 
 use super::audience::Audience;
 use super::events::{all_keys, creation, wrapped};

@@ -7,7 +7,9 @@
 
 use std::io;
 use std::ptr::NonNull;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::{Mutex, MutexGuard};
 
 use super::page::LockedPage;
 
@@ -78,7 +80,7 @@ impl<const N: usize> Slots<N> {
 
     fn lock(&self) -> MutexGuard<'_, Pages<N>> {
         // The free list is valid after every statement, so a panic elsewhere can't corrupt it.
-        self.pages.lock().unwrap_or_else(PoisonError::into_inner)
+        self.pages.lock()
     }
 }
 

@@ -5,8 +5,8 @@
 //! - A member that has not heard of a leader for `max_staleness` serves no data.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use coffer_keyring::audit::{AuditAction, AuditEvent};
@@ -18,6 +18,7 @@ use coffer_replica::{
 use coffer_storage::streams::Namespaces;
 use coffer_tls::Presented;
 use openraft::async_runtime::watch::WatchReceiver;
+use parking_lot::Mutex;
 
 use crate::journal::{Journal, Occurrence};
 use crate::peers::Challenges;

@@ -5,11 +5,11 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use coffer_keyring::audit::{AuditAction, AuditEvent};
 use coffer_keys::audit::Audit;
+use parking_lot::Mutex;
 
 use crate::lock;
 

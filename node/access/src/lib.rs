@@ -28,7 +28,7 @@ mod throttle;
 mod users;
 mod watch;
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use parking_lot::{Mutex, MutexGuard};
 
 pub use access::Access;
 pub use calls::{CALLS, right_of};
@@ -44,5 +44,5 @@ pub use watch::watch;
 
 /// Every change under these locks is whole, so a panic elsewhere harms nothing.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+    mutex.lock()
 }

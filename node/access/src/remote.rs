@@ -7,13 +7,14 @@ use std::collections::{BTreeSet, HashMap};
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::task::Waker;
 
 use bytes::Bytes;
 use coffer_proto::internal::v1::ForwardedLogin;
 use coffer_tls::Presented;
 use futures::task::AtomicWaker;
+use parking_lot::Mutex;
 use ring::digest::{SHA256, digest};
 
 use crate::lock;

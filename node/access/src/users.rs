@@ -1,12 +1,13 @@
 //! The users and custom roles in this member's copy of the admin database.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use coffer_proto::internal::v1::{AccessRecord, RoleRecord, ScramKeys, UserRecord};
 use coffer_replica::ServiceError;
 use coffer_storage::{Engine, StorageError, SystemKind};
+use parking_lot::Mutex;
 use prost::{DecodeError, Message};
 use ring::digest::{SHA256, digest};
 

@@ -1,7 +1,7 @@
 //! What a member has for backups.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use coffer_archive::store::{self, Store};
@@ -13,6 +13,7 @@ use coffer_keyring::kms::aws::AwsKmsConfig;
 use coffer_keys::Keys;
 use coffer_proto::internal::v1::{BackupRecord, ChainRecord, ReportBackupResponse};
 use coffer_proto::v1::BackupStore;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 
@@ -175,5 +176,5 @@ impl Backups {
 }
 
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+    mutex.lock()
 }

@@ -3,7 +3,6 @@
 use std::fs::DirBuilder;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
 
 use async_trait::async_trait;
 use coffer_archive::ArchiveError;
@@ -12,6 +11,7 @@ use coffer_keyring::kms::{
 };
 use coffer_keyring::{ClusterId, Keyring, KeystoreParams, MemberId};
 use coffer_storage::{Restoration, StorageError, StorageOptions};
+use parking_lot::Mutex;
 use zeroize::Zeroizing;
 
 use crate::backups::lock;

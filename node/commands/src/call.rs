@@ -4,7 +4,7 @@
 //! are accepted without effect.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bson::raw::RawBsonRef;
@@ -16,6 +16,7 @@ use coffer_access::{Resource, Right};
 use coffer_document::DocumentError;
 use coffer_proto::internal::v1::CollectionOptions;
 use coffer_replica::{Deadline, Permit, Refusal, RetryToken, ServiceError, Serving, blocking};
+use parking_lot::Mutex;
 
 use crate::arguments::Arguments;
 use crate::authorize::own_right;
@@ -302,14 +303,13 @@ impl Call {
 
     fn note_need(&self, right: Right, on: Resource<'_>) {
         if let Some(needs) = self.needs.as_ref().filter(|_| self.context.access.is_enforced()) {
-            needs.lock().unwrap_or_else(PoisonError::into_inner).add(right, on);
+            needs.lock().add(right, on);
         }
     }
 
     /// Takes the rights that it has used so far, for its cursor.
     pub fn take_needs(&self) -> Needs {
-        let take =
-            |needs: &Mutex<Needs>| std::mem::take(&mut *needs.lock().unwrap_or_else(PoisonError::into_inner));
+        let take = |needs: &Mutex<Needs>| std::mem::take(&mut *needs.lock());
         self.needs.as_ref().map(take).unwrap_or_default()
     }
 

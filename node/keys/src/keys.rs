@@ -1,11 +1,12 @@
 //! What a member holds of the customer's key.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, PoisonError, RwLock};
 
 use coffer_keyring::audit::{AuditAction, AuditEvent};
 use coffer_proto::help::{HelpCode, find};
 use coffer_replica::{Member, MemberState};
+use parking_lot::RwLock;
 use tokio::sync::watch;
 
 use crate::alerts::Alerts;
@@ -49,7 +50,7 @@ impl Keys {
 
     /// What is known of the customer's key.
     pub fn kms_status(&self) -> KmsStatus {
-        self.status.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.status.read().clone()
     }
 
     /// The probes of the customer key since the start: all, and the failed ones.
@@ -65,7 +66,7 @@ impl Keys {
 
     /// Changes what is known of the customer's key.
     pub fn set_kms_status(&self, change: impl FnOnce(&mut KmsStatus)) {
-        let mut status = self.status.write().unwrap_or_else(PoisonError::into_inner);
+        let mut status = self.status.write();
         let before = status.regions.clone();
         change(&mut status);
         self.inventory.probed(&before, &status);

@@ -1,10 +1,10 @@
 //! Connections to peers, opened on first use and kept.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use coffer_tls::ToPeer;
+use parking_lot::Mutex;
 use tonic::transport::{Channel, Endpoint};
 
 /// The connect timeout. A peer of the same replica set is a few milliseconds away; a dead host never answers.
@@ -88,7 +88,7 @@ impl PeerChannels {
     /// # Errors
     /// The address cannot be one.
     pub fn get(&self, tls: Option<ToPeer>, peer: u64, address: &str) -> Result<Channel, String> {
-        let mut channels = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut channels = self.0.lock();
         if let Some((_, channel)) = channels.get(&peer).filter(|(known, _)| known == address) {
             return Ok(channel.clone());
         }
@@ -116,7 +116,7 @@ mod tests {
         let channels = PeerChannels::default();
         channels.get(None, 2, "127.0.0.1:9").unwrap();
         channels.get(None, 2, "127.0.0.1:10").unwrap();
-        assert_eq!(channels.0.lock().unwrap()[&2].0, "127.0.0.1:10");
+        assert_eq!(channels.0.lock()[&2].0, "127.0.0.1:10");
         assert!(channels.get(None, 3, "not an address").is_err());
     }
 }

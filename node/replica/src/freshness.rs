@@ -1,6 +1,6 @@
 //! How current a follower's data is, for clients that limit the staleness of their reads.
 
-use std::sync::{Mutex, PoisonError};
+use parking_lot::Mutex;
 
 /// Follows the commit indexes in the leader's heartbeats.
 #[derive(Debug, Default)]
@@ -17,13 +17,13 @@ impl Freshness {
     /// Notes that the leader had committed `index` at `now_ms`.
     pub fn committed(&self, index: u64, now_ms: i64) {
         // Not replaced: under load, the newest commit index is never applied yet.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).pending.get_or_insert((index, now_ms));
+        self.0.lock().pending.get_or_insert((index, now_ms));
     }
 
     /// A time, in milliseconds since 1970, before which all committed writes are in `applied`; 0 if unknown. It is as
     /// precise as the interval between calls.
     pub fn current_at_ms(&self, applied: u64) -> i64 {
-        let mut marks = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut marks = self.0.lock();
         if let Some((_, time_ms)) = marks.pending.take_if(|(index, _)| *index <= applied) {
             marks.current_at_ms = time_ms;
         }

@@ -15,7 +15,7 @@
 //! Log time can be slow: periods without a leader, from its last write to the first of the next one, and with a
 //! suspended machine aren't counted. Sessions are then kept for longer.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Instant;
 
 use coffer_storage::raft::{Raft, TypeConfig};
@@ -23,6 +23,7 @@ use coffer_storage::{Engine, StorageError};
 use openraft::RaftMetrics;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::metrics::WaitError;
+use parking_lot::Mutex;
 use tokio::task::spawn_blocking;
 
 use crate::error::{LeaderHint, ServiceError, Uncertainty, interrupted};
@@ -92,13 +93,13 @@ impl LogClock {
 
     /// The time in `term`, if the base of that term is taken.
     fn known(&self, term: u64, now: Instant) -> Option<Stamp> {
-        let told = *self.term.lock().unwrap_or_else(PoisonError::into_inner);
+        let told = *self.term.lock();
         told.filter(|told| told.term == term).map(|told| told.at(now))
     }
 
     /// Takes the base of a term, unless another call was quicker. `newest`: the newest time in the databases.
     fn begin(&self, term: u64, newest: Option<i64>, now: Instant) -> Stamp {
-        let mut told = self.term.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut told = self.term.lock();
         match *told {
             Some(told) if told.term >= term => told.at(now),
             _ => {

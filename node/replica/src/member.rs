@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use coffer_keyring::{ClusterId, Keyring, MemberId};
@@ -16,6 +16,7 @@ use coffer_proto::internal::v1 as pb;
 use coffer_proto::wire::MAX_CLIENT_MESSAGE_BYTES;
 use coffer_storage::raft::{Raft, wire};
 use coffer_storage::{Engine, FEATURE, LogStore};
+use parking_lot::{Mutex, RwLock};
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 use tonic::transport::Channel;
@@ -116,7 +117,7 @@ impl Member {
 
     /// The page that explains what is wrong with a member that serves; `None` in health.
     pub fn concern_help(&self) -> Option<HelpCode> {
-        self.concerns.lock().unwrap_or_else(PoisonError::into_inner).help()
+        self.concerns.lock().help()
     }
 
     /// Follows the state.
@@ -129,7 +130,7 @@ impl Member {
     /// # Errors
     /// The member is not in the state Serving.
     pub fn serving(&self) -> Result<Arc<Serving>, NotServing> {
-        let serving = self.serving.read().unwrap_or_else(PoisonError::into_inner).clone();
+        let serving = self.serving.read().clone();
         serving.ok_or_else(|| {
             let Condition { state, reason } = self.condition();
             NotServing { state, reason }
@@ -230,13 +231,13 @@ impl Member {
 
     /// What a person should read.
     pub fn warnings(&self) -> Vec<String> {
-        self.warnings.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.warnings.read().clone()
     }
 
     /// Adds a warning, once.
     pub fn warn(&self, warning: impl Into<String>) {
         let warning = warning.into();
-        let mut warnings = self.warnings.write().unwrap_or_else(PoisonError::into_inner);
+        let mut warnings = self.warnings.write();
         if !warnings.contains(&warning) {
             warnings.push(warning);
         }
@@ -244,7 +245,7 @@ impl Member {
 
     /// Removes a warning that no longer holds.
     pub fn withdraw_warning(&self, warning: &str) {
-        self.warnings.write().unwrap_or_else(PoisonError::into_inner).retain(|known| known != warning);
+        self.warnings.write().retain(|known| known != warning);
     }
 
     /// Goes to a state that has no data to answer from; answers whether that, or its reason, is new. Nothing follows Stopping.
@@ -256,7 +257,7 @@ impl Member {
             tracing::info!(state = %next.state, reason = %next.reason, "state");
         }
         if state == MemberState::Stopping {
-            drop(self.serving.write().unwrap_or_else(PoisonError::into_inner).take());
+            drop(self.serving.write().take());
         }
         changed
     }
@@ -287,8 +288,8 @@ impl Member {
 
     /// Goes to Serving, unless the member is stopping already.
     pub fn serve(&self, serving: Serving) {
-        let mut place = self.serving.write().unwrap_or_else(PoisonError::into_inner);
-        let reason = self.concerns.lock().unwrap_or_else(PoisonError::into_inner).text();
+        let mut place = self.serving.write();
+        let reason = self.concerns.lock().text();
         // The lock covers both, so that a concurrent shutdown finds what it must remove.
         if self.replace(Condition { state: MemberState::Serving, reason }) {
             *place = Some(Arc::new(serving));
@@ -299,7 +300,7 @@ impl Member {
 
     /// Sets a concern, or with `None` clears it. It is the reason in the state Serving.
     pub fn concern(&self, concern: Concern, text: Option<String>) {
-        let mut concerns = self.concerns.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut concerns = self.concerns.lock();
         if !concerns.set(concern, text) {
             return;
         }

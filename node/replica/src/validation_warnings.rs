@@ -1,12 +1,12 @@
 //! Tells the operator of documents that were written although their collection's validator does not accept them, because it only warns.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::CommandResult;
 use metrics::counter;
+use parking_lot::Mutex;
 
 /// Documents that were written although their validator warns of them.
 pub const VALIDATION_WARNINGS: &str = "coffer_validation_warnings_total";
@@ -53,7 +53,7 @@ pub fn warned(result: &CommandResult) {
         return;
     }
     counter!(VALIDATION_WARNINGS).increment(result.warned);
-    let mut untold = UNTOLD.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut untold = UNTOLD.lock();
     let documents = add(&mut untold, result.database_id, result.warned, Instant::now());
     drop(untold);
     if let Some(documents) = documents {

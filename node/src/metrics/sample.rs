@@ -1,7 +1,6 @@
 //! The gauges, read from the member on each request.
 
 use std::collections::BTreeSet;
-use std::sync::{Mutex, PoisonError};
 
 use coffer_commands::monitor::{DISK_BYTES, FREE_DISK_BYTES};
 use coffer_keys::Keys;
@@ -12,6 +11,7 @@ use coffer_storage::raft::LogId;
 use metrics::gauge;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::{Instant as _, ServerState};
+use parking_lot::Mutex;
 
 /// Every gauge and what it says.
 pub(super) const GAUGES: [(&str, &str); 37] = [
@@ -147,7 +147,7 @@ fn take_kms(keys: &Keys) {
 /// A Region that is no longer probed keeps its series, which must be reset.
 fn forget_regions(known: &[RegionStatus]) {
     static SHOWN: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
-    let mut shown = SHOWN.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut shown = SHOWN.lock();
     let now: BTreeSet<_> = known.iter().map(|known| known.region.clone()).collect();
     for region in shown.difference(&now) {
         for verdict in VERDICTS {

@@ -5,11 +5,12 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::{
-    Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard,
+    Arc,
     atomic::{AtomicBool, AtomicU64, Ordering},
 };
 
 use coffer_keyring::{DatabaseId, KeyOwner, Keyring, planted};
+use parking_lot::{Mutex, MutexGuard, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use tokio::sync::watch;
 
 use super::{
@@ -152,7 +153,7 @@ impl Engine {
 
     /// Applied id and membership.
     pub fn applied_state(&self) -> Applied {
-        self.applied.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.applied.lock().clone()
     }
 
     /// Everything up to this index is in database files; 0 before the first checkpoint.
@@ -214,19 +215,19 @@ impl Engine {
     }
 
     pub(crate) fn databases(&self) -> RwLockReadGuard<'_, Databases> {
-        self.databases.read().unwrap_or_else(PoisonError::into_inner)
+        self.databases.read()
     }
 
     pub(crate) fn databases_mut(&self) -> RwLockWriteGuard<'_, Databases> {
-        self.databases.write().unwrap_or_else(PoisonError::into_inner)
+        self.databases.write()
     }
 
     pub(crate) fn snapshots(&self) -> MutexGuard<'_, ReadSnapshots> {
-        self.snapshots.lock().unwrap_or_else(PoisonError::into_inner)
+        self.snapshots.lock()
     }
 
     pub(crate) fn structure(&self) -> MutexGuard<'_, ()> {
-        self.structure.lock().unwrap_or_else(PoisonError::into_inner)
+        self.structure.lock()
     }
 
     /// Whether rewrites are aborted because the member stops.
@@ -278,7 +279,7 @@ impl Engine {
         slot: &Arc<DatabaseSlot>,
     ) -> Result<Option<Arc<DatabaseInstance>>, StorageError> {
         blocking(|| {
-            let _turn = self.generation_turn.read().unwrap_or_else(PoisonError::into_inner);
+            let _turn = self.generation_turn.read();
             if !self.databases().holds(slot) {
                 return Ok(None);
             }
@@ -296,7 +297,7 @@ impl Engine {
 
     /// Waits until no database is being opened, and prevents further openings.
     pub(crate) fn generation_turn(&self) -> RwLockWriteGuard<'_, ()> {
-        self.generation_turn.write().unwrap_or_else(PoisonError::into_inner)
+        self.generation_turn.write()
     }
 
     pub(crate) fn admin(&self) -> Result<Arc<DatabaseInstance>, StorageError> {
@@ -318,7 +319,7 @@ impl Engine {
 
     /// The published state of an open database.
     pub(crate) fn published(&self, instance: Arc<DatabaseInstance>) -> State {
-        let applied = self.applied.lock().unwrap_or_else(PoisonError::into_inner);
+        let applied = self.applied.lock();
         let (version, index) = (instance.published(), applied.log_id.map_or(0, |id| id.index));
         drop(applied);
         // Planted: data is readable as soon as it is written.
@@ -332,7 +333,7 @@ impl Engine {
 
     /// A snapshot of all databases after the last published entry, or after the earlier one `at`.
     pub fn read_snapshot(&self, at: Option<u64>) -> Arc<ReadSnapshot> {
-        let applied = self.applied.lock().unwrap_or_else(PoisonError::into_inner);
+        let applied = self.applied.lock();
         let index = applied.log_id.map_or(0, |id| id.index).min(at.unwrap_or(u64::MAX));
         self.snapshots().take(index)
     }
@@ -344,7 +345,7 @@ impl Engine {
         membership: Option<StoredMembership>,
         written: &[Arc<DatabaseInstance>],
     ) {
-        let mut applied = self.applied.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut applied = self.applied.lock();
         let replaced: Vec<_> = written.iter().map(|instance| instance.publish()).collect();
         let mut snapshots = self.snapshots();
         written.iter().zip(&replaced).for_each(|(instance, version)| snapshots.keep(instance, version));

@@ -1,7 +1,5 @@
 //! The committed log for backups: the one way to read it, and the hold that keeps it until it is shipped.
 
-use std::sync::PoisonError;
-
 use bytes::Bytes;
 use coffer_proto::internal::v1::{
     ArchivedEntry, ArchivedSection, Command, DroppedDatabase, Effects, Section, command::Action,
@@ -32,13 +30,12 @@ pub struct LogHold {
 impl Engine {
     /// Sets or ends the hold.
     pub fn hold_log(&self, hold: Option<LogHold>) {
-        *self.log_hold.lock().unwrap_or_else(PoisonError::into_inner) = hold;
+        *self.log_hold.lock() = hold;
     }
 
     /// The first entry that must not be purged.
     pub(crate) fn held_from(&self) -> u64 {
-        let Some(LogHold { from, max_bytes }) = *self.log_hold.lock().unwrap_or_else(PoisonError::into_inner)
-        else {
+        let Some(LogHold { from, max_bytes }) = *self.log_hold.lock() else {
             return u64::MAX;
         };
         let held = self.log.bytes_from(from);

@@ -5,11 +5,13 @@
 
 use std::{
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc,
         atomic::{AtomicBool, Ordering},
     },
     time::{Duration, Instant},
 };
+
+use parking_lot::Mutex;
 
 /// How long the log is kept after the last message, for the peer to install the view and request entries.
 const AFTERWARDS: Duration = Duration::from_secs(60);
@@ -45,8 +47,8 @@ impl Sending {
         views.iter().map(|view| view.index).min()
     }
 
-    fn views(&self) -> std::sync::MutexGuard<'_, Vec<SentView>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    fn views(&self) -> parking_lot::MutexGuard<'_, Vec<SentView>> {
+        self.0.lock()
     }
 }
 

@@ -1,6 +1,6 @@
 //! A value that is read from system records, and kept until one of them changes.
 
-use std::sync::{Mutex, PoisonError};
+use parking_lot::Mutex;
 
 use super::Engine;
 use crate::error::StorageError;
@@ -24,7 +24,7 @@ impl<T: Clone> SystemCache<T> {
         engine: &Engine,
         read: impl FnOnce() -> Result<T, StorageError>,
     ) -> Result<T, StorageError> {
-        let cached = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let cached = || self.0.lock();
         let changes = *engine.system_changes.borrow();
         if let Some((_, value)) = cached().as_ref().filter(|(then, _)| *then == changes) {
             return Ok(value.clone());

@@ -7,7 +7,7 @@
 use std::{
     path::Path,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::Duration,
@@ -17,6 +17,7 @@ use bson::Document;
 use coffer_document::{code, decode_stored};
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::{AppliedRecord, CollectionRecord, RetryRecord};
+use parking_lot::Mutex;
 use prost::Message;
 use rocksdb::{DB, FlushOptions, IteratorMode, ReadOptions, WriteBatch, WriteOptions, properties};
 
@@ -245,27 +246,23 @@ impl DatabaseInstance {
 
     /// The version after the last write, which may not be published yet.
     pub fn written(&self) -> Arc<Version> {
-        self.versions().written.clone()
+        self.versions.lock().written.clone()
     }
 
     /// The version for requests.
     pub fn published(&self) -> Arc<Version> {
-        self.versions().published.clone()
+        self.versions.lock().published.clone()
     }
 
     /// Lets requests read all writes. Returns the replaced version, whose release takes a lock of RocksDB.
     pub fn publish(&self) -> Arc<Version> {
-        let Versions { written, published } = &mut *self.versions();
+        let Versions { written, published } = &mut *self.versions.lock();
         std::mem::replace(published, written.clone())
     }
 
     fn pin_written(&self, catalog: Arc<Catalog>, writes_end: u64) {
         let version = Arc::new(Version { data: Pinned::new(self.db.clone()), catalog, writes_end });
-        let _replaced = std::mem::replace(&mut self.versions().written, version);
-    }
-
-    fn versions(&self) -> MutexGuard<'_, Versions> {
-        self.versions.lock().unwrap_or_else(PoisonError::into_inner)
+        let _replaced = std::mem::replace(&mut self.versions.lock().written, version);
     }
 
     /// How its collections were searched.
@@ -290,7 +287,7 @@ impl DatabaseInstance {
 
     /// The catalog of the published version.
     pub fn catalog(&self) -> Arc<Catalog> {
-        self.versions().published.catalog.clone()
+        self.versions.lock().published.catalog.clone()
     }
 
     /// Writes the effects of the entries up to `log_id`, with the applied record, as one batch and without a WAL.

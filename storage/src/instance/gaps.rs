@@ -6,10 +6,9 @@
 //! Invariant: no write after the version `since` of a gap has put a key into it. So if it was seen empty in that version,
 //! it is empty in all later ones. Versions are named by their `writes_end`.
 
-use std::{
-    ops::{Range, RangeInclusive},
-    sync::{Mutex, MutexGuard, PoisonError},
-};
+use std::ops::{Range, RangeInclusive};
+
+use parking_lot::Mutex;
 
 /// Each costs every write batch a search among its keys. The oldest are forgotten.
 const MAX_GAPS: usize = 32;
@@ -37,7 +36,7 @@ struct Gap {
 impl Gaps {
     /// Before the write of `version`. `put_in` gives the first and the last key that it puts into a range.
     pub fn announce<'k>(&self, version: u64, put_in: impl Fn(&Keys) -> Option<RangeInclusive<&'k [u8]>>) {
-        let known = &mut *self.known();
+        let known = &mut *self.0.lock();
         known.newest = version;
         let mut behind = Vec::new();
         for gap in &mut known.gaps {
@@ -53,7 +52,7 @@ impl Gaps {
 
     /// Notes that `version` has nothing in `keys`.
     pub fn note(&self, keys: Keys, version: u64) {
-        let known = &mut *self.known();
+        let known = &mut *self.0.lock();
         let is_within = |gap: &Gap, keys: &Keys| keys.start <= gap.keys.start && gap.keys.end <= keys.end;
         let is_newest = version == known.newest;
         let watched = known
@@ -77,13 +76,9 @@ impl Gaps {
     pub fn within(&self, keys: &Keys, version: u64) -> Vec<Keys> {
         let is_valid = |gap: &&Gap| gap.is_empty && gap.since <= version && overlap(&gap.keys, keys);
         let mut gaps: Vec<Keys> =
-            self.known().gaps.iter().filter(is_valid).map(|gap| gap.keys.clone()).collect();
+            self.0.lock().gaps.iter().filter(is_valid).map(|gap| gap.keys.clone()).collect();
         gaps.sort_by(|a, b| a.start.cmp(&b.start));
         gaps
-    }
-
-    fn known(&self) -> MutexGuard<'_, Known> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

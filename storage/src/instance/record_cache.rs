@@ -7,11 +7,12 @@
 use std::{
     hash::{BuildHasher, RandomState},
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicU64, Ordering},
     },
 };
 
+use parking_lot::{Mutex, MutexGuard};
 use quick_cache::{Weighter, unsync::Cache};
 
 use super::{Changes, Key};
@@ -77,7 +78,7 @@ impl RecordCache {
 
     /// The memory in use.
     pub fn bytes(&self) -> usize {
-        let weight = |shard: &Mutex<Shard>| shard.lock().unwrap_or_else(PoisonError::into_inner).weight();
+        let weight = |shard: &Mutex<Shard>| shard.lock().weight();
         self.shards.iter().map(weight).sum::<u64>() as usize
     }
 }
@@ -156,7 +157,7 @@ impl CachedRecords {
 
     fn locate(&self, key: &[u8]) -> (u64, MutexGuard<'_, Shard>) {
         let hash = self.cache.hasher.hash_one((self.owner, key));
-        (hash, self.cache.shards[hash as usize % SHARDS].lock().unwrap_or_else(PoisonError::into_inner))
+        (hash, self.cache.shards[hash as usize % SHARDS].lock())
     }
 
     fn group(&self, hash: u64) -> &AtomicU64 {

@@ -1,9 +1,8 @@
 //! How the documents of each collection were found, on this member and since its database was opened.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, PoisonError, RwLock},
-};
+use std::{collections::BTreeMap, sync::Arc};
+
+use parking_lot::RwLock;
 
 use super::{CollectionId, catalog::IndexUsage};
 
@@ -23,14 +22,12 @@ pub struct Usage(RwLock<BTreeMap<CollectionId, Arc<CollectionUsage>>>);
 impl Usage {
     /// Those of an existing collection.
     pub fn of(&self, collection: CollectionId) -> Arc<CollectionUsage> {
-        let known = self.0.read().unwrap_or_else(PoisonError::into_inner).get(&collection).cloned();
-        known.unwrap_or_else(|| {
-            self.0.write().unwrap_or_else(PoisonError::into_inner).entry(collection).or_default().clone()
-        })
+        let known = self.0.read().get(&collection).cloned();
+        known.unwrap_or_else(|| self.0.write().entry(collection).or_default().clone())
     }
 
     /// Forgets a dropped collection.
     pub fn forget(&self, collection: CollectionId) {
-        self.0.write().unwrap_or_else(PoisonError::into_inner).remove(&collection);
+        self.0.write().remove(&collection);
     }
 }

@@ -1,8 +1,9 @@
 //! Writes records to the newest segment, and starts the next one.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use coffer_proto::internal::v1::{LogRecord, StoredEntry, log_record::Change};
+use parking_lot::{Mutex, MutexGuard};
 
 use super::{
     directory::{LogDirectory, Phase},
@@ -26,7 +27,7 @@ impl LogFiles {
     }
 
     pub(super) fn stored(&self) -> MutexGuard<'_, StoredLog> {
-        self.stored.lock().unwrap_or_else(PoisonError::into_inner)
+        self.stored.lock()
     }
 }
 

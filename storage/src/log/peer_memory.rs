@@ -2,10 +2,11 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
 };
 
 use coffer_proto::internal::v1::{PeerRecord, PeerStamp};
+use parking_lot::Mutex;
 
 use super::went_back::{log_order, vote_order};
 use crate::raft_types::wire;
@@ -44,7 +45,7 @@ impl PeerMemory {
 
     /// Records what `member` reported about itself. Written to disk in the background.
     pub fn note(&self, member: u64, stamp: &PeerStamp) {
-        let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.0.lock();
         if !state.stamps.contains_key(&member) && state.stamps.len() >= MAX_PEERS {
             return;
         }
@@ -56,12 +57,12 @@ impl PeerMemory {
 
     /// The highest reported position of `member`.
     pub fn recall(&self, member: u64) -> Option<PeerStamp> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).stamps.get(&member).cloned()
+        self.0.lock().stamps.get(&member).cloned()
     }
 
     /// The feature version that `member` reported; 0 for none.
     pub fn feature(&self, member: u64) -> u32 {
-        let state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let state = self.0.lock();
         let stamp = state.stamps.get(&member).map(|stamp| stamp.feature);
         stamp.or_else(|| state.features.get(&member).copied()).unwrap_or(0)
     }
@@ -69,7 +70,7 @@ impl PeerMemory {
     /// Records the feature version of a member that has reported nothing else, which must not count as a remembered
     /// position.
     pub fn note_feature(&self, member: u64, feature: u32) {
-        let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.0.lock();
         if state.features.len() < MAX_PEERS || state.features.contains_key(&member) {
             state.features.insert(member, feature);
         }
@@ -77,7 +78,7 @@ impl PeerMemory {
 
     /// `member` is shutting down; `incarnation` is the start that ends.
     pub fn note_stopping(&self, member: u64, incarnation: u64) {
-        let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.0.lock();
         if state.stopping.contains_key(&member) || state.stopping.len() < MAX_PEERS {
             let known = state.stopping.entry(member).or_default();
             *known = incarnation.max(*known);
@@ -86,14 +87,14 @@ impl PeerMemory {
 
     /// Whether `member` is shutting down, and was not heard of since a later start.
     pub fn is_stopping(&self, member: u64) -> bool {
-        let state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let state = self.0.lock();
         let heard = state.stamps.get(&member).map_or(0, |stamp| stamp.incarnation);
         state.stopping.get(&member).is_some_and(|stopping| *stopping >= heard)
     }
 
     /// Takes the changes since the last call, as records to write.
     pub(super) fn take_changed(&self) -> Vec<PeerRecord> {
-        let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.0.lock();
         let changed = std::mem::take(&mut state.changed);
         changed
             .into_iter()

@@ -3,11 +3,12 @@
 use std::{
     io,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicBool, AtomicU64, Ordering},
     },
 };
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 
 use super::{
@@ -44,7 +45,7 @@ pub struct SharedLog {
 
 impl SharedLog {
     pub(super) fn state(&self) -> MutexGuard<'_, KnownLog> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// The state, to change it.
@@ -78,15 +79,15 @@ impl SharedLog {
     /// Notes the segments that the durable state does not need. Returns whether there are any.
     pub(super) fn note_unused(&self, newest: u64) -> bool {
         let found = self.files.stored().take_unused(newest);
-        let mut unused = self.unused.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut unused = self.unused.lock();
         unused.extend(found);
         !unused.is_empty()
     }
 
     /// Durably deletes the noted segments, or waits for the thread that does.
     pub(super) fn remove_unused(&self) -> Result<(), StorageError> {
-        let _turn = self.removing.lock().unwrap_or_else(PoisonError::into_inner);
-        let unused = std::mem::take(&mut *self.unused.lock().unwrap_or_else(PoisonError::into_inner));
+        let _turn = self.removing.lock();
+        let unused = std::mem::take(&mut *self.unused.lock());
         unused.iter().try_for_each(|number| self.files.dir.remove(*number, Phase::Closed))?;
         self.files.dir.sync()
     }

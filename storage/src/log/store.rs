@@ -4,7 +4,7 @@ use std::{
     io,
     ops::RangeBounds,
     sync::{
-        Arc, Mutex,
+        Arc,
         atomic::{AtomicBool, AtomicU64, Ordering},
         mpsc,
     },
@@ -15,6 +15,7 @@ use coffer_keyring::{KeyOwner, Keyring};
 use coffer_proto::internal::v1::{
     CheckpointRecord, GenerationCheckpoint, PeerKeys, PeerRecord, log_record::Change,
 };
+use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
 
 use super::{

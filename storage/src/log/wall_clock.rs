@@ -3,9 +3,8 @@
 //! Readers of the log and of events search by time, so times must not go back: not when this member's clock is corrected, and
 //! not when it follows a leader whose clock was ahead.
 
-use std::sync::{Mutex, PoisonError};
-
 use bson::DateTime;
+use parking_lot::Mutex;
 
 /// How long the time stands still at most. A clock that was further ahead was wrong, and would spoil all dates for as long.
 const MAX_HOLD_MS: i64 = 60_000;
@@ -29,7 +28,7 @@ impl WallClock {
 
     /// Takes a time, unless it is a little behind. It is read under the lock, so that a pause can't make it an old one.
     fn follow(&self, time_ms: impl FnOnce() -> i64) -> i64 {
-        let mut latest = self.latest_ms.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut latest = self.latest_ms.lock();
         let time_ms = time_ms();
         if !(0..=MAX_HOLD_MS).contains(&latest.saturating_sub(time_ms)) {
             *latest = time_ms;

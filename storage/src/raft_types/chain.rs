@@ -6,9 +6,10 @@
 //!
 //! Invariant: the proposals of a chain in the log are its first ones, and a broken chain gets no more.
 
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
 use coffer_keyring::planted;
+use parking_lot::{Mutex, MutexGuard};
 
 /// Proposals of which each depends on all before it.
 #[derive(Default)]
@@ -61,7 +62,7 @@ impl Chain {
     }
 
     fn progress(&self) -> MutexGuard<'_, Progress> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

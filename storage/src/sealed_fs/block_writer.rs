@@ -6,9 +6,9 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::{Mutex, PoisonError};
 
 use coffer_disk::{DiskFile, write_full};
+use parking_lot::Mutex;
 
 use super::block_layout::{SEALED_CHUNK_LEN, chunk_aad, chunk_offset};
 use super::cipher::{FileCipher, NONCE_LEN};
@@ -62,10 +62,6 @@ impl BlockWriter {
         Self { file, cipher, path, state: Mutex::new(state) }
     }
 
-    fn lock(&self) -> std::sync::MutexGuard<'_, BlockBuffer> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Encrypts the tail and the `rest` of its chunk at the end of `out`.
     fn seal_tail(&self, state: &mut BlockBuffer, rest: &[u8], last: bool) -> Result<()> {
         let mut nonce = [0u8; NONCE_LEN];
@@ -109,7 +105,7 @@ impl BlockWriter {
 
 impl Writable for BlockWriter {
     fn append(&self, mut data: &[u8]) -> Result<()> {
-        let state = &mut *self.lock();
+        let state = &mut *self.state.lock();
         state.poison.check(&self.path)?;
         let mut first = state.index;
         state.tail_sealed &= data.is_empty();
@@ -133,23 +129,23 @@ impl Writable for BlockWriter {
 
     fn flush(&self) -> Result<()> {
         // The tail is written by sync or close; readers open a block file only after that.
-        self.lock().poison.check(&self.path)
+        self.state.lock().poison.check(&self.path)
     }
 
     fn sync(&self) -> Result<()> {
         {
-            let state = &mut *self.lock();
+            let state = &mut *self.state.lock();
             state.poison.check(&self.path)?;
             self.finish_tail(state)?;
         }
         self.file.sync().map_err(|e| {
-            self.lock().poison.set("sync", &e);
+            self.state.lock().poison.set("sync", &e);
             SealedFsError::io("sync", &self.path, e)
         })
     }
 
     fn close(&self) -> Result<()> {
-        let state = &mut *self.lock();
+        let state = &mut *self.state.lock();
         if state.closed {
             return Ok(());
         }
@@ -161,7 +157,7 @@ impl Writable for BlockWriter {
     }
 
     fn len(&self) -> u64 {
-        let state = self.lock();
+        let state = self.state.lock();
         state.index * CHUNK_LEN as u64 + state.tail.len() as u64
     }
 }

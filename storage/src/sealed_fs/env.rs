@@ -1,10 +1,11 @@
 //! Creates a RocksDB environment for the encrypted file system.
 
 use std::ffi::c_int;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::thread;
 
 use coffer_disk::Disk;
+use parking_lot::Mutex;
 use rocksdb::Env;
 
 use super::adapter::env_over;
@@ -42,7 +43,7 @@ pub fn sealed_env(
 /// New threads inherit the niceness of the one that starts them, which can't take it back.
 fn set_compaction_threads(env: &mut Env, count: c_int) {
     static COUNT: Mutex<c_int> = Mutex::new(0);
-    let mut current = COUNT.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut current = COUNT.lock();
     if std::mem::replace(&mut *current, count) == count {
         return;
     }

@@ -2,9 +2,9 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use coffer_disk::{DiskFile, read_full, write_full};
+use parking_lot::{Mutex, MutexGuard};
 
 use super::error::{Result, SealedFsError};
 use super::file_traits::{Poison, RandomRead, Writable};
@@ -47,7 +47,7 @@ impl PlainWriter {
     }
 
     fn lock(&self) -> MutexGuard<'_, (u64, Poison)> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }
 
@@ -68,7 +68,7 @@ impl Writable for PlainWriter {
     }
 
     fn sync(&self) -> Result<()> {
-        let _turn = self.syncing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _turn = self.syncing.lock();
         self.flush()?;
         self.file.sync().map_err(|e| {
             self.lock().1.set("sync", &e);

@@ -11,9 +11,9 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use coffer_disk::{DiskFile, write_full};
+use parking_lot::{Mutex, MutexGuard};
 
 use super::cipher::FileCipher;
 use super::error::{Result, SealedFsError};
@@ -108,7 +108,7 @@ impl StreamWriter {
     }
 
     fn lock(&self) -> MutexGuard<'_, StreamBuffer> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// Encrypts and writes the buffered frame (or an empty one: a mark).
@@ -171,7 +171,7 @@ impl Writable for StreamWriter {
 
     fn sync(&self) -> Result<()> {
         // One at a time: the system reports a failed sync only once, so a concurrent one could wrongly succeed.
-        let _turn = self.syncing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _turn = self.syncing.lock();
         let end = {
             let state = &mut *self.lock();
             state.poison.check(&self.path)?;

@@ -9,7 +9,9 @@
 //! no longer needed.)
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
+
+use parking_lot::{Mutex, MutexGuard};
 
 use super::error::Result;
 use super::file_traits::Writable;
@@ -34,7 +36,7 @@ impl WalOrder {
     }
 
     fn lock(&self) -> MutexGuard<'_, Vec<Weak<OrderedWal>>> {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
+        self.open.lock()
     }
 
     /// Open WALs older than `wal`.
@@ -70,7 +72,7 @@ impl OrderedWal {
     }
 
     fn sync_if_dirty(&self) -> Result<()> {
-        let _turn = self.syncing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _turn = self.syncing.lock();
         if self.dirty.load(Ordering::Acquire) { self.sync_in_turn() } else { Ok(()) }
     }
 
@@ -94,7 +96,7 @@ impl Writable for Arc<OrderedWal> {
 
     fn sync(&self) -> Result<()> {
         self.sync_older()?;
-        let _turn = self.syncing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _turn = self.syncing.lock();
         self.sync_in_turn()
     }
 

@@ -1,9 +1,10 @@
 //! Runs seeds of the simulations, and checks that they reach the interesting events.
 
-use std::{fmt::Debug, sync::Mutex};
+use std::fmt::Debug;
 
 use coffer_testkit::simulation::{Failure, Stats};
 use coffer_testkit::{SimDisk, seeds};
+use parking_lot::Mutex;
 
 use super::{every_sync, keystore, keystore::keystore_on, replica_set, replica_set::replica_set_on, syncs};
 
@@ -18,9 +19,9 @@ fn all(seeds: impl Iterator<Item = u64> + Debug + Send, run: fn(u64) -> Result<S
         for _ in 0..8 {
             scope.spawn(|| {
                 loop {
-                    let Some(seed) = seeds.lock().unwrap().next() else { return };
+                    let Some(seed) = seeds.lock().next() else { return };
                     match run(seed) {
-                        Ok(stats) => all.lock().unwrap().merge(&stats),
+                        Ok(stats) => all.lock().merge(&stats),
                         Err(failure) => panic!("{failure}\nCOFFER_TEST_SEED={seed}"),
                     }
                 }

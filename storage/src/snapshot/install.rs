@@ -25,10 +25,7 @@ impl Engine {
     pub(crate) fn install(&self, meta: &SnapshotMeta, staged: &StagedGeneration) -> Result<(), StorageError> {
         let _structure = self.structure();
         let last = meta.last_log_id.ok_or_else(|| StorageError::Snapshot("it has no log id".to_owned()))?;
-        let mut guard = staged
-            .keys
-            .lock()
-            .map_err(|_| StorageError::Snapshot("its installation has failed".to_owned()))?;
+        let mut guard = staged.keys.lock();
         let keys =
             guard.as_ref().ok_or_else(|| StorageError::Snapshot("it was installed before".to_owned()))?;
         keys.first().ok_or_else(|| StorageError::Snapshot("it has no databases".to_owned()))?;

@@ -1,12 +1,10 @@
 //! Receives a snapshot into a staging generation, encrypted with this member's keys.
 
-use std::{
-    path::PathBuf,
-    sync::{Arc, Mutex},
-};
+use std::{path::PathBuf, sync::Arc};
 
 use coffer_keyring::{DatabaseId, Generation, StagedKey};
 use coffer_proto::internal::v1::{SnapshotChunk, SnapshotDatabase, SnapshotHeader, SnapshotTrailer};
+use parking_lot::Mutex;
 
 use super::{Snapshot, SnapshotSource, StagedGeneration, digest::DatabaseDigest, entries};
 use crate::{

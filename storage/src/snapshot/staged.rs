@@ -19,7 +19,7 @@ pub struct StagedGeneration {
     /// The position of each database's writes.
     pub(super) databases: Vec<CheckpointDatabase>,
     /// Taken when it is installed.
-    pub(super) keys: std::sync::Mutex<Option<Vec<StagedKey>>>,
+    pub(super) keys: parking_lot::Mutex<Option<Vec<StagedKey>>>,
     /// Released after the files are installed or removed: fields are dropped after `drop` has run.
     pub(super) _place: StagingGuard,
 }

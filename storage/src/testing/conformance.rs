@@ -4,10 +4,7 @@
 //! snapshot in another without a network. The wrapper applies immediately, and transfers views as the network does. The
 //! suite also purges without a checkpoint, so the log is told that everything is in files.
 
-use std::{
-    io,
-    sync::{Arc, Mutex},
-};
+use std::{io, sync::Arc};
 
 use coffer_proto::internal::v1::{CheckpointRecord, RecordLogId, snapshot_message::Body};
 use futures::{Stream, StreamExt};
@@ -16,6 +13,7 @@ use openraft::{
     storage::{EntryResponder, RaftStateMachine},
     testing::log::{StoreBuilder, Suite},
 };
+use parking_lot::Mutex;
 
 use super::TestNode;
 use crate::{
@@ -98,7 +96,7 @@ struct Builder(Mutex<u64>);
 impl StoreBuilder<TypeConfig, LogStore, Bridged, tempfile::TempDir> for Builder {
     async fn build(&self) -> Result<(tempfile::TempDir, LogStore, Bridged), RaftStorageError<TypeConfig>> {
         let dir = tempfile::tempdir().unwrap();
-        let mut id = self.0.lock().unwrap();
+        let mut id = self.0.lock();
         *id += 1;
         let node = TestNode::open(dir.path(), *id);
         node.log.use_checkpoint(&CheckpointRecord {

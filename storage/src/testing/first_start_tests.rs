@@ -3,7 +3,7 @@
 //!
 //! Covers the whole storage: keystore, log, databases. `node/tests/daemon` does the same with the program.
 
-use std::{io::ErrorKind, path::Path, sync::Arc, sync::Mutex};
+use std::{io::ErrorKind, path::Path, sync::Arc};
 
 use bson::doc;
 use coffer_disk::Disk;
@@ -14,6 +14,7 @@ use openraft::{
     EntryPayload,
     storage::{IOFlushed, RaftLogStorage},
 };
+use parking_lot::Mutex;
 
 use super::{
     TestNode,
@@ -122,7 +123,7 @@ fn at_every_operation<T>(
         for _ in 0..8 {
             scope.spawn(|| {
                 loop {
-                    let Some((cut, end)) = cuts.lock().unwrap().next() else { return };
+                    let Some((cut, end)) = cuts.lock().next() else { return };
                     let disk = before.kill();
                     disk.cut_power_at(cut);
                     let done = life(&disk);

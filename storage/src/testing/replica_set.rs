@@ -2,12 +2,7 @@
 //!
 //! Power can be cut for one of them: its unsynced pages are lost in any combination.
 
-use std::{
-    collections::BTreeMap,
-    future::Future,
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{collections::BTreeMap, future::Future, sync::Arc, time::Duration};
 
 use coffer_proto::internal::v1::{Command, CommandResult};
 use coffer_testkit::SimDisk;
@@ -21,6 +16,7 @@ use openraft::{
         TransferLeaderResponse, VoteRequest, VoteResponse,
     },
 };
+use parking_lot::Mutex;
 
 use tokio::{sync::watch, task::JoinHandle};
 
@@ -97,7 +93,7 @@ impl ReplicaSet {
         let network = Factory { from: id, peers: self.peers.clone() };
         let machine = StateMachine::new(node.engine.clone());
         let raft = Raft::new(id, config, network, node.log.clone(), machine).await.unwrap();
-        self.peers.lock().unwrap().insert(id, (raft.clone(), node.engine.clone()));
+        self.peers.lock().insert(id, (raft.clone(), node.engine.clone()));
         self.members.insert(id, Running { node, raft });
     }
 
@@ -137,7 +133,7 @@ impl ReplicaSet {
 
     /// Cuts the power now, and restarts the member with the remaining disk.
     pub async fn restart_after_power_loss(&mut self, id: u64, seed: u64) {
-        self.peers.lock().unwrap().remove(&id);
+        self.peers.lock().remove(&id);
         self.end_maintenance(id).await;
         let found = self.disks[&id].power_loss(seed);
         let Running { node, raft } = self.members.remove(&id).unwrap();
@@ -154,7 +150,7 @@ impl ReplicaSet {
         self.members.values().find_map(|member| {
             let metrics = member.raft.metrics().borrow_watched().clone();
             if member.node.log.failed().borrow().is_some() || metrics.running_state.is_err() {
-                self.peers.lock().unwrap().remove(&metrics.id);
+                self.peers.lock().remove(&metrics.id);
                 return None;
             }
             metrics.current_leader.filter(|leader| *leader == metrics.id)
@@ -243,7 +239,7 @@ struct Link {
 impl Link {
     /// Both ends must be alive: a member without power can't send either.
     fn peer(&self) -> Result<(Raft, Arc<Engine>), Unreachable<TypeConfig>> {
-        let peers = self.peers.lock().unwrap();
+        let peers = self.peers.lock();
         let alive = peers.contains_key(&self.from).then(|| peers.get(&self.to).cloned()).flatten();
         alive.ok_or_else(|| Unreachable::from_string("no power"))
     }

@@ -3,13 +3,14 @@
 use std::{
     collections::BTreeMap,
     sync::{
-        Arc, Mutex,
+        Arc,
         atomic::{AtomicU64, Ordering},
     },
     time::Duration,
 };
 
 use metrics::{Counter, Gauge, Histogram, HistogramFn, Key, KeyName, Metadata, Recorder, SharedString, Unit};
+use parking_lot::Mutex;
 
 use crate::write_stages::{Stage, WRITE_STAGE_SECONDS};
 
@@ -25,20 +26,20 @@ struct Values(Mutex<Vec<f64>>);
 
 impl HistogramFn for Values {
     fn record(&self, value: f64) {
-        self.0.lock().unwrap().push(value);
+        self.0.lock().push(value);
     }
 }
 
 impl SeenMetrics {
     /// A counter.
     pub fn counter(&self, name: &str) -> u64 {
-        self.counters.lock().unwrap().get(name).map_or(0, |counter| counter.load(Ordering::Relaxed))
+        self.counters.lock().get(name).map_or(0, |counter| counter.load(Ordering::Relaxed))
     }
 
     /// All values of a histogram.
     pub fn values(&self, name: &str) -> Vec<f64> {
-        let histogram = self.histograms.lock().unwrap().get(name).cloned();
-        histogram.map_or_else(Vec::new, |values| values.0.lock().unwrap().clone())
+        let histogram = self.histograms.lock().get(name).cloned();
+        histogram.map_or_else(Vec::new, |values| values.0.lock().clone())
     }
 
     /// The number of times that a stage was recorded.
@@ -69,7 +70,7 @@ impl Recorder for SeenMetrics {
     fn describe_histogram(&self, _: KeyName, _: Option<Unit>, _: SharedString) {}
 
     fn register_counter(&self, key: &Key, _: &Metadata<'_>) -> Counter {
-        Counter::from_arc(self.counters.lock().unwrap().entry(name(key)).or_default().clone())
+        Counter::from_arc(self.counters.lock().entry(name(key)).or_default().clone())
     }
 
     fn register_gauge(&self, _: &Key, _: &Metadata<'_>) -> Gauge {
@@ -77,6 +78,6 @@ impl Recorder for SeenMetrics {
     }
 
     fn register_histogram(&self, key: &Key, _: &Metadata<'_>) -> Histogram {
-        Histogram::from_arc(self.histograms.lock().unwrap().entry(name(key)).or_default().clone())
+        Histogram::from_arc(self.histograms.lock().entry(name(key)).or_default().clone())
     }
 }

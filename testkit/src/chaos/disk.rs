@@ -2,8 +2,10 @@
 
 use std::io;
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+
+use parking_lot::{Mutex, MutexGuard, RwLock};
 
 use super::control::kill_self;
 use super::disk_faults::{DiskFaults, Operation};
@@ -54,12 +56,12 @@ impl ChaosDisk {
 
     /// What is wrong with it.
     pub fn faults(&self) -> DiskFaults {
-        self.0.faults.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.0.faults.read().clone()
     }
 
     /// Changes the active faults.
     pub fn set_faults(&self, change: impl FnOnce(&mut DiskFaults)) {
-        change(&mut self.0.faults.write().unwrap_or_else(PoisonError::into_inner));
+        change(&mut self.0.faults.write());
     }
 
     /// Number of operations that failed because of a fault.
@@ -87,8 +89,8 @@ impl ChaosDisk {
                 std::thread::park();
             }
         }
-        let dice = || self.0.dice.lock().unwrap_or_else(PoisonError::into_inner).below(100);
-        let faults = self.0.faults.read().unwrap_or_else(PoisonError::into_inner);
+        let dice = || self.0.dice.lock().below(100);
+        let faults = self.0.faults.read();
         faults.strike(operation, path, dice).inspect_err(|_| {
             self.0.struck.fetch_add(1, Ordering::Relaxed);
         })
@@ -96,7 +98,7 @@ impl ChaosDisk {
 
     /// Whether to write only a part.
     pub(super) fn shortens(&self) -> bool {
-        self.faults().short_writes && self.0.dice.lock().unwrap_or_else(PoisonError::into_inner).chance(50)
+        self.faults().short_writes && self.0.dice.lock().chance(50)
     }
 
     /// The duration of a sync on a slow disk.
@@ -111,7 +113,7 @@ impl ChaosDisk {
 
     /// Locks the journal. It must be held from before a change of the disk until the change is recorded.
     pub(super) fn recorder(&self) -> io::Result<MutexGuard<'_, Recorder>> {
-        let recorder = self.0.recorder.lock().unwrap_or_else(PoisonError::into_inner);
+        let recorder = self.0.recorder.lock();
         self.check_power()?;
         Ok(recorder)
     }

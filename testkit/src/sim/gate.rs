@@ -2,11 +2,12 @@
 
 use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Condvar, Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::{Condvar, Mutex};
+
 /// How often a blocked sync checks whether the power is off.
-const LOOK: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Closed for logs whose path contains a text, or open. Other files pass, because RocksDB syncs them on
 /// threads shared by all databases of the process.
@@ -19,11 +20,11 @@ pub(super) struct Gate {
 
 impl Gate {
     pub(super) fn close(&self, path_contains: &str) {
-        *self.closed_for.lock().unwrap_or_else(PoisonError::into_inner) = Some(path_contains.to_owned());
+        *self.closed_for.lock() = Some(path_contains.to_owned());
     }
 
     pub(super) fn open(&self) {
-        *self.closed_for.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        *self.closed_for.lock() = None;
         self.opened.notify_all();
     }
 
@@ -34,7 +35,7 @@ impl Gate {
 
     /// Blocks while it is closed for `path` and `powered` returns true.
     pub(super) fn pass(&self, path: &Path, powered: impl Fn() -> bool) {
-        let mut closed_for = self.closed_for.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut closed_for = self.closed_for.lock();
         let path = path.to_string_lossy();
         let held = |part: &String| path.contains(part.as_str()) && path.ends_with(".log");
         let is_held = |closed_for: &Option<String>| closed_for.as_ref().is_some_and(held) && powered();
@@ -43,7 +44,7 @@ impl Gate {
         }
         self.waiting.fetch_add(1, Ordering::Relaxed);
         while is_held(&closed_for) {
-            closed_for = self.opened.wait_timeout(closed_for, LOOK).unwrap_or_else(PoisonError::into_inner).0;
+            self.opened.wait_for(&mut closed_for, POLL_INTERVAL);
         }
         self.waiting.fetch_sub(1, Ordering::Relaxed);
     }

@@ -1,7 +1,8 @@
 //! The current and the durable content of a simulated file.
 
 use std::collections::BTreeSet;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::Dice;
 use crate::power_loss::{self, found_len, found_sectors};
@@ -44,7 +45,7 @@ impl Inode {
     }
 
     pub(super) fn lock(&self) -> MutexGuard<'_, Content> {
-        self.content.lock().unwrap_or_else(PoisonError::into_inner)
+        self.content.lock()
     }
 
     /// Writes at an offset, and extends the file if necessary.

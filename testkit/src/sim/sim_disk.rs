@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Component, Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::{Mutex, MutexGuard};
 
 use super::fault::{Fault, FaultKind, OpKind};
 use super::gate::Gate;
@@ -129,11 +131,11 @@ impl SimDisk {
     /// From now on, also after a power loss, syncs of files and directories whose path contains this report success
     /// without effect, like a drive that lies about its cache.
     pub fn lie_about_syncs(&self, path_contains: &str) {
-        *self.lies.lock().unwrap_or_else(PoisonError::into_inner) = Some(path_contains.to_owned());
+        *self.lies.lock() = Some(path_contains.to_owned());
     }
 
     pub(super) fn lies_about(&self, path: &Path) -> bool {
-        let lies = self.lies.lock().unwrap_or_else(PoisonError::into_inner);
+        let lies = self.lies.lock();
         lies.as_ref().is_some_and(|part| path.to_string_lossy().contains(part.as_str()))
     }
 
@@ -217,7 +219,7 @@ impl SimDisk {
     }
 
     pub(super) fn state(&self) -> MutexGuard<'_, DiskState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// Counts an operation: returns an error if the power is off, otherwise the fault that affects it.

@@ -1,7 +1,7 @@
 //! A replica set of three that only answers calls for its status, and accepts changes of settings.
 
 use std::convert::Infallible;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use coffer_proto::v1::*;
@@ -11,6 +11,7 @@ use hyper::body::Incoming;
 use hyper::server::conn::http2;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo};
+use parking_lot::Mutex;
 use prost::Message;
 use tokio::net::TcpListener;
 
@@ -53,7 +54,7 @@ impl Double {
     }
 
     pub fn with<T>(&self, work: impl FnOnce(&mut Script) -> T) -> T {
-        work(&mut self.script.lock().unwrap())
+        work(&mut self.script.lock())
     }
 
     async fn serve(self: Arc<Self>, listener: TcpListener, id: u64) {

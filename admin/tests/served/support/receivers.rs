@@ -1,10 +1,11 @@
 //! An SMTP server and a webhook receiver, which can be away.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Instant;
 
 use anyhow::{Result, ensure};
 use coffer_cluster_tests::wait_for;
+use parking_lot::Mutex;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 
@@ -58,7 +59,7 @@ impl Receiver {
 
     pub async fn until(&self, what: &str, holds: impl Fn(&Inbox) -> bool) -> Result<Vec<Letter>> {
         let look = async || {
-            let inbox = self.inbox.lock().unwrap();
+            let inbox = self.inbox.lock();
             if holds(&inbox) { Ok(inbox.letters.clone()) } else { Err(format!("{:#?}", inbox.letters)) }
         };
         wait_for(what, super::PATIENCE, look).await
@@ -73,7 +74,7 @@ impl Receiver {
         tokio::spawn(async move {
             let mut hangs_up = false;
             while let Ok((stream, _)) = listener.accept().await {
-                let mut inbox = own.inbox.lock().unwrap();
+                let mut inbox = own.inbox.lock();
                 inbox.refused = inbox.is_away.then(Instant::now);
                 // While it is away, it hangs up and answers with an error in turns.
                 hangs_up = inbox.is_away && !hangs_up;
@@ -90,16 +91,16 @@ impl Receiver {
         loop {
             let (line, mut reply) = (read_until(&mut stream, "\r\n").await?, "250 ok");
             if line.starts_with("EHLO") {
-                self.inbox.lock().unwrap().greeting = line;
+                self.inbox.lock().greeting = line;
             } else if line.starts_with("RCPT") {
-                reply = self.inbox.lock().unwrap().rejections.pop().unwrap_or(reply);
+                reply = self.inbox.lock().rejections.pop().unwrap_or(reply);
             } else if line == "DATA\r\n" {
                 stream.write_all(b"354 go on\r\n").await?;
                 let head = read_until(&mut stream, "\r\n\r\n").await?.replace("\r\n ", " ");
                 // As much of quoted-printable as ASCII needs.
                 let body =
                     read_until(&mut stream, "\r\n.\r\n").await?.replace("=\r\n", "").replace("=3D", "=");
-                self.inbox.lock().unwrap().letters.push(Letter { head, body });
+                self.inbox.lock().letters.push(Letter { head, body });
             }
             stream.write_all(format!("{reply}\r\n").as_bytes()).await?;
         }
@@ -108,7 +109,7 @@ impl Receiver {
     async fn take_request(self: Arc<Self>, mut stream: Stream, is_away: bool) -> Result<()> {
         let mut letter = Letter { head: read_until(&mut stream, "\r\n\r\n").await?, body: String::new() };
         (&mut stream).take(letter.header("content-length").parse()?).read_to_string(&mut letter.body).await?;
-        self.inbox.lock().unwrap().letters.extend((!is_away).then_some(letter));
+        self.inbox.lock().letters.extend((!is_away).then_some(letter));
         Ok(stream
             .write_all(format!("HTTP/1.1 {} \r\n\r\n", if is_away { 503 } else { 204 }).as_bytes())
             .await?)

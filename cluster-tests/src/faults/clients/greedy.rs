@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::ops::RangeInclusive;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
@@ -11,6 +11,7 @@ use async_trait::async_trait;
 use bson::{RawDocument, doc};
 use coffer_tls::{ClientTls, Stream};
 use futures::future::{FutureExt as _, try_join_all};
+use parking_lot::Mutex;
 use rand_chacha::ChaCha8Rng;
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
@@ -62,7 +63,7 @@ impl ClientGreedy {
 
     /// The replies so far.
     pub fn outcomes(&self) -> Outcomes {
-        self.outcomes.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.outcomes.lock().clone()
     }
 
     /// Ends the requests, and drops the roles.
@@ -155,7 +156,7 @@ impl Client {
     }
 
     fn count(&self, kind: &str, code: i32) {
-        let mut outcomes = self.outcomes.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut outcomes = self.outcomes.lock();
         *outcomes.entry(kind.to_owned()).or_default().entry(code).or_default() += 1;
     }
 }

@@ -1,11 +1,11 @@
 //! Snapshot reads of the database that is dropped, and their repetitions on any member.
 
 use std::collections::VecDeque;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use anyhow::Context as _;
 use bson::{Document, Timestamp, doc};
+use parking_lot::Mutex;
 use rand::seq::IteratorRandom as _;
 use rand_chacha::ChaCha8Rng;
 use tokio::time::timeout;
@@ -42,7 +42,7 @@ impl Snapshots {
             return None;
         };
         process.ok(Value::list([Value::Int(index_of(time)), ids(&reply)]));
-        let mut times = self.times();
+        let mut times = self.0.lock();
         times.truncate(KEPT - 1);
         times.push_front(time);
         Some(time)
@@ -55,12 +55,8 @@ impl Snapshots {
         process: &mut Process,
         rng: &mut ChaCha8Rng,
     ) -> Option<bool> {
-        let time = self.times().iter().copied().choose(rng)?;
+        let time = self.0.lock().iter().copied().choose(rng)?;
         Some(read_at(context, process, time, rng).await)
-    }
-
-    fn times(&self) -> MutexGuard<'_, VecDeque<Timestamp>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

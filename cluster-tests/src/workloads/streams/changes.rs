@@ -1,10 +1,9 @@
 //! The changes that clients make. Each has a unique number that its event reveals, and each that is acknowledged has
 //! changed a document.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
 use bson::{Document, doc};
 use coffer_client::{Collection, Error, UpdateOptions, WriteModel};
+use parking_lot::{Mutex, MutexGuard};
 use rand::RngExt as _;
 use rand::seq::IndexedRandom as _;
 use rand_chacha::ChaCha8Rng;
@@ -137,6 +136,6 @@ impl Changes {
     }
 
     fn existing(&self, database: i64) -> MutexGuard<'_, Existing> {
-        self.existing[database as usize].lock().unwrap_or_else(PoisonError::into_inner)
+        self.existing[database as usize].lock()
     }
 }

@@ -3,12 +3,13 @@
 //! The SDK corrects the time in its signatures, so a wrong clock causes no errors. The offset is derived from the dates
 //! of all responses.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use aws_sdk_kms::config::interceptors::BeforeDeserializationInterceptorContextRef;
 use aws_sdk_kms::config::{ConfigBag, Intercept, RuntimeComponents};
 use aws_smithy_runtime_api::box_error::BoxError;
+use parking_lot::Mutex;
 
 use super::translate::clock_skew;
 
@@ -19,7 +20,7 @@ pub(super) struct Clock(Arc<Mutex<Option<Duration>>>);
 impl Clock {
     /// The difference at the last answer with a date.
     pub(super) fn skew(&self) -> Option<Duration> {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.0.lock()
     }
 }
 
@@ -35,7 +36,7 @@ impl Intercept for Clock {
         _config: &mut ConfigBag,
     ) -> Result<(), BoxError> {
         if let Some(skew) = clock_skew(context.response()) {
-            *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(skew);
+            *self.0.lock() = Some(skew);
         }
         Ok(())
     }

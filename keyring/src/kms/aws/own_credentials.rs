@@ -7,12 +7,13 @@
 //!   probe, so that changes of files and trust policies are detected.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use aws_credential_types::Credentials;
 use aws_credential_types::provider::error::CredentialsError;
 use aws_credential_types::provider::{ProvideCredentials, SharedCredentialsProvider};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
@@ -214,7 +215,7 @@ impl OwnCredentials {
     }
 
     fn state(&self) -> MutexGuard<'_, CredentialCache> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }
 
@@ -234,7 +235,7 @@ struct Asked {
 
 impl Asked {
     fn end(self, found: Result<(Credentials, bool), KmsError>) -> Result<Credentials, KmsError> {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
         match found {
             Ok((credentials, kept)) => {
                 state.failed.remove(&self.about);
@@ -252,7 +253,7 @@ impl Asked {
 
 impl Drop for Asked {
     fn drop(&mut self) {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner).asking.remove(&self.about);
+        self.state.lock().asking.remove(&self.about);
     }
 }
 

@@ -5,7 +5,7 @@
 //! - Every call is one attempt with a time limit; the caller retries. Only new credentials get a second one.
 
 use std::error::Error;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use aws_sdk_s3::Client;
@@ -18,6 +18,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::{Bytes, BytesMut};
 use md5::{Digest, Md5};
+use parking_lot::Mutex;
 
 use super::credentials::CredentialStore;
 use super::own_credentials::Base;
@@ -371,7 +372,7 @@ impl Bucket {
 
     /// True once in `period`.
     fn is_time_to_read(&self, period: Duration) -> bool {
-        let mut read = self.read.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut read = self.read.lock();
         let is_due = read.elapsed() >= period;
         if is_due {
             *read = Instant::now();

@@ -66,7 +66,7 @@ struct Issued {
 #[derive(Default)]
 pub(crate) struct Challenges {
     /// The last two, the newest last.
-    issued: std::sync::Mutex<Vec<Arc<Issued>>>,
+    issued: parking_lot::Mutex<Vec<Arc<Issued>>>,
     /// Held during a call to KMS; contains when the next one may start.
     issuing: Mutex<Option<Instant>>,
     answering: [Mutex<Option<Instant>>; QUEUES],

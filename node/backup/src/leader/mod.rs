@@ -11,7 +11,7 @@ pub(crate) mod survey;
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use coffer_keyring::kms::KeyArn;
@@ -19,6 +19,7 @@ use coffer_keys::rotation::ordered_encryption;
 use coffer_proto::v1::BackupCheck;
 use coffer_replica::{Deadline, LeadershipWatch, ServiceError, Serving, now_ms};
 use metrics::gauge;
+use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio::time::timeout_at;
 

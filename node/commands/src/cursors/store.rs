@@ -1,7 +1,7 @@
 //! The open cursors, by their ids.
 
 use std::collections::HashSet;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use coffer_access::Right;
@@ -9,6 +9,7 @@ use coffer_document::DocumentError;
 use coffer_memory::{Account, Budget};
 use coffer_replica::{GivenUp, Refusal, RefusalKind, ServiceError};
 use coffer_storage::Engine;
+use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
@@ -285,7 +286,7 @@ impl Cursors {
     }
 
     fn locked<T>(&self, work: impl FnOnce(&mut Open) -> T) -> (T, Vec<Slot>) {
-        let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut open = self.open.lock();
         let result = work(&mut open);
         self.memory.set(open.held_bytes);
         (result, std::mem::take(&mut open.gone))

@@ -3,7 +3,6 @@
 //! They wait in the leader's memory, apart for each login.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use bson::doc;
@@ -12,6 +11,7 @@ use coffer_access::manage::{Change, Replaced, Restored};
 use coffer_access::{Resource, Right};
 use coffer_document::decode_document;
 use coffer_replica::{Refusal, ServiceError, refuse_unless_leader};
+use parking_lot::{Mutex, MutexGuard};
 
 use super::{SCHEMA_PARAMETER, SCHEMA_VERSION};
 use crate::arguments::Arguments;
@@ -47,7 +47,7 @@ struct Staged {
 }
 
 fn staged(call: &Call) -> MutexGuard<'_, Staged> {
-    let mut staged = call.context.staged_users.0.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut staged = call.context.staged_users.0.lock();
     staged.collections.retain(|_, (since, _)| since.elapsed() < LIFETIME);
     staged
 }

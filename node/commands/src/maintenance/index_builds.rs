@@ -1,9 +1,9 @@
 //! What is known of builds besides the data: who waits for one, and why one has failed.
 
 use std::collections::VecDeque;
-use std::sync::{Mutex, PoisonError};
 
 use coffer_proto::internal::v1::{CommandError, CommandResult};
+use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 
 /// Number of failed builds to remember for waiting clients: more than can usually be waited for at once.
@@ -43,7 +43,7 @@ impl IndexBuilds {
     /// Notes what a stretch gave.
     pub(super) fn note(&self, result: CommandResult) {
         if let (Some(error), Some(indexes)) = (result.error, result.indexes) {
-            let mut failed = self.failed.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut failed = self.failed.lock();
             if failed.len() == MAX_FAILED {
                 failed.pop_front();
             }
@@ -54,7 +54,7 @@ impl IndexBuilds {
 
     /// Why a build has failed, where this member has seen it.
     pub(super) fn failure(&self, database: u64, build: u64) -> Option<CommandError> {
-        let failed = self.failed.lock().unwrap_or_else(PoisonError::into_inner);
+        let failed = self.failed.lock();
         failed.iter().find(|(id, _)| *id == (database, build)).map(|(_, error)| error.clone())
     }
 }

@@ -11,12 +11,12 @@ mod shape;
 mod shapes;
 
 use std::convert::Infallible;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use coffer_proto::v1::MemberUsage;
 use coffer_storage::Engine;
 use metrics::gauge;
+use parking_lot::{Mutex, MutexGuard};
 
 pub use self::observation::{Observation, Operation};
 pub use self::shape::{Query, stop_after};
@@ -109,7 +109,7 @@ pub async fn work(context: &Context) -> Infallible {
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+    mutex.lock()
 }
 
 #[cfg(test)]

@@ -1,8 +1,8 @@
 //! MongoDB's profiler: the settings of each database, and its `system.profile` on this member.
 
 use std::collections::{HashMap, VecDeque};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Arc, Mutex};
 
 use bson::{Bson, DateTime, Document, doc};
 use bytes::Bytes;
@@ -10,6 +10,7 @@ use coffer_document::{Filter, MAX_NAMESPACE_BYTES, decode_document};
 use coffer_keyring::DatabaseId;
 use coffer_replica::{Refusal, ServiceError};
 use coffer_storage::Engine;
+use parking_lot::Mutex;
 
 use super::lock;
 use super::observation::{Cost, Observation, Operation};

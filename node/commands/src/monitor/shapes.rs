@@ -4,7 +4,6 @@ use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::fmt;
 use std::hash::{BuildHasher, RandomState};
-use std::sync::Mutex;
 use std::time::Duration;
 
 use coffer_access::{Identity, Resource, Right};
@@ -14,6 +13,7 @@ use coffer_proto::v1::{QueriesRequest, QueryShape, ReadConcern};
 use coffer_replica::{Deadline, ServiceError};
 use coffer_storage::Engine;
 use coffer_storage::meter::{AccessPath, PlanSummary};
+use parking_lot::Mutex;
 
 use super::advice::{Adviser, Example, MIN_GAIN};
 use super::observation::{Cost, Operation};

@@ -2,11 +2,12 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use coffer_memory::Consumer;
 use coffer_storage::{Engine, ReadSnapshot};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
@@ -80,6 +81,6 @@ impl KeptSnapshots {
     }
 
     fn kept(&self) -> MutexGuard<'_, BTreeMap<(u64, Consumer), Kept>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }

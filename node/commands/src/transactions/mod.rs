@@ -73,7 +73,7 @@ pub struct Start {
 
 /// See the module.
 pub struct Transactions {
-    sessions: std::sync::Mutex<Sessions>,
+    sessions: parking_lot::Mutex<Sessions>,
     totals: Arc<Totals>,
     started: Notify,
     default_isolation: parameter::Cached,
@@ -235,8 +235,8 @@ impl Transactions {
         ))
     }
 
-    fn sessions(&self) -> std::sync::MutexGuard<'_, Sessions> {
-        self.sessions.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+    fn sessions(&self) -> parking_lot::MutexGuard<'_, Sessions> {
+        self.sessions.lock()
     }
 }
 

@@ -1,12 +1,13 @@
 //! One transaction of a session, from its start to its end.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use coffer_replica::{Refusal, RetryToken, ServiceError};
 use coffer_storage::transaction::{Isolation, Transaction};
 use metrics::counter;
+use parking_lot::{Mutex, MutexGuard};
 
 use super::totals::{Resource, Share, Totals};
 use super::{Start, TRANSACTIONS_ABORTED, TRANSACTIONS_COMMITTED, no_such_transaction, too_old, unknown};
@@ -216,7 +217,7 @@ impl SessionTransaction {
     }
 
     fn progress(&self) -> MutexGuard<'_, Progress> {
-        self.progress.lock().unwrap_or_else(PoisonError::into_inner)
+        self.progress.lock()
     }
 }
 

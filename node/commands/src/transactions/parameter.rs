@@ -1,10 +1,9 @@
 //! The parameter of the replica set that is the lowest isolation of all transactions.
 
-use std::sync::{Mutex, PoisonError};
-
 use coffer_replica::{ServiceError, Serving};
 use coffer_storage::transaction::Isolation;
 use coffer_storage::{StorageError, SystemKind, blocking};
+use parking_lot::Mutex;
 
 /// The name of the parameter, and the id of its record, whose value is the name of the level.
 pub const ISOLATION_PARAMETER: &str = "transactionIsolation";
@@ -23,7 +22,7 @@ pub(super) struct Cached(Mutex<Option<(u64, Isolation)>>);
 
 impl Cached {
     pub(super) fn get(&self, serving: &Serving) -> Result<Isolation, ServiceError> {
-        let cached = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let cached = || self.0.lock();
         let changes = *serving.engine.system_changes().borrow();
         if let Some((_, isolation)) = cached().filter(|(then, _)| *then == changes) {
             return Ok(isolation);

@@ -1,10 +1,11 @@
 //! What all open transactions use, and which of them gives way when that is too much.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
 use coffer_memory::{Account, Budget};
 use coffer_replica::{Limits, Refusal, ServiceError, overloaded};
+use parking_lot::{Mutex, MutexGuard};
 
 use super::open::{Abort, SessionTransaction};
 use crate::cursors::{Client, Group, Ledger};
@@ -78,7 +79,7 @@ impl Totals {
     }
 
     fn ledger(&self, resource: Resource) -> MutexGuard<'_, Ledger<Weak<SessionTransaction>>> {
-        self.ledgers[resource as usize].lock().unwrap_or_else(PoisonError::into_inner)
+        self.ledgers[resource as usize].lock()
     }
 }
 

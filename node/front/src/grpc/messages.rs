@@ -5,7 +5,7 @@
 
 use std::convert::Infallible;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
@@ -16,6 +16,7 @@ use futures::future::BoxFuture;
 use http::{Request, Response};
 use http_body::{Frame, SizeHint};
 use http_body_util::BodyExt as _;
+use parking_lot::Mutex;
 use tokio::time::{Sleep, sleep};
 use tonic::Status;
 use tonic::body::Body;
@@ -83,7 +84,7 @@ struct Receiving {
 impl Receiving {
     fn take_room(&mut self, bytes: usize) -> Result<(), ServiceError> {
         let more = self.room.try_take(self.consumer, bytes).ok_or_else(|| overloaded("large_requests"))?;
-        match &mut *self.taken.lock().unwrap_or_else(PoisonError::into_inner) {
+        match &mut *self.taken.lock() {
             Some(taken) => taken.merge(more),
             none => *none = Some(more),
         }

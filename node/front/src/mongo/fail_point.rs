@@ -3,7 +3,6 @@
 //! Source: "Server Fail Points" in the drivers' unified test format, and the answers of a server.
 
 use std::io;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bson::raw::RawBsonRef;
@@ -14,6 +13,7 @@ use coffer_commands::{Caller, Context, Reply};
 use coffer_document::decode_document;
 use coffer_replica::{Refusal, ServiceError};
 use coffer_wire::Request;
+use parking_lot::{Mutex, MutexGuard};
 
 use super::execute::argument;
 use super::forward::execute_or_forward;
@@ -170,5 +170,5 @@ fn number(document: &Document, field: &str) -> Option<i64> {
 }
 
 fn fail_point() -> MutexGuard<'static, FailPoint> {
-    FAIL_POINT.lock().unwrap_or_else(PoisonError::into_inner)
+    FAIL_POINT.lock()
 }

@@ -1,11 +1,10 @@
 //! The alerts of this member, for everybody in it.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
 use coffer_proto::help::find;
 use coffer_proto::internal::v1::AlertRecord;
 use coffer_replica::now_ms;
 use metrics::counter;
+use parking_lot::{Mutex, MutexGuard};
 
 use super::{AlertBook, AlertKind, NewAlert, Transition};
 
@@ -109,7 +108,7 @@ impl Alerts {
 
     fn book(&self) -> MutexGuard<'_, AlertBook> {
         // Every change of the book is whole, so a panic elsewhere harms nothing.
-        self.book.lock().unwrap_or_else(PoisonError::into_inner)
+        self.book.lock()
     }
 }
 

@@ -1,9 +1,10 @@
 //! What happens to the customer's key, in the audit log.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
 use coffer_keyring::audit::{AuditAction, AuditEvent};
+use parking_lot::Mutex;
 
 use super::Audit;
 use crate::cmk::{KeyAccess, KeyEvent, KeyObserver};
@@ -46,7 +47,7 @@ impl KeyNews {
             }
             KeyEvent::Told { by, region, confirmed } => {
                 let region = region.to_string();
-                let from = self.verdicts().get(&region).copied().unwrap_or("unknown").to_owned();
+                let from = self.verdicts.lock().get(&region).copied().unwrap_or("unknown").to_owned();
                 let code = if *confirmed { "confirmed" } else { "not confirmed" }.to_owned();
                 AuditEvent::new(AuditAction::VerdictChanged { region, from, to: "denied".to_owned(), code })
                     .by(format!("member {by}"))
@@ -75,11 +76,7 @@ impl KeyNews {
 
     /// Takes a verdict in; returns the one before it.
     fn replace(&self, region: &str, verdict: &'static str) -> String {
-        self.verdicts().insert(region.to_owned(), verdict).unwrap_or("unknown").to_owned()
-    }
-
-    fn verdicts(&self) -> MutexGuard<'_, BTreeMap<String, &'static str>> {
-        self.verdicts.lock().unwrap_or_else(PoisonError::into_inner)
+        self.verdicts.lock().insert(region.to_owned(), verdict).unwrap_or("unknown").to_owned()
     }
 }
 

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use coffer_keyring::kms::{Finding, KeyArn, Kms, MultiRegion, Region, help_codes};
 use coffer_keyring::verdict::{Alert, ChangeRefused, KeyStoreRule, WatchedKey};
 use coffer_keyring::{MemberId, WrapInfo};
 use coffer_proto::internal::v1::SettingsRecord;
+use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
 
 use super::absent::AbsentKms;
@@ -119,14 +120,15 @@ impl KeyAccess {
         match choice.read::<RegionChoice>() {
             Ok(Some(kept)) => {
                 tracing::warn!(region = %kept.region, since = %kept.since, "an operator has overridden the Region of this member");
-                self.write().choice = Some(kept);
+                self.state.write().choice = Some(kept);
             }
             Ok(None) => {}
             Err(error) => {
                 tracing::error!(%error, path = %choice.path().display(), "can't read the Region override");
             }
         }
-        *self.files() = Some(Files { denied: DeniedFile::open(dir), silent: SilentFile::open(dir), choice });
+        *self.files.lock() =
+            Some(Files { denied: DeniedFile::open(dir), silent: SilentFile::open(dir), choice });
     }
 
     /// The configuration of this member alone: provider, endpoints, timeouts.
@@ -136,7 +138,8 @@ impl KeyAccess {
 
     /// Whether public addresses of KMS and STS are refused now.
     pub fn private_network_active(&self) -> bool {
-        let required = self.config.require_private_network || self.read().kms_of.require_private_network;
+        let required =
+            self.config.require_private_network || self.state.read().kms_of.require_private_network;
         self.config.provider == Provider::Aws && required
     }
 
@@ -154,22 +157,22 @@ impl KeyAccess {
 
     /// The KMS client with the credentials of the current settings. Get a new one for each operation.
     pub fn kms(&self) -> Arc<dyn Kms> {
-        self.read().kms.clone()
+        self.state.read().kms.clone()
     }
 
     /// The settings in force here; version 0 are those of the configuration.
     pub fn settings(&self) -> Arc<SettingsRecord> {
-        self.read().settings.clone()
+        self.state.read().settings.clone()
     }
 
     /// The key that the settings name; `None` with encryption off, where none needs to be named.
     pub fn cmk(&self) -> Option<KeyArn> {
-        settings_key(&self.read().settings)
+        settings_key(&self.state.read().settings)
     }
 
     /// The Regions of the settings, home first.
     pub fn regions(&self) -> Vec<Region> {
-        settings_regions(&self.read().settings)
+        settings_regions(&self.state.read().settings)
     }
 
     /// The home Region of the key that wraps this member's master key: while keys are being changed, the old one's.
@@ -179,13 +182,13 @@ impl KeyAccess {
 
     /// The Region that is used now: home, unless this member failed over or an operator chose another one.
     pub fn active_region(&self) -> Option<Region> {
-        let active = self.read().active.clone();
+        let active = self.state.read().active.clone();
         active.or_else(|| self.home())
     }
 
     /// Whether a denial waits for its confirmation: it blocks a failover, and every change of Region, key or role.
     pub fn denial_pending(&self) -> bool {
-        self.read().pending.is_some()
+        self.state.read().pending.is_some()
     }
 
     /// Whether Region, key or role may be changed now, with `to` as the Region.
@@ -193,7 +196,7 @@ impl KeyAccess {
     /// # Errors
     /// The reason if not.
     pub fn may_change(&self, to: Option<&Region>) -> Result<(), ChangeRefused> {
-        if let Some(region) = self.read().pending.clone() {
+        if let Some(region) = self.state.read().pending.clone() {
             return Err(ChangeRefused::DenialPending { region });
         }
         match (self.watched(), to) {
@@ -204,12 +207,12 @@ impl KeyAccess {
 
     /// What wraps this member's master key, from the moment that its keystore was read.
     pub fn wrap(&self) -> Option<WrapInfo> {
-        self.read().wrap.clone()
+        self.state.read().wrap.clone()
     }
 
     /// The key that wraps this member's master key, or will, and its Regions.
     pub fn watched(&self) -> Option<WatchedKey> {
-        let state = self.read();
+        let state = self.state.read();
         let set = settings_key(&state.settings);
         let cmk = state.wrap.as_ref().map(|wrap| wrap.cmk.clone()).or_else(|| set.clone())?;
         let mut regions = if set.as_ref().is_some_and(|set| set.is_same_key(&cmk)) {
@@ -231,17 +234,17 @@ impl KeyAccess {
 
     /// The Region that an operator chose for this member.
     pub fn choice(&self) -> Option<RegionChoice> {
-        self.read().choice.clone()
+        self.state.read().choice.clone()
     }
 
     /// Where the key has replicas, where KMS said it.
     pub fn replicas(&self) -> Option<MultiRegion> {
-        self.read().replicas.clone()
+        self.state.read().replicas.clone()
     }
 
     /// Everything that is wrong with the key now.
     pub fn alerts(&self) -> BTreeSet<Alert> {
-        self.read().alerts.clone()
+        self.state.read().alerts.clone()
     }
 
     /// The service as it would be under other settings, to try them. What is in force stays.
@@ -249,7 +252,7 @@ impl KeyAccess {
     /// # Errors
     /// It cannot be set up.
     pub fn provider_for(&self, settings: &SettingsRecord) -> Result<Arc<dyn Kms>, ProviderError> {
-        let state = self.read();
+        let state = self.state.read();
         if same_provider(&state.kms_of, settings) {
             return Ok(state.kms.clone());
         }
@@ -268,7 +271,7 @@ impl KeyAccess {
         }
         let kms = self.provider_for(&settings);
         let (over, kept) = {
-            let mut state = self.write();
+            let mut state = self.state.write();
             if settings.version <= state.settings.version {
                 return Ok(());
             }
@@ -307,7 +310,7 @@ impl KeyAccess {
     /// This member's master key is wrapped by this from now on: its keystore was read, or replaced.
     pub fn rewrapped(&self, wrap: WrapInfo) {
         {
-            let mut state = self.write();
+            let mut state = self.state.write();
             if state.wrap.as_ref() == Some(&wrap) {
                 return;
             }
@@ -346,7 +349,7 @@ impl KeyAccess {
     pub fn choose(&self, region: Option<Region>, by: &str) -> Result<Option<RegionChoice>, String> {
         let version = self.settings().version;
         let choice = region.clone().map(|region| RegionChoice::new(region, version));
-        if let Some(files) = self.files().as_ref() {
+        if let Some(files) = self.files.lock().as_ref() {
             let written = match &choice {
                 // A member that never had its keys keeps nothing on its disk.
                 Some(choice) if files.choice.has_place() => files.choice.replace(choice),
@@ -355,7 +358,7 @@ impl KeyAccess {
             };
             written.map_err(|error| format!("{}: {error}", files.choice.path().display()))?;
         }
-        self.write().choice.clone_from(&choice);
+        self.state.write().choice.clone_from(&choice);
         self.event(&KeyEvent::Chosen { region, by: Some(by.to_owned()) });
         self.changed();
         Ok(choice)
@@ -364,26 +367,26 @@ impl KeyAccess {
     /// An operator confirms `cmk` as the right key for this member's keystore.
     pub fn trust(&self, cmk: KeyArn, by: &str) {
         self.event(&KeyEvent::Trusted { cmk: cmk.to_string(), by: by.to_owned() });
-        self.write().trusted = Some(cmk);
+        self.state.write().trusted = Some(cmk);
         self.changed();
     }
 
     /// The key that an operator said is the right one.
     pub fn trusted(&self) -> Option<KeyArn> {
-        self.read().trusted.clone()
+        self.state.read().trusted.clone()
     }
 
     /// The denials that are remembered from before this start.
     pub fn remembered_denials(&self) -> BTreeSet<Region> {
         let Some(key) = self.watched() else { return BTreeSet::new() };
-        self.files().as_ref().map(|files| files.denied.of(&key.cmk)).unwrap_or_default()
+        self.files.lock().as_ref().map(|files| files.denied.of(&key.cmk)).unwrap_or_default()
     }
 
     /// The denials that a restart must not forget; writes where that is a change.
     pub fn remember_denials(&self, regions: &BTreeSet<Region>) {
-        self.write().pending = regions.first().cloned();
+        self.state.write().pending = regions.first().cloned();
         let Some(key) = self.watched() else { return };
-        if let Some(files) = self.files().as_mut() {
+        if let Some(files) = self.files.lock().as_mut() {
             files.denied.set(&key.cmk, regions);
         }
     }
@@ -391,13 +394,13 @@ impl KeyAccess {
     /// For how long home had been silent, as it was noted before this start.
     pub fn remembered_silence(&self) -> Duration {
         let Some(key) = self.watched() else { return Duration::ZERO };
-        self.files().as_ref().map(|files| files.silent.lasts(&key.cmk, key.home())).unwrap_or_default()
+        self.files.lock().as_ref().map(|files| files.silent.lasts(&key.cmk, key.home())).unwrap_or_default()
     }
 
     /// Notes for how long home has been silent; none: it has answered.
     pub fn remember_silence(&self, lasts: Option<Duration>) {
         let Some(key) = self.watched() else { return };
-        if let Some(files) = self.files().as_mut() {
+        if let Some(files) = self.files.lock().as_mut() {
             files.silent.set(&key.cmk, key.home(), lasts);
         }
     }
@@ -405,7 +408,7 @@ impl KeyAccess {
     /// The Region that is used from now on.
     pub fn use_region(&self, region: &Region) {
         let before = self.active_region();
-        self.write().active = Some(region.clone());
+        self.state.write().active = Some(region.clone());
         if let Some(from) = before.filter(|from| from != region) {
             self.event(&KeyEvent::RegionChanged { from, to: region.clone() });
         }
@@ -413,14 +416,14 @@ impl KeyAccess {
 
     /// What KMS says of the key's replicas.
     pub fn found_replicas(&self, replicas: &MultiRegion) {
-        if self.read().replicas.as_ref() != Some(replicas) {
-            self.write().replicas = Some(replicas.clone());
+        if self.state.read().replicas.as_ref() != Some(replicas) {
+            self.state.write().replicas = Some(replicas.clone());
         }
     }
 
     /// Everything that is wrong with the key now. Whether that is a change.
     pub(super) fn set_alerts(&self, alerts: &BTreeSet<Alert>) -> bool {
-        let mut state = self.write();
+        let mut state = self.state.write();
         let changed = state.alerts != *alerts;
         if changed {
             state.alerts.clone_from(alerts);
@@ -429,7 +432,7 @@ impl KeyAccess {
     }
 
     fn keep_choice(&self, choice: &RegionChoice) {
-        if let Some(files) = self.files().as_ref()
+        if let Some(files) = self.files.lock().as_ref()
             && files.choice.has_place()
             && let Err(error) = files.choice.replace(choice)
         {
@@ -440,7 +443,7 @@ impl KeyAccess {
     fn forget_choice(&self) {
         tracing::info!("the new settings of the replica set end the Region override");
         self.event(&KeyEvent::Chosen { region: None, by: None });
-        if let Some(files) = self.files().as_ref()
+        if let Some(files) = self.files.lock().as_ref()
             && let Err(error) = files.choice.remove()
         {
             tracing::error!(%error, path = %files.choice.path().display(), "can't be removed");
@@ -449,18 +452,6 @@ impl KeyAccess {
 
     fn changed(&self) {
         self.changes.send_modify(|count| *count += 1);
-    }
-
-    fn files(&self) -> MutexGuard<'_, Option<Files>> {
-        self.files.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn read(&self) -> RwLockReadGuard<'_, InForce> {
-        self.state.read().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn write(&self) -> RwLockWriteGuard<'_, InForce> {
-        self.state.write().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

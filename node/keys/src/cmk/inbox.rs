@@ -1,9 +1,9 @@
 //! Messages from peers and operators about the key, for the task that manages it: unsealing, then the monitor.
 
 use std::collections::VecDeque;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use coffer_keyring::kms::Region;
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 /// How many are kept: peers repeat what matters, so the oldest may go.
@@ -34,7 +34,7 @@ struct Words {
 impl Inbox {
     /// Puts a word in. Whether that is news: a peer repeats what matters, and the log need not.
     pub fn put(&self, told: Told) -> bool {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let of_same = |known: &Told| (known.by, &known.region) == (told.by, &told.region);
         let before = state.said.iter().position(of_same).and_then(|at| state.said.remove(at));
         let news = before.as_ref() != Some(&told);
@@ -51,16 +51,12 @@ impl Inbox {
     pub async fn next(&self) -> Told {
         loop {
             let came = self.came.notified();
-            let waiting = self.state().waiting.pop_front();
+            let waiting = self.state.lock().waiting.pop_front();
             if let Some(told) = waiting {
                 return told;
             }
             came.await;
         }
-    }
-
-    fn state(&self) -> MutexGuard<'_, Words> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

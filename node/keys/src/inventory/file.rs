@@ -2,10 +2,10 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
 
 use coffer_disk::machine_disk;
 use coffer_proto::inventory::{FILE, KeyInventory, MAX_FILE_BYTES};
+use parking_lot::Mutex;
 
 pub(super) struct InventoryFile {
     path: PathBuf,
@@ -31,7 +31,7 @@ impl InventoryFile {
 
     /// Writes the list that `latest` returns when it is this caller's turn. Blocks.
     pub(super) fn write(&self, latest: impl FnOnce() -> Option<KeyInventory>) {
-        let mut has_failed = self.has_failed.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut has_failed = self.has_failed.lock();
         let Some(list) = latest() else { return };
         let written = self.replace(&list);
         if let (Err(error), false) = (&written, *has_failed) {

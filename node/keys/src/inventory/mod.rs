@@ -17,9 +17,10 @@ mod describe;
 mod file;
 mod watch;
 
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::OnceLock;
 
 use coffer_proto::inventory::KeyInventory;
+use parking_lot::{Mutex, MutexGuard};
 
 pub use describe::describe_all;
 pub use watch::{report, watch};
@@ -45,6 +46,6 @@ impl Inventory {
     }
 
     fn list(&self) -> MutexGuard<'_, Option<KeyInventory>> {
-        self.list.lock().unwrap_or_else(PoisonError::into_inner)
+        self.list.lock()
     }
 }

@@ -3,9 +3,8 @@
 //! The keystore contains the creation time of each key in seconds of wall clock time. That suffices for rotations by an
 //! earlier process; for this one it is too coarse, and after a clock was set back it would cause repeated rotations.
 
-use std::sync::{Mutex, PoisonError};
-
 use coffer_keyring::KeyVersion;
+use parking_lot::Mutex;
 
 /// The last try of this process, and the master key that it was for.
 #[derive(Debug, Default)]
@@ -24,14 +23,14 @@ impl LogKey {
 
     /// Whether the log needs a new key under the master key of `master`; `is_older` is what the dates of the two say.
     pub(super) fn is_due(&self, master: KeyVersion, is_older: bool) -> bool {
-        match *self.0.lock().unwrap_or_else(PoisonError::into_inner) {
+        match *self.0.lock() {
             Some((tried, made)) if tried == master => !made,
             _ => is_older,
         }
     }
 
     fn note(&self, master: KeyVersion, made: bool) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some((master, made));
+        *self.0.lock() = Some((master, made));
     }
 }
 

@@ -1,10 +1,11 @@
 //! What a member has for key work: its worker, what it remembers as leader, and whether it is to restart.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+use std::sync::Arc;
 
 use coffer_keyring::Keyring;
 use coffer_proto::internal::v1::ShredState;
+use parking_lot::{Mutex, MutexGuard, RwLock};
 use tokio::sync::watch;
 
 use super::log_key::LogKey;
@@ -67,27 +68,27 @@ impl Rotator {
 
     /// What a person should know of the work; empty on a member that does not lead.
     pub fn notices(&self) -> Vec<String> {
-        self.notices.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.notices.read().clone()
     }
 
     /// From now on this member rebuilds its data, and doesn't serve.
     pub fn rebuilds(&self, keyring: &Keyring) {
-        *self.rebuilds.write().unwrap_or_else(PoisonError::into_inner) = Some(keyring.clone());
+        *self.rebuilds.write() = Some(keyring.clone());
     }
 
     /// The data are rebuilt.
     pub fn rebuilt(&self) {
-        *self.rebuilds.write().unwrap_or_else(PoisonError::into_inner) = None;
+        *self.rebuilds.write() = None;
     }
 
     /// The keys of a member that rebuilds its data.
     pub(super) fn rebuilding(&self) -> Option<Keyring> {
-        self.rebuilds.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.rebuilds.read().clone()
     }
 
     /// Of the dropped databases those that were not shredded at the last look and are now, with the index of the drop.
     pub(super) fn newly_shredded(&self, states: &[ShredState]) -> Vec<(u64, u64)> {
-        let mut unshredded = self.unshredded.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut unshredded = self.unshredded.lock();
         let before = std::mem::take(&mut *unshredded);
         unshredded.extend(states.iter().filter(|state| !state.shredded).map(|state| state.database_id));
         let newly = states.iter().filter(|state| state.shredded && before.contains(&state.database_id));
@@ -103,11 +104,11 @@ impl Rotator {
     }
 
     pub(super) fn show(&self, notices: Vec<String>) {
-        *self.notices.write().unwrap_or_else(PoisonError::into_inner) = notices;
+        *self.notices.write() = notices;
     }
 
     pub(super) fn memory(&self) -> MutexGuard<'_, Memory> {
-        self.memory.lock().unwrap_or_else(PoisonError::into_inner)
+        self.memory.lock()
     }
 }
 

@@ -4,7 +4,9 @@
 //! - Orders are refused while an operation is in progress, and once this member is about to restart.
 //! - An order with an older term than the latest known one is refused: its leader has been replaced.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::{Mutex, MutexGuard};
 
 /// Who is at work on this member's keys. Clones share it.
 #[derive(Clone, Debug, Default)]
@@ -71,7 +73,7 @@ impl Worker {
     }
 
     fn state(&self) -> MutexGuard<'_, Shift> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -10,7 +10,7 @@ mod joining;
 
 use std::collections::{HashMap, VecDeque};
 use std::num::NonZero;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use coffer_keyring::DatabaseId;
@@ -22,6 +22,7 @@ use coffer_storage::transaction::Queued as Locked;
 use coffer_storage::write_stages::WriteTrace;
 use coffer_storage::{Engine, StorageError, blocking};
 use openraft::async_runtime::watch::WatchReceiver;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{timeout, timeout_at};
 
@@ -219,7 +220,7 @@ impl Sequencers {
     }
 
     fn queues(&self) -> MutexGuard<'_, HashMap<DatabaseId, mpsc::Sender<Job>>> {
-        self.queues.lock().unwrap_or_else(PoisonError::into_inner)
+        self.queues.lock()
     }
 }
 

@@ -1,12 +1,13 @@
 //! Answers the other members.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use coffer_proto::internal::v1 as pb;
 use coffer_proto::internal::v1::raft_server::Raft as RaftRpc;
 use coffer_storage::raft::TypeConfig;
 use futures::stream::BoxStream;
 use openraft::raft::VoteRequest;
+use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 
@@ -120,7 +121,7 @@ impl RaftRpc for RaftService {
         // old one.
         let cancel = self.member.draining().child_token();
         let previous = {
-            let mut current = self.snapshots.current.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut current = self.snapshots.current.lock();
             std::mem::replace(&mut *current, cancel.clone())
         };
         previous.cancel();

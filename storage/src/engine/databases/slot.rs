@@ -10,13 +10,13 @@
 //! - After it was closed permanently, it is not opened again: its keys may be destroyed, or its directory reused.
 
 use std::sync::{
-    Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard, TryLockError,
-    Weak,
+    Arc, OnceLock, Weak,
     atomic::{AtomicU32, Ordering},
 };
 
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::CheckpointDatabase;
+use parking_lot::{Mutex, MutexGuard, RwLock};
 
 use crate::{
     error::StorageError,
@@ -67,38 +67,34 @@ impl DatabaseSlot {
 
     /// The instance, if it is open.
     pub fn instance(&self) -> Option<Arc<DatabaseInstance>> {
-        self.read().instance.clone()
+        self.state.read().instance.clone()
     }
 
     /// As [`DatabaseSlot::instance`], for uses that keep the database open. Never blocks: returns none while it is
     /// being opened or closed.
     pub fn used_instance(&self) -> Option<Arc<DatabaseInstance>> {
         self.idle_looks.store(0, Ordering::Relaxed);
-        match self.state.try_read() {
-            Ok(state) => state.instance.clone(),
-            Err(TryLockError::Poisoned(state)) => state.into_inner().instance.clone(),
-            Err(TryLockError::WouldBlock) => None,
-        }
+        self.state.try_read()?.instance.clone()
     }
 
     /// Waits for and excludes rewrites of its files. [`DatabaseSlot::close`] cancels a running rewrite.
     pub fn rewrite_turn(&self) -> MutexGuard<'_, ()> {
-        self.rewrite.lock().unwrap_or_else(PoisonError::into_inner)
+        self.rewrite.lock()
     }
 
     /// Its last recorded position.
     pub fn note(&self) -> CheckpointDatabase {
-        self.read().note
+        self.state.read().note
     }
 
     /// Updates the recorded position of an open database.
     pub fn set_note(&self, note: CheckpointDatabase) {
-        self.write().note = note;
+        self.state.write().note = note;
     }
 
     /// Counts a check, and returns their number since the last use; `None` if it is closed.
     pub fn look(&self) -> Option<u32> {
-        self.read().instance.as_ref()?;
+        self.state.read().instance.as_ref()?;
         Some(self.idle_looks.fetch_add(1, Ordering::Relaxed) + 1)
     }
 
@@ -111,7 +107,7 @@ impl DatabaseSlot {
         &self,
         open: impl FnOnce() -> Result<Arc<DatabaseInstance>, StorageError>,
     ) -> Result<Arc<DatabaseInstance>, StorageError> {
-        let mut state = self.write();
+        let mut state = self.state.write();
         if state.is_closed {
             return Err(StorageError::DatabaseNotFound(self.id));
         }
@@ -131,7 +127,7 @@ impl DatabaseSlot {
 
     /// Closes the instance until the next access. Returns false if it is in use, or has changes that `note` lacks.
     pub fn close_idle(&self, note: CheckpointDatabase) -> bool {
-        let mut state = self.write();
+        let mut state = self.state.write();
         let is_free = state.instance.as_ref().is_some_and(|instance| {
             Arc::strong_count(instance) == 1
                 && !instance.is_pinned()
@@ -148,7 +144,7 @@ impl DatabaseSlot {
 
     /// Closes it permanently, without a flush.
     pub fn close(&self) {
-        let mut state = self.write();
+        let mut state = self.state.write();
         state.is_closed = true;
         if let Some(instance) = &state.instance {
             instance.close();
@@ -170,7 +166,7 @@ impl DatabaseSlot {
     /// # Errors
     /// The database is permanently closed.
     pub fn pin(&self, view: &Arc<LatePin>) -> Result<(), StorageError> {
-        let mut state = self.write();
+        let mut state = self.state.write();
         if state.is_closed {
             return Err(StorageError::DatabaseNotFound(self.id));
         }
@@ -182,14 +178,6 @@ impl DatabaseSlot {
                 Ok(())
             }
         }
-    }
-
-    fn read(&self) -> RwLockReadGuard<'_, SlotState> {
-        self.state.read().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn write(&self) -> RwLockWriteGuard<'_, SlotState> {
-        self.state.write().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -6,10 +6,9 @@
 //! Invariant: a listing is read from one state, whose index has every document that matches from the write's start to its
 //! end. It is only a cache: another leader makes its own, from the position of the write.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
 use coffer_document::{Direction, KeyRange, Plan, Scan, Source};
 use coffer_memory::{Account, Budget};
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::{
     engine::state::{CollectionReader, Progress, as_it_is},
@@ -90,7 +89,7 @@ impl Worklist {
     }
 
     pub(super) fn listing(&self) -> MutexGuard<'_, Option<Listing>> {
-        self.listing.lock().unwrap_or_else(PoisonError::into_inner)
+        self.listing.lock()
     }
 
     /// A listing of the documents of `plan` from the record key `from` on, of which nothing is read yet.

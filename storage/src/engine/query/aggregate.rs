@@ -1,8 +1,9 @@
 //! Aggregations.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use coffer_document::{DocumentError, Execution, ExecutionOptions, Pipeline};
+use parking_lot::Mutex;
 
 use super::{
     AggregateQuery,

@@ -1,6 +1,6 @@
 //! Finds and counts documents.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use bson::{Bson, Document, doc};
 use coffer_document::{
@@ -8,6 +8,7 @@ use coffer_document::{
 };
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::CollectionKind;
+use parking_lot::Mutex;
 
 use super::{
     FindQuery,

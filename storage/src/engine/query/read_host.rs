@@ -1,9 +1,10 @@
 //! The store as seen by a pipeline: one snapshot of a database, and disk space.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use bson::{Document, doc};
 use coffer_document::{Hint, Host, Leading, Lent, ScanRows, Sort, Variables};
+use parking_lot::Mutex;
 
 use super::{
     demand::Demand,
@@ -99,7 +100,7 @@ impl Host for ReadHost {
         leading: &Leading,
         variables: &Arc<Variables>,
     ) -> Result<ScanRows<HostRows>, StorageError> {
-        let first = self.first.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let first = self.first.lock().take();
         let filter = leading.filter.with_variables(variables);
         let search = match first {
             Some(FirstScan::Planned(search)) => Some(*search),

@@ -1,11 +1,12 @@
 //! What the leader remembers of an update or a deletion between its windows.
 
 use std::sync::{
-    Arc, Mutex, MutexGuard, PoisonError,
+    Arc,
     atomic::{AtomicBool, Ordering::Relaxed},
 };
 
 use coffer_memory::Budget;
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::{engine::evaluate::Worklist, raft_types::Position};
 
@@ -33,7 +34,7 @@ impl Continuation {
     /// The last pending proposal in the state on which it has passed documents without an entry. If Raft refuses that one, a
     /// match may be among them.
     pub(super) fn basis(&self) -> MutexGuard<'_, Option<Position>> {
-        self.0.basis.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.basis.lock()
     }
 
     /// Whether a search of one state, from start to end, has found nothing.

@@ -3,8 +3,9 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     ops::Range,
-    sync::{Mutex, MutexGuard, PoisonError},
 };
+
+use parking_lot::Mutex;
 
 use crate::instance::Key;
 
@@ -38,7 +39,7 @@ impl ReadSet {
     pub(super) fn note_key(&self, key: &[u8]) {
         match key.strip_prefix(Key::COLLECTIONS) {
             Some(name) => {
-                let mut reads = self.reads();
+                let mut reads = self.0.lock();
                 if reads.collections.insert(String::from_utf8_lossy(name).into_owned()) {
                     reads.name_bytes += name.len();
                 }
@@ -52,7 +53,7 @@ impl ReadSet {
         if ![Key::DOCUMENTS, Key::SEQUENCES, Key::ENTRIES].iter().any(|kind| range.start.starts_with(kind)) {
             return;
         }
-        let mut reads = self.reads();
+        let mut reads = self.0.lock();
         reads.add(range);
         if !reads.is_coarse && (reads.ranges.len() > MAX_RANGES || reads.bytes > MAX_BYTES) {
             (reads.is_coarse, reads.bytes) = (true, 0);
@@ -62,27 +63,23 @@ impl ReadSet {
 
     /// Notes all documents of the database.
     pub fn note_all(&self) {
-        self.reads().ranges.insert(Key::DOCUMENTS.to_vec(), Key::after_prefix(Key::DOCUMENTS));
+        self.0.lock().ranges.insert(Key::DOCUMENTS.to_vec(), Key::after_prefix(Key::DOCUMENTS));
     }
 
     /// The ranges of keys.
     pub fn ranges(&self) -> Vec<Range<Vec<u8>>> {
-        self.reads().ranges.iter().map(|(start, end)| start.clone()..end.clone()).collect()
+        self.0.lock().ranges.iter().map(|(start, end)| start.clone()..end.clone()).collect()
     }
 
     /// The names of the collections, also of those that were not found.
     pub fn collections(&self) -> BTreeSet<String> {
-        self.reads().collections.clone()
+        self.0.lock().collections.clone()
     }
 
     /// About the memory that it needs.
     pub fn memory_bytes(&self) -> usize {
-        let reads = self.reads();
+        let reads = self.0.lock();
         reads.bytes + reads.name_bytes + (reads.ranges.len() + reads.collections.len()) * ENTRY_BYTES
-    }
-
-    fn reads(&self) -> MutexGuard<'_, Reads> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

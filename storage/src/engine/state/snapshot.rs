@@ -7,11 +7,12 @@
 
 use std::{
     collections::{HashMap, VecDeque, hash_map::Entry},
-    sync::{Arc, Mutex, MutexGuard, PoisonError, Weak, atomic::Ordering},
+    sync::{Arc, Weak, atomic::Ordering},
 };
 
 use coffer_document::DocumentError;
 use coffer_keyring::DatabaseId;
+use parking_lot::{Mutex, MutexGuard};
 
 use super::{ReadState, State};
 use crate::{
@@ -136,7 +137,7 @@ impl ReadSnapshot {
     }
 
     fn kept(&self) -> MutexGuard<'_, HashMap<DatabaseId, State>> {
-        self.kept.lock().unwrap_or_else(PoisonError::into_inner)
+        self.kept.lock()
     }
 }
 

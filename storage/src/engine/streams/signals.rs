@@ -6,12 +6,13 @@
 
 use std::{
     collections::{BTreeMap, VecDeque},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
 };
 
 use bson::DateTime;
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::{CollectionRecord, Event, EventKind, Events};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 
 use super::Position;
@@ -195,7 +196,7 @@ impl Signals {
     }
 
     fn table(&self) -> MutexGuard<'_, Table> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -17,7 +17,7 @@ impl ProvideCredentials for Scripted {
     where
         Self: 'a,
     {
-        let (seconds, answer) = self.0.lock().unwrap().pop_front().expect("it is not asked more often");
+        let (seconds, answer) = self.0.lock().pop_front().expect("it is not asked more often");
         future::ProvideCredentials::new(async move {
             tokio::time::sleep(Duration::from_secs(seconds)).await;
             answer.map(credentials).map_err(CredentialsError::not_loaded)

@@ -9,7 +9,9 @@ mod folder;
 mod spilled_file;
 mod spilled_records;
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 
 use crate::{error::StorageError, instance::FixedKey, sealed_fs::direct::Files};
 pub use folder::SpillFolder;
@@ -29,7 +31,7 @@ impl Spill {
 
     /// The encrypted files. They are encrypted even if the databases are not, which avoids a second implementation.
     pub(super) fn files(&self) -> Result<Arc<Files>, StorageError> {
-        let mut files = self.files.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut files = self.files.lock();
         if let Some(files) = &*files {
             return Ok(files.clone());
         }
