@@ -219,7 +219,7 @@ impl Shared {
 
 impl Drop for Shared {
     fn drop(&mut self) {
-        if self.session.get_mut().is_ok_and(|session| session.is_some())
+        if self.session.get_mut().is_some()
             && let Ok(runtime) = tokio::runtime::Handle::try_current()
         {
             let (caller, id) = (self.caller.clone(), std::mem::take(&mut self.id));

@@ -216,7 +216,7 @@ fn another_consumer_gets_its_share_at_once_and_the_next_turn_although_the_queue_
         until_waiting(&budget, 2);
         first.measure(Mode::Limit, || drop(kept));
     });
-    assert_eq!(order.into_inner().unwrap(), ["blog", "shop"]);
+    assert_eq!(order.into_inner(), ["blog", "shop"]);
 }
 
 #[test]

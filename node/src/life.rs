@@ -310,7 +310,7 @@ async fn serve(
             // Half of the time: the rest is for closing. A member whose key was taken away has none for this.
             let until = (Instant::now() + config.stop.close_timeout.0 / 2).into_std();
             let engine = engine.clone();
-            match tokio::task::spawn_blocking(move || engine.last_checkpoint(until)).await {
+            match tokio::task::spawn_blocking(move || engine.databases().last_checkpoint(until)).await {
                 Ok(Ok(_)) => {}
                 Ok(Err(error)) => {
                     tracing::warn!(%error, "the last checkpoint failed; the next start replays the log")
@@ -323,7 +323,7 @@ async fn serve(
         }
         drop(raft);
         let closed = tokio::task::spawn_blocking(move || {
-            engine.close();
+            engine.databases().close();
             log.close()
         });
         match closed.await {

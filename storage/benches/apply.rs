@@ -83,7 +83,7 @@ fn member(form: Form, write_buffer_bytes: usize) -> (Member, DatabaseId) {
 }
 
 fn count(member: &Member, database: DatabaseId) -> u64 {
-    member.engine.count(query(database, doc! {})).expect("a count").0
+    member.engine.queries().count(query(database, doc! {})).expect("a count").0
 }
 
 fn query(database: DatabaseId, filter: Document) -> FindQuery {
@@ -177,7 +177,7 @@ fn reads(c: &mut Criterion) {
 
 /// Runs a find to its end, in batches.
 fn drain(member: &Member, query: FindQuery, expected: u32) {
-    let mut cursor = member.engine.find(query).expect("a find");
+    let mut cursor = member.engine.queries().find(query).expect("a find");
     let mut found = 0;
     loop {
         let batch = black_box(cursor.next_batch(BATCH.0, BATCH.1).expect("a batch"));

@@ -52,11 +52,13 @@ pub mod raft {
 pub use blocking::blocking;
 pub use checkpoint::{Checkpointer, CheckpointerHandle};
 pub use engine::{
-    ADMIN, AggregateQuery, BuildProgress, Cancel, CollectionHash, CollectionStats, CollectionSummary, Cursor,
-    DatabaseLoader, DatabaseStats, DatabaseSummary, Engine, FindQuery, IndexStats, IndexSummary, LogHold,
-    Observer, Operation, ReadSnapshot, ReadState, Restoration, SNAPSHOT_TOO_OLD, Sample, StateHash,
-    SystemKind, SystemRecord, TEMPORARY_PREFIX, TailableCursor, TtlIndex, UNACCEPTED_RESTORE, Verbosity,
-    check_delete, check_update, check_update_and_insert, options_document,
+    ADMIN, AggregateQuery, BuildProgress, Cancel, Catalogs, CollectionHash, CollectionStats,
+    CollectionSummary, Cursor, DatabaseKeyProgress, DatabaseLoader, DatabaseStats, DatabaseSummary,
+    Databases, DropState, Engine, FindQuery, IndexStats, IndexSummary, Integrity, LogArchive, LogHold,
+    Observer, Operation, Queries, ReadSnapshot, ReadState, Restoration, SNAPSHOT_TOO_OLD, Sample, Sessions,
+    StateHash, Statistics, StorageKeys, SystemKind, SystemRecord, SystemRecords, TEMPORARY_PREFIX,
+    TailableCursor, TtlIndex, UNACCEPTED_RESTORE, Verbosity, check_delete, check_update,
+    check_update_and_insert, options_document,
 };
 pub use engine::{sequencer, streams, transaction};
 pub use error::StorageError;
@@ -68,6 +70,6 @@ pub use raft_types::{
     INSERTION_ORDER_FEATURE, PRIVATE_NETWORK_FEATURE, RESTORED_BUCKETS_PREFIX, STATE_FEATURE,
     STREAMS_FEATURE, TRANSACTIONS_FEATURE, USERS_FEATURE, record_of_feature, required_feature,
 };
-pub use rotation::{DatabaseKeyProgress, DropState, rebuild_form, remove_clear_copies};
+pub use rotation::{rebuild_form, remove_clear_copies};
 pub use snapshot::{PinnedDatabase, PinnedDatabases, SnapshotReceiver, SnapshotSource};
 pub use state_machine::StateMachine;

@@ -56,28 +56,29 @@ impl StateMachine {
     ) -> Result<(), StorageError> {
         let (began, mut count) = (Instant::now(), 0);
         let flushed = std::iter::from_fn(|| entries.next_if(|(entry, _)| entry.log_id.index < end));
-        let applied = self.engine.apply_all(flushed, |responder, outcome| {
+        let applied = self.engine.applier().apply_all(flushed, |responder, outcome| {
             count += 1;
             if let Some(responder) = responder {
                 responder.send(outcome);
             }
         });
         if let Err(error) = &applied
-            && !self.engine.is_closed()
+            && !self.engine.databases().is_closed()
         {
             // openraft stops; the process is informed too, with the reason.
-            let first = self.engine.applied().map_or(0, |id| id.index + 1);
-            self.engine.log.fail(&format!("apply entry {first}: {error}"));
+            let first = self.engine.databases().applied().map_or(0, |id| id.index + 1);
+            self.engine.databases().log().fail(&format!("apply entry {first}: {error}"));
         }
         if let Some(each) = began.elapsed().checked_div(count) {
-            self.engine.log.stages().record_many(Stage::Engine, each, count as usize);
+            self.engine.databases().log().stages().record_many(Stage::Engine, each, count as usize);
         }
         applied
     }
 
     /// Whether the entries can be applied without a blocking thread.
     fn is_short(&self, entries: &[Ready]) -> bool {
-        let cost = |(entry, _): &Ready| Some(entry.bytes * cost_of_byte(&self.engine, entry.command()?)?);
+        let cost =
+            |(entry, _): &Ready| Some(entry.bytes * cost_of_byte(self.engine.databases(), entry.command()?)?);
         entries.iter().map(cost).sum::<Option<usize>>().is_some_and(|cost| cost <= SHORT_BYTES)
     }
 
@@ -93,7 +94,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     type SnapshotBuilder = SnapshotBuilder;
 
     async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), io::Error> {
-        let state = self.engine.applied_state();
+        let state = self.engine.databases().applied_state();
         Ok((state.log_id, state.membership))
     }
 
@@ -114,19 +115,21 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
                 let flushed_end = match planted!(ApplyAheadOfLog) {
                     // Planted: committed entries are applied at once.
                     true => u64::MAX,
-                    false => self.engine.log.wait_flushed(index).await?,
+                    false => self.engine.databases().log().wait_flushed(index).await?,
                 };
                 let mut apply = || self.apply_before(flushed_end, &mut group);
                 // Blocking moves the thread's other tasks to another thread, which takes longer than a few inserts. If
                 // RocksDB stalls them, only one of several threads waits.
                 let applied = match is_short {
                     true => apply(),
-                    false => blocking(|| self.engine.options.memory.hold(0).measure(Mode::Count, apply)),
+                    false => blocking(|| {
+                        self.engine.databases().options().memory.hold(0).measure(Mode::Count, apply)
+                    }),
                 };
                 match applied {
                     Ok(()) => {}
                     // During a shutdown, the databases are closed while openraft runs: this is not a failure.
-                    Err(_) if self.engine.is_closed() => std::future::pending().await,
+                    Err(_) if self.engine.databases().is_closed() => std::future::pending().await,
                     Err(error) => return Err(error.into()),
                 }
             }
@@ -151,10 +154,12 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         let result = match snapshot {
             // openraft returns our own view at a start; it is the current state.
             SnapshotSource::Pinned(_) => Ok(()),
-            SnapshotSource::Staged(staged) => blocking(|| self.engine.install(meta, &staged)),
+            SnapshotSource::Staged(staged) => {
+                blocking(|| crate::snapshot::install(&self.engine, meta, &staged))
+            }
         };
         result.map_err(|error| {
-            self.engine.log.fail(&format!("install a snapshot: {error}"));
+            self.engine.databases().log().fail(&format!("install a snapshot: {error}"));
             io::Error::from(error)
         })
     }

@@ -24,7 +24,7 @@ pub enum Bug {
     ApplyAheadOfLog,
     /// `storage/src/engine/recovery.rs`: after a restart, committed entries count as applied without being applied.
     ApplySkippedAfterRestart,
-    /// `storage/src/checkpoint/flush.rs`: a checkpoint is recorded before its data is flushed.
+    /// `storage/src/engine/databases/checkpoint.rs`: a checkpoint is recorded before its data is flushed.
     CheckpointBeforeFlush,
     /// `storage/src/snapshot/source.rs`: a snapshot is labelled with the last applied entry when it is sent, not when
     /// it was pinned.
@@ -44,7 +44,7 @@ pub enum Bug {
     /// `node/commands/src/transactions/end.rs`: a new leader says that a transaction is unknown, without looking for its
     /// commit among all committed entries.
     UnknownWithoutReadIndex,
-    /// `storage/src/engine/engine.rs`: data is readable before its index is published.
+    /// `storage/src/engine/databases/publication.rs`: data is readable before its index is published.
     EarlyPublication,
     /// `storage/src/engine/streams/change_stream.rs`: a resumed change stream misses the event after its token.
     SkippedEvent,
@@ -57,11 +57,11 @@ pub enum Bug {
     /// `storage/src/log/raft_storage.rs`, `storage/src/engine/sequencer/mod.rs`: an entry and its `$currentDate` have the
     /// time at which their call began.
     UnorderedLogTimes,
-    /// `storage/src/engine/feature_in_force.rs`: the version in force is guessed from what a member has heard of its peers.
+    /// `storage/src/engine/system/features.rs`: the version in force is guessed from what a member has heard of its peers.
     VersionGuessedFromPeers,
     /// `storage/src/engine/sequencer/mod.rs`: the drop of a database doesn't pass its sequencer.
     DropOutsideSequencer,
-    /// `storage/src/engine/databases/recovery.rs`: after a restart, snapshot reads don't know that a database was dropped.
+    /// `storage/src/engine/recovery.rs`: after a restart, snapshot reads don't know that a database was dropped.
     DropForgottenAtRestart,
     /// `node/replica/src/leadership.rs`: a member that believes to be the leader answers reads without confirmation by
     /// a majority.

@@ -8,6 +8,7 @@ mod entrance;
 mod pages;
 mod provider;
 mod revocation;
+mod routes;
 mod sessions;
 mod visit;
 mod widgets;
@@ -19,7 +20,7 @@ use askama::Template;
 use http::{Method, StatusCode};
 use subtle::ConstantTimeEq;
 
-use self::pages::Page;
+use self::routes::Page;
 use self::sessions::{Session, Sessions};
 use self::visit::{Done, Next, Visit};
 use crate::actions::{Scope, sign_in};
@@ -52,7 +53,7 @@ struct ProblemPage<'a> {
 impl Console {
     pub fn new(app: Arc<App>) -> Result<Self, String> {
         let mut routes = matchit::Router::new();
-        pages::ROUTES
+        routes::ROUTES
             .iter()
             .for_each(|(path, page)| routes.insert(*path, *page).expect("no two paths conflict"));
         let provider = app

@@ -2,8 +2,8 @@
 
 use std::borrow::Borrow;
 
-use super::pages::Page;
 use super::revocation::Revocation;
+use super::routes::Page;
 use super::widgets::{Field, Form, Message, Prose};
 use crate::actions::Scope;
 use crate::alerts::Condition;
@@ -105,12 +105,16 @@ impl Visit {
             .records
             .available()
             .map_err(|_| Problem::unavailable("This can't be changed now."));
-        Form { visit: self, action, obstacle: self.scope.require(*right.borrow()).and(read_only).err() }
+        self.form_with(action, self.scope.require(*right.borrow()).and(read_only).err())
     }
 
     /// One that needs no records.
     pub fn rescue_form(&self, action: &'static str, right: impl Borrow<Right>) -> Form<'_> {
-        Form { visit: self, action, obstacle: self.scope.require(*right.borrow()).err() }
+        self.form_with(action, self.scope.require(*right.borrow()).err())
+    }
+
+    fn form_with(&self, action: &'static str, obstacle: Option<Problem>) -> Form<'_> {
+        Form { target: &self.here, token: &self.token, sent: &self.form, action, obstacle }
     }
 
     /// Checks the field in which people repeat the name of what they are about to give up.
@@ -168,7 +172,7 @@ impl Visit {
 
     /// A field of a form that only selects what the page shows.
     pub fn choice(&self, name: &'static str, label: &str) -> Field {
-        Form { visit: self, action: "show", obstacle: None }.field(name, label).value(self.query.get(name))
+        self.form_with("show", None).field(name, label).value(self.query.get(name))
     }
 
     pub fn prose(&self, text: impl std::fmt::Display) -> Prose {

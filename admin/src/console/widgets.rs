@@ -7,10 +7,10 @@ use askama::filters::HtmlSafe;
 use coffer_proto::check::Check;
 use coffer_proto::help::{self, HelpCode};
 
-use super::visit::Visit;
 use crate::fleet::Health;
 use crate::model::Moment;
 use crate::problem::Problem;
+use crate::web::Fields;
 
 /// A word and a shape, never a colour alone. It is green only by a [`Check`] that is good.
 #[derive(Clone, Copy, Template)]
@@ -129,7 +129,11 @@ impl From<&Problem> for Message {
 
 /// Drawn by the macro `form` of `widgets/macros.html`.
 pub struct Form<'a> {
-    pub visit: &'a Visit,
+    /// The path that it posts to.
+    pub target: &'a str,
+    pub token: &'a str,
+    /// The fields of the form that was sent, which may be another one.
+    pub sent: &'a Fields,
     pub action: &'static str,
     pub obstacle: Option<Problem>,
 }
@@ -156,8 +160,7 @@ impl HtmlSafe for Field {}
 
 impl Form<'_> {
     pub fn field(&self, name: &'static str, label: impl Display) -> Field {
-        let is_typed =
-            self.visit.form.get("action") == self.action && !name.contains("password") && name != "code";
+        let is_typed = self.sent.get("action") == self.action && !name.contains("password") && name != "code";
         Field {
             id: format!("{}-{name}", self.action),
             name,
@@ -166,7 +169,7 @@ impl Form<'_> {
             kind: "text",
             autocomplete: "off",
             is_required: true,
-            value: if is_typed { self.visit.form.get(name) } else { "" }.to_owned(),
+            value: if is_typed { self.sent.get(name) } else { "" }.to_owned(),
             is_typed,
             options: Vec::new(),
         }

@@ -308,7 +308,7 @@ impl Access {
         if matches!(database, "admin" | EXTERNAL) {
             return name.to_owned();
         }
-        match self.keys.member.serving().ok().and_then(|serving| serving.engine.database_id(database)) {
+        match self.keys.member.serving().ok().and_then(|serving| serving.engine.databases().id(database)) {
             Some(id) => format!("{name}@#{}", id.0),
             None => format!("{name}@#new"),
         }
@@ -408,7 +408,8 @@ impl Access {
     fn staleness(&self, serving: &Serving) -> Duration {
         let as_leader = majority_silence(&serving.raft.metrics().borrow_watched());
         as_leader.unwrap_or_else(|| {
-            let current_at = self.keys.member.freshness().current_at_ms(serving.engine.published_index());
+            let current_at =
+                self.keys.member.freshness().current_at_ms(serving.engine.databases().published_index());
             Duration::from_millis(now_ms().abs_diff(current_at))
         })
     }

@@ -106,7 +106,7 @@ impl Users {
         let invalid = |error| ServiceError::internal("read a user", &error);
         let mut users = Self::default();
         for kind in [SystemKind::User, SystemKind::Role] {
-            for (id, record) in engine.system_records(kind).map_err(failed)? {
+            for (id, record) in engine.system().records(kind).map_err(failed)? {
                 let key = (kind, id);
                 let decoded = match earlier.and_then(|earlier| earlier.stored.get(&key)) {
                     Some((revision, same)) if *revision == record.revision => same.clone(),
@@ -135,7 +135,7 @@ impl UserCache {
     pub fn current(&self, engine: &Engine) -> Result<Arc<Users>, ServiceError> {
         let mut cached = lock(&self.0);
         // Taken before the records: a change in between causes another read.
-        let changes = *engine.system_changes().borrow();
+        let changes = *engine.system().changes().borrow();
         match &*cached {
             Some((seen, users)) if *seen == changes => Ok(users.clone()),
             earlier => {

@@ -31,7 +31,7 @@ pub async fn watch(access: Arc<Access>, mut reloads: impl Stream<Item = ()> + Un
     let (mut ticks, mut condition, mut records) = (tokio::time::interval(INTERVAL), member.watch(), None);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
-        records = records.or_else(|| Some(member.serving().ok()?.engine.system_changes()));
+        records = records.or_else(|| Some(member.serving().ok()?.engine.system().changes()));
         alert_owners(&access);
         tokio::select! {
             () = member.draining().cancelled() => return access.journal.flush(true),

@@ -84,10 +84,11 @@ impl Extract<'_> {
     fn restore(&self, plan: &RestorePlan<'_>) -> Result<Result<Extracted, Absent>> {
         let (chain, scratch) = (plan.chain.open(self.cmks)?, Scratch::new(self.parent)?);
         let proceed = |_| self.proceed().and_then(|()| scratch.check_room());
-        let wanted = |engine: &coffer_storage::Engine, id, _| engine.database_id(self.database) == Some(id);
+        let wanted =
+            |engine: &coffer_storage::Engine, id, _| engine.databases().id(self.database) == Some(id);
         let state = replay(plan, &chain, &scratch.restoration, wanted, proceed)?;
         let (engine, index) = (scratch.restoration.engine(), state.index);
-        let Some(database) = engine.database_id(self.database) else {
+        let Some(database) = engine.databases().id(self.database) else {
             return Ok(Err(Absent {
                 what: if self.collection.is_empty() { "database" } else { "collection" },
                 index,
@@ -97,7 +98,8 @@ impl Extract<'_> {
             let why = "the database was shredded, or dropped while this backup was taken";
             return Err(ArchiveError::Refused(why.to_owned()).into());
         }
-        let names = engine.list_collections(database)?.into_iter().map(|collection| collection.name);
+        let names =
+            engine.catalogs().list_collections(database)?.into_iter().map(|collection| collection.name);
         let collections: Vec<_> = names.filter(|name| self.wants(name)).collect();
         if collections.is_empty() {
             return Ok(Err(Absent { what: "collection", index }));

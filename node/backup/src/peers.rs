@@ -61,8 +61,9 @@ impl BackupPeers for BackupPeersService {
         admit(&self.0.keys.member, &request)?;
         let (engine, from) =
             (self.0.keys.member.serving().map_err(unavailable)?.engine.clone(), request.get_ref().from_index);
-        let entries =
-            blocking(move || Ok(engine.archived_entries(from, SEGMENT_BYTES)?)).await.map_err(unavailable)?;
+        let entries = blocking(move || Ok(engine.log_archive().entries(from, SEGMENT_BYTES)?))
+            .await
+            .map_err(unavailable)?;
         Ok(Response::new(pb::ReadLogResponse { entries: entries.unwrap_or_default() }))
     }
 
@@ -109,7 +110,7 @@ fn report_here(
     backups: &Backups,
     shipped_index: u64,
 ) -> Result<ReportBackupResponse, coffer_replica::NotServing> {
-    let applied_index = backups.keys.member.serving()?.engine.published_index();
+    let applied_index = backups.keys.member.serving()?.engine.databases().published_index();
     backups
         .shipped_index
         .send_if_modified(|known| std::mem::replace(known, shipped_index.max(*known)) < shipped_index);

@@ -57,7 +57,7 @@ pub fn replay(
         }
     }
     state.lacking =
-        engine.database_ids().into_iter().filter(|id| wanted(*id, 0) && !loaded.contains(id)).collect();
+        engine.databases().ids().into_iter().filter(|id| wanted(*id, 0) && !loaded.contains(id)).collect();
 
     let mut log = LogReader::new(chain, plan.segments.clone());
     'log: while let Some(mut segment) = log.next_segment()? {
@@ -90,7 +90,7 @@ pub fn replay(
             (state.term, state.index, state.time_ms) = (term, index, state.time_ms.max(time_ms));
         }
     }
-    state.lacking.retain(|id| engine.database_name(*id).is_some());
+    state.lacking.retain(|id| engine.databases().name(*id).is_some());
     Ok(state)
 }
 

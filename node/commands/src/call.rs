@@ -372,7 +372,7 @@ impl Call {
         let (database, collection) = (database.to_owned(), collection.to_owned());
         let found = self.read("the collection was looked up", move |serving| {
             read::in_database(serving, &database, "look up a collection", |id| {
-                serving.engine.collection_definition(id, &collection)
+                serving.engine.catalogs().collection_definition(id, &collection)
             })
         });
         Ok(found.await?.options.unwrap_or_default())

@@ -135,7 +135,7 @@ impl Consistency {
         deadline: &Deadline,
     ) -> Result<Arc<ReadSnapshot>, ServiceError> {
         let serving = context.serving()?;
-        let is_ahead = || self.at.is_some_and(|at| at > serving.engine.published_index());
+        let is_ahead = || self.at.is_some_and(|at| at > serving.engine.databases().published_index());
         // A follower may not have heard of the time yet. A leader knows all that exist.
         let leads = standing(&serving) == Standing::Primary;
         let after = self.at.filter(|_| !leads).unwrap_or(self.after);

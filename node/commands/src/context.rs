@@ -79,11 +79,11 @@ impl Context {
         let write_bytes = member.limits().message_bytes() + SMALL_WRITES_BYTES;
         let open_cursors =
             Arc::new(Cursors::new(CursorLimits::from(member.limits()), member.requests().memory()));
-        open_cursors.look_after(member.draining().clone());
+        open_cursors.spawn_reaper(member.draining().clone());
         let transactions = Arc::new(Transactions::new(member.limits(), member.requests().memory()));
-        transactions.look_after(&member);
+        transactions.spawn_reaper(&member);
         let snapshots = Arc::<KeptSnapshots>::default();
-        snapshots.look_after(member.draining().clone());
+        snapshots.spawn_reaper(member.draining().clone());
         let activity = Arc::<Activity>::default();
         let host = member.identity().address.clone();
         Self {

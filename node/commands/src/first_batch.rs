@@ -25,12 +25,12 @@ pub struct First {
     /// Whether there is no other: the rest is not wanted.
     pub is_single: bool,
     /// Whether the cursor may be idle for longer than others.
-    pub is_patient: bool,
+    pub no_timeout: bool,
 }
 
 impl Default for First {
     fn default() -> Self {
-        Self { documents: DOCUMENTS, is_single: false, is_patient: false }
+        Self { documents: DOCUMENTS, is_single: false, no_timeout: false }
     }
 }
 
@@ -191,7 +191,7 @@ impl First {
                 needs: call.take_needs(),
                 applied_index: page.applied_index,
                 at_cluster_time: page.at_cluster_time,
-                is_patient: self.is_patient,
+                no_timeout: self.no_timeout,
                 shape: call.shape.get().copied(),
                 given_up,
             };

@@ -74,13 +74,13 @@ pub fn next_batch(
     rights: &mut Rights,
     cancel: &Cancel,
 ) -> Result<Vec<Bytes>, ServiceError> {
-    if documents == 0 || !tail.watcher().is_due(engine) {
+    if documents == 0 || !tail.watcher().is_due(engine.streams()) {
         return Ok(Vec::new());
     }
-    let (documents, through) = (documents.min(MAX_BATCH_DOCUMENTS), engine.published_index());
+    let (documents, through) = (documents.min(MAX_BATCH_DOCUMENTS), engine.databases().published_index());
     rights.refresh()?;
     let wanted = Wanted { documents, bytes: MAX_BATCH_BYTES, visible: &rights.visible, through, cancel };
-    tail.next_batch(engine, &wanted).map_err(failed)
+    tail.next_batch(engine.streams(), &wanted).map_err(failed)
 }
 
 /// The error of a tail that can't be opened or read.
@@ -110,7 +110,7 @@ pub async fn await_batch(
     let until = Instant::now() + wait.min(call.own_deadline.left() / 2);
     let mut rights = Rights::of(call, lease.right(), std::mem::take(&mut tailing.visible))?;
     let batch = loop {
-        if tailing.tail.watcher().is_due(&serving.engine) {
+        if tailing.tail.watcher().is_due(serving.engine.streams()) {
             let place = context.reads.enter(0, &call.own_deadline).await?;
             let (engine, cancel) = (serving.engine.clone(), lease.cancel());
             let batch;
@@ -135,7 +135,7 @@ pub async fn await_batch(
                 true => ServiceError::ReadNotConfirmed("this member is stopping"),
                 false => killed.into(),
             }),
-            () = tailing.tail.watcher().due(&serving.engine) => {}
+            () = tailing.tail.watcher().due(serving.engine.streams()) => {}
             () = sleep_until(until) => {}
         }
     };

@@ -142,7 +142,7 @@ impl Topology {
         while !self.member.draining().is_cancelled() {
             if let Ok(serving) = self.member.serving() {
                 server.get_or_insert_with(|| serving.raft.server_metrics());
-                self.member.freshness().current_at_ms(serving.engine.published_index());
+                self.member.freshness().current_at_ms(serving.engine.databases().published_index());
             }
             let standing = self.current().standing;
             if standing == Standing::Primary {

@@ -116,7 +116,7 @@ impl WriteConcern {
                 let last = if reply.applied_index > 0 {
                     reply.applied_index
                 } else {
-                    serving.engine.published_index()
+                    serving.engine.databases().published_index()
                 };
                 self.unmet(&context.member, &serving.raft, last, deadline).await
             }

@@ -43,13 +43,15 @@ impl Serving {
                 return Err(ServiceError::NotLeader(LeaderHint::default()));
             }
             record_first_feature(self, deadline).await;
-            let databases = match transaction.has_older_names(&self.engine) {
+            let databases = match transaction.has_older_names(self.engine.transactions()) {
                 true => {
                     self.sequencers
-                        .evaluate(Consumer::current(), || transaction.prepare_commit(&self.engine))
+                        .evaluate(Consumer::current(), || {
+                            transaction.prepare_commit(self.engine.transactions())
+                        })
                         .await
                 }
-                false => transaction.prepare_commit(&self.engine),
+                false => transaction.prepare_commit(self.engine.transactions()),
             };
             let databases = databases.map_err(|error| ServiceError::in_transaction("commit", &error))?;
             let (last, others) = databases.split_last().ok_or(ServiceError::Internal)?;

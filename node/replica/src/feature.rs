@@ -24,13 +24,13 @@ pub fn shared_feature(serving: &Serving) -> u32 {
     // The membership in the log, which may not be applied yet: its members receive what is proposed now.
     let metrics = serving.raft.metrics();
     let metrics = metrics.borrow_watched();
-    serving.engine.feature_in_force(metrics.id, metrics.membership_config.membership())
+    serving.engine.system().feature_in_force(metrics.id, metrics.membership_config.membership())
 }
 
 /// As [`shared_feature`], for what proposes nothing. Until the log has a record, members that this one has not heard from
 /// don't count.
 pub fn reported_feature(serving: &Serving) -> u32 {
-    serving.engine.recorded_feature().unwrap_or_else(|| {
+    serving.engine.system().recorded_feature().unwrap_or_else(|| {
         let metrics = serving.raft.metrics();
         serving.log.peer_memory().reported_feature(metrics.borrow_watched().membership_config.membership())
     })
@@ -59,7 +59,7 @@ pub async fn raise_feature(member: &Member) -> Infallible {
             sleep(POLL_INTERVAL).await;
             continue;
         };
-        let recorded = serving.engine.recorded_feature();
+        let recorded = serving.engine.system().recorded_feature();
         if recorded == Some(FEATURE) {
             drop(serving);
             return std::future::pending().await;
@@ -81,7 +81,7 @@ pub async fn raise_feature(member: &Member) -> Infallible {
 /// Before a write: gives a new replica set its first record, so that no acknowledged write has used a version that a later leader
 /// doesn't know of. What keeps the record from being written is left for the write to meet.
 pub(crate) async fn record_first_feature(serving: &Serving, deadline: &Deadline) {
-    if serving.engine.recorded_feature().is_none() {
+    if serving.engine.system().recorded_feature().is_none() {
         record(serving, shared_feature(serving), deadline.left()).await;
     }
 }

@@ -35,7 +35,7 @@ pub struct Gate {
     places: Pool,
     /// Those that have a place, and those that wait.
     line: Pool,
-    /// A second line, for calls that [stand aside](Permit::stand_aside).
+    /// A second line, for calls that [stand aside](Permit::release_while).
     aside: Pool,
     bytes: Option<Pool>,
 }
@@ -56,7 +56,7 @@ impl Permit {
     ///
     /// # Errors
     /// As many calls as the line has room for are waiting already.
-    pub async fn stand_aside<T>(&mut self, wait: impl Future<Output = T>) -> Result<T, ServiceError> {
+    pub async fn release_while<T>(&mut self, wait: impl Future<Output = T>) -> Result<T, ServiceError> {
         let Some((places, consumer)) = self.place.as_ref().map(Portion::source) else {
             return Ok(wait.await);
         };

@@ -81,7 +81,7 @@ pub fn linearize<'a>(raft: &'a Raft, deadline: &'a Deadline) -> crate::Boxed<'a,
 /// # Errors
 /// The deadline came first, or the member stops.
 pub async fn wait_applied(engine: &Engine, index: u64, deadline: &Deadline) -> Result<(), ServiceError> {
-    let mut applied = engine.applied_index();
+    let mut applied = engine.databases().applied_index();
     timeout_at(deadline.at(), applied.wait_for(|applied| *applied >= index))
         .await
         .map_err(|_| ServiceError::Deadline("this member had applied the requested index"))?

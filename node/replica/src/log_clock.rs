@@ -82,7 +82,7 @@ impl LogClock {
             return Ok(stamp);
         }
         let engine = engine.clone();
-        match spawn_blocking(move || engine.newest_log_time()).await {
+        match spawn_blocking(move || engine.sessions().newest_log_time()).await {
             Ok(Ok(newest)) => Ok(self.begin(term, newest, Instant::now())),
             // The member stops.
             Ok(Err(StorageError::DatabaseNotFound(_))) => Err(interrupted(LeaderHint::default())),

@@ -82,7 +82,7 @@ impl Proposer {
     /// The commands of a call.
     pub fn new(serving: Arc<Serving>, deadline: Deadline, token: Option<RetryToken>, permit: Permit) -> Self {
         let (now_ms, seed) = (serving.log.wall_clock().now_ms(), rand::random());
-        let (cluster_index, begun) = (serving.engine.visible_index(), Begun::default());
+        let (cluster_index, begun) = (serving.engine.databases().visible_index(), Begun::default());
         let continuation = Continuation::default();
         Self {
             serving,
@@ -114,12 +114,12 @@ impl Proposer {
         Command { now_ms: self.now_ms, seed: self.seed, cluster_index, skips_events, ..command }
     }
 
-    /// See [`Permit::stand_aside`].
+    /// See [`Permit::release_while`].
     ///
     /// # Errors
     /// The same.
-    pub async fn stand_aside<T>(&mut self, wait: impl Future<Output = T>) -> Result<T, ServiceError> {
-        self.permit.stand_aside(wait).await
+    pub async fn release_while<T>(&mut self, wait: impl Future<Output = T>) -> Result<T, ServiceError> {
+        self.permit.release_while(wait).await
     }
 
     /// The time at which the call began, milliseconds since 1970.
@@ -249,7 +249,7 @@ impl Proposer {
     /// `DatabaseDropped`.
     pub fn refuse_dropped(&self) -> Result<(), ServiceError> {
         let Some(token) = &self.token else { return Ok(()) };
-        match self.serving.engine.went_with_its_database(token.session(), token.sequence()) {
+        match self.serving.engine.sessions().went_with_its_database(token.session(), token.sequence()) {
             Ok(false) => Ok(()),
             Ok(true) => Err(ServiceError::DatabaseDropped),
             // The member stops.
@@ -260,7 +260,7 @@ impl Proposer {
 
     async fn propose_part(&mut self, action: Action) -> Result<CommandResult, ServiceError> {
         if window_of(Some(&action)).is_none() {
-            self.continuation = Continuation::new(self.serving.engine.memory());
+            self.continuation = Continuation::new(self.serving.engine.databases().memory());
         }
         let submitted = self.submit(vec![action], Grouping::Alone, false).await?;
         submitted.result(&self.serving, &self.deadline, Some(&mut self.permit)).await
@@ -309,7 +309,9 @@ impl Proposer {
         record_first_feature(serving, deadline).await;
         let continuation = match grouping {
             Grouping::Alone => self.continuation.clone(),
-            Grouping::Pipelined | Grouping::Shared { .. } => Continuation::new(serving.engine.memory()),
+            Grouping::Pipelined | Grouping::Shared { .. } => {
+                Continuation::new(serving.engine.databases().memory())
+            }
         };
         submit(serving, Request { continuation, ..Request::new(term, commands, grouping) }, deadline, true)
             .await
@@ -357,7 +359,7 @@ fn command(action: Action) -> Command {
 
 /// Whether the replica set is set to record no events. A member that can't tell is about to stop.
 fn skips_events(serving: &Serving) -> bool {
-    serving.engine.retention().is_ok_and(|retention| !retention.records())
+    serving.engine.system().retention().is_ok_and(|retention| !retention.records())
 }
 
 /// A command by the newest rules that all members know, which is version `shared`.

@@ -53,7 +53,7 @@ pub async fn check_quorum(member: &Member, serving: &Serving) -> Result<(), NotI
     }
     // Its heartbeats don't tell: a leader that has lost its majority still sends them.
     PeerCall::new(member, leader, LIMIT).map_err(no_majority)?.confirm_leader().await.map_err(no_majority)?;
-    let current_at_ms = member.freshness().current_at_ms(serving.engine.published_index());
+    let current_at_ms = member.freshness().current_at_ms(serving.engine.databases().published_index());
     if Duration::from_millis(now_ms().abs_diff(current_at_ms)) > MAX_LAG {
         return Err(NotInQuorum::Behind);
     }

@@ -26,11 +26,12 @@ pub async fn state_hash(
     let given_up = GivenUp::default();
     let cancel = given_up.flag();
     blocking("the collections were hashed", place, deadline, move || {
-        let id = serving.engine.database_id(&database);
+        let id = serving.engine.databases().id(&database);
         let id = id.ok_or_else(|| Refusal::namespace_not_found("the database does not exist"))?;
         let collection = (!collection.is_empty()).then_some(collection.as_str());
         let hash = serving
             .engine
+            .integrity()
             .state_hash(id, collection, &cancel)
             .map_err(|error| ServiceError::from_storage("hash a database", &error))?;
         Ok(hash_message(hash))

@@ -96,7 +96,7 @@ impl Submission {
                 Sequenced::Locked(request, locked) => {
                     let turn = async {
                         match &mut permit {
-                            Some(permit) => permit.stand_aside(locked.turn()).await,
+                            Some(permit) => permit.release_while(locked.turn()).await,
                             None => Ok(locked.turn().await),
                         }
                     };

@@ -64,7 +64,7 @@ impl From<HandOverError> for ServiceError {
 /// The members that last reported that KMS denied them access: they may be about to shut down, so none becomes the
 /// leader.
 fn denied_members(engine: &Engine) -> BTreeSet<u64> {
-    let records = engine.system_records(SystemKind::MemberKeys).unwrap_or_default();
+    let records = engine.system().records(SystemKind::MemberKeys).unwrap_or_default();
     let reports =
         records.iter().filter_map(|(_, record)| MemberKeysRecord::decode(record.value.as_ref()).ok());
     reports.filter(|report| report.denial_pending).map(|report| report.member_id).collect()

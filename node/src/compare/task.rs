@@ -48,7 +48,7 @@ pub(crate) async fn compare(keys: &Arc<Keys>, interval: Duration) -> Infallible 
 
 /// The database after `last`, in the order of their ids, round and round.
 fn next(serving: &Serving, last: Option<DatabaseId>) -> Option<(DatabaseId, String)> {
-    let databases = serving.engine.list_databases().ok()?;
+    let databases = serving.engine.catalogs().list_databases().ok()?;
     let mut databases: Vec<_> = databases.into_iter().map(|database| (database.id, database.name)).collect();
     databases.sort();
     let after = databases.iter().find(|(id, _)| last.is_none_or(|last| *id > last));
@@ -82,7 +82,9 @@ async fn compare_one(keys: &Keys, serving: &Arc<Serving>, id: DatabaseId, name: 
 
 async fn hash_here(serving: &Arc<Serving>, id: DatabaseId) -> Option<StateHashResponse> {
     let engine = serving.engine.clone();
-    let hashed = tokio::task::spawn_blocking(move || engine.state_hash(id, None, &Cancel::default())).await;
+    let hashed =
+        tokio::task::spawn_blocking(move || engine.integrity().state_hash(id, None, &Cancel::default()))
+            .await;
     // Dropped concurrently, or the member stops.
     Some(hash_message(hashed.ok()?.ok()?))
 }

@@ -167,8 +167,8 @@ fn take_raft(serving: &Serving) {
     }
     gauge!("coffer_raft_term").set(number(raft.current_term));
     gauge!("coffer_raft_leader_id").set(number(raft.current_leader.unwrap_or(0)));
-    gauge!("coffer_raft_applied_index").set(index(serving.engine.applied().as_ref()));
-    gauge!("coffer_checkpoint_index").set(number(serving.engine.checkpoint_index()));
+    gauge!("coffer_raft_applied_index").set(index(serving.engine.databases().applied().as_ref()));
+    gauge!("coffer_checkpoint_index").set(number(serving.engine.databases().checkpoint_index()));
     let unanswered =
         if raft.state == ServerState::Leader { serving.since.elapsed().as_secs_f64() } else { 0.0 };
     let age = raft.last_quorum_acked.map(|at| at.elapsed().as_secs_f64());

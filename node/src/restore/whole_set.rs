@@ -51,8 +51,8 @@ pub(super) fn restore(args: &RestoreArgs) -> Result<(), RestoreError> {
     let restoration = Restoration::begin(&storage_options(&config, &data_dir), &keyring)?;
     let state = replay(&plan, &chain, &restoration, |_, _, _| true, |_| Ok(()))?;
     let names: Vec<_> =
-        state.lacking.iter().filter_map(|id| restoration.engine().database_name(*id)).collect();
-    let databases = restoration.engine().database_count() - names.len();
+        state.lacking.iter().filter_map(|id| restoration.engine().databases().name(*id)).collect();
+    let databases = restoration.engine().databases().count() - names.len();
 
     let nodes: BTreeMap<_, _> =
         config.cluster.members.iter().map(|peer| (peer.id, BasicNode::new(&peer.address))).collect();

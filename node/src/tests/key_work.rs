@@ -63,7 +63,7 @@ async fn all_done(set: &ReplicaSet, kind: &str) {
 async fn all_kept(set: &ReplicaSet) {
     until("every report is kept", || async {
         let engine = set.leader().await.serving().engine.clone();
-        engine.system_records(SystemKind::MemberKeys).unwrap().len() == set.members.len()
+        engine.system().records(SystemKind::MemberKeys).unwrap().len() == set.members.len()
     })
     .await;
 }

@@ -16,6 +16,7 @@ mod overload;
 mod peers;
 mod replica_set;
 mod retries;
+mod rooms;
 mod sealed;
 mod settings;
 mod slow_followers;

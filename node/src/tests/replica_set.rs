@@ -160,7 +160,8 @@ impl ReplicaSet {
             self.leads().is_some_and(|leader| {
                 let engine = leader.serving().engine.clone();
                 let published = leader.raft().metrics().borrow_watched().last_applied;
-                engine.recorded_feature() == Some(FEATURE) && published == engine.applied()
+                engine.system().recorded_feature() == Some(FEATURE)
+                    && published == engine.databases().applied()
             })
         })
         .await;
@@ -292,7 +293,7 @@ impl ReplicaSet {
     /// Waits until every member has applied `index`.
     pub async fn applied_everywhere(&self, index: u64) {
         for member in &self.members {
-            let mut applied = member.serving().engine.applied_index();
+            let mut applied = member.serving().engine.databases().applied_index();
             tokio::time::timeout(crate::tests::PATIENCE, applied.wait_for(|applied| *applied >= index))
                 .await
                 .unwrap_or_else(|_| panic!("member {} has not applied {index}", member.id))
@@ -422,7 +423,7 @@ impl TestMember {
         self.member.drain();
         serving.raft.shutdown().await.unwrap();
         self.checkpointer.stop().await;
-        serving.engine.close();
+        serving.engine.databases().close();
         serving.log.close().unwrap();
         // Its port is free when it has ended.
         self.server.abort();

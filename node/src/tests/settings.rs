@@ -134,11 +134,12 @@ async fn a_new_key_is_tried_by_all_and_has_them_make_new_master_keys() {
     let tried = KmsChangeRequest { validate_only: true, ..request(set_cmk(&new.to_string())) };
     let answer = ask(&set, tried).await;
     assert_eq!((answer.accepted, version(&answer)), (true, 1), "a try changes nothing");
-    assert!(set.leader().await.serving().engine.system_record(SystemKind::Targets, "").unwrap().is_none());
+    assert!(set.leader().await.serving().engine.system().record(SystemKind::Targets, "").unwrap().is_none());
 
     let answer = ask(&set, request(set_cmk(&new.to_string()))).await;
     assert_eq!((answer.accepted, version(&answer)), (true, 2));
-    let record = set.leader().await.serving().engine.system_record(SystemKind::Targets, "").unwrap().unwrap();
+    let record =
+        set.leader().await.serving().engine.system().record(SystemKind::Targets, "").unwrap().unwrap();
     let targets = KeyTargetsRecord::decode(record.value).unwrap();
     assert_eq!(targets.old_cmk_arns, [set.cmk().to_string()]);
     assert!(targets.master_round > 0 && targets.cmk_requested_ms > 0);
@@ -216,7 +217,7 @@ async fn settings_that_another_replaced_during_the_tries_are_not_replaced_again(
     // Somebody who writes the record all the time, as a leader of a moment ago would.
     let serving = leader.serving();
     let writer = tokio::spawn(async move {
-        let bytes = serving.engine.system_record(SystemKind::Settings, "").unwrap().unwrap().value;
+        let bytes = serving.engine.system().record(SystemKind::Settings, "").unwrap().unwrap().value;
         loop {
             let kind = SystemKind::Settings.number();
             put(&serving.raft, kind, "", Expect::Anything, bytes.to_vec(), crate::tests::PATIENCE)

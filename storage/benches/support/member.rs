@@ -107,13 +107,13 @@ impl Member {
     pub fn create_database(&mut self, name: &str) -> DatabaseId {
         let create = || command(Action::CreateDatabase(CreateDatabase { name: name.to_owned() }), None);
         self.apply(1, create);
-        self.engine.database_id(name).expect("it was created")
+        self.engine.databases().id(name).expect("it was created")
     }
 }
 
 impl Drop for Member {
     fn drop(&mut self) {
-        self.engine.close();
+        self.engine.databases().close();
     }
 }
 

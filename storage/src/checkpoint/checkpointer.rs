@@ -105,7 +105,7 @@ impl Checkpointer {
     }
 
     async fn tick(&mut self) -> Result<(), StorageError> {
-        let options = &self.engine.options;
+        let options = self.engine.databases().options();
         let checkpoint_end = self.checkpoint_end();
         let unflushed = self.log.bytes_from(checkpoint_end);
         let too_long = self.log.bytes() > options.max_log_bytes;
@@ -120,11 +120,11 @@ impl Checkpointer {
                 && self.has_many_dirty().await?)
         {
             let begun = Instant::now();
-            self.blocking(|engine| engine.checkpoint().map(drop)).await?;
+            self.blocking(|engine| engine.databases().checkpoint().map(drop)).await?;
             metrics::counter!("coffer_checkpoints_total").increment(1);
             (self.clean, self.took) = (Instant::now(), begun.elapsed());
-        } else if self.engine.opener.write_buffer_usage() > options.write_buffer_bytes {
-            self.blocking(Engine::flush_largest).await?;
+        } else if self.engine.databases().opener().write_buffer_usage() > options.write_buffer_bytes {
+            self.blocking(|engine| engine.databases().flush_largest()).await?;
         }
         if too_long {
             self.purge().await?;
@@ -133,26 +133,30 @@ impl Checkpointer {
     }
 
     async fn has_many_dirty(&self) -> Result<bool, StorageError> {
-        let dirty =
-            |engine: &Engine| Ok(engine.open_instances().iter().filter(|open| open.is_dirty()).count());
-        Ok(self.engine.database_count() >= MAX_DIRTY && self.blocking(dirty).await? > MAX_DIRTY)
+        let dirty = |engine: &Engine| {
+            Ok(engine.databases().open_instances().iter().filter(|open| open.is_dirty()).count())
+        };
+        Ok(self.engine.databases().count() >= MAX_DIRTY && self.blocking(dirty).await? > MAX_DIRTY)
     }
 
     async fn rest_idle(&mut self) -> Result<(), StorageError> {
         if self.looked.elapsed() >= IDLE_INTERVAL {
             self.looked = Instant::now();
-            self.idle = self.engine.idle_databases();
+            self.idle = self.engine.databases().idle();
         }
         let some = self.idle.split_off(self.idle.len().saturating_sub(REST_AT_ONCE));
         if some.is_empty() {
             return Ok(());
         }
-        self.blocking(|engine| some.into_iter().try_for_each(|id| engine.close_idle(id).map(drop))).await
+        self.blocking(|engine| {
+            some.into_iter().try_for_each(|id| engine.databases().close_idle(id).map(drop))
+        })
+        .await
     }
 
     async fn purge(&self) -> Result<(), StorageError> {
-        let keep = self.engine.options.max_log_bytes / 4 * 3;
-        let limit = self.purge_limit().min(self.engine.held_from());
+        let keep = self.engine.databases().options().max_log_bytes / 4 * 3;
+        let limit = self.purge_limit().min(self.engine.log_archive().held_from());
         let Some(target) = self.log.purge_target(keep, limit) else { return Ok(()) };
         if !purge(&self.raft, target).await? {
             return Ok(());
@@ -169,11 +173,11 @@ impl Checkpointer {
         if self.is_far_too_long() {
             return limit;
         }
-        self.engine.sending.lowest().map_or(limit, |lowest| limit.min(lowest + 1))
+        self.engine.sending().lowest().map_or(limit, |lowest| limit.min(lowest + 1))
     }
 
     fn is_far_too_long(&self) -> bool {
-        self.log.bytes() > self.engine.options.max_log_bytes.saturating_mul(2)
+        self.log.bytes() > self.engine.databases().options().max_log_bytes.saturating_mul(2)
     }
 
     fn checkpoint_end(&self) -> u64 {
@@ -195,14 +199,14 @@ impl Checkpointer {
 async fn reclaim_space(engine: Arc<Engine>, mut stopped: watch::Receiver<bool>) {
     while tokio::time::timeout(RECLAIM_INTERVAL, stopped.changed()).await.is_err() {
         let engine = engine.clone();
-        drop(tokio::task::spawn_blocking(move || engine.reclaim_space()).await);
+        drop(tokio::task::spawn_blocking(move || engine.databases().reclaim_space()).await);
     }
 }
 
 /// A task of its own, because reads fill the caches also during a long checkpoint.
 async fn balance_caches(engine: Arc<Engine>, mut stopped: watch::Receiver<bool>) {
     while tokio::time::timeout(INTERVAL, stopped.changed()).await.is_err() {
-        engine.opener.caches.balance();
+        engine.databases().opener().caches.balance();
     }
 }
 
@@ -255,7 +259,7 @@ mod tests {
         for (took, is_due) in [(MAX_AGE, false), (Duration::ZERO, true)] {
             checkpointer.took = took;
             checkpointer.tick().await.unwrap();
-            assert_eq!(engine.checkpoint_index() > 0, is_due);
+            assert_eq!(engine.databases().checkpoint_index() > 0, is_due);
         }
         drop(checkpointer);
         set.stop().await;

@@ -1,6 +1,5 @@
 //! Flushes databases, records their progress, and allows the log to be purged. All flushes are decided here.
 
 mod checkpointer;
-mod flush;
 
 pub use checkpointer::{Checkpointer, CheckpointerHandle};

@@ -3,7 +3,7 @@
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::{Command, Section, command::Action, key_change::Value};
 
-use super::Engine;
+use super::databases::Databases;
 use crate::instance::Key;
 
 /// Bytes of commands, times their cost, that need no blocking thread: about a millisecond.
@@ -14,8 +14,8 @@ const FEW_DELETED: usize = 4;
 
 /// The time for a byte of a command, relative to an insert without indexes. `None` if its size doesn't limit its time:
 /// it searches, runs conditions that a user has defined, reads large values, or its database is closed.
-pub fn cost_of_byte(engine: &Engine, command: &Command) -> Option<usize> {
-    let open = |id| engine.databases().get(DatabaseId(id)).ok()?.used_instance();
+pub fn cost_of_byte(databases: &Databases, command: &Command) -> Option<usize> {
+    let open = |id| databases.map().get(DatabaseId(id)).ok()?.used_instance();
     let is_plain = |section: &Section| {
         let mut changes = section.changes.iter();
         let deleted =

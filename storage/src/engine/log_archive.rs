@@ -1,16 +1,20 @@
 //! The committed log for backups: the one way to read it, and the hold that keeps it until it is shipped.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use coffer_proto::internal::v1::{
     ArchivedEntry, ArchivedSection, Command, DroppedDatabase, Effects, Section, command::Action,
 };
 use openraft::EntryPayload;
+use parking_lot::Mutex;
 
 use super::{
-    ADMIN, Engine,
     apply::{databases_of, kind_of},
+    databases::Databases,
 };
 use crate::{
+    engine::records::ADMIN,
     error::StorageError,
     raft_types::{Entry, Proposal, wire},
 };
@@ -27,21 +31,37 @@ pub struct LogHold {
     pub max_bytes: u64,
 }
 
-impl Engine {
+/// The committed log as backups read it.
+pub struct LogArchive {
+    databases: Arc<Databases>,
+    /// Entries that backups have not shipped yet.
+    hold: Mutex<Option<LogHold>>,
+}
+
+impl LogArchive {
+    pub(super) fn new(databases: Arc<Databases>) -> Self {
+        Self { databases, hold: Mutex::new(None) }
+    }
+
     /// Sets or ends the hold.
-    pub fn hold_log(&self, hold: Option<LogHold>) {
-        *self.log_hold.lock() = hold;
+    pub fn hold(&self, hold: Option<LogHold>) {
+        *self.hold.lock() = hold;
     }
 
     /// The first entry that must not be purged.
     pub(crate) fn held_from(&self) -> u64 {
-        let Some(LogHold { from, max_bytes }) = *self.log_hold.lock() else {
+        let Some(LogHold { from, max_bytes }) = *self.hold.lock() else {
             return u64::MAX;
         };
-        let held = self.log.bytes_from(from);
+        let held = self.databases.log().bytes_from(from);
         let is_short_of_space = || {
-            held > self.options.max_log_bytes
-                && self.options.disk.free_space(&self.options.data_dir).is_ok_and(|free| free < KEPT_FREE)
+            held > self.databases.options().max_log_bytes
+                && self
+                    .databases
+                    .options()
+                    .disk
+                    .free_space(&self.databases.options().data_dir)
+                    .is_ok_and(|free| free < KEPT_FREE)
         };
         if held > max_bytes || is_short_of_space() { u64::MAX } else { from }
     }
@@ -50,16 +70,12 @@ impl Engine {
     ///
     /// # Errors
     /// The disk fails.
-    pub fn archived_entries(
-        &self,
-        start: u64,
-        budget: u64,
-    ) -> Result<Option<Vec<ArchivedEntry>>, StorageError> {
-        let end = self.applied().map_or(0, |id| id.index + 1);
+    pub fn entries(&self, start: u64, budget: u64) -> Result<Option<Vec<ArchivedEntry>>, StorageError> {
+        let end = self.databases.applied().map_or(0, |id| id.index + 1);
         if start >= end {
             return Ok(Some(Vec::new()));
         }
-        let entries = self.log.read_present(start..end, budget)?;
+        let entries = self.databases.log().read_present(start..end, budget)?;
         let reaches_back = entries.first().is_some_and(|entry| entry.log_id.index == start);
         Ok(reaches_back.then(|| entries.iter().map(archived).collect()))
     }

@@ -1,15 +1,18 @@
-//! The databases of a member. A write passes these modules once, from top to bottom.
+//! The databases of a member. Each module uses only those on lower floors, which a test checks.
 //!
 //! | module | job |
 //! | --- | --- |
-//! | `state` | a published, immutable state of a database, with an optional overlay: the one thing that anybody reads |
-//! | `query` | finds, pipelines and explanations over a state |
-//! | `evaluate` | a write command and a state give an effect |
+//! | `engine`, `recovery`, `restoration` | build the parts, after a start or from a backup |
 //! | `sequencer` | on the leader: evaluates a database's writes in order, on the effects of those before them |
 //! | `transaction` | on the leader: a snapshot with private changes, and who may write which keys |
 //! | `apply` | effects become write batches, and are published |
-//! | `streams` | the stored events, and the readers that follow them or a capped collection |
-//! | `databases` | opening, closing, dropping, recovery |
+//! | `query` | finds, pipelines, explanations and statistics |
+//! | `streams` | the readers that follow events or a capped collection |
+//! | `evaluate` | a write command and a state give an effect |
+//! | `system`, `sessions`, `keys`, `log_archive` | system records, retry records, key rotation, the log for backups |
+//! | `databases` | opening, closing, publishing, flushing |
+//! | `records` | what a database stores besides documents |
+//! | `state` | an immutable state of a database, with an optional overlay: the one thing that anybody reads |
 
 mod apply;
 mod cost;
@@ -17,36 +20,40 @@ mod databases;
 #[allow(clippy::module_inception)] // the type that the module is named after
 mod engine;
 mod evaluate;
-mod feature_in_force;
+mod keys;
 mod log_archive;
-mod log_time;
 mod query;
+mod records;
+mod recovery;
 mod restoration;
 pub mod sequencer;
+mod sessions;
 mod snapshot_traffic;
 mod state;
 pub mod streams;
-mod system_cache;
-mod system_kind;
-mod system_record;
+mod system;
 pub mod transaction;
 
 pub(crate) use apply::Committed;
 pub(crate) use cost::{SHORT_BYTES, cost_of_byte};
 pub use databases::{
-    ADMIN, DatabaseSlot, Databases, LatePin, TEMPORARY_PREFIX, catalog_entry, for_all, note_of, read_catalog,
-    stored_membership,
+    DatabaseMap, DatabaseSlot, Databases, LatePin, ReadSnapshot, SNAPSHOT_TOO_OLD, database_dir, note_of,
 };
-pub use engine::{Engine, database_dir};
+pub use engine::Engine;
 pub use evaluate::{check_delete, check_update, check_update_and_insert};
-pub use log_archive::LogHold;
+pub use keys::{DatabaseKeyProgress, DropState, LogRewrite, StorageKeys};
+pub use log_archive::{LogArchive, LogHold};
 pub use query::{
-    AggregateQuery, BuildProgress, CollectionHash, CollectionStats, CollectionSummary, Cursor, DatabaseStats,
-    DatabaseSummary, FindQuery, IndexStats, IndexSummary, Observer, Operation, Sample, StateHash,
-    TailableCursor, TtlIndex, Verbosity, options_document,
+    AggregateQuery, BuildProgress, Catalogs, CollectionHash, CollectionStats, Cursor, DatabaseStats,
+    DatabaseSummary, FindQuery, IndexStats, IndexSummary, Integrity, Observer, Operation, Queries, Sample,
+    StateHash, Statistics, TailableCursor, TtlIndex, Verbosity,
 };
-pub use restoration::{DatabaseLoader, Restoration, UNACCEPTED_RESTORE};
-pub use snapshot_traffic::{Sending, SendingGuard, StagingGuard, StagingPlace};
-pub use state::{Cancel, ReadSnapshot, ReadState, SNAPSHOT_TOO_OLD};
-pub use system_kind::SystemKind;
-pub use system_record::SystemRecord;
+pub use records::{
+    ADMIN, CollectionSummary, SystemKind, SystemRecord, TEMPORARY_PREFIX, catalog_entry, options_document,
+    read_catalog, stored_membership,
+};
+pub use restoration::{DatabaseLoader, Restoration};
+pub use sessions::Sessions;
+pub use snapshot_traffic::{Sending, SendingGuard, StagingGuard};
+pub use state::{Cancel, ReadState};
+pub use system::{SystemRecords, UNACCEPTED_RESTORE};

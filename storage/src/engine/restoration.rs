@@ -12,27 +12,17 @@ use openraft::EntryPayload;
 use openraft::storage::RaftLogStorage;
 use prost::Message;
 
-use super::{ADMIN, DatabaseSlot, Engine, SystemKind, read_catalog};
+use super::{Engine, system::UNACCEPTED_RESTORE};
 use crate::{
     LogStore, StorageOptions,
+    engine::{
+        databases::DatabaseSlot,
+        records::{ADMIN, SystemKind, read_catalog},
+    },
     error::StorageError,
     instance::{Changes, CollectionId, DatabaseInstance, Key, Loader, RingKeys},
     raft_types::{LogId, Membership, StoredMembership, wire},
 };
-
-/// The id of the [`SystemKind::Backup`] record that says what a replica set was restored from, until that is accepted.
-pub const UNACCEPTED_RESTORE: &str = "restored";
-
-impl Engine {
-    /// What the replica set was restored from, unless that was accepted.
-    ///
-    /// # Errors
-    /// The engine is closing, or the disk fails.
-    pub fn unaccepted_restore(&self) -> Result<Option<String>, StorageError> {
-        let record = self.system_record(SystemKind::Backup, UNACCEPTED_RESTORE)?;
-        Ok(record.map(|record| String::from_utf8_lossy(&record.value).into_owned()))
-    }
-}
 
 /// Databases that are being restored.
 pub struct Restoration {
@@ -66,18 +56,18 @@ impl Restoration {
     /// The disk fails.
     pub fn load(&self, id: DatabaseId) -> Result<DatabaseLoader<'_>, StorageError> {
         let engine = &self.engine;
-        engine.keyring.create_database(id, id.0)?;
-        let keys = Arc::new(RingKeys::new(engine.keyring.clone(), KeyOwner::Database(id)));
+        engine.databases().keyring().create_database(id, id.0)?;
+        let keys = Arc::new(RingKeys::new(engine.databases().keyring().clone(), KeyOwner::Database(id)));
         Ok(DatabaseLoader {
             engine,
             id,
-            loader: Loader::create(&engine.opener, &engine.database_dir(id), keys)?,
+            loader: Loader::create(engine.databases().opener(), &engine.databases().dir(id), keys)?,
         })
     }
 
     /// Moves to a log id without applying anything: that of the backup, or of an entry that is not needed.
     pub fn skip_to(&self, term: u64, index: u64) {
-        self.engine.publish(Some(log_id(term, index)), None, &[]);
+        self.engine.databases().publish(Some(log_id(term, index)), None, &[]);
     }
 
     /// Applies the next entry of the log, or its part for one database.
@@ -90,14 +80,16 @@ impl Restoration {
             .map_err(|source| StorageError::Record { instance: "backup".to_owned(), source })?;
         if let (ADMIN, EntryPayload::Normal(proposal)) = (database, &entry.payload)
             && let Ok(pb::Command { action: Some(Action::DropDatabase(drop)), .. }) = proposal.decode()
-            && let Some(id) = engine.database_id(&drop.name).filter(|id| engine.databases().get(*id).is_err())
+            && let Some(id) =
+                engine.databases().id(&drop.name).filter(|id| engine.databases().map().get(*id).is_err())
         {
             // A drop reads its database, which was not loaded: an empty one stands in.
             self.load(id)?.finish()?;
         }
-        engine.apply(&entry)?;
-        if engine.opener.write_buffer_usage() > engine.options.write_buffer_bytes {
-            engine.flush_largest()?;
+        engine.applier().apply(&entry)?;
+        if engine.databases().opener().write_buffer_usage() > engine.databases().options().write_buffer_bytes
+        {
+            engine.databases().flush_largest()?;
         }
         Ok(())
     }
@@ -112,7 +104,7 @@ impl Restoration {
         collection: &str,
         mut take: impl FnMut(Bytes) -> Result<(), E>,
     ) -> Result<(), E> {
-        let state = self.engine.state(database)?;
+        let state = self.engine.databases().state(database)?;
         let Some(record) = state.collection_or_view(collection)? else { return Ok(()) };
         state.with_prefix(&Key::documents(CollectionId(record.id))).try_for_each(|item| take(item?.1.into()))
     }
@@ -131,9 +123,12 @@ impl Restoration {
         origin: &str,
     ) -> Result<(), StorageError> {
         let engine = &self.engine;
-        let last = engine.applied().ok_or_else(|| StorageError::Snapshot("it has no log id".to_owned()))?;
+        let last = engine
+            .databases()
+            .applied()
+            .ok_or_else(|| StorageError::Snapshot("it has no log id".to_owned()))?;
         let (term, index) = (*last.leader_id + 1, last.index + 1);
-        let (id, admin, mut batch) = (log_id(term, index), engine.admin()?, Changes::default());
+        let (id, admin, mut batch) = (log_id(term, index), engine.databases().admin()?, Changes::default());
         let membership = StoredMembership::new(Some(id), membership);
         batch.put(Key::MEMBERSHIP, wire::stored_membership_to_pb(&membership).encode_to_vec());
         let kept = [SystemKind::User, SystemKind::Role, SystemKind::Parameter]
@@ -148,27 +143,27 @@ impl Restoration {
             pb::SystemRecord { format: wire::FORMAT, revision: index, value: origin.to_owned().into() };
         batch.put(Key::system(SystemKind::Backup.number(), UNACCEPTED_RESTORE), stored.encode_to_vec());
         for database in lacking {
-            engine.database_name(*database).iter().for_each(|name| batch.delete(Key::database(name)));
-            engine.end_database(*database, &id)?;
+            engine.databases().name(*database).iter().for_each(|name| batch.delete(Key::database(name)));
+            engine.databases().end_database(*database, &id)?;
         }
         admin.write(&batch, &id)?;
-        engine.log.reset(id)?;
-        engine.log.save_membership(&membership)?;
+        engine.databases().log().reset(id)?;
+        engine.databases().log().save_membership(&membership)?;
         // Without a vote, the first election would be in a term before that of the log.
         let vote = wire::vote_from_pb(&pb::RecordVote { term, member_id: 0, committed: false });
-        futures::executor::block_on(engine.log.clone().save_vote(&vote))
+        futures::executor::block_on(engine.databases().log().clone().save_vote(&vote))
             .map_err(|error| StorageError::io("save the vote", error))?;
-        engine.publish(Some(id), Some(membership), &[admin]);
-        engine.checkpoint()?;
+        engine.databases().publish(Some(id), Some(membership), &[admin]);
+        engine.databases().checkpoint()?;
         // From now on a missing log is a loss, not a first start.
-        engine.keyring.next_incarnation()?;
-        engine.log.close()
+        engine.databases().keyring().next_incarnation()?;
+        engine.databases().log().close()
     }
 }
 
 impl Drop for Restoration {
     fn drop(&mut self) {
-        self.engine.close();
+        self.engine.databases().close();
     }
 }
 
@@ -190,13 +185,17 @@ impl DatabaseLoader<'_> {
     /// The disk fails, or a record is unreadable.
     pub fn finish(self) -> Result<(), StorageError> {
         let Self { engine, id, loader } = self;
-        let instance =
-            Arc::new(DatabaseInstance::new(id, &engine.database_dir(id), loader.finish()?, &engine.opener)?);
+        let instance = Arc::new(DatabaseInstance::new(
+            id,
+            &engine.databases().dir(id),
+            loader.finish()?,
+            engine.databases().opener(),
+        )?);
         if id == ADMIN {
-            engine.databases_mut().enter_all(read_catalog(&instance)?);
+            engine.databases().map_mut().enter_all(read_catalog(&instance)?);
         }
-        engine.databases_mut().insert(DatabaseSlot::open(instance));
-        engine.close_idle(id).map(drop)
+        engine.databases().map_mut().insert(DatabaseSlot::open(instance));
+        engine.databases().close_idle(id).map(drop)
     }
 }
 

@@ -9,10 +9,9 @@ use tokio::{
     time::{Instant, MissedTickBehavior},
 };
 
-use super::raft_key::LogRewrite;
 use crate::{
     LogStore,
-    engine::Engine,
+    engine::{Engine, LogRewrite},
     error::StorageError,
     state_machine::{Raft, purge},
 };
@@ -83,7 +82,11 @@ impl KeyMaintenance {
                 match self.tick().await {
                     Ok(()) => {}
                     // Failures during a shutdown are expected.
-                    Err(_) if self.engine.is_closed() || self.engine.is_stopping() => return,
+                    Err(_)
+                        if self.engine.databases().is_closed() || self.engine.databases().is_stopping() =>
+                    {
+                        return;
+                    }
                     Err(StorageError::Closed) => return,
                     Err(error) => {
                         self.log.fail(&format!("key maintenance: {error}"));
@@ -99,24 +102,24 @@ impl KeyMaintenance {
             _ = stopped.wait_for(|stop| *stop) => {}
         }
         // A running rewrite ends soon, and no new one starts.
-        let ending = tokio::task::spawn_blocking(move || engine.end_rewrites());
+        let ending = tokio::task::spawn_blocking(move || engine.databases().end_rewrites());
         drop(ending.await);
         // Waiting for Raft is cancelled, but not waiting for a disk.
         drop(tokio::time::timeout(STOP, work).await);
     }
 
     async fn tick(&mut self) -> Result<(), StorageError> {
-        if self.engine.is_stopping() {
+        if self.engine.databases().is_stopping() {
             return Err(StorageError::Closed);
         }
         self.purge_drops().await?;
         self.rewrite_log().await?;
-        self.blocking(|engine| engine.rewrite_databases()).await
+        self.blocking(|engine| engine.keys().rewrite_databases()).await
     }
 
     /// Purges the log past drops that are not shredded.
     async fn purge_drops(&mut self) -> Result<(), StorageError> {
-        let Some(index) = self.engine.last_unshredded() else {
+        let Some(index) = self.engine.keys().last_unshredded() else {
             self.drop = None;
             self.log.want_shredding(0);
             return Ok(());
@@ -141,9 +144,9 @@ impl KeyMaintenance {
             self.log.want_shredding(0);
             return Ok(());
         }
-        if self.engine.applied().is_none_or(|id| id.index < through)
+        if self.engine.databases().applied().is_none_or(|id| id.index < through)
             || asked.is_some_and(|asked| asked.elapsed() < ASK_AGAIN)
-            || self.engine.held_from() <= through
+            || self.engine.log_archive().held_from() <= through
         {
             return Ok(());
         }
@@ -154,7 +157,7 @@ impl KeyMaintenance {
             drop.asked = Some(Instant::now());
         }
         if self.log.checkpoint_end() <= through {
-            self.blocking(|engine| engine.checkpoint().map(std::mem::drop)).await?;
+            self.blocking(|engine| engine.databases().checkpoint().map(std::mem::drop)).await?;
         }
         if !patient {
             self.log.want_shredding(through + 1);
@@ -165,7 +168,7 @@ impl KeyMaintenance {
 
     /// Whether a peer is receiving a snapshot, and will then need entries that would be purged.
     fn is_sent_before(&self, through: u64) -> bool {
-        self.engine.sending.lowest().is_some_and(|lowest| lowest < through)
+        self.engine.sending().lowest().is_some_and(|lowest| lowest < through)
     }
 
     /// Whether this member leads, and another one needs entries that would be purged.
@@ -180,19 +183,20 @@ impl KeyMaintenance {
         if self.rewrite.is_none() {
             let purged = self.log.purged().map(|id| id.index);
             let shred = self.drop.as_ref().is_some_and(|drop| purged >= Some(drop.through));
-            if !shred && !self.engine.raft_rotation_pending() {
+            if !shred && !self.engine.keys().raft_rotation_pending() {
                 return Ok(());
             }
-            self.rewrite = self.blocking(move |engine| engine.begin_log_rewrite(shred)).await?.map(Arc::new);
+            self.rewrite =
+                self.blocking(move |engine| engine.keys().begin_log_rewrite(shred)).await?.map(Arc::new);
             if shred && self.rewrite.is_some() {
                 self.drop = None;
             }
         }
         let Some(rewrite) = self.rewrite.clone() else { return Ok(()) };
-        let done = self.blocking(move |engine| engine.step_log_rewrite(&rewrite)).await?;
+        let done = self.blocking(move |engine| engine.keys().step_log_rewrite(&rewrite)).await?;
         if done {
             self.rewrite = None;
-            self.blocking(|engine| engine.forget_old_drops()).await?;
+            self.blocking(|engine| engine.keys().forget_old_drops()).await?;
         }
         Ok(())
     }

@@ -16,12 +16,8 @@
 //!   time.
 //! * `structure` is locked before the lock for rewrites, never after it.
 
-mod database_key;
 mod maintenance;
-mod progress;
-mod raft_key;
 mod rebuild;
 
 pub use maintenance::KeyMaintenance;
-pub use progress::{DatabaseKeyProgress, DropState};
 pub use rebuild::{rebuild_form, remove_clear_copies};

@@ -51,9 +51,9 @@ pub fn rebuild_form(
         if old.databases() != change.databases() {
             return Err(KeystoreError::FormStale.into());
         }
-        engine.checkpoint()?;
+        engine.databases().checkpoint()?;
         let result = copy_all(options, &engine, &log, &old, &change, stopped);
-        engine.close();
+        engine.databases().close();
         let closed = log.close();
         result.and(closed)
     };
@@ -122,9 +122,9 @@ fn copy_all(
         }
     };
     let generation = options.generation_dir(change.generation().0);
-    let slots = engine.slots();
+    let slots = engine.databases().slots();
     for id in slots.iter().map(|slot| slot.id()) {
-        let instance = engine.instance(id)?;
+        let instance = engine.databases().instance(id)?;
         let dir = generation.join(database_dir(id));
         let pinned = instance.pin()?;
         let source = pinned.iterate(None, None, true);

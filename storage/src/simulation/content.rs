@@ -21,14 +21,14 @@ pub const COLLECTION: &str = "c";
 /// again: its keystore then contains the effects of later creations and drops, which `latest` lists.
 pub fn compare(engine: &Engine, model: &Model, latest: Option<&Model>) -> Result<(), String> {
     let names: BTreeMap<String, u64> =
-        engine.databases().names().map(|(name, id)| (name.to_owned(), id.0)).collect();
+        engine.databases().map().names().map(|(name, id)| (name.to_owned(), id.0)).collect();
     if names != model.names {
         return Err(format!("the databases are {names:?} and should be {:?}", model.names));
     }
-    let slots = engine.databases().slots();
+    let slots = engine.databases().map().slots();
     let present: BTreeSet<u64> = slots.iter().map(|slot| slot.id().0).filter(|id| *id > 0).collect();
     let expected: BTreeSet<u64> = model.databases.keys().copied().collect();
-    let applied = engine.applied().map_or(0, |id| id.index);
+    let applied = engine.databases().applied().map_or(0, |id| id.index);
     let explained = |id: &u64| {
         latest.is_some_and(|latest| match present.contains(id) {
             true => *id > applied,
@@ -48,7 +48,7 @@ pub fn compare(engine: &Engine, model: &Model, latest: Option<&Model>) -> Result
         }
     }
     for (session, last) in &model.dropped {
-        let went = |sequence| engine.went_with_its_database(session, sequence);
+        let went = |sequence| engine.sessions().went_with_its_database(session, sequence);
         match (went(*last), went(last + 1)) {
             (Ok(true), Ok(false)) => {}
             other => {
@@ -62,7 +62,7 @@ pub fn compare(engine: &Engine, model: &Model, latest: Option<&Model>) -> Result
 }
 
 fn documents(engine: &Engine, database: u64) -> Result<BTreeMap<String, Counter>, StorageError> {
-    let mut cursor = engine.find(FindQuery::new(DatabaseId(database), COLLECTION))?;
+    let mut cursor = engine.queries().find(FindQuery::new(DatabaseId(database), COLLECTION))?;
     let mut found = BTreeMap::new();
     loop {
         let batch = cursor.next_batch(100, usize::MAX)?;

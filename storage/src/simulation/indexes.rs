@@ -12,8 +12,9 @@ use crate::{
 
 /// Compares every index of every database with one rebuilt from its documents.
 pub fn compare_indexes(engine: &Engine) -> Result<(), String> {
-    for slot in engine.databases().slots() {
-        let instance = engine.instance(slot.id()).map_err(|error| format!("open a database: {error}"))?;
+    for slot in engine.databases().map().slots() {
+        let instance =
+            engine.databases().instance(slot.id()).map_err(|error| format!("open a database: {error}"))?;
         for (collection, catalog) in instance.catalog().iter() {
             for index in &catalog.indexes {
                 compare(&instance, collection, index)

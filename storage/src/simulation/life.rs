@@ -62,11 +62,11 @@ impl Life {
 
     /// One more than the last applied index.
     pub fn applied_end(&self) -> u64 {
-        self.engine.applied().map_or(0, |id| id.index + 1)
+        self.engine.databases().applied().map_or(0, |id| id.index + 1)
     }
 
     /// Ends like a crash: without flushes and syncs.
     pub fn crash(self) {
-        self.engine.close();
+        self.engine.databases().close();
     }
 }

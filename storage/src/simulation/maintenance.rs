@@ -13,21 +13,21 @@ const STEPS: usize = 3;
 impl Member {
     /// Flushes the largest database. Its data doesn't depend on unsynced log entries.
     pub fn flush(&self) -> Step {
-        self.allow("flush", self.life()?.engine.flush_largest())
+        self.allow("flush", self.life()?.engine.databases().flush_largest())
     }
 
     /// Closes all idle databases until the next access.
     pub fn close_idle(&self) -> Step {
         let engine = &self.life()?.engine;
-        let slots = engine.databases().slots();
-        slots
-            .iter()
-            .try_for_each(|slot| self.allow("close a database", engine.close_idle(slot.id())).map(drop))
+        let slots = engine.databases().map().slots();
+        slots.iter().try_for_each(|slot| {
+            self.allow("close a database", engine.databases().close_idle(slot.id())).map(drop)
+        })
     }
 
     /// Flushes all databases and records their positions.
     pub fn checkpoint(&self) -> Step {
-        self.allow("checkpoint", self.life()?.engine.checkpoint()).map(drop)
+        self.allow("checkpoint", self.life()?.engine.databases().checkpoint()).map(drop)
     }
 
     /// Purges the log except for about `keep` bytes, as far as a checkpoint allows.
@@ -41,7 +41,7 @@ impl Member {
 
     /// Gives a database a new key, of the given round.
     pub fn rotate_database_key(&mut self, database: u64, round: u64) -> Step {
-        let rotated = self.life()?.engine.rotate_database_key(DatabaseId(database), round);
+        let rotated = self.life()?.engine.keys().rotate_database_key(DatabaseId(database), round);
         if matches!(rotated, Err(StorageError::DatabaseNotFound(_))) {
             return Ok(());
         }
@@ -53,7 +53,7 @@ impl Member {
 
     /// Rewrites files with old keys.
     pub fn rewrite_databases(&self) -> Step {
-        (0..STEPS).try_for_each(|_| self.allow("rewrite", self.life()?.engine.rewrite_databases()))
+        (0..STEPS).try_for_each(|_| self.allow("rewrite", self.life()?.engine.keys().rewrite_databases()))
     }
 
     /// Gives the log a new key and rewrites its files; with `shred` it is purged first, so that dropped databases are
@@ -63,14 +63,15 @@ impl Member {
             self.checkpoint()?;
             self.purge(0)?;
         } else {
-            self.allow("rotate the key of the log", self.life()?.engine.request_raft_rotation())?;
+            self.allow("rotate the key of the log", self.life()?.engine.keys().request_raft_rotation())?;
         }
         let engine = &self.life()?.engine;
-        let Some(rewrite) = self.allow("begin to rewrite the log", engine.begin_log_rewrite(shred))? else {
+        let Some(rewrite) = self.allow("begin to rewrite the log", engine.keys().begin_log_rewrite(shred))?
+        else {
             return Ok(());
         };
         for _ in 0..STEPS {
-            if self.allow("rewrite the log", engine.step_log_rewrite(&rewrite))? {
+            if self.allow("rewrite the log", engine.keys().step_log_rewrite(&rewrite))? {
                 break;
             }
         }

@@ -169,7 +169,7 @@ impl Member {
 
     /// The databases never contain entries that aren't on stable storage in the member's own log.
     fn check_applied(&self) -> Step {
-        let applied = self.life()?.engine.applied();
+        let applied = self.life()?.engine.databases().applied();
         if applied.map_or(0, |id| id.index + 1) > self.tail.end() {
             return Err(Stop::Wrong(format!(
                 "member {}: {applied:?} is applied, and its own log has promised {:?}",
@@ -183,7 +183,7 @@ impl Member {
     /// Compares everything with the expected state after the applied entries.
     pub fn check(&self, truth: &Truth) -> Step {
         let life = self.life()?;
-        let applied = life.engine.applied();
+        let applied = life.engine.databases().applied();
         let behind = (life.applied_end() < self.promised.applied_end).then(|| truth.latest());
         let found = truth.at(applied).and_then(|model| compare(&life.engine, model, behind));
         self.allow(&format!("after {applied:?}"), found)

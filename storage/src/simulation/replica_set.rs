@@ -184,7 +184,7 @@ impl ReplicaSet {
             commands.push(self.workload.next(&mut self.rng, self.truth.latest()));
         }
         // The leader's background operations, in small parts, so that writes come in between.
-        if let Some(stretch) = self.members[&leader].life()?.engine.next_build_stretch() {
+        if let Some(stretch) = self.members[&leader].life()?.engine.catalogs().next_build_stretch() {
             self.stats.count("stretches of an index built");
             let max_documents = self.rng.random_range(1..6);
             commands.push(plain(Action::BuildIndex(BuildIndex { max_documents, ..stretch })));
@@ -413,7 +413,8 @@ impl ReplicaSet {
             let mut hashes = Vec::new();
             for member in self.members.values() {
                 let Some(life) = &member.life else { return Err(format!("member {} ended", member.id)) };
-                let hash = life.engine.state_hash(DatabaseId(*database), None, &Cancel::default());
+                let hash =
+                    life.engine.integrity().state_hash(DatabaseId(*database), None, &Cancel::default());
                 hashes.push(hash.map_err(|error| error.to_string())?.collections);
             }
             if hashes.iter().any(|hash| *hash != hashes[0]) {

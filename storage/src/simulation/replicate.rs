@@ -227,7 +227,7 @@ impl ReplicaSet {
         };
         let found = self.members[&follower].id_at(last.index)?;
         if found.is_some_and(|found| found != last) {
-            let committed = self.members[&follower].life()?.engine.applied();
+            let committed = self.members[&follower].life()?.engine.databases().applied();
             self.member(follower).truncate(committed)?;
         }
         let Some(life) = self.member(follower).life.as_mut() else { return Ok(()) };

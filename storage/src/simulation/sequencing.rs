@@ -47,7 +47,7 @@ impl ReplicaSet {
         let Some(life) = self.members.get_mut(&leader).and_then(|member| member.life.as_mut()) else {
             return Err(Stop::PowerIsOff);
         };
-        if life.engine.applied().is_none_or(|last| *last.leader_id != term) {
+        if life.engine.databases().applied().is_none_or(|last| *last.leader_id != term) {
             return Ok(proposals);
         }
         for mut command in commands {
@@ -62,11 +62,11 @@ impl ReplicaSet {
             self.truth.note_evaluated(&mut command);
             let request = Request::new(term, vec![command], Grouping::Pipelined);
             let sequencer = life.sequencers.entry(database).or_insert_with(|| Sequencer::new(database));
-            if sequencer.is_blocked(&life.engine, &request) {
+            if sequencer.is_blocked(life.engine.transactions(), &request) {
                 self.stats.count("writes behind a barrier");
                 continue;
             }
-            match sequencer.sequence(&life.engine, &request) {
+            match sequencer.sequence(life.engine.transactions(), &request) {
                 Ok(sequencer::Step::Propose(proposal, _)) => proposals.push(proposal),
                 Ok(_) => return Err(Stop::Wrong("a command of this term gets no entry".to_owned())),
                 Err(error) => return self.members[&leader].allow("evaluate", Err(error)),

@@ -28,7 +28,7 @@ fn all(seeds: impl Iterator<Item = u64> + Debug + Send, run: fn(u64) -> Result<S
             });
         }
     });
-    let all = all.into_inner().unwrap();
+    let all = all.into_inner();
     println!("{all:?}");
     all
 }

@@ -16,6 +16,7 @@ mod staged;
 mod view;
 
 pub use digest::DatabaseDigest;
+pub use install::install;
 pub use receiver::SnapshotReceiver;
 pub use source::SnapshotSource;
 pub use staged::StagedGeneration;

@@ -57,12 +57,12 @@ impl SnapshotReceiver {
         if *wire::log_id_from_pb(last).leader_id > vote.leader_id.term {
             return Err(refuse("it has entries of a later term than its leader's".to_owned()));
         }
-        let place = engine.staging.take().ok_or_else(|| {
+        let place = engine.staging().take().ok_or_else(|| {
             refuse("another snapshot is being received or installed: retry later".to_owned())
         })?;
-        let generation = Generation(engine.keyring.generation().0 + 1);
-        let dir = engine.options.generation_dir(generation.0);
-        let disk = engine.opener.disk().clone();
+        let generation = Generation(engine.databases().keyring().generation().0 + 1);
+        let dir = engine.databases().options().generation_dir(generation.0);
+        let disk = engine.databases().opener().disk().clone();
         // Left by an earlier attempt that a crash ended.
         remove_tree(&*disk, &dir)?;
         Ok(Self {
@@ -133,12 +133,10 @@ impl SnapshotReceiver {
         if self.received.len() as u64 >= self.expected {
             return Err(StorageError::Snapshot("there are more databases than announced".to_owned()));
         }
-        let key = self.engine.keyring.stage_database_key(DatabaseId(id))?;
+        let key = self.engine.databases().keyring().stage_database_key(DatabaseId(id))?;
         let dir: PathBuf = self.staged.dir.join(database_dir(DatabaseId(id)));
-        let loader = Loader::create(&self.engine.opener, &dir, key_source(&key))?;
-        if let Ok(keys) = self.staged.keys.get_mut() {
-            keys.get_or_insert_default().push(key);
-        }
+        let loader = Loader::create(self.engine.databases().opener(), &dir, key_source(&key))?;
+        self.staged.keys.get_mut().get_or_insert_default().push(key);
         self.open =
             Some(OpenDatabase { loader, digest: DatabaseDigest::new(id, self.feature), last_key: None });
         Ok(())
@@ -154,7 +152,7 @@ impl SnapshotReceiver {
             id,
             &self.staged.dir.join(database_dir(id)),
             db,
-            &self.engine.opener,
+            self.engine.databases().opener(),
         )?);
         let label_end = self.meta.last_log_id.map_or(0, |id| id.index + 1);
         if instance.writes_end() > label_end {

@@ -26,7 +26,7 @@ pub struct StagedGeneration {
 
 impl Drop for StagedGeneration {
     fn drop(&mut self) {
-        let installed = self.keys.get_mut().map_or(true, |keys| keys.is_none());
+        let installed = self.keys.get_mut().is_none();
         if !installed && let Err(error) = remove_tree(&*self.disk, &self.dir) {
             // The next start removes it.
             tracing::warn!(%error, "a snapshot that was not installed could not be deleted");

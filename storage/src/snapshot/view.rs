@@ -33,15 +33,15 @@ impl PinnedDatabases {
     /// # Errors
     /// The engine is closing.
     pub fn new(engine: &Arc<Engine>) -> Result<Self, StorageError> {
-        let state = engine.applied_state();
+        let state = engine.databases().applied_state();
         let meta = SnapshotMeta { last_log_id: state.log_id, last_membership: state.membership };
         let mut databases = Vec::new();
-        for slot in engine.slots() {
+        for slot in engine.databases().slots() {
             let pin = Arc::default();
             slot.pin(&pin)?;
             databases.push((slot, pin));
         }
-        Ok(Self { meta, databases, engine: Arc::downgrade(engine), sending: engine.sending.clone() })
+        Ok(Self { meta, databases, engine: Arc::downgrade(engine), sending: engine.sending().clone() })
     }
 
     /// The id and membership of the view.
@@ -53,7 +53,7 @@ impl PinnedDatabases {
     /// rolling upgrade the state is still that of the older version.
     pub(super) fn feature(&self, leader: u64) -> u32 {
         let membership = self.meta.last_membership.membership();
-        let shared = self.engine.upgrade().map(|engine| engine.feature_in_force(leader, membership));
+        let shared = self.engine.upgrade().map(|engine| engine.system().feature_in_force(leader, membership));
         shared.map_or(STATE_FEATURE, |shared| shared.min(STATE_FEATURE))
     }
 
@@ -143,7 +143,7 @@ impl PinnedDatabases {
     fn open(&self, id: DatabaseId) -> Result<(&Arc<DatabaseInstance>, &Pinned), StorageError> {
         let (slot, pin) = self.find(id)?;
         if pin.get().is_none() {
-            self.engine.upgrade().ok_or(StorageError::Closed)?.reopen(slot)?;
+            self.engine.upgrade().ok_or(StorageError::Closed)?.databases().reopen(slot)?;
         }
         pin.get().ok_or(StorageError::DatabaseNotFound(id))
     }

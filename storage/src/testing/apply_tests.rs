@@ -214,6 +214,7 @@ fn collections_are_made_and_dropped() {
     );
     let names: Vec<_> = node
         .engine
+        .catalogs()
         .list_collections(DatabaseId(db))
         .unwrap()
         .into_iter()
@@ -231,7 +232,7 @@ fn a_retried_drop_is_answered_and_leaves_what_was_made_again() {
     // The leader looks up the name for each try, and finds the new one.
     let retried = node.run_command(with_retry(drop_database("shop", again), 1, 5, 0, 0));
     assert_eq!((retried.deleted, retried.replayed, retried.database_id), (1, true, db));
-    assert_eq!(node.engine.database_id("shop"), Some(DatabaseId(again)));
+    assert_eq!(node.engine.databases().id("shop"), Some(DatabaseId(again)));
 }
 
 #[test]
@@ -245,7 +246,7 @@ fn the_writes_of_a_dropped_database_are_remembered_for_half_an_hour() {
         node.run(create_database("shop")).database_id
     };
     let went = |node: &TestNode, session: u8, sequence| {
-        node.engine.went_with_its_database(&[session; 16], sequence).unwrap()
+        node.engine.sessions().went_with_its_database(&[session; 16], sequence).unwrap()
     };
     let second = drop_with(&mut node, db, 1, 5, 1000);
     let known = |node: &TestNode| [4, 5, 6].map(|sequence| went(node, 1, sequence));
@@ -271,10 +272,10 @@ fn the_writes_of_a_dropped_database_are_remembered_for_half_an_hour() {
 fn a_dropped_database_is_gone_with_its_key_and_files() {
     let (dir, mut node, db) = node();
     node.run(insert(db, "c", &numbered(0..5)));
-    node.engine.checkpoint().unwrap();
+    node.engine.databases().checkpoint().unwrap();
     let files = dir.path().join(format!("member-1/data/1/{db:016x}"));
     assert!(files.exists());
-    let mut cursor = node.engine.find(crate::FindQuery::new(DatabaseId(db), "c")).unwrap();
+    let mut cursor = node.engine.queries().find(crate::FindQuery::new(DatabaseId(db), "c")).unwrap();
     cursor.next_batch(1, 1).unwrap();
     let dropped = node.run(drop_database("shop", db));
     assert_eq!(dropped.deleted, 1);
@@ -283,7 +284,7 @@ fn a_dropped_database_is_gone_with_its_key_and_files() {
     assert!(cursor.next_batch(1, 1).is_err(), "an open find ends");
     drop(cursor);
     assert!(!files.exists());
-    assert_eq!(node.engine.database_id("shop"), None);
+    assert_eq!(node.engine.databases().id("shop"), None);
     assert!(node.keyring.current(coffer_keyring::KeyOwner::Database(DatabaseId(db))).is_none());
     assert_eq!(node.keyring.tombstone(DatabaseId(db)), Some(dropped.applied_index));
     let late = node.run(insert(db, "c", &numbered(5..6)));
@@ -293,7 +294,7 @@ fn a_dropped_database_is_gone_with_its_key_and_files() {
     assert!(find(&node, again, "c", doc! {}, |_| ()).unwrap().is_empty());
     assert_eq!(node.run(create_database("shop")).database_id, again, "creating is idempotent");
     assert_eq!(node.run(drop_database("shop", db)).deleted, 0, "the new one is not the old one");
-    assert_eq!(node.engine.database_id("shop"), Some(DatabaseId(again)));
+    assert_eq!(node.engine.databases().id("shop"), Some(DatabaseId(again)));
 }
 
 /// Parts of an unordered batch don't wait for each other: one that Raft rejected comes after the later ones, when the

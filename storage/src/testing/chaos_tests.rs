@@ -26,9 +26,9 @@ fn a_store_opens_after_power_losses_with_all_that_was_synced() {
             node.run(create_database("d"));
         }
         // Applies the content of the log, as a leader would.
-        let next = node.engine.applied().map_or(0, |id| id.index + 1);
+        let next = node.engine.databases().applied().map_or(0, |id| id.index + 1);
         for entry in node.log.read_entries(next, node.next_id().index, u64::MAX).unwrap() {
-            node.engine.apply(&entry).unwrap();
+            node.engine.applier().apply(&entry).unwrap();
         }
         let found = find(&node, 1, "c", doc! {}, |_| ()).unwrap();
         assert_eq!(found.len(), written.len(), "after {seed} power losses");
@@ -37,8 +37,8 @@ fn a_store_opens_after_power_losses_with_all_that_was_synced() {
             written.push(id);
         }
         match seed % 3 {
-            1 => node.engine.flush_largest().unwrap(),
-            2 => drop(node.engine.checkpoint().unwrap()),
+            1 => node.engine.databases().flush_largest().unwrap(),
+            2 => drop(node.engine.databases().checkpoint().unwrap()),
             _ => {}
         }
         let loss = disk.power_loss(u64::try_from(seed).unwrap()).unwrap();

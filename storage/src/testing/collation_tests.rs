@@ -49,7 +49,7 @@ fn node(collation_version: u32) -> (tempfile::TempDir, TestNode, u64) {
     let db = node.run(create_database("shop")).database_id;
     node.run(create(db));
     node.run(create_indexes(db, "c", &[doc! {"key": {"s": 1}, "unique": true}]));
-    let instance = node.engine.instance(DatabaseId(db)).unwrap();
+    let instance = node.engine.databases().instance(DatabaseId(db)).unwrap();
     let catalog = instance.catalog();
     let (id, collection) = catalog.iter().next().unwrap();
     let mut batch = crate::instance::Changes::default();
@@ -72,13 +72,13 @@ fn add(node: &mut TestNode, db: u64, id: &str, text: &str) -> bool {
 /// The versions of all stored indexes, which must agree with the documents.
 fn versions(node: &TestNode, db: u64) -> Vec<u32> {
     compare_indexes(&node.engine).unwrap();
-    let catalog = node.engine.instance(DatabaseId(db)).unwrap().catalog();
+    let catalog = node.engine.databases().instance(DatabaseId(db)).unwrap().catalog();
     let indexes = catalog.iter().flat_map(|(_, collection)| &collection.indexes);
     indexes.map(|index| index.record.collation_version).collect()
 }
 
 fn start_rebuild(node: &mut TestNode) {
-    let start = node.engine.next_rebuild(1).unwrap();
+    let start = node.engine.catalogs().next_rebuild(1).unwrap();
     // As after a change of leader.
     for _ in 0..2 {
         assert_eq!(code(&node.run(Action::BuildIndex(start))), 0);
@@ -120,22 +120,22 @@ fn an_index_stays_unique_and_answers_stay_right_during_a_rebuild() {
     for id in ["a", "b", "c"] {
         assert!(add(&mut node, db, id, id));
     }
-    assert!(node.engine.next_rebuild(0).is_none(), "not before all members have the data");
+    assert!(node.engine.catalogs().next_rebuild(0).is_none(), "not before all members have the data");
     start_rebuild(&mut node);
     build_all(&mut node, 1);
     start_rebuild(&mut node);
-    let step = stretch(node.engine.next_build_stretch().unwrap(), 1);
+    let step = stretch(node.engine.catalogs().next_build_stretch().unwrap(), 1);
     node.run(Action::BuildIndex(step));
     node.commit();
     node.crash();
     let mut node = TestNode::open(dir.path(), 1);
     assert_eq!(versions(&node, db), [0, 1, 1]);
-    assert_eq!(node.engine.list_indexes(DatabaseId(db), "c").unwrap().unwrap().len(), 2);
+    assert_eq!(node.engine.catalogs().list_indexes(DatabaseId(db), "c").unwrap().unwrap().len(), 2);
     assert_eq!(count(&node, db, "c", doc! {"s": "C"}, 0, 0), 1, "the old keys must not be searched");
     assert!(!add(&mut node, db, "d", "c"), "only the old index has this key yet");
     assert!(add(&mut node, db, "d", "d"));
     assert_eq!(code(&build_all(&mut node, 1)), 0);
-    assert_eq!((versions(&node, db), node.engine.next_rebuild(1)), (vec![1, 1], None));
+    assert_eq!((versions(&node, db), node.engine.catalogs().next_rebuild(1)), (vec![1, 1], None));
     assert!(!add(&mut node, db, "e", "C"));
 }
 
@@ -147,9 +147,9 @@ fn a_failed_rebuild_keeps_the_old_index_and_is_reported() {
         start_rebuild(&mut node);
         assert_eq!(code(&build_all(&mut node, 1)), expected);
     }
-    assert_eq!((versions(&node, db), node.engine.next_rebuild(1)), (vec![0, 1], None));
+    assert_eq!((versions(&node, db), node.engine.catalogs().next_rebuild(1)), (vec![0, 1], None));
     assert_eq!(count(&node, db, "c", doc! {"s": "x"}, 0, 0), 2);
-    let report = node.engine.validate(DatabaseId(db), "c", &Cancel::default()).unwrap().unwrap();
+    let report = node.engine.integrity().validate(DatabaseId(db), "c", &Cancel::default()).unwrap().unwrap();
     assert_eq!((report.get_array("warnings").unwrap().len(), report.get_i32("nIndexes").unwrap()), (1, 2));
 }
 
@@ -185,7 +185,7 @@ fn snapshots_require_feature_version_five_once_all_members_have_it() {
     let mut node = TestNode::open(dir.path(), 1);
     let members = BTreeMap::from([1, 2].map(|id| (id, BasicNode::new("a:1"))));
     let entry = node.append(EntryPayload::Membership(Membership::new(vec![[1, 2].into()], members).unwrap()));
-    node.engine.apply(&entry).unwrap();
+    node.engine.applier().apply(&entry).unwrap();
     let vote = wire::vote_from_pb(&RecordVote { term: 1, member_id: 1, committed: true });
     for feature in [4, 5] {
         node.log.peer_memory().note_feature(2, feature);

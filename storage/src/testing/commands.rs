@@ -57,7 +57,7 @@ pub fn stretch(build: BuildIndex, max_documents: u32) -> BuildIndex {
 /// Continues index builds with this many documents at a time, until all are complete or one fails.
 pub fn build_all(node: &mut TestNode, max_documents: u32) -> CommandResult {
     let mut last = CommandResult::default();
-    while let Some(stretch) = node.engine.next_build_stretch() {
+    while let Some(stretch) = node.engine.catalogs().next_build_stretch() {
         last = node.run(Action::BuildIndex(self::stretch(stretch, max_documents)));
         if last.error.is_some() {
             break;
@@ -76,7 +76,8 @@ pub fn find(
 ) -> Result<Vec<Document>, DocumentError> {
     let mut query = FindQuery { filter, ..FindQuery::new(coffer_keyring::DatabaseId(database), collection) };
     adjust(&mut query);
-    let mut cursor = node.engine.find(query).map_err(|error| error.document_error().cloned().unwrap())?;
+    let mut cursor =
+        node.engine.queries().find(query).map_err(|error| error.document_error().cloned().unwrap())?;
     let mut documents = Vec::new();
     loop {
         // Small batches, so that a find is resumed many times.
@@ -99,5 +100,5 @@ pub fn count(
 ) -> u64 {
     let database = coffer_keyring::DatabaseId(database);
     let query = FindQuery { filter, skip, limit, ..FindQuery::new(database, collection) };
-    node.engine.count(query).unwrap().0
+    node.engine.queries().count(query).unwrap().0
 }

@@ -43,7 +43,7 @@ impl RaftStateMachine<TypeConfig> for Bridged {
     {
         while let Some(item) = entries.next().await {
             let (entry, responder) = item?;
-            let outcome = self.engine.apply(&entry)?;
+            let outcome = self.engine.applier().apply(&entry)?;
             if let Some(responder) = responder {
                 responder.send(outcome);
             }

@@ -82,7 +82,7 @@ fn run(node: &mut TestNode, action: Option<Action>) -> Option<()> {
     block_on(node.log.append([entry.clone()], IOFlushed::noop())).ok()?;
     node.log.sync().ok()?;
     // Acknowledged entries may not be applied yet.
-    drop(node.engine.apply(&entry));
+    drop(node.engine.applier().apply(&entry));
     Some(())
 }
 
@@ -93,9 +93,9 @@ fn check(disk: &SimDisk, acknowledged: u64) -> Result<(), String> {
     if end < acknowledged {
         return Err(format!("the log ends before {end}, and {acknowledged} entries were acknowledged"));
     }
-    let next = node.engine.applied().map_or(0, |id| id.index + 1);
+    let next = node.engine.databases().applied().map_or(0, |id| id.index + 1);
     for entry in node.log.read_entries(next, end, u64::MAX).map_err(|error| error.to_string())? {
-        node.engine.apply(&entry).map_err(|error| error.to_string())?;
+        node.engine.applier().apply(&entry).map_err(|error| error.to_string())?;
     }
     let documents = end.saturating_sub(2);
     if documents > 0 {
@@ -189,7 +189,7 @@ fn join(disk: &SimDisk, view: &SnapshotSource) {
     if let Some(snapshot) = received
         && let SnapshotSource::Staged(staged) = &snapshot.snapshot
     {
-        drop(node.engine.install(&snapshot.meta, staged));
+        drop(crate::snapshot::install(&node.engine, &snapshot.meta, staged));
     }
     drop(receiver);
     node.crash();
@@ -203,7 +203,7 @@ fn a_member_that_joins_may_end_at_any_operation() {
     let view = SnapshotSource::Pinned(PinnedDatabases::new(&leader.engine).unwrap().into());
     let check = |disk: &SimDisk, ()| {
         let node = start(disk)?;
-        let applied = node.engine.applied();
+        let applied = node.engine.databases().applied();
         // The complete snapshot or nothing.
         let found = match applied {
             None => 2,

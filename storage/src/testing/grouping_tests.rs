@@ -58,7 +58,7 @@ pub fn command(rng: &mut ChaCha8Rng, databases: [u64; 2], step: u64) -> Command 
 
 /// The keys of a database that start with `prefix`, and their values.
 pub fn stored(node: &TestNode, db: u64, prefix: &[u8]) -> Vec<impl PartialEq + use<>> {
-    let instance = node.engine.instance(DatabaseId(db)).unwrap();
+    let instance = node.engine.databases().instance(DatabaseId(db)).unwrap();
     let all = instance.db().iterator(rocksdb::IteratorMode::Start).map(Result::unwrap);
     all.filter(|(key, _)| key.starts_with(prefix)).collect()
 }
@@ -77,11 +77,12 @@ fn together_or_alone_makes_no_difference() {
                 Entry { log_id: openraft::LogId { index: first.index + step, ..first }, payload }
             })
             .collect();
-        let expected: Vec<_> = entries.iter().map(|entry| alone.engine.apply(entry).unwrap().0).collect();
+        let expected: Vec<_> =
+            entries.iter().map(|entry| alone.engine.applier().apply(entry).unwrap().0).collect();
         let (engine, mut results) = (&together.engine, Vec::new());
         let group = entries.iter().map(|entry| (Committed::new(entry), entry.log_id));
-        let applied = engine.apply_all(group, |log_id, outcome| {
-            assert!(engine.applied() >= Some(log_id), "it is answered before it can be read");
+        let applied = engine.applier().apply_all(group, |log_id, outcome| {
+            assert!(engine.databases().applied() >= Some(log_id), "it is answered before it can be read");
             results.push(outcome.0);
         });
         applied.unwrap();

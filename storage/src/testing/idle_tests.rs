@@ -32,15 +32,15 @@ fn write(node: &mut TestNode, db: u64, id: i32) -> CommandResult {
 }
 
 fn close_idle(node: &TestNode, db: u64) -> bool {
-    node.engine.close_idle(DatabaseId(db)).unwrap()
+    node.engine.databases().close_idle(DatabaseId(db)).unwrap()
 }
 
 fn open(node: &TestNode) -> Vec<u64> {
-    node.engine.open_databases().into_iter().map(|id| id.0).filter(|id| *id != ADMIN.0).collect()
+    node.engine.databases().open_ids().into_iter().map(|id| id.0).filter(|id| *id != ADMIN.0).collect()
 }
 
 fn hashes(node: &TestNode, db: u64) -> Vec<CollectionHash> {
-    node.engine.state_hash(DatabaseId(db), None, &Cancel::default()).unwrap().collections
+    node.engine.integrity().state_hash(DatabaseId(db), None, &Cancel::default()).unwrap().collections
 }
 
 #[test]
@@ -48,13 +48,14 @@ fn a_closed_one_is_listed_and_opened_by_whoever_asks() {
     let dir = tempfile::tempdir().unwrap();
     let (mut node, a, b) = node(dir.path());
     node.run_command(with_retry(insert(a, "c", &[doc! { "_id": 2 }]), 1, 1, 0, 77_000));
-    let (listed, time) = (node.engine.list_databases().unwrap(), node.engine.newest_log_time().unwrap());
+    let (listed, time) =
+        (node.engine.catalogs().list_databases().unwrap(), node.engine.sessions().newest_log_time().unwrap());
     assert!(close_idle(&node, a));
     assert_eq!(open(&node), [b]);
-    let shown = node.engine.list_databases().unwrap();
+    let shown = node.engine.catalogs().list_databases().unwrap();
     assert_eq!((&shown[0].name, shown[0].collections, shown[0].documents), (&listed[0].name, 1, 2));
     assert!(shown[0].size_on_disk > 0);
-    assert_eq!((node.engine.newest_log_time().unwrap(), time), (Some(77_000), Some(77_000)));
+    assert_eq!((node.engine.sessions().newest_log_time().unwrap(), time), (Some(77_000), Some(77_000)));
     assert_eq!(open(&node), [b], "telling of it opens nothing");
 
     assert_eq!(count(&node, a, "c", doc! {}, 0, 0), 2);
@@ -71,12 +72,12 @@ fn one_that_is_in_use_or_has_work_left_stays_open() {
     let dir = tempfile::tempdir().unwrap();
     let (mut node, a, b) = node(dir.path());
     for _ in 0..=5 {
-        node.engine.idle_databases();
+        node.engine.databases().idle();
         assert_eq!(count(&node, a, "c", doc! {}, 0, 0), 1);
     }
-    assert_eq!(node.engine.idle_databases(), [DatabaseId(b)], "the other one is used");
+    assert_eq!(node.engine.databases().idle(), [DatabaseId(b)], "the other one is used");
 
-    let cursor = node.engine.find(crate::FindQuery::new(DatabaseId(a), "c")).unwrap();
+    let cursor = node.engine.queries().find(crate::FindQuery::new(DatabaseId(a), "c")).unwrap();
     assert!(!close_idle(&node, a), "somebody reads it");
     drop(cursor);
     node.run(create_indexes(a, "c", &[doc! { "key": { "at": 1 }, "name": "at", "expireAfterSeconds": 1 }]));
@@ -93,24 +94,24 @@ fn one_that_is_in_use_or_has_work_left_stays_open() {
 fn a_start_opens_what_was_written_since_the_record() {
     let dir = tempfile::tempdir().unwrap();
     let (mut node, a, b) = node(dir.path());
-    node.engine.checkpoint().unwrap();
+    node.engine.databases().checkpoint().unwrap();
     write(&mut node, b, 2);
     node.commit();
-    let before = (hashes(&node, a), hashes(&node, b), node.engine.applied());
+    let before = (hashes(&node, a), hashes(&node, b), node.engine.databases().applied());
     node.crash();
     let mut node = TestNode::open(dir.path(), 1);
     assert_eq!(open(&node), [b]);
-    assert_eq!((hashes(&node, a), hashes(&node, b), node.engine.applied()), before);
+    assert_eq!((hashes(&node, a), hashes(&node, b), node.engine.databases().applied()), before);
 
     // Flushed, and later than the last saved committed index.
     write(&mut node, a, 5);
-    node.engine.checkpoint().unwrap();
+    node.engine.databases().checkpoint().unwrap();
     write(&mut node, a, 6);
-    node.engine.instance(DatabaseId(a)).unwrap().flush().unwrap();
-    let before = (hashes(&node, a), node.engine.applied());
+    node.engine.databases().instance(DatabaseId(a)).unwrap().flush().unwrap();
+    let before = (hashes(&node, a), node.engine.databases().applied());
     node.crash();
     let node = TestNode::open(dir.path(), 1);
-    assert_eq!((hashes(&node, a), node.engine.applied()), before);
+    assert_eq!((hashes(&node, a), node.engine.databases().applied()), before);
 }
 
 #[test]
@@ -126,7 +127,7 @@ fn a_view_shows_it_as_it_was_whatever_is_written_later() {
     let follower = TestNode::open(dir.path(), 2);
     let snapshot = carry_over(&view, &follower.engine);
     let SnapshotSource::Staged(staged) = &snapshot.snapshot else { panic!("it was received") };
-    follower.engine.install(&snapshot.meta, staged).unwrap();
+    crate::snapshot::install(&follower.engine, &snapshot.meta, staged).unwrap();
     assert_eq!(open(&follower), [0; 0], "what was received is opened when it is asked for");
     assert_eq!((hashes(&follower, a), hashes(&follower, b)), before);
     assert_eq!(find(&follower, a, "c", doc! {}, |_| ()).unwrap(), [doc! { "_id": 1 }]);

@@ -25,7 +25,8 @@ fn node() -> (tempfile::TempDir, TestNode, u64) {
 }
 
 fn names(node: &TestNode, db: u64, collection: &str) -> Vec<String> {
-    let indexes = node.engine.list_indexes(DatabaseId(db), collection).unwrap().unwrap_or_default();
+    let indexes =
+        node.engine.catalogs().list_indexes(DatabaseId(db), collection).unwrap().unwrap_or_default();
     let name = |specification: &Document| specification.get_str("name").unwrap().to_owned();
     indexes.iter().map(|index| name(&index.specification)).collect()
 }
@@ -89,7 +90,7 @@ fn indexes_are_dropped_by_name_by_keys_in_a_list_and_all() {
     node.run(drop_indexes(db, "c", vec![]));
     assert_eq!(names(&node, db, "c"), ["_id_"]);
     assert_eq!(code(&node.run(drop_indexes(db, "none", vec![]))), 26);
-    let instance = node.engine.instance(DatabaseId(db)).unwrap();
+    let instance = node.engine.databases().instance(DatabaseId(db)).unwrap();
     assert_eq!(instance.with_prefix(b"i").count(), 0, "their entries are gone");
 }
 
@@ -103,8 +104,9 @@ fn a_build_goes_on_between_writes_and_says_how_far_it_is() {
     assert_eq!(counts(&created), (1, 3, true));
     let build = created.indexes.unwrap().build;
     let mut stretches = 0;
-    while let Some(next) = node.engine.next_build_stretch() {
-        let progress = node.engine.list_indexes(DatabaseId(db), "c").unwrap().unwrap()[1].progress.unwrap();
+    while let Some(next) = node.engine.catalogs().next_build_stretch() {
+        let progress =
+            node.engine.catalogs().list_indexes(DatabaseId(db), "c").unwrap().unwrap()[1].progress.unwrap();
         assert_eq!((progress.build, progress.documents), (build, 6 * stretches));
         let result = node.run(Action::BuildIndex(stretch(next, 6)));
         assert_eq!(code(&result), 0);
@@ -118,7 +120,7 @@ fn a_build_goes_on_between_writes_and_says_how_far_it_is() {
         compare_indexes(&node.engine).unwrap();
     }
     assert_eq!(stretches, 4, "20 documents, of which one went before the build came to it");
-    let listed = node.engine.list_indexes(DatabaseId(db), "c").unwrap().unwrap();
+    let listed = node.engine.catalogs().list_indexes(DatabaseId(db), "c").unwrap().unwrap();
     assert!(listed.iter().all(|index| index.progress.is_none()));
 }
 
@@ -141,7 +143,7 @@ fn a_build_that_finds_a_duplicate_removes_all_that_were_created_with_it() {
     assert!(failed.indexes.unwrap().build > 0, "it says which build has failed");
     assert_eq!(names(&node, db, "c"), ["_id_", "stays"]);
     compare_indexes(&node.engine).unwrap();
-    assert!(node.engine.next_build_stretch().is_none());
+    assert!(node.engine.catalogs().next_build_stretch().is_none());
 }
 
 /// Each case starts with `{_id: 1, a: 1}`, `{_id: 2, a: 2}` and `{_id: 3, a: 3}` and a unique index on `a`. It lists
@@ -310,7 +312,7 @@ fn indexes_go_with_their_collection() {
         node.run(insert(db, name, &[doc! {"_id": name, "a": name}]));
     }
     let uuid = |node: &TestNode, name: &str| {
-        let all = node.engine.list_collections(DatabaseId(db)).unwrap();
+        let all = node.engine.catalogs().list_collections(DatabaseId(db)).unwrap();
         all.into_iter().find(|collection| collection.name == name).map(|collection| collection.uuid)
     };
     let rename = |from: &str, to: &str, drop_target| {
@@ -327,7 +329,7 @@ fn indexes_go_with_their_collection() {
     assert_eq!((uuid(&node, "one"), uuid(&node, "two")), (None, before));
     assert_eq!(names(&node, db, "two"), ["_id_", "a"]);
     assert_eq!(find(&node, db, "two", doc! {}, |_| ()).unwrap(), [doc! {"_id": "one", "a": "one"}]);
-    let instance = node.engine.instance(DatabaseId(db)).unwrap();
+    let instance = node.engine.databases().instance(DatabaseId(db)).unwrap();
     assert_eq!(instance.with_prefix(b"i").count(), 1);
     compare_indexes(&node.engine).unwrap();
     let drop = DropCollection { database_id: db, name: "two".to_owned() };
@@ -371,7 +373,7 @@ fn a_rename_replaces_only_the_target_that_it_expects() {
         };
         run_all(&mut node, before);
         node.run(insert(db, "from", &[doc! {"_id": "new"}]));
-        let target = Some(node.engine.collection_definition(DatabaseId(db), "to").unwrap());
+        let target = Some(node.engine.catalogs().collection_definition(DatabaseId(db), "to").unwrap());
         run_all(&mut node, meanwhile);
         let (name, to) = ("from".to_owned(), "to".to_owned());
         let rename = RenameCollection { database_id: db, name, to, drop_target: true, target };
@@ -402,7 +404,7 @@ fn an_expiry_is_changed_and_listed_for_the_leader() {
     let answer = coffer_document::decode_document(&changed.document).unwrap();
     assert_eq!(answer, doc! {"expireAfterSeconds_old": 60, "expireAfterSeconds_new": 90});
     assert_eq!(code(&node.run(modify(doc! {"unique": true}))), 72);
-    let indexes = node.engine.ttl_indexes().unwrap();
+    let indexes = node.engine.catalogs().ttl_indexes().unwrap();
     let found: Vec<_> = indexes
         .iter()
         .map(|index| (index.database.0, index.collection.as_str(), index.spec.expire_after_seconds()))

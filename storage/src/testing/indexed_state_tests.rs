@@ -86,7 +86,7 @@ fn command(rng: &mut ChaCha8Rng, db: u64, node: &TestNode) -> Action {
     match rng.random_range(0..20) {
         0..2 => create_indexes(db, "c", &[specifications.choose(rng).unwrap().clone()]),
         2 => drop_indexes(db, "c", vec![index(&format!("index{}", rng.random_range(0..6)), None)]),
-        3..7 => match node.engine.next_build_stretch() {
+        3..7 => match node.engine.catalogs().next_build_stretch() {
             Some(next) => Action::BuildIndex(stretch(next, rng.random_range(1..15))),
             None => create_indexes(db, "c", &[specifications.choose(rng).unwrap().clone()]),
         },
@@ -122,12 +122,12 @@ fn command(rng: &mut ChaCha8Rng, db: u64, node: &TestNode) -> Action {
 }
 
 fn hashes(node: &TestNode, db: u64) -> Vec<crate::CollectionHash> {
-    node.engine.state_hash(DatabaseId(db), None, &Cancel::default()).unwrap().collections
+    node.engine.integrity().state_hash(DatabaseId(db), None, &Cancel::default()).unwrap().collections
 }
 
 /// Applies the remaining entries of `log` to a member.
 fn follow(node: &mut TestNode, log: &[Entry], count: usize) {
-    let next = usize::try_from(node.engine.applied().map_or(0, |id| id.index + 1)).unwrap();
+    let next = usize::try_from(node.engine.databases().applied().map_or(0, |id| id.index + 1)).unwrap();
     let entries: Vec<Entry> = log[next..].iter().take(count).cloned().collect();
     for entry in &entries {
         if node.log.last_log_id().is_none_or(|last| last.index < entry.log_id.index) {
@@ -136,7 +136,7 @@ fn follow(node: &mut TestNode, log: &[Entry], count: usize) {
     }
     node.log.sync().unwrap();
     for entry in &entries {
-        node.engine.apply(entry).unwrap();
+        node.engine.applier().apply(entry).unwrap();
     }
 }
 
@@ -145,13 +145,13 @@ fn one_life(seed: u64) {
     let dir = tempfile::tempdir().unwrap();
     let mut leader = TestNode::open(dir.path(), 1);
     let mut log = vec![leader.append(EntryPayload::Blank)];
-    leader.engine.apply(&log[0]).unwrap();
+    leader.engine.applier().apply(&log[0]).unwrap();
     let run = |leader: &mut TestNode, log: &mut Vec<Entry>, action: Action| {
         let feature = required_feature(&action);
         let command = Command { format: wire::FORMAT, feature, action: Some(action), ..Command::default() };
         let entry = leader.append(EntryPayload::Normal(Proposal::new(&command)));
         log.push(entry.clone());
-        leader.engine.apply(&entry).unwrap().0
+        leader.engine.applier().apply(&entry).unwrap().0
     };
     let db = run(&mut leader, &mut log, create_database("shop")).database_id;
     let mut restarted = TestNode::open(dir.path(), 2);
@@ -163,7 +163,7 @@ fn one_life(seed: u64) {
         }
         if rng.random_bool(0.05) {
             if rng.random_bool(0.5) {
-                restarted.engine.checkpoint().unwrap();
+                restarted.engine.databases().checkpoint().unwrap();
             }
             restarted.commit();
             restarted.crash();
@@ -178,14 +178,14 @@ fn one_life(seed: u64) {
     let view = SnapshotSource::Pinned(PinnedDatabases::new(&leader.engine).unwrap().into());
     let snapshot = carry_over(&view, &received.engine);
     let SnapshotSource::Staged(staged) = &snapshot.snapshot else { panic!("it was received") };
-    received.engine.install(&snapshot.meta, staged).unwrap();
+    crate::snapshot::install(&received.engine, &snapshot.meta, staged).unwrap();
     for _ in 0..40 {
         let action = command(&mut rng, db, &leader);
         run(&mut leader, &mut log, action);
     }
     follow(&mut restarted, &log, usize::MAX);
-    let next = usize::try_from(received.engine.applied().unwrap().index + 1).unwrap();
-    log[next..].iter().for_each(|entry| drop(received.engine.apply(entry).unwrap()));
+    let next = usize::try_from(received.engine.databases().applied().unwrap().index + 1).unwrap();
+    log[next..].iter().for_each(|entry| drop(received.engine.applier().apply(entry).unwrap()));
     for node in [&leader, &restarted, &received] {
         compare_indexes(&node.engine).unwrap();
         assert_eq!(hashes(node, db), hashes(&leader, db));
@@ -207,7 +207,7 @@ fn a_missing_entry_shows_in_the_hash() {
     node.run(create_indexes(db, "c", &[doc! {"key": {"a": 1}, "name": "a"}]));
     node.run(insert(db, "c", &[doc! {"_id": 1, "a": 1}]));
     let before = hashes(&node, db);
-    let instance = node.engine.instance(DatabaseId(db)).unwrap();
+    let instance = node.engine.databases().instance(DatabaseId(db)).unwrap();
     let (entry, _) = instance.with_prefix(b"i").next().unwrap().unwrap();
     let mut batch = crate::instance::Changes::default();
     batch.delete(entry);

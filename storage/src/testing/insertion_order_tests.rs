@@ -42,7 +42,7 @@ fn scans_and_ties_in_an_index_follow_insertion() {
     assert_eq!(ids(&node, db, doc! {"tie": 1}, doc! {}), bson!(["z", "a", 5, "m"]));
     assert_eq!(ids(&node, db, doc! {}, doc! {"tie": -1}), bson!(["m", 5, "a", "z"]));
     assert_eq!(ids(&node, db, doc! {"tie": 1}, doc! {"_id": -1}), bson!(["z", "m", "a", 5]));
-    let report = node.engine.validate(DatabaseId(db), "c", &Cancel::default()).unwrap().unwrap();
+    let report = node.engine.integrity().validate(DatabaseId(db), "c", &Cancel::default()).unwrap().unwrap();
     assert!(report.get_bool("valid").unwrap(), "{report}");
 }
 
@@ -55,7 +55,8 @@ fn an_older_collection_keeps_its_order_and_both_have_the_same_hash() {
     node.feature = INSERTION_ORDER_FEATURE;
     node.run(insert(db, "c", &documents()[1..]));
     assert_eq!(ids(&node, db, doc! {}, doc! {}), bson!([5, "a", "m", "z"]));
-    let hashes = node.engine.state_hash(DatabaseId(db), None, &Cancel::default()).unwrap().collections;
+    let hashes =
+        node.engine.integrity().state_hash(DatabaseId(db), None, &Cancel::default()).unwrap().collections;
     assert_eq!(hashes[0].hash, hashes[1].hash);
 }
 
@@ -63,12 +64,12 @@ fn an_older_collection_keeps_its_order_and_both_have_the_same_hash() {
 fn validate_finds_a_lost_id_and_a_drop_leaves_none() {
     let (_dir, mut node, db) = node();
     node.run(insert(db, "c", &documents()));
-    let instance = node.engine.instance(DatabaseId(db)).unwrap();
+    let instance = node.engine.databases().instance(DatabaseId(db)).unwrap();
     let mut batch = crate::instance::Changes::default();
     batch.delete(instance.with_prefix(b"k").next().unwrap().unwrap().0);
     instance.write(&batch, &node.append(openraft::EntryPayload::Blank).log_id).unwrap();
     instance.publish();
-    let report = node.engine.validate(DatabaseId(db), "c", &Cancel::default()).unwrap().unwrap();
+    let report = node.engine.integrity().validate(DatabaseId(db), "c", &Cancel::default()).unwrap().unwrap();
     assert!(!report.get_bool("valid").unwrap() && report.to_string().contains("'_id_' is inconsistent"));
     node.run(Action::DropCollection(DropCollection { database_id: db, name: "c".to_owned() }));
     assert_eq!(instance.with_prefix(b"k").count(), 0);

@@ -29,10 +29,10 @@ fn node() -> (tempfile::TempDir, TestNode, u64) {
 fn the_number_of_databases_is_limited_the_same_on_every_member() {
     let (_dir, mut node, _) = node();
     let names = (0..1023).map(|n| (format!("other{n}"), DatabaseId(u64::MAX - n))).collect();
-    node.engine.databases_mut().enter_all(names);
+    node.engine.databases().map_mut().enter_all(names);
     let refused = node.run(create_database("one too many"));
     assert_eq!(code(&refused), 20);
-    assert_eq!(node.engine.database_id("one too many"), None);
+    assert_eq!(node.engine.databases().id("one too many"), None);
     assert_ne!(node.run(create_database("shop")).database_id, 0, "one that exists is still found");
 }
 
@@ -150,11 +150,11 @@ fn a_read_ends_when_its_caller_has_gone() {
         cancel: cancel.clone(),
         ..FindQuery::new(DatabaseId(db), "c")
     };
-    let mut cursor = node.engine.find(query.clone()).unwrap();
+    let mut cursor = node.engine.queries().find(query.clone()).unwrap();
     assert_eq!(cursor.next_batch(10, usize::MAX).unwrap().len(), 10);
     cancel.cancel();
     assert!(matches!(cursor.next_batch(10, usize::MAX), Err(StorageError::Cancelled)));
-    assert!(matches!(node.engine.count(query), Err(StorageError::Cancelled)));
+    assert!(matches!(node.engine.queries().count(query), Err(StorageError::Cancelled)));
 }
 
 #[test]
@@ -187,9 +187,9 @@ fn a_log_behind_an_installed_snapshot_is_mended_before_anybody_asks() {
     let view = SnapshotSource::Pinned(PinnedDatabases::new(&node.engine).unwrap().into());
     let snapshot = super::conformance::carry_over(&view, &follower.engine);
     let SnapshotSource::Staged(staged) = &snapshot.snapshot else { panic!("it was received") };
-    follower.engine.install(&snapshot.meta, staged).unwrap();
+    crate::snapshot::install(&follower.engine, &snapshot.meta, staged).unwrap();
     assert_eq!(follower.log.last_log_id(), None, "openraft has not purged the log yet");
-    let (options, keyring) = (follower.engine.options.clone(), follower.keyring.clone());
+    let (options, keyring) = (follower.engine.databases().options().clone(), follower.keyring.clone());
     follower.crash();
     // Peers are queried when only the log is open: it must report everything that was acknowledged.
     let log = crate::LogStore::open(&options, &keyring).unwrap();

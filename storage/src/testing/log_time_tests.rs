@@ -34,23 +34,23 @@ fn it_is_the_newest_of_all_databases_and_what_is_not_recorded_does_not_count() {
     let dir = tempfile::tempdir().unwrap();
     let (mut node, a, b) = node(dir.path());
     node.run(insert(a, "c", &[doc! {}]));
-    assert_eq!(node.engine.newest_log_time().unwrap(), None);
+    assert_eq!(node.engine.sessions().newest_log_time().unwrap(), None);
     write(&mut node, a, 1, 1, 5 * MINUTE + 7);
-    assert_eq!(node.engine.newest_log_time().unwrap(), Some(5 * MINUTE + 7));
+    assert_eq!(node.engine.sessions().newest_log_time().unwrap(), Some(5 * MINUTE + 7));
     write(&mut node, b, 2, 1, 9 * MINUTE + 1);
     // Several in the newest minute: the latest is neither first nor last among them.
     write(&mut node, a, 1, 2, 9 * MINUTE + 2);
     write(&mut node, b, 3, 1, 9 * MINUTE + 50_000);
     write(&mut node, b, 4, 1, 9 * MINUTE + 3);
-    assert_eq!(node.engine.newest_log_time().unwrap(), Some(9 * MINUTE + 50_000));
+    assert_eq!(node.engine.sessions().newest_log_time().unwrap(), Some(9 * MINUTE + 50_000));
     // A leader whose clock is behind doesn't turn it back.
     write(&mut node, a, 1, 3, 6 * MINUTE);
-    assert_eq!(node.engine.newest_log_time().unwrap(), Some(9 * MINUTE + 50_000));
+    assert_eq!(node.engine.sessions().newest_log_time().unwrap(), Some(9 * MINUTE + 50_000));
     // Nor does a drop: its stored sessions would otherwise be older than all later ones.
     node.run(drop_database("b", b));
-    assert_eq!(node.engine.newest_log_time().unwrap(), Some(9 * MINUTE + 50_000));
+    assert_eq!(node.engine.sessions().newest_log_time().unwrap(), Some(9 * MINUTE + 50_000));
     node.run(drop_database("a", a));
-    assert_eq!(node.engine.newest_log_time().unwrap(), Some(9 * MINUTE + 50_000));
+    assert_eq!(node.engine.sessions().newest_log_time().unwrap(), Some(9 * MINUTE + 50_000));
 }
 
 #[test]
@@ -58,12 +58,12 @@ fn it_is_read_back_after_a_crash_and_from_a_snapshot() {
     let dir = tempfile::tempdir().unwrap();
     let (mut node, a, b) = node(dir.path());
     write(&mut node, a, 1, 1, 8 * MINUTE + 123);
-    node.engine.checkpoint().unwrap();
+    node.engine.databases().checkpoint().unwrap();
     write(&mut node, b, 2, 1, 8 * MINUTE + 456);
     node.commit();
     node.crash();
     let mut node = TestNode::open(dir.path(), 1);
-    assert_eq!(node.engine.newest_log_time().unwrap(), Some(8 * MINUTE + 456));
+    assert_eq!(node.engine.sessions().newest_log_time().unwrap(), Some(8 * MINUTE + 456));
 
     let mut follower = TestNode::open(dir.path(), 2);
     follower.append(EntryPayload::Blank);
@@ -73,8 +73,8 @@ fn it_is_read_back_after_a_crash_and_from_a_snapshot() {
     write(&mut node, a, 1, 2, 9 * MINUTE);
     let snapshot = carry_over(&view, &follower.engine);
     let SnapshotSource::Staged(staged) = &snapshot.snapshot else { panic!("it was received") };
-    follower.engine.install(&snapshot.meta, staged).unwrap();
-    assert_eq!(follower.engine.newest_log_time().unwrap(), Some(8 * MINUTE + 456));
+    crate::snapshot::install(&follower.engine, &snapshot.meta, staged).unwrap();
+    assert_eq!(follower.engine.sessions().newest_log_time().unwrap(), Some(8 * MINUTE + 456));
 }
 
 #[test]
@@ -82,9 +82,9 @@ fn closed_databases_are_not_taken_for_empty_ones() {
     let dir = tempfile::tempdir().unwrap();
     let (mut node, a, _) = node(dir.path());
     write(&mut node, a, 1, 1, MINUTE);
-    node.engine.close();
-    let error = node.engine.newest_log_time().unwrap_err();
+    node.engine.databases().close();
+    let error = node.engine.sessions().newest_log_time().unwrap_err();
     assert!(matches!(error, StorageError::DatabaseNotFound(_)), "{error}");
-    let error = node.engine.list_databases().unwrap_err();
+    let error = node.engine.catalogs().list_databases().unwrap_err();
     assert!(matches!(error, StorageError::DatabaseNotFound(_)), "{error}");
 }

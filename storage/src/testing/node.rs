@@ -106,14 +106,14 @@ impl TestNode {
             }
         };
         let entry = self.append(EntryPayload::Normal(proposal));
-        let applied = self.engine.apply(&entry).unwrap().0;
+        let applied = self.engine.applier().apply(&entry).unwrap().0;
         confirmed(evaluated, applied).remove(0)
     }
 
     /// Evaluates a request that needn't wait.
     pub fn sequence(&self, sequencer: &mut Sequencer, request: &Request) -> Step {
-        assert!(!sequencer.is_blocked(&self.engine, request));
-        sequencer.sequence(&self.engine, request).unwrap()
+        assert!(!sequencer.is_blocked(self.engine.transactions(), request));
+        sequencer.sequence(self.engine.transactions(), request).unwrap()
     }
 
     /// The id of the next entry.
@@ -131,7 +131,7 @@ impl TestNode {
 
     /// Ends like a crash: without flushes and syncs.
     pub fn crash(self) {
-        self.engine.close();
+        self.engine.databases().close();
         drop(self.engine);
     }
 }

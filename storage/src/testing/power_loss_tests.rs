@@ -122,9 +122,9 @@ fn run(world: &mut World, node: &mut TestNode, steps: usize) -> Option<u64> {
 
 /// Applies the log's entries up to `through`.
 fn catch_up(node: &TestNode, through: u64) -> Result<(), StorageError> {
-    let next = node.engine.applied().map_or(0, |id| id.index + 1);
+    let next = node.engine.databases().applied().map_or(0, |id| id.index + 1);
     for entry in node.log.read_entries(next, through + 1, u64::MAX)? {
-        node.engine.apply(&entry)?;
+        node.engine.applier().apply(&entry)?;
     }
     Ok(())
 }
@@ -132,14 +132,15 @@ fn catch_up(node: &TestNode, through: u64) -> Result<(), StorageError> {
 fn maintenance(world: &mut World, node: &mut TestNode) -> Result<(), StorageError> {
     let io = |error| StorageError::io("test", error);
     match world.rng.random_range(0..12) {
-        0 => node.engine.checkpoint().map(drop),
-        1 => node.engine.flush_largest(),
+        0 => node.engine.databases().checkpoint().map(drop),
+        1 => node.engine.databases().flush_largest(),
         2 => {
             let Some(target) = node.log.purge_target(2000, node.log.checkpoint_end()) else { return Ok(()) };
             let entry = node.log.read_entries(target, target + 1, u64::MAX)?.remove(0);
             futures::executor::block_on(node.log.purge(entry.log_id)).map_err(io)
         }
-        3 => futures::executor::block_on(node.log.save_committed(node.engine.applied())).map_err(io),
+        3 => futures::executor::block_on(node.log.save_committed(node.engine.databases().applied()))
+            .map_err(io),
         _ => Ok(()),
     }
 }
@@ -155,7 +156,7 @@ fn check(world: &World, node: &TestNode, index: u64) {
         assert_eq!(&found, documents, "database {db} at entry {index}");
     }
     let open: Vec<u64> =
-        node.engine.databases().slots().iter().map(|slot| slot.id().0).filter(|id| *id > 0).collect();
+        node.engine.databases().map().slots().iter().map(|slot| slot.id().0).filter(|id| *id > 0).collect();
     assert_eq!(open, model.keys().copied().collect::<Vec<_>>());
 }
 
@@ -191,7 +192,8 @@ fn one_life(seed: u64) {
         let kept = last.map_or(0, |last| usize::try_from(last + 1).unwrap());
         world.models.truncate(kept);
         let alive = world.models.last().cloned().unwrap_or_default();
-        world.names = node.engine.databases().names().map(|(name, id)| (name.to_owned(), id.0)).collect();
+        world.names =
+            node.engine.databases().map().names().map(|(name, id)| (name.to_owned(), id.0)).collect();
         assert_eq!(world.names.len(), alive.len());
     }
 }

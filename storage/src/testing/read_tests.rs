@@ -72,12 +72,12 @@ impl Reads {
     }
 
     fn find(&self, query: FindQuery, batch: usize) -> Result<Vec<Document>, i32> {
-        drain(self.node.engine.find(query), batch)
+        drain(self.node.engine.queries().find(query), batch)
     }
 
     fn aggregate(&self, collection: &str, pipeline: &[Document]) -> Result<Vec<Document>, i32> {
         let query = AggregateQuery::new(DatabaseId(self.db), collection, pipeline.to_vec());
-        drain(self.node.engine.aggregate(query), 7)
+        drain(self.node.engine.queries().aggregate(query), 7)
     }
 }
 

@@ -48,12 +48,20 @@ struct Seen {
 }
 
 fn seen(node: &TestNode) -> Seen {
-    let names: Vec<_> = node.engine.databases().names().map(|(name, id)| (name.to_owned(), id.0)).collect();
+    let names: Vec<_> =
+        node.engine.databases().map().names().map(|(name, id)| (name.to_owned(), id.0)).collect();
     Seen {
         hashes: names
             .iter()
             .map(|(_, id)| {
-                (*id, node.engine.state_hash(DatabaseId(*id), None, &Cancel::default()).unwrap().collections)
+                (
+                    *id,
+                    node.engine
+                        .integrity()
+                        .state_hash(DatabaseId(*id), None, &Cancel::default())
+                        .unwrap()
+                        .collections,
+                )
             })
             .collect(),
         names,
@@ -62,7 +70,7 @@ fn seen(node: &TestNode) -> Seen {
         purged: node.log.purged(),
         committed: node.log.committed(),
         checkpoint: node.log.checkpoint_end(),
-        applied: node.engine.applied(),
+        applied: node.engine.databases().applied(),
         entries: node.log.read_present(.., u64::MAX).unwrap(),
         peer: node.log.peer_memory().recall(2),
         shredded: node.log.shredded_end(),
@@ -97,7 +105,7 @@ fn fill(node: &mut TestNode) {
     for n in 0..30 {
         node.run(insert(a, "c", &[doc! {"_id": format!("{MARKER}{n}")}]));
     }
-    node.engine.checkpoint().unwrap();
+    node.engine.databases().checkpoint().unwrap();
     let entries = node.log.read_entries(10, 11, u64::MAX).unwrap();
     futures::executor::block_on(node.log.purge(entries[0].log_id)).unwrap();
     for n in 0..30 {
@@ -194,10 +202,11 @@ fn a_read_snapshot_of_loaded_data_keeps_what_is_deleted_and_compacted_later() {
     let change = change(dir.path(), &old, 1);
     rebuild_form(&options, old, change, &GOES_ON).unwrap();
     let mut node = TestNode::try_open_with(options, keyring(dir.path(), 1)).unwrap();
-    let (id, snapshot) = (node.engine.database_id("a").unwrap(), node.engine.read_snapshot(None));
+    let (id, snapshot) =
+        (node.engine.databases().id("a").unwrap(), node.engine.databases().read_snapshot(None));
     assert_eq!(node.run(Action::Delete(delete(id.0, "c", doc! {}))).deleted, 30);
-    node.engine.compact(id, "c").unwrap();
-    let state = snapshot.read(&node.engine, "a").unwrap();
+    node.engine.databases().compact(id, "c").unwrap();
+    let state = snapshot.read(node.engine.databases(), "a").unwrap();
     assert_eq!(find(&node, id.0, "c", doc! {}, |query| query.state = Some(state)).unwrap().len(), 30);
 }
 
@@ -209,7 +218,7 @@ fn one_life(seed: u64) {
     let mut disk = SimDisk::new(1 << 30);
     let mut node = TestNode::try_open_with(options(dir.path(), &disk), plain_keyring(dir.path(), 1)).unwrap();
     fill(&mut node);
-    node.engine.checkpoint().unwrap();
+    node.engine.databases().checkpoint().unwrap();
     let before = seen(&node);
     node.crash();
     let mut encrypted = false;
@@ -255,7 +264,7 @@ fn a_change_that_knows_other_databases_is_refused_and_the_old_form_goes_on() {
     let refused = rebuild_form(&options, plain_keyring(dir.path(), 1), stale, &GOES_ON);
     assert!(matches!(refused, Err(StorageError::Keystore(coffer_keyring::KeystoreError::FormStale))));
     let node = TestNode::try_open_with(options, plain_keyring(dir.path(), 1)).unwrap();
-    assert!(node.engine.database_id("a").is_some());
+    assert!(node.engine.databases().id("a").is_some());
 }
 
 #[test]

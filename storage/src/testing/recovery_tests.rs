@@ -14,7 +14,7 @@ use super::{
 use crate::{Cancel, StorageError, snapshot::PinnedDatabases, snapshot::SnapshotSource};
 
 fn hashes(node: &TestNode, db: u64) -> Vec<crate::CollectionHash> {
-    node.engine.state_hash(DatabaseId(db), None, &Cancel::default()).unwrap().collections
+    node.engine.integrity().state_hash(DatabaseId(db), None, &Cancel::default()).unwrap().collections
 }
 
 fn fill(node: &mut TestNode, db: u64, from: i32, count: i32) {
@@ -31,19 +31,20 @@ fn everything_committed_is_replayed_after_a_crash_and_a_checkpoint_shortens_it()
     let a = node.run(create_database("a")).database_id;
     let b = node.run(create_database("b")).database_id;
     fill(&mut node, a, 0, 20);
-    node.engine.checkpoint().unwrap();
-    let checkpoint = node.engine.checkpoint_index();
+    node.engine.databases().checkpoint().unwrap();
+    let checkpoint = node.engine.databases().checkpoint_index();
     fill(&mut node, b, 0, 20);
     node.run(Action::Update(update(a, "c", doc! {"_id": 3}, doc! {"$set": {"n": 1}})));
     node.run(Action::Delete(delete(a, "c", doc! {"_id": {"$gt": 15}})));
     node.commit();
-    let (before_a, before_b, applied) = (hashes(&node, a), hashes(&node, b), node.engine.applied());
+    let (before_a, before_b, applied) =
+        (hashes(&node, a), hashes(&node, b), node.engine.databases().applied());
     node.crash();
     let node = TestNode::open(dir.path(), 1);
-    assert_eq!(node.engine.checkpoint_index(), checkpoint);
-    assert_eq!(node.engine.applied(), applied);
+    assert_eq!(node.engine.databases().checkpoint_index(), checkpoint);
+    assert_eq!(node.engine.databases().applied(), applied);
     assert_eq!((hashes(&node, a), hashes(&node, b)), (before_a, before_b));
-    assert_eq!(node.engine.database_id("b"), Some(DatabaseId(b)));
+    assert_eq!(node.engine.databases().id("b"), Some(DatabaseId(b)));
 }
 
 #[test]
@@ -53,15 +54,18 @@ fn a_start_opens_those_of_many_databases_that_were_written_since_the_checkpoint(
     node.append(EntryPayload::Blank);
     let ids: Vec<u64> = (0..40).map(|n| node.run(create_database(&format!("d{n}"))).database_id).collect();
     ids.iter().for_each(|db| fill(&mut node, *db, 0, 1));
-    assert!(node.engine.checkpoint().unwrap());
+    assert!(node.engine.databases().checkpoint().unwrap());
     ids[..35].iter().for_each(|db| fill(&mut node, *db, 1, 1));
     node.commit();
-    assert!(!node.engine.last_checkpoint(std::time::Instant::now()).unwrap());
+    assert!(!node.engine.databases().last_checkpoint(std::time::Instant::now()).unwrap());
     let all = |node: &TestNode| ids.iter().map(|db| hashes(node, *db)).collect::<Vec<_>>();
     let before = all(&node);
     node.crash();
     let node = TestNode::open(dir.path(), 1);
-    assert_eq!(node.engine.open_databases().iter().skip(1).map(|id| id.0).collect::<Vec<_>>(), ids[..35]);
+    assert_eq!(
+        node.engine.databases().open_ids().iter().skip(1).map(|id| id.0).collect::<Vec<_>>(),
+        ids[..35]
+    );
     assert_eq!(all(&node), before);
 }
 
@@ -75,12 +79,12 @@ fn instances_that_stand_at_different_ids_are_brought_to_one() {
     fill(&mut node, a, 0, 5);
     fill(&mut node, b, 0, 5);
     // Only one is flushed, later than the last saved committed index.
-    node.engine.instance(DatabaseId(b)).unwrap().flush().unwrap();
-    let applied = node.engine.applied();
+    node.engine.databases().instance(DatabaseId(b)).unwrap().flush().unwrap();
+    let applied = node.engine.databases().applied();
     let before = (hashes(&node, a), hashes(&node, b));
     node.crash();
     let node = TestNode::open(dir.path(), 1);
-    assert_eq!(node.engine.applied(), applied);
+    assert_eq!(node.engine.databases().applied(), applied);
     assert_eq!((hashes(&node, a), hashes(&node, b)), before);
 }
 
@@ -97,13 +101,13 @@ fn a_drop_is_replayed_whatever_was_flushed() {
         fill(&mut node, new, 10, 2);
         node.commit();
         if flush_admin {
-            node.engine.admin().unwrap().flush().unwrap();
+            node.engine.databases().admin().unwrap().flush().unwrap();
         }
         node.crash();
         let node = TestNode::open(dir.path(), 1);
-        assert_eq!(node.engine.database_id("a"), Some(DatabaseId(new)));
+        assert_eq!(node.engine.databases().id("a"), Some(DatabaseId(new)));
         assert_eq!(find(&node, new, "c", doc! {}, |_| ()).unwrap().len(), 2);
-        assert!(node.engine.instance(DatabaseId(old)).is_err());
+        assert!(node.engine.databases().instance(DatabaseId(old)).is_err());
     }
 }
 
@@ -118,11 +122,11 @@ fn a_replayed_creation_that_found_its_database_makes_none() {
     assert_eq!(node.run(create_database("a")).database_id, db);
     node.run(drop_database("a", db));
     node.commit();
-    node.engine.admin().unwrap().flush().unwrap();
+    node.engine.databases().admin().unwrap().flush().unwrap();
     node.crash();
     let node = TestNode::open(dir.path(), 1);
     assert_eq!(node.keyring.databases(), [DatabaseId::ADMIN]);
-    assert_eq!(node.engine.databases().slots().len(), 1);
+    assert_eq!(node.engine.databases().map().slots().len(), 1);
 }
 
 fn copy_tree(from: &std::path::Path, to: &std::path::Path) {
@@ -145,19 +149,19 @@ fn an_older_copy_of_one_database_is_refused() {
     node.append(EntryPayload::Blank);
     let a = node.run(create_database("a")).database_id;
     fill(&mut node, a, 0, 5);
-    node.engine.checkpoint().unwrap();
+    node.engine.databases().checkpoint().unwrap();
     let live = dir.path().join(format!("member-1/data/1/{a:016x}"));
     let copy = dir.path().join("copy");
     copy_tree(&live, &copy);
     fill(&mut node, a, 5, 5);
-    node.engine.checkpoint().unwrap();
+    node.engine.databases().checkpoint().unwrap();
     node.commit();
     node.crash();
     std::fs::remove_dir_all(&live).unwrap();
     copy_tree(&copy, &live);
     // Before anything has been read from or written to it.
     let node = TestNode::open(dir.path(), 1);
-    let error = node.engine.instance(DatabaseId(a)).err().expect("it was put back");
+    let error = node.engine.databases().instance(DatabaseId(a)).err().expect("it was put back");
     assert!(
         matches!(&error, StorageError::RolledBack { what } if what.contains(&format!("{a:016x}"))),
         "{error}"
@@ -187,7 +191,7 @@ fn a_log_that_ends_before_its_databases_is_refused() {
     copy_tree(&raft, &copy);
     let mut node = TestNode::open(dir.path(), 1);
     fill(&mut node, a, 3, 3);
-    node.engine.instance(DatabaseId(a)).unwrap().flush().unwrap();
+    node.engine.databases().instance(DatabaseId(a)).unwrap().flush().unwrap();
     node.crash();
     std::fs::remove_dir_all(&raft).unwrap();
     copy_tree(&copy, &raft);
@@ -217,15 +221,15 @@ fn a_snapshot_is_the_same_state_under_other_keys_and_survives_a_restart() {
     fill(&mut leader, a, 50, 10);
     let snapshot = carry_over(&view, &follower.engine);
     let SnapshotSource::Staged(staged) = &snapshot.snapshot else { panic!("it was received") };
-    let cursor = follower.engine.find(crate::FindQuery::new(DatabaseId(gone), "c")).unwrap();
-    follower.engine.install(&snapshot.meta, staged).unwrap();
+    let cursor = follower.engine.queries().find(crate::FindQuery::new(DatabaseId(gone), "c")).unwrap();
+    crate::snapshot::install(&follower.engine, &snapshot.meta, staged).unwrap();
     assert!(cursor.is_gone());
     let ear = LogEar::new("rocksdb");
     tracing::subscriber::with_default(ear.clone(), || drop(cursor));
     assert_eq!(ear.heard(), [], "a client that waits on a replaced database");
     assert_eq!((hashes(&follower, a), hashes(&follower, b)), before);
-    assert_eq!(follower.engine.database_id("gone"), None);
-    assert_eq!(follower.engine.applied(), snapshot.meta.last_log_id);
+    assert_eq!(follower.engine.databases().id("gone"), None);
+    assert_eq!(follower.engine.databases().applied(), snapshot.meta.last_log_id);
     assert_eq!(follower.keyring.generation().0, 2);
     assert!(!dir.path().join("member-2/data/1").exists());
 
@@ -293,7 +297,7 @@ fn a_snapshot_that_is_not_finished_or_not_whole_leaves_nothing() {
         assert_eq!(ear.heard(), [], "a database was closed after its directory had been removed");
         assert!(!staging.exists(), "damage {damage}");
     }
-    assert_eq!(follower.engine.database_id("a"), None);
+    assert_eq!(follower.engine.databases().id("a"), None);
 }
 
 #[test]
@@ -307,7 +311,7 @@ fn the_log_is_purged_only_as_far_as_all_is_in_files() {
     fill(&mut node, busy, 0, 50);
     let last = node.log.last_log_id().unwrap();
     assert!(futures::executor::block_on(node.log.purge(last)).is_err(), "nothing is in files yet");
-    node.engine.checkpoint().unwrap();
+    node.engine.databases().checkpoint().unwrap();
     let keep = node.log.bytes() / 2;
     let target = node.log.purge_target(keep, node.log.checkpoint_end()).unwrap();
     let entries = node.log.read_entries(target, target + 1, u64::MAX).unwrap();

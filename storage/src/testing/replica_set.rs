@@ -181,7 +181,8 @@ impl ReplicaSet {
     pub async fn converge(&self) {
         let patience = tokio::time::Instant::now() + Duration::from_secs(60);
         loop {
-            let applied: Vec<_> = self.members.values().map(|member| member.node.engine.applied()).collect();
+            let applied: Vec<_> =
+                self.members.values().map(|member| member.node.engine.databases().applied()).collect();
             let last: Vec<_> = self.members.values().map(|member| member.node.log.last_log_id()).collect();
             if applied.iter().chain(&last).all(|id| *id == applied[0]) {
                 return;

@@ -51,7 +51,13 @@ async fn members_agree_and_nothing_acknowledged_is_lost_when_leaders_lose_power(
         let counter = find(&member.node, db, "c", doc! {"_id": -1}, |_| ()).unwrap();
         assert_eq!(counter[0].get_i32("n").unwrap(), ROUNDS * WRITES, "each increment once");
         hashes.push(
-            member.node.engine.state_hash(DatabaseId(db), None, &Cancel::default()).unwrap().collections,
+            member
+                .node
+                .engine
+                .integrity()
+                .state_hash(DatabaseId(db), None, &Cancel::default())
+                .unwrap()
+                .collections,
         );
     }
     assert!(hashes.iter().all(|hash| *hash == hashes[0]));
@@ -85,11 +91,13 @@ async fn a_leader_that_lost_committed_entries_does_not_lead_on() {
         }
         let before = set.members[&leader].node.log.flushed().expect("the log is not empty").index;
         let followers = || set.members.iter().filter(|(id, _)| **id != leader);
-        while followers().any(|(_, member)| member.node.engine.applied().is_none_or(|id| id.index <= before))
+        while followers()
+            .any(|(_, member)| member.node.engine.databases().applied().is_none_or(|id| id.index <= before))
         {
             tokio::time::sleep(std::time::Duration::from_millis(1)).await;
         }
-        let applied = set.members[&leader].node.engine.applied().expect("it has written before").index;
+        let applied =
+            set.members[&leader].node.engine.databases().applied().expect("it has written before").index;
         assert!(applied <= before, "the leader applied what its own log does not hold on stable storage");
         set.restart_after_power_loss(leader, round).await;
         for n in 0..20 {
@@ -104,7 +112,13 @@ async fn a_leader_that_lost_committed_entries_does_not_lead_on() {
             .members
             .values()
             .map(|member| {
-                member.node.engine.state_hash(DatabaseId(db), None, &Cancel::default()).unwrap().collections
+                member
+                    .node
+                    .engine
+                    .integrity()
+                    .state_hash(DatabaseId(db), None, &Cancel::default())
+                    .unwrap()
+                    .collections
             })
             .collect();
         assert!(hashes.iter().all(|hash| *hash == hashes[0]), "round {round}: the members differ");
@@ -131,9 +145,9 @@ async fn drops_are_shredded_and_keys_rotated_under_load_on_every_member() {
         }
         set.converge().await;
         for member in set.members.values() {
-            member.node.engine.rotate_database_key(DatabaseId(db), round + 1).unwrap();
+            member.node.engine.keys().rotate_database_key(DatabaseId(db), round + 1).unwrap();
             // It is dropped during the rotation.
-            member.node.engine.rotate_database_key(DatabaseId(gone), round + 1).unwrap();
+            member.node.engine.keys().rotate_database_key(DatabaseId(gone), round + 1).unwrap();
         }
         let dropped = set.write(&with_retry(drop_database("gone", gone), 2, 2 * round + 2, 0, 0)).await;
         drops.push(dropped.applied_index);
@@ -149,6 +163,7 @@ async fn drops_are_shredded_and_keys_rotated_under_load_on_every_member() {
         let done = set.members.values().all(|member| {
             let engine = &member.node.engine;
             let shredded: Vec<_> = engine
+                .keys()
                 .shred_states()
                 .iter()
                 .filter(|drop| drop.shredded)
@@ -156,7 +171,8 @@ async fn drops_are_shredded_and_keys_rotated_under_load_on_every_member() {
                 .collect();
             // A member that installed a snapshot doesn't know of drops that it never applied.
             let shred = drops.iter().all(|index| {
-                shredded.contains(index) || engine.shred_states().iter().all(|drop| drop.log_index != *index)
+                shredded.contains(index)
+                    || engine.keys().shred_states().iter().all(|drop| drop.log_index != *index)
             });
             let owners = [KeyOwner::Raft, KeyOwner::Database(DatabaseId(db))];
             shred && owners.iter().all(|owner| member.node.keyring.versions(*owner).len() == 1)
@@ -164,7 +180,7 @@ async fn drops_are_shredded_and_keys_rotated_under_load_on_every_member() {
         if done {
             break;
         }
-        let states: Vec<_> = set.members.values().map(|m| m.node.engine.shred_states()).collect();
+        let states: Vec<_> = set.members.values().map(|m| m.node.engine.keys().shred_states()).collect();
         assert!(tokio::time::Instant::now() < patience, "not shredded: {states:?}");
         sequence += 1;
         set.write(&with_retry(insert(db, "c", &[doc! {"_id": sequence as i64}]), 1, sequence, 0, 0)).await;
@@ -175,8 +191,10 @@ async fn drops_are_shredded_and_keys_rotated_under_load_on_every_member() {
     for member in set.members.values() {
         let engine = &member.node.engine;
         assert!(member.node.log.failed().borrow().is_none());
-        hashes.push(engine.state_hash(DatabaseId(db), None, &Cancel::default()).unwrap().collections);
-        let progress = engine.database_key_progress(DatabaseId(db)).unwrap();
+        hashes.push(
+            engine.integrity().state_hash(DatabaseId(db), None, &Cancel::default()).unwrap().collections,
+        );
+        let progress = engine.keys().database_key_progress(DatabaseId(db)).unwrap();
         assert_eq!((progress.percent, progress.versions_in_use.len()), (100, 1));
     }
     assert!(hashes.iter().all(|hash| *hash == hashes[0]));

@@ -52,25 +52,25 @@ fn versions(disk: &dyn Disk, dir: &Path) -> Vec<u32> {
 /// Steps the rewrites of databases until none is in progress.
 fn finish(node: &TestNode, db: u64) {
     for _ in 0..50 {
-        node.engine.rewrite_databases().unwrap();
-        if node.engine.database_key_progress(DatabaseId(db)).unwrap().versions_in_use.len() == 1 {
+        node.engine.keys().rewrite_databases().unwrap();
+        if node.engine.keys().database_key_progress(DatabaseId(db)).unwrap().versions_in_use.len() == 1 {
             return;
         }
     }
-    panic!("the old key is still needed: {:?}", node.engine.database_key_progress(DatabaseId(db)));
+    panic!("the old key is still needed: {:?}", node.engine.keys().database_key_progress(DatabaseId(db)));
 }
 
 /// Checkpoints, purges everything, and rewrites the log under a new key.
 fn shred(node: &mut TestNode) -> Result<(), StorageError> {
-    node.engine.checkpoint()?;
-    let last = node.engine.applied().expect("something was written");
+    node.engine.databases().checkpoint()?;
+    let last = node.engine.databases().applied().expect("something was written");
     if node.log.purged() != Some(last) {
         let purged = futures::executor::block_on(node.log.purge(last));
         purged.map_err(|error| StorageError::io("purge", error))?;
     }
-    let rewrite = node.engine.begin_log_rewrite(true)?.ok_or(StorageError::Closed)?;
+    let rewrite = node.engine.keys().begin_log_rewrite(true)?.ok_or(StorageError::Closed)?;
     for _ in 0..50 {
-        if node.engine.step_log_rewrite(&rewrite)? {
+        if node.engine.keys().step_log_rewrite(&rewrite)? {
             return Ok(());
         }
     }
@@ -85,26 +85,26 @@ fn a_database_comes_under_its_new_key_while_it_is_written_and_read() {
     let db = node.run(create_database("shop")).database_id;
     let id = DatabaseId(db);
     fill(&mut node, db, 0..200);
-    node.engine.checkpoint().unwrap();
+    node.engine.databases().checkpoint().unwrap();
     fill(&mut node, db, 200..250);
     let files = dir.path().join(format!("member-1/data/1/{db:016x}"));
     let old_key = node.keyring.current(owner(db)).unwrap();
     for round in 1..=3 {
-        node.engine.rotate_database_key(id, round).unwrap();
-        let begun = node.engine.database_key_progress(id).unwrap();
+        node.engine.keys().rotate_database_key(id, round).unwrap();
+        let begun = node.engine.keys().database_key_progress(id).unwrap();
         assert_eq!((begun.round, begun.versions_in_use.len()), (round, 2));
         assert!(begun.percent < 100);
         // Repeating the same order has no effect.
-        node.engine.rotate_database_key(id, round).unwrap();
+        node.engine.keys().rotate_database_key(id, round).unwrap();
         assert_eq!(node.keyring.versions(owner(db)).len(), 2);
         let engine = node.engine.clone();
         let reader = std::thread::spawn(move || {
             let until = std::time::Instant::now() + std::time::Duration::from_secs(60);
             let mut reads = 0;
-            while engine.keyring.versions(owner(db)).len() > 1 || reads == 0 {
+            while engine.databases().keyring().versions(owner(db)).len() > 1 || reads == 0 {
                 assert!(std::time::Instant::now() < until, "the rewrite does not end");
-                engine.rewrite_databases().unwrap();
-                engine.state_hash(id, None, &Cancel::default()).unwrap();
+                engine.keys().rewrite_databases().unwrap();
+                engine.integrity().state_hash(id, None, &Cancel::default()).unwrap();
                 reads += 1;
             }
         });
@@ -114,7 +114,7 @@ fn a_database_comes_under_its_new_key_while_it_is_written_and_read() {
             n += 1;
         }
         reader.join().unwrap();
-        let done = node.engine.database_key_progress(id).unwrap();
+        let done = node.engine.keys().database_key_progress(id).unwrap();
         assert_eq!((done.percent, done.versions_in_use.len(), done.waiting_for), (100, 1, None));
         assert_eq!(versions(&RealDisk, &files), [done.version.0]);
     }
@@ -138,16 +138,16 @@ fn a_view_that_is_being_read_delays_the_end_and_is_told() {
     let db = node.run(create_database("shop")).database_id;
     let id = DatabaseId(db);
     fill(&mut node, db, 0..50);
-    node.engine.checkpoint().unwrap();
-    let instance = node.engine.instance(id).unwrap();
+    node.engine.databases().checkpoint().unwrap();
+    let instance = node.engine.databases().instance(id).unwrap();
     let pinned = instance.pin().unwrap();
     let mut iterator = pinned.iterate(None, None, true);
     iterator.seek_to_first();
-    node.engine.rotate_database_key(id, 1).unwrap();
+    node.engine.keys().rotate_database_key(id, 1).unwrap();
     for _ in 0..5 {
-        node.engine.rewrite_databases().unwrap();
+        node.engine.keys().rewrite_databases().unwrap();
     }
-    let waiting = node.engine.database_key_progress(id).unwrap();
+    let waiting = node.engine.keys().database_key_progress(id).unwrap();
     assert!((40..60).contains(&waiting.percent), "the old table is about as large: {waiting:?}");
     assert_eq!(waiting.versions_in_use.len(), 2);
     assert!(waiting.waiting_for.is_some());
@@ -171,11 +171,11 @@ fn a_cursor_that_waits_delays_no_rotation() {
     let db = node.run(create_database("shop")).database_id;
     let id = DatabaseId(db);
     fill(&mut node, db, 0..200);
-    node.engine.checkpoint().unwrap();
+    node.engine.databases().checkpoint().unwrap();
     let pipeline = vec![doc! {"$match": {"n": 0}}, doc! {"$set": {"m": 1}}];
     let mut cursors = [
-        node.engine.find(FindQuery::new(id, "c")).unwrap(),
-        node.engine.aggregate(AggregateQuery::new(id, "c", pipeline)).unwrap(),
+        node.engine.queries().find(FindQuery::new(id, "c")).unwrap(),
+        node.engine.queries().aggregate(AggregateQuery::new(id, "c", pipeline)).unwrap(),
     ];
     for cursor in &mut cursors {
         assert_eq!(cursor.next_batch(20, usize::MAX).unwrap().len(), 20);
@@ -183,7 +183,7 @@ fn a_cursor_that_waits_delays_no_rotation() {
     for n in 0..200 {
         node.run(Action::Update(update(db, "c", doc! {"_id": n}, doc! {"$set": {"n": 1}})));
     }
-    node.engine.rotate_database_key(id, 1).unwrap();
+    node.engine.keys().rotate_database_key(id, 1).unwrap();
     finish(&node, db);
     for cursor in &mut cursors {
         assert_eq!(
@@ -204,7 +204,7 @@ fn a_drop_is_shredded_when_no_key_opens_a_file_that_held_it() {
     fill(&mut node, gone, 0..100);
     fill(&mut node, kept, 0..100);
     let dropped = node.run(drop_database("gone", gone)).applied_index;
-    let states = node.engine.shred_states();
+    let states = node.engine.keys().shred_states();
     assert_eq!((states.len(), states[0].log_index, states[0].shredded), (1, dropped, false));
     let raft = dir.path().join("member-1/raft");
     let old_key = node.keyring.current(KeyOwner::Raft).unwrap();
@@ -218,17 +218,18 @@ fn a_drop_is_shredded_when_no_key_opens_a_file_that_held_it() {
         let live = RingKeys::new(node.keyring.clone(), KeyOwner::Raft);
         assert_eq!(check_header(&RealDisk, &live, &file.path).unwrap(), Some(2));
     }
-    assert!(node.engine.shred_states()[0].shredded);
+    assert!(node.engine.keys().shred_states()[0].shredded);
     // It survives a restart, and the log continues.
     fill(&mut node, kept, 120..130);
     node.commit();
     node.crash();
     let mut node = TestNode::open(dir.path(), 1);
-    assert!(node.engine.shred_states()[0].shredded);
+    assert!(node.engine.keys().shred_states()[0].shredded);
     assert_eq!(content(&node, kept).len(), 130);
     // The earlier rewrite doesn't shred a later drop.
     let later = node.run(drop_database("kept", kept)).applied_index;
-    let states: Vec<_> = node.engine.shred_states().iter().map(|s| (s.log_index, s.shredded)).collect();
+    let states: Vec<_> =
+        node.engine.keys().shred_states().iter().map(|s| (s.log_index, s.shredded)).collect();
     assert_eq!(states, [(dropped, true), (later, false)]);
 }
 
@@ -261,7 +262,7 @@ fn without_encryption_the_entries_of_a_dropped_database_leave_the_files() {
     assert!(holds(&raft, marker.as_bytes()));
     shred(&mut node).unwrap();
     assert!(!holds(&dir.path().join("member-1"), marker.as_bytes()));
-    assert!(node.engine.shred_states()[0].shredded);
+    assert!(node.engine.keys().shred_states()[0].shredded);
 }
 
 #[test]
@@ -273,27 +274,27 @@ fn a_requested_rotation_of_the_raft_key_goes_on_after_a_restart() {
     let dropped = node.run(create_database("gone")).database_id;
     fill(&mut node, db, 0..50);
     node.run(drop_database("gone", dropped));
-    node.engine.request_raft_rotation().unwrap();
-    assert!(node.engine.raft_rotation_pending());
+    node.engine.keys().request_raft_rotation().unwrap();
+    assert!(node.engine.keys().raft_rotation_pending());
     node.commit();
     node.crash();
     let mut node = TestNode::open(dir.path(), 1);
-    assert!(node.engine.raft_rotation_pending());
+    assert!(node.engine.keys().raft_rotation_pending());
     // Interrupted before it made progress, as by a shutdown; a new start continues.
-    node.engine.end_rewrites();
-    let rewrite = node.engine.begin_log_rewrite(false).unwrap().unwrap();
-    assert!(!node.engine.step_log_rewrite(&rewrite).unwrap());
-    assert!(node.engine.begin_log_rewrite(true).unwrap().is_none());
+    node.engine.databases().end_rewrites();
+    let rewrite = node.engine.keys().begin_log_rewrite(false).unwrap().unwrap();
+    assert!(!node.engine.keys().step_log_rewrite(&rewrite).unwrap());
+    assert!(node.engine.keys().begin_log_rewrite(true).unwrap().is_none());
     fill(&mut node, db, 50..60);
     node.commit();
     node.crash();
     let node = TestNode::open(dir.path(), 1);
-    let rewrite = node.engine.begin_log_rewrite(false).unwrap().unwrap();
-    assert!(node.engine.step_log_rewrite(&rewrite).unwrap());
-    assert!(!node.engine.raft_rotation_pending());
+    let rewrite = node.engine.keys().begin_log_rewrite(false).unwrap().unwrap();
+    assert!(node.engine.keys().step_log_rewrite(&rewrite).unwrap());
+    assert!(!node.engine.keys().raft_rotation_pending());
     assert_eq!(versions(&RealDisk, &dir.path().join("member-1/raft")), [2]);
     // The log was not purged, so the drop is not shredded.
-    assert!(node.engine.shred_states().iter().all(|drop| !drop.shredded));
+    assert!(node.engine.keys().shred_states().iter().all(|drop| !drop.shredded));
     assert_eq!(content(&node, db).len(), 60);
 }
 
@@ -303,12 +304,12 @@ fn a_rotation_is_refused_while_a_snapshot_is_staged() {
     let mut node = TestNode::open(dir.path(), 1);
     node.append(EntryPayload::Blank);
     let db = node.run(create_database("shop")).database_id;
-    let place = node.engine.staging.take();
-    let refused = node.engine.rotate_database_key(DatabaseId(db), 1);
+    let place = node.engine.staging().take();
+    let refused = node.engine.keys().rotate_database_key(DatabaseId(db), 1);
     assert!(matches!(refused, Err(StorageError::Busy(_))), "{refused:?}");
     drop(place);
-    node.engine.rotate_database_key(DatabaseId(db), 1).unwrap();
-    let unknown = node.engine.rotate_database_key(DatabaseId(77), 1);
+    node.engine.keys().rotate_database_key(DatabaseId(db), 1).unwrap();
+    let unknown = node.engine.keys().rotate_database_key(DatabaseId(77), 1);
     assert!(matches!(unknown, Err(StorageError::DatabaseNotFound(_))), "{unknown:?}");
 }
 
@@ -337,30 +338,30 @@ fn one_life(seed: u64) {
             expected.insert(n, 0);
         }
         if rng.random_bool(0.5) {
-            node.engine.checkpoint().unwrap();
+            node.engine.databases().checkpoint().unwrap();
         }
         let dropped = node.run(drop_database("gone", gone)).applied_index;
         node.commit();
         disk.cut_power_at(disk.mutations() + rng.random_range(1..250));
         // Fails at one operation, at all, or never.
-        drop(node.engine.rotate_database_key(id, life));
+        drop(node.engine.keys().rotate_database_key(id, life));
         if rng.random_bool(0.5) {
-            drop((0..3).try_for_each(|_| node.engine.rewrite_databases()));
+            drop((0..3).try_for_each(|_| node.engine.keys().rewrite_databases()));
             drop(shred(&mut node));
         } else {
             drop(shred(&mut node));
-            drop((0..3).try_for_each(|_| node.engine.rewrite_databases()));
+            drop((0..3).try_for_each(|_| node.engine.keys().rewrite_databases()));
         }
         node.crash();
         disk = if rng.random_bool(0.5) { disk.power_loss(seed ^ life) } else { disk.kill() };
         node = open(&disk, keyring(dir.path(), 1)).unwrap_or_else(|error| panic!("life {life}: {error}"));
         assert_eq!(content(&node, kept), expected, "life {life}");
-        node.engine.rotate_database_key(id, life).unwrap();
+        node.engine.keys().rotate_database_key(id, life).unwrap();
         finish(&node, kept);
-        if node.engine.last_unshredded() == Some(dropped) {
+        if node.engine.keys().last_unshredded() == Some(dropped) {
             shred(&mut node).unwrap();
         }
-        assert!(node.engine.shred_states().iter().all(|drop| drop.shredded));
+        assert!(node.engine.keys().shred_states().iter().all(|drop| drop.shredded));
         let versions_of = |name: String| versions(&disk, &dir.path().join("member-1").join(name));
         let database = node.keyring.versions(owner(kept));
         assert_eq!(versions_of(format!("data/1/{kept:016x}")), [database[0].0]);

@@ -68,7 +68,7 @@ impl Leader {
 
     fn commit(&mut self, proposal: Proposal) -> CommandResult {
         let entry = self.append(proposal);
-        self.node.engine.apply(&entry).unwrap().0
+        self.node.engine.applier().apply(&entry).unwrap().0
     }
 
     fn increment(&self, filter: Document) -> Action {
@@ -117,7 +117,7 @@ fn effects_on_pending_effects_equal_commands_that_members_evaluate() {
         let mut sequencers = databases.map(|id| Sequencer::new(DatabaseId(id)));
         let mut pending: Vec<(Committed, (Option<CommandResult>, CommandResult))> = Vec::new();
         let apply = |node: &TestNode, entries: Vec<(Committed, (Option<CommandResult>, CommandResult))>| {
-            let applied = node.engine.apply_all(entries, |(evaluated, expected), applied| {
+            let applied = node.engine.applier().apply_all(entries, |(evaluated, expected), applied| {
                 let result = evaluated.map_or(applied.0.clone(), |result| match result.replayed {
                     true => result,
                     false => CommandResult { applied_index: applied.0.applied_index, ..result },
@@ -137,7 +137,7 @@ fn effects_on_pending_effects_equal_commands_that_members_evaluate() {
             let expected = old.run_command(Command { feature: EFFECTS_FEATURE - 1, ..command.clone() });
             let sequencer = &mut sequencers[usize::from(database_of(&command).unwrap().0 != databases[0])];
             let request = Request::new(new.term, vec![command], Grouping::Pipelined);
-            if sequencer.is_blocked(&new.engine, &request) {
+            if sequencer.is_blocked(new.engine.transactions(), &request) {
                 apply(&new, std::mem::take(&mut pending));
             }
             let (proposal, mut results) = proposed(new.sequence(sequencer, &request));
@@ -169,8 +169,8 @@ fn what_follows_a_refused_proposal_is_blank_and_later_writes_see_neither() {
     let orphan = leader.append(orphan);
     let (later, result) = leader.evaluate(leader.increment(doc! {"n": 0}));
     assert_eq!(result.modified, 1, "the first is still pending");
-    assert!(!leader.node.engine.apply(&first).unwrap().is_blank());
-    assert!(leader.node.engine.apply(&orphan).unwrap().is_blank());
+    assert!(!leader.node.engine.applier().apply(&first).unwrap().is_blank());
+    assert!(leader.node.engine.applier().apply(&orphan).unwrap().is_blank());
     leader.commit(later);
     assert_eq!(leader.documents(), [doc! {"_id": 1, "n": 1}]);
 }
@@ -192,7 +192,7 @@ fn writes_wait_behind_a_change_of_the_catalog() {
         leader.evaluate(create_indexes(leader.db, "c", &[doc! {"key": {"n": 1}, "unique": true}]));
     let twins =
         leader.request([insert(leader.db, "c", &[doc! {"_id": 1}, doc! {"_id": 2}])], Grouping::Alone);
-    assert!(leader.sequencer.is_blocked(&leader.node.engine, &twins));
+    assert!(leader.sequencer.is_blocked(leader.node.engine.transactions(), &twins));
     leader.commit(barrier);
     let (_, results) = proposed(leader.node.sequence(&mut leader.sequencer, &twins));
     assert_eq!((results[0].inserted, results[0].failures.len()), (1, 1));
@@ -293,11 +293,12 @@ fn readers_see_no_write_before_its_index() {
     let entries: Vec<_> = proposals.into_iter().map(|proposal| leader.append(proposal)).collect();
     let (engine, first) = (&leader.node.engine, entries[0].log_id.index);
     let read = || {
-        let (count, index) = engine.count(FindQuery::new(DatabaseId(leader.db), "c")).unwrap();
+        let (count, index) = engine.queries().count(FindQuery::new(DatabaseId(leader.db), "c")).unwrap();
         assert_eq!(count, index + 1 - first);
     };
     // The third is taken when the first is written.
     engine
+        .applier()
         .apply_all(entries.iter().inspect(|_| read()).map(|entry| (Committed::new(entry), ())), |(), _| {
             read()
         })
@@ -310,7 +311,10 @@ fn a_panic_fails_one_write() {
     let (first, _) = leader.evaluate(insert(leader.db, "c", &[doc! {"_id": 1, "n": 0}]));
     // Evaluation panics on an action that is not its own.
     let bug = leader.request([create_database("other")], Grouping::Alone);
-    assert!(matches!(leader.sequencer.sequence(&leader.node.engine, &bug), Err(StorageError::Panicked)));
+    assert!(matches!(
+        leader.sequencer.sequence(leader.node.engine.transactions(), &bug),
+        Err(StorageError::Panicked)
+    ));
     let (second, result) = leader.evaluate(leader.increment(doc! {}));
     assert_eq!(result.modified, 1);
     leader.commit(first);

@@ -74,7 +74,7 @@ impl Member {
         let dir = tempfile::tempdir().unwrap();
         let mut node = TestNode::open(dir.path(), 1);
         let blank = node.append(EntryPayload::Blank);
-        node.engine.apply(&blank).unwrap();
+        node.engine.applier().apply(&blank).unwrap();
         let [a, b] = ["a", "b"].map(|name| node.run(create_database(name)).database_id);
         Self { node, a, b, visible: Namespaces::all(), dir }
     }
@@ -92,7 +92,8 @@ impl Member {
     }
 
     fn open(&self, request: StreamRequest) -> Result<ChangeStream, i32> {
-        ChangeStream::open(&self.node.engine, request, &self.visible).map_err(|error| code_of(&error))
+        ChangeStream::open(self.node.engine.streams(), request, &self.visible)
+            .map_err(|error| code_of(&error))
     }
 
     fn watch(&self, watched: Watched, start: Start) -> ChangeStream {
@@ -100,24 +101,24 @@ impl Member {
     }
 
     fn batch(&self, tail: &mut dyn Tail, documents: usize) -> Result<Vec<Document>, i32> {
-        if !tail.watcher().is_due(&self.node.engine) {
+        if !tail.watcher().is_due(self.node.engine.streams()) {
             return Ok(Vec::new());
         }
         let wanted = Wanted {
             documents,
             bytes: 1 << 20,
             visible: &self.visible,
-            through: self.node.engine.published_index(),
+            through: self.node.engine.databases().published_index(),
             cancel: &Cancel::default(),
         };
-        let batch = tail.next_batch(&self.node.engine, &wanted).map_err(|error| code_of(&error))?;
+        let batch = tail.next_batch(self.node.engine.streams(), &wanted).map_err(|error| code_of(&error))?;
         Ok(batch.iter().map(|bytes| Document::from_reader(&bytes[..]).unwrap()).collect())
     }
 
     /// All that there is for now.
     fn read(&self, tail: &mut dyn Tail) -> Result<Vec<Document>, i32> {
         let mut all = Vec::new();
-        while !tail.is_done() && tail.watcher().is_due(&self.node.engine) {
+        while !tail.is_done() && tail.watcher().is_due(self.node.engine.streams()) {
             all.extend(self.batch(tail, 3)?);
         }
         Ok(all)
@@ -134,7 +135,7 @@ impl Member {
     }
 
     fn trim(&mut self, now_ms: i64) -> usize {
-        let trims = self.node.engine.due_trims(now_ms).unwrap();
+        let trims = self.node.engine.streams().due_trims(now_ms).unwrap();
         trims.into_iter().map(|trim| self.node.run(Action::TrimEvents(trim))).count()
     }
 }
@@ -178,10 +179,13 @@ fn writes_to_other_collections_wake_nobody_and_still_move_the_token() {
     let before = stream.resume_token();
     member.insert(member.a, "other", [1]);
     member.insert(member.b, "c", [1]);
-    assert!(stream.watcher().due(&engine).now_or_never().is_none() && !stream.watcher().is_due(&engine));
+    assert!(
+        stream.watcher().due(engine.streams()).now_or_never().is_none()
+            && !stream.watcher().is_due(engine.streams())
+    );
     assert_ne!(stream.resume_token(), before);
     member.insert(member.a, "c", [2]);
-    assert!(stream.watcher().due(&engine).now_or_never().is_some());
+    assert!(stream.watcher().due(engine.streams()).now_or_never().is_some());
     assert_eq!(told(&member.read(&mut stream).unwrap()), "insert 2");
 }
 
@@ -221,7 +225,7 @@ fn events_are_trimmed_by_age_and_by_size_also_in_a_closed_database() {
     let at = |hour: i64| Start::At(Timestamp { time: ((start + hour * HOUR) / 1000) as u32, increment: 0 });
     assert_eq!(told(&member.events(collection(), at(8)).unwrap()), "insert 8, insert 9");
     assert_eq!(member.trim(start + 24 * HOUR), 0);
-    assert!(member.node.engine.close_idle(coffer_keyring::DatabaseId(a)).unwrap());
+    assert!(member.node.engine.databases().close_idle(coffer_keyring::DatabaseId(a)).unwrap());
     assert_eq!(member.trim(start + 26 * HOUR + 1), 1);
     assert_eq!(member.events(collection(), at(2)), Err(HISTORY_LOST));
     assert_eq!(member.events(collection(), from_the_start()), Err(HISTORY_LOST));
@@ -244,7 +248,7 @@ fn an_event_that_a_wrong_clock_has_dated_keeps_no_other_beyond_its_time() {
     let tokens: Vec<_> = member.events(collection(), from_the_start()).unwrap().iter().map(token).collect();
     assert_eq!(member.trim(start + 2 * DAY), 1);
     assert_eq!(member.events(collection(), Start::ResumeAfter(tokens[0].clone())), Err(HISTORY_LOST));
-    let last = Start::At(cluster_time::of_index(member.node.engine.published_index() - 1));
+    let last = Start::At(cluster_time::of_index(member.node.engine.databases().published_index() - 1));
     assert_eq!(told(&member.events(collection(), last).unwrap()), "insert 3");
 }
 

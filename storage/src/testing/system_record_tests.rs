@@ -38,7 +38,7 @@ fn code_name(result: &CommandResult) -> &str {
 }
 
 fn value(node: &TestNode, kind: SystemKind, id: &str) -> Option<(u64, Vec<u8>)> {
-    let record = node.engine.system_record(kind, id).unwrap();
+    let record = node.engine.system().record(kind, id).unwrap();
     record.map(|record| (record.revision, record.value.to_vec()))
 }
 
@@ -46,7 +46,7 @@ fn value(node: &TestNode, kind: SystemKind, id: &str) -> Option<(u64, Vec<u8>)> 
 fn a_record_is_replaced_by_who_knows_its_revision() {
     let dir = tempfile::tempdir().unwrap();
     let mut node = node(dir.path(), 1);
-    let mut changes = node.engine.system_changes();
+    let mut changes = node.engine.system().changes();
     changes.mark_unchanged();
     let kind = SystemKind::Settings;
     assert_eq!(value(&node, kind, ""), None);
@@ -81,10 +81,10 @@ fn records_of_a_kind_are_listed_in_order() {
         put(&mut node, put_system(SystemKind::Alert, id, 0, id.as_bytes()));
     }
     put(&mut node, put_system(SystemKind::AuditHead, "z", 0, b"z"));
-    let records = node.engine.system_records(SystemKind::Alert).unwrap();
+    let records = node.engine.system().records(SystemKind::Alert).unwrap();
     let ids: Vec<_> = records.iter().map(|(id, record)| (id.as_str(), &record.value[..])).collect();
     assert_eq!(ids, [("", &b""[..]), ("a", b"a"), ("b", b"b"), ("c", b"c")]);
-    assert!(node.engine.system_records(SystemKind::MemberKeys).unwrap().is_empty());
+    assert!(node.engine.system().records(SystemKind::MemberKeys).unwrap().is_empty());
 }
 
 #[test]
@@ -114,7 +114,7 @@ fn limits_hold_and_a_full_store_still_takes_changes() {
     }
     node.log.sync().unwrap();
     for entry in node.log.read_entries(first, first + 4095, u64::MAX).unwrap() {
-        assert_eq!(code_name(&node.engine.apply(&entry).unwrap().0), "");
+        assert_eq!(code_name(&node.engine.applier().apply(&entry).unwrap().0), "");
     }
     let beyond = put(&mut node, put_system(SystemKind::AuditHead, "new", 0, b""));
     assert_eq!(code_name(&beyond), "IllegalOperation");
@@ -130,7 +130,7 @@ fn records_survive_a_crash_and_are_part_of_a_snapshot() {
     let dir = tempfile::tempdir().unwrap();
     let mut leader = node(dir.path(), 1);
     let first = put(&mut leader, put_system(SystemKind::Settings, "", 0, b"first"));
-    leader.engine.checkpoint().unwrap();
+    leader.engine.databases().checkpoint().unwrap();
     let second = put(&mut leader, put_system(SystemKind::Settings, "", first.revision, b"second"));
     leader.commit();
     leader.crash();
@@ -140,12 +140,12 @@ fn records_survive_a_crash_and_are_part_of_a_snapshot() {
 
     let mut follower = node(dir.path(), 2);
     put(&mut follower, put_system(SystemKind::Alert, "of another log", 0, b""));
-    let mut changes = follower.engine.system_changes();
+    let mut changes = follower.engine.system().changes();
     changes.mark_unchanged();
     let view = SnapshotSource::Pinned(PinnedDatabases::new(&leader.engine).unwrap().into());
     let snapshot = carry_over(&view, &follower.engine);
     let SnapshotSource::Staged(staged) = &snapshot.snapshot else { panic!("it was received") };
-    follower.engine.install(&snapshot.meta, staged).unwrap();
+    crate::snapshot::install(&follower.engine, &snapshot.meta, staged).unwrap();
     assert_eq!(value(&follower, SystemKind::Settings, ""), expected);
     assert_eq!(value(&follower, SystemKind::Alert, "of another log"), None);
     assert!(changes.has_changed().unwrap());
@@ -160,7 +160,7 @@ fn commands_of_the_first_feature_version_are_applied_and_later_ones_refused() {
     assert_eq!(inserted.inserted, 1);
     let put = Action::PutSystemRecord(put_system(SystemKind::Alert, "a", 0, b""));
     let entry = node.append(EntryPayload::Normal(Proposal::new(&command(FEATURE + 1, put))));
-    let error = node.engine.apply(&entry).expect_err("it is of the future");
+    let error = node.engine.applier().apply(&entry).expect_err("it is of the future");
     assert!(
         matches!(error, StorageError::Feature { needed, known: FEATURE } if needed == FEATURE + 1),
         "{error}"
@@ -175,15 +175,15 @@ fn the_version_in_force_is_that_of_the_log_whoever_was_not_heard() {
     node.append(EntryPayload::Blank);
     let nodes = std::collections::BTreeMap::from([1, 2].map(|id| (id, openraft::BasicNode::new("a:1"))));
     let membership = Membership::new(vec![[1, 2].into()], nodes).unwrap();
-    assert_eq!(node.engine.feature_in_force(1, &membership), OLDEST_FEATURE);
+    assert_eq!(node.engine.system().feature_in_force(1, &membership), OLDEST_FEATURE);
     for (feature, in_force) in [(FEATURE - 1, FEATURE - 1), (FEATURE, FEATURE), (FEATURE - 2, FEATURE)] {
         let id = record_of_feature(feature).unwrap();
         let record = Action::PutSystemRecord(put_system(SystemKind::Parameter, &id, 0, &[]));
         assert_eq!(required_feature(&record), feature, "older programs must refuse it");
         node.run(record);
-        assert_eq!(node.engine.feature_in_force(1, &membership), in_force);
+        assert_eq!(node.engine.system().feature_in_force(1, &membership), in_force);
     }
     node.commit();
     node.crash();
-    assert_eq!(TestNode::open(dir.path(), 1).engine.feature_in_force(1, &membership), FEATURE);
+    assert_eq!(TestNode::open(dir.path(), 1).engine.system().feature_in_force(1, &membership), FEATURE);
 }

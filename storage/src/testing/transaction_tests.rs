@@ -67,7 +67,7 @@ impl Leader {
 
     fn on(mut node: TestNode) -> Self {
         let blank = node.append(EntryPayload::Blank);
-        node.engine.apply(&blank).unwrap();
+        node.engine.applier().apply(&blank).unwrap();
         let [a, b] = ["a", "b"].map(|name| {
             let id = node.run(create_database(name)).database_id;
             node.run(create_indexes(id, "c", &[doc! {"key": {"u": 1}, "name": "u", "unique": true}]));
@@ -78,18 +78,19 @@ impl Leader {
     }
 
     fn begin(&self, isolation: Isolation) -> Transaction {
-        Transaction::begin(&self.node.engine, isolation, None)
+        Transaction::begin(self.node.engine.transactions(), isolation, None)
     }
 
     /// The result, or the code of a conflict or another error that ends the transaction.
     fn write(&self, transaction: &mut Transaction, action: Action) -> Result<CommandResult, i32> {
-        let written =
-            transaction.write(&self.node.engine, &command(action)).map_err(|error| code_of(&error))?;
+        let written = transaction
+            .write(self.node.engine.transactions(), &command(action))
+            .map_err(|error| code_of(&error))?;
         written.map_err(|_| WRITE_CONFLICT)
     }
 
     fn read(&self, transaction: &mut Transaction, database: &str, filter: Document) -> Vec<Document> {
-        self.found(transaction.read(&self.node.engine, database).unwrap(), filter)
+        self.found(transaction.read(self.node.engine.transactions(), database).unwrap(), filter)
     }
 
     fn found(&self, state: ReadState, filter: Document) -> Vec<Document> {
@@ -112,14 +113,14 @@ impl Leader {
 
     fn propose(&mut self, mut transaction: Transaction) -> Result<Proposal, StorageError> {
         let (engine, term) = (&self.node.engine, self.node.term);
-        let databases = transaction.prepare_commit(engine)?;
+        let databases = transaction.prepare_commit(engine.transactions())?;
         for id in &databases {
             assert!(
                 !self
                     .sequencers
                     .entry(*id)
                     .or_insert_with(|| Sequencer::new(*id))
-                    .is_blocked_in(engine, term)
+                    .is_blocked_in(engine.transactions(), term)
             );
         }
         self.commits += 1;
@@ -127,12 +128,16 @@ impl Leader {
         let commit =
             Commit { term, transaction, command: Command { feature: FEATURE, action: None, ..header } };
         let sequencers = self.sequencers.iter_mut().filter(|(id, _)| databases.contains(id));
-        Ok(proposed(commit.sequence(engine, &mut sequencers.map(|(_, one)| one).collect::<Vec<_>>())?).0)
+        Ok(proposed(
+            commit
+                .sequence(engine.transactions(), &mut sequencers.map(|(_, one)| one).collect::<Vec<_>>())?,
+        )
+        .0)
     }
 
     fn apply(&mut self, proposal: Proposal) {
         let entry = self.node.append(EntryPayload::Normal(proposal));
-        assert!(!self.node.engine.apply(&entry).unwrap().is_blank());
+        assert!(!self.node.engine.applier().apply(&entry).unwrap().is_blank());
     }
 
     fn commit(&mut self, transaction: Transaction) -> Result<(), i32> {
@@ -142,8 +147,13 @@ impl Leader {
     }
 
     fn assert_valid(&self, database: u64, collection: &str) {
-        let report =
-            self.node.engine.validate(DatabaseId(database), collection, &Cancel::default()).unwrap().unwrap();
+        let report = self
+            .node
+            .engine
+            .integrity()
+            .validate(DatabaseId(database), collection, &Cancel::default())
+            .unwrap()
+            .unwrap();
         assert!(report.get_bool("valid").unwrap(), "{report}");
     }
 }
@@ -165,18 +175,23 @@ fn a_transaction_reads_one_snapshot_of_all_databases_and_appears_at_once() {
     assert_eq!(leader.read(&mut transaction, "a", doc! {"u": {"$gt": 2}}), [doc! {"_id": 4, "u": 4}]);
     assert_eq!(leader.documents(a).len(), 3);
 
-    let before = leader.node.engine.read_snapshot(None);
+    let before = leader.node.engine.databases().read_snapshot(None);
     leader.commit(transaction).unwrap();
     assert_eq!(leader.documents(a)[2..], [doc! {"_id": 3, "u": 3}, doc! {"_id": 4, "u": 4}]);
     assert_eq!(leader.documents(b), [doc! {"_id": 1, "u": 1, "n": 5}, doc! {"_id": 2, "u": 2, "n": 9}]);
     leader.assert_valid(a, "c");
     let engine = &leader.node.engine;
-    assert_eq!(leader.found(before.read(engine, "a").unwrap(), doc! {}).len(), 3);
-    assert_eq!(engine.last_commit(&[7; 16]).unwrap(), Some(1));
+    assert_eq!(leader.found(before.read(engine.databases(), "a").unwrap(), doc! {}).len(), 3);
+    assert_eq!(engine.sessions().last_commit(&[7; 16]).unwrap(), Some(1));
     let index = before.index();
     drop(before);
     assert_eq!(
-        engine.read_snapshot(Some(index)).read(engine, "a").err().map(|error| code_of(&error)),
+        engine
+            .databases()
+            .read_snapshot(Some(index))
+            .read(engine.databases(), "a")
+            .err()
+            .map(|error| code_of(&error)),
         Some(239)
     );
 }
@@ -228,7 +243,7 @@ fn a_write_that_was_pending_when_the_first_transaction_began_conflicts() {
     let later = leader.step(&leader.request(remove(leader.a, 1)));
     assert!(matches!(later, Step::Locked(_)), "it keeps the lock for its next snapshot");
     leader.apply(pending);
-    transaction.restart(&leader.node.engine);
+    transaction.restart(leader.node.engine.transactions());
     leader.write(&mut transaction, again).unwrap();
     leader.commit(transaction).unwrap();
     assert_eq!(leader.documents(leader.a)[0].get_i32("n").unwrap(), 2);
@@ -335,7 +350,7 @@ fn a_commit_waits_for_the_drop_of_one_of_its_databases_and_then_fails_as_a_whole
         .for_each(|db| drop(leader.write(&mut transaction, set(db, 1, doc! {"n": 1})).unwrap()));
     let (pending, _) = proposed(leader.step(&leader.request(drop_database("b", b))));
     let sequencer = leader.sequencers.get_mut(&DatabaseId(b)).unwrap();
-    assert!(sequencer.is_blocked_in(&leader.node.engine, leader.node.term));
+    assert!(sequencer.is_blocked_in(leader.node.engine.transactions(), leader.node.term));
     leader.apply(pending);
     assert_eq!(leader.commit(transaction), Err(WRITE_CONFLICT));
     assert_eq!(leader.documents(a)[0].get_i32("n").unwrap(), 0);
@@ -344,13 +359,18 @@ fn a_commit_waits_for_the_drop_of_one_of_its_databases_and_then_fails_as_a_whole
 #[test]
 fn a_snapshot_from_before_a_drop_is_too_old_also_after_a_restart() {
     let (mut leader, dir) = Leader::new();
-    let before = leader.node.engine.published_index();
+    let before = leader.node.engine.databases().published_index();
     let dropped = leader.node.run(drop_database("b", leader.b)).applied_index;
     leader.node.commit();
     leader.node.crash();
     let engine = TestNode::open(dir.path(), 1).engine;
     let read = |index, name| {
-        engine.read_snapshot(Some(index)).read(&engine, name).err().map(|error| code_of(&error))
+        engine
+            .databases()
+            .read_snapshot(Some(index))
+            .read(engine.databases(), name)
+            .err()
+            .map(|error| code_of(&error))
     };
     assert_eq!([read(before, "b"), read(before, "a"), read(dropped, "b")], [Some(239), None, None]);
 }
@@ -362,7 +382,7 @@ fn a_long_index_scan_conflicts_only_over_the_documents_within_its_limit() {
         let documents: Vec<_> = (100..200).map(|id| doc! {"_id": id, "u": id}).collect();
         leader.node.run(insert(leader.b, "c", &documents));
         let mut transaction = leader.begin(Isolation::Serializable);
-        let state = transaction.read(&leader.node.engine, "b").unwrap();
+        let state = transaction.read(leader.node.engine.transactions(), "b").unwrap();
         let found = find(&leader.node, leader.b, "c", doc! {"u": {"$gte": 100}}, |query| {
             (query.state, query.limit) = (Some(state), 44);
         });

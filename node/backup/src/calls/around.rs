@@ -41,7 +41,7 @@ pub(super) fn around(
     let names = search.names();
     let mut writes: Vec<_> = search.writes.into_values().collect();
     for write in writes.iter_mut().filter(|write| write.database.is_empty()) {
-        let name = live.database_name(DatabaseId(write.database_id));
+        let name = live.databases().name(DatabaseId(write.database_id));
         write.database = name.or_else(|| names.get(&write.database_id).cloned()).unwrap_or_default();
     }
     (writes, search.warnings.into_iter().collect())

@@ -268,7 +268,7 @@ fn enter(record: &mut BackupRecord, before: &BackupRecord, order: &Order) -> Res
 }
 
 async fn wait_ended(serving: &Serving, ids: &[u64]) -> Result<()> {
-    let mut changes = serving.engine.system_changes();
+    let mut changes = serving.engine.system().changes();
     loop {
         changes.mark_unchanged();
         let is_pending = pending_deletions(&record::read(&serving.engine)?).any(|one| ids.contains(&one.id));

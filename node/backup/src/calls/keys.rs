@@ -197,8 +197,8 @@ pub async fn shred(
     if let Some(job) = record.job.as_ref().filter(|job| !job.test) {
         return Err(refuse(format!("backup {} is running: retry when it is done", job.id)));
     }
-    let live: BTreeSet<DatabaseId> = serving.engine.database_ids().into_iter().collect();
-    let exists = serving.engine.database_id(&name).is_some();
+    let live: BTreeSet<DatabaseId> = serving.engine.databases().ids().into_iter().collect();
+    let exists = serving.engine.databases().id(&name).is_some();
     if open_chains(&record).next().is_some() {
         backups.leading.ship_now(deadline).await?;
     }
@@ -207,7 +207,9 @@ pub async fn shred(
         let (catalog, _turn) = (backups.catalog(&record)?, turn);
         let chains = open_all(&backups, &record, &catalog)?;
         let mut ids = named(&chains, &name)?;
-        ids.retain(|id| !live.contains(&DatabaseId(*id)) && engine.database_name(DatabaseId(*id)).is_none());
+        ids.retain(|id| {
+            !live.contains(&DatabaseId(*id)) && engine.databases().name(DatabaseId(*id)).is_none()
+        });
         if ids.is_empty() {
             return Err(refuse(if exists {
                 "the database exists: drop it first"

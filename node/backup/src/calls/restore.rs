@@ -94,12 +94,18 @@ pub async fn start_restore(backups: &Arc<Backups>, mut request: StartRestoreRequ
 }
 
 fn check_free(serving: &Serving, request: &StartRestoreRequest) -> Result<()> {
-    let Some(database) = serving.engine.database_id(&request.to_database) else { return Ok(()) };
+    let Some(database) = serving.engine.databases().id(&request.to_database) else { return Ok(()) };
     let is_taken = |name: &str| match request.to_collection.as_str() {
         "" => !name.starts_with(TEMPORARY_PREFIX),
         wanted => name == wanted,
     };
-    if serving.engine.list_collections(database)?.iter().any(|collection| is_taken(&collection.name)) {
+    if serving
+        .engine
+        .catalogs()
+        .list_collections(database)?
+        .iter()
+        .any(|collection| is_taken(&collection.name))
+    {
         return Err(refuse(
             "the target exists, and a restore never overwrites: choose another name, or drop it first",
         ));
@@ -273,7 +279,7 @@ fn read(
     let extract = Extract {
         catalog: &backups.catalog(record)?,
         cmks: &backups.cmks(record),
-        parent: &serving.engine.temporary_dir(),
+        parent: &serving.engine.databases().temporary_dir(),
         database: &request.database,
         collection: &request.collection,
         is_cancelled: &|| send.is_closed(),
@@ -284,7 +290,7 @@ fn read(
     for collection in collections {
         send(Piece::Collection(
             collection.clone(),
-            Box::new(engine.collection_definition(database, &collection)?),
+            Box::new(engine.catalogs().collection_definition(database, &collection)?),
         ))?;
         let (mut batch, mut bytes) = (Vec::new(), 0);
         scratch.restoration.documents(database, &collection, |document| {
@@ -308,7 +314,7 @@ fn read(
 pub async fn accept_restore(backups: &Backups) -> Result<bool> {
     let serving = leading(backups)?;
     record::latest(&serving).await?;
-    let Some(origin) = serving.engine.unaccepted_restore()? else { return Ok(false) };
+    let Some(origin) = serving.engine.system().unaccepted_restore()? else { return Ok(false) };
     let removed =
         remove(&serving.raft, SystemKind::Backup.number(), UNACCEPTED_RESTORE, Expect::Anything, RAFT_LIMIT);
     removed.await.map_err(ServiceError::from)?;

@@ -144,7 +144,8 @@ fn complete(backups: &Backups, serving: &Serving, mut store: BackupStore) -> Res
             store.region = backups.keys.access.regions().first().map(ToString::to_string).unwrap_or_default();
         }
         Location::Directory(path)
-            if std::path::absolute(serving.engine.data_dir()).is_ok_and(|own| path.starts_with(own)) =>
+            if std::path::absolute(serving.engine.databases().data_dir())
+                .is_ok_and(|own| path.starts_with(own)) =>
         {
             return Err(invalid("the backup store must be outside of the members' data directories"));
         }

@@ -83,7 +83,7 @@ pub(super) fn status(backups: &Backups, serving: &Serving, mut record: BackupRec
         restores: record.restores.into_iter().filter_map(|restore| restore.job).collect(),
         kept_until_ms: record.chains.iter().map(|chain| chain.kept_until_ms).max().unwrap_or(0),
         former_stores: record.stores.into_iter().filter_map(|store| Some(store.location?.url)).collect(),
-        restored_from: serving.engine.unaccepted_restore()?.unwrap_or_default(),
+        restored_from: serving.engine.system().unaccepted_restore()?.unwrap_or_default(),
     })
 }
 

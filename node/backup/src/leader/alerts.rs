@@ -52,7 +52,7 @@ pub(super) fn raise(backups: &Backups, serving: &Serving, record: &BackupRecord)
     let plain = is_encrypted(serving)?.then(|| plain_text(record)).flatten();
     alerts.set_of_set(AlertKind::BackupUnencrypted, plain);
 
-    let restored = serving.engine.unaccepted_restore()?;
+    let restored = serving.engine.system().unaccepted_restore()?;
     let waits = restored.map(|origin| {
         format!("documents don't expire until `coffer restore accept`: this is a restore of {origin}")
     });

@@ -51,7 +51,7 @@ pub(super) async fn run(backups: &Arc<Backups>, serving: &Arc<Serving>, term: u6
     let now = Instant::now();
     let mut coordinator =
         Coordinator { backups, serving, term, heard: now, resumes: (now, Duration::ZERO), failed: 0 };
-    let mut changes = serving.engine.system_changes();
+    let mut changes = serving.engine.system().changes();
     loop {
         changes.mark_unchanged();
         let pause = coordinator.step().await.unwrap_or_else(|error| {
@@ -174,7 +174,7 @@ impl Coordinator<'_> {
         };
         self.backups.leading.note(Task::Chain, None);
         chain.open = Some(OpenChain { head: created.head().encode(), ..OpenChain::default() });
-        let applied = self.serving.engine.applied_index();
+        let applied = self.serving.engine.databases().applied_index();
         let enter = |record: &mut BackupRecord| {
             schedule::date_chain(record, now_ms);
             let mut chain = chain.clone();
@@ -216,7 +216,7 @@ impl Coordinator<'_> {
         let silent =
             (self.heard.elapsed() > SILENCE).then(|| Outcome::Failed("it doesn't answer".to_owned()));
         let Some(outcome) = report.map_or(silent, |report| report.outcome.clone()) else { return Ok(()) };
-        let (now_ms, applied) = (now_ms(), self.serving.engine.applied_index());
+        let (now_ms, applied) = (now_ms(), self.serving.engine.databases().applied_index());
         let ends_test = job.test && (!matches!(outcome, Outcome::Failed(_)) || job.attempt >= TEST_ATTEMPTS);
         let change = |record: &mut BackupRecord| match &outcome {
             Outcome::Stored(backup) => schedule::stored(record, backup, *applied.borrow() + 1),

@@ -23,7 +23,7 @@ const PERIOD: u32 = 3;
 const SWEEPING_MS: i64 = 15 * 60 * 1000;
 
 pub(super) async fn run(backups: &Arc<Backups>, serving: &Serving) -> Infallible {
-    let mut changes = serving.engine.system_changes();
+    let mut changes = serving.engine.system().changes();
     let pending = |record: &BackupRecord| pending_deletions(record).map(|one| one.id).collect::<Vec<_>>();
     loop {
         let record = Arc::new(record::read(&serving.engine).unwrap_or_default());

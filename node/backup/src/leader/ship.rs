@@ -52,7 +52,8 @@ struct Shipper<'a> {
 
 pub(super) async fn run(backups: &Arc<Backups>, serving: &Arc<Serving>) -> Infallible {
     let (shipper, mut cursors) = (Shipper { backups, serving }, HashMap::new());
-    let (mut changes, mut wanted) = (serving.engine.system_changes(), backups.leading.wanted_ms.subscribe());
+    let (mut changes, mut wanted) =
+        (serving.engine.system().changes(), backups.leading.wanted_ms.subscribe());
     // Until the store has answered, a new leader knows only of the newest backup.
     let newest = record::read(&serving.engine).ok().and_then(|record| record.newest);
     let mut complete_ms = newest.map_or_else(now_ms, |backup| backup.time_ms);
@@ -87,7 +88,7 @@ fn is_off(record: &BackupRecord) -> bool {
 
 impl Shipper<'_> {
     fn applied(&self) -> u64 {
-        self.serving.engine.published_index()
+        self.serving.engine.databases().published_index()
     }
 
     fn is_due(&self, cursor: &Cursor, open: &OpenChain, wanted_ms: i64) -> bool {
@@ -131,7 +132,7 @@ impl Shipper<'_> {
         linearize(&self.serving.raft, &Deadline::after(RAFT_LIMIT)).await?;
         let (end, engine) = (self.applied() + 1, self.serving.engine.clone());
         let entries =
-            match blocking(move || Ok(engine.archived_entries(position.next, SEGMENT_BYTES)?)).await? {
+            match blocking(move || Ok(engine.log_archive().entries(position.next, SEGMENT_BYTES)?)).await? {
                 Some(entries) => Some(entries),
                 None => peers::read_log(&self.backups.keys.member, position.next).await,
             };
@@ -179,7 +180,7 @@ impl Shipper<'_> {
         // After the listing: a later leader's segments are not foreign.
         linearize(&self.serving.raft, &Deadline::after(RAFT_LIMIT)).await?;
         let (end, engine) = (last.end(), self.serving.engine.clone());
-        let own = blocking(move || Ok(engine.archived_entries(end.next - 1, 0)?)).await?;
+        let own = blocking(move || Ok(engine.log_archive().entries(end.next - 1, 0)?)).await?;
         let is_foreign = end.next > self.applied() + 1
             || own.iter().flatten().next().zip(last.described(end.next - 1)).is_some_and(|(own, stored)| {
                 (own.term, own.fingerprint) != (stored.term, stored.fingerprint)

@@ -27,7 +27,7 @@ const KEY_RETRY: Duration = Duration::from_secs(10);
 
 /// Holds the log of a member that starts, until a leader says how far it is shipped. Call it before the first purge.
 pub fn hold_log(engine: &Engine, limits: &BackupLimits) {
-    engine.hold_log(record::read(engine).ok().and_then(|record| hold(&record, 0, limits)));
+    engine.log_archive().hold(record::read(engine).ok().and_then(|record| hold(&record, 0, limits)));
 }
 
 fn hold(record: &BackupRecord, shipped_index: u64, limits: &BackupLimits) -> Option<LogHold> {
@@ -38,13 +38,13 @@ fn hold(record: &BackupRecord, shipped_index: u64, limits: &BackupLimits) -> Opt
 /// Holds the log, and runs the job that the record gives to this member.
 pub(crate) async fn follow(backups: &Arc<Backups>, serving: &Arc<Serving>) -> Infallible {
     let own = backups.keys.member.identity().member_id.0;
-    let (mut changes, mut shipped) = (serving.engine.system_changes(), backups.shipped_index.subscribe());
+    let (mut changes, mut shipped) = (serving.engine.system().changes(), backups.shipped_index.subscribe());
     let mut running: Option<((u64, u32), DropGuard)> = None;
     loop {
         changes.mark_unchanged();
         let shipped_index = *shipped.borrow_and_update();
         if let Ok(record) = record::read(&serving.engine) {
-            serving.engine.hold_log(hold(&record, shipped_index, &backups.limits));
+            serving.engine.log_archive().hold(hold(&record, shipped_index, &backups.limits));
             let job = record.job.clone().filter(|job| job.member_id == own);
             if running.as_ref().map(|(which, _)| *which) != job.as_ref().map(|job| (job.id, job.attempt)) {
                 running = job.map(|job| ((job.id, job.attempt), start(backups, serving, record, job)));
@@ -88,7 +88,7 @@ fn start(backups: &Arc<Backups>, serving: &Arc<Serving>, record: BackupRecord, j
 
 /// Keeps the keys of the open chains in memory, and no others.
 pub(crate) async fn keep_keys(backups: &Arc<Backups>, serving: &Serving) -> Infallible {
-    let mut changes = serving.engine.system_changes();
+    let mut changes = serving.engine.system().changes();
     loop {
         changes.mark_unchanged();
         let record = record::read(&serving.engine).unwrap_or_default();

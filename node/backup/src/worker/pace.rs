@@ -73,7 +73,7 @@ impl Pace {
 
     fn lags(&self) -> bool {
         let committed = self.serving.log.committed().map_or(0, |id| id.index);
-        committed > self.serving.engine.published_index() + MAX_LAG
+        committed > self.serving.engine.databases().published_index() + MAX_LAG
     }
 }
 

@@ -31,7 +31,7 @@ pub(super) async fn rehearse(mut pace: Pace, record: BackupRecord) -> Result<u64
     let stop = hashing.clone();
     let work = in_background(move || {
         let mut tested = None;
-        for group in groups(pace.serving.engine.list_databases()?) {
+        for group in groups(pace.serving.engine.catalogs().list_databases()?) {
             tested = Some(test(&mut pace, &record, &group, &hashing)?);
         }
         let (place, backup) = tested.expect("there is at least one group");
@@ -67,24 +67,25 @@ fn test(
     let live = pace.serving.engine.clone();
     let mut hashes = BTreeMap::<DatabaseId, StateHash>::new();
     for id in group {
-        match live.state_hash(*id, None, hashing) {
+        match live.integrity().state_hash(*id, None, hashing) {
             Err(StorageError::DatabaseNotFound(_)) => {}
             hash => drop(hashes.insert(*id, hash?)),
         }
     }
     // An entry is readable a moment before it counts as applied.
-    let index = hashes.values().map(|hash| hash.database_index).fold(live.published_index(), u64::max);
+    let index =
+        hashes.values().map(|hash| hash.database_index).fold(live.databases().published_index(), u64::max);
     let catalog = shipped_catalog(pace, record, index)?;
     let plan = catalog.plan(Target::Index(index))?;
     let chain = plan.chain.open(&pace.backups.cmks(record))?.until(pace.cancel.clone());
-    let scratch = Scratch::new(&live.temporary_dir())?;
+    let scratch = Scratch::new(&live.databases().temporary_dir())?;
     let wanted = |_: &_, id, index| hashes.get(&id).is_some_and(|hash| index <= hash.database_index);
     replay(&plan, &chain, &scratch.restoration, wanted, |bytes| {
         scratch.check_room().and_then(|()| pace.count(bytes))
     })?;
     for (id, expected) in &hashes {
-        let is_equal = match scratch.restoration.engine().state_hash(*id, None, hashing) {
-            Err(StorageError::DatabaseNotFound(_)) => live.database_name(*id).is_none(),
+        let is_equal = match scratch.restoration.engine().integrity().state_hash(*id, None, hashing) {
+            Err(StorageError::DatabaseNotFound(_)) => live.databases().name(*id).is_none(),
             restored => restored?.collections == expected.collections,
         };
         if !is_equal {

@@ -62,11 +62,11 @@ fn write(
         match write_database(pace, view, &mut writer, database) {
             // While a member closes, all its databases are gone, the admin database too.
             Err(BackupError::Storage(StorageError::DatabaseNotFound(_)))
-                if engine.database_name(id).is_none() && view.databases().is_ok() =>
+                if engine.databases().name(id).is_none() && view.databases().is_ok() =>
             {
                 head.left_out += 1;
                 // The drop may still be under way.
-                head.whole_index = engine.published_index() + 1;
+                head.whole_index = engine.databases().published_index() + 1;
                 head.whole_ms = now_ms();
             }
             result => result?,

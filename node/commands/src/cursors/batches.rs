@@ -85,8 +85,8 @@ impl Batches {
     }
 
     /// Puts on disk what is held in memory, as far as that is possible. Blocks.
-    pub fn set_aside(&mut self, engine: &Engine) {
-        self.ahead = self.rows.set_aside(engine, self.ahead.take());
+    pub fn spill(&mut self, engine: &Engine) {
+        self.ahead = self.rows.spill(engine, self.ahead.take());
     }
 }
 

@@ -32,7 +32,7 @@ pub trait Rows: Send {
 
     /// Moves buffered documents to disk as far as possible, after `first`, which was taken from here. Returns `first`
     /// if it must stay in memory. Blocks.
-    fn set_aside(&mut self, _: &Engine, first: Option<Bytes>) -> Option<Bytes> {
+    fn spill(&mut self, _: &Engine, first: Option<Bytes>) -> Option<Bytes> {
         first
     }
 }
@@ -64,8 +64,8 @@ impl Rows for Cursor {
         Self::is_gone(self)
     }
 
-    fn set_aside(&mut self, engine: &Engine, first: Option<Bytes>) -> Option<Bytes> {
-        engine.set_aside(self, first);
+    fn spill(&mut self, engine: &Engine, first: Option<Bytes>) -> Option<Bytes> {
+        engine.queries().spill(self, first);
         None
     }
 }

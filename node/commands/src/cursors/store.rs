@@ -51,7 +51,7 @@ pub struct Opened {
     /// That of the command that has opened it.
     pub shape: Option<crate::monitor::ShapeId>,
     /// Whether it may be idle for longer than others.
-    pub is_patient: bool,
+    pub no_timeout: bool,
     /// Ends what it reads when it is dropped.
     pub given_up: GivenUp,
 }
@@ -63,7 +63,7 @@ impl Cursors {
     }
 
     /// Closes cursors that were idle for too long, and all of them with `draining`. Ends with the room itself.
-    pub fn look_after(self: &Arc<Self>, draining: CancellationToken) {
+    pub fn spawn_reaper(self: &Arc<Self>, draining: CancellationToken) {
         let pause = (self.limits.max_idle / LOOKS).clamp(LOOK_BOUNDS.0, LOOK_BOUNDS.1);
         let cursors = Arc::downgrade(self);
         tokio::spawn(async move {
@@ -133,7 +133,7 @@ impl Cursors {
     pub fn prepare(&self, batches: &mut Batches, engine: &Engine) {
         let held = batches.held_bytes();
         if held > LARGE_BYTES && self.change(|open| open.held_bytes) + held > self.limits.spill_bytes {
-            batches.set_aside(engine);
+            batches.spill(engine);
         }
         batches.measure();
     }
@@ -205,7 +205,7 @@ impl Cursors {
             for slot in open.by_id.values_mut() {
                 if slot.client.session.is_some_and(|session| sessions.contains(&session))
                     && let Kind::Command { idle: Some(idle), .. } = &mut slot.kind
-                    && idle.cursor.is_patient
+                    && idle.cursor.no_timeout
                 {
                     idle.until = self.until(true);
                 }
@@ -240,14 +240,14 @@ impl Cursors {
             return;
         };
         let held_bytes = reader.memory_bytes();
-        let until = self.until(cursor.is_patient);
+        let until = self.until(cursor.no_timeout);
         *idle = Some(Idle { cursor, reader, until });
         open.wait(id, held_bytes, &self.limits);
     }
 
-    fn until(&self, is_patient: bool) -> Instant {
+    fn until(&self, no_timeout: bool) -> Instant {
         let CursorLimits { max_idle, .. } = self.limits;
-        Instant::now() + if is_patient { max_idle.max(LONG_IDLE) } else { max_idle }
+        Instant::now() + if no_timeout { max_idle.max(LONG_IDLE) } else { max_idle }
     }
 
     fn close_idle(&self, now: Instant) {
@@ -346,7 +346,7 @@ mod tests {
             applied_index: 1,
             at_cluster_time: None,
             shape: None,
-            is_patient: false,
+            no_timeout: false,
             given_up: GivenUp::default(),
         };
         cursors.keep(opened, Batches::new(Listed::from(vec![vec![0; bytes].into()])))
@@ -525,7 +525,7 @@ mod tests {
         let draining = CancellationToken::new();
         draining.cancel();
         let id = open(&cursors, 1).unwrap();
-        cursors.look_after(draining);
+        cursors.spawn_reaper(draining);
         while !cursors.change(|open| open.is_closed) {
             tokio::task::yield_now().await;
         }

@@ -148,7 +148,7 @@ impl Series {
             .of_read(call, call.namespace(&query.collection), move |serving, cancel| {
                 let measurements =
                     scope.query(serving, &self.database, "open a cursor", |database, state| {
-                        serving.engine.find(FindQuery {
+                        serving.engine.queries().find(FindQuery {
                             filter,
                             sort,
                             state,
@@ -177,6 +177,7 @@ impl Series {
             in_database(serving, &database, "look up a bucket", |id| {
                 serving
                     .engine
+                    .queries()
                     .find(FindQuery { filter, limit: 1, ..FindQuery::new(id, collection) })?
                     .next_batch(1, 1)
             })
@@ -270,8 +271,8 @@ impl Rows for Packed {
         self.measurements.is_gone()
     }
 
-    fn set_aside(&mut self, engine: &Engine, first: Option<Bytes>) -> Option<Bytes> {
-        engine.set_aside(&mut self.measurements, None);
+    fn spill(&mut self, engine: &Engine, first: Option<Bytes>) -> Option<Bytes> {
+        engine.queries().spill(&mut self.measurements, None);
         first
     }
 }

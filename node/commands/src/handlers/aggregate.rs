@@ -122,7 +122,7 @@ pub async fn run(call: &Call, arguments: Arguments<'_>) -> Result<Reply, Service
     let (cancel, of) = (given_up.flag(), database.clone());
     let cursor = call.read("the pipeline was opened", move |serving| {
         scope.query(serving, &of, "run a pipeline", |database, state| {
-            serving.engine.aggregate(AggregateQuery { database, state, cancel, ..query })
+            serving.engine.queries().aggregate(AggregateQuery { database, state, cancel, ..query })
         })
     });
     let cursor = cursor.await?;
@@ -161,7 +161,7 @@ pub async fn reply(
     first
         .of_read(call, namespace, move |serving, cancel| {
             let cursor = scope.query(serving, &database, "run a pipeline", |database, state| {
-                serving.engine.aggregate(AggregateQuery { database, state, cancel, ..query })
+                serving.engine.queries().aggregate(AggregateQuery { database, state, cancel, ..query })
             })?;
             let applied_index = cursor.applied_index();
             Ok((Batches::new(cursor), applied_index))

@@ -58,14 +58,14 @@ pub async fn run(
     }
     first
         .of_tail(call, namespace, true, move |serving, visible| {
-            if !serving.engine.retention().map_err(failed)?.records() {
+            if !serving.engine.system().retention().map_err(failed)?.records() {
                 return Err(
                     history_lost("the parameter changeStreamRetention has switched recording off").into()
                 );
             }
             if let Watched::Collection(database, name) = &request.watched {
                 let found = in_database(serving, database, "look up a collection", |id| {
-                    serving.engine.collection_definition(id, name)
+                    serving.engine.catalogs().collection_definition(id, name)
                 })?;
                 if found
                     .options
@@ -77,7 +77,7 @@ pub async fn run(
                     .into());
                 }
             }
-            let stream = ChangeStream::open(&serving.engine, request, visible);
+            let stream = ChangeStream::open(serving.engine.streams(), request, visible);
             Ok(Some(Box::new(stream.map_err(failed)?)))
         })
         .await

@@ -31,6 +31,7 @@ pub async fn db_hash(call: &Call, arguments: Arguments<'_>) -> Result<Reply, Ser
             let (mut hashes, mut capped, mut of_all) = (Document::new(), Vec::new(), Md5::new());
             for collection in serving
                 .engine
+                .catalogs()
                 .list_collections(database)?
                 .into_iter()
                 .filter(|listed| listed.options.view.is_none())
@@ -147,7 +148,7 @@ fn scan(
     cancel: &Cancel,
     mut visit: impl FnMut(&[u8]) -> Result<(), DocumentError>,
 ) -> Result<(), StorageError> {
-    let mut cursor = engine.find(FindQuery { cancel: cancel.clone(), ..query })?;
+    let mut cursor = engine.queries().find(FindQuery { cancel: cancel.clone(), ..query })?;
     while !cursor.is_done() {
         cursor.next_batch(BATCH.0, BATCH.1)?.iter().try_for_each(|document| visit(document))?;
     }

@@ -89,7 +89,7 @@ pub async fn get(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
 }
 
 fn values(serving: &Serving) -> Result<[Document; 2], ServiceError> {
-    let Retention { seconds, bytes } = serving.engine.retention().map_err(failed)?;
+    let Retention { seconds, bytes } = serving.engine.system().retention().map_err(failed)?;
     Ok([
         doc! { "_id": RETENTION_PARAMETER, "seconds": long(seconds), "bytes": long(bytes) },
         doc! { "_id": ISOLATION_PARAMETER, "level": level_name(stored_isolation(serving)?) },

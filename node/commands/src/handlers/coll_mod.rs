@@ -94,7 +94,7 @@ async fn refuse_duplicates(
     let (cancel, may_read) = (given_up.flag(), call.may(Right::Find, call.resource(&collection)));
     let groups = call.read("the index was checked", move |serving| {
         in_database(serving, &database, "look for duplicates", |database| {
-            serving.engine.duplicates(database, &collection, &index, &cancel)
+            serving.engine.integrity().duplicates(database, &collection, &index, &cancel)
         })
     });
     let groups = groups.await?;

@@ -20,7 +20,7 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
     let told = call.read("the collection was measured", move |serving| {
         let applied_index = applied_index(serving);
         let stats = in_database(serving, &database, "measure a collection", |database| {
-            serving.engine.collection_stats(database, &collection, &cancel)
+            serving.engine.statistics().collection_stats(database, &collection, &cancel)
         })?;
         Ok((stats, applied_index))
     });

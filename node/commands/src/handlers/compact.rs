@@ -22,7 +22,7 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
         "the collection was compacted",
         move |serving| {
             in_database(serving, &database, "compact a collection", |database| {
-                serving.engine.compact(database, &collection)
+                serving.engine.databases().compact(database, &collection)
             })
         },
     );

@@ -29,7 +29,7 @@ pub async fn run(call: &Call, arguments: Arguments<'_>) -> Result<Reply, Service
     let cancel = given_up.flag();
     let counted = call.read("the documents were counted", move |serving| {
         in_database(serving, &database, "count documents", |database| {
-            serving.engine.count(FindQuery { database, cancel, ..query })
+            serving.engine.queries().count(FindQuery { database, cancel, ..query })
         })
     });
     let (counted, applied_index) = counted.await?;

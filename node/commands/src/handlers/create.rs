@@ -84,7 +84,8 @@ async fn is_there(call: &Call, name: String, options: CollectionOptions) -> Resu
     let database = call.database.clone();
     let looked = call.read("the collection was looked up", move |serving| {
         in_database(serving, &database, "look up a collection", |database| {
-            Ok(serving.engine.collection_definition(database, &name)?.options.as_ref() == Some(&options))
+            Ok(serving.engine.catalogs().collection_definition(database, &name)?.options.as_ref()
+                == Some(&options))
         })
     });
     looked.await

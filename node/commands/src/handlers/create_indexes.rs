@@ -60,7 +60,8 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
             .await
             .map_err(|error| in_collection(error, &call.database, &build.collection))?;
         // A causal read on a follower must find the finished indexes.
-        created.applied_index = call.context.serving()?.engine.visible_index().max(created.applied_index);
+        created.applied_index =
+            call.context.serving()?.engine.databases().visible_index().max(created.applied_index);
     }
     let mut reply = doc! {
         "numIndexesBefore": count(indexes.before.into()),
@@ -105,7 +106,11 @@ fn refuse_other_options(
     wanted: &[Bytes],
 ) -> Result<(), ServiceError> {
     let engine = &write.serving().engine;
-    let existing = match engine.database_id(database).map(|id| engine.collection_definition(id, collection)) {
+    let existing = match engine
+        .databases()
+        .id(database)
+        .map(|id| engine.catalogs().collection_definition(id, collection))
+    {
         None | Some(Err(StorageError::DatabaseNotFound(_))) => Default::default(),
         Some(found) => found.map_err(|error| ServiceError::from_storage("look up indexes", &error))?,
     };

@@ -20,7 +20,7 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
     let told = call.read("the database was measured", move |serving| {
         let applied_index = applied_index(serving);
         let stats = in_database(serving, &database, "measure a database", |database| {
-            serving.engine.database_stats(database, &cancel)
+            serving.engine.statistics().database_stats(database, &cancel)
         })?;
         Ok((stats, applied_index))
     });

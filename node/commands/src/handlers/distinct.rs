@@ -30,7 +30,7 @@ pub async fn run(call: &Call, arguments: Arguments<'_>) -> Result<Reply, Service
     let cancel = given_up.flag();
     let found = call.read("the values were found", move |serving| {
         scope.query(serving, &database, "find distinct values", |database, state| {
-            serving.engine.distinct(FindQuery { database, state, cancel, ..query }, &key)
+            serving.engine.queries().distinct(FindQuery { database, state, cancel, ..query }, &key)
         })
     });
     let (values, applied_index) = found.await?;

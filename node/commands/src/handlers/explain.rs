@@ -97,7 +97,7 @@ async fn explanation(
                     }
                 }
             }
-            serving.engine.explain(&operation, verbosity)
+            serving.engine.queries().explain(&operation, verbosity)
         })
     });
     let mut explained = explained.await?;

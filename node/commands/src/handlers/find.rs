@@ -41,7 +41,7 @@ pub fn read(call: &Call, mut arguments: Arguments<'_>) -> Result<(FindQuery, Fir
     }
     let first = First {
         is_single: arguments.flag("singleBatch")?,
-        is_patient: arguments.flag("noCursorTimeout")?,
+        no_timeout: arguments.flag("noCursorTimeout")?,
         ..First::of_size(arguments.count("batchSize")?)
     };
     let (is_tailable, awaits) = (arguments.flag("tailable")?, arguments.flag("awaitData")?);
@@ -71,7 +71,7 @@ pub async fn run(call: &Call, arguments: Arguments<'_>) -> Result<Reply, Service
     if is_tailable {
         let open = move |serving: &Arc<Serving>, _: &Namespaces| {
             let cursor = in_database(serving, &database, "open a cursor", |id| {
-                TailableCursor::open(&serving.engine, &database, FindQuery { database: id, ..query })
+                TailableCursor::open(serving.engine.streams(), &database, FindQuery { database: id, ..query })
             });
             Ok(cursor?.map(|cursor| Box::new(cursor) as Box<dyn Tail>))
         };
@@ -81,7 +81,7 @@ pub async fn run(call: &Call, arguments: Arguments<'_>) -> Result<Reply, Service
     // The way to another thread and back takes longer than a look into memory.
     if matches!(scope, Scope::Newest)
         && let Some(cursor) = in_database(&serving, &database, "find a document", |id| {
-            serving.engine.find_in_memory(id, &query)
+            serving.engine.queries().find_in_memory(id, &query)
         })?
     {
         let applied_index = cursor.applied_index();
@@ -90,7 +90,7 @@ pub async fn run(call: &Call, arguments: Arguments<'_>) -> Result<Reply, Service
     first
         .of_begun_read(call, (serving, place), namespace, move |serving, cancel| {
             let cursor = scope.query(serving, &database, "open a cursor", |database, state| {
-                serving.engine.find(FindQuery { database, state, cancel, ..query })
+                serving.engine.queries().find(FindQuery { database, state, cancel, ..query })
             })?;
             let applied_index = cursor.applied_index();
             Ok((Batches::new(cursor), applied_index))

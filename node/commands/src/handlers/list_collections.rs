@@ -33,7 +33,7 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
         let applied_index = applied_index(serving);
         Ok((
             in_database(serving, &database, "list collections", |database| {
-                serving.engine.list_collections(database)
+                serving.engine.catalogs().list_collections(database)
             })?,
             applied_index,
         ))

@@ -19,7 +19,7 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
     let listed = call.read("the indexes were listed", move |serving| {
         let applied_index = applied_index(serving);
         let indexes = in_database(serving, &database, "list indexes", |database| {
-            serving.engine.list_indexes(database, &collection)
+            serving.engine.catalogs().list_indexes(database, &collection)
         })?;
         let indexes =
             indexes.ok_or_else(|| Refusal::namespace_not_found(format!("ns does not exist: {missing}")))?;

@@ -32,7 +32,7 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
     let report = call.read("the collection was read", move |serving| {
         let applied_index = applied_index(serving);
         let report = in_database(serving, &database, "validate a collection", |database| {
-            serving.engine.validate(database, &collection, &cancel)
+            serving.engine.integrity().validate(database, &collection, &cancel)
         })?;
         let missing =
             || Refusal::namespace_not_found(format!("Collection '{missing}' does not exist to validate."));

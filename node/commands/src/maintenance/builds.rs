@@ -30,9 +30,12 @@ pub(super) async fn build_indexes(context: &Context) -> Infallible {
     loop {
         let (mut last_index, mut others_wrote) = (0, Instant::now());
         while let Some(serving) = leading(&context.member)
-            && let Some(mut stretch) = serving.engine.next_build_stretch().or_else(|| {
+            && let Some(mut stretch) = serving.engine.catalogs().next_build_stretch().or_else(|| {
                 // Only with collation data that all members have.
-                serving.engine.next_rebuild(Rules::of_feature(shared_feature(&serving)).collation_version())
+                serving
+                    .engine
+                    .catalogs()
+                    .next_rebuild(Rules::of_feature(shared_feature(&serving)).collation_version())
             })
         {
             let (began, is_alone) = (Instant::now(), others_wrote.elapsed() >= QUIET);
@@ -99,7 +102,7 @@ impl Build {
         loop {
             steps.mark_unchanged();
             let serving = context.serving()?;
-            if !serving.engine.is_building(self.database, self.id) {
+            if !serving.engine.catalogs().is_building(self.database, self.id) {
                 match self.check(context) {
                     // What has ended it is noted a moment after it has: with the next step.
                     Err(ServiceError::Refused(refusal)) if refusal.code == ABORTED && !has_ended => {
@@ -148,7 +151,7 @@ impl Build {
 
     /// All indexes of the collection; none if it no longer exists.
     fn indexes(&self, context: &Context) -> Result<Vec<IndexSummary>, ServiceError> {
-        let indexes = context.serving()?.engine.list_indexes(self.database, &self.collection);
+        let indexes = context.serving()?.engine.catalogs().list_indexes(self.database, &self.collection);
         Ok(indexes.ok().flatten().unwrap_or_default())
     }
 }

@@ -25,10 +25,10 @@ pub(super) async fn delete_expired(member: &Arc<Member>, interval: Duration) -> 
         sleep(interval).await;
         let Some(serving) = leading(member) else { continue };
         // What has expired since a restored moment stays until somebody has looked at it.
-        if !matches!(serving.engine.unaccepted_restore(), Ok(None)) {
+        if !matches!(serving.engine.system().unaccepted_restore(), Ok(None)) {
             continue;
         }
-        let listed = spawn_blocking(move || serving.engine.ttl_indexes()).await;
+        let listed = spawn_blocking(move || serving.engine.catalogs().ttl_indexes()).await;
         let Ok(Ok(indexes)) = listed else { continue };
         for index in indexes {
             if let Err(error) = delete_by(member, &index).await {

@@ -17,7 +17,9 @@ pub(super) async fn trim_events(member: &Arc<Member>) -> Infallible {
         sleep(LOOK).await;
         let Some(serving) = leading(member) else { continue };
         let engine = serving.engine.clone();
-        let Ok(Ok(trims)) = spawn_blocking(move || engine.due_trims(now_ms())).await else { continue };
+        let Ok(Ok(trims)) = spawn_blocking(move || engine.streams().due_trims(now_ms())).await else {
+            continue;
+        };
         for trim in trims {
             if propose_system(&serving, Action::TrimEvents(trim), ENTRY_LIMIT).await.is_err() {
                 break;
@@ -32,7 +34,7 @@ pub(super) async fn evict(member: &Arc<Member>) -> Infallible {
         let (began, mut has_evicted) = (Instant::now(), false);
         if let Some(serving) = leading(member) {
             let engine = serving.engine.clone();
-            let due = spawn_blocking(move || engine.due_evictions()).await;
+            let due = spawn_blocking(move || engine.catalogs().due_evictions()).await;
             for action in due.into_iter().flatten().flatten() {
                 let result = propose_system(&serving, Action::Evict(action), ENTRY_LIMIT).await;
                 has_evicted |= result.is_ok_and(|result| result.deleted > 0);

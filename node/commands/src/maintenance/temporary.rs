@@ -53,9 +53,9 @@ async fn drop_all(serving: Arc<Serving>, term: u64) -> bool {
 
 fn left_behind(engine: &coffer_storage::Engine, term: u64) -> Vec<DropCollection> {
     let mut found = Vec::new();
-    for database in engine.open_databases() {
+    for database in engine.databases().open_ids() {
         // A concurrently dropped one has none.
-        let collections = engine.list_collections(database).unwrap_or_default();
+        let collections = engine.catalogs().list_collections(database).unwrap_or_default();
         let old = collections.into_iter().filter(|one| term_of(&one.name).is_some_and(|of| of < term));
         found.extend(old.map(|one| DropCollection { database_id: database.0, name: one.name }));
     }

@@ -94,7 +94,7 @@ pub async fn work(context: &Context) -> Infallible {
     loop {
         if let Ok(serving) = context.serving() {
             context.monitor.forget_dropped(&serving.engine);
-            let directory = serving.engine.data_dir().to_owned();
+            let directory = serving.engine.databases().data_dir().to_owned();
             drop(serving);
             if let Ok(Ok(disk)) = tokio::task::spawn_blocking(move || rustix::fs::statvfs(directory)).await {
                 let mut usage = lock(&context.monitor.usage);

@@ -148,7 +148,7 @@ impl Drop for Observation<'_> {
             _ => {}
         }
         if let Some(id) = self.shape {
-            let database = || self.context.serving().ok()?.engine.database_id(self.operation.database);
+            let database = || self.context.serving().ok()?.engine.databases().id(self.operation.database);
             let plan = monitor.shapes.add(id, &self.operation, self.query.as_ref(), &cost, database);
             if self.query.is_none() {
                 cost.read.plan = plan;

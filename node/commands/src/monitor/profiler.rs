@@ -78,7 +78,7 @@ impl Entries {
 impl Profile {
     /// Whether its database has not been dropped.
     fn is_current(&mut self, engine: &Engine, name: &str) -> bool {
-        let now = engine.database_id(name);
+        let now = engine.databases().id(name);
         self.database = self.database.or(now);
         self.database == now
     }
@@ -111,7 +111,7 @@ impl Profiler {
             )));
         }
         self.is_used.store(true, Relaxed);
-        let new = Profile { database: engine.database_id(database), ..Profile::default() };
+        let new = Profile { database: engine.databases().id(database), ..Profile::default() };
         let (result, databases) = (edit(all.entry(database.to_owned()).or_insert(new)), all.len());
         all.values_mut()
             .filter_map(|profile| profile.collection.as_mut())

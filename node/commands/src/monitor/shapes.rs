@@ -103,7 +103,8 @@ impl Shapes {
     }
 
     pub fn forget_dropped(&self, engine: &Engine) {
-        lock(&self.all).retain(|_, shape| engine.database_id(&shape.totals.database) == Some(shape.database));
+        lock(&self.all)
+            .retain(|_, shape| engine.databases().id(&shape.totals.database) == Some(shape.database));
     }
 }
 

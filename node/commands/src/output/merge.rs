@@ -202,7 +202,7 @@ async fn check_unique(
 ) -> Result<bool, ServiceError> {
     let failed = |error| ServiceError::from_storage("look up indexes", &error);
     let database = write.existing_database(&target.database).await?;
-    let indexes = database.map(|id| write.serving().engine.list_indexes(id, &target.collection));
+    let indexes = database.map(|id| write.serving().engine.catalogs().list_indexes(id, &target.collection));
     let indexes = indexes.transpose().map_err(failed)?.flatten();
     if let Some(database) = database
         && super::staging::definition(write, database, &target.collection)?

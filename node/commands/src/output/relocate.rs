@@ -100,7 +100,7 @@ impl Relocation {
             .into());
         }
         staging.create(write, definition(write, source, &lease.name)?).await?;
-        let cursor = write.serving().engine.find(FindQuery::new(source, &lease.name));
+        let cursor = write.serving().engine.queries().find(FindQuery::new(source, &lease.name));
         let mut rows = OutputRows {
             cursor: Some(cursor.map_err(|error| ServiceError::from_storage("read a collection", &error))?),
             context: self.context.clone(),

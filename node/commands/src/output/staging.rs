@@ -107,6 +107,6 @@ pub(super) fn definition(
     database: DatabaseId,
     collection: &str,
 ) -> Result<CollectionDefinition, ServiceError> {
-    let definition = write.serving().engine.collection_definition(database, collection);
+    let definition = write.serving().engine.catalogs().collection_definition(database, collection);
     definition.map_err(|error| ServiceError::from_storage("look up a collection", &error))
 }

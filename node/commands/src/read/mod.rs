@@ -52,7 +52,7 @@ pub async fn begin(
 
 /// The index of the last entry that this member has applied.
 pub fn applied_index(serving: &Serving) -> u64 {
-    serving.engine.applied().map_or(0, |id| id.index)
+    serving.engine.databases().applied().map_or(0, |id| id.index)
 }
 
 /// The databases that there are: the replica set's own has their list. Blocks.
@@ -60,7 +60,7 @@ pub fn applied_index(serving: &Serving) -> u64 {
 /// # Errors
 /// This member stops, or fails.
 pub fn all_databases(serving: &Serving) -> Result<Vec<DatabaseSummary>, ServiceError> {
-    in_database(serving, "admin", "list databases", |_| serving.engine.list_databases())
+    in_database(serving, "admin", "list databases", |_| serving.engine.catalogs().list_databases())
 }
 
 /// Checks the names that a command reads. Tools look into MongoDB's reserved databases and `system.` collections, which

@@ -25,7 +25,7 @@ pub fn in_database<T>(
     what: &'static str,
     read: impl FnOnce(DatabaseId) -> Result<T, StorageError>,
 ) -> Result<T, ServiceError> {
-    read(serving.engine.database_id(name).unwrap_or(ADMIN)).map_err(|error| match error {
+    read(serving.engine.databases().id(name).unwrap_or(ADMIN)).map_err(|error| match error {
         StorageError::DatabaseNotFound(_) => ServiceError::ReadNotConfirmed(
             "the database was dropped, or this member is stopping; retry the query",
         ),
@@ -38,7 +38,7 @@ pub fn in_database<T>(
 /// # Errors
 /// Those of the definitions.
 pub fn variables(context: &Context, definitions: &[u8]) -> Result<Arc<Variables>, Refusal> {
-    let index = context.serving().map_or(0, |serving| serving.engine.visible_index());
+    let index = context.serving().map_or(0, |serving| serving.engine.databases().visible_index());
     let variables = cluster_time::define(Variables::new(DateTime::now(), rand::random()), index);
     match definitions.is_empty() {
         true => Ok(Arc::new(variables)),

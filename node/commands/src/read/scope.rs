@@ -47,7 +47,7 @@ impl Scope {
         let state = match self {
             Self::Newest => return in_database(serving, name, what, |database| query(database, None)),
             Self::Snapshot(snapshot) => snapshot
-                .read(&serving.engine, name)
+                .read(serving.engine.databases(), name)
                 .map_err(|error| ServiceError::from_storage(what, &error))?,
             Self::Transaction(transaction) => transaction.read(&serving.engine, name)?,
         };

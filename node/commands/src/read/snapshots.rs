@@ -38,10 +38,10 @@ impl KeptSnapshots {
             at.and_then(|at| kept.range((at, Consumer::MEMBER)..).next().filter(|(key, _)| key.0 == at));
         let (snapshot, taken) = match known {
             Some((_, known)) => (known.snapshot.clone(), known.taken),
-            None => (engine.read_snapshot(at), now),
+            None => (engine.databases().read_snapshot(at), now),
         };
         // Times that nobody was given must not take the room of those that sessions use.
-        if known.is_none() && at.is_some_and(|at| at < engine.published_index()) {
+        if known.is_none() && at.is_some_and(|at| at < engine.databases().published_index()) {
             return snapshot;
         }
         let entry = kept.entry((snapshot.index(), Consumer::current())).or_insert(Kept {
@@ -66,7 +66,7 @@ impl KeptSnapshots {
     }
 
     /// Releases old ones, and all with `draining`.
-    pub(crate) fn look_after(self: &Arc<Self>, draining: CancellationToken) {
+    pub(crate) fn spawn_reaper(self: &Arc<Self>, draining: CancellationToken) {
         let snapshots = Arc::downgrade(self);
         tokio::spawn(async move {
             loop {

@@ -91,7 +91,7 @@ impl Transactions {
     }
 
     /// Aborts transactions that can't continue, and all of them when the member drains.
-    pub(crate) fn look_after(self: &Arc<Self>, member: &Arc<Member>) {
+    pub(crate) fn spawn_reaper(self: &Arc<Self>, member: &Arc<Member>) {
         let (transactions, draining, member) =
             (Arc::downgrade(self), member.draining().clone(), Arc::downgrade(member));
         tokio::spawn(async move {
@@ -102,7 +102,7 @@ impl Transactions {
                 };
                 let serving = member.serving().ok().filter(|_| !is_over);
                 transactions.sessions().sweep(serving.as_deref().and_then(leading_term), member.limits());
-                serving.iter().for_each(|serving| serving.engine.forget_settled_writes());
+                serving.iter().for_each(|serving| serving.engine.transactions().forget_settled_writes());
                 if is_over {
                     return;
                 }
@@ -124,7 +124,7 @@ impl Transactions {
     ) -> Result<Statement, ServiceError> {
         let (serving, term) = leading(context, deadline).await?;
         agreed(TRANSACTIONS_FEATURE, shared_feature(&serving))?;
-        if start.after > serving.engine.published_index() {
+        if start.after > serving.engine.databases().published_index() {
             let deadline = deadline.within(context.member.limits().default_deadline);
             wait_applied(&serving.engine, start.after, &deadline).await?;
         }
@@ -134,7 +134,7 @@ impl Transactions {
         };
         self.last_of_session(context, &serving, id, term, deadline).await?;
         // No read index: a commit proves that this member still leads, and a leader has applied all that it has acknowledged.
-        let transaction = Transaction::begin(&serving.engine, isolation, start.at.clone())
+        let transaction = Transaction::begin(serving.engine.transactions(), isolation, start.at.clone())
             .named(name_in_events(id, &client, &start));
         let begun = SessionTransaction::begin(
             (id.clone(), term),
@@ -220,7 +220,7 @@ impl Transactions {
         let (session, engine, place) =
             (*id.session(), serving.engine.clone(), context.reads.enter(0, deadline).await?);
         let number = blocking("the session was looked up", place, deadline, move || {
-            engine.last_commit(&session).map_err(|error| match error {
+            engine.sessions().last_commit(&session).map_err(|error| match error {
                 coffer_storage::StorageError::DatabaseNotFound(_) => {
                     ServiceError::ReadNotConfirmed("this member is stopping")
                 }
@@ -228,7 +228,7 @@ impl Transactions {
             })
         });
         let Some(number) = number.await? else { return Ok(self.sessions().last(&session, term)) };
-        let stage = Stage::Committed(serving.engine.published_index());
+        let stage = Stage::Committed(serving.engine.databases().published_index());
         Ok(Some(
             self.sessions()
                 .recall(SessionTransaction::ended((RetryToken::new(session, number), term), stage)),

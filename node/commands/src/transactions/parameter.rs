@@ -23,7 +23,7 @@ pub(super) struct Cached(Mutex<Option<(u64, Isolation)>>);
 impl Cached {
     pub(super) fn get(&self, serving: &Serving) -> Result<Isolation, ServiceError> {
         let cached = || self.0.lock();
-        let changes = *serving.engine.system_changes().borrow();
+        let changes = *serving.engine.system().changes().borrow();
         if let Some((_, isolation)) = cached().filter(|(then, _)| *then == changes) {
             return Ok(isolation);
         }
@@ -35,7 +35,7 @@ impl Cached {
 
 /// The value of the parameter. Blocks.
 pub fn stored_isolation(serving: &Serving) -> Result<Isolation, ServiceError> {
-    match serving.engine.system_record(SystemKind::Parameter, ISOLATION_PARAMETER) {
+    match serving.engine.system().record(SystemKind::Parameter, ISOLATION_PARAMETER) {
         Ok(Some(record)) if record.value == level_name(Isolation::Serializable) => {
             Ok(Isolation::Serializable)
         }

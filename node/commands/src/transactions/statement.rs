@@ -105,7 +105,7 @@ impl SessionTransaction {
 
     /// The state of a database for a query. Blocks.
     pub(crate) fn read(&self, engine: &Engine, database: &str) -> Result<ReadState, ServiceError> {
-        let state = self.with(|transaction| transaction.read(engine, database))?;
+        let state = self.with(|transaction| transaction.read(engine.transactions(), database))?;
         state.map_err(|error| ServiceError::in_transaction("read in a transaction", &error))
     }
 
@@ -115,8 +115,9 @@ impl SessionTransaction {
         serving: &Serving,
         name: &str,
     ) -> Result<Option<DatabaseId>, ServiceError> {
-        let look_up = || self.with(|transaction| transaction.database_id(&serving.engine, name));
-        let id = match self.with(|transaction| transaction.has_older_names(&serving.engine))? {
+        let look_up =
+            || self.with(|transaction| transaction.database_id(serving.engine.transactions(), name));
+        let id = match self.with(|transaction| transaction.has_older_names(serving.engine.transactions()))? {
             true => serving.evaluate(look_up).await?,
             false => look_up()?,
         };
@@ -141,7 +142,7 @@ impl SessionTransaction {
                 return Err(ServiceError::Deadline("the statement had ended"));
             }
             let write = |transaction: &mut Transaction| {
-                (transaction.write(engine, &command), transaction.can_restart())
+                (transaction.write(engine.transactions(), &command), transaction.can_restart())
             };
             let (written, can_restart) = serving.evaluate(|| self.with(write)).await?;
             let conflict = match written
@@ -156,12 +157,15 @@ impl SessionTransaction {
             let why = conflict.why();
             if !can_restart
                 || patience.is_over()
-                || proposer.stand_aside(timeout_at(patience.at(), conflict.resolved(engine))).await?.is_err()
+                || proposer
+                    .release_while(timeout_at(patience.at(), conflict.resolved(engine.transactions())))
+                    .await?
+                    .is_err()
             {
                 return Err(ServiceError::Transaction(write_conflict(why).into()));
             }
             counter!(TRANSACTION_CONFLICTS, "outcome" => "restarted").increment(1);
-            self.with(|transaction| transaction.restart(engine))?;
+            self.with(|transaction| transaction.restart(engine.transactions()))?;
         }
     }
 }

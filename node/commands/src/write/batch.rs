@@ -178,7 +178,7 @@ pub async fn run_in_databases(
         && last.upserted_id.is_empty()
         && applied_index > 0
     {
-        applied_index = write.serving.engine.visible_index().max(applied_index);
+        applied_index = write.serving.engine.databases().visible_index().max(applied_index);
     }
     Ok((outcomes, applied_index))
 }

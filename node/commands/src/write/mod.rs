@@ -238,7 +238,7 @@ pub const MAX_LOOKUPS: u32 = 3;
 impl Write {
     /// The database of that name; makes it if there is none.
     pub async fn database_or_new(&mut self, name: &str) -> Result<DatabaseId, ServiceError> {
-        let id = match self.serving.engine.database_id(name) {
+        let id = match self.serving.engine.databases().id(name) {
             Some(id) => id,
             None => self.new_database(name).await?,
         };
@@ -260,15 +260,15 @@ impl Write {
             self.commands.after_begin(ServiceError::Deadline("another new database was entered in the log"))
         })?;
         // Created by an earlier holder of the lock.
-        if let Some(id) = self.serving.engine.database_id(name) {
+        if let Some(id) = self.serving.engine.databases().id(name) {
             return Ok(id);
         }
         let term = self.serving.raft.metrics().borrow_watched().current_term;
         self.linearize().await?;
-        if let Some(id) = self.serving.engine.database_id(name) {
+        if let Some(id) = self.serving.engine.databases().id(name) {
             return Ok(id);
         }
-        if let Some(other) = self.serving.engine.database_in_other_case(name) {
+        if let Some(other) = self.serving.engine.databases().name_in_other_case(name) {
             let message = format!(
                 "db already exists with different case already have: [{other}] trying to create [{name}]"
             );
@@ -285,7 +285,7 @@ impl Write {
         if let Some(open) = &self.transaction {
             return open.database_id(&self.serving, name).await;
         }
-        if let Some(id) = self.serving.engine.database_id(name) {
+        if let Some(id) = self.serving.engine.databases().id(name) {
             return Ok(Some(id));
         }
         self.latest_database(name).await
@@ -294,7 +294,7 @@ impl Write {
     /// The database of that name as of all that was acknowledged before this call.
     pub(super) async fn latest_database(&self, name: &str) -> Result<Option<DatabaseId>, ServiceError> {
         self.linearize().await?;
-        let id = self.serving.engine.database_id(name);
+        let id = self.serving.engine.databases().id(name);
         if id.is_none() {
             // That there is nothing to be done is no answer to a retry whose first try has done something.
             self.commands.refuse_dropped()?;
@@ -356,7 +356,7 @@ impl Write {
         }
         self.linearize().await?;
         // Asked for again: the name may belong to another database by now.
-        let Some(id) = self.serving.engine.database_id(database) else {
+        let Some(id) = self.serving.engine.databases().id(database) else {
             return Ok(None);
         };
         Ok(self.has_collection(id, collection)?.then_some(id))
@@ -367,7 +367,7 @@ impl Write {
     }
 
     fn has_collection(&self, database: DatabaseId, collection: &str) -> Result<bool, ServiceError> {
-        match self.serving.engine.has_collection(database, collection) {
+        match self.serving.engine.catalogs().has_collection(database, collection) {
             Ok(has) => Ok(has),
             Err(coffer_storage::StorageError::DatabaseNotFound(_)) => Ok(false),
             Err(error) => Err(ServiceError::from_storage("look up a collection", &error)),

@@ -160,7 +160,7 @@ impl Silence {
 
     fn check(&mut self, context: &Context, response: &WatchResponse) -> Result<(), ServiceError> {
         let current_at =
-            context.member.freshness().current_at_ms(context.serving()?.engine.published_index());
+            context.member.freshness().current_at_ms(context.serving()?.engine.databases().published_index());
         let is_live = !response.events.is_empty() || context.topology.current().standing.leads();
         self.last.take_if(|(then, _)| is_live || *then != current_at);
         match self.last.get_or_insert((current_at, Instant::now())).1.elapsed() < Self::LONGEST {

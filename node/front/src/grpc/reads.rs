@@ -124,7 +124,7 @@ impl Query {
     /// Answers immediately if the data is in memory.
     fn open_in_memory(&self, engine: &Engine, database: DatabaseId) -> Result<Option<Cursor>, StorageError> {
         match self {
-            Self::Find(query) => engine.find_in_memory(database, query),
+            Self::Find(query) => engine.queries().find_in_memory(database, query),
             Self::Aggregate(_) => Ok(None),
         }
     }
@@ -138,8 +138,10 @@ impl Query {
         cancel: Cancel,
     ) -> Result<Cursor, StorageError> {
         match self {
-            Self::Find(query) => engine.find(FindQuery { database, state, cancel, ..*query }),
-            Self::Aggregate(query) => engine.aggregate(AggregateQuery { database, state, cancel, ..*query }),
+            Self::Find(query) => engine.queries().find(FindQuery { database, state, cancel, ..*query }),
+            Self::Aggregate(query) => {
+                engine.queries().aggregate(AggregateQuery { database, state, cancel, ..*query })
+            }
         }
     }
 }
@@ -228,7 +230,7 @@ pub async fn count(
     run(context, &deadline, concern, "the documents were counted", move |serving| {
         let (count, applied_index) =
             scope.query(serving, &database, "count documents", |database, state| {
-                serving.engine.count(FindQuery { database, state, ..query })
+                serving.engine.queries().count(FindQuery { database, state, ..query })
             })?;
         Ok(CountResponse { count, applied_index })
     })
@@ -278,7 +280,7 @@ pub async fn list_collections(
     run(context, &deadline, concern, "the collections were listed", move |serving| {
         let applied_index = applied_index(serving);
         let collections = in_database(serving, &database, "list collections", |database| {
-            serving.engine.list_collections(database)
+            serving.engine.catalogs().list_collections(database)
         })?;
         let collections = collections
             .into_iter()

@@ -226,7 +226,7 @@ impl<'a> Conversation<'a> {
     /// `$clusterTime`, which is no earlier than anything that the command has read or written, and `operationTime`,
     /// which for a write is that of its last change. The signature is empty, because members take no time from clients.
     fn times(&self, request: &Request, reply: &Reply) -> RawDocumentBuf {
-        let applied = self.context.serving().map_or(0, |serving| serving.engine.visible_index());
+        let applied = self.context.serving().map_or(0, |serving| serving.engine.databases().visible_index());
         let time = cluster_time::of_index(applied.max(reply.applied_index));
         // A change stream that starts at the time of a write must have it, whatever others have written since.
         let has_own = is_write(request.name()) && reply.applied_index > 0 && !reply.has_write_errors();

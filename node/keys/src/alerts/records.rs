@@ -21,7 +21,7 @@ const ACKNOWLEDGE_TRIES: usize = 4;
 /// The stored records; those that this version can't parse are omitted.
 pub(super) async fn read(engine: &Arc<Engine>) -> Result<Vec<StoredAlert>, StorageError> {
     let engine = engine.clone();
-    let records = tokio::task::spawn_blocking(move || engine.system_records(SystemKind::Alert))
+    let records = tokio::task::spawn_blocking(move || engine.system().records(SystemKind::Alert))
         .await
         .map_err(|error| StorageError::io("reading the alerts", error.into()))??;
     let read = |(id, record): (String, coffer_storage::SystemRecord)| {

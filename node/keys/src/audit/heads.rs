@@ -36,7 +36,7 @@ pub(super) struct StoredHead {
 /// The records of all members.
 pub(super) async fn read(serving: &Serving) -> Result<Vec<StoredHead>, StorageError> {
     let engine = serving.engine.clone();
-    let records = tokio::task::spawn_blocking(move || engine.system_records(SystemKind::AuditHead))
+    let records = tokio::task::spawn_blocking(move || engine.system().records(SystemKind::AuditHead))
         .await
         .map_err(|error| StorageError::io("reading the heads of audit logs", error.into()))??;
     let read = |(id, record): (String, coffer_storage::SystemRecord)| {

@@ -70,7 +70,7 @@ pub fn name_key(keys: &Keys) -> internal::NameKeyResponse {
 /// The keys that were replaced and that a member may still depend on.
 fn old_keys(keys: &Keys) -> Vec<String> {
     let Ok(serving) = keys.member.serving() else { return Vec::new() };
-    let records = serving.engine.system_records(SystemKind::Targets).unwrap_or_default();
+    let records = serving.engine.system().records(SystemKind::Targets).unwrap_or_default();
     let targets = records
         .into_iter()
         .filter_map(|(_, record)| internal::KeyTargetsRecord::decode(record.value.as_ref()).ok());

@@ -15,11 +15,11 @@ use crate::rotation::read_backups;
 
 /// The list, without what KMS and earlier lists know. Blocks.
 pub(super) fn compile(keys: &Keys, serving: &Serving) -> Result<KeyInventory, StorageError> {
-    let log_index = serving.engine.published_index();
+    let log_index = serving.engine.databases().published_index();
     let own = serving.keyring.wrap_info().map(|wrap| wrap.cmk.to_string()).unwrap_or_default();
     // A member that has not reported yet has just joined, and is set up like this one.
     let mut members: BTreeMap<_, _> = keys.member.peers().into_keys().map(|id| (id, own.clone())).collect();
-    for (_, stored) in serving.engine.system_records(SystemKind::MemberKeys)? {
+    for (_, stored) in serving.engine.system().records(SystemKind::MemberKeys)? {
         if let Ok(report) = MemberKeysRecord::decode(stored.value) {
             members.entry(report.member_id).and_modify(|arn| *arn = report.cmk_arn);
         }

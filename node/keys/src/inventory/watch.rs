@@ -84,7 +84,7 @@ fn is_gone(key: &InventoryKey) -> bool {
 /// Compiles the list again if the member serves, and a record or its key has changed, or `period` is over.
 async fn update(keys: &Arc<Keys>, compiled: &mut Option<((u64, u64), Instant)>, period: Duration) {
     let Ok(serving) = keys.member.serving() else { return };
-    let changes = (*serving.engine.system_changes().borrow(), *keys.access.changes().borrow());
+    let changes = (*serving.engine.system().changes().borrow(), *keys.access.changes().borrow());
     if compiled.is_some_and(|(known, at)| known == changes && at.elapsed() < period) {
         return;
     }

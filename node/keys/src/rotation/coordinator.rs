@@ -51,7 +51,7 @@ pub async fn coordinate(rotator: &Arc<Rotator>) -> Infallible {
             tokio::time::sleep(BUSY_PERIOD).await;
             continue;
         };
-        let mut changes = serving.engine.system_changes();
+        let mut changes = serving.engine.system().changes();
         changes.mark_unchanged();
         follow(rotator, &serving).await;
         let mut leadership = LeadershipWatch::new(&serving.raft);

@@ -189,7 +189,7 @@ async fn rewrap(rotator: &Rotator, serving: &Serving) -> Result<Ending, WorkRefu
 /// A new key of the log goes with every new master key. What is left of the log is rewritten in the background.
 async fn log_key(rotator: &Rotator, serving: &Serving, master: KeyVersion) {
     let engine = serving.engine.clone();
-    let asked = tokio::task::spawn_blocking(move || engine.request_raft_rotation()).await;
+    let asked = tokio::task::spawn_blocking(move || engine.keys().request_raft_rotation()).await;
     let error = match asked {
         Ok(Ok(())) => return rotator.log_key().made(master),
         Ok(Err(error)) => error.to_string(),
@@ -220,8 +220,10 @@ pub(super) async fn follow(rotator: &Rotator, serving: &Serving) {
 
 async fn database(serving: &Serving, database_id: u64, round: u64) -> Result<Ending, WorkRefused> {
     let engine = serving.engine.clone();
-    let begun =
-        tokio::task::spawn_blocking(move || engine.rotate_database_key(DatabaseId(database_id), round)).await;
+    let begun = tokio::task::spawn_blocking(move || {
+        engine.keys().rotate_database_key(DatabaseId(database_id), round)
+    })
+    .await;
     match begun {
         // The rest is done in the background, and continues after a restart.
         Ok(Ok(())) => Ok(Ending::Done),
@@ -254,7 +256,7 @@ async fn encryption(
     let already = keyring.encryption_enabled() == enabled;
     if !already {
         // A member that restarted without it would end each start with a full disk.
-        let dir = serving.engine.data_dir().to_owned();
+        let dir = serving.engine.databases().data_dir().to_owned();
         let room = tokio::task::spawn_blocking(move || room_for_a_copy(&dir)).await;
         room.unwrap_or_else(|error| Err(error.to_string()))
             .map_err(|text| WorkRefused::new(HelpCode::KeyWorkRefused, text))?;

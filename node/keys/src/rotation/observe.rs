@@ -106,13 +106,13 @@ pub(super) async fn observe(
 }
 
 fn read(engine: &Engine) -> Result<Records, ObserveError> {
-    let settings = engine.system_record(SystemKind::Settings, ONLY)?;
+    let settings = engine.system().record(SystemKind::Settings, ONLY)?;
     let settings = settings
         .map(|record| wire::decode("the stored settings", &record.value, |r: &SettingsRecord| r.format))
         .transpose()?;
     let (targets, revision) = read_targets(engine)?;
     let mut reports = BTreeMap::new();
-    for (_, record) in engine.system_records(SystemKind::MemberKeys)? {
+    for (_, record) in engine.system().records(SystemKind::MemberKeys)? {
         let report: MemberKeysRecord =
             wire::decode("the stored report of a member's keys", &record.value, |r: &MemberKeysRecord| {
                 r.format
@@ -124,7 +124,7 @@ fn read(engine: &Engine) -> Result<Records, ObserveError> {
 
 /// The targets from this member's current state, and the revision that their record must have to be replaced.
 pub fn read_targets(engine: &Engine) -> Result<(KeyTargets, Expect), ObserveError> {
-    Ok(match engine.system_record(SystemKind::Targets, ONLY)? {
+    Ok(match engine.system().record(SystemKind::Targets, ONLY)? {
         Some(record) => (KeyTargets::decode(&record.value)?, Expect::Revision(record.revision)),
         None => (KeyTargets::default(), Expect::Absent),
     })
@@ -135,7 +135,7 @@ pub fn read_targets(engine: &Engine) -> Result<(KeyTargets, Expect), ObserveErro
 /// # Errors
 /// The member stops, or its disk fails.
 pub fn read_backups(engine: &Engine) -> Result<(BackupRecord, Expect), StorageError> {
-    let Some(stored) = engine.system_record(SystemKind::Backup, ONLY)? else {
+    let Some(stored) = engine.system().record(SystemKind::Backup, ONLY)? else {
         return Ok((BackupRecord::default(), Expect::Absent));
     };
     let record = wire::decode("the record of backups", &stored.value, |r: &BackupRecord| r.format);

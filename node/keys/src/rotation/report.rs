@@ -69,7 +69,7 @@ fn databases(engine: &Engine, asked: &[u64]) -> (Vec<DatabaseKeyState>, Vec<u64>
     let mut pinned = Vec::new();
     let state = |id: &u64| {
         // A concurrently dropped one has no keys.
-        let progress = engine.database_key_progress(DatabaseId(*id)).ok()?;
+        let progress = engine.keys().database_key_progress(DatabaseId(*id)).ok()?;
         let versions = progress.versions_in_use.len().max(1);
         let waits = progress.waiting_for.is_some();
         if waits {
@@ -90,6 +90,7 @@ fn databases(engine: &Engine, asked: &[u64]) -> (Vec<DatabaseKeyState>, Vec<u64>
 
 fn dropped(engine: &Engine) -> Vec<ShredState> {
     let mut states: Vec<_> = engine
+        .keys()
         .shred_states()
         .into_iter()
         .map(|state| ShredState {

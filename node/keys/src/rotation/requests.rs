@@ -69,7 +69,7 @@ pub async fn request(
         KeyRequest::Master { member: None } => 0,
         KeyRequest::Database { name } => {
             linearize(&serving.raft, deadline).await?;
-            let id = serving.engine.database_id(name);
+            let id = serving.engine.databases().id(name);
             id.ok_or_else(|| Refusal::namespace_not_found("the database does not exist"))?.0
         }
         KeyRequest::Encryption { enabled } => {
@@ -120,7 +120,7 @@ pub async fn key_work(
     serving: &Arc<Serving>,
 ) -> Result<v1::KeyWorkResponse, ServiceError> {
     let situation = look(rotator, serving).await?;
-    let name = |id| serving.engine.database_name(coffer_keyring::DatabaseId(id));
+    let name = |id| serving.engine.databases().name(coffer_keyring::DatabaseId(id));
     let members =
         situation.members.iter().map(|view| member_keys(view.id, view.report.as_ref(), view.answers()));
     Ok(v1::KeyWorkResponse {

@@ -39,7 +39,7 @@ pub async fn follow(keys: Arc<Keys>, seed: Option<KeySettings>) {
 
 async fn follow_serving(keys: &Arc<Keys>, seed: Option<KeySettings>) {
     // Whoever holds what it serves with keeps the databases open: it is taken for one step and let go.
-    let Ok(mut changes) = keys.member.serving().map(|serving| serving.engine.system_changes()) else {
+    let Ok(mut changes) = keys.member.serving().map(|serving| serving.engine.system().changes()) else {
         return;
     };
     let mut complained = false;

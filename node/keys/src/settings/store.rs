@@ -111,7 +111,7 @@ impl From<TargetsError> for RequestError {
 /// # Errors
 /// Storage failed.
 pub async fn member_reports(engine: &Arc<Engine>) -> Result<Vec<MemberKeysRecord>, ReadError> {
-    let records = blocking(engine, |engine| engine.system_records(SystemKind::MemberKeys)).await?;
+    let records = blocking(engine, |engine| engine.system().records(SystemKind::MemberKeys)).await?;
     Ok(records.iter().filter_map(|(_, record)| MemberKeysRecord::decode(&record.value[..]).ok()).collect())
 }
 
@@ -120,7 +120,7 @@ fn expect(revision: u64) -> Expect {
 }
 
 async fn record(engine: &Arc<Engine>, kind: SystemKind) -> Result<Option<(u64, bytes::Bytes)>, ReadError> {
-    let record = blocking(engine, move |engine| engine.system_record(kind, ONLY)).await?;
+    let record = blocking(engine, move |engine| engine.system().record(kind, ONLY)).await?;
     Ok(record.map(|record| (record.revision, record.value)))
 }
 

@@ -31,9 +31,10 @@ pub(super) fn sequence(
     waiting: &mut VecDeque<Job>,
     joined: &mut Vec<Caller>,
 ) -> Result<Step, StorageError> {
-    let shared = with_followers(request, waiting).map(|shared| sequencer.sequence(engine, &shared));
+    let shared =
+        with_followers(request, waiting).map(|shared| sequencer.sequence(engine.transactions(), &shared));
     match shared.transpose()? {
-        None | Some(Step::Unshared) => sequencer.sequence(engine, request),
+        None | Some(Step::Unshared) => sequencer.sequence(engine.transactions(), request),
         Some(step) => {
             if let Step::Propose(_, results) = &step {
                 joined.extend(waiting.drain(..results.len() - 1).map(|job| job.caller));

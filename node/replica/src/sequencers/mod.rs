@@ -177,7 +177,8 @@ impl Sequencers {
         while !deadline.is_over()
             && let Ok(_thread) = timeout_at(deadline.at(), self.searches.take(consumer, 1)).await
         {
-            let account = self.engine.memory().account(consumer, deadline.at().into_std(), deadline.left());
+            let account =
+                self.engine.databases().memory().account(consumer, deadline.at().into_std(), deadline.left());
             if blocking(|| account.measure(Mode::Pace, || search.advance(SEARCH_SLICE)))
                 && !deadline.is_over()
             {
@@ -190,7 +191,7 @@ impl Sequencers {
     /// Runs work that must not be refused where it may block.
     pub(crate) async fn evaluate<T>(&self, consumer: Consumer, work: impl FnOnce() -> T) -> T {
         let _thread = self.evaluations.take(consumer, 1).await;
-        blocking(|| self.engine.memory().hold(0).measure(Mode::Count, work))
+        blocking(|| self.engine.databases().memory().hold(0).measure(Mode::Count, work))
     }
 
     /// Runs a part of a transaction's statement where it may block, within the memory and the time of its request.
@@ -291,7 +292,8 @@ impl Task {
         let requests = step
             .clone()
             .filter_map(|work| if let Work::Write(request, _) = work { Some(request) } else { None });
-        are_short(&self.shared.engine, requests) && !step.any(|work| matches!(work, Work::Commit(..)))
+        are_short(self.shared.engine.transactions(), requests)
+            && !step.any(|work| matches!(work, Work::Commit(..)))
     }
 
     /// Takes waiting jobs until one is blocked or wants the sequencer, or the time of a step is over. Those that
@@ -301,10 +303,10 @@ impl Task {
         while (steps.is_empty() || begun.elapsed() < LONGEST_STEP)
             && let Some(mut job) = self.waiting.pop_front_if(|job| match &job.work {
                 // Also if its caller has gone: `is_short` has not looked beyond it.
-                Work::Lend(term) => !self.sequencer.is_blocked_in(engine, *term),
+                Work::Lend(term) => !self.sequencer.is_blocked_in(engine.transactions(), *term),
                 _ if job.caller.is_closed() => true,
-                Work::Write(request, _) => !self.sequencer.is_blocked(engine, request),
-                Work::Commit(commit, _) => !self.sequencer.is_blocked_in(engine, commit.term),
+                Work::Write(request, _) => !self.sequencer.is_blocked(engine.transactions(), request),
+                Work::Commit(commit, _) => !self.sequencer.is_blocked_in(engine.transactions(), commit.term),
             })
         {
             let step = match &mut job.work {
@@ -319,8 +321,11 @@ impl Task {
                         || joining::sequence(sequencer, engine, request, waiting, &mut job.joined);
                     if can_be_long {
                         // It never waits, since the other writes of its database would wait too.
-                        let account =
-                            engine.memory().account(job.consumer, deadline.at().into_std(), Duration::ZERO);
+                        let account = engine.databases().memory().account(
+                            job.consumer,
+                            deadline.at().into_std(),
+                            Duration::ZERO,
+                        );
                         account.measure(Mode::Pace, sequence)
                     } else {
                         sequence()
@@ -328,7 +333,10 @@ impl Task {
                 }
                 Work::Commit(commit, loans) => {
                     let borrowed = loans.iter_mut().map(|loan| &mut loan.sequencer);
-                    commit.sequence(engine, &mut borrowed.chain([&mut self.sequencer]).collect::<Vec<_>>())
+                    commit.sequence(
+                        engine.transactions(),
+                        &mut borrowed.chain([&mut self.sequencer]).collect::<Vec<_>>(),
+                    )
                 }
             };
             steps.push((job, Some(step)));

@@ -160,7 +160,7 @@ async fn writes_with_a_collation_are_refused_while_a_member_is_older() {
     commands.ok(doc! { "insert": "rows", "documents": [{ "s": "a" }] }).await;
     // As if it had always run the older release.
     let (serving, record) = (leader.serving(), record_of_feature(FEATURE).unwrap());
-    until("the version is recorded", || async { serving.engine.recorded_feature().is_some() }).await;
+    until("the version is recorded", || async { serving.engine.system().recorded_feature().is_some() }).await;
     let stamp = PeerStamp { incarnation: u64::MAX, feature: 4, ..PeerStamp::default() };
     serving.log.peer_memory().note(older, &stamp);
     assert_eq!(shared_feature(&serving), FEATURE, "what a peer tells doesn't lower the version in force");

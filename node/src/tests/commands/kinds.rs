@@ -78,8 +78,10 @@ async fn a_series_is_found_by_a_part_of_its_meta_field_and_expires() {
         commands.ok(doc! { "collMod": name, "expireAfterSeconds": 3600 }).await;
     }
     let engine = leader.serving().engine.clone();
-    super::until("all but the newest to expire", async || engine.list_databases().unwrap()[0].documents == 2)
-        .await;
+    super::until("all but the newest to expire", async || {
+        engine.catalogs().list_databases().unwrap()[0].documents == 2
+    })
+    .await;
     drop(engine);
     set.stop().await;
 }
@@ -104,7 +106,7 @@ async fn a_rename_into_another_database_loses_no_acknowledged_write() {
         }
     }
     moving.await.unwrap();
-    let databases = leader.serving().engine.list_databases().unwrap();
+    let databases = leader.serving().engine.catalogs().list_databases().unwrap();
     assert!(refused > 0 && databases[0].name == "other" && databases[0].documents >= 25_000);
     assert_eq!(databases.iter().map(|database| database.documents).sum::<u64>(), acknowledged);
     set.stop().await;

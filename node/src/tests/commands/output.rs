@@ -70,10 +70,10 @@ async fn run_with(leader: &TestMember, target: &str, meanwhile: impl AsyncFnOnce
         places.push(place);
     }
     let engine = leader.serving().engine.clone();
-    let database = engine.database_id(SHOP).unwrap();
+    let database = engine.databases().id(SHOP).unwrap();
     let variables = Arc::new(Variables::default());
     let rows = OutputRows {
-        cursor: Some(engine.aggregate(AggregateQuery::new(database, "rows", vec![])).unwrap()),
+        cursor: Some(engine.queries().aggregate(AggregateQuery::new(database, "rows", vec![])).unwrap()),
         context: context.clone(),
         deadline: Deadline::after(PATIENCE),
         variables: variables.clone(),
@@ -86,7 +86,9 @@ async fn run_with(leader: &TestMember, target: &str, meanwhile: impl AsyncFnOnce
             |mut write: Write| async move { write_rows(&mut write, rows, &output, SHOP, false).await };
         write::begin(&context, Deadline::after(PATIENCE), None, 0, write).await
     });
-    let begun = || engine.list_collections(database).unwrap().iter().any(|one| one.name.starts_with("tmp."));
+    let begun = || {
+        engine.catalogs().list_collections(database).unwrap().iter().any(|one| one.name.starts_with("tmp."))
+    };
     until("it has begun", || async { begun() }).await;
     meanwhile().await;
     drop(places);
@@ -130,7 +132,7 @@ async fn what_an_earlier_leader_left_is_dropped() {
     let commands = Commands::of(leader);
     commands.ok(doc! { "create": "rows" }).await;
     let serving = leader.serving();
-    let database_id = serving.engine.database_id(SHOP).unwrap().0;
+    let database_id = serving.engine.databases().id(SHOP).unwrap().0;
     let name = temporary_collection(leader.term(), 1);
     let create =
         Action::CreateCollection(CreateCollection { database_id, name, options: None, ..Default::default() });
@@ -287,9 +289,10 @@ async fn merge_that_has_written_is_not_refused_by_a_full_queue_of_reads() {
         let engine = leader.serving().engine.clone();
         let written = FindQuery {
             filter: doc! { "n": 1 },
-            ..FindQuery::new(engine.database_id(SHOP).unwrap(), "into")
+            ..FindQuery::new(engine.databases().id(SHOP).unwrap(), "into")
         };
-        until("the first batch", || async { engine.count(written.clone()).unwrap().0 >= 10_000 }).await;
+        until("the first batch", || async { engine.queries().count(written.clone()).unwrap().0 >= 10_000 })
+            .await;
         // Two rounds through Raft, in which it asks for the next batch.
         for id in 0..2 {
             commands.ok(doc! { "insert": "other", "documents": [{ "_id": id }] }).await;

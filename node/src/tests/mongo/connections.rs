@@ -113,6 +113,6 @@ async fn a_write_that_crosses_a_stop_is_refused_and_not_reset() {
     assert_eq!(wire.code(doc! { "insert": "rows", "documents": [{}] }).await, 91);
     wire.closed().await;
     serving.raft.shutdown().await.unwrap();
-    serving.engine.close();
+    serving.engine.databases().close();
     serving.log.close().unwrap();
 }

@@ -180,7 +180,10 @@ async fn a_snapshot_session_reads_one_time_on_a_follower() {
     let time = reply.get_document("cursor").unwrap().get_timestamp("atClusterTime").unwrap();
     writer.ok(increment("bank", 1)).await;
     let last = leader.last_index();
-    until("the follower has the write", async || follower.serving().engine.published_index() >= last).await;
+    until("the follower has the write", async || {
+        follower.serving().engine.databases().published_index() >= last
+    })
+    .await;
     let then = || find("bank", doc! { "level": "snapshot", "atClusterTime": time });
     assert_eq!(batch(&reader.ok(then()).await).0.len(), 2);
     assert_eq!(writer.code(then()).await, 239, "the leader has not kept that time");

@@ -3,7 +3,7 @@
 //! Small effects on one database also share a write batch: all of them change the collection's count and the applied
 //! record, which are then written once.
 
-use std::sync::{Arc, atomic::Ordering};
+use std::sync::Arc;
 
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::{CommandResult, Events};
@@ -11,9 +11,10 @@ use prost::Message;
 
 use crate::{
     engine::{
-        ADMIN, Engine,
+        databases::Databases,
+        records::{ADMIN, EventLog, shared},
         state::{Changes, State},
-        streams::{Touched, log::EventLog, shared},
+        streams::{Streams, Touched},
     },
     error::StorageError,
     instance::{DatabaseInstance, Key},
@@ -23,9 +24,10 @@ use crate::{
 /// Entries with more changes gain nothing from waiting for others.
 const SMALL_BYTES: usize = 32 << 10;
 
-/// See the module.
+/// The effects of the entries that are not published yet.
 pub struct Batch<'a> {
-    pub engine: &'a Engine,
+    pub databases: &'a Databases,
+    streams: &'a Streams,
     /// The databases of the entries since the last write. That of [`Batch::state_before`] is the last.
     unwritten: Vec<Unwritten>,
     unpublished: Vec<Arc<DatabaseInstance>>,
@@ -41,8 +43,14 @@ struct Unwritten {
 }
 
 impl<'a> Batch<'a> {
-    pub fn new(engine: &'a Engine) -> Self {
-        Self { engine, unwritten: Vec::new(), unpublished: Vec::new(), touched: Touched::default() }
+    pub fn new(databases: &'a Databases, streams: &'a Streams) -> Self {
+        Self {
+            databases,
+            streams,
+            unwritten: Vec::new(),
+            unpublished: Vec::new(),
+            touched: Touched::default(),
+        }
     }
 
     /// The state of a database before the entry `log_id`; `None` if it already has that entry.
@@ -51,8 +59,8 @@ impl<'a> Batch<'a> {
     /// `DatabaseNotFound`; the disk fails.
     pub fn state_before(&mut self, id: DatabaseId, log_id: &LogId) -> Result<Option<&State>, StorageError> {
         let database = match self.unwritten.iter().position(|known| known.state.instance.id() == id) {
-            Some(place) => self.unwritten.swap_remove(place),
-            None => Unwritten { state: State::written(self.engine.instance(id)?), through: None },
+            Some(position) => self.unwritten.swap_remove(position),
+            None => Unwritten { state: State::written(self.databases.instance(id)?), through: None },
         };
         self.unwritten.push(database);
         Ok(self.unwritten.last().map(|last| &last.state).filter(|state| !state.instance.has(log_id.index)))
@@ -81,7 +89,7 @@ impl<'a> Batch<'a> {
         }
         // Every commit of a transaction writes there, and must not wake all who watch the system records.
         if state.instance.id() == ADMIN && changes.get(Key::LAST_COMMIT).is_none() {
-            self.engine.has_system_change.store(true, Ordering::Relaxed);
+            self.databases.note_system_change();
         }
         if changes.size_in_bytes() <= SMALL_BYTES && !changes.is_barrier() {
             state.add(Arc::new(changes));
@@ -120,8 +128,8 @@ impl<'a> Batch<'a> {
         membership: Option<StoredMembership>,
     ) -> Result<(), StorageError> {
         self.write()?;
-        self.engine.signals.announce(self.engine, log_id.index, std::mem::take(&mut self.touched));
-        self.engine.publish(Some(log_id), membership, &self.unpublished);
+        self.streams.announce(log_id.index, std::mem::take(&mut self.touched));
+        self.databases.publish(Some(log_id), membership, &self.unpublished);
         self.unpublished.clear();
         Ok(())
     }

@@ -5,7 +5,7 @@ use coffer_proto::internal::v1::{Command, EntryKind, command::Action};
 use openraft::EntryPayload;
 
 use crate::{
-    engine::ADMIN,
+    engine::records::ADMIN,
     error::StorageError,
     raft_types::{Entry, FEATURE, LogId, Membership, wire},
 };

@@ -5,10 +5,12 @@
 //! record of its database, so an instance skips the entries that it has.
 
 mod batch;
+mod catalog;
 mod committed;
-mod databases;
 mod delta;
 mod section;
+
+use std::sync::Arc;
 
 use coffer_document::DocumentError;
 use coffer_keyring::{DatabaseId, planted};
@@ -22,17 +24,29 @@ pub use self::{
     section::to_section,
 };
 use super::{
-    ADMIN, Engine,
+    databases::Databases,
     evaluate::{Evaluator, Leading, evaluate, refused},
     state::{Changes, State},
+    streams::Streams,
 };
 use crate::{
+    engine::records::ADMIN,
     error::StorageError,
     instance::Key,
     raft_types::{Entry, LogId, Membership, Outcome, StoredMembership, wire},
 };
 
-impl Engine {
+/// Applies the entries of the log. One caller passes them, in order.
+pub struct Applier {
+    databases: Arc<Databases>,
+    streams: Arc<Streams>,
+}
+
+impl Applier {
+    pub(super) fn new(databases: Arc<Databases>, streams: Arc<Streams>) -> Self {
+        Self { databases, streams }
+    }
+
     /// Applies one entry. Entries come in order.
     ///
     /// # Errors
@@ -44,17 +58,17 @@ impl Engine {
         Ok(outcome)
     }
 
-    /// Applies entries as [`Engine::apply`] does, and passes each result to `done` when its effect is published.
+    /// Applies entries as [`Self::apply`] does, and passes each result to `done` when its effect is published.
     /// Consecutive effects and inserts are published together, so the caller limits their size.
     ///
     /// # Errors
-    /// As [`Engine::apply`].
+    /// As [`Self::apply`].
     pub(crate) fn apply_all<T>(
         &self,
         entries: impl IntoIterator<Item = (Committed, T)>,
         mut done: impl FnMut(T, Outcome),
     ) -> Result<(), StorageError> {
-        let (mut batch, mut waiting) = (Batch::new(self), Vec::new());
+        let (mut batch, mut waiting) = (Batch::new(&self.databases, &self.streams), Vec::new());
         let mut entries = entries.into_iter().peekable();
         while let Some((entry, caller)) = entries.next() {
             let joins_next = entry.can_join() && entries.peek().is_some_and(|(next, _)| next.can_join());
@@ -89,7 +103,7 @@ fn apply_membership(
         batch.add(changes, None, log_id)?;
         batch.write()?;
     }
-    batch.engine.log.save_membership(&stored)?;
+    batch.databases.log().save_membership(&stored)?;
     Ok(stored)
 }
 
@@ -98,15 +112,15 @@ fn apply_command(
     log_id: &LogId,
     command: &Command,
 ) -> Result<CommandResult, StorageError> {
-    batch.engine.log.wall_clock().observe(command.now_ms);
+    batch.databases.log().wall_clock().observe(command.now_ms);
     let mut result = match &command.action {
-        Some(Action::CreateDatabase(action)) => databases::create(batch, log_id, action)?,
-        Some(Action::DropDatabase(action)) => databases::drop(batch, log_id, command, action)?,
+        Some(Action::CreateDatabase(action)) => catalog::create(batch, log_id, action)?,
+        Some(Action::DropDatabase(action)) => catalog::drop(batch, log_id, command, action)?,
         Some(Action::Effects(effects)) => {
             let mut result = CommandResult::default();
-            for (place, section) in effects.sections.iter().enumerate() {
+            for (position, section) in effects.sections.iter().enumerate() {
                 // Planted: half of a transaction is lost.
-                if planted!(SkippedSection) && place == 1 && section.database_id != ADMIN.0 {
+                if planted!(SkippedSection) && position == 1 && section.database_id != ADMIN.0 {
                     continue;
                 }
                 let database_id = section.database_id;

@@ -5,33 +5,27 @@ use std::sync::Arc;
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::{CheckpointDatabase, ClosedDatabaseStats};
 
+use super::Databases;
 use crate::{
     engine::{
-        ADMIN, Engine,
-        log_time::newest_time_of,
-        query::{
-            listing::{collections_of, summary},
-            maintenance::overfull_collections,
+        records::{
+            ADMIN, EventLog, TEMPORARY_PREFIX, collections_of, newest_time_of, overfull_collections, summary,
         },
         state::State,
-        streams::log::EventLog,
     },
     error::StorageError,
     instance::DatabaseInstance,
 };
 
-/// Prefix of the temporary collections of `$out`, as in MongoDB. New leaders delete those left by earlier ones.
-pub const TEMPORARY_PREFIX: &str = "tmp.agg_out.";
-
 /// Number of idle checks, one a minute, after which a database is closed.
-const IDLE_LOOKS: u32 = 5;
+const IDLE_CHECKS: u32 = 5;
 
-impl Engine {
+impl Databases {
     /// Checks all databases, and returns those that have been idle for a while.
-    pub(crate) fn idle_databases(&self) -> Vec<DatabaseId> {
+    pub(crate) fn idle(&self) -> Vec<DatabaseId> {
         let slots = self.slots();
         let idle = slots.iter().filter(|slot| slot.id() != ADMIN);
-        idle.filter(|slot| slot.look().is_some_and(|looks| looks > IDLE_LOOKS))
+        idle.filter(|slot| slot.count_idle_check().is_some_and(|checks| checks > IDLE_CHECKS))
             .map(|slot| slot.id())
             .collect()
     }
@@ -42,7 +36,7 @@ impl Engine {
     /// The disk fails: the member must stop.
     pub(crate) fn close_idle(&self, id: DatabaseId) -> Result<bool, StorageError> {
         let _structure = self.structure();
-        let Ok(slot) = self.databases().get(id) else { return Ok(false) };
+        let Ok(slot) = self.map().get(id) else { return Ok(false) };
         let Some(instance) = slot.instance() else { return Ok(false) };
         match instance.flush().and_then(|_| note_of(&instance)) {
             Ok(note) => {

@@ -1,16 +1,298 @@
-//! The set of a member's databases: opening, closing, and recovery after a start.
+//! The set of a member's databases: opening, closing, publishing and flushing them.
+//!
+//! Invariant: the set, and whether a database is closed, change only under `structure`.
 
+mod checkpoint;
 mod idle;
 mod names;
 mod parallel;
+mod publication;
 mod reclaim;
-mod recovery;
 mod slot;
+mod snapshot;
 
-pub use self::{
-    idle::{TEMPORARY_PREFIX, note_of},
-    names::{ADMIN, Databases},
-    parallel::for_all,
-    recovery::{catalog_entry, read_catalog, stored_membership},
-    slot::{DatabaseSlot, LatePin},
+use std::{
+    path::{Path, PathBuf},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicU64, Ordering},
+    },
 };
+
+use coffer_keyring::{DatabaseId, KeyOwner, Keyring};
+use parking_lot::{Mutex, MutexGuard, RwLock, RwLockReadGuard, RwLockWriteGuard};
+
+use self::publication::Publication;
+pub use self::{
+    idle::note_of,
+    names::DatabaseMap,
+    parallel::{FEW, for_all},
+    slot::{DatabaseSlot, LatePin},
+    snapshot::{ReadSnapshot, SNAPSHOT_TOO_OLD},
+};
+use crate::{
+    LogStore, StorageOptions,
+    blocking::blocking,
+    engine::records::ADMIN,
+    error::StorageError,
+    instance::{DatabaseInstance, OpenKind, Opener, Remains, RingKeys, live::end_manual_compactions},
+    raft_types::LogId,
+};
+
+/// The databases of this member, and how far they are.
+pub struct Databases {
+    options: StorageOptions,
+    opener: Opener,
+    keyring: Keyring,
+    log: LogStore,
+    map: RwLock<DatabaseMap>,
+    publication: Publication,
+    checkpoint: AtomicU64,
+    closed: AtomicBool,
+    /// Held while instances are flushed for a checkpoint or closed, or replaced by a snapshot.
+    structure: Mutex<()>,
+    /// Held exclusively while the live generation is replaced: databases must not be opened meanwhile.
+    generation_turn: RwLock<()>,
+    /// No new rewrites.
+    stopping: AtomicBool,
+}
+
+impl Databases {
+    pub(super) fn new(options: &StorageOptions, keyring: &Keyring, log: &LogStore) -> Self {
+        Self {
+            options: options.clone(),
+            opener: Opener::new(options, keyring.encryption_enabled()),
+            keyring: keyring.clone(),
+            log: log.clone(),
+            map: RwLock::default(),
+            publication: Publication::default(),
+            checkpoint: AtomicU64::new(0),
+            closed: AtomicBool::new(false),
+            structure: Mutex::new(()),
+            generation_turn: RwLock::new(()),
+            stopping: AtomicBool::new(false),
+        }
+    }
+
+    pub(crate) fn options(&self) -> &StorageOptions {
+        &self.options
+    }
+
+    pub(crate) fn opener(&self) -> &Opener {
+        &self.opener
+    }
+
+    pub(crate) fn keyring(&self) -> &Keyring {
+        &self.keyring
+    }
+
+    pub(crate) fn log(&self) -> &LogStore {
+        &self.log
+    }
+
+    /// The member's data directory.
+    pub fn data_dir(&self) -> &Path {
+        &self.options.data_dir
+    }
+
+    /// The memory budget of the member's requests.
+    pub fn memory(&self) -> &coffer_memory::Budget {
+        &self.options.memory
+    }
+
+    /// The directory for temporary files, which each start deletes.
+    pub fn temporary_dir(&self) -> PathBuf {
+        self.options.temporary_dir()
+    }
+
+    /// The id of a database, from memory.
+    pub fn id(&self, name: &str) -> Option<DatabaseId> {
+        self.map().id(name)
+    }
+
+    /// The name of a database, from memory.
+    pub fn name(&self, id: DatabaseId) -> Option<String> {
+        self.map().name(id).map(str::to_owned)
+    }
+
+    /// The name of a database that differs from this one only in the case of ASCII letters.
+    pub fn name_in_other_case(&self, name: &str) -> Option<String> {
+        let databases = self.map();
+        let mut others = databases.names().filter(|(known, _)| *known != name);
+        others.find(|(known, _)| known.eq_ignore_ascii_case(name)).map(|(known, _)| known.to_owned())
+    }
+
+    /// The ids of all databases but the admin database, from memory.
+    pub fn ids(&self) -> Vec<DatabaseId> {
+        self.map().names().map(|(_, id)| id).collect()
+    }
+
+    /// The number of databases, without the admin database.
+    pub fn count(&self) -> usize {
+        self.map().names().count()
+    }
+
+    /// The open databases. Those with pending work are always open: index builds, documents that expire, temporary
+    /// collections of `$out`.
+    pub fn open_ids(&self) -> Vec<DatabaseId> {
+        self.open_instances().iter().map(|instance| instance.id()).collect()
+    }
+
+    /// Closes every instance without flushing: the log contains everything.
+    pub fn close(&self) {
+        self.closed.store(true, Ordering::Release);
+        let _structure = self.structure();
+        let mut map = self.map_mut();
+        for slot in map.slots() {
+            slot.close();
+        }
+        *map = DatabaseMap::default();
+    }
+
+    /// Whether `close` was called: later failures are caused by the shutdown.
+    pub(crate) fn is_closed(&self) -> bool {
+        self.closed.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn map(&self) -> RwLockReadGuard<'_, DatabaseMap> {
+        self.map.read()
+    }
+
+    pub(crate) fn map_mut(&self) -> RwLockWriteGuard<'_, DatabaseMap> {
+        self.map.write()
+    }
+
+    pub(crate) fn structure(&self) -> MutexGuard<'_, ()> {
+        self.structure.lock()
+    }
+
+    /// Whether rewrites are aborted because the member stops.
+    pub(crate) fn is_stopping(&self) -> bool {
+        self.stopping.load(Ordering::Acquire)
+    }
+
+    /// Cancels running rewrites of databases, and prevents new ones.
+    pub(crate) fn end_rewrites(&self) {
+        self.stopping.store(true, Ordering::Release);
+        for instance in self.open_instances() {
+            end_manual_compactions(instance.db());
+        }
+    }
+
+    /// All databases in the order of their ids. The lock is released before they are queried, because opening one takes
+    /// time.
+    pub(crate) fn slots(&self) -> Vec<Arc<DatabaseSlot>> {
+        self.map().slots()
+    }
+
+    /// The open instances, sorted by id.
+    pub(crate) fn open_instances(&self) -> Vec<Arc<DatabaseInstance>> {
+        self.slots().iter().filter_map(|slot| slot.instance()).collect()
+    }
+
+    /// An instance, which is opened if necessary: this blocks for some milliseconds.
+    ///
+    /// # Errors
+    /// `DatabaseNotFound` if the database does not exist. Other errors while opening it stop this member.
+    pub(crate) fn instance(&self, id: DatabaseId) -> Result<Arc<DatabaseInstance>, StorageError> {
+        loop {
+            let slot = self.map().get(id)?;
+            if let Some(instance) = slot.used_instance() {
+                return Ok(instance);
+            }
+            if let Some(instance) = self.reopen(&slot)? {
+                return Ok(instance);
+            }
+        }
+    }
+
+    /// Opens a closed database; `None` if it no longer belongs to the live generation.
+    ///
+    /// # Errors
+    /// As [`Self::instance`].
+    pub(crate) fn reopen(
+        &self,
+        slot: &Arc<DatabaseSlot>,
+    ) -> Result<Option<Arc<DatabaseInstance>>, StorageError> {
+        blocking(|| {
+            let _turn = self.generation_turn.read();
+            if !self.map().holds(slot) {
+                return Ok(None);
+            }
+            // Others wait for it, and its failure stops the member: a request's memory must not decide.
+            let reopened = slot.reopen(|| coffer_memory::exempt(|| self.open_again(slot.id())));
+            if let Err(error) = &reopened
+                && !matches!(error, StorageError::DatabaseNotFound(_))
+                && !self.is_closed()
+            {
+                self.log.fail(&format!("open a database: {error}"));
+            }
+            reopened.map(Some)
+        })
+    }
+
+    /// Waits until no database is being opened, and prevents further openings.
+    pub(crate) fn generation_turn(&self) -> RwLockWriteGuard<'_, ()> {
+        self.generation_turn.write()
+    }
+
+    pub(crate) fn admin(&self) -> Result<Arc<DatabaseInstance>, StorageError> {
+        self.instance(ADMIN)
+    }
+
+    /// Destroys the rest of a database that the admin database no longer has.
+    pub(in crate::engine) fn end_database(&self, id: DatabaseId, log_id: &LogId) -> Result<(), StorageError> {
+        let slot = self.map_mut().remove(id);
+        let remains = Remains::new(self.opener.disk().clone(), self.dir(id));
+        if let Some(slot) = slot {
+            slot.end(&remains);
+        }
+        self.forget_closed_versions();
+        self.keyring.drop_database(id, log_id.index)?;
+        remains.remove()
+    }
+
+    /// Opens a closed database.
+    fn open_again(&self, id: DatabaseId) -> Result<Arc<DatabaseInstance>, StorageError> {
+        let instance = self.open_instance(id, false)?;
+        self.check_log_reaches(instance.writes_end(), instance.name())?;
+        Ok(instance)
+    }
+
+    /// Checks that the log includes the writes of `whom`, which end before `end`.
+    ///
+    /// # Errors
+    /// `RolledBack`: it is older than they are.
+    pub(in crate::engine) fn check_log_reaches(&self, end: u64, whom: &str) -> Result<(), StorageError> {
+        // A snapshot that was just installed can be ahead of the log.
+        let log_end = self.log.last_log_id().max(self.applied()).map_or(0, |id| id.index + 1);
+        if end <= log_end {
+            return Ok(());
+        }
+        Err(StorageError::RolledBack {
+            what: format!("the log ends before index {log_end}, but {whom} has writes before {end}"),
+        })
+    }
+
+    /// The directory of a database of the live generation.
+    pub(crate) fn dir(&self, id: DatabaseId) -> PathBuf {
+        self.options.generation_dir(self.keyring.generation().0).join(database_dir(id))
+    }
+
+    /// Opens a database of the live generation with its keys from the keyring.
+    pub(crate) fn open_instance(
+        &self,
+        id: DatabaseId,
+        create: bool,
+    ) -> Result<Arc<DatabaseInstance>, StorageError> {
+        let dir = self.dir(id);
+        let keys = Arc::new(RingKeys::new(self.keyring.clone(), KeyOwner::Database(id)));
+        let db = self.opener.open(OpenKind::Database, &dir, keys, create)?;
+        Ok(Arc::new(DatabaseInstance::new(id, &dir, db, &self.opener)?))
+    }
+}
+
+/// The directory of a database within a generation, which is its id.
+pub fn database_dir(id: DatabaseId) -> String {
+    format!("{:016x}", id.0)
+}

@@ -7,17 +7,14 @@ use coffer_keyring::DatabaseId;
 use super::DatabaseSlot;
 use crate::error::StorageError;
 
-/// The admin database, which contains the catalog; it always exists and is always open.
-pub const ADMIN: DatabaseId = DatabaseId(0);
-
 /// The databases of the live generation.
 #[derive(Default)]
-pub struct Databases {
+pub struct DatabaseMap {
     slots: BTreeMap<DatabaseId, Arc<DatabaseSlot>>,
     names: BTreeMap<String, DatabaseId>,
 }
 
-impl Databases {
+impl DatabaseMap {
     /// A database.
     ///
     /// # Errors

@@ -7,11 +7,11 @@ use std::{collections::BTreeSet, ops::Range, sync::Arc};
 
 use coffer_keyring::DatabaseId;
 
+use super::Databases;
 use crate::{
     engine::{
-        Engine,
+        records::{EventLog, shared},
         state::State,
-        streams::{log::EventLog, shared},
     },
     error::StorageError,
     instance::{CollectionId, DatabaseInstance, Key, live::approximate_size, rewrite::compact_range},
@@ -23,8 +23,8 @@ const MIN_BYTES: u64 = 1 << 20;
 /// Nor is less than this part of a database, because its live neighbours are rewritten too.
 const MIN_SHARE: u64 = 16;
 
-impl Engine {
-    /// Compacts the dead ranges of the databases that may have new ones. Blocks, until [`Engine::end_rewrites`].
+impl Databases {
+    /// Compacts the dead ranges of the databases that may have new ones. Blocks, until [`Self::end_rewrites`].
     pub(crate) fn reclaim_space(&self) {
         for slot in self.slots() {
             if let Some(instance) = slot.instance().filter(|instance| instance.take_deleted_ranges())
@@ -137,27 +137,28 @@ mod tests {
             ));
         }
         // All but one of the documents of `a` outlive their events.
-        for trim in node.engine.due_trims(i64::MAX).unwrap() {
+        for trim in node.engine.streams().due_trims(i64::MAX).unwrap() {
             node.run(Action::TrimEvents(trim));
         }
         node.run(insert(db, "a", &[doc! {"_id": -1, "pad": "x".repeat(40_000)}]));
-        node.engine.checkpoint().unwrap();
-        node.engine.reclaim_space();
-        let size = |node: &TestNode| node.engine.state(DatabaseId(db)).unwrap().instance.size_on_disk();
+        node.engine.databases().checkpoint().unwrap();
+        node.engine.databases().reclaim_space();
+        let size =
+            |node: &TestNode| node.engine.databases().state(DatabaseId(db)).unwrap().instance.size_on_disk();
         for (name, restarts) in [("a", false), ("c", true)] {
             node.run(Action::DropCollection(DropCollection { database_id: db, name: name.into() }));
             if restarts {
                 node.commit();
-                node.engine.checkpoint().unwrap();
+                node.engine.databases().checkpoint().unwrap();
                 node.crash();
                 node = TestNode::open(dir.path(), 1);
             }
             let before = size(&node);
-            node.engine.reclaim_space();
+            node.engine.databases().reclaim_space();
             assert!(size(&node) + 1_900_000 < before, "{} of {before} bytes are left", size(&node));
         }
         let kept =
             FindQuery { filter: doc! {"noise": {"$exists": true}}, ..FindQuery::new(DatabaseId(db), "b") };
-        assert_eq!(node.engine.count(kept).unwrap().0, 20);
+        assert_eq!(node.engine.queries().count(kept).unwrap().0, 20);
     }
 }

@@ -23,12 +23,12 @@ use crate::{
     instance::{DatabaseInstance, Pinned, Remains},
 };
 
-/// See the module.
+/// A database that is open, or closed until its next use.
 pub struct DatabaseSlot {
     id: DatabaseId,
     state: RwLock<SlotState>,
     /// The number of checks since the last use.
-    idle_looks: AtomicU32,
+    idle_checks: AtomicU32,
     /// Held while its files are rewritten.
     rewrite: Mutex<()>,
 }
@@ -57,7 +57,7 @@ impl DatabaseSlot {
     fn new(note: CheckpointDatabase, instance: Option<Arc<DatabaseInstance>>) -> Self {
         let id = DatabaseId(note.database_id);
         let state = SlotState { instance, note, awaited: Vec::new(), is_closed: false };
-        Self { id, state: RwLock::new(state), idle_looks: AtomicU32::new(0), rewrite: Mutex::default() }
+        Self { id, state: RwLock::new(state), idle_checks: AtomicU32::new(0), rewrite: Mutex::default() }
     }
 
     /// The database's id.
@@ -73,7 +73,7 @@ impl DatabaseSlot {
     /// As [`DatabaseSlot::instance`], for uses that keep the database open. Never blocks: returns none while it is
     /// being opened or closed.
     pub fn used_instance(&self) -> Option<Arc<DatabaseInstance>> {
-        self.idle_looks.store(0, Ordering::Relaxed);
+        self.idle_checks.store(0, Ordering::Relaxed);
         self.state.try_read()?.instance.clone()
     }
 
@@ -93,9 +93,9 @@ impl DatabaseSlot {
     }
 
     /// Counts a check, and returns their number since the last use; `None` if it is closed.
-    pub fn look(&self) -> Option<u32> {
+    pub fn count_idle_check(&self) -> Option<u32> {
         self.state.read().instance.as_ref()?;
-        Some(self.idle_looks.fetch_add(1, Ordering::Relaxed) + 1)
+        Some(self.idle_checks.fetch_add(1, Ordering::Relaxed) + 1)
     }
 
     /// The instance, which `open` opens if necessary.
@@ -111,7 +111,7 @@ impl DatabaseSlot {
         if state.is_closed {
             return Err(StorageError::DatabaseNotFound(self.id));
         }
-        self.idle_looks.store(0, Ordering::Relaxed);
+        self.idle_checks.store(0, Ordering::Relaxed);
         if let Some(instance) = &state.instance {
             return Ok(instance.clone());
         }

@@ -14,15 +14,13 @@ use super::{
     events::event_of,
     indexes::{add_index, count_indexes, modify_index},
     time_series,
-    update::to_bytes,
     views::{create_view, modify_view},
 };
 use crate::{
-    engine::query::{
-        definition::collection_definition,
-        listing::{action_name, level_name, options_document, uuid},
+    engine::{
+        records::{TEMPORARY_PREFIX, action_name, collection_definition, level_name, options_document, uuid},
+        state::{is_a_view, to_bytes},
     },
-    engine::{TEMPORARY_PREFIX, state::is_a_view},
     error::StorageError,
     instance::{CollectionId, Validator},
     raft_types::{RESTORED_BUCKETS_PREFIX, wire},

@@ -12,13 +12,12 @@ use coffer_proto::internal::v1::{
 };
 use prost::Message;
 
-use super::{
-    Effect, Evaluation,
-    events::records_events,
-    retry::{SESSION_MS, once},
-};
+use super::{Effect, Evaluation, events::records_events, retry::once};
 use crate::{
-    engine::{Engine, state::State, streams::log::EventLog},
+    engine::{
+        records::{EventLog, SESSION_MS, dropped_session, last_drop},
+        state::State,
+    },
     error::StorageError,
     instance::Key,
     raft_types::wire,
@@ -30,30 +29,6 @@ const MOST_SESSIONS: usize = 1 << 16;
 
 /// Sessions by their ids.
 type Sessions = BTreeMap<Vec<u8>, DroppedSession>;
-
-impl Engine {
-    /// Whether the write `sequence` of a session took effect, fully or partially, in a dropped database. This includes
-    /// earlier writes, since a session has one write in progress at a time.
-    ///
-    /// # Errors
-    /// The engine is closing, or the disk fails.
-    pub fn went_with_its_database(&self, session: &[u8], sequence: u64) -> Result<bool, StorageError> {
-        // The written state: the name is gone before the drop is published.
-        let admin = State::written(self.admin()?);
-        let Some(bytes) = admin.get(&Key::dropped_session(session))? else { return Ok(false) };
-        Ok(sequence <= decode(&admin, &bytes)?.sequence)
-    }
-}
-
-/// The last drop of a database, from the admin database.
-///
-/// # Errors
-/// The record is unreadable.
-pub fn last_drop(admin: &State) -> Result<Option<LastDrop>, StorageError> {
-    let Some(bytes) = admin.get(Key::LAST_DROP)? else { return Ok(None) };
-    let last = wire::decode("last drop", &bytes, |r: &LastDrop| r.format);
-    last.map(Some).map_err(|error| admin.instance.record(error))
-}
 
 /// The effect on the admin database of the entry `index`, which drops a database. `dropped` opens that one; `None` if the
 /// name doesn't belong to it.
@@ -136,7 +111,7 @@ fn dropped_sessions(evaluation: &Evaluation<'_>) -> Result<Sessions, StorageErro
     let all = evaluation.state.with_prefix(Key::DROPPED_SESSIONS);
     all.map(|item| {
         let (key, value) = item?;
-        Ok((key[Key::DROPPED_SESSIONS.len()..].to_vec(), decode(evaluation.state, &value)?))
+        Ok((key[Key::DROPPED_SESSIONS.len()..].to_vec(), dropped_session(evaluation.state, &value)?))
     })
     .collect()
 }
@@ -150,11 +125,6 @@ fn forget(sessions: &mut Sessions, now_ms: i64) {
     for (_, id) in oldest.iter().take(excess) {
         sessions.remove(id);
     }
-}
-
-fn decode(admin: &State, bytes: &[u8]) -> Result<DroppedSession, StorageError> {
-    let session = wire::decode("dropped session", bytes, |r: &DroppedSession| r.format);
-    session.map_err(|error| admin.instance.record(error))
 }
 
 #[cfg(test)]

@@ -9,12 +9,11 @@ use coffer_proto::internal::v1::{
 };
 use prost::Message;
 
-use super::{Evaluation, update::to_bytes};
+use super::Evaluation;
 use crate::{
     engine::{
-        query::listing::{is_listed, options_document, type_name},
-        state::State,
-        streams::log::EventLog,
+        records::{EventLog, is_listed, options_document, type_name},
+        state::{State, to_bytes},
     },
     error::StorageError,
     instance::Key,

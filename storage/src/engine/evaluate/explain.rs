@@ -13,7 +13,7 @@ use super::{
     update::Request,
 };
 use crate::{
-    engine::{Cancel, Engine, query::Executed},
+    engine::{databases::Databases, state::Cancel},
     error::StorageError,
 };
 
@@ -28,7 +28,18 @@ pub struct WritePlan {
     /// The stages of its plan.
     pub tree: Document,
     /// What it read, if executed as far as possible without changes.
-    pub executed: Option<Executed>,
+    pub cost: Option<WriteCost>,
+}
+
+/// What the search of a write has read, and how long that took.
+#[derive(Default)]
+pub struct WriteCost {
+    /// Index entries.
+    pub keys: u64,
+    /// Documents.
+    pub documents: u64,
+    /// Milliseconds.
+    pub millis: u64,
 }
 
 impl WritePlan {
@@ -37,7 +48,7 @@ impl WritePlan {
     /// # Errors
     /// Those of the command; `BadValue` for another command; it was cancelled.
     pub fn new(
-        engine: &Engine,
+        databases: &Databases,
         command: &Command,
         runs: bool,
         cancel: &Cancel,
@@ -45,7 +56,7 @@ impl WritePlan {
         match &command.action {
             Some(Action::Update(action)) => {
                 let database = DatabaseId(action.database_id);
-                let state = engine.state(database)?;
+                let state = databases.state(database)?;
                 let evaluation = Evaluation::new(&state, command);
                 let request = Request::parse(
                     action,
@@ -71,7 +82,7 @@ impl WritePlan {
             }
             Some(Action::Delete(action)) => {
                 let database = DatabaseId(action.database_id);
-                let state = engine.state(database)?;
+                let state = databases.state(database)?;
                 let evaluation = Evaluation::new(&state, command);
                 let filter = decode_argument(&action.filter)?;
                 let parsed = Filter::parse_query(
@@ -107,7 +118,7 @@ impl WritePlan {
             filter: Document::new(),
             collation: wanted.filter.collation().clone(),
             tree: doc! {"stage": "EOF"},
-            executed: dry_run.runs.then(Executed::default),
+            cost: dry_run.runs.then(WriteCost::default),
         };
         if let Some(record) = evaluation.state.collection(collection)? {
             let begun = Instant::now();
@@ -115,7 +126,7 @@ impl WritePlan {
             let (tree, keys, documents) = searched.explain(wanted, dry_run, seen)?;
             plan.tree = tree;
             let millis = u64::try_from(begun.elapsed().as_millis()).unwrap_or(u64::MAX);
-            plan.executed = dry_run.runs.then(|| Executed { keys, documents, millis, ..Executed::default() });
+            plan.cost = dry_run.runs.then(|| WriteCost { keys, documents, millis });
         }
         Ok(plan)
     }

@@ -9,8 +9,8 @@ use bson::{Bson, Document, doc};
 use coffer_document::{MAX_WRITE_ERROR_BYTES, Variables, decode_document, steps_taken};
 use coffer_proto::internal::v1::{CommandError, CommandResult, InsertDocuments};
 
-use super::update::to_bytes;
 use crate::{
+    engine::state::to_bytes,
     error::StorageError,
     instance::{VALIDATION_FAILURE, Validator},
 };

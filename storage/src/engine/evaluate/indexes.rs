@@ -9,8 +9,9 @@ use coffer_proto::internal::v1::{
     IndexReference, IndexesResult,
 };
 
-use super::{Evaluation, collections::named, rebuild::stands_for, time_series, update::to_bytes};
+use super::{Evaluation, collections::named, rebuild::stands_for, time_series};
 use crate::{
+    engine::state::to_bytes,
     error::StorageError,
     instance::{CollectionCatalog, CollectionId, Index, IndexId},
     raft_types::wire,

@@ -41,21 +41,16 @@ use coffer_proto::internal::v1::{Command, CommandResult, Event, command::Action}
 use self::evaluation::Evaluation;
 pub use self::{
     check::{check_delete, check_update, check_update_and_insert},
-    dropped_sessions::{drop_database, last_drop},
-    explain::WritePlan,
+    dropped_sessions::drop_database,
+    explain::{WriteCost, WritePlan},
     indexes::find_index,
     position::is_in_index,
     rebase::{check_unchanged, rebase},
-    refusal::refused,
-    retry::SESSION_MS,
-    update::to_bytes,
+    refusal::{WRITE_CONFLICT, refused, write_conflict},
     worklist::Worklist,
 };
-use super::{
-    ADMIN,
-    state::{Changes, State},
-};
-use crate::{error::StorageError, raft_types::FEATURE};
+use super::state::{Changes, State};
+use crate::{engine::records::ADMIN, error::StorageError, raft_types::FEATURE};
 
 /// What a command does.
 pub struct Effect {

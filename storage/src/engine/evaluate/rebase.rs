@@ -8,12 +8,9 @@ use std::{borrow::Cow, collections::BTreeSet, sync::Arc};
 use coffer_document::{code, split_record_key};
 use coffer_proto::internal::v1::{CollectionOptions, CollectionRecord, Command};
 
-use super::{Evaluation, writer::Writer};
+use super::{Evaluation, write_conflict, writer::Writer};
 use crate::{
-    engine::{
-        state::{Changes, State},
-        transaction::write_conflict,
-    },
+    engine::state::{Changes, State},
     error::StorageError,
     instance::{CollectionId, IndexId, Key},
 };

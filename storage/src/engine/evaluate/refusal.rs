@@ -7,7 +7,7 @@ use bson::{Document, doc};
 use coffer_document::{DocumentError, IndexSpec};
 use coffer_proto::internal::v1::{CommandError, CommandResult};
 
-use super::update::to_bytes;
+use crate::engine::state::to_bytes;
 use crate::error::StorageError;
 
 /// Separates errors of the request from errors of the member: the former are part of the result that all members share,
@@ -49,4 +49,16 @@ pub fn duplicate(index: &IndexSpec, key: &[u8], document: Option<&Document>) -> 
     };
     let told = doc! {"keyPattern": index.key_pattern().clone(), "keyValue": values.unwrap_or_default()};
     DocumentError::duplicate_key(message).with_details(to_bytes(&told).unwrap_or_default())
+}
+
+/// MongoDB's code for a transaction that has lost against another write.
+pub const WRITE_CONFLICT: i32 = 112;
+
+/// The error of a transaction that has lost, because of `why`.
+pub fn write_conflict(why: &str) -> DocumentError {
+    DocumentError::named(
+        WRITE_CONFLICT,
+        "WriteConflict",
+        format!("Write conflict: {why}. Run the transaction again"),
+    )
 }

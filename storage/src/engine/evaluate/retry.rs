@@ -3,7 +3,7 @@
 //! A session has one write in progress. Its record in the instance contains the last sequence number and the results of
 //! its parts, and is written in the same batch as the effect. Sessions expire after half an hour of log time, as in
 //! MongoDB. Log time continues from the newest time in the databases
-//! ([`Engine::newest_log_time`](crate::Engine::newest_log_time)) and never runs faster than real time, so that sessions
+//! ([`Sessions::newest_log_time`](crate::Sessions::newest_log_time)) and never runs faster than real time, so that sessions
 //! last at least half an hour.
 
 use coffer_document::{Direction, DocumentError};
@@ -16,10 +16,7 @@ use super::{
     explanation::kept,
     refusal::{refused, separate},
 };
-use crate::{error::StorageError, instance::Key, raft_types::wire};
-
-/// How long an idle session is stored, in milliseconds. MongoDB's `localLogicalSessionTimeoutMinutes`.
-pub const SESSION_MS: i64 = 30 * 60 * 1000;
+use crate::{engine::records::SESSION_MS, error::StorageError, instance::Key, raft_types::wire};
 
 /// Limit on the old sessions that one write deletes: more than it can add, so that they never accumulate.
 const FORGET_AT_ONCE: usize = 4;

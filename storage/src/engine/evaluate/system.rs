@@ -6,7 +6,7 @@ use prost::Message;
 
 use super::{Evaluation, refusal::refused};
 use crate::{
-    engine::{SystemKind, system_record},
+    engine::records::{SystemKind, decode_system_record},
     error::StorageError,
     instance::Key,
     raft_types::wire,
@@ -35,7 +35,7 @@ pub fn put_system_record(
     }
     let key = Key::system(action.kind, &action.id);
     let bytes = evaluation.state.get(&key)?;
-    let present = bytes.map(|bytes| system_record::decode(&evaluation.state.instance, &bytes)).transpose()?;
+    let present = bytes.map(|bytes| decode_system_record(&evaluation.state.instance, &bytes)).transpose()?;
     let revision = present.map_or(0, |record| record.revision);
     if !action.unconditional && action.expected_revision != revision {
         let message = format!(

@@ -17,7 +17,7 @@ use super::{
     time_series,
     writer::Writer,
 };
-use crate::{error::StorageError, instance::CollectionId};
+use crate::{engine::state::to_bytes, error::StorageError, instance::CollectionId};
 
 /// A parsed command.
 pub(super) struct Request {
@@ -213,11 +213,4 @@ pub fn show(
         }
         None => to_bytes(document),
     }
-}
-
-/// Encodes a document created here.
-pub fn to_bytes(document: &Document) -> Result<Vec<u8>, DocumentError> {
-    document
-        .to_vec()
-        .map_err(|_| DocumentError::bad_value("the resulting document cannot be encoded as BSON"))
 }

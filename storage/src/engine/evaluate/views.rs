@@ -8,7 +8,7 @@ use coffer_proto::internal::v1::{
 
 use super::Evaluation;
 use crate::{
-    engine::{query::listing::options_document, state::is_a_view},
+    engine::{records::options_document, state::is_a_view},
     error::StorageError,
     instance::{CollectionId, parse_view},
 };

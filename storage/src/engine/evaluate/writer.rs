@@ -22,9 +22,9 @@ use super::{
     prepared::NewDocument,
     refusal::{duplicate, separate},
     time_series,
-    update::to_bytes,
 };
 use crate::{
+    engine::state::to_bytes,
     error::StorageError,
     instance::{CollectionCatalog, CollectionId, Key},
 };

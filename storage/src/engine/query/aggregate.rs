@@ -6,19 +6,16 @@ use coffer_document::{DocumentError, Execution, ExecutionOptions, Pipeline};
 use parking_lot::Mutex;
 
 use super::{
-    AggregateQuery,
+    AggregateQuery, Queries,
     cursor::{Cursor, Rows},
     pipeline_rows::PipelineRows,
     read_host::{FirstScan, ReadHost},
     search::Reader,
 };
 use crate::engine::state::State;
-use crate::{
-    engine::{Engine, query::spill::Spill},
-    error::StorageError,
-};
+use crate::{engine::query::spill::Spill, error::StorageError};
 
-impl Engine {
+impl Queries {
     /// Runs a pipeline on the current state. The caller handles a final `$out` or `$merge`: see [`Cursor::output`].
     /// Blocks.
     ///
@@ -27,7 +24,7 @@ impl Engine {
     /// batch that causes them.
     pub fn aggregate(&self, mut query: AggregateQuery) -> Result<Cursor, StorageError> {
         let reader = Reader { cancel: query.cancel.clone(), ..Reader::default() };
-        let database = query.start(self)?;
+        let database = query.start(&self.databases)?;
         let (pipeline, applied_index) = (parse(&query)?, database.index);
         let host = self.host(database, &query, &reader);
         let output = pipeline.output().map(|output| (output.clone(), query.variables.clone()));
@@ -41,7 +38,7 @@ impl Engine {
 
     /// The memory limit of a read, and whether it may use disk.
     pub(super) fn execution_options(&self, allow_disk_use: bool) -> ExecutionOptions {
-        ExecutionOptions { memory_bytes: self.options.read_memory_bytes, allow_disk_use }
+        ExecutionOptions { memory_bytes: self.databases.options().read_memory_bytes, allow_disk_use }
     }
 
     /// The input of a query's pipeline. `reader` counts its own documents, but not those of other collections.
@@ -54,7 +51,7 @@ impl Engine {
                 reader: reader.clone(),
             }))),
             spill: Arc::new(Spill::new(&self.spill)),
-            name: self.database_name(query.database).unwrap_or_default().into(),
+            name: self.databases.name(query.database).unwrap_or_default().into(),
             observer: query.observer.clone(),
             demand: Arc::default(),
         }

@@ -8,7 +8,8 @@ use coffer_document::{Collation, Hint, Variables};
 use coffer_keyring::DatabaseId;
 
 use super::Observer;
-use crate::engine::{Cancel, ReadState};
+use crate::engine::ReadState;
+use crate::engine::state::Cancel;
 
 /// An aggregation as the caller sent it.
 #[derive(Clone)]

@@ -6,12 +6,12 @@ use coffer_document::{Collation, Variables, decode_document};
 
 use super::{AggregateQuery, FindQuery};
 use crate::engine::state::State;
-use crate::{engine::Engine, error::StorageError};
+use crate::{engine::databases::Databases, error::StorageError};
 
 impl FindQuery {
     /// Pins its state, and sets the collation in the variables.
-    pub(super) fn start(&mut self, engine: &Engine) -> Result<State, StorageError> {
-        let database = engine.state_or(self.state.take(), self.database)?;
+    pub(super) fn start(&mut self, databases: &Databases) -> Result<State, StorageError> {
+        let database = databases.state_or(self.state.take(), self.database)?;
         let collation = select(&database, &self.collection, self.collation.as_ref())?;
         set(&mut self.variables, collation, &self.definitions)?;
         Ok(database)
@@ -20,12 +20,12 @@ impl FindQuery {
 
 impl AggregateQuery {
     /// As [`FindQuery::start`]. The collation also applies to joined collections, as in MongoDB.
-    pub(super) fn start(&mut self, engine: &Engine) -> Result<State, StorageError> {
-        let database = engine.state_or(self.state.take(), self.database)?;
+    pub(super) fn start(&mut self, databases: &Databases) -> Result<State, StorageError> {
+        let database = databases.state_or(self.state.take(), self.database)?;
         let collation =
             select(&database, self.collection.as_deref().unwrap_or_default(), self.collation.as_ref())?;
         set(&mut self.variables, collation, &self.definitions)?;
-        self.resolve_views(engine, &database)?;
+        self.resolve_views(databases, &database)?;
         Ok(database)
     }
 }

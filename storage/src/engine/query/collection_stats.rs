@@ -5,9 +5,10 @@ use coffer_document::{Direction, IndexSpec, Source, int_or_long};
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::{Cap, CollectionRecord};
 
-use crate::engine::state::State;
+use super::Statistics;
+use crate::engine::state::{Cancel, State};
 use crate::{
-    engine::{Cancel, Engine, state::CollectionReader},
+    engine::state::CollectionReader,
     error::StorageError,
     instance::{CollectionId, Key, live::approximate_size},
 };
@@ -90,7 +91,7 @@ impl CollectionStats {
     }
 }
 
-impl Engine {
+impl Statistics {
     /// The size of a collection; `None` if it does not exist. Blocks.
     ///
     /// # Errors
@@ -101,7 +102,7 @@ impl Engine {
         collection: &str,
         cancel: &Cancel,
     ) -> Result<Option<CollectionStats>, StorageError> {
-        let database = self.state(database)?;
+        let database = self.databases.state(database)?;
         let record = database.collection(collection)?;
         record.map(|record| collection_stats(&database, &record, cancel)).transpose()
     }

@@ -2,11 +2,11 @@
 
 use coffer_keyring::DatabaseId;
 
+use super::Statistics;
 use super::collection_stats::collection_stats;
-use crate::{
-    engine::{Cancel, Engine},
-    error::StorageError,
-};
+use crate::engine::records::is_listed;
+use crate::engine::state::Cancel;
+use crate::error::StorageError;
 
 /// The statistics of a database on this member.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -27,7 +27,7 @@ pub struct DatabaseStats {
     pub index_size: u64,
 }
 
-impl Engine {
+impl Statistics {
     /// The size of a database. Blocks.
     ///
     /// # Errors
@@ -37,11 +37,9 @@ impl Engine {
         database: DatabaseId,
         cancel: &Cancel,
     ) -> Result<DatabaseStats, StorageError> {
-        let database = self.state(database)?;
+        let database = self.databases.state(database)?;
         let mut all = DatabaseStats::default();
-        for record in
-            database.collections()?.into_iter().filter(|record| super::listing::is_listed(&record.name))
-        {
+        for record in database.collections()?.into_iter().filter(|record| is_listed(&record.name)) {
             if record.kind() == coffer_proto::internal::v1::CollectionKind::View {
                 all.views += 1;
                 continue;

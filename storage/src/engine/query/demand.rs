@@ -64,9 +64,9 @@ mod tests {
         let read = |stage: Document, documents, bytes| {
             let query = AggregateQuery::new(DatabaseId(db), "c", vec![stage]);
             let reader = Reader::default();
-            let (engine, pipeline) = (&node.engine, parse(&query).unwrap());
-            let host = engine.host(query.clone().start(engine).unwrap(), &query, &reader);
-            let execution = execute(&pipeline, &query, host, engine.execution_options(true)).unwrap();
+            let (queries, pipeline) = (node.engine.queries(), parse(&query).unwrap());
+            let host = queries.host(query.clone().start(node.engine.databases()).unwrap(), &query, &reader);
+            let execution = execute(&pipeline, &query, host, queries.execution_options(true)).unwrap();
             let rows = PipelineRows::new(execution, None);
             let mut cursor = Cursor::new(0, Rows::Pipeline(Box::new(rows)));
             let rows = cursor.next_batch(documents, bytes).unwrap().len() as u64;

@@ -12,28 +12,25 @@ use coffer_document::{
 };
 
 use super::{
-    FindQuery,
+    FindQuery, Queries,
     search::{Reader, Search, SearchRequest},
     views::ViewRead,
 };
 use crate::engine::state::State;
 use crate::{
-    engine::{
-        Engine,
-        state::{CollectionReader, StoredDocument, as_it_is},
-    },
+    engine::state::{CollectionReader, StoredDocument, as_it_is},
     error::StorageError,
 };
 
-impl Engine {
+impl Queries {
     /// The distinct values at the dotted path `key` in the matches of `query`, with the index of the
     /// state. Array elements count one by one. Sort, projection, skip and limit are ignored. Blocks.
     ///
     /// # Errors
-    /// As [`Engine::find`]; 17217 if the values exceed 16 MiB.
+    /// As [`Queries::find`]; 17217 if the values exceed 16 MiB.
     pub fn distinct(&self, mut query: FindQuery, key: &str) -> Result<(Vec<Bson>, u64), StorageError> {
-        let database = query.start(self)?;
-        if let Some(pipeline) = query.on_view(self, &database)? {
+        let database = query.start(&self.databases)?;
+        if let Some(pipeline) = query.on_view(&self.databases, &database)? {
             return Ok((ViewRead(self, database.clone(), pipeline).distinct(key)?, database.index));
         }
         let reader = Reader { cancel: query.cancel.clone(), ..Reader::default() };

@@ -5,8 +5,12 @@ use coffer_document::{Direction, KeyRange, Source, decode_key, split_record_key}
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::IndexReference;
 
+use super::Integrity;
 use crate::{
-    engine::{Cancel, Engine, evaluate::find_index, state::CollectionReader},
+    engine::{
+        evaluate::find_index,
+        state::{Cancel, CollectionReader},
+    },
     error::StorageError,
     instance::CollectionId,
 };
@@ -14,7 +18,7 @@ use crate::{
 /// The search ends with this many bytes of `_id`s.
 const MAX_BYTES: usize = 1 << 20;
 
-impl Engine {
+impl Integrity {
     /// The `_id`s of the first groups of documents that share a key. `prepareUnique` keeps writes from adding more. Blocks.
     ///
     /// # Errors
@@ -26,7 +30,7 @@ impl Engine {
         index: &IndexReference,
         cancel: &Cancel,
     ) -> Result<Vec<Vec<Bson>>, StorageError> {
-        let state = self.state(database)?;
+        let state = self.databases.state(database)?;
         let Some(record) = state.collection(collection)? else { return Ok(Vec::new()) };
         let catalog = state.catalog().collection(CollectionId(record.id));
         let index = find_index(&catalog, index)?;

@@ -11,7 +11,7 @@ use coffer_proto::internal::v1::CollectionKind;
 use parking_lot::Mutex;
 
 use super::{
-    FindQuery,
+    FindQuery, Queries,
     cursor::{Cursor, Rows},
     find_rows::FindRows,
     find_shape::{FindShape, project},
@@ -20,10 +20,10 @@ use super::{
     search::{Reader, Search, SearchRequest, count_all},
     views::{DEFINITIONS, ViewRead},
 };
-use crate::engine::state::{State, StoredDocument};
+use crate::engine::state::{State, StoredDocument, read_sort};
 use crate::meter::{self, AccessPath, PlanSummary};
 use crate::{
-    engine::{Engine, query::requested_sort::read_sort, query::spill::Spill},
+    engine::query::spill::Spill,
     error::StorageError,
     instance::{CollectionId, Key},
 };
@@ -80,22 +80,22 @@ impl ParsedFind {
     }
 }
 
-impl Engine {
+impl Queries {
     /// Opens a find on the current state. Blocks.
     ///
     /// # Errors
     /// The request is invalid, the database does not exist, or the disk fails.
     pub fn find(&self, mut query: FindQuery) -> Result<Cursor, StorageError> {
         if let Some(id) = only_id(&query) {
-            let state = self.state_or(query.state.clone(), query.database)?;
+            let state = self.databases.state_or(query.state.clone(), query.database)?;
             if let Some(cursor) = find_by_id(&state, &query, &id, |key| state.get(key).map(Some))? {
                 return Ok(cursor);
             }
         }
-        let database = query.start(self)?;
+        let database = query.start(&self.databases)?;
         let applied_index = database.index;
         let reader = Reader { cancel: query.cancel.clone(), ..Reader::default() };
-        let rows = match query.on_view(self, &database)? {
+        let rows = match query.on_view(&self.databases, &database)? {
             Some(pipeline) => Some(ViewRead(self, database, pipeline).find(&query)?),
             None => self.find_rows(&database, &query, &reader)?,
         };
@@ -107,7 +107,7 @@ impl Engine {
     /// Finds one document by its `_id` if this needs no disk access; `None` for all other finds. Never blocks.
     ///
     /// # Errors
-    /// As [`Engine::find`].
+    /// As [`Queries::find`].
     pub fn find_in_memory(
         &self,
         database: DatabaseId,
@@ -119,9 +119,9 @@ impl Engine {
             matches!(shown, Bson::Boolean(_) | Bson::Int32(_) | Bson::Int64(_) | Bson::Double(_))
         });
         let Some(id) = only_id(query).filter(|_| is_plain && query.state.is_none()) else { return Ok(None) };
-        let slot = self.databases().get(database)?;
+        let slot = self.databases.map().get(database)?;
         let Some(instance) = slot.used_instance() else { return Ok(None) };
-        let state = self.published(instance);
+        let state = self.databases.published(instance);
         // A large document takes long to project, and may have to wait for memory.
         let is_quick = |bytes: &Vec<u8>| bytes.len() < Filter::LARGE_DOCUMENT_BYTES;
         let get = |key: &[u8]| Ok(state.get_in_memory(key)?.filter(|found| found.iter().all(is_quick)));
@@ -165,10 +165,10 @@ impl Engine {
     /// and the index of the state. Blocks.
     ///
     /// # Errors
-    /// As [`Engine::find`].
+    /// As [`Queries::find`].
     pub fn count(&self, mut query: FindQuery) -> Result<(u64, u64), StorageError> {
-        let database = query.start(self)?;
-        if let Some(pipeline) = query.on_view(self, &database)? {
+        let database = query.start(&self.databases)?;
+        if let Some(pipeline) = query.on_view(&self.databases, &database)? {
             return Ok((ViewRead(self, database.clone(), pipeline).count()?, database.index));
         }
         let reader = Reader { cancel: query.cancel.clone(), ..Reader::default() };

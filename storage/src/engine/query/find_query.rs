@@ -7,7 +7,8 @@ use bytes::Bytes;
 use coffer_document::{Collation, Hint, Variables};
 use coffer_keyring::DatabaseId;
 
-use crate::engine::{Cancel, ReadState};
+use crate::engine::ReadState;
+use crate::engine::state::Cancel;
 
 /// A find as sent by the caller. Also used for counts and distinct values.
 #[derive(Clone)]

@@ -10,7 +10,7 @@ use coffer_document::{
 
 use super::{FindQuery, find::ParsedFind, search::Search};
 use crate::{
-    engine::{evaluate::to_bytes, state::StoredDocument},
+    engine::state::{StoredDocument, to_bytes},
     instance::Index,
 };
 

@@ -10,11 +10,9 @@ use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::CollectionRecord;
 use sha2::{Digest, Sha256};
 
+use super::Integrity;
 use crate::{
-    engine::{
-        Cancel, Engine,
-        state::{CollectionReader, State, as_it_is},
-    },
+    engine::state::{Cancel, CollectionReader, State, as_it_is},
     error::StorageError,
     instance::{CollectionId, Key},
 };
@@ -41,7 +39,7 @@ pub struct CollectionHash {
     pub hash: [u8; 32],
 }
 
-impl Engine {
+impl Integrity {
     /// Hashes one or all collections of a database. Blocks until everything is read, or `cancel` is set.
     ///
     /// # Errors
@@ -52,7 +50,7 @@ impl Engine {
         collection: Option<&str>,
         cancel: &Cancel,
     ) -> Result<StateHash, StorageError> {
-        let state = self.state(database)?;
+        let state = self.databases.state(database)?;
         let last_write = state.get(Key::APPLIED)?.map(|bytes| state.instance.decode_applied(&bytes));
         let database_index = last_write.transpose()?.flatten().map_or(0, |id| id.index);
         let hashing = Hashing { state: &state, cancel };

@@ -1,16 +1,14 @@
 //! Lists databases, collections and indexes.
 
-use bson::{Binary, Document, doc, spec::BinarySubtype};
-use coffer_document::{Collation, DocumentError, decode_document, int_or_long};
+use bson::Document;
 use coffer_keyring::DatabaseId;
-use coffer_proto::internal::v1::{
-    ClosedDatabaseStats, CollectionOptions, CollectionRecord, TimeSeries, ValidationAction, ValidationLevel,
-};
+use coffer_proto::internal::v1::CollectionDefinition;
 
+use super::Catalogs;
 use crate::{
-    engine::{Engine, state::State},
+    engine::records::{CollectionSummary, collection_definition, collections_of, summary},
     error::StorageError,
-    instance::{CollectionId, DatabaseInstance, parse_view},
+    instance::CollectionId,
 };
 
 /// A database in a list.
@@ -26,26 +24,6 @@ pub struct DatabaseSummary {
     pub documents: u64,
     /// The size of its live files on this member.
     pub size_on_disk: u64,
-}
-
-/// A collection in a list.
-#[derive(Clone, Debug, PartialEq)]
-pub struct CollectionSummary {
-    /// Its name.
-    pub name: String,
-    /// The number of documents.
-    pub documents: u64,
-    /// Unchanged by a rename, and never reused by another collection of this or an earlier database.
-    pub uuid: Binary,
-    /// Its options.
-    pub options: CollectionOptions,
-}
-
-impl CollectionSummary {
-    /// Its `type` in `listCollections`.
-    pub fn type_name(&self) -> &'static str {
-        type_name(&self.options)
-    }
 }
 
 /// An index in a list.
@@ -68,21 +46,23 @@ pub struct BuildProgress {
     pub of: u64,
 }
 
-impl Engine {
+impl Catalogs {
     /// All databases except the admin database, sorted by name. Blocks.
     ///
     /// # Errors
     /// The disk fails, or the databases are closed.
     pub fn list_databases(&self) -> Result<Vec<DatabaseSummary>, StorageError> {
-        let names: Vec<_> = self.databases().names().map(|(name, id)| (name.to_owned(), id)).collect();
+        let names: Vec<_> = self.databases.map().names().map(|(name, id)| (name.to_owned(), id)).collect();
         let mut databases = Vec::with_capacity(names.len());
         for (name, id) in names {
             // Databases dropped in the meantime are omitted.
-            let Ok(slot) = self.databases().get(id) else { continue };
+            let Ok(slot) = self.databases.map().get(id) else { continue };
             let told = match slot.instance() {
                 // Don't open hundreds of databases for a list.
                 None => slot.note().closed_stats.unwrap_or_default(),
-                Some(instance) => summary(&instance, &collections_of(&self.published(instance.clone()))?),
+                Some(instance) => {
+                    summary(&instance, &collections_of(&self.databases.published(instance.clone()))?)
+                }
             };
             databases.push(DatabaseSummary {
                 id,
@@ -93,7 +73,7 @@ impl Engine {
             });
         }
         // During a shutdown, the list is empty although there are databases.
-        self.admin()?;
+        self.databases.admin()?;
         Ok(databases)
     }
 
@@ -102,7 +82,7 @@ impl Engine {
     /// # Errors
     /// The database does not exist, or the disk fails.
     pub fn list_collections(&self, database: DatabaseId) -> Result<Vec<CollectionSummary>, StorageError> {
-        collections_of(&self.state(database)?)
+        collections_of(&self.databases.state(database)?)
     }
 
     /// The indexes of a collection, `_id` first; `None` if the collection does not exist. Blocks.
@@ -114,7 +94,7 @@ impl Engine {
         database: DatabaseId,
         collection: &str,
     ) -> Result<Option<Vec<IndexSummary>>, StorageError> {
-        let state = self.state(database)?;
+        let state = self.databases.state(database)?;
         let Some(record) = state.collection(collection)? else { return Ok(None) };
         let catalog = state.catalog().collection(CollectionId(record.id));
         let of_id = catalog.id_index().map(|specification| IndexSummary { specification, progress: None });
@@ -134,132 +114,19 @@ impl Engine {
     /// # Errors
     /// The database does not exist, or the disk fails.
     pub fn has_collection(&self, database: DatabaseId, name: &str) -> Result<bool, StorageError> {
-        Ok(self.state(database)?.collection_or_view(name)?.is_some())
+        Ok(self.databases.state(database)?.collection_or_view(name)?.is_some())
     }
-}
 
-/// The list entry of an open database, with its `collections`.
-pub fn summary(instance: &DatabaseInstance, collections: &[CollectionSummary]) -> ClosedDatabaseStats {
-    ClosedDatabaseStats {
-        collections: collections.len() as u64,
-        documents: collections.iter().map(|collection| collection.documents).sum(),
-        size_on_disk: instance.size_on_disk(),
-        ..ClosedDatabaseStats::default()
-    }
-}
-
-/// The collections of an open database, sorted by name.
-///
-/// # Errors
-/// A record cannot be read.
-pub fn collections_of(state: &State) -> Result<Vec<CollectionSummary>, StorageError> {
-    let summary = |record: CollectionRecord| {
-        let id = CollectionId(record.id);
-        CollectionSummary {
-            name: record.name,
-            documents: record.documents,
-            uuid: uuid(state.instance.id(), id, &record.uuid),
-            options: state.catalog().collection(id).options.clone(),
-        }
-    };
-    Ok(state.collections()?.into_iter().filter(|record| is_listed(&record.name)).map(summary).collect())
-}
-
-/// Whether users see a collection, and its events.
-pub fn is_listed(name: &str) -> bool {
-    !name.starts_with(crate::RESTORED_BUCKETS_PREFIX)
-}
-
-/// Unless it was `restored`, it is derived from the two ids, which are never reused and the same on every member.
-pub fn uuid(database: DatabaseId, collection: CollectionId, restored: &[u8]) -> Binary {
-    if !restored.is_empty() {
-        return Binary { subtype: BinarySubtype::Uuid, bytes: restored.to_vec() };
-    }
-    let mut bytes = [0; 16];
-    // The log will not reach 2^48 entries; the version and the variant are between the two ids.
-    bytes[..6].copy_from_slice(&database.0.to_be_bytes()[2..]);
-    bytes[12..].copy_from_slice(&collection.0.to_be_bytes());
-    // MongoDB's tools only accept version 4.
-    let bytes = uuid::Builder::from_random_bytes(bytes).into_uuid().as_bytes().to_vec();
-    Binary { subtype: BinarySubtype::Uuid, bytes }
-}
-
-/// The options of a collection as `listCollections` and events show them.
-///
-/// # Errors
-/// None for stored options.
-pub fn options_document(options: &CollectionOptions) -> Result<Document, DocumentError> {
-    let mut shown = Document::new();
-    if let Some(view) = parse_view(options)? {
-        shown.extend(doc! { "viewOn": view.source, "pipeline": view.stages });
-    }
-    if let Some(name) = &options.clustered_index {
-        shown.insert("clusteredIndex", doc! { "v": 2, "key": { "_id": 1 }, "name": name, "unique": true });
-    }
-    if let Some(seconds) = options.expire_after_seconds {
-        shown.insert("expireAfterSeconds", i64::from(seconds));
-    }
-    if let Some(series) = &options.time_series {
-        shown.insert("timeseries", series_document(series));
-    }
-    if let Some(cap) = options.cap {
-        shown.extend(doc! { "capped": true, "size": int_or_long(cap.bytes.cast_signed()) });
-        shown.extend(
-            (cap.documents > 0).then(|| ("max".to_owned(), int_or_long(cap.documents.cast_signed()))),
-        );
-    }
-    if options.keeps_images {
-        shown.insert("changeStreamPreAndPostImages", doc! { "enabled": true });
-    }
-    if !options.validator.is_empty() {
-        shown.insert("validator", decode_document(&options.validator)?);
-    }
-    let (level, action) = (options.validation_level(), options.validation_action());
-    if !options.validator.is_empty() || (level, action) != Default::default() {
-        shown.extend(doc! { "validationLevel": level_name(level), "validationAction": action_name(action) });
-    }
-    if !options.collation.is_empty() {
-        let collation = Collation::parse(&decode_document(&options.collation)?)?;
-        shown.extend(
-            (!collation.is_simple()).then(|| ("collation".to_owned(), collation.to_document().into())),
-        );
-    }
-    Ok(shown)
-}
-
-fn series_document(series: &TimeSeries) -> Document {
-    let (mut shown, bucketing) =
-        (doc! { "timeField": &series.time_field }, series.bucketing.clone().unwrap_or_default());
-    if !series.meta_field.is_empty() {
-        shown.insert("metaField", &series.meta_field);
-    }
-    match bucketing.granularity.as_str() {
-        "" => shown.insert("bucketRoundingSeconds", bucketing.span_seconds),
-        granularity => shown.insert("granularity", granularity),
-    };
-    shown.insert("bucketMaxSpanSeconds", bucketing.span_seconds);
-    shown
-}
-
-pub fn type_name(options: &CollectionOptions) -> &'static str {
-    match (&options.view, &options.time_series) {
-        (Some(_), _) => "view",
-        (_, Some(_)) => "timeseries",
-        _ => "collection",
-    }
-}
-
-pub fn level_name(level: ValidationLevel) -> &'static str {
-    match level {
-        ValidationLevel::Strict => "strict",
-        ValidationLevel::Moderate => "moderate",
-        ValidationLevel::Off => "off",
-    }
-}
-
-pub fn action_name(action: ValidationAction) -> &'static str {
-    match action {
-        ValidationAction::Error => "error",
-        ValidationAction::Warn => "warn",
+    /// The current options and indexes of a collection, or that it does not exist, for a command that expects them.
+    /// Blocks.
+    ///
+    /// # Errors
+    /// The database does not exist, or the disk fails.
+    pub fn collection_definition(
+        &self,
+        database: DatabaseId,
+        name: &str,
+    ) -> Result<CollectionDefinition, StorageError> {
+        collection_definition(&self.databases.state(database)?, name)
     }
 }

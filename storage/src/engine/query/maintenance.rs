@@ -4,11 +4,8 @@ use coffer_document::IndexSpec;
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::{BuildIndex, EvictDocuments};
 
-use crate::{
-    engine::{Engine, state::State},
-    error::StorageError,
-    instance::CollectionId,
-};
+use super::Catalogs;
+use crate::{engine::records::overfull_collections, error::StorageError, instance::CollectionId};
 
 /// A TTL index.
 pub struct TtlIndex {
@@ -20,12 +17,12 @@ pub struct TtlIndex {
     pub spec: IndexSpec,
 }
 
-impl Engine {
+impl Catalogs {
     /// The next part of an index build as a proposal; `None` if there is none. A duplicate proposal is harmless,
     /// because each continues from the current position.
     pub fn next_build_stretch(&self) -> Option<BuildIndex> {
         // A closed database has nothing to build.
-        self.open_instances().iter().find_map(|instance| {
+        self.databases.open_instances().iter().find_map(|instance| {
             let catalog = instance.catalog();
             let (id, _) = catalog.iter().find(|(_, collection)| collection.oldest_build().is_some())?;
             Some(BuildIndex { database_id: instance.id().0, collection_id: id.0, ..BuildIndex::default() })
@@ -35,7 +32,7 @@ impl Engine {
     /// The proposal that starts to rebuild an index whose collation data is older than `version`, if there is one. A
     /// duplicate proposal is harmless. Closed databases have their turn when they are used again.
     pub fn next_rebuild(&self, version: u32) -> Option<BuildIndex> {
-        self.open_instances().iter().find_map(|instance| {
+        self.databases.open_instances().iter().find_map(|instance| {
             let catalog = instance.catalog();
             let mut idle = catalog.iter().filter(|(_, collection)| collection.oldest_build().is_none());
             idle.find_map(|(id, collection)| {
@@ -53,7 +50,7 @@ impl Engine {
 
     /// Whether the indexes of a build are still being built: `build` is the result of the command that created them.
     pub fn is_building(&self, database: DatabaseId, build: u64) -> bool {
-        let Ok(slot) = self.databases().get(database) else { return false };
+        let Ok(slot) = self.databases.map().get(database) else { return false };
         let Some(instance) = slot.instance() else { return false };
         let catalog = instance.catalog();
         let mut builds = catalog.iter().flat_map(|(_, collection)| &collection.indexes);
@@ -67,9 +64,9 @@ impl Engine {
     pub fn due_evictions(&self) -> Result<Vec<EvictDocuments>, StorageError> {
         let mut due = Vec::new();
         // A closed database has nothing to evict.
-        for instance in self.open_instances() {
+        for instance in self.databases.open_instances() {
             let database_id = instance.id().0;
-            let overfull = overfull_collections(&self.published(instance))?;
+            let overfull = overfull_collections(&self.databases.published(instance))?;
             due.extend(overfull.into_iter().map(|collection| EvictDocuments { database_id, collection }));
         }
         Ok(due)
@@ -82,8 +79,8 @@ impl Engine {
     pub fn ttl_indexes(&self) -> Result<Vec<TtlIndex>, StorageError> {
         let mut found = Vec::new();
         // Nothing expires in a closed database.
-        for instance in self.open_instances() {
-            let state = self.published(instance);
+        for instance in self.databases.open_instances() {
+            let state = self.databases.published(instance);
             let catalog = state.catalog();
             let expire = |id| catalog.collection(id).ttl_indexes().collect();
             // Most databases have none, and then needn't be searched for collection names.
@@ -101,16 +98,4 @@ impl Engine {
         }
         Ok(found)
     }
-}
-
-/// The names of the capped collections that have more to evict.
-///
-/// # Errors
-/// The disk fails.
-pub fn overfull_collections(state: &State) -> Result<Vec<String>, StorageError> {
-    if state.catalog().iter().all(|(_, collection)| collection.options.cap.is_none()) {
-        return Ok(Vec::new());
-    }
-    let records = state.collections()?.into_iter();
-    Ok(records.filter_map(|record| record.capped?.is_overfull.then_some(record.name)).collect())
 }

@@ -12,7 +12,6 @@ mod collated;
 mod collection_stats;
 mod cursor;
 mod database_stats;
-pub(super) mod definition;
 mod demand;
 mod distinct;
 mod duplicates;
@@ -24,31 +23,75 @@ mod find_rows;
 mod find_shape;
 mod hash;
 mod host_rows;
-pub(super) mod listing;
-pub(super) mod maintenance;
+mod listing;
+mod maintenance;
 mod pipeline_rows;
 mod read_host;
-pub(super) mod requested_sort;
 mod resumed_reader;
 mod sample;
 mod search;
 mod series;
 mod set_aside;
-pub(super) mod spill;
+mod spill;
 mod statistics;
 mod tailable;
 mod validate;
 mod views;
 
+use std::sync::Arc;
+
 pub use aggregate_query::AggregateQuery;
 pub use collection_stats::{CollectionStats, IndexStats};
 pub use cursor::Cursor;
 pub use database_stats::DatabaseStats;
-pub use explain::{Executed, Operation, Verbosity};
+pub use explain::{Operation, Verbosity};
 pub use find_query::FindQuery;
 pub use hash::{CollectionHash, StateHash};
-pub use listing::{BuildProgress, CollectionSummary, DatabaseSummary, IndexSummary, options_document};
+pub use listing::{BuildProgress, DatabaseSummary, IndexSummary};
 pub use maintenance::TtlIndex;
 pub use sample::Sample;
 pub use statistics::Observer;
 pub use tailable::TailableCursor;
+
+use self::spill::SpillFolder;
+use super::databases::Databases;
+
+/// Runs and explains finds, counts and pipelines.
+pub struct Queries {
+    databases: Arc<Databases>,
+    /// Temporary files for reads that exceed their memory.
+    spill: Arc<SpillFolder>,
+}
+
+/// Lists what the databases contain, and the background work that they need.
+pub struct Catalogs {
+    databases: Arc<Databases>,
+}
+
+impl Catalogs {
+    pub(super) fn new(databases: Arc<Databases>) -> Self {
+        Self { databases }
+    }
+}
+
+/// Measures and samples collections.
+pub struct Statistics {
+    databases: Arc<Databases>,
+}
+
+impl Statistics {
+    pub(super) fn new(databases: Arc<Databases>) -> Self {
+        Self { databases }
+    }
+}
+
+/// Checks collections against their indexes, and hashes them for a comparison of members.
+pub struct Integrity {
+    databases: Arc<Databases>,
+}
+
+impl Integrity {
+    pub(super) fn new(databases: Arc<Databases>) -> Self {
+        Self { databases }
+    }
+}

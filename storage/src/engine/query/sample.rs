@@ -6,7 +6,7 @@ use bson::Document;
 use coffer_document::{Collation, Direction, IndexSpec, KeyRange, Source, sequence_key, split_record_key};
 use coffer_keyring::DatabaseId;
 
-use crate::engine::Engine;
+use super::Statistics;
 use crate::engine::state::CollectionReader;
 use crate::error::StorageError;
 use crate::instance::CollectionId;
@@ -27,7 +27,7 @@ pub struct Sample {
     pub indexes: Vec<(IndexSpec, u64)>,
 }
 
-impl Engine {
+impl Statistics {
     /// About `count` documents, or fewer once they have `max_bytes`; `None` if there is no such collection. Blocks.
     ///
     /// # Errors
@@ -39,7 +39,7 @@ impl Engine {
         count: u64,
         max_bytes: usize,
     ) -> Result<Option<Sample>, StorageError> {
-        let state = self.state(database)?;
+        let state = self.databases.state(database)?;
         let Some(record) = state.collection_or_view(collection)? else { return Ok(None) };
         let catalog = state.catalog().collection(CollectionId(record.id));
         if catalog.view.is_some() {

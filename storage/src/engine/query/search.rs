@@ -16,11 +16,10 @@ use super::{
     resumed_reader::ResumedReader,
     series::{for_series, scan_copies},
 };
-use crate::engine::state::State;
+use crate::engine::state::{Cancel, State};
 use crate::{
-    engine::{
-        Cancel,
-        state::{CollectionReader, Effort, Progress, StoredDocument, Undecoded, scan_documents, scan_index},
+    engine::state::{
+        CollectionReader, Effort, Progress, StoredDocument, Undecoded, scan_documents, scan_index,
     },
     error::StorageError,
     instance::{CollectionId, Index, Key},

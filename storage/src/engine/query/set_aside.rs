@@ -3,15 +3,17 @@
 //! Invariant: rows keep their order, and an error its position among them.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use coffer_document::Temporary as _;
 
+use super::Queries;
 use super::cursor::{Batch, Cursor};
 use crate::{
     engine::{
-        Engine,
-        query::spill::{RecordReader, Spill, SpilledRecords},
+        databases::Databases,
+        query::spill::{RecordReader, Spill, SpillFolder, SpilledRecords},
     },
     error::StorageError,
 };
@@ -74,10 +76,19 @@ impl SetAside {
     }
 }
 
-impl Engine {
+impl Queries {
+    pub(in crate::engine) fn new(databases: Arc<Databases>) -> Self {
+        Self { spill: Arc::new(SpillFolder::new(databases.options())), databases }
+    }
+
+    /// Deletes the temporary files of an earlier process.
+    pub(in crate::engine) fn clear_spill(&self) -> Result<(), StorageError> {
+        self.spill.clear()
+    }
+
     /// Writes the rows that `cursor` keeps in memory to disk, if possible: `first`, which was already taken from it,
     /// and rows of a sort or a group. Without disk space, they stay in memory. Blocks.
-    pub fn set_aside(&self, cursor: &mut Cursor, first: Option<Bytes>) {
+    pub fn spill(&self, cursor: &mut Cursor, first: Option<Bytes>) {
         let spill = Spill::new(&self.spill);
         if let Some(first) = first {
             let mut row = Some(Ok(first));

@@ -4,8 +4,8 @@ use bson::{Bson, DateTime, Document, doc};
 use coffer_document::DocumentError;
 
 use super::collection_stats::{CollectionStats, IndexStats, collection_stats};
-use crate::engine::state::State;
-use crate::{engine::Cancel, error::StorageError};
+use crate::engine::state::{Cancel, State};
+use crate::error::StorageError;
 
 /// What only the member around the engine knows.
 pub trait Observer: Send + Sync {

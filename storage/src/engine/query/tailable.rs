@@ -10,10 +10,9 @@ use coffer_proto::internal::v1::CollectionRecord;
 use super::{FindQuery, find::ParsedFind};
 use crate::{
     engine::{
-        Engine,
-        evaluate::to_bytes,
-        state::State,
-        streams::{Batch, Position, Tail, Wanted, Watched, Watcher},
+        records::Position,
+        state::{State, to_bytes},
+        streams::{Batch, Streams, Tail, Wanted, Watched, Watcher},
     },
     error::StorageError,
     instance::{CollectionId, Key},
@@ -37,8 +36,12 @@ impl TailableCursor {
     ///
     /// # Errors
     /// The collection is not capped, or the query is invalid or sorts; the database does not exist, or the disk fails.
-    pub fn open(engine: &Engine, database: &str, mut query: FindQuery) -> Result<Option<Self>, StorageError> {
-        let (state, find) = (query.start(engine)?, ParsedFind::new(&query)?);
+    pub fn open(
+        streams: &Streams,
+        database: &str,
+        mut query: FindQuery,
+    ) -> Result<Option<Self>, StorageError> {
+        let (state, find) = (query.start(streams.databases())?, ParsedFind::new(&query)?);
         let runs_forward = |sort: &bson::Document| {
             sort.iter().all(|(name, order)| name == "$natural" && !order.to_string().starts_with('-'))
         };
@@ -64,7 +67,7 @@ impl TailableCursor {
             after: Vec::new(),
             skip: query.skip,
             left: if query.limit == 0 { u64::MAX } else { query.limit },
-            watcher: Watcher::new(engine, &watched, Position::default()),
+            watcher: Watcher::new(streams, &watched, Position::default()),
         }))
     }
 
@@ -120,15 +123,16 @@ impl Tail for TailableCursor {
         &mut self.watcher
     }
 
-    fn next_batch(&mut self, engine: &Engine, wanted: &Wanted<'_>) -> Result<Vec<Bytes>, StorageError> {
+    fn next_batch(&mut self, streams: &Streams, wanted: &Wanted<'_>) -> Result<Vec<Bytes>, StorageError> {
         let mut batch = Batch::new(wanted);
-        let filled = match engine.state(self.database).and_then(|state| self.fill(&state, &mut batch)) {
-            Err(StorageError::DatabaseNotFound(_)) if !engine.is_closed() => {
-                // Unless a snapshot has replaced it just now.
-                engine.database_name(self.database).map(drop).ok_or_else(|| gone().into())
-            }
-            filled => filled,
-        };
+        let filled =
+            match streams.databases().state(self.database).and_then(|state| self.fill(&state, &mut batch)) {
+                Err(StorageError::DatabaseNotFound(_)) if !streams.databases().is_closed() => {
+                    // Unless a snapshot has replaced it just now.
+                    streams.databases().name(self.database).map(drop).ok_or_else(|| gone().into())
+                }
+                filled => filled,
+            };
         batch.finish(filled)
     }
 

@@ -10,12 +10,10 @@ use coffer_document::{
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::CollectionRecord;
 
-use crate::engine::state::State;
+use super::Integrity;
+use crate::engine::state::{Cancel, State};
 use crate::{
-    engine::{
-        Cancel, Engine,
-        state::{CollectionReader, as_it_is},
-    },
+    engine::state::{CollectionReader, as_it_is},
     error::StorageError,
     instance::{CollectionId, Index, Key, Validator},
 };
@@ -25,7 +23,7 @@ const NAMED: usize = 100;
 
 const WRONG_IDS: &str = "the index '_id_' is inconsistent with the documents: replace this member under a new id with an empty directory";
 
-impl Engine {
+impl Integrity {
     /// Checks that the documents and all indexes of a collection are consistent, as MongoDB's `validate`. `None` if the
     /// collection does not exist. Blocks, for a long time if the collection is large; writes continue.
     ///
@@ -37,7 +35,7 @@ impl Engine {
         collection: &str,
         cancel: &Cancel,
     ) -> Result<Option<Document>, StorageError> {
-        let database = self.state(database)?;
+        let database = self.databases.state(database)?;
         let Some(record) = database.collection(collection)? else { return Ok(None) };
         Validation::run(&database, &record, cancel).map(Some)
     }

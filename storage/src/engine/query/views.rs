@@ -6,18 +6,21 @@ use bson::{Bson, Document, doc};
 use coffer_document::{DistinctValues, DocumentError, Execution, Hint, Pipeline, Variables, Views};
 
 use super::{
-    AggregateQuery, FindQuery,
+    AggregateQuery, FindQuery, Queries,
     aggregate::execute,
     cursor::Rows,
     find::{ParsedFind, sorting_stages},
     find_shape::FindShape,
-    listing::{collections_of, options_document},
     pipeline_rows::PipelineRows,
     read_host::ReadHost,
     search::Reader,
 };
 use crate::{
-    engine::{Engine, state::State},
+    engine::{
+        databases::Databases,
+        records::{collections_of, options_document},
+        state::State,
+    },
     error::StorageError,
 };
 
@@ -26,7 +29,7 @@ pub(super) const DEFINITIONS: &str = "system.views";
 
 impl AggregateQuery {
     /// Makes it read the collection behind a view, and lets its stages join views.
-    pub(super) fn resolve_views(&mut self, engine: &Engine, state: &State) -> Result<(), StorageError> {
+    pub(super) fn resolve_views(&mut self, databases: &Databases, state: &State) -> Result<(), StorageError> {
         if !state.catalog().has_views() {
             return Ok(());
         }
@@ -36,7 +39,7 @@ impl AggregateQuery {
         views.check_not_bypassed()?;
         if name == DEFINITIONS {
             self.collection = None;
-            self.pipeline.insert(0, doc! { "$documents": { "$literal": definitions(engine, state)? } });
+            self.pipeline.insert(0, doc! { "$documents": { "$literal": definitions(databases, state)? } });
         } else if let Some(view) = views.get(&name)
             && self.pipeline.first().is_none_or(|stage| !stage.contains_key("$collStats"))
         {
@@ -48,8 +51,8 @@ impl AggregateQuery {
     }
 }
 
-fn definitions(engine: &Engine, state: &State) -> Result<Vec<Document>, StorageError> {
-    let database = engine.database_name(state.instance.id()).unwrap_or_default();
+fn definitions(databases: &Databases, state: &State) -> Result<Vec<Document>, StorageError> {
+    let database = databases.name(state.instance.id()).unwrap_or_default();
     let views = collections_of(state)?.into_iter().filter(|collection| collection.options.view.is_some());
     views
         .map(|view| {
@@ -65,7 +68,7 @@ impl FindQuery {
     /// The same read as a pipeline without the projection, if it is one of a view.
     pub(super) fn on_view(
         &self,
-        engine: &Engine,
+        databases: &Databases,
         state: &State,
     ) -> Result<Option<AggregateQuery>, StorageError> {
         if !state.catalog().has_views()
@@ -87,7 +90,7 @@ impl FindQuery {
             cancel: self.cancel.clone(),
             ..AggregateQuery::new(self.database, &self.collection, stages)
         };
-        query.resolve_views(engine, state)?;
+        query.resolve_views(databases, state)?;
         Ok(Some(query))
     }
 }
@@ -99,7 +102,7 @@ pub(super) fn unsupported_option() -> DocumentError {
 }
 
 /// The result of [`FindQuery::on_view`], with its state.
-pub(super) struct ViewRead<'e>(pub &'e Engine, pub State, pub AggregateQuery);
+pub(super) struct ViewRead<'q>(pub &'q Queries, pub State, pub AggregateQuery);
 
 impl ViewRead<'_> {
     pub(super) fn find(self, query: &FindQuery) -> Result<Rows, StorageError> {
@@ -121,14 +124,14 @@ impl ViewRead<'_> {
     }
 
     fn run(self, last_stage: Option<Document>) -> Result<Execution<ReadHost>, StorageError> {
-        let Self(engine, state, mut query) = self;
+        let Self(queries, state, mut query) = self;
         query.pipeline.extend(last_stage);
-        let host = engine.host(state, &query, &Reader { cancel: query.cancel.clone(), ..Reader::default() });
+        let host = queries.host(state, &query, &Reader { cancel: query.cancel.clone(), ..Reader::default() });
         execute(
             &Pipeline::parse(&query.pipeline, &query.variables)?,
             &query,
             host,
-            engine.execution_options(query.allow_disk_use),
+            queries.execution_options(query.allow_disk_use),
         )
     }
 }

@@ -16,13 +16,13 @@ use super::{Pending, Sequencer, Step, draft::note_replaced, stop_on_fault};
 use crate::{
     contain_panic,
     engine::{
-        ADMIN, Engine,
         apply::to_section,
         evaluate::{check_unchanged, rebase},
+        records::{ADMIN, commit_record},
         state::{Changes, State},
         transaction::{
-            Part, Transaction, Written, commit_record, in_database, lost_database, too_large, unknown_writes,
-            write_conflict,
+            Part, Transaction, TransactionManager, Written, in_database, lost_database, too_large,
+            unknown_writes, write_conflict,
         },
     },
     error::StorageError,
@@ -46,18 +46,26 @@ impl Commit {
     ///
     /// # Errors
     /// `WriteConflict`, or it is too large; otherwise as [`Sequencer::sequence`].
-    pub fn sequence(&self, engine: &Engine, sequencers: &mut [&mut Sequencer]) -> Result<Step, StorageError> {
+    pub fn sequence(
+        &self,
+        manager: &TransactionManager,
+        sequencers: &mut [&mut Sequencer],
+    ) -> Result<Step, StorageError> {
         assert!(sequencers.iter().map(|sequencer| &sequencer.database).eq(self.transaction.parts.keys()));
         if sequencers.iter().any(|sequencer| sequencer.term != self.term) {
             return Ok(Step::TermEnded);
         }
-        stop_on_fault(engine, self.propose(engine, sequencers).map_err(lost_database))
+        stop_on_fault(manager, self.propose(manager, sequencers).map_err(lost_database))
     }
 
-    fn propose(&self, engine: &Engine, sequencers: &mut [&mut Sequencer]) -> Result<Step, StorageError> {
+    fn propose(
+        &self,
+        manager: &TransactionManager,
+        sequencers: &mut [&mut Sequencer],
+    ) -> Result<Step, StorageError> {
         let (mut effects, mut read) = (BTreeMap::new(), Vec::new());
         for (sequencer, (&id, part)) in sequencers.iter().zip(&self.transaction.parts) {
-            let newest = engine.state(id)?.with_overlay(sequencer.overlay.clone());
+            let newest = manager.databases().state(id)?.with_overlay(sequencer.overlay.clone());
             if let Some(reads) = &part.reads {
                 check_collections(part, &newest)?;
                 let ranges = reads.ranges().into_iter();
@@ -70,7 +78,7 @@ impl Commit {
                 effects.insert(id, (Arc::new(changes??), newest));
             }
         }
-        let (entry, mut link) = (self.entry(engine, &effects)?, Link::new());
+        let (entry, mut link) = (self.entry(manager, &effects)?, Link::new());
         let writes = effects.iter().map(|(&database, (changes, state))| Written {
             database,
             changes,
@@ -95,7 +103,7 @@ impl Commit {
 
     fn entry(
         &self,
-        engine: &Engine,
+        manager: &TransactionManager,
         effects: &BTreeMap<DatabaseId, (Arc<Changes>, State)>,
     ) -> Result<Command, StorageError> {
         let mut sections = Vec::with_capacity(effects.len() + 1);
@@ -113,7 +121,7 @@ impl Commit {
         let id = self.command.retry.as_ref().expect("a transaction has a session");
         sections.push(to_section(
             ADMIN,
-            &commit_record(&engine.state(ADMIN)?, id, time_ms)?,
+            &commit_record(&manager.databases().state(ADMIN)?, id, time_ms)?,
             &BTreeMap::new(),
             None,
         ));

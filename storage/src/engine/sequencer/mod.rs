@@ -29,16 +29,17 @@ pub use self::{
     search::{Search, window_of},
 };
 use super::{
-    ADMIN, Engine, SHORT_BYTES,
+    SHORT_BYTES,
     apply::databases_of,
     cost_of_byte,
     evaluate::{Effect, Evaluator, Leading, evaluate},
     state::{Changes, State},
-    transaction::{Holder, Queued},
+    transaction::{Holder, Queued, TransactionManager},
 };
 use crate::meter::Meter;
 use crate::{
     contain_panic,
+    engine::records::ADMIN,
     error::StorageError,
     raft_types::{Chain, EFFECTS_FEATURE, Link, Position, Proposal},
 };
@@ -119,9 +120,10 @@ pub fn database_of(command: &Command) -> Option<DatabaseId> {
 }
 
 /// Whether requests can be evaluated without a blocking thread.
-pub fn are_short<'a>(engine: &Engine, requests: impl Iterator<Item = &'a Request>) -> bool {
+pub fn are_short<'a>(manager: &TransactionManager, requests: impl Iterator<Item = &'a Request>) -> bool {
     let evaluated = requests.filter(|request| request.is_evaluated()).flat_map(|request| &request.commands);
-    let mut costs = evaluated.map(|command| Some(command.encoded_len() * cost_of_byte(engine, command)?));
+    let mut costs =
+        evaluated.map(|command| Some(command.encoded_len() * cost_of_byte(manager.databases(), command)?));
     costs.try_fold(SHORT_BYTES, |left, cost| left.checked_sub(cost?)).is_some()
 }
 
@@ -164,12 +166,12 @@ impl Sequencer {
     }
 
     /// Whether `request` has to wait until a barrier is applied or refused.
-    pub fn is_blocked(&mut self, engine: &Engine, request: &Request) -> bool {
-        self.is_blocked_in(engine, request.term) && request.is_evaluated()
+    pub fn is_blocked(&mut self, manager: &TransactionManager, request: &Request) -> bool {
+        self.is_blocked_in(manager, request.term) && request.is_evaluated()
     }
 
     /// Whether an evaluation in `term` has to.
-    pub fn is_blocked_in(&mut self, engine: &Engine, term: u64) -> bool {
+    pub fn is_blocked_in(&mut self, manager: &TransactionManager, term: u64) -> bool {
         if term > self.term {
             let ended = std::mem::replace(self, Self { term, ..Self::new(self.database) });
             // Planted: effects that another leader has discarded or overwritten are still read.
@@ -177,7 +179,7 @@ impl Sequencer {
                 self.overlay = ended.overlay;
             }
         }
-        self.forget_settled(engine);
+        self.forget_settled(manager);
         term == self.term && self.pending.back().is_some_and(|last| last.changes.is_none())
     }
 
@@ -185,7 +187,11 @@ impl Sequencer {
     ///
     /// # Errors
     /// `Panicked`; `Cancelled` if the time of the request that this thread works for is over. After other errors the member stops, so that one with a working disk leads.
-    pub fn sequence(&mut self, engine: &Engine, request: &Request) -> Result<Step, StorageError> {
+    pub fn sequence(
+        &mut self,
+        manager: &TransactionManager,
+        request: &Request,
+    ) -> Result<Step, StorageError> {
         if request.term != self.term
             || request.continuation.basis().as_ref().is_some_and(|basis| self.has_lost(basis))
         {
@@ -193,25 +199,25 @@ impl Sequencer {
         }
         // Each member destroys keys of its own, so a drop stays a command.
         if !request.is_evaluated() || matches!(request.commands[0].action, Some(Action::DropDatabase(_))) {
-            return Ok(self.unevaluated(engine, request));
+            return Ok(self.unevaluated(manager, request));
         }
-        let step = engine.state(self.database).and_then(|state| {
+        let step = manager.databases().state(self.database).and_then(|state| {
             let mut state = state.with_overlay(self.overlay.take());
-            let step = request.meter.clone().during(|| self.evaluate(engine, &mut state, request));
+            let step = request.meter.clone().during(|| self.evaluate(manager, &mut state, request));
             self.overlay = state.into_overlay();
             step
         });
         match step {
             // The answer must come from the log, as any other.
-            Err(StorageError::DatabaseNotFound(_)) => Ok(self.unevaluated(engine, request)),
-            step => stop_on_fault(engine, step),
+            Err(StorageError::DatabaseNotFound(_)) => Ok(self.unevaluated(manager, request)),
+            step => stop_on_fault(manager, step),
         }
     }
 
     /// Adds to the overlay of `state` exactly what it proposes.
     fn evaluate(
         &mut self,
-        engine: &Engine,
+        manager: &TransactionManager,
         state: &mut State,
         request: &Request,
     ) -> Result<Step, StorageError> {
@@ -220,7 +226,8 @@ impl Sequencer {
             Grouping::Pipelined => (Evaluator::Leader, Leading::default()),
             Grouping::Alone | Grouping::Shared { .. } => {
                 // Planted: a write that has waited sets a date before those of the writes ahead of it.
-                let current_ms = (!planted!(UnorderedLogTimes)).then(|| engine.log.wall_clock().now_ms());
+                let current_ms =
+                    (!planted!(UnorderedLogTimes)).then(|| manager.databases().log().wall_clock().now_ms());
                 (Evaluator::Sequencer, Leading { current_ms, worklist: Some(continuation.worklist()) })
             }
         };
@@ -242,7 +249,7 @@ impl Sequencer {
                     }
                     // A deadline must not leave the overlay half changed.
                     _ => coffer_memory::exempt(|| {
-                        draft.add(state, command, effect, (&engine.conflicts, request.turn.as_ref()))
+                        draft.add(state, command, effect, (manager.conflicts(), request.turn.as_ref()))
                     }),
                 }
             });
@@ -262,7 +269,7 @@ impl Sequencer {
                     return Ok(Step::Search(Box::new(Search::new(state.clone(), request, after))));
                 }
                 Ok(Added::Unfinished(_) | Added::LeftToMembers) => {
-                    return Ok(self.unevaluated(engine, request));
+                    return Ok(self.unevaluated(manager, request));
                 }
                 Err(error) => return Err(error),
             }
@@ -282,12 +289,12 @@ impl Sequencer {
     }
 
     /// Leaves the evaluation to the members.
-    fn unevaluated(&mut self, engine: &Engine, request: &Request) -> Step {
+    fn unevaluated(&mut self, manager: &TransactionManager, request: &Request) -> Step {
         match request.grouping {
             Grouping::Shared { .. } => Step::Unshared,
             Grouping::Alone | Grouping::Pipelined => {
                 let link = Link::new();
-                engine.conflicts.admit_unknown(self.database, link.position());
+                manager.conflicts().admit_unknown(self.database, link.position());
                 Step::Propose(self.propose(&request.commands[0], link, None), Vec::new())
             }
         }
@@ -300,8 +307,8 @@ impl Sequencer {
     }
 
     /// Forgets the proposals that are applied, or will never be. States that are taken later contain the former.
-    fn forget_settled(&mut self, engine: &Engine) {
-        let (applied, before) = (engine.published_index(), self.pending.len());
+    fn forget_settled(&mut self, manager: &TransactionManager) {
+        let (applied, before) = (manager.databases().published_index(), self.pending.len());
         if self.chain.is_broken() {
             self.pending.retain(|pending| pending.position.index().is_some());
             self.chain = Chain::default();
@@ -312,7 +319,7 @@ impl Sequencer {
             .is_some()
         {}
         if self.pending.len() < before || before == 0 {
-            engine.conflicts.forget_settled(applied);
+            manager.conflicts().forget_settled(applied);
         }
         if self.pending.len() < before {
             self.overlay = None;
@@ -324,12 +331,15 @@ impl Sequencer {
 }
 
 /// Stops the member after an error that is neither the request's nor a panic, so that one with a working disk leads.
-fn stop_on_fault(engine: &Engine, step: Result<Step, StorageError>) -> Result<Step, StorageError> {
+fn stop_on_fault(
+    manager: &TransactionManager,
+    step: Result<Step, StorageError>,
+) -> Result<Step, StorageError> {
     if let Err(error) = &step
         && !matches!(error, StorageError::Panicked | StorageError::Cancelled | StorageError::Document(_))
-        && !engine.is_closed()
+        && !manager.databases().is_closed()
     {
-        engine.log.fail(&format!("evaluate a write: {error}"));
+        manager.databases().log().fail(&format!("evaluate a write: {error}"));
     }
     step
 }

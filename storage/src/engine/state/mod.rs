@@ -14,14 +14,15 @@ mod planning;
 mod presence;
 mod progress;
 mod read_set;
+mod requested_sort;
 mod scan;
 mod seek;
-mod snapshot;
 mod stored_document;
 mod stored_keys;
 
 use std::{ops::Range, sync::Arc};
 
+use bson::Document;
 use bytes::Bytes;
 use coffer_document::{Direction, DocumentError, View};
 use coffer_keyring::DatabaseId;
@@ -38,8 +39,8 @@ pub use self::{
     planning::{Effort, Undecoded},
     progress::Progress,
     read_set::ReadSet,
+    requested_sort::read_sort,
     scan::KeyScan,
-    snapshot::{ReadSnapshot, ReadSnapshots, SNAPSHOT_TOO_OLD},
     stored_document::StoredDocument,
 };
 pub use crate::instance::Changes;
@@ -90,6 +91,11 @@ impl State {
     pub(crate) fn written(instance: Arc<DatabaseInstance>) -> Self {
         let version = instance.written();
         Self::new(instance, version, 0)
+    }
+
+    /// The same as the state after the entry `index`, because no entry between them has changed it.
+    pub(super) fn at(self, index: u64) -> Self {
+        Self { index, ..self }
     }
 
     /// The same with the changes that [`State::into_overlay`] has returned.
@@ -317,4 +323,11 @@ pub fn is_a_view() -> DocumentError {
     DocumentError::command_not_supported_on_view(
         "the namespace is a view, not a collection: use the collection that it reads",
     )
+}
+
+/// Encodes a document created here.
+pub fn to_bytes(document: &Document) -> Result<Vec<u8>, DocumentError> {
+    document
+        .to_vec()
+        .map_err(|_| DocumentError::bad_value("the resulting document cannot be encoded as BSON"))
 }

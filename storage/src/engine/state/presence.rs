@@ -68,7 +68,7 @@ mod tests {
         let mut node = TestNode::open(dir.path(), 1);
         let id = node.run(create_database("d")).database_id;
         node.run(insert(id, "c", &Vec::from_iter((0..100).map(|id| doc! {"_id": id}))));
-        let mut state = node.engine.state(DatabaseId(id)).unwrap();
+        let mut state = node.engine.databases().state(DatabaseId(id)).unwrap();
         let stored = state.with_prefix(Key::DOCUMENTS).map(|item| item.unwrap().0);
         let all = Vec::from_iter(stored.flat_map(|key| [key.clone(), [key, vec![0]].concat()]));
         assert_eq!(all.len(), 200);

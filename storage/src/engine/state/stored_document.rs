@@ -6,7 +6,8 @@ use bson::{Document, doc};
 use bytes::Bytes;
 use coffer_document::{DocumentError, FieldReader, Lent, Metadata, Stored, decode_stored};
 
-use crate::{engine::evaluate::to_bytes, error::StorageError, instance::DatabaseInstance};
+use super::to_bytes;
+use crate::{error::StorageError, instance::DatabaseInstance};
 
 /// An encoded document that is decoded on demand, or one from a covered index.
 #[derive(Default)]

@@ -182,12 +182,12 @@ mod tests {
         let mut node = TestNode::open(dir.path(), 1);
         let id = node.run(create_database("d")).database_id;
         node.run(insert(id, "c", &Vec::from_iter((0..200).map(|id| doc! {"_id": id}))));
-        let full = node.engine.state(DatabaseId(id)).unwrap();
+        let full = node.engine.databases().state(DatabaseId(id)).unwrap();
         let stored = full.with_prefix(Key::DOCUMENTS).map(|item| item.unwrap().0);
         let all = Vec::from_iter(stored.flat_map(|key| [key.clone(), [key, vec![0]].concat()]));
         let deleted = Vec::from_iter((0..200).filter(|id| id % 9 == 0 || id % 50 > 40));
         node.run(Action::Delete(delete(id, "c", doc! {"_id": {"$in": deleted}})));
-        let mut state = node.engine.state(DatabaseId(id)).unwrap();
+        let mut state = node.engine.databases().state(DatabaseId(id)).unwrap();
         let mut changes = Changes::default();
         all.iter().step_by(13).for_each(|key| changes.delete(key.clone()));
         all.iter().step_by(17).for_each(|key| changes.put(key.clone(), "new"));

@@ -9,7 +9,7 @@ use coffer_keyring::planted;
 use coffer_proto::internal::v1::EventKind;
 
 use super::{
-    Batch, FATAL_ERROR, Namespaces, Position, Shape, Start, Tail, Wanted, Watched, Watcher,
+    Batch, FATAL_ERROR, Namespaces, Position, Shape, Start, Streams, Tail, Wanted, Watched, Watcher,
     database_filter::DatabaseFilter,
     merge::{Covered, Found},
     required::RequiredImages,
@@ -17,12 +17,7 @@ use super::{
     split::{MAX_SENT_BYTES, split, too_large},
     token::Tokens,
 };
-use crate::{
-    cluster_time,
-    engine::{ADMIN, Engine},
-    error::StorageError,
-    raft_types::OWN_TOKENS_FEATURE,
-};
+use crate::{cluster_time, engine::records::ADMIN, error::StorageError, raft_types::OWN_TOKENS_FEATURE};
 
 /// What a client asks for.
 pub struct StreamRequest {
@@ -68,7 +63,11 @@ impl ChangeStream {
     ///
     /// # Errors
     /// The pipeline or the token is refused; `ChangeStreamHistoryLost`; as [`Tail::next_batch`].
-    pub fn open(engine: &Engine, request: StreamRequest, visible: &Namespaces) -> Result<Self, StorageError> {
+    pub fn open(
+        streams: &Streams,
+        request: StreamRequest,
+        visible: &Namespaces,
+    ) -> Result<Self, StorageError> {
         let StreamRequest { watched, start, shape, pipeline: stages, variables, splits, cluster } = request;
         let (pipeline, tokens) = (EventPipeline::parse(&stages, &variables)?, Tokens(cluster));
         let required = RequiredImages::new(shape, &stages, &variables)?;
@@ -76,8 +75,10 @@ impl ChangeStream {
         let databases =
             Arc::new(DatabaseFilter::new(if watched == Watched::Set { &stages } else { &[] }, &variables));
         let is_wanted = |name: &str| visible.touches(name) && !databases.excludes(name);
-        let covered = || Covered::new(engine, &watched, &is_wanted, 0..=engine.published_index());
-        let mut position = start.position(engine, tokens, covered)?;
+        let covered = || {
+            Covered::new(&streams.databases, &watched, &is_wanted, 0..=streams.databases.published_index())
+        };
+        let mut position = start.position(streams, tokens, covered)?;
         let is_at_event =
             matches!(start, Start::ResumeAfter(_) | Start::After(_)) && position.number < u32::MAX;
         let unchecked_token = (is_at_event && watched != Watched::Set).then_some(position);
@@ -90,7 +91,7 @@ impl ChangeStream {
                 position.part = 0;
             }
         }
-        let (watcher, not_before_ms) = (Watcher::new(engine, &watched, position), start.wall_ms());
+        let (watcher, not_before_ms) = (Watcher::new(streams, &watched, position), start.wall_ms());
         let started_at = if let Start::At(time) = start { cluster_time::to_index(time) } else { None };
         let mut stream = Self {
             watched,
@@ -107,18 +108,21 @@ impl ChangeStream {
             passed_over: None,
             is_invalidated: false,
         };
-        stream.check_token(engine)?;
+        stream.check_token(streams)?;
         Ok(stream)
     }
 
     /// Refuses the token of an event that this stream doesn't have: its client would miss all that came before it.
-    fn check_token(&mut self, engine: &Engine) -> Result<(), StorageError> {
-        let Some(token) = self.unchecked_token.filter(|token| token.index <= engine.published_index()) else {
+    fn check_token(&mut self, streams: &Streams) -> Result<(), StorageError> {
+        let Some(token) =
+            self.unchecked_token.filter(|token| token.index <= streams.databases.published_index())
+        else {
             return Ok(());
         };
         // Earlier versions have handed out such tokens for the end of a batch.
-        if engine.was_in_force(OWN_TOKENS_FEATURE, token.index)?
-            && Covered::new(engine, &self.watched, &|_| true, token.index..=token.index)?.lacks(token)?
+        if streams.system.was_in_force(OWN_TOKENS_FEATURE, token.index)?
+            && Covered::new(&streams.databases, &self.watched, &|_| true, token.index..=token.index)?
+                .lacks(token)?
         {
             let message = "cannot resume stream; the resume token was not found: it is from an event of another \
                  collection or database, so watch what the stream of that token has watched";
@@ -138,18 +142,22 @@ impl ChangeStream {
 
     fn fill(
         &mut self,
-        engine: &Engine,
+        streams: &Streams,
         wanted: &Wanted<'_>,
         batch: &mut Batch<'_>,
     ) -> Result<(), StorageError> {
-        self.check_token(engine)?;
+        self.check_token(streams)?;
         let (watched, databases) = (self.watched.clone(), self.databases.clone());
         let is_wanted = |name: &str| wanted.visible.touches(name) && !databases.excludes(name);
-        let covered =
-            Covered::new(engine, &watched, &is_wanted, self.watcher.position.index..=wanted.through)?;
+        let covered = Covered::new(
+            &streams.databases,
+            &watched,
+            &is_wanted,
+            self.watcher.position.index..=wanted.through,
+        )?;
         let mut events = covered.merge(&self.watcher)?;
         while let Some(found) = events.next_event()? {
-            if batch.is_complete() || !self.pass(engine, &found, wanted.visible, batch)? {
+            if batch.is_complete() || !self.pass(streams, &found, wanted.visible, batch)? {
                 return Ok(());
             }
         }
@@ -160,7 +168,7 @@ impl ChangeStream {
     /// Adds what the stream shows of an event. Returns whether the next one can follow.
     fn pass(
         &mut self,
-        engine: &Engine,
+        streams: &Streams,
         found: &Found,
         visible: &Namespaces,
         batch: &mut Batch<'_>,
@@ -169,7 +177,7 @@ impl ChangeStream {
         let is_own = self.not_before_ms.is_none() && self.covers(found) && is_visible(found, visible);
         if found.position > self.watcher.position {
             if is_own && self.shape.includes(found.event.kind(), found.event.is_of_view) {
-                let shown = self.shape.show(engine, found, &self.tokens.of(found.position))?;
+                let shown = self.shape.show(&streams.databases, found, &self.tokens.of(found.position))?;
                 self.required.check(&shown)?;
                 if !self.deliver(shown, found.position, batch)? {
                     return Ok(false);
@@ -270,11 +278,11 @@ impl Tail for ChangeStream {
         &mut self.watcher
     }
 
-    fn next_batch(&mut self, engine: &Engine, wanted: &Wanted<'_>) -> Result<Vec<Bytes>, StorageError> {
+    fn next_batch(&mut self, streams: &Streams, wanted: &Wanted<'_>) -> Result<Vec<Bytes>, StorageError> {
         let mut batch = Batch::new(wanted);
-        let filled = match self.fill(engine, wanted, &mut batch) {
+        let filled = match self.fill(streams, wanted, &mut batch) {
             // The next try finds the drop, or the databases of the snapshot.
-            Err(StorageError::DatabaseNotFound(_)) if !engine.is_closed() => Ok(()),
+            Err(StorageError::DatabaseNotFound(_)) if !streams.databases.is_closed() => Ok(()),
             filled => filled,
         };
         batch.finish(filled)

@@ -6,13 +6,13 @@ use bytes::Bytes;
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::{CollectionRecord, Event, EventKind, LastChange};
 
-use super::{
-    Position, Watched, Watcher, history_lost,
-    log::{EventLog, Records},
-    shared,
-};
+use super::{Position, Watched, Watcher, history_lost};
 use crate::{
-    engine::{ADMIN, Engine, state::State},
+    engine::{
+        databases::Databases,
+        records::{ADMIN, EventLog, Records, shared},
+        state::State,
+    },
     error::StorageError,
 };
 
@@ -68,29 +68,29 @@ impl<'a> Covered<'a> {
     /// # Errors
     /// `DatabaseNotFound` if one is dropped or replaced just now; the disk fails.
     pub fn new(
-        engine: &Engine,
+        databases: &Databases,
         watched: &'a Watched,
         is_wanted: &'a dyn Fn(&str) -> bool,
         entries: RangeInclusive<u64>,
     ) -> Result<Self, StorageError> {
         let (from, through) = entries.into_inner();
         let names: Vec<(Arc<str>, DatabaseId)> = match watched.database() {
-            Some(name) => engine.database_id(name).map(|id| (name.into(), id)).into_iter().collect(),
-            None => engine.databases().names().map(|(name, id)| (name.into(), id)).collect(),
+            Some(name) => databases.id(name).map(|id| (name.into(), id)).into_iter().collect(),
+            None => databases.map().names().map(|(name, id)| (name.into(), id)).collect(),
         };
         // Its id is the index of its creation: no other has had its name since.
         let is_older = watched.database().is_some() && names.first().is_some_and(|(_, id)| id.0 <= from);
-        let mut databases = Vec::new();
+        let mut states = Vec::new();
         for (name, id) in names {
-            let slot = engine.databases().get(id)?;
+            let slot = databases.map().get(id)?;
             let writes_end = slot.instance().map_or_else(|| slot.note().writes_end, |open| open.writes_end());
             if writes_end > from && is_wanted(&name) {
-                databases.push((name, engine.state(id)?));
+                states.push((name, databases.state(id)?));
             }
         }
         // Last, and as it is written: a name goes after the record of its drop, but before that is published.
-        let admin = if is_older { None } else { Some(State::written(engine.admin()?)) };
-        Ok(Self { through, databases, admin, watched, is_wanted })
+        let admin = if is_older { None } else { Some(State::written(databases.admin()?)) };
+        Ok(Self { through, databases: states, admin, watched, is_wanted })
     }
 
     /// The states of all, including the admin database.

@@ -10,10 +10,8 @@
 //!
 //! | file | content |
 //! | --- | --- |
-//! | `log` | the events of one database: appending, reading, and which are missing |
-//! | `shared` | documents that events and their collection store once |
-//! | `retention` | how long they are kept |
-//! | `position`, `token` | a place among the events of all databases, and its name for clients |
+//! | `retention` | which events are trimmed |
+//! | `token` | the name of a position for clients |
 //! | `signals` | tells readers whether anything has changed for them |
 //! | `merge` | the events of several databases, in order |
 //! | `namespaces`, `database_filter` | what a stream over the whole set may show, and which databases it wants |
@@ -22,36 +20,34 @@
 
 mod change_stream;
 mod database_filter;
-pub(super) mod log;
 mod merge;
 mod namespaces;
-mod position;
 mod required;
 mod retention;
-pub(super) mod shared;
 mod show;
 mod signals;
 mod split;
 mod start;
 mod token;
 
+use std::sync::Arc;
+
 use bson::RawDocumentBuf;
 use bytes::Bytes;
 use coffer_document::DocumentError;
 
+use self::signals::Signals;
+pub(super) use self::signals::Touched;
 pub use self::{
     change_stream::{ChangeStream, StreamRequest},
     namespaces::Namespaces,
-    retention::{RETENTION_PARAMETER, Retention},
     show::{FullDocument, Image, Shape},
     signals::{Watched, Watcher},
     start::Start,
 };
-pub(super) use self::{
-    position::Position,
-    signals::{Signals, Touched},
-};
-use super::{Cancel, Engine};
+pub use super::system::{RETENTION_PARAMETER, Retention};
+use super::{databases::Databases, records::Position, system::SystemRecords};
+use crate::engine::state::Cancel;
 use crate::error::StorageError;
 
 /// MongoDB's code for a stream that would miss events.
@@ -59,6 +55,33 @@ pub const HISTORY_LOST: i32 = 286;
 
 /// MongoDB's code for a stream that can't continue for another reason.
 pub const FATAL_ERROR: i32 = 280;
+
+/// What change streams and tailable cursors read, and what wakes them.
+pub struct Streams {
+    databases: Arc<Databases>,
+    system: Arc<SystemRecords>,
+    signals: Signals,
+}
+
+impl Streams {
+    pub(super) fn new(databases: Arc<Databases>, system: Arc<SystemRecords>) -> Self {
+        Self { databases, system, signals: Signals::new() }
+    }
+
+    pub(super) fn databases(&self) -> &Databases {
+        &self.databases
+    }
+
+    /// Wakes the readers of what the entries up to `index` have `touched`. Called before these are published.
+    pub(super) fn announce(&self, index: u64, touched: Touched) {
+        self.signals.announce(&self.databases, index, touched);
+    }
+
+    /// Wakes all readers after a snapshot, in which anything may have changed.
+    pub(crate) fn announce_all(&self, index: u64) {
+        self.signals.announce_all(index);
+    }
+}
 
 /// A reader that has no end of its own: it waits for what is written next.
 pub trait Tail: Send {
@@ -69,7 +92,7 @@ pub trait Tail: Send {
     ///
     /// # Errors
     /// It can't continue without a gap; those of its query; the disk fails.
-    fn next_batch(&mut self, engine: &Engine, wanted: &Wanted<'_>) -> Result<Vec<Bytes>, StorageError>;
+    fn next_batch(&mut self, streams: &Streams, wanted: &Wanted<'_>) -> Result<Vec<Bytes>, StorageError>;
 
     /// Whether nothing will follow.
     fn is_done(&self) -> bool;

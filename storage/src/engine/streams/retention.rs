@@ -1,17 +1,13 @@
-//! How long events are kept, and which of them the leader must trim.
+//! Which events the leader must trim.
 
-use coffer_proto::internal::v1::{EventsRecord, LostEvents, RetentionRecord, TrimEvents};
-use prost::Message;
+use coffer_proto::internal::v1::{EventsRecord, LostEvents, TrimEvents};
 
-use super::log::EventLog;
+use super::Streams;
 use crate::{
-    engine::{Engine, SystemKind},
+    engine::{records::EventLog, system::Retention},
     error::StorageError,
     raft_types::wire,
 };
-
-/// The name of the parameter, and the id of its system record.
-pub const RETENTION_PARAMETER: &str = "changeStreamRetention";
 
 /// The longest that events outlive their time, so that a trim has something to do.
 const MAX_SLACK_MS: i64 = 60_000;
@@ -19,32 +15,7 @@ const MAX_SLACK_MS: i64 = 60_000;
 /// How far in the future an event can be before its date counts as wrong.
 const MAX_AHEAD_MS: i64 = 24 * 60 * 60 * 1000;
 
-/// The limits of each database's events.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Retention {
-    /// Their age; 0: none are recorded.
-    pub seconds: u64,
-    /// Their size before compression.
-    pub bytes: u64,
-}
-
-impl Default for Retention {
-    fn default() -> Self {
-        Self { seconds: 24 * 60 * 60, bytes: 1 << 30 }
-    }
-}
-
 impl Retention {
-    /// Whether writes record events.
-    pub fn records(self) -> bool {
-        self.seconds > 0
-    }
-
-    /// The value of its system record.
-    pub fn to_record(self) -> Vec<u8> {
-        RetentionRecord { format: wire::FORMAT, seconds: self.seconds, bytes: self.bytes }.encode_to_vec()
-    }
-
     fn ms(self) -> i64 {
         i64::try_from(self.seconds.saturating_mul(1000)).unwrap_or(i64::MAX)
     }
@@ -66,34 +37,21 @@ fn age_ms(wall_ms: i64, now_ms: i64) -> i64 {
     if is_misdated(wall_ms, now_ms) { wall_ms.saturating_sub(now_ms) } else { now_ms.saturating_sub(wall_ms) }
 }
 
-impl Engine {
-    /// The setting of the replica set.
-    ///
-    /// # Errors
-    /// The engine is closing, or the disk fails.
-    pub fn retention(&self) -> Result<Retention, StorageError> {
-        self.retention.get(self, || match self.system_record(SystemKind::Parameter, RETENTION_PARAMETER)? {
-            None => Ok(Retention::default()),
-            Some(record) => wire::decode("retention", &record.value, |r: &RetentionRecord| r.format)
-                .map(|record| Retention { seconds: record.seconds, bytes: record.bytes })
-                .map_err(|source| StorageError::Record { instance: "admin".to_owned(), source }),
-        })
-    }
-
+impl Streams {
     /// The proposals that bring all databases within the retention at the time `now_ms`. Blocks.
     ///
     /// # Errors
-    /// As [`Engine::retention`].
+    /// As [`SystemRecords::retention`](crate::SystemRecords::retention).
     pub fn due_trims(&self, now_ms: i64) -> Result<Vec<TrimEvents>, StorageError> {
-        let (retention, mut trims) = (self.retention()?, Vec::new());
+        let (retention, mut trims) = (self.system.retention()?, Vec::new());
         let is_exceeded = |oldest_ms: i64, bytes| retention.is_exceeded(age_ms(oldest_ms, now_ms), bytes);
-        for slot in self.slots() {
+        for slot in self.databases.slots() {
             let closed = slot.note().closed_stats.unwrap_or_default();
             let state = match slot.instance() {
                 // Not a use, which would keep it open.
-                Some(instance) => self.published(instance),
+                Some(instance) => self.databases.published(instance),
                 None if closed.oldest_event_ms.is_some_and(|ms| is_exceeded(ms, closed.event_bytes)) => {
-                    self.state(slot.id())?
+                    self.databases.state(slot.id())?
                 }
                 None => continue,
             };

@@ -11,7 +11,7 @@ use coffer_proto::internal::v1::{Event, EventKind};
 use super::merge::Found;
 use crate::{
     cluster_time,
-    engine::{Engine, query::listing::uuid, state::CollectionReader},
+    engine::{databases::Databases, records::uuid, state::CollectionReader},
     error::StorageError,
     instance::CollectionId,
     raft_types::wire::WireError,
@@ -60,7 +60,7 @@ impl Shape {
     /// The disk fails.
     pub(super) fn show(
         self,
-        engine: &Engine,
+        databases: &Databases,
         found: &Found,
         token: &RawDocument,
     ) -> Result<RawDocumentBuf, StorageError> {
@@ -89,7 +89,7 @@ impl Shape {
         }
         match kind {
             EventKind::Insert | EventKind::Update | EventKind::Replace | EventKind::Delete => {
-                self.add_change(&mut shown, engine, found)?;
+                self.add_change(&mut shown, databases, found)?;
             }
             _ if !self.is_expanded => {}
             EventKind::Rename => {
@@ -106,7 +106,7 @@ impl Shape {
     fn add_change(
         self,
         shown: &mut RawDocumentBuf,
-        engine: &Engine,
+        databases: &Databases,
         found: &Found,
     ) -> Result<(), StorageError> {
         let (event, mut key) = (&found.event, RawDocumentBuf::new());
@@ -122,7 +122,7 @@ impl Shape {
             _ if event.kind() != EventKind::Update => Ok(()),
             FullDocument::Image(image) => add_image(shown, cstr!("fullDocument"), image, &event.document),
             FullDocument::UpdateLookup => {
-                let current = look_up(engine, found, &key)?.unwrap_or_default();
+                let current = look_up(databases, found, &key)?.unwrap_or_default();
                 add_image(shown, cstr!("fullDocument"), Image::WhenAvailable, &current)
             }
         }
@@ -193,8 +193,8 @@ fn add_image(
 }
 
 /// The current document with this key, in the collection that has the event's name now.
-fn look_up(engine: &Engine, found: &Found, key: &RawDocument) -> Result<Option<Vec<u8>>, StorageError> {
-    let state = engine.state(found.database_id)?;
+fn look_up(databases: &Databases, found: &Found, key: &RawDocument) -> Result<Option<Vec<u8>>, StorageError> {
+    let state = databases.state(found.database_id)?;
     let Some(collection) = state.collection_or_view(&found.event.name)? else { return Ok(None) };
     let id = encode_key(decode_stored(key.as_bytes())?.get("_id").unwrap_or(&bson::Bson::Null))?;
     CollectionReader::new(&state, &collection, Vec::new()).value(&id)

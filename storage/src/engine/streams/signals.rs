@@ -15,8 +15,9 @@ use coffer_proto::internal::v1::{CollectionRecord, Event, EventKind, Events};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 
-use super::Position;
-use crate::engine::{ADMIN, Engine};
+use super::{Position, Streams};
+use crate::engine::databases::Databases;
+use crate::engine::records::{ADMIN, is_listed};
 
 /// The drops of databases that a signal remembers for its slow readers.
 const KEPT_DROPS: usize = 16;
@@ -32,7 +33,7 @@ pub enum Watched {
     Collection(String, String),
 }
 
-/// See the module.
+/// The signals of all readers, by what they watch.
 pub struct Signals(Arc<Mutex<Table>>);
 
 struct Table {
@@ -139,8 +140,7 @@ impl Touched {
         is_recorded: bool,
     ) {
         collections.retain(|record| {
-            record.kind() != coffer_proto::internal::v1::CollectionKind::View
-                && crate::engine::query::listing::is_listed(&record.name)
+            record.kind() != coffer_proto::internal::v1::CollectionKind::View && is_listed(&record.name)
         });
         self.dropped = Some((name.to_owned(), id, collections.into()));
         self.has_unrecorded |= !is_recorded;
@@ -153,7 +153,7 @@ impl Signals {
     }
 
     /// Announces the entries up to `index`.
-    pub fn announce(&self, engine: &Engine, index: u64, touched: Touched) {
+    pub fn announce(&self, databases: &Databases, index: u64, touched: Touched) {
         let mut table = self.table();
         table.announced = index;
         if touched.has_unrecorded {
@@ -164,7 +164,7 @@ impl Signals {
         }
         let wake = |signal: &watch::Sender<Signal>| signal.send_modify(|signal| signal.last = index);
         for (id, collection) in touched.collections {
-            let Some(database) = engine.database_name(id) else { continue };
+            let Some(database) = databases.name(id) else { continue };
             match collection {
                 Some(name) => [String::new(), format!("{database}."), format!("{database}.{name}")]
                     .iter()
@@ -209,18 +209,18 @@ impl Table {
 }
 
 impl Watcher {
-    pub(in crate::engine) fn new(engine: &Engine, watched: &Watched, position: Position) -> Self {
-        let (key, published) = (watched.key(), engine.published_index());
-        let mut table = engine.signals.table();
+    pub(in crate::engine) fn new(streams: &Streams, watched: &Watched, position: Position) -> Self {
+        let (key, published) = (watched.key(), streams.databases.published_index());
+        let mut table = streams.signals.table();
         let since = table.announced.max(published);
         let new = || watch::Sender::new(Signal { last: since, ..Signal::default() });
         let signal = Some(table.signals.entry(key.clone()).or_insert_with(new).subscribe());
-        Self { position, since, signal, key, signals: Signals(engine.signals.0.clone()) }
+        Self { position, since, signal, key, signals: Signals(streams.signals.0.clone()) }
     }
 
     /// Whether a published entry may have something for it. If not, it moves past them all.
-    pub fn is_due(&mut self, engine: &Engine) -> bool {
-        let published = Position::end_of(engine.published_index());
+    pub fn is_due(&mut self, streams: &Streams) -> bool {
+        let published = Position::end_of(streams.databases.published_index());
         let last = self.signal.as_ref().map_or(0, |signal| signal.borrow().last);
         if Position::end_of(last) <= self.position {
             self.position = self.position.max(published);
@@ -229,14 +229,14 @@ impl Watcher {
     }
 
     /// Waits until it [is due](Watcher::is_due).
-    pub async fn due(&mut self, engine: &Engine) {
+    pub async fn due(&mut self, streams: &Streams) {
         let position = self.position;
         let is_ahead = |index: &u64| Position::end_of(*index) > position;
-        // Both senders live as long as the engine.
+        // Both senders live as long as the streams.databases.
         if let Some(signal) = &mut self.signal {
             drop(signal.wait_for(|signal| is_ahead(&signal.last)).await);
         }
-        drop(engine.applied_index().wait_for(is_ahead).await);
+        drop(streams.databases.applied_index().wait_for(is_ahead).await);
     }
 
     /// What it knows of the drop in the entry `index`.

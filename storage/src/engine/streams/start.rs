@@ -3,8 +3,8 @@
 use bson::{Document, Timestamp};
 use coffer_document::DocumentError;
 
-use super::{Position, history_lost, log::EventLog, merge::Covered, token::Tokens};
-use crate::{cluster_time, engine::Engine, error::StorageError};
+use super::{Position, Streams, history_lost, merge::Covered, token::Tokens};
+use crate::{cluster_time, engine::records::EventLog, error::StorageError};
 
 /// See the module.
 #[derive(Clone)]
@@ -34,16 +34,16 @@ impl Start {
     /// The token is refused; `ChangeStreamHistoryLost`; those of `covered`.
     pub(super) fn position<'a>(
         &self,
-        engine: &Engine,
+        streams: &Streams,
         tokens: Tokens,
         covered: impl FnOnce() -> Result<Covered<'a>, StorageError>,
     ) -> Result<Position, StorageError> {
         if let Some(wall_ms) = self.wall_ms() {
-            return before_wall_time(engine, &covered()?, wall_ms).map(Position::end_of);
+            return before_wall_time(streams, &covered()?, wall_ms).map(Position::end_of);
         }
         Ok(match self {
             // Including a drop that the client may have seen before it is published.
-            Self::Now => Position::end_of(engine.visible_index()),
+            Self::Now => Position::end_of(streams.databases.visible_index()),
             Self::At(time) => Position::end_of(cluster_time::to_index(*time).unwrap_or(0).saturating_sub(1)),
             Self::After(token) => tokens.position(token)?,
             Self::ResumeAfter(token) => match tokens.position(token)? {
@@ -58,12 +58,12 @@ impl Start {
 }
 
 /// The index of the entry before the first event at or after `wall_ms`.
-fn before_wall_time(engine: &Engine, covered: &Covered<'_>, wall_ms: i64) -> Result<u64, StorageError> {
+fn before_wall_time(streams: &Streams, covered: &Covered<'_>, wall_ms: i64) -> Result<u64, StorageError> {
     let lost = || Err(history_lost("the events since its start time are not all there").into());
     let mut before = covered.through;
     for state in covered.states() {
         let log = EventLog::of(state)?;
-        let missing = [log.unrecorded(engine.signals.unrecorded_ms()), log.trimmed()?];
+        let missing = [log.unrecorded(streams.signals.unrecorded_ms()), log.trimmed()?];
         if missing.iter().flatten().any(|missing| missing.wall_ms >= wall_ms) {
             return lost();
         }

@@ -18,15 +18,12 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::oneshot;
 
 use super::{
+    TransactionManager,
     keys::{self, covered_by, in_database, unknown_writes},
     locks::{HolderId, Locks},
     recent::RecentWrites,
 };
-use crate::{
-    engine::{Engine, state::Changes},
-    instance::Catalog,
-    raft_types::Position,
-};
+use crate::{engine::state::Changes, instance::Catalog, raft_types::Position};
 
 /// How often a wait for a write checks whether Raft has refused it.
 const REFUSAL_CHECK: Duration = Duration::from_millis(20);
@@ -252,11 +249,11 @@ impl Conflict {
     }
 
     /// Waits until a new snapshot can avoid it.
-    pub async fn resolved(self, engine: &Engine) {
+    pub async fn resolved(self, manager: &TransactionManager) {
         match self.0 {
             Cause::Locked(Some(granted)) => drop(granted.await),
             Cause::Newer(position) => {
-                let mut applied = engine.applied_index();
+                let mut applied = manager.databases.applied_index();
                 while position.is_after(*applied.borrow_and_update()) {
                     drop(tokio::time::timeout(REFUSAL_CHECK, applied.changed()).await);
                 }

@@ -10,7 +10,6 @@ mod conflicts;
 mod keys;
 mod locks;
 mod recent;
-mod record;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -29,21 +28,23 @@ pub use self::conflicts::{Conflict, Holder, Queued};
 pub(super) use self::{
     conflicts::{Conflicts, Written},
     keys::{in_database, unknown_writes},
-    record::{commit_record, last_commit_ms},
 };
+pub use super::evaluate::{WRITE_CONFLICT, write_conflict};
 use super::{
-    Engine,
     apply::databases_of,
+    databases::Databases,
     evaluate::{Effect, Evaluator, Leading, Worklist, check_unchanged, evaluate, refused},
-    state::{Changes, ReadSet, ReadSnapshot, ReadState, SNAPSHOT_TOO_OLD, State},
+    state::{Changes, ReadSet, ReadState, State},
 };
-use crate::{contain_panic, error::StorageError, instance::Key};
+use crate::{
+    contain_panic,
+    engine::databases::{ReadSnapshot, SNAPSHOT_TOO_OLD},
+    error::StorageError,
+    instance::Key,
+};
 
 /// The most that a transaction can change, with its index entries: a log entry has room for 39 MiB.
 pub const MAX_BYTES: usize = 32 << 20;
-
-/// MongoDB's code for a transaction that has lost against another write.
-pub const WRITE_CONFLICT: i32 = 112;
 
 /// What a changed key needs in memory besides its bytes: its nodes in the overlay and among the locks.
 const KEY_OVERHEAD_BYTES: usize = 160;
@@ -58,7 +59,32 @@ pub enum Isolation {
     Serializable,
 }
 
-/// See the module. Dropping it aborts it. All methods that get the engine block.
+/// Decides between the writes of a leader, in transactions and outside of them.
+pub struct TransactionManager {
+    databases: Arc<Databases>,
+    conflicts: Conflicts,
+}
+
+impl TransactionManager {
+    pub(super) fn new(databases: Arc<Databases>) -> Self {
+        Self { databases, conflicts: Conflicts::default() }
+    }
+
+    pub(super) fn databases(&self) -> &Databases {
+        &self.databases
+    }
+
+    pub(super) fn conflicts(&self) -> &Conflicts {
+        &self.conflicts
+    }
+
+    /// Forgets the writes that no open transaction can conflict with, which later writes do too.
+    pub fn forget_settled_writes(&self) {
+        self.conflicts.forget_settled(self.databases.published_index());
+    }
+}
+
+/// A snapshot with private changes. Dropping it aborts it. All methods that get the manager block.
 pub struct Transaction {
     snapshot: Arc<ReadSnapshot>,
     pub(super) holder: Holder,
@@ -95,13 +121,13 @@ pub(super) struct Part {
 
 impl Transaction {
     /// Begins on the published state, or on the snapshot `at`.
-    pub fn begin(engine: &Engine, isolation: Isolation, at: Option<Arc<ReadSnapshot>>) -> Self {
+    pub fn begin(manager: &TransactionManager, isolation: Isolation, at: Option<Arc<ReadSnapshot>>) -> Self {
         // First, so that all writes which the snapshot lacks are remembered.
-        let (holder, from) = engine.conflicts.begin(|| engine.published_index());
+        let (holder, from) = manager.conflicts.begin(|| manager.databases.published_index());
         Self {
             is_historic: at.as_ref().is_some_and(|at| at.index() < from),
             has_answered: at.is_some(),
-            snapshot: at.unwrap_or_else(|| engine.read_snapshot(None)),
+            snapshot: at.unwrap_or_else(|| manager.databases.read_snapshot(None)),
             holder,
             isolation,
             parts: BTreeMap::new(),
@@ -109,7 +135,7 @@ impl Transaction {
             size: (0, 0),
             events: (0, 0),
             name: Bytes::new(),
-            worklist: Arc::new(Worklist::new(engine.memory())),
+            worklist: Arc::new(Worklist::new(manager.databases.memory())),
         }
     }
 
@@ -147,23 +173,27 @@ impl Transaction {
     }
 
     /// Takes a new snapshot, and keeps its locks.
-    pub fn restart(&mut self, engine: &Engine) {
+    pub fn restart(&mut self, manager: &TransactionManager) {
         assert!(self.can_restart());
         self.parts.clear();
-        self.snapshot = engine.read_snapshot(None);
+        self.snapshot = manager.databases.read_snapshot(None);
     }
 
     /// Whether [`Transaction::database_id`] and [`Transaction::prepare_commit`] can block.
-    pub fn has_older_names(&self, engine: &Engine) -> bool {
-        engine.names_index.load(std::sync::atomic::Ordering::Acquire) > self.index()
+    pub fn has_older_names(&self, manager: &TransactionManager) -> bool {
+        manager.databases.names_index() > self.index()
     }
 
     /// The database with this name, of which the caller concludes that it is empty if there is none.
     ///
     /// # Errors
     /// `WriteConflict` if it was dropped; the disk fails.
-    pub fn database_id(&mut self, engine: &Engine, name: &str) -> Result<Option<DatabaseId>, StorageError> {
-        let id = self.snapshot.database_id(engine, name).map_err(lost_database)?;
+    pub fn database_id(
+        &mut self,
+        manager: &TransactionManager,
+        name: &str,
+    ) -> Result<Option<DatabaseId>, StorageError> {
+        let id = self.snapshot.database_id(&manager.databases, name).map_err(lost_database)?;
         if id.is_none() {
             self.has_answered = true;
             if self.isolation == Isolation::Serializable {
@@ -177,11 +207,11 @@ impl Transaction {
     ///
     /// # Errors
     /// As [`Transaction::database_id`].
-    pub fn read(&mut self, engine: &Engine, name: &str) -> Result<ReadState, StorageError> {
+    pub fn read(&mut self, manager: &TransactionManager, name: &str) -> Result<ReadState, StorageError> {
         self.has_answered = true;
-        Ok(ReadState(match self.database_id(engine, name)? {
-            Some(id) => self.part(engine, id)?.own.clone(),
-            None => self.snapshot.empty_state(engine)?,
+        Ok(ReadState(match self.database_id(manager, name)? {
+            Some(id) => self.part(manager, id)?.own.clone(),
+            None => self.snapshot.empty_state(&manager.databases)?,
         }))
     }
 
@@ -191,12 +221,12 @@ impl Transaction {
     /// It can't be part of this transaction; `Panicked`; the disk fails.
     pub fn write(
         &mut self,
-        engine: &Engine,
+        manager: &TransactionManager,
         command: &Command,
     ) -> Result<Result<CommandResult, Conflict>, StorageError> {
         let (name, id) = (collection_of(command)?, databases_of(command)[0]);
         let worklist = self.worklist.clone();
-        let part = self.part(engine, id)?;
+        let part = self.part(manager, id)?;
         if let Some(refusal) = refuse_by_kind(&part.own, command, name)? {
             let mut result = refused(refusal);
             if let Some(Action::Insert(_)) = command.action {
@@ -205,8 +235,10 @@ impl Transaction {
             }
             return Ok(Ok(result));
         }
-        let leading =
-            Leading { current_ms: Some(engine.log.wall_clock().now_ms()), worklist: Some(&worklist) };
+        let leading = Leading {
+            current_ms: Some(manager.databases.log().wall_clock().now_ms()),
+            worklist: Some(&worklist),
+        };
         let effect =
             contain_panic(|| evaluate(&part.own, command, part.own.index + 1, Evaluator::Leader, leading));
         let Effect { changes, events, result, refused_document } = effect?.map_err(lost_database)?;
@@ -216,7 +248,7 @@ impl Transaction {
         let mut keys = Vec::new();
         if part.base.collection_or_view(name)?.is_some() {
             if !changes.is_empty() && !part.written.contains(name) {
-                check_unchanged(&part.base, &engine.state(id).map_err(lost_database)?, name)?;
+                check_unchanged(&part.base, &manager.databases.state(id).map_err(lost_database)?, name)?;
             }
             keys = keys::locked(id, &changes, part.own.catalog());
             keys.extend(refused_document.map(|key| in_database(id, &key)));
@@ -278,20 +310,20 @@ impl Transaction {
     ///
     /// # Errors
     /// As [`Transaction::database_id`].
-    pub fn prepare_commit(&mut self, engine: &Engine) -> Result<Vec<DatabaseId>, StorageError> {
-        for id in std::mem::take(&mut self.absent).iter().filter_map(|name| engine.database_id(name)) {
-            self.part(engine, id)?.reads.iter().for_each(|reads| reads.note_all());
+    pub fn prepare_commit(&mut self, manager: &TransactionManager) -> Result<Vec<DatabaseId>, StorageError> {
+        for id in std::mem::take(&mut self.absent).iter().filter_map(|name| manager.databases.id(name)) {
+            self.part(manager, id)?.reads.iter().for_each(|reads| reads.note_all());
         }
         self.parts.retain(|_, part| part.reads.is_some() || !part.written.is_empty());
         Ok(self.parts.keys().copied().collect())
     }
 
-    fn part(&mut self, engine: &Engine, id: DatabaseId) -> Result<&mut Part, StorageError> {
+    fn part(&mut self, manager: &TransactionManager, id: DatabaseId) -> Result<&mut Part, StorageError> {
         use std::collections::btree_map::Entry;
         Ok(match self.parts.entry(id) {
             Entry::Occupied(part) => part.into_mut(),
             Entry::Vacant(new) => {
-                let base = self.snapshot.state(engine, id).map_err(lost_database)?;
+                let base = self.snapshot.state(&manager.databases, id).map_err(lost_database)?;
                 let reads = (self.isolation == Isolation::Serializable).then(Arc::default);
                 new.insert(Part {
                     own: base.clone().noting(reads.clone()),
@@ -325,13 +357,6 @@ impl Transaction {
             part.written.insert(collection.to_owned());
         }
         part.own.add_with_catalog(Arc::new(changes))
-    }
-}
-
-impl Engine {
-    /// Forgets the writes that no open transaction can conflict with, which later writes do too.
-    pub fn forget_settled_writes(&self) {
-        self.conflicts.forget_settled(self.published_index());
     }
 }
 
@@ -395,15 +420,6 @@ fn check_index_creation(
         return Err(not_supported(message).into());
     }
     Ok(())
-}
-
-/// The error of a transaction that has lost, because of `why`.
-pub fn write_conflict(why: &str) -> DocumentError {
-    DocumentError::named(
-        WRITE_CONFLICT,
-        "WriteConflict",
-        format!("Write conflict: {why}. Run the transaction again"),
-    )
 }
 
 /// The error of a command that no transaction may contain.

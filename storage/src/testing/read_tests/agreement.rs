@@ -162,14 +162,14 @@ fn compare(reads: &Reads, rng: &mut ChaCha8Rng) {
     }
     assert!(found == expected, "{said}: {}", difference(&found, &expected));
     let engine = &reads.node.engine;
-    let count = |query: &FindQuery| engine.count(query.clone()).unwrap().0;
+    let count = |query: &FindQuery| engine.queries().count(query.clone()).unwrap().0;
     assert_eq!(count(&indexed), count(&query), "count of {said}");
     if let (Ok(expected), None) = (&expected, &query.projection) {
         assert_eq!(count(&indexed), expected.len() as u64, "count of {said}");
     }
     let key = *FIELDS.choose(rng).unwrap();
     let distinct = |query: &FindQuery| {
-        let mut values = engine.distinct(query.clone(), key).unwrap().0;
+        let mut values = engine.queries().distinct(query.clone(), key).unwrap().0;
         values.sort_by(coffer_document::compare);
         values
     };
@@ -287,7 +287,7 @@ fn agree(feature: u32) {
     check(&reads, rng, CASES);
 
     // From files and the log, after a stop without a flush.
-    reads.node.engine.checkpoint().unwrap();
+    reads.node.engine.databases().checkpoint().unwrap();
     reads.node.commit();
     reads.node.crash();
     reads.node = TestNode::open(reads.dir.path(), 1);
@@ -297,7 +297,7 @@ fn agree(feature: u32) {
     let view = SnapshotSource::Pinned(PinnedDatabases::new(&reads.node.engine).unwrap().into());
     let snapshot = carry_over(&view, &received.engine);
     let SnapshotSource::Staged(staged) = &snapshot.snapshot else { panic!("it was received") };
-    received.engine.install(&snapshot.meta, staged).unwrap();
+    crate::snapshot::install(&received.engine, &snapshot.meta, staged).unwrap();
     reads.node = received;
     check(&reads, rng, CASES / 10);
 }
@@ -321,7 +321,7 @@ fn a_find_is_of_one_state_whatever_is_written_meanwhile() {
     ];
     let expected: Vec<_> = queries.iter().map(|query| reads.find(query.clone(), 1000).unwrap()).collect();
     let mut cursors: Vec<_> =
-        queries.iter().map(|query| reads.node.engine.find(query.clone()).unwrap()).collect();
+        queries.iter().map(|query| reads.node.engine.queries().find(query.clone()).unwrap()).collect();
     let mut found: Vec<Vec<Document>> = vec![Vec::new(); queries.len()];
     for round in 0..60 {
         for (cursor, found) in cursors.iter_mut().zip(&mut found) {
@@ -335,5 +335,5 @@ fn a_find_is_of_one_state_whatever_is_written_meanwhile() {
     assert!(cursors.iter().all(|cursor| cursor.is_done()));
     let is_sorted = |sort: &Sort| found[1].windows(2).all(|pair| sort.compare(&pair[0], &pair[1]).is_le());
     assert!(is_sorted(&Sort::parse(&sort).unwrap()) && found[1].len() == 50);
-    assert_ne!(reads.node.engine.count(FindQuery::new(DatabaseId(reads.db), "c")).unwrap().0, 50);
+    assert_ne!(reads.node.engine.queries().count(FindQuery::new(DatabaseId(reads.db), "c")).unwrap().0, 50);
 }

@@ -22,7 +22,7 @@ fn reads() -> Reads {
 
 fn aggregate(reads: &Reads, pipeline: &[Document]) -> Cursor {
     let query = AggregateQuery::new(DatabaseId(reads.db), "c", pipeline.to_vec());
-    reads.node.engine.aggregate(query).unwrap()
+    reads.node.engine.queries().aggregate(query).unwrap()
 }
 
 fn rest(mut cursor: Cursor) -> Result<Vec<Document>, StorageError> {
@@ -66,7 +66,7 @@ fn what_waits_in_a_sort_or_a_group_goes_to_disk_and_comes_back_in_its_order() {
             // A spilled cursor that is used again.
             let last = batch.pop();
             rows.extend(decoded(&batch));
-            reads.node.engine.set_aside(&mut cursor, last);
+            reads.node.engine.queries().spill(&mut cursor, last);
             assert!(cursor.held_bytes() < 10_000, "{} in {pipeline:?}", cursor.held_bytes());
             assert!(files(&reads) > 0);
         }
@@ -82,7 +82,7 @@ fn an_error_comes_in_its_place() {
     let divide = doc! {"$set": {"x": {"$divide": [1, {"$subtract": ["$n", 500]}]}}};
     let mut cursor = aggregate(&reads, &[doc! {"$sort": {"n": 1}}, divide]);
     assert_eq!(cursor.next_batch(10, usize::MAX).unwrap().len(), 10);
-    reads.node.engine.set_aside(&mut cursor, None);
+    reads.node.engine.queries().spill(&mut cursor, None);
     assert_eq!(cursor.next_batch(490, usize::MAX).unwrap().len(), 490);
     assert!(matches!(cursor.next_batch(1, usize::MAX), Err(StorageError::Document(_))));
 }
@@ -91,9 +91,9 @@ fn an_error_comes_in_its_place() {
 fn where_nothing_may_go_to_disk_it_stays_in_memory() {
     let reads = reads();
     let query = FindQuery { sort: Some(doc! {"n": 1}), allow_disk_use: false, ..reads.query("c") };
-    let mut cursor = reads.node.engine.find(query).unwrap();
+    let mut cursor = reads.node.engine.queries().find(query).unwrap();
     cursor.next_batch(1, usize::MAX).unwrap();
-    reads.node.engine.set_aside(&mut cursor, None);
+    reads.node.engine.queries().spill(&mut cursor, None);
     assert!(cursor.held_bytes() > 1_000_000 && files(&reads) == 0);
     assert_eq!(rest(cursor).unwrap().len(), DOCUMENTS as usize - 1);
 }
@@ -107,7 +107,7 @@ fn a_cursor_on_a_dropped_database_ends_in_silence() {
     let mut reads = reads();
     let sort = [doc! {"$sort": {"n": 1}}];
     let mut cursors = vec![
-        reads.node.engine.find(reads.query("c")).unwrap(),
+        reads.node.engine.queries().find(reads.query("c")).unwrap(),
         aggregate(&reads, &sort),
         aggregate(&reads, &sort),
     ];
@@ -115,7 +115,7 @@ fn a_cursor_on_a_dropped_database_ends_in_silence() {
         cursor.next_batch(1, usize::MAX).unwrap();
         assert!(!cursor.is_gone());
     }
-    reads.node.engine.set_aside(&mut cursors[2], None);
+    reads.node.engine.queries().spill(&mut cursors[2], None);
     reads.run(Action::DropDatabase(DropDatabase {
         name: "shop".into(),
         database_id: reads.db,

@@ -46,8 +46,8 @@ fn assert_ends<T>(what: &str, result: Result<T, StorageError>) {
 /// Takes all documents of a find or an aggregation.
 fn drain(reads: &Reads, operation: &Operation) -> Result<(), StorageError> {
     let mut cursor = match operation.clone() {
-        Operation::Find(query) => reads.node.engine.find(query)?,
-        Operation::Aggregate(query) => reads.node.engine.aggregate(query)?,
+        Operation::Find(query) => reads.node.engine.queries().find(query)?,
+        Operation::Aggregate(query) => reads.node.engine.queries().aggregate(query)?,
         _ => return Ok(()),
     };
     while !cursor.is_done() {
@@ -67,12 +67,13 @@ fn finds_and_counts_end_also_where_nothing_matches() {
         ("keys that are only counted", doc! {"a": {"$gte": 0}}, LOOKS_AT_KEYS),
     ] {
         let query = || FindQuery { filter: filter.clone(), cancel: Cancel::after(looks), ..reads.query("c") };
-        assert_ends(what, reads.node.engine.count(query()));
+        assert_ends(what, reads.node.engine.queries().count(query()));
         if looks == LOOKS {
             assert_ends(what, drain(&reads, &Operation::Find(query())));
-            assert_ends(what, reads.node.engine.distinct(query(), "b"));
+            assert_ends(what, reads.node.engine.queries().distinct(query(), "b"));
         }
-        let explained = reads.node.engine.explain(&Operation::Count(query()), Verbosity::ExecutionStats);
+        let explained =
+            reads.node.engine.queries().explain(&Operation::Count(query()), Verbosity::ExecutionStats);
         assert_ends(what, explained);
     }
 }
@@ -118,8 +119,9 @@ fn explained_writes_end() {
         ("a deletion", Action::Delete(delete(reads.db, "c", doc! {"a": {"$gte": 0}, "b": -1}))),
     ] {
         let command = || Box::new(Command { action: Some(action.clone()), ..Command::default() });
-        let explain =
-            |cancel, verbosity| reads.node.engine.explain(&Operation::Write(command(), cancel), verbosity);
+        let explain = |cancel, verbosity| {
+            reads.node.engine.queries().explain(&Operation::Write(command(), cancel), verbosity)
+        };
         assert_ends(what, explain(Cancel::after(LOOKS), Verbosity::ExecutionStats));
         assert!(explain(Cancel::after(LOOKS), Verbosity::QueryPlanner).is_ok(), "{what} is only planned");
         assert!(explain(Cancel::default(), Verbosity::ExecutionStats).is_ok(), "{what} is not given up");
@@ -131,8 +133,8 @@ fn measures_checks_and_hashes_end() {
     let reads = reads();
     let (engine, database) = (&reads.node.engine, DatabaseId(reads.db));
     let cancel = || Cancel::after(LOOKS);
-    assert_ends("stats of a collection", engine.collection_stats(database, "c", &cancel()));
-    assert_ends("stats of a database", engine.database_stats(database, &cancel()));
-    assert_ends("a validation", engine.validate(database, "c", &cancel()));
-    assert_ends("a hash", engine.state_hash(database, None, &cancel()));
+    assert_ends("stats of a collection", engine.statistics().collection_stats(database, "c", &cancel()));
+    assert_ends("stats of a database", engine.statistics().database_stats(database, &cancel()));
+    assert_ends("a validation", engine.integrity().validate(database, "c", &cancel()));
+    assert_ends("a hash", engine.integrity().state_hash(database, None, &cancel()));
 }

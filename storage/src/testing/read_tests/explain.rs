@@ -20,7 +20,7 @@ fn stages(tree: &Document) -> Vec<String> {
 }
 
 fn explain(reads: &Reads, operation: &Operation) -> Document {
-    reads.node.engine.explain(operation, Verbosity::ExecutionStats).unwrap()
+    reads.node.engine.queries().explain(operation, Verbosity::ExecutionStats).unwrap()
 }
 
 /// The stages, and the numbers of returned documents, examined keys and examined documents.
@@ -133,9 +133,9 @@ fn writes_are_explained_and_write_nothing() {
     );
     let deleted = explain(Action::Delete(delete(reads.db, "c", doc! {"c": 7})));
     assert_eq!(told(&deleted), ("DELETE FETCH IXSCAN".to_owned(), 0, 1, 1));
-    assert_eq!(reads.node.engine.count(reads.query("c")).unwrap().0, 1000);
+    assert_eq!(reads.node.engine.queries().count(reads.query("c")).unwrap().0, 1000);
     assert_eq!(
-        reads.node.engine.count(FindQuery { filter: doc! {"b": 9}, ..reads.query("c") }).unwrap().0,
+        reads.node.engine.queries().count(FindQuery { filter: doc! {"b": 9}, ..reads.query("c") }).unwrap().0,
         100
     );
 }

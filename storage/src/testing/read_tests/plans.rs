@@ -37,7 +37,7 @@ fn orders() -> Reads {
 
 /// Keys and documents.
 fn examined(reads: &Reads, operation: Operation) -> (i64, i64) {
-    let explained = reads.node.engine.explain(&operation, Verbosity::ExecutionStats).unwrap();
+    let explained = reads.node.engine.queries().explain(&operation, Verbosity::ExecutionStats).unwrap();
     let first = explained
         .get_array("stages")
         .map(|stages| stages[0].as_document().unwrap().get_document("$cursor").unwrap());
@@ -106,7 +106,8 @@ fn finds_take_the_plan_that_reads_least() {
         let query = FindQuery { filter: filter.clone(), sort, skip, limit, ..reads.query("c") };
         assert_eq!(examined(&reads, Operation::Find(query.clone())), expected, "{filter}");
         let [planned, scanned] = [None, Some(Hint::Natural(Direction::Forward))].map(|hint| {
-            let mut found = rows(reads.node.engine.find(FindQuery { hint, ..query.clone() }).unwrap());
+            let mut found =
+                rows(reads.node.engine.queries().find(FindQuery { hint, ..query.clone() }).unwrap());
             found.sort_by_key(|order| query.sort.is_none().then(|| order.get_i32("at").unwrap()));
             found
         });
@@ -141,8 +142,8 @@ fn pipelines_pass_what_they_only_count_or_skip() {
         let query = |stages| AggregateQuery::new(DatabaseId(reads.db), "c", stages);
         assert_eq!(examined(&reads, Operation::Aggregate(query(stages.clone()))), expected, "{pipeline}");
         let unplanned = [vec![doc! {"$redact": "$$KEEP"}], stages.clone()].concat();
-        let [planned, scanned] =
-            [stages, unplanned].map(|stages| rows(reads.node.engine.aggregate(query(stages)).unwrap()));
+        let [planned, scanned] = [stages, unplanned]
+            .map(|stages| rows(reads.node.engine.queries().aggregate(query(stages)).unwrap()));
         assert_eq!(planned, scanned, "{pipeline}");
     }
 }
@@ -172,7 +173,7 @@ fn updates_use_indexes_whose_keys_they_change_and_meet_no_document_twice() {
             // Members continue where the leader was, as when an effect is too large for an entry.
             let result = if part % 3 == 1 {
                 let entry = reads.node.append(EntryPayload::Normal(Proposal::new(&command)));
-                reads.node.engine.apply(&entry).unwrap().0
+                reads.node.engine.applier().apply(&entry).unwrap().0
             } else {
                 reads.node.run_command(command)
             };
@@ -182,14 +183,18 @@ fn updates_use_indexes_whose_keys_they_change_and_meet_no_document_twice() {
             }
         }
         let once = FindQuery { filter: doc! {format!("times{round}"): 1}, ..reads.query("c") };
-        assert_eq!((modified, reads.node.engine.count(once).unwrap().0), (matches, matches), "{filter}");
+        assert_eq!(
+            (modified, reads.node.engine.queries().count(once).unwrap().0),
+            (matches, matches),
+            "{filter}"
+        );
     }
 }
 
 #[test]
 fn the_head_of_a_queue_is_found_without_passing_its_finished_jobs() {
     let mut reads = orders();
-    let instance = reads.node.engine.instance(DatabaseId(reads.db)).unwrap();
+    let instance = reads.node.engine.databases().instance(DatabaseId(reads.db)).unwrap();
     let skipped = || -> u64 {
         let all = instance.db().property_value(rocksdb::properties::OPTIONS_STATISTICS).unwrap().unwrap();
         all.lines()
@@ -212,7 +217,7 @@ fn the_head_of_a_queue_is_found_without_passing_its_finished_jobs() {
             ..reads.query("c")
         };
         let before = skipped();
-        let at = rows(reads.node.engine.find(query).unwrap())[0].get_i32("at").unwrap();
+        let at = rows(reads.node.engine.queries().find(query).unwrap())[0].get_i32("at").unwrap();
         (at, skipped() - before < 50)
     };
     for (way, finished, first, returned) in
@@ -243,9 +248,9 @@ fn entries_with_equal_keys_keep_their_own_types_and_ids() {
             (doc! {"a": {"$regex": "x"}, "_id": {"$mod": [2, 0]}}, 6),
             (doc! {"a": {"$type": "null"}}, 8),
         ] {
-            assert_eq!(rows(reads.node.engine.find(query(filter)).unwrap()), documents[id..=id]);
+            assert_eq!(rows(reads.node.engine.queries().find(query(filter)).unwrap()), documents[id..=id]);
         }
-        let (found, _) = reads.node.engine.distinct(query(doc! {}), "a").unwrap();
+        let (found, _) = reads.node.engine.queries().distinct(query(doc! {}), "a").unwrap();
         assert_eq!(found, [Bson::Null, bson!(1), bson!(2_i64), bson!("x")]);
     }
 }

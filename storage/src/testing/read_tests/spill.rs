@@ -49,7 +49,7 @@ fn what_does_not_fit_goes_to_sealed_files_that_go_with_the_cursor() {
     let reads = reads(|_| ());
     for (pipeline, expected) in [(by_number(), DOCUMENTS as usize), (grouped(), 700)] {
         let query = AggregateQuery::new(DatabaseId(reads.db), "c", pipeline);
-        let mut cursor = reads.node.engine.aggregate(query.clone()).unwrap();
+        let mut cursor = reads.node.engine.queries().aggregate(query.clone()).unwrap();
         assert_eq!(cursor.next_batch(1, usize::MAX).unwrap().len(), 1);
         let spilled = files(&reads);
         let mut bytes = 0;
@@ -62,7 +62,7 @@ fn what_does_not_fit_goes_to_sealed_files_that_go_with_the_cursor() {
         assert!(bytes > 5 * MEMORY, "{} files hold {bytes} bytes", spilled.len());
         drop(cursor);
         assert!(files(&reads).is_empty());
-        let rows = drain(reads.node.engine.aggregate(query), 100).unwrap();
+        let rows = drain(reads.node.engine.queries().aggregate(query), 100).unwrap();
         assert_eq!(rows.len(), expected);
         assert!(files(&reads).is_empty(), "at its end a cursor needs none");
     }
@@ -90,9 +90,9 @@ fn without_permission_or_room_it_is_an_error() {
     let little = reads(|options| options.max_temporary_bytes = 1 << 20);
     for pipeline in [by_number(), grouped()] {
         let query = AggregateQuery::new(DatabaseId(little.db), "c", pipeline);
-        assert_eq!(drain(little.node.engine.aggregate(query.clone()), 10), Err(14031));
+        assert_eq!(drain(little.node.engine.queries().aggregate(query.clone()), 10), Err(14031));
         let query = AggregateQuery { allow_disk_use: false, ..query };
-        assert_eq!(drain(little.node.engine.aggregate(query), 10), Err(292));
+        assert_eq!(drain(little.node.engine.queries().aggregate(query), 10), Err(292));
         assert!(files(&little).is_empty());
     }
     let find = |limit, allow_disk_use| {

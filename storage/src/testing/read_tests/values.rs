@@ -120,7 +120,7 @@ fn counts_and_distinct_values() {
         (doc! {"d.e": 3, "n": 2}, 0, 0, 0),
     ] {
         let query = FindQuery { filter: filter.clone(), skip, limit, ..reads.query("c") };
-        assert_eq!(engine.count(query).unwrap().0, expected, "{filter}, {skip}, {limit}");
+        assert_eq!(engine.queries().count(query).unwrap().0, expected, "{filter}, {skip}, {limit}");
     }
     for (key, filter, expected) in [
         ("n", doc! {}, bson!([0, 1, 2, 3])),
@@ -133,7 +133,7 @@ fn counts_and_distinct_values() {
         ("$bad", doc! {}, bson!([])),
     ] {
         let query = FindQuery { filter: filter.clone(), ..reads.query("c") };
-        let mut values = engine.distinct(query, key).unwrap().0;
+        let mut values = engine.queries().distinct(query, key).unwrap().0;
         values.sort_by(coffer_document::compare);
         assert_eq!(Bson::Array(values), expected, "{key} of {filter}");
     }
@@ -167,25 +167,29 @@ fn pipelines_see_one_database_and_say_where_rows_go() {
         "c",
         vec![doc! {"$limit": 2}, doc! {"$out": "copy"}],
     );
-    let mut cursor = reads.node.engine.aggregate(query.clone()).unwrap();
+    let mut cursor = reads.node.engine.queries().aggregate(query.clone()).unwrap();
     assert!(matches!(cursor.output(), Some(Output::Replace(target)) if target.collection == "copy"));
     assert_eq!(cursor.next_batch(10, usize::MAX).unwrap().len(), 2);
     query.collection = None;
-    assert_eq!(reads.node.engine.aggregate(query).unwrap_err().document_error().unwrap().code, 73);
+    assert_eq!(reads.node.engine.queries().aggregate(query).unwrap_err().document_error().unwrap().code, 73);
 }
 
 #[test]
 fn statistics_tell_what_is_there() {
     let reads = reads();
     let engine = &reads.node.engine;
-    let stats = engine.collection_stats(DatabaseId(reads.db), "c", &Cancel::default()).unwrap().unwrap();
+    let stats =
+        engine.statistics().collection_stats(DatabaseId(reads.db), "c", &Cancel::default()).unwrap().unwrap();
     let bytes: usize =
         reads.find(reads.query("c"), 100).unwrap().iter().map(|found| found.to_vec().unwrap().len()).sum();
     assert_eq!((stats.documents, stats.size, stats.indexes.len()), (20, bytes as u64, 4));
     assert!(stats.storage_size > 0 && stats.indexes[1].size > 0, "{stats:?}");
     assert_eq!(stats.to_document(1).get_i32("avgObjSize").unwrap(), bytes as i32 / 20);
-    assert_eq!(engine.collection_stats(DatabaseId(reads.db), "none", &Cancel::default()).unwrap(), None);
-    let all = engine.database_stats(DatabaseId(reads.db), &Cancel::default()).unwrap();
+    assert_eq!(
+        engine.statistics().collection_stats(DatabaseId(reads.db), "none", &Cancel::default()).unwrap(),
+        None
+    );
+    let all = engine.statistics().database_stats(DatabaseId(reads.db), &Cancel::default()).unwrap();
     assert_eq!((all.collections, all.documents, all.indexes, all.data_size), (1, 20, 4, stats.size));
 }
 
@@ -193,8 +197,13 @@ fn statistics_tell_what_is_there() {
 fn a_damaged_index_is_reported() {
     let reads = reads();
     let validate = || {
-        let report =
-            reads.node.engine.validate(DatabaseId(reads.db), "c", &Cancel::default()).unwrap().unwrap();
+        let report = reads
+            .node
+            .engine
+            .integrity()
+            .validate(DatabaseId(reads.db), "c", &Cancel::default())
+            .unwrap()
+            .unwrap();
         let length = |name: &str| report.get_array(name).unwrap().len();
         let lists = (
             length("errors"),
@@ -207,7 +216,7 @@ fn a_damaged_index_is_reported() {
     let (valid, lists, report) = validate();
     assert!(valid && lists == (0, 0, 0, 0), "{report}");
     assert_eq!(report.get_document("keysPerIndex").unwrap().get_i64("index1").unwrap(), 60);
-    let instance = reads.node.engine.instance(DatabaseId(reads.db)).unwrap();
+    let instance = reads.node.engine.databases().instance(DatabaseId(reads.db)).unwrap();
     let (key, _) = instance.with_prefix(b"i").next().unwrap().unwrap();
     let mut extra = key.to_vec();
     // Another `_id`, which no document has.
@@ -222,5 +231,13 @@ fn a_damaged_index_is_reported() {
     let (valid, lists, report) = validate();
     // The entries of the unreadable document are surplus too, in each index.
     assert!(!valid && lists == (4, 1, 4, 1), "{report}");
-    assert!(reads.node.engine.validate(DatabaseId(reads.db), "none", &Cancel::default()).unwrap().is_none());
+    assert!(
+        reads
+            .node
+            .engine
+            .integrity()
+            .validate(DatabaseId(reads.db), "none", &Cancel::default())
+            .unwrap()
+            .is_none()
+    );
 }

@@ -37,7 +37,7 @@ fn stored(member: &Member) -> Vec<i32> {
 
 fn tail(member: &Member, filter: Document) -> Option<TailableCursor> {
     let query = FindQuery { filter, ..FindQuery::new(DatabaseId(member.a), "c") };
-    TailableCursor::open(&member.node.engine, "a", query).unwrap()
+    TailableCursor::open(member.node.engine.streams(), "a", query).unwrap()
 }
 
 #[test]
@@ -77,9 +77,9 @@ fn a_conversion_evicts_in_parts() {
     let (name, cap_bytes) = ("c".to_owned(), Some(2 * SMALL));
     let convert = ModifyCollection { database_id, name, cap_bytes, converts: true, ..Default::default() };
     member.node.run(Action::ModifyCollection(convert));
-    assert!(!member.node.engine.close_idle(DatabaseId(database_id)).unwrap(), "it has work");
+    assert!(!member.node.engine.databases().close_idle(DatabaseId(database_id)).unwrap(), "it has work");
     let mut parts = 0;
-    while let Some(part) = member.node.engine.due_evictions().unwrap().pop() {
+    while let Some(part) = member.node.engine.catalogs().due_evictions().unwrap().pop() {
         member.node.run(Action::Evict(part));
         parts += 1;
     }

@@ -8,7 +8,7 @@ use super::*;
 use crate::instance::Key;
 
 fn stored_bytes(member: &Member, prefix: &[u8]) -> usize {
-    let state = member.node.engine.state(DatabaseId(member.a)).unwrap();
+    let state = member.node.engine.databases().state(DatabaseId(member.a)).unwrap();
     state.with_prefix(prefix).map(|item| item.unwrap().1.len()).sum()
 }
 
@@ -42,7 +42,7 @@ fn inserts_keep_their_documents_through_changes_and_drops_until_they_are_trimmed
                 next_id = ids.end;
                 let documents: Vec<_> = ids.map(|id| doc! {"_id": id, "pad": "x".repeat(length)}).collect();
                 member.run_with(insert(a, name, &documents), |command| command.now_ms = step * 200);
-                let index = member.node.engine.published_index();
+                let index = member.node.engine.databases().published_index();
                 inserted.extend(documents.into_iter().map(|document| (index, document)));
             }
             4..8 => {

@@ -27,7 +27,7 @@ fn transfer(leader: &mut Leader, number: i32, acknowledged: &mut i32) -> Result<
     let (engine, mut transaction) = (leader.node.engine.clone(), leader.begin(Isolation::Snapshot));
     for (database, amount) in [(leader.a, -1), (leader.b, 1)] {
         let action = Action::Update(update(database, "c", doc! {"_id": 1}, doc! {"$inc": {"n": amount}}));
-        assert!(transaction.write(&engine, &command(action))?.is_ok());
+        assert!(transaction.write(engine.transactions(), &command(action))?.is_ok());
     }
     let payload = EntryPayload::Normal(leader.propose(transaction)?);
     let (log_id, failed) = (leader.node.next_id(), |error| StorageError::io("append", error));
@@ -35,11 +35,12 @@ fn transfer(leader: &mut Leader, number: i32, acknowledged: &mut i32) -> Result<
         .map_err(failed)?;
     leader.node.log.sync().map_err(failed)?;
     *acknowledged += 1;
-    engine.apply(&leader.node.log.read_entries(log_id.index, log_id.index + 1, u64::MAX)?[0])?;
+    engine.applier().apply(&leader.node.log.read_entries(log_id.index, log_id.index + 1, u64::MAX)?[0])?;
     match number % 4 {
-        0 => engine.checkpoint().map(drop),
-        1 => engine.admin()?.flush().map(drop),
+        0 => engine.databases().checkpoint().map(drop),
+        1 => engine.databases().admin()?.flush().map(drop),
         other => engine
+            .databases()
             .instance(coffer_keyring::DatabaseId([leader.a, leader.b][other as usize - 2]))?
             .flush()
             .map(drop),
@@ -64,14 +65,14 @@ fn transfers_keep_their_total_after_a_power_failure_at_every_sync() {
         node.crash();
 
         let node = open(&disk.power_loss(number));
-        let next = node.engine.applied().map_or(0, |id| id.index + 1);
+        let next = node.engine.databases().applied().map_or(0, |id| id.index + 1);
         for entry in node.log.read_entries(next, node.next_id().index, u64::MAX).unwrap() {
-            node.engine.apply(&entry).unwrap();
+            node.engine.applier().apply(&entry).unwrap();
         }
         let [from, to] =
             [a, b].map(|db| find(&node, db, "c", doc! {"_id": 1}, |_| ()).unwrap()[0].get_i32("n").unwrap());
         assert!(from + to == 0 && to >= acknowledged, "{number}: {from} and {to} after {acknowledged}");
-        assert_eq!(node.engine.last_commit(&[7; 16]).unwrap().unwrap_or(0), to as u64);
+        assert_eq!(node.engine.sessions().last_commit(&[7; 16]).unwrap().unwrap_or(0), to as u64);
         if !was_cut {
             return assert!(number > 2 * TRANSFERS as u64, "only {number} cuts");
         }
@@ -88,7 +89,12 @@ fn each_part_of_an_archived_commit_has_only_its_own_database() {
     }
     leader.commit(transaction).unwrap();
     let engine = &leader.node.engine;
-    let entry = engine.archived_entries(engine.published_index(), u64::MAX).unwrap().unwrap().remove(0);
+    let entry = engine
+        .log_archive()
+        .entries(engine.databases().published_index(), u64::MAX)
+        .unwrap()
+        .unwrap()
+        .remove(0);
     let parts = entry.sections.iter().map(|section| (section.database_id, &section.entry));
     let parts: Vec<_> = parts.chain([(entry.database_id, &entry.entry)]).collect();
     assert_eq!(parts.iter().map(|(id, _)| *id).collect::<Vec<_>>(), [leader.a, leader.b, 0]);
@@ -103,15 +109,18 @@ fn each_part_of_an_archived_commit_has_only_its_own_database() {
 fn a_commit_is_on_record_for_half_an_hour_and_wakes_no_watcher_of_system_records() {
     const MINUTE: i64 = 60_000;
     let (mut leader, _dir) = Leader::new();
-    let (engine, changes) = (leader.node.engine.clone(), leader.node.engine.system_changes());
-    let records = || engine.admin().unwrap().with_prefix(crate::instance::Key::COMMITS).count();
+    let (engine, changes) = (leader.node.engine.clone(), leader.node.engine.system().changes());
+    let records = || engine.databases().admin().unwrap().with_prefix(crate::instance::Key::COMMITS).count();
     for (minute, kept) in [(29, 1), (59, 2), (60, 2), (200, 1)] {
         let mut transaction = leader.begin(Isolation::Snapshot);
         leader.write(&mut transaction, set(leader.a, 1, doc! {"n": minute})).unwrap();
         leader.time_ms = minute * MINUTE;
         leader.commit(transaction).unwrap();
-        assert_eq!((records(), engine.last_commit(&[7; 16]).unwrap()), (kept, Some(leader.commits)));
-        assert_eq!(engine.newest_log_time().unwrap(), Some(leader.time_ms));
+        assert_eq!(
+            (records(), engine.sessions().last_commit(&[7; 16]).unwrap()),
+            (kept, Some(leader.commits))
+        );
+        assert_eq!(engine.sessions().newest_log_time().unwrap(), Some(leader.time_ms));
     }
     assert!(!changes.has_changed().unwrap());
 }

@@ -63,7 +63,8 @@ impl Adviser {
         collection: &str,
         deadline: Deadline,
     ) -> Option<Self> {
-        let sample = engine.sample(database, collection, SAMPLE_DOCUMENTS, SAMPLE_BYTES).ok()??;
+        let sample =
+            engine.statistics().sample(database, collection, SAMPLE_DOCUMENTS, SAMPLE_BYTES).ok()??;
         let Sample { documents, total, collation, indexes } = sample;
         let trial = Trial::new(documents, total, deadline);
         let existing = indexes.iter().map(|(spec, _)| spec.clone()).collect();

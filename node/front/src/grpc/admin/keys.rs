@@ -6,7 +6,7 @@ use coffer_replica::Serving;
 
 /// The key hierarchy, from the top down; within a level by id and version.
 pub fn keys(serving: &Serving) -> KeysResponse {
-    hierarchy(&serving.keyring.report(), |id| serving.engine.database_name(id))
+    hierarchy(&serving.keyring.report(), |id| serving.engine.databases().name(id))
 }
 
 fn hierarchy(

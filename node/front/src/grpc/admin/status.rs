@@ -139,8 +139,8 @@ fn add_serving(status: &mut v1::StatusResponse, serving: &Serving) {
     }
     status.last_log_index = metrics.last_log_index.unwrap_or(status.last_log_index);
     status.committed_index = metrics.local_committed.map_or(status.committed_index, |id| id.index);
-    status.applied_index = serving.engine.applied().map_or(0, |id| id.index);
-    status.checkpoint_index = serving.engine.checkpoint_index();
+    status.applied_index = serving.engine.databases().applied().map_or(0, |id| id.index);
+    status.checkpoint_index = serving.engine.databases().checkpoint_index();
     status.members = members(membership);
     status.progress = metrics
         .replication
@@ -151,7 +151,7 @@ fn add_serving(status: &mut v1::StatusResponse, serving: &Serving) {
             matched_index: matched.map_or(0, |id| id.index),
         })
         .collect();
-    status.databases = u64::try_from(serving.engine.database_count()).unwrap_or(u64::MAX);
+    status.databases = u64::try_from(serving.engine.databases().count()).unwrap_or(u64::MAX);
     status.generation = serving.keyring.generation().0;
 }
 

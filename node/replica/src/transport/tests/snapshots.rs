@@ -45,5 +45,5 @@ async fn a_cancelled_snapshot_ends_at_once_and_an_absent_peer_is_unreachable() {
     let mut absent = absent_peer();
     let ended = absent.full_snapshot(vote, snapshot, std::future::pending(), option).await;
     assert!(matches!(ended, Err(StreamingError::Unreachable(_))), "{ended:?}");
-    engine.close();
+    engine.databases().close();
 }

@@ -22,11 +22,7 @@ use super::{
     worklist::has_entries,
 };
 use crate::{
-    engine::{
-        Cancel,
-        query::requested_sort::read_sort,
-        state::{CollectionReader, Effort, State},
-    },
+    engine::state::{Cancel, CollectionReader, Effort, State, read_sort},
     error::StorageError,
     instance::{CollectionCatalog, CollectionId, Index},
     raft_types::{EFFECTS_FEATURE, RECORD_ORDER_FEATURE, TRIALS_FEATURE, wire::WireError},

@@ -5,7 +5,7 @@ use std::time::Instant;
 use bson::{Document, doc};
 
 use crate::{
-    engine::{Cancel, query::search::Reader},
+    engine::{query::search::Reader, state::Cancel},
     error::StorageError,
 };
 

@@ -10,7 +10,7 @@ use coffer_document::Sort;
 use coffer_proto::internal::v1::Command;
 
 use super::{
-    AggregateQuery, FindQuery,
+    AggregateQuery, FindQuery, Queries,
     aggregate::{execute, parse},
     cursor::{Cursor, Rows},
     distinct::DistinctSearch,
@@ -19,16 +19,19 @@ use super::{
     search::{Reader, Search},
 };
 use crate::{
-    engine::{Cancel, Engine, evaluate::WritePlan, state::State},
+    engine::{
+        evaluate::{WriteCost, WritePlan},
+        state::{Cancel, State},
+    },
     error::StorageError,
 };
-pub use executed::Executed;
+use executed::Executed;
 use planned::Planned;
 
 /// Batch size for a cursor whose documents are only counted.
 const BATCH: (usize, usize) = (1000, 1 << 20);
 
-impl Engine {
+impl Queries {
     /// Explains the plan of an operation, and with [`Verbosity::ExecutionStats`] executes it without writing. Returns
     /// `explainVersion`, `queryPlanner` and `executionStats`, or `stages` for a pipeline with stages that can't use an
     /// index. Blocks.
@@ -38,8 +41,8 @@ impl Engine {
     pub fn explain(&self, operation: &Operation, verbosity: Verbosity) -> Result<Document, StorageError> {
         type Explain<'e> = &'e dyn Fn(&State, &FindQuery) -> Result<Document, StorageError>;
         let read = |query: &mut FindQuery, of_collection: Explain<'_>| {
-            let state = query.start(self)?;
-            match query.on_view(self, &state)? {
+            let state = query.start(&self.databases)?;
+            match query.on_view(&self.databases, &state)? {
                 Some(pipeline) => self.explain_aggregate(state, &pipeline, verbosity),
                 None => of_collection(&state, query),
             }
@@ -52,24 +55,32 @@ impl Engine {
             Operation::Distinct(query, key) => {
                 read(query, &|state, query| self.explain_distinct(state, query, key, verbosity))
             }
-            Operation::Aggregate(query) => self.explain_aggregate(query.start(self)?, query, verbosity),
+            Operation::Aggregate(query) => {
+                self.explain_aggregate(query.start(&self.databases)?, query, verbosity)
+            }
             Operation::Write(command, cancel) => {
                 let runs = verbosity == Verbosity::ExecutionStats;
-                let (database, plan) = WritePlan::new(self, command, runs, cancel)?;
-                let name = self.database_name(database).unwrap_or_default();
+                let (database, plan) = WritePlan::new(&self.databases, command, runs, cancel)?;
+                let name = self.databases.name(database).unwrap_or_default();
                 let planned = Planned {
                     namespace: format!("{name}.{}", plan.collection),
                     filter: plan.filter,
                     collation: plan.collation,
                     tree: plan.tree,
                 };
-                Ok(planned.to_document(plan.executed))
+                let executed = plan.cost.map(|WriteCost { keys, documents, millis }| Executed {
+                    keys,
+                    documents,
+                    millis,
+                    ..Executed::default()
+                });
+                Ok(planned.to_document(executed))
             }
         }
     }
 
     fn planned(&self, query: &FindQuery, tree: Document) -> Planned {
-        let name = self.database_name(query.database).unwrap_or_default();
+        let name = self.databases.name(query.database).unwrap_or_default();
         Planned {
             namespace: format!("{name}.{}", query.collection),
             filter: query.filter.clone(),

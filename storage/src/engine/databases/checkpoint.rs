@@ -1,18 +1,26 @@
-//! One checkpoint.
+//! Flushes the databases, and records how far they are.
 
-use std::{sync::Arc, time::Instant};
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Instant,
+};
 
 use coffer_keyring::planted;
 use coffer_proto::internal::v1::{CheckpointDatabase, CheckpointRecord};
 
-use crate::{
-    engine::{DatabaseSlot, Engine, for_all, note_of},
-    error::StorageError,
-    instance::DatabaseInstance,
-    raft_types::wire,
-};
+use super::{DatabaseSlot, Databases, for_all, note_of};
+use crate::{error::StorageError, instance::DatabaseInstance, raft_types::wire};
 
-impl Engine {
+impl Databases {
+    /// Everything up to this index is in database files; 0 before the first checkpoint.
+    pub fn checkpoint_index(&self) -> u64 {
+        self.checkpoint.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn set_checkpoint(&self, index: u64) {
+        self.checkpoint.store(index, Ordering::Release);
+    }
+
     /// Flushes every database with unflushed writes, and records the id that was applied at the start. Returns whether
     /// there was anything to record. Blocks.
     ///

@@ -2,8 +2,7 @@
 
 use parking_lot::Mutex;
 
-use super::Engine;
-use crate::error::StorageError;
+use crate::{engine::databases::Databases, error::StorageError};
 
 /// The value, with the number of changes to system records at which it was read.
 pub struct SystemCache<T>(Mutex<Option<(u64, T)>>);
@@ -21,11 +20,11 @@ impl<T: Clone> SystemCache<T> {
     /// Those of `read`.
     pub fn get(
         &self,
-        engine: &Engine,
+        databases: &Databases,
         read: impl FnOnce() -> Result<T, StorageError>,
     ) -> Result<T, StorageError> {
         let cached = || self.0.lock();
-        let changes = *engine.system_changes.borrow();
+        let changes = databases.system_change_count();
         if let Some((_, value)) = cached().as_ref().filter(|(then, _)| *then == changes) {
             return Ok(value.clone());
         }

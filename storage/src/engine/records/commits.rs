@@ -6,29 +6,23 @@
 
 use coffer_proto::internal::v1::RetryId;
 
+use super::SESSION_MS;
 use crate::{
-    engine::{
-        ADMIN, Engine,
-        evaluate::SESSION_MS,
-        state::{Changes, State},
-    },
+    engine::state::{Changes, State},
     error::StorageError,
     instance::Key,
     raft_types::wire::WireError,
 };
 
-impl Engine {
-    /// The number of the session's last transaction that has written something and committed. Blocks.
-    ///
-    /// # Errors
-    /// The engine is closing, or the disk fails.
-    pub fn last_commit(&self, session: &[u8; 16]) -> Result<Option<u64>, StorageError> {
-        let admin = self.state(ADMIN)?;
-        let Some(last) = last_commit_ms(&admin)?.map(period) else { return Ok(None) };
-        // Commits can reach the log in another order than that of their times.
-        (last - 1..=last + 1)
-            .try_fold(None, |newest, period| Ok(number(&admin, &Key::commit(period, session))?.max(newest)))
-    }
+/// The number of the session's last transaction that has written something and committed.
+///
+/// # Errors
+/// The disk fails.
+pub fn last_commit(admin: &State, session: &[u8; 16]) -> Result<Option<u64>, StorageError> {
+    let Some(last) = last_commit_ms(admin)?.map(period) else { return Ok(None) };
+    // Commits can reach the log in another order than that of their times.
+    (last - 1..=last + 1)
+        .try_fold(None, |newest, period| Ok(number(admin, &Key::commit(period, session))?.max(newest)))
 }
 
 /// The changes of the admin database that record the commit of the transaction `id`.

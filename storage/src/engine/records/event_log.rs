@@ -7,13 +7,9 @@ use coffer_document::Direction;
 use coffer_proto::internal::v1::{EventLogRecord, Events, EventsRecord, LastChange, LostEvents};
 use prost::Message;
 
-use super::{Position, shared};
+use super::{ADMIN, Position, last_drop, shared};
 use crate::{
-    engine::{
-        ADMIN,
-        evaluate::last_drop,
-        state::{Changes, KeyScan, State},
-    },
+    engine::state::{Changes, KeyScan, State},
     error::StorageError,
     instance::Key,
     raft_types::wire,

@@ -2,8 +2,8 @@
 
 use coffer_keyring::{KeyOwner, KeyVersion};
 
-use super::{DropState, database_key::old_files};
-use crate::{engine::Engine, error::StorageError, sealed_fs::sealed_files};
+use super::{DropState, StorageKeys, database_key::old_files};
+use crate::{error::StorageError, sealed_fs::sealed_files};
 
 /// How many shredded drops are reported; older ones are removed.
 const REMEMBERED_DROPS: usize = 256;
@@ -25,26 +25,26 @@ impl LogRewrite {
     }
 }
 
-impl Engine {
+impl StorageKeys {
     /// Gives the log a new key immediately. Its files are rewritten in the background, also after a restart, and then
     /// the old key is destroyed. Call it after the master key was replaced. Blocks while the keystore is replaced.
     ///
     /// # Errors
     /// The keystore can't be replaced.
     pub fn request_raft_rotation(&self) -> Result<(), StorageError> {
-        self.keyring.rotate_raft_key()?;
+        self.databases.keyring().rotate_raft_key()?;
         Ok(())
     }
 
     /// Whether log files may still be encrypted with an older key than the newest.
     pub fn raft_rotation_pending(&self) -> bool {
-        self.keyring.versions(KeyOwner::Raft).len() > 1
+        self.databases.keyring().versions(KeyOwner::Raft).len() > 1
     }
 
     /// The dropped databases, in the order of the drops: those not yet shredded here, and the last shredded ones.
     pub fn shred_states(&self) -> Vec<DropState> {
-        let end = self.log.shredded_end();
-        let tombstones = self.keyring.tombstones().into_iter();
+        let end = self.databases.log().shredded_end();
+        let tombstones = self.databases.keyring().tombstones().into_iter();
         let mut drops: Vec<_> = tombstones
             .map(|(database_id, log_index)| DropState { database_id, log_index, shredded: log_index < end })
             .collect();
@@ -63,16 +63,17 @@ impl Engine {
     /// # Errors
     /// The disk fails: the member must stop.
     pub(crate) fn begin_log_rewrite(&self, shred: bool) -> Result<Option<LogRewrite>, StorageError> {
-        let purged = self.log.purged().map(|id| id.index).filter(|_| shred);
+        let purged = self.databases.log().purged().map(|id| id.index).filter(|_| shred);
         if shred {
-            if self.is_stopping() {
+            if self.databases.is_stopping() {
                 return Ok(None);
             }
-            self.log.sync_records()?;
-            self.keyring.rotate_raft_key()?;
+            self.databases.log().sync_records()?;
+            self.databases.keyring().rotate_raft_key()?;
         }
-        let version = self.keyring.versions(KeyOwner::Raft).last().copied().unwrap_or(KeyVersion::FIRST);
-        Ok(Some(LogRewrite { version, purged, segments_end: self.log.next_segment() }))
+        let version =
+            self.databases.keyring().versions(KeyOwner::Raft).last().copied().unwrap_or(KeyVersion::FIRST);
+        Ok(Some(LogRewrite { version, purged, segments_end: self.databases.log().next_segment() }))
     }
 
     /// One step of the rewrite. Returns whether it is complete: old keys destroyed, and shredded drops recorded. Blocks
@@ -81,15 +82,15 @@ impl Engine {
     /// # Errors
     /// The disk fails: the member must stop.
     pub(crate) fn step_log_rewrite(&self, rewrite: &LogRewrite) -> Result<bool, StorageError> {
-        if self.is_stopping()
-            || !self.log.rewrite_before(rewrite.segments_end, || self.is_stopping())?
+        if self.databases.is_stopping()
+            || !self.databases.log().rewrite_before(rewrite.segments_end, || self.databases.is_stopping())?
             || self.log_uses_keys_before(rewrite.version)?
         {
             return Ok(false);
         }
-        self.keyring.retire_raft_keys_before(rewrite.version)?;
+        self.databases.keyring().retire_raft_keys_before(rewrite.version)?;
         if let Some(purged) = rewrite.purged {
-            self.log.write_shredded(purged)?;
+            self.databases.log().write_shredded(purged)?;
         }
         Ok(true)
     }
@@ -98,17 +99,17 @@ impl Engine {
     pub(crate) fn forget_old_drops(&self) -> Result<(), StorageError> {
         let shredded: Vec<_> = self.shred_states().into_iter().filter(|drop| drop.shredded).collect();
         if let Some(last) = shredded.len().checked_sub(REMEMBERED_DROPS + 1) {
-            self.keyring.prune_tombstones(shredded[last].log_index)?;
+            self.databases.keyring().prune_tombstones(shredded[last].log_index)?;
         }
         Ok(())
     }
 
     /// Asks the files themselves, because a key that is destroyed too early loses the log.
     fn log_uses_keys_before(&self, version: KeyVersion) -> Result<bool, StorageError> {
-        if !self.keyring.encryption_enabled() {
+        if !self.databases.keyring().encryption_enabled() {
             return Ok(false);
         }
-        let dir = self.options.raft_dir(self.keyring.raft_generation());
-        Ok(!old_files(&sealed_files(&**self.opener.disk(), &dir)?, version).is_empty())
+        let dir = self.databases.options().raft_dir(self.databases.keyring().raft_generation());
+        Ok(!old_files(&sealed_files(&**self.databases.opener().disk(), &dir)?, version).is_empty())
     }
 }

@@ -7,16 +7,19 @@
 
 use std::{
     collections::{HashMap, VecDeque, hash_map::Entry},
-    sync::{Arc, Weak, atomic::Ordering},
+    sync::{Arc, Weak},
 };
 
 use coffer_document::DocumentError;
 use coffer_keyring::DatabaseId;
 use parking_lot::{Mutex, MutexGuard};
 
-use super::{ReadState, State};
+use super::Databases;
 use crate::{
-    engine::{ADMIN, Engine, catalog_entry},
+    engine::{
+        records::{ADMIN, catalog_entry},
+        state::{ReadState, State},
+    },
     error::StorageError,
     instance::{DatabaseInstance, Key, Version},
 };
@@ -86,10 +89,10 @@ impl ReadSnapshot {
     ///
     /// # Errors
     /// `SnapshotTooOld`; the disk fails.
-    pub fn read(&self, engine: &Engine, name: &str) -> Result<ReadState, StorageError> {
-        match self.database_id(engine, name)? {
-            Some(id) => self.state(engine, id).map(ReadState),
-            None => self.empty_state(engine).map(ReadState),
+    pub fn read(&self, databases: &Databases, name: &str) -> Result<ReadState, StorageError> {
+        match self.database_id(databases, name)? {
+            Some(id) => self.state(databases, id).map(ReadState),
+            None => self.empty_state(databases).map(ReadState),
         }
     }
 
@@ -99,12 +102,12 @@ impl ReadSnapshot {
     /// `SnapshotTooOld` if the snapshot's was dropped; the disk fails.
     pub(crate) fn database_id(
         &self,
-        engine: &Engine,
+        databases: &Databases,
         name: &str,
     ) -> Result<Option<DatabaseId>, StorageError> {
-        let now = engine.database_id(name);
-        if engine.names_index.load(Ordering::Acquire) > self.index && now.is_none_or(|id| id.0 > self.index) {
-            let admin = self.state(engine, ADMIN)?;
+        let now = databases.id(name);
+        if databases.names_index() > self.index && now.is_none_or(|id| id.0 > self.index) {
+            let admin = self.state(databases, ADMIN)?;
             let entry = admin.get(&Key::database(name))?.map(|bytes| catalog_entry(&admin.instance, &bytes));
             if entry.transpose()?.is_some_and(|(_, then)| Some(then) != now) {
                 return Err(too_old());
@@ -114,26 +117,26 @@ impl ReadSnapshot {
     }
 
     /// A state without collections.
-    pub(crate) fn empty_state(&self, engine: &Engine) -> Result<State, StorageError> {
-        Ok(State { index: self.index, ..engine.state(ADMIN)? })
+    pub(crate) fn empty_state(&self, databases: &Databases) -> Result<State, StorageError> {
+        Ok(databases.state(ADMIN)?.at(self.index))
     }
 
     /// The state of a database.
     ///
     /// # Errors
     /// As [`ReadSnapshot::read`].
-    pub(crate) fn state(&self, engine: &Engine, id: DatabaseId) -> Result<State, StorageError> {
-        let newest = match engine.state(id) {
+    pub(crate) fn state(&self, databases: &Databases, id: DatabaseId) -> Result<State, StorageError> {
+        let newest = match databases.state(id) {
             Err(StorageError::DatabaseNotFound(_)) if id != ADMIN => return Err(too_old()),
             newest => newest?,
         };
         // Looked up later: if `newest` is too new, its publication has kept the right one.
         let state = self.kept().get(&id).cloned().unwrap_or(newest);
         // This member has received a snapshot from the leader, or the index was old when it was asked for.
-        if state.version.writes_end > self.index + 1 || state.instance.is_closed() {
+        if state.writes_end() > self.index + 1 || state.instance.is_closed() {
             return Err(too_old());
         }
-        Ok(State { index: self.index, ..state })
+        Ok(state.at(self.index))
     }
 
     fn kept(&self) -> MutexGuard<'_, HashMap<DatabaseId, State>> {

@@ -7,8 +7,9 @@ use std::sync::Arc;
 
 use coffer_keyring::planted;
 
-use super::{Engine, SystemKind, system_cache::SystemCache};
+use super::{SystemCache, SystemRecords};
 use crate::{
+    engine::records::SystemKind,
     error::StorageError,
     raft_types::{FEATURE, Membership, feature_of_record},
 };
@@ -16,7 +17,7 @@ use crate::{
 /// The recorded versions, each with the log index of its record.
 pub type RecordedFeatures = SystemCache<Arc<[(u32, u64)]>>;
 
-impl Engine {
+impl SystemRecords {
     /// The highest version with a record. A member that can't read them is about to stop.
     pub fn recorded_feature(&self) -> Option<u32> {
         let highest = self.recorded_features().ok()?.iter().map(|(feature, _)| *feature).max();
@@ -26,20 +27,21 @@ impl Engine {
 
     /// The version in force. Until the log has a record, it is what the member `own_id` has heard of its peers.
     pub fn feature_in_force(&self, own_id: u64, membership: &Membership) -> u32 {
-        self.recorded_feature().unwrap_or_else(|| self.log.peer_memory().shared_feature(own_id, membership))
+        self.recorded_feature()
+            .unwrap_or_else(|| self.databases.log().peer_memory().shared_feature(own_id, membership))
     }
 
     /// Whether all members knew `feature` before the entry `index`.
     ///
     /// # Errors
-    /// As [`Engine::system_record`].
-    pub(super) fn was_in_force(&self, feature: u32, index: u64) -> Result<bool, StorageError> {
+    /// As [`Self::record`].
+    pub(in crate::engine) fn was_in_force(&self, feature: u32, index: u64) -> Result<bool, StorageError> {
         Ok(self.recorded_features()?.iter().any(|(recorded, since)| *recorded >= feature && *since < index))
     }
 
     fn recorded_features(&self) -> Result<Arc<[(u32, u64)]>, StorageError> {
-        self.features.get(self, || {
-            let records = self.system_records(SystemKind::Parameter)?.into_iter();
+        self.features.get(&self.databases, || {
+            let records = self.records(SystemKind::Parameter)?.into_iter();
             Ok(records.filter_map(|(id, record)| Some((feature_of_record(&id)?, record.revision))).collect())
         })
     }

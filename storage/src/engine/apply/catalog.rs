@@ -1,8 +1,6 @@
 //! Commands on the catalog of databases, which is in the admin database. They stay commands in the log, because each
 //! member creates and destroys keys of its own.
 
-use std::sync::atomic::Ordering;
-
 use coffer_document::DocumentError;
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::{Command, CommandResult, CreateDatabase, DatabaseRecord, DropDatabase};
@@ -11,8 +9,9 @@ use prost::Message;
 use super::{batch::Batch, numbered};
 use crate::{
     engine::{
-        ADMIN, DatabaseSlot, catalog_entry,
-        evaluate::{drop_database, last_drop, refused},
+        databases::DatabaseSlot,
+        evaluate::{drop_database, refused},
+        records::{ADMIN, catalog_entry, last_drop},
         state::{Changes, State},
     },
     error::StorageError,
@@ -30,7 +29,7 @@ pub fn create(
     log_id: &LogId,
     action: &CreateDatabase,
 ) -> Result<CommandResult, StorageError> {
-    let (engine, mut changes) = (batch.engine, Changes::default());
+    let (databases, mut changes) = (batch.databases, Changes::default());
     // During replay, the admin database may be ahead. The keystore was replaced before it was written, so the
     // database has its key and is open, unless it was dropped later. The current catalog does not matter here: this
     // entry may have found another database of this name, or may have been refused.
@@ -39,7 +38,7 @@ pub fn create(
         batch.add(changes, None, log_id)?;
         return Ok(CommandResult { database_id: existing.0, ..CommandResult::default() });
     }
-    if engine.database_count() >= MAX_DATABASES {
+    if databases.count() >= MAX_DATABASES {
         batch.add(changes, None, log_id)?;
         return Ok(refused(DocumentError::illegal_operation(format!(
             "the limit of {MAX_DATABASES} databases has been reached: drop one, or use collections"
@@ -47,17 +46,17 @@ pub fn create(
     }
     let id = DatabaseId(log_id.index);
     // A replay can skip a database that was dropped later: its key no longer exists.
-    if engine.keyring.tombstone(id).is_none() && engine.databases().get(id).is_err() {
-        engine.keyring.create_database(id, log_id.index)?;
-        let instance = engine.open_instance(id, true)?;
-        engine.databases_mut().insert(DatabaseSlot::open(instance));
+    if databases.keyring().tombstone(id).is_none() && databases.map().get(id).is_err() {
+        databases.keyring().create_database(id, log_id.index)?;
+        let instance = databases.open_instance(id, true)?;
+        databases.map_mut().insert(DatabaseSlot::open(instance));
     }
     let record = DatabaseRecord { format: wire::FORMAT, id: id.0, name: action.name.clone() };
     changes.put(Key::database(&action.name), record.encode_to_vec());
     batch.add(changes, None, log_id)?;
     batch.write()?;
-    engine.names_index.store(log_id.index, Ordering::Release);
-    engine.databases_mut().enter(action.name.clone(), id);
+    databases.note_name_change(log_id.index);
+    databases.map_mut().enter(action.name.clone(), id);
     Ok(CommandResult { database_id: id.0, ..CommandResult::default() })
 }
 
@@ -71,26 +70,26 @@ pub fn drop(
     command: &Command,
     action: &DropDatabase,
 ) -> Result<CommandResult, StorageError> {
-    let (engine, id) = (batch.engine, DatabaseId(action.database_id));
+    let (databases, id) = (batch.databases, DatabaseId(action.database_id));
     // There must be no flush in a directory that is being removed.
-    let _structure = engine.structure();
+    let _structure = databases.structure();
     let Some(admin) = batch.state_before(ADMIN, log_id)? else {
-        if last_drop(&engine.state(ADMIN)?)?.is_some_and(|last| last.log_index == log_id.index) {
-            engine.end_database(id, log_id)?;
+        if last_drop(&databases.state(ADMIN)?)?.is_some_and(|last| last.log_index == log_id.index) {
+            databases.end_database(id, log_id)?;
         }
         return Ok(CommandResult::default());
     };
-    let dropped = (id_of(admin, &action.name)? == Some(id)).then_some(|| engine.state(id));
+    let dropped = (id_of(admin, &action.name)? == Some(id)).then_some(|| databases.state(id));
     let effect = drop_database(admin, command, action, log_id.index, dropped)?;
     let is_recorded = effect.events.is_some();
     batch.add(effect.changes, effect.events.map(|events| (command.now_ms, numbered(events))), log_id)?;
     if effect.result.deleted > 0 && !effect.result.replayed {
-        batch.touched.add_drop(&action.name, id, engine.state(id)?.collections()?, is_recorded);
+        batch.touched.add_drop(&action.name, id, databases.state(id)?.collections()?, is_recorded);
         batch.write()?;
-        engine.admin()?.flush()?;
-        engine.names_index.store(log_id.index, Ordering::Release);
-        engine.databases_mut().remove_name(&action.name);
-        engine.end_database(id, log_id)?;
+        databases.admin()?.flush()?;
+        databases.note_name_change(log_id.index);
+        databases.map_mut().remove_name(&action.name);
+        databases.end_database(id, log_id)?;
     }
     Ok(effect.result)
 }

@@ -5,9 +5,8 @@ use std::{collections::BTreeSet, path::PathBuf, sync::atomic::Ordering};
 use coffer_keyring::{DatabaseId, KeyOwner, KeyVersion};
 use rocksdb::WriteOptions;
 
-use super::DatabaseKeyProgress;
+use super::{DatabaseKeyProgress, StorageKeys};
 use crate::{
-    engine::Engine,
     error::StorageError,
     instance::{
         DatabaseInstance,
@@ -19,7 +18,7 @@ use crate::{
 /// The reason for waiting if only a view of an older state needs old files.
 const PINNED: &str = "an open snapshot of the database: one that is being sent to a member, or a query";
 
-impl Engine {
+impl StorageKeys {
     /// Gives a database a new key, unless its key is of `round` or later. New files use it immediately; the others are
     /// rewritten in the background, also after a restart. Blocks while the keystore is replaced.
     ///
@@ -27,16 +26,16 @@ impl Engine {
     /// The database does not exist, a snapshot is being received ([`StorageError::Busy`]: retry later), or the keystore
     /// can't be replaced.
     pub fn rotate_database_key(&self, id: DatabaseId, round: u64) -> Result<(), StorageError> {
-        let _structure = self.structure();
-        self.instance(id)?;
-        if self.keyring.database_round(id) >= round {
+        let _structure = self.databases.structure();
+        self.databases.instance(id)?;
+        if self.databases.keyring().database_round(id) >= round {
             return Ok(());
         }
         // A staged generation already has its keys: the next versions after the current ones.
-        let _place =
+        let _staging =
             self.staging.take().ok_or(StorageError::Busy("a snapshot is being received or installed"))?;
-        self.keyring.add_database_key(id, round)?;
-        self.keys_pending.store(true, Ordering::Release);
+        self.databases.keyring().add_database_key(id, round)?;
+        self.is_pending.store(true, Ordering::Release);
         Ok(())
     }
 
@@ -45,8 +44,8 @@ impl Engine {
     /// # Errors
     /// The database does not exist, or the disk fails.
     pub fn database_key_progress(&self, id: DatabaseId) -> Result<DatabaseKeyProgress, StorageError> {
-        let instance = self.instance(id)?;
-        let round = self.keyring.database_round(id);
+        let instance = self.databases.instance(id)?;
+        let round = self.databases.keyring().database_round(id);
         let versions = self.database_versions(id);
         let newest = versions.last().copied();
         let mut progress = DatabaseKeyProgress {
@@ -81,15 +80,15 @@ impl Engine {
     /// # Errors
     /// The disk fails: the member must stop.
     pub(crate) fn rewrite_databases(&self) -> Result<(), StorageError> {
-        if !self.keys_pending.swap(false, Ordering::AcqRel) {
+        if !self.is_pending.swap(false, Ordering::AcqRel) {
             return Ok(());
         }
-        let report = self.keyring.report();
+        let report = self.databases.keyring().report();
         for database in report.databases.iter().filter(|database| database.keys.len() > 1) {
             // Repeated until none is left.
-            self.keys_pending.store(true, Ordering::Release);
-            if self.look_through(database.id)? && !self.is_stopping() {
-                let Ok(slot) = self.databases().get(database.id) else { continue };
+            self.is_pending.store(true, Ordering::Release);
+            if self.retire_or_renew(database.id)? && !self.databases.is_stopping() {
+                let Ok(slot) = self.databases.map().get(database.id) else { continue };
                 let _turn = slot.rewrite_turn();
                 // Not opened here: installing a snapshot waits for this lock, and prevents openings.
                 if let Some(instance) = slot.used_instance().filter(|instance| !instance.is_closed()) {
@@ -102,14 +101,14 @@ impl Engine {
 
     /// Destroys the old keys of a database if no file needs them; otherwise starts new files if that helps. Returns
     /// whether a compaction would help.
-    fn look_through(&self, id: DatabaseId) -> Result<bool, StorageError> {
+    fn retire_or_renew(&self, id: DatabaseId) -> Result<bool, StorageError> {
         // Prevents a drop or a snapshot from removing the instance meanwhile.
-        let _structure = self.structure();
-        let Ok(instance) = self.instance(id) else { return Ok(false) };
+        let _structure = self.databases.structure();
+        let Ok(instance) = self.databases.instance(id) else { return Ok(false) };
         let Some(newest) = self.database_versions(id).last().copied() else { return Ok(false) };
         let old = old_files(&self.files_of(id)?, newest);
         if old.is_empty() {
-            self.keyring.retire_database_keys(id, &BTreeSet::from([newest]))?;
+            self.databases.keyring().retire_database_keys(id, &BTreeSet::from([newest]))?;
             return Ok(false);
         }
         let leftovers = Leftovers::of(instance.db(), &old).map_err(|error| instance.engine(error))?;
@@ -124,12 +123,12 @@ impl Engine {
     }
 
     fn files_of(&self, id: DatabaseId) -> Result<Vec<SealedFile>, StorageError> {
-        let dir = self.database_dir(id);
-        Ok(sealed_files(&**self.opener.disk(), &dir)?)
+        let dir = self.databases.dir(id);
+        Ok(sealed_files(&**self.databases.opener().disk(), &dir)?)
     }
 
     fn database_versions(&self, id: DatabaseId) -> Vec<KeyVersion> {
-        self.keyring.versions(KeyOwner::Database(id))
+        self.databases.keyring().versions(KeyOwner::Database(id))
     }
 }
 

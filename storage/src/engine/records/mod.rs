@@ -1,0 +1,25 @@
+//! What a database stores besides documents and index entries, as functions of a state.
+
+mod admin;
+mod collections;
+mod commits;
+mod event_log;
+mod position;
+mod retries;
+pub mod shared;
+mod system_kind;
+mod system_record;
+
+pub use self::{
+    admin::{ADMIN, catalog_entry, dropped_session, last_drop, read_catalog, stored_membership},
+    collections::{
+        CollectionSummary, TEMPORARY_PREFIX, action_name, collection_definition, collections_of, is_listed,
+        level_name, options_document, overfull_collections, summary, type_name, uuid,
+    },
+    commits::{commit_record, last_commit, last_commit_ms},
+    event_log::{EventLog, Records},
+    position::Position,
+    retries::{MAX_RECORDS_READ, SESSION_MS, newest_minute, newest_time_of, newest_within},
+    system_kind::SystemKind,
+    system_record::{SystemRecord, decode_system_record},
+};

@@ -1,0 +1,30 @@
+//! The records of the replica set itself. They are written only by [`PutSystemRecord`].
+//!
+//! [`PutSystemRecord`]: coffer_proto::internal::v1::PutSystemRecord
+
+use bytes::Bytes;
+use coffer_proto::internal::v1;
+
+use crate::{error::StorageError, instance::DatabaseInstance, raft_types::wire};
+
+/// One of the replica set's own records.
+#[derive(Clone, PartialEq, Eq)]
+pub struct SystemRecord {
+    /// Log index of the entry that wrote it; the next write must match it.
+    pub revision: u64,
+    /// Its bytes, which storage doesn't interpret.
+    pub value: Bytes,
+}
+
+impl std::fmt::Debug for SystemRecord {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("SystemRecord").field("revision", &self.revision).finish_non_exhaustive()
+    }
+}
+
+/// Reads a record's bytes.
+pub fn decode_system_record(admin: &DatabaseInstance, bytes: &[u8]) -> Result<SystemRecord, StorageError> {
+    let record: v1::SystemRecord = wire::decode("system record", bytes, |r: &v1::SystemRecord| r.format)
+        .map_err(|error| admin.record(error))?;
+    Ok(SystemRecord { revision: record.revision, value: record.value })
+}

@@ -1,0 +1,80 @@
+//! Reads the records that a replica set keeps of itself: settings, users, the feature version.
+
+mod cache;
+mod features;
+mod retention;
+
+use std::sync::Arc;
+
+use tokio::sync::watch;
+
+pub use self::retention::{RETENTION_PARAMETER, Retention};
+use self::{cache::SystemCache, features::RecordedFeatures};
+use super::{
+    databases::Databases,
+    records::{SystemRecord, decode_system_record},
+};
+use crate::{
+    engine::records::{ADMIN, SystemKind},
+    error::StorageError,
+    instance::Key,
+};
+
+/// The id of the [`SystemKind::Backup`] record that says what a replica set was restored from, until that is accepted.
+pub const UNACCEPTED_RESTORE: &str = "restored";
+
+/// The system records in the published state of the admin database.
+pub struct SystemRecords {
+    databases: Arc<Databases>,
+    retention: SystemCache<Retention>,
+    features: RecordedFeatures,
+}
+
+impl SystemRecords {
+    pub(super) fn new(databases: Arc<Databases>) -> Self {
+        Self { databases, retention: SystemCache::default(), features: SystemCache::default() }
+    }
+
+    /// A record in the current state; `None` if it does not exist.
+    ///
+    /// # Errors
+    /// The engine is closing, or the disk fails.
+    pub fn record(&self, kind: SystemKind, id: &str) -> Result<Option<SystemRecord>, StorageError> {
+        let admin = self.databases.state(ADMIN)?;
+        admin
+            .get(&Key::system(kind.number(), id))?
+            .map(|bytes| decode_system_record(&admin.instance, &bytes))
+            .transpose()
+    }
+
+    /// All records of a kind with their ids, sorted by id.
+    ///
+    /// # Errors
+    /// As [`Self::record`].
+    pub fn records(&self, kind: SystemKind) -> Result<Vec<(String, SystemRecord)>, StorageError> {
+        let admin = self.databases.state(ADMIN)?;
+        let prefix = Key::system(kind.number(), "");
+        let mut records = Vec::new();
+        for item in admin.with_prefix(&prefix) {
+            let (key, value) = item?;
+            let id = String::from_utf8_lossy(key.get(prefix.len()..).unwrap_or_default()).into_owned();
+            records.push((id, decode_system_record(&admin.instance, &value)?));
+        }
+        Ok(records)
+    }
+
+    /// Changes whenever a system record may have changed: after each write to the admin database other than the record
+    /// of a commit, and after installing a snapshot.
+    pub fn changes(&self) -> watch::Receiver<u64> {
+        self.databases.system_changes()
+    }
+
+    /// What the replica set was restored from, unless that was accepted.
+    ///
+    /// # Errors
+    /// The engine is closing, or the disk fails.
+    pub fn unaccepted_restore(&self) -> Result<Option<String>, StorageError> {
+        let record = self.record(SystemKind::Backup, UNACCEPTED_RESTORE)?;
+        Ok(record.map(|record| String::from_utf8_lossy(&record.value).into_owned()))
+    }
+}
