@@ -185,5 +185,5 @@ microbench: needs-build ## Run the microbenchmarks: ARGS=--test runs each once, 
 clean: ## Remove ./bin, ./.demo, ./.venv and the workspace's build results (keeps RocksDB)
 	@scripts/demo.sh stop >/dev/null 2>&1 || true
 	rm -rf bin .demo .venv
-	@$(CARGO) clean --locked -p coffer-proto -p coffer-disk -p coffer-memory -p coffer-testkit -p coffer-keyring -p coffer-document -p coffer-storage -p coffer-archive -p coffer-backup -p coffer-wire -p coffer-tls -p coffer-access -p coffer-replica -p coffer-commands -p coffer-keys -p coffer-front -p coffer-node -p coffer-migrate -p coffer-client -p coffer-admin -p coffer-cluster-tests
+	@$(CARGO) clean --locked -p coffer-codes -p coffer-proto -p coffer-disk -p coffer-memory -p coffer-testkit -p coffer-keyring -p coffer-document -p coffer-storage -p coffer-archive -p coffer-backup -p coffer-wire -p coffer-tls -p coffer-access -p coffer-replica -p coffer-commands -p coffer-keys -p coffer-front -p coffer-node -p coffer-migrate -p coffer-client -p coffer-admin -p coffer-cluster-tests
 	@echo "kept the compiled dependencies in $(CARGO_TARGET_DIR); delete that directory for a clean build"

@@ -10,6 +10,7 @@ use coffer_client::{Client, ClientOptions, Credentials};
 use coffer_tls::{Authority, CA_FILE, CONSOLE, Holder, OPERATOR};
 use serde_json::json;
 use toml::Value;
+use coffer_proto::ErrorCode;
 
 use crate::actions::accounts::new_api_key;
 use crate::args::{Init, Owner, ReplicaSet};
@@ -21,8 +22,6 @@ use crate::records::{Database, Records, RecordsKey};
 
 pub type Result<T, E = Box<dyn std::error::Error>> = std::result::Result<T, E>;
 
-/// MongoDB's code for a user that exists.
-const USER_EXISTS: i32 = 51003;
 
 pub async fn init(path: &Path, init: &Init) -> Result<String> {
     if path.exists() {
@@ -107,7 +106,7 @@ pub async fn enroll(config: &Config, name: &str, set: &ReplicaSet) -> Result<Str
     roles.extend((!set.no_database_users).then(|| doc! { "role": "userAdminAnyDatabase", "db": "admin" }));
     let user = format!("CN={CONSOLE}");
     match users.run_command(&doc! { "createUser": &user, "roles": roles.clone() }).await {
-        Err(error) if error.code() == Some(USER_EXISTS) => {
+        Err(error) if error.code() == Some(ErrorCode::UserExists.number()) => {
             users.run_command(&doc! { "grantRolesToUser": &user, "roles": roles }).await?
         }
         other => other?,

@@ -6,6 +6,7 @@ use bson::oid::ObjectId;
 use bson::{Bson, Document};
 use bytes::Bytes;
 use coffer_proto::wire::MAX_DOCUMENT_BYTES;
+use coffer_proto::ErrorCode;
 
 use crate::{Error, Result, WriteError};
 
@@ -20,8 +21,7 @@ pub(crate) struct Encoded {
 #[derive(Clone, Debug)]
 pub(crate) struct Unsendable {
     pub(crate) id: Bson,
-    pub(crate) code: i32,
-    pub(crate) code_name: &'static str,
+    pub(crate) code: ErrorCode,
     /// What is wrong, to follow "the document".
     pub(crate) why: String,
 }
@@ -34,8 +34,8 @@ impl Unsendable {
 
     /// The same as a write error, as a member would return it.
     pub(crate) fn refuse(self, index: usize) -> WriteError {
-        let Self { code, code_name, why, .. } = self;
-        WriteError { index, code, code_name: code_name.to_owned(), message: format!("the document {why}") }
+        let Self { code, why, .. } = self;
+        WriteError { index, code: code.number(), code_name: code.name().to_owned(), message: format!("the document {why}") }
     }
 }
 
@@ -56,12 +56,12 @@ pub(crate) fn encode_with_id(mut document: Document) -> Result<Encoded, Box<Unse
         Ok(bytes) => bytes,
         Err(error) => {
             let why = format!("cannot be encoded as BSON: {error}");
-            return Err(Box::new(Unsendable { id, code: 22, code_name: "InvalidBSON", why }));
+            return Err(Box::new(Unsendable { id, code: ErrorCode::InvalidBSON, why }));
         }
     };
     if bytes.len() > MAX_DOCUMENT_BYTES {
         let why = format!("has {} bytes; the largest allowed has {MAX_DOCUMENT_BYTES}", bytes.len());
-        return Err(Box::new(Unsendable { id, code: 10334, code_name: "BSONObjectTooLarge", why }));
+        return Err(Box::new(Unsendable { id, code: ErrorCode::BSONObjectTooLarge, why }));
     }
     Ok(Encoded { id, bytes: bytes.into() })
 }

@@ -3,6 +3,8 @@
 use std::fmt;
 use std::time::Duration;
 
+use coffer_proto::ErrorCode;
+
 /// The result of a call.
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
@@ -167,12 +169,11 @@ impl Error {
     /// Whether a transaction that has failed with it can succeed when it runs again: it has met another write, or its
     /// leader has changed.
     pub fn is_transient(&self) -> bool {
-        /// `WriteConflict` and `NoSuchTransaction`.
-        const CODES: [i32; 2] = [112, 251];
+        const CODES: &[ErrorCode] = &[ErrorCode::WriteConflict, ErrorCode::NoSuchTransaction];
         match self {
             Self::Partial { source, .. } => source.is_transient(),
             Self::TransactionAborted(_) => true,
-            _ => self.code().is_some_and(|code| CODES.contains(&code)),
+            _ => self.code().is_some_and(|code| ErrorCode::is_among(code, CODES)),
         }
     }
 

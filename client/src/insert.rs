@@ -1,6 +1,7 @@
 //! Options and results of inserts.
 
 use bson::Bson;
+use coffer_proto::ErrorCode;
 
 /// A refused document.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -17,7 +18,7 @@ pub struct WriteError {
 
 impl WriteError {
     /// MongoDB's code for a duplicate key.
-    pub const DUPLICATE_KEY: i32 = 11000;
+    pub const DUPLICATE_KEY: i32 = ErrorCode::DuplicateKey.number();
 }
 
 /// Options of an insert of several documents.

@@ -9,6 +9,7 @@ use coffer_proto::v1::{ClusterTime, WatchRequest, WatchResponse};
 use coffer_proto::wire::MAX_CLIENT_MESSAGE_BYTES;
 use tokio::time::{sleep, timeout};
 use tonic::{Request, Status, Streaming};
+use coffer_proto::ErrorCode;
 
 use crate::backoff::Backoff;
 use crate::batch::encode;
@@ -19,8 +20,6 @@ use crate::operation::{Plan, Route};
 use crate::verdict::{Verdict, classify};
 use crate::{Error, Result, WatchStart};
 
-/// MongoDB's code for a cursor that the member has closed, for example because it was not read.
-const CURSOR_NOT_FOUND: i32 = 43;
 
 /// What all calls of a stream share.
 #[derive(Debug)]
@@ -72,7 +71,7 @@ impl Source {
         drop((responses, place));
         let failure = classify(&status);
         match failure.verdict {
-            Verdict::Final(error) if error.code() == Some(CURSOR_NOT_FOUND) => {}
+            Verdict::Final(error) if error.code() == Some(ErrorCode::CursorNotFound.number()) => {}
             Verdict::Final(error) | Verdict::Foreign(error) => return Err(error),
             Verdict::Fault | Verdict::Over => {
                 return Err(Error::Fault { endpoint: address, message: failure.reason });

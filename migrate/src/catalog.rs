@@ -7,9 +7,10 @@ use bson::{Bson, doc};
 use futures::{StreamExt, TryStreamExt, stream};
 use serde::{Deserialize, Serialize};
 use wildmatch::WildMatch;
+use coffer_document::ErrorCode;
 
 use crate::definition::{Definition, Kind};
-use crate::error::{NAMESPACE_NOT_FOUND, unless};
+use crate::error::{ unless};
 use crate::server::documents_in;
 use crate::target::state;
 use crate::{Error, Server};
@@ -145,7 +146,7 @@ impl Server {
     async fn with_indexes(&self, name: &Namespace, mut definition: Definition) -> Result<Definition, Error> {
         if definition.kind() != Kind::View {
             let listed = self.list(&name.database, doc! { "listIndexes": &name.collection }).await;
-            unless(&[NAMESPACE_NOT_FOUND], listed)?
+            unless(&[ErrorCode::NamespaceNotFound], listed)?
                 .into_iter()
                 .flatten()
                 .for_each(|index| definition.add_index(index));
@@ -160,7 +161,7 @@ impl Server {
         let number =
             |value: Option<&Bson>| value.and_then(crate::definition::whole).unwrap_or(0).unsigned_abs();
         let stats = unless(
-            &[NAMESPACE_NOT_FOUND],
+            &[ErrorCode::NamespaceNotFound],
             self.run(&name.database, doc! { "collStats": &name.collection }).await,
         )?
         .unwrap_or_default();

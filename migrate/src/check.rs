@@ -6,11 +6,12 @@ use std::sync::Arc;
 use bson::{Document, doc};
 use coffer_document::{DocumentError, Filter, IndexSpec, Pipeline, Variables, validate_namespace};
 use serde::Serialize;
+use coffer_document::ErrorCode;
 
 use crate::catalog::{Catalog, Namespace, Selection};
 use crate::changes::Changes;
 use crate::definition::{Definition, Kind};
-use crate::error::{UNAUTHORIZED, unless};
+use crate::error::{ unless};
 use crate::quiet::UNSEEN_TRANSACTIONS;
 use crate::server::documents_in;
 use crate::target::state::{self, State};
@@ -128,7 +129,7 @@ pub async fn check(
     if source.has_streams && source.open_writes(selection).await?.is_none() {
         items.push(item("login", &source.set.name, Some((Verdict::Changes, UNSEEN_TRANSACTIONS.to_owned()))));
     }
-    if unless(&[UNAUTHORIZED], state::read(source).await)?.flatten().is_some() {
+    if unless(&[ErrorCode::Unauthorized], state::read(source).await)?.flatten().is_some() {
         items.push(item(
             "database",
             state::DATABASE,
@@ -291,7 +292,7 @@ impl Plan<'_> {
 fn with_advice(error: &Error) -> String {
     format!(
         "{error}{}",
-        if error.has_code(&[UNAUTHORIZED]) { "; its login needs the role readAnyDatabase" } else { "" }
+        if error.has_code(&[ErrorCode::Unauthorized]) { "; its login needs the role readAnyDatabase" } else { "" }
     )
 }
 

@@ -5,9 +5,9 @@ use std::fmt;
 
 use bson::raw::{RawBsonRef, cstr};
 use bson::{Bson, Document, RawArrayBuf, RawDocument, RawDocumentBuf, doc, rawdoc};
+use coffer_document::ErrorCode;
 
 use crate::catalog::Namespace;
-use crate::error::DUPLICATE_KEY;
 use crate::server::Time;
 use crate::target::Write;
 use crate::{Error, Migration, Server};
@@ -140,7 +140,7 @@ impl Migration {
                 continue;
             };
             let key = Key::of(document)?;
-            if !error.has_code(&[DUPLICATE_KEY]) {
+            if !error.has_code(&[ErrorCode::DuplicateKey]) {
                 return Err(Error::Refused(format!(
                     "{error}: change the document with {key} in the source, and repeat the command; `coffer migrate check` finds all such documents"
                 )));

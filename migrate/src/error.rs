@@ -2,21 +2,15 @@
 
 use std::time::{Duration, Instant};
 
-pub(crate) use coffer_document::code::{DUPLICATE_KEY, NAMESPACE_NOT_FOUND};
 use mongodb::error::{self as driver, ErrorKind, WriteFailure};
+use coffer_document::ErrorCode;
 
 use crate::progress::Progress;
 
-pub(crate) const UNAUTHORIZED: i32 = 13;
-pub(crate) const AUTHENTICATION_FAILED: i32 = 18;
-pub(crate) const HISTORY_LOST: i32 = 286;
 
 /// Elections, shutdowns, timeouts and overload; cursors, builds and collections that went away meanwhile. The driver
 /// reports each as a failed login if it interrupts one.
-const TRANSIENT: [i32; 35] = [
-    6, 7, 18, 24, 26, 43, 50, 64, 89, 91, 112, 117, 133, 134, 136, 175, 189, 215, 234, 237, 246, 251, 262,
-    276, 365, 462, 9001, 10058, 10107, 11600, 11601, 11602, 12587, 13435, 13436,
-];
+const TRANSIENT: [ErrorCode; 35] = [ErrorCode::HostUnreachable, ErrorCode::HostNotFound, ErrorCode::AuthenticationFailed, ErrorCode::LockTimeout, ErrorCode::NamespaceNotFound, ErrorCode::CursorNotFound, ErrorCode::MaxTimeMSExpired, ErrorCode::WriteConcernTimeout, ErrorCode::NetworkTimeout, ErrorCode::ShutdownInProgress, ErrorCode::WriteConflict, ErrorCode::ConflictingOperationInProgress, ErrorCode::FailedToSatisfyReadPreference, ErrorCode::ReadConcernMajorityNotAvailableYet, ErrorCode::CappedPositionLost, ErrorCode::QueryPlanKilled, ErrorCode::PrimarySteppedDown, ErrorCode::DatabaseDropPending, ErrorCode::RetryChangeStream, ErrorCode::CursorKilled, ErrorCode::SnapshotUnavailable, ErrorCode::NoSuchTransaction, ErrorCode::ExceededTimeLimit, ErrorCode::IndexBuildAborted, ErrorCode::TemporarilyUnavailable, ErrorCode::IngressRequestRateLimitExceeded, ErrorCode::SocketException, ErrorCode::LegacyNotPrimary, ErrorCode::NotWritablePrimary, ErrorCode::InterruptedAtShutdown, ErrorCode::Interrupted, ErrorCode::InterruptedDueToReplStateChange, ErrorCode::BackgroundOperationInProgressForNamespace, ErrorCode::NotPrimaryNoSecondaryOk, ErrorCode::NotPrimaryOrSecondary];
 
 /// By these, a server or the driver says of any error that it can pass.
 const TRANSIENT_LABELS: [&str; 6] = [
@@ -74,7 +68,7 @@ impl Error {
             ErrorKind::Write(WriteFailure::WriteConcernError(_)) => Self::without_majority(place),
             ErrorKind::Command(refusal) => Self::of_server(place, refusal.code, &refusal.message),
             ErrorKind::Authentication { message, .. } => {
-                Self::of_server(place, AUTHENTICATION_FAILED, message)
+                Self::of_server(place, ErrorCode::AuthenticationFailed.number(), message)
             }
             ErrorKind::ServerSelection { message, .. } => {
                 let cause =
@@ -104,8 +98,8 @@ impl Error {
         Self::Command { code, message: format!("{place}: {message}") }
     }
 
-    pub(crate) fn has_code(&self, codes: &[i32]) -> bool {
-        matches!(self, Self::Command { code, .. } if codes.contains(code))
+    pub(crate) fn has_code(&self, codes: &[ErrorCode]) -> bool {
+        matches!(self, Self::Command { code, .. } if ErrorCode::is_among(*code, codes))
     }
 
     pub(crate) fn is_transient(&self) -> bool {
@@ -120,7 +114,7 @@ impl From<bson::error::Error> for Error {
 }
 
 /// `None` for an error with one of these codes.
-pub(crate) fn unless<T>(codes: &[i32], result: Result<T, Error>) -> Result<Option<T>, Error> {
+pub(crate) fn unless<T>(codes: &[ErrorCode], result: Result<T, Error>) -> Result<Option<T>, Error> {
     result.map(Some).or_else(|error| if error.has_code(codes) { Ok(None) } else { Err(error) })
 }
 
@@ -159,6 +153,6 @@ mod tests {
         };
         assert!(passes(133, ""));
         assert!(passes(8, "ResumableChangeStreamError") && passes(8, "RetryableWriteError"));
-        assert!(!passes(8, "") && !passes(HISTORY_LOST, "NonResumableChangeStreamError"));
+        assert!(!passes(8, "") && !passes(ErrorCode::ChangeStreamHistoryLost.number(), "NonResumableChangeStreamError"));
     }
 }

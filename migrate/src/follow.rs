@@ -5,12 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
+use coffer_document::ErrorCode;
+
 use crate::catalog::Namespace;
 use crate::changes::{Change, Changes, Operation, Subject};
 use crate::collections::{Collections, in_parallel};
 use crate::definition::{Definition, Kind};
 use crate::documents::Key;
-use crate::error::{HISTORY_LOST, unless};
+use crate::error::{ unless};
 use crate::server::Time;
 use crate::target::state::{self, State};
 use crate::{CheckOptions, Error, Migration, Phase, Verdict};
@@ -211,9 +213,9 @@ impl<'m> Follower<'m> {
     /// Applies what has happened until now.
     pub async fn catch_up(&mut self) -> Result<(), Error> {
         let (source, now) = (&self.migration.source, self.migration.source.now().await?);
-        let mut applied = unless(&[HISTORY_LOST], self.apply_all(now).await)?;
+        let mut applied = unless(&[ErrorCode::ChangeStreamHistoryLost], self.apply_all(now).await)?;
         if applied.is_none() && source.is_coffer {
-            applied = unless(&[HISTORY_LOST], self.pass_dropped_database().await)?;
+            applied = unless(&[ErrorCode::ChangeStreamHistoryLost], self.pass_dropped_database().await)?;
         }
         let history = if source.is_coffer {
             "raise its changeStreamRetention"

@@ -1,14 +1,14 @@
 //! `promote`: ends a migration whose source is lost, with what the target has.
 
 use serde::Serialize;
+use coffer_document::ErrorCode;
 
 use crate::definition::{EXPIRY, NEVER, whole};
-use crate::error::{NAMESPACE_NOT_FOUND, unless};
+use crate::error::{ unless};
 use crate::target::state::{Copy, Stage, State};
 use crate::target::{Claim, Target};
 use crate::{Error, Finding};
 
-const INDEX_NOT_FOUND: i32 = 27;
 
 /// What a target is like after [`Target::promote`].
 #[derive(Debug, Serialize)]
@@ -55,7 +55,7 @@ impl Target {
         }
         for change in copy.limits.iter().flatten() {
             let modified = self.modify(&copy.name, change.clone()).await;
-            if unless(&[NAMESPACE_NOT_FOUND, INDEX_NOT_FOUND], modified)?.is_none() {
+            if unless(&[ErrorCode::NamespaceNotFound, ErrorCode::IndexNotFound], modified)?.is_none() {
                 defects.push("it lacks an index by which documents expire".to_owned());
             }
         }

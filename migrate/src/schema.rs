@@ -1,18 +1,17 @@
 //! Gives a collection of the target the options and indexes of the source's.
 
 use bson::{Bson, Document, doc};
-use coffer_document::code::KEY_TOO_LONG;
+use coffer_document::ErrorCode;
 
 use crate::catalog::Namespace;
 use crate::definition::{Definition, EXPIRY, Kind, differing};
-use crate::error::{DUPLICATE_KEY, unless};
+use crate::error::{ unless};
 use crate::{Error, Target};
 
-const INDEX_CONFLICTS: [i32; 2] = [85, 86];
-const CANNOT_CONVERT_TO_UNIQUE: i32 = 359;
+const INDEX_CONFLICTS: [ErrorCode; 2] = [ErrorCode::IndexOptionsConflict, ErrorCode::IndexKeySpecsConflict];
 
-/// An index can't hold a document: parallel arrays, a malformed shape, an array in a hashed field, an unknown language.
-const UNFIT_DOCUMENT: [i32; 6] = [171, 13026, 13027, 16755, 16766, 17262];
+/// An index can't hold a document.
+const UNINDEXABLE: [ErrorCode; 6] = [ErrorCode::CannotIndexParallelArrays, ErrorCode::GeoValuesNotNumbers, ErrorCode::PointOutOfBounds, ErrorCode::CannotExtractGeoKeys, ErrorCode::ArrayInHashedField, ErrorCode::UnknownTextLanguage];
 
 pub enum Outcome {
     Equal,
@@ -48,7 +47,7 @@ impl Target {
             }
         }
         is_complete &= match self.build(name, [&plain[..], &unique].concat()).await {
-            Err(error) if error.has_code(&[DUPLICATE_KEY]) => self.build_apart(name, plain, unique).await?,
+            Err(error) if error.has_code(&[ErrorCode::DuplicateKey]) => self.build_apart(name, plain, unique).await?,
             built => built?,
         };
         Ok(if is_complete { Outcome::Equal } else { Outcome::Waits })
@@ -82,8 +81,8 @@ impl Target {
         // By default, MongoDB waits for every member, also for one that is down.
         let create =
             doc! { "createIndexes": &name.collection, "indexes": indexes, "commitQuorum": "majority" };
-        match unless(&UNFIT_DOCUMENT, self.change(&name.database, create).await) {
-            Err(error) if error.has_code(&[KEY_TOO_LONG]) => Err(Error::Refused(format!(
+        match unless(&UNINDEXABLE, self.change(&name.database, create).await) {
+            Err(error) if error.has_code(&[ErrorCode::KeyTooLong]) => Err(Error::Refused(format!(
                 "{error}: change the documents that `coffer migrate check` names, and add --recopy {name}"
             ))),
             built => Ok(built?.is_some()),
@@ -104,7 +103,7 @@ impl Target {
         if options.remove("unique") {
             options.remove("prepareUnique");
             set("prepareUnique", true.into()).await?;
-            if unless(&[CANNOT_CONVERT_TO_UNIQUE], set("unique", true.into()).await)?.is_none() {
+            if unless(&[ErrorCode::CannotConvertIndexToUnique], set("unique", true.into()).await)?.is_none() {
                 return Ok(false);
             }
         }

@@ -9,9 +9,9 @@ use mongodb::options::{AuthMechanism, ClientOptions, ConnectionString, Credentia
 use mongodb::raw_batch_cursor::{RawBatch, RawBatchCursor};
 use mongodb::{Client, ClientSession};
 use serde::{Deserialize, Serialize};
+use coffer_document::ErrorCode;
 
 use crate::Error;
-use crate::error::AUTHENTICATION_FAILED;
 use crate::target::state::DATABASE;
 
 /// That of MongoDB 6.0, whose change streams were the first to show indexes and options.
@@ -145,7 +145,7 @@ impl Server {
             match greet().await {
                 Err(error)
                     if error.is_transient()
-                        && !error.has_code(&[AUTHENTICATION_FAILED])
+                        && !error.has_code(&[ErrorCode::AuthenticationFailed])
                         && begun.elapsed() < limit =>
                 {
                     tokio::time::sleep(AWAIT).await

@@ -2,8 +2,9 @@
 
 use bson::{RawDocument, doc};
 use coffer_document::{
-    DocumentError, IndexSpec, MAX_KEY_BYTES, MAX_NESTING, code, encode_key, validate_document,
+    DocumentError, IndexSpec, MAX_KEY_BYTES, MAX_NESTING, encode_key, validate_document,
 };
+use coffer_document::ErrorCode;
 
 use crate::catalog::{Namespace, Size};
 use crate::definition::Definition;
@@ -69,11 +70,11 @@ fn obstacle(document: &RawDocument, indexes: &[IndexSpec]) -> Option<String> {
 
 /// The error's own message can quote the document.
 fn describe(error: &DocumentError) -> String {
-    match error.code {
-        code::OVERFLOW => format!("more than {MAX_NESTING} levels"),
-        code::INVALID_BSON => "a name twice, text that is not UTF-8, or other invalid BSON".to_owned(),
-        code::KEY_TOO_LONG => format!("a key of more than {} MiB", MAX_KEY_BYTES >> 20),
-        other => format!("a value that Coffer refuses with code {other}"),
+    match ErrorCode::of(error.code) {
+        Some(ErrorCode::Overflow) => format!("more than {MAX_NESTING} levels"),
+        Some(ErrorCode::InvalidBSON) => "a name twice, text that is not UTF-8, or other invalid BSON".to_owned(),
+        Some(ErrorCode::KeyTooLong) => format!("a key of more than {} MiB", MAX_KEY_BYTES >> 20),
+        _ => format!("a value that Coffer refuses with code {}", error.code),
     }
 }
 

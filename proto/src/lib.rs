@@ -24,3 +24,5 @@ pub mod check;
 pub mod help;
 pub mod inventory;
 pub mod wire;
+
+pub use coffer_codes::ErrorCode;

@@ -55,7 +55,7 @@ pub use engine::{
     ADMIN, AggregateQuery, BuildProgress, Cancel, Catalogs, CollectionHash, CollectionStats,
     CollectionSummary, Cursor, DatabaseKeyProgress, DatabaseLoader, DatabaseStats, DatabaseSummary,
     Databases, DropState, Engine, FindQuery, IndexStats, IndexSummary, Integrity, LogArchive, LogHold,
-    Observer, Operation, Queries, ReadSnapshot, ReadState, Restoration, SNAPSHOT_TOO_OLD, Sample, Sessions,
+    Observer, Operation, Queries, ReadSnapshot, ReadState, Restoration, Sample, Sessions,
     StateHash, Statistics, StorageKeys, SystemKind, SystemRecord, SystemRecords, TEMPORARY_PREFIX,
     TailableCursor, TtlIndex, UNACCEPTED_RESTORE, Verbosity, check_delete, check_update,
     check_update_and_insert, options_document,

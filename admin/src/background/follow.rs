@@ -6,6 +6,7 @@ use coffer_client::keys::{
     RotationPolicy, SetPolicy,
 };
 use coffer_client::status::MemberState;
+use coffer_proto::ErrorCode;
 
 use crate::app::App;
 use crate::fleet::{Findings, Link};
@@ -123,7 +124,7 @@ async fn apply(link: &Link, project: &Project, name: &str, applied: &mut Revisio
     if applied.deferral != wanted.deferral && days > 0 {
         match keys.defer_rotation(days).await {
             // MongoDB's IllegalOperation: this cluster has no scheduled rotation.
-            Err(error) if error.kind() == ErrorKind::Refused && error.code() == Some(20) => {}
+            Err(error) if error.kind() == ErrorKind::Refused && error.code() == Some(ErrorCode::IllegalOperation.number()) => {}
             other => drop(other?),
         }
     }

@@ -13,6 +13,7 @@ use std::rc::Rc;
 use bson::oid::ObjectId;
 use bson::raw::{CStr, cstr};
 use bson::{Document, RawArray, RawDocumentBuf, doc, rawdoc, serialize_to_bson};
+use coffer_document::ErrorCode;
 
 use super::Target;
 use super::leases::Leases;
@@ -20,13 +21,11 @@ use super::process::Process;
 use super::state::{DATABASE, STATE};
 use crate::Error;
 use crate::catalog::Namespace;
-use crate::error::{NAMESPACE_NOT_FOUND, unless};
+use crate::error::{ unless};
 use crate::server::write_errors;
 
 /// Coffer's argument.
 const OWNER: &CStr = cstr!("migrationOwner");
-const NAMESPACE_EXISTS: i32 = 48;
-const UNKNOWN_FIELD: i32 = 40415;
 
 /// The places in a batch of what was refused, with the reasons.
 pub type Refusals = Vec<(usize, Error)>;
@@ -94,12 +93,12 @@ impl Target {
         // Coffer answers when the running commands of earlier owners have ended.
         let probe = doc! { "count": STATE, OWNER.as_str(): owner };
         let checks_owner =
-            self.is_coffer && unless(&[UNKNOWN_FIELD], self.run(DATABASE, probe).await)?.is_some();
+            self.is_coffer && unless(&[ErrorCode::IDLUnknownField], self.run(DATABASE, probe).await)?.is_some();
         // Also then: the target may have been upgraded since they were made.
         self.revoke_leases(owner).await?;
         if !checks_owner {
             // Transactions that create it at the same time would conflict.
-            unless(&[NAMESPACE_EXISTS], self.send(DATABASE, doc! { "create": self.copies_name() }).await)?;
+            unless(&[ErrorCode::NamespaceExists], self.send(DATABASE, doc! { "create": self.copies_name() }).await)?;
         }
         let leases = (!checks_owner).then(|| Leases::new(owner));
         Ok(Fence {
@@ -136,7 +135,7 @@ impl Target {
     pub(crate) async fn drop_collection(&self, name: &Namespace) -> Result<(), Error> {
         self.fence()?.leases.iter().for_each(|leases| leases.forget(name));
         let dropped = self.change(&name.database, doc! { "drop": &name.collection }).await;
-        unless(&[NAMESPACE_NOT_FOUND], dropped).map(drop)
+        unless(&[ErrorCode::NamespaceNotFound], dropped).map(drop)
     }
 
     /// Writes a batch as it is, on a majority.

@@ -11,6 +11,7 @@ use bson::oid::ObjectId;
 use bson::{Bson, Document, RawArray, RawArrayBuf, RawDocumentBuf, doc};
 use mongodb::ClientSession;
 use mongodb::options::{ReadConcern, WriteConcern};
+use coffer_document::ErrorCode;
 
 use super::Target;
 use super::fence::{Refusals, Write};
@@ -18,12 +19,11 @@ use super::state::DATABASE;
 use crate::Error;
 use crate::catalog::Namespace;
 use crate::definition::Kind;
-use crate::error::{DUPLICATE_KEY, unless};
+use crate::error::{ unless};
 use crate::server::write_errors;
 
 const LEASES: &str = "leases";
 
-const TRANSACTION_TOO_LARGE: i32 = 388;
 
 /// The sessions of an owner. It has one for each write that it makes at the same time.
 pub(super) struct Leases {
@@ -107,12 +107,12 @@ impl Target {
             let place = self.place_of(&to.database, &command);
             let refused = match self.in_transaction(leases, &to.database, command).await {
                 Ok(reply) => write_errors(&place, &reply)?.into_iter().next(),
-                Err(error) if error.has_code(&[TRANSACTION_TOO_LARGE]) => Some((0, error)),
+                Err(error) if error.has_code(&[ErrorCode::TransactionTooLargeForCache]) => Some((0, error)),
                 Err(error) => return Err(error),
             };
             match refused {
                 None => parts.written(),
-                Some((_, error)) if error.has_code(&[TRANSACTION_TOO_LARGE]) => match part.len() {
+                Some((_, error)) if error.has_code(&[ErrorCode::TransactionTooLargeForCache]) => match part.len() {
                     1 => return Ok(None),
                     length => parts.shorten(length / 2),
                 },
@@ -148,7 +148,7 @@ impl Target {
     async fn new_lease(&self, owner: ObjectId) -> Result<ClientSession, Error> {
         let session = self.start_session().await?;
         let insert = doc! { "insert": LEASES, "documents": [{ "_id": lease_id(owner, &session) }] };
-        unless(&[DUPLICATE_KEY], self.send(DATABASE, insert).await)?;
+        unless(&[ErrorCode::DuplicateKey], self.send(DATABASE, insert).await)?;
         self.update_owned(owner, doc! { "$inc": { "beats": 1_i64 } }).await.map(|()| session)
     }
 

@@ -7,11 +7,12 @@ use bson::oid::ObjectId;
 use bson::{Bson, DateTime, Document, doc, serialize_to_bson};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use coffer_document::ErrorCode;
 
 use super::Target;
 use super::process::Process;
 use crate::catalog::{Namespace, Selection};
-use crate::error::{DUPLICATE_KEY, unless};
+use crate::error::{ unless};
 use crate::server::{SetName, Time};
 use crate::{Error, Server};
 
@@ -168,7 +169,7 @@ impl Target {
         let create =
             doc! { "q": self.own_filter(false), "u": { "$set": serialize_to_bson(state)? }, "upsert": true };
         let command = doc! { "update": STATE, "updates": [create] };
-        unless(&[DUPLICATE_KEY], self.send(DATABASE, command).await).map(drop)
+        unless(&[ErrorCode::DuplicateKey], self.send(DATABASE, command).await).map(drop)
     }
 
     /// Sets a field of the [`State`].

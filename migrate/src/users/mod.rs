@@ -5,10 +5,11 @@ mod fate;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bson::{Bson, Document, doc};
+use coffer_document::ErrorCode;
 
 pub use self::fate::Fate;
 use self::fate::{KEEPS_OWN, Policy, gained_roles};
-use crate::error::{NAMESPACE_NOT_FOUND, UNAUTHORIZED, unless};
+use crate::error::{ unless};
 use crate::server::documents_in;
 use crate::target::state::{self, Finished, State};
 use crate::{Error, Migration, Server};
@@ -131,7 +132,7 @@ pub async fn policy(source: &Server, target: Option<&Server>, state: &State) -> 
         let own: Vec<_> = history.iter().filter(|finished| finished.source.is_same(&from.set)).collect();
         (!own.is_empty()).then(|| own.iter().flat_map(|finished| finished.moved.clone()).collect())
     };
-    let into_source = unless(&[UNAUTHORIZED], state::history(source).await)?.unwrap_or_default();
+    let into_source = unless(&[ErrorCode::Unauthorized], state::history(source).await)?.unwrap_or_default();
     let returning = target.and_then(|target| moved_from(&into_source, target));
     Ok(Policy {
         replaces: state.replaces,
@@ -240,7 +241,7 @@ impl Migration {
     async fn merge(&self, table: Table, entries: Vec<Document>) -> Result<(), Error> {
         let staging = format!("temp{}s", table.kind);
         let clear = async || {
-            unless(&[NAMESPACE_NOT_FOUND], self.target.change("admin", doc! { "drop": &staging }).await)
+            unless(&[ErrorCode::NamespaceNotFound], self.target.change("admin", doc! { "drop": &staging }).await)
                 .map(drop)
         };
         clear().await?;

@@ -11,13 +11,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use serde::Serialize;
+use coffer_document::ErrorCode;
 
 use self::scan::{Scan, describe};
 use crate::catalog::Namespace;
 use crate::changes::{self, Change, Subject};
 use crate::definition::{Definition, Kind};
 use crate::documents::Key;
-use crate::error::{HISTORY_LOST, unless};
+use crate::error::{ unless};
 use crate::server::Time;
 use crate::target::state::{self, State, Verified};
 use crate::users::{Account, TABLES};
@@ -108,7 +109,7 @@ impl Migration {
         }
         let after = Verified { source: position, target: self.target.now().await? };
         let changed = match earlier {
-            Some(earlier) => unless(&[HISTORY_LOST], self.changed(earlier, after, whole).await)?,
+            Some(earlier) => unless(&[ErrorCode::ChangeStreamHistoryLost], self.changed(earlier, after, whole).await)?,
             None => None,
         };
         let mut pass = Pass {
@@ -299,7 +300,7 @@ impl Pass<'_> {
         // In Coffer, a dropped database has this effect until `run` has passed it.
         let lost = if source.is_coffer { Error::Unavailable } else { Error::Refused };
         let advice = "the source lacks some of its recent changes: see that `coffer migrate run` follows it";
-        unless(&[HISTORY_LOST], read)?.ok_or_else(|| lost(advice.into()))?;
+        unless(&[ErrorCode::ChangeStreamHistoryLost], read)?.ok_or_else(|| lost(advice.into()))?;
         for (name, some) in suspects {
             self.result.pending -= some.len() as u64;
             self.result.differences += some.len() as u64;

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use coffer_document::{DocumentError, decode_argument, element_type_name};
 use coffer_proto::wire::MAX_BATCH_DOCUMENTS;
 use coffer_replica::Refusal;
+use coffer_document::ErrorCode;
 
 use crate::command::Sequence;
 use crate::fields::{Fields, OPEN, SHARED, of_command, of_part};
@@ -343,7 +344,7 @@ impl<'a> Arguments<'a> {
     pub fn required<T>(&self, field: &str, value: Option<T>) -> Result<T, Refusal> {
         value.ok_or_else(|| {
             let message = format!("BSON field '{}.{field}' is missing but a required field", self.name);
-            Refusal::named(40414, "IDLFailedToParse", message)
+            Refusal::new(ErrorCode::IDLFailedToParse, message)
         })
     }
 
@@ -406,11 +407,11 @@ pub fn first_name<'a>(name: &str, source: &'a Bytes) -> Result<&'a str, Refusal>
 }
 
 fn duplicate(name: &str, field: &str) -> Refusal {
-    Refusal::named(40413, "IDLDuplicateField", format!("BSON field '{name}.{field}' is a duplicate field"))
+    Refusal::new(ErrorCode::IDLDuplicateField, format!("BSON field '{name}.{field}' is a duplicate field"))
 }
 
 fn unknown(name: &str, field: &str) -> Refusal {
-    Refusal::named(40415, "IDLUnknownField", format!("BSON field '{name}.{field}' is an unknown field."))
+    Refusal::new(ErrorCode::IDLUnknownField, format!("BSON field '{name}.{field}' is an unknown field."))
 }
 
 fn malformed(name: &str) -> Refusal {
@@ -418,9 +419,7 @@ fn malformed(name: &str) -> Refusal {
 }
 
 fn batch_size(got: &str) -> Refusal {
-    Refusal::named(
-        16,
-        "InvalidLength",
+    Refusal::new(ErrorCode::InvalidLength,
         format!("Write batch sizes must be between 1 and {MAX_BATCH_DOCUMENTS}. Got {got} operations."),
     )
 }

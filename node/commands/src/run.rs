@@ -6,12 +6,13 @@ use std::time::Instant;
 use bson::Document;
 use bson::raw::RawBsonRef;
 use bytes::Bytes;
-use coffer_document::{DocumentError, MAX_NAMESPACE_BYTES, decode_event};
+use coffer_document::{DocumentError, MAX_NAMESPACE_BYTES, decode_stored};
 use coffer_memory::Consumer;
 use coffer_proto::wire::MAX_BATCH_BYTES;
 use coffer_replica::{Boxed, Deadline, Refusal, ServiceError};
 use metrics::{counter, histogram};
 use tokio::sync::Notify;
+use coffer_document::ErrorCode;
 
 use crate::activity::RunningCommand;
 use crate::arguments::Arguments;
@@ -130,7 +131,7 @@ async fn run_listed(call: &Call, arguments: Arguments<'_>) -> Result<Reply, Serv
         result = &mut work => result,
         () = listed.command.killed.notified() => match is_write(call.name) || call.has_written() {
             true => work.await,
-            false => Err(Refusal::named(11601, "Interrupted", "operation was interrupted").into()),
+            false => Err(Refusal::new(ErrorCode::Interrupted, "operation was interrupted").into()),
         },
     };
     listed.succeeded = result.is_ok();
@@ -183,19 +184,17 @@ pub(crate) fn run_inner<'a>(
             None => dispatch(&call, arguments).await,
         };
         outer.note_writes_of(&call);
-        Ok(decode_event(&reply?.bytes)?)
+        Ok(decode_stored(&reply?.bytes)?)
     })
 }
 
 fn unknown_command(name: &str) -> Refusal {
     match name {
         "" => Refusal::argument("the command is empty: the first field must be the command name"),
-        "mapReduce" | "mapreduce" => Refusal::named(
-            59,
-            "CommandNotFound",
+        "mapReduce" | "mapreduce" => Refusal::new(ErrorCode::CommandNotFound,
             "mapReduce is not supported: Coffer runs no JavaScript; use aggregate",
         ),
-        _ => Refusal::named(59, "CommandNotFound", format!("no such command: '{name}'")),
+        _ => Refusal::new(ErrorCode::CommandNotFound, format!("no such command: '{name}'")),
     }
 }
 

@@ -5,6 +5,7 @@
 use bson::raw::RawBsonRef;
 use coffer_document::DocumentError;
 use coffer_replica::Refusal;
+use coffer_document::ErrorCode;
 
 use crate::arguments::Arguments;
 
@@ -67,7 +68,7 @@ pub fn check(name: &str, arguments: &mut Arguments<'_>) -> Result<(), Refusal> {
     match arguments.text("apiVersion")? {
         Some("1") if strict == Some(true) => {}
         Some("1") => return Ok(()),
-        Some(_) => return Err(Refusal::named(322, "APIVersionError", "API version must be \"1\"")),
+        Some(_) => return Err(Refusal::new(ErrorCode::APIVersionError, "API version must be \"1\"")),
         None if strict.or(deprecation).is_none() => return Ok(()),
         None => {
             let message = "'apiStrict' and 'apiDeprecationErrors' require 'apiVersion'";
@@ -83,7 +84,7 @@ pub fn check(name: &str, arguments: &mut Arguments<'_>) -> Result<(), Refusal> {
     };
     outside.map_or(Ok(()), |what| {
         let message = format!("Provided apiStrict:true, but {what} is not in API Version 1");
-        Err(Refusal::named(323, "APIStrictError", message))
+        Err(Refusal::new(ErrorCode::APIStrictError, message))
     })
 }
 

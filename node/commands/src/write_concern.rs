@@ -20,6 +20,7 @@ use openraft::RaftMetrics;
 use openraft::async_runtime::watch::WatchReceiver;
 use tokio::time::{sleep, timeout_at};
 use tonic::Code;
+use coffer_document::ErrorCode;
 
 use crate::arguments::{Arguments, whole};
 use crate::context::Context;
@@ -164,14 +165,14 @@ impl WriteConcern {
     }
 
     fn tell(&self, unmet: Unmet) -> Document {
-        let (code, name, message) = match unmet {
-            Unmet::TooFewMembers => (100, "UnsatisfiableWriteConcern", "Not enough data-bearing nodes"),
-            Unmet::TimedOut => (64, "WriteConcernTimeout", "waiting for replication timed out"),
+        let (code, message) = match unmet {
+            Unmet::TooFewMembers => (ErrorCode::UnsatisfiableWriteConcern, "Not enough data-bearing nodes"),
+            Unmet::TimedOut => (ErrorCode::WriteConcernTimeout, "waiting for replication timed out"),
             Unmet::Deadline => {
-                (50, "MaxTimeMSExpired", "the command timed out before enough members had the write")
+                (ErrorCode::MaxTimeMSExpired, "the command timed out before enough members had the write")
             }
             Unmet::SteppedDown => {
-                (189, "PrimarySteppedDown", "Primary stepped down while waiting for replication")
+                (ErrorCode::PrimarySteppedDown, "Primary stepped down while waiting for replication")
             }
         };
         let limit = self.limit.map_or(0, |limit| i64::try_from(limit.as_millis()).unwrap_or(i64::MAX));
@@ -184,7 +185,7 @@ impl WriteConcern {
         if unmet == Unmet::TimedOut {
             info.insert("wtimeout", true);
         }
-        doc! { "code": code, "codeName": name, "errmsg": message, "errInfo": info }
+        doc! { "code": code.number(), "codeName": code.name(), "errmsg": message, "errInfo": info }
     }
 }
 
@@ -221,7 +222,7 @@ fn unknown_mode(name: &str) -> Refusal {
         "No write concern mode named '{name}' found in replica set configuration: 'w' must be 'majority' \
          or a number of members"
     );
-    Refusal::named(79, "UnknownReplWriteConcern", message)
+    Refusal::new(ErrorCode::UnknownReplWriteConcern, message)
 }
 
 /// The reply with its `writeConcernError`.

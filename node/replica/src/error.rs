@@ -7,6 +7,7 @@ use coffer_storage::StorageError;
 use coffer_storage::raft::TypeConfig;
 use openraft::RaftMetrics;
 use openraft::errors::ForwardToLeader;
+use coffer_document::ErrorCode;
 
 use crate::condition::NotServing;
 use crate::help::{hint, of_storage};
@@ -132,7 +133,7 @@ impl ServiceError {
             Self::Overloaded { queue, .. } => {
                 let message =
                     format!("the write took effect, at least partly, before there were too many {queue}");
-                Refusal::named(96, "OperationFailed", message).into()
+                Refusal::new(ErrorCode::OperationFailed, message).into()
             }
             other => other,
         }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use coffer_storage::{FEATURE, SystemKind, record_of_feature};
 use openraft::async_runtime::watch::WatchReceiver;
 use tokio::time::{sleep, timeout};
+use coffer_document::ErrorCode;
 
 use crate::leadership::leads;
 use crate::member::{Member, Serving};
@@ -46,7 +47,7 @@ pub fn agreed(needed: u32, shared: u32) -> Result<u32, Refusal> {
              members first";
         return Err(Refusal {
             kind: RefusalKind::State,
-            ..Refusal::named(115, "CommandNotSupported", message)
+            ..Refusal::new(ErrorCode::CommandNotSupported, message)
         });
     }
     Ok(shared)

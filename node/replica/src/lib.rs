@@ -54,7 +54,7 @@ pub use member::{Limits, Member, MemberIdentity, Recall, Serving, has_cluster};
 pub use peer_calls::{MAX_MESSAGE_BYTES, PeerCall, PeerCallError, call_peer, call_sealed_peer, introduce};
 pub use propose::{Begun, Proposer, RetryToken, check, database_is_gone, detached, propose_system};
 pub use readiness::{NotInQuorum, check_quorum};
-pub use refusal::{NO_SUCH_TRANSACTION, Refusal, RefusalKind};
+pub use refusal::{ Refusal, RefusalKind};
 pub use requests::{Requests, Weight};
 pub use set_up::set_up_raft;
 pub use span::{Span, SpanError};

@@ -18,6 +18,7 @@ use coffer_storage::{EFFECTS_FEATURE, StorageError, TRANSACTIONS_FEATURE, requir
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::RaftError;
 use prost::Message as _;
+use coffer_document::ErrorCode;
 
 use crate::error::{LeaderHint, ServiceError, Uncertainty, interrupted};
 use crate::feature::{agreed, record_first_feature, shared_feature};
@@ -30,8 +31,6 @@ use crate::submission::{Submission, applied, in_time, queue, submit, write_error
 use crate::time::{Deadline, now_ms};
 use crate::validation_warnings::warned;
 
-/// MongoDB's code for a statement that is older than the session's last.
-const TRANSACTION_TOO_OLD: i32 = 225;
 
 /// The commands of one call: they share a deadline, a retry token, their timestamp and random seed, and are numbered.
 pub struct Proposer {
@@ -411,7 +410,7 @@ pub(crate) fn propose_record(
 /// Whether a command found no database of its id.
 pub fn database_is_gone(result: &CommandResult) -> bool {
     result.database_id == 0
-        && result.error.as_ref().is_some_and(|error| error.code == coffer_document::code::NAMESPACE_NOT_FOUND)
+        && result.error.as_ref().is_some_and(|error| error.code == ErrorCode::NamespaceNotFound)
 }
 
 /// The error of a command that was applied and failed, as an error.
@@ -421,7 +420,7 @@ pub fn database_is_gone(result: &CommandResult) -> bool {
 pub fn check(mut result: CommandResult) -> Result<CommandResult, ServiceError> {
     match result.error.take() {
         None => Ok(result),
-        Some(error) if error.code == TRANSACTION_TOO_OLD => Err(ServiceError::StaleRetryToken),
+        Some(error) if error.code == ErrorCode::TransactionTooOld => Err(ServiceError::StaleRetryToken),
         Some(error) => Err(Refusal::from_command(error).into()),
     }
 }

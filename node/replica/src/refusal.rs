@@ -5,18 +5,13 @@ use std::fmt;
 
 use bson::{Bson, Document};
 use bytes::Bytes;
-use coffer_document::{DocumentError, code, decode_document};
+use coffer_document::{DocumentError, decode_document};
 use coffer_proto::internal::v1::CommandError;
-use coffer_storage::SNAPSHOT_TOO_OLD;
-use coffer_storage::transaction::WRITE_CONFLICT;
+use coffer_document::ErrorCode;
 
 use crate::failed_validation;
 
-/// MongoDB's code for a document that a validator refuses.
-const VALIDATION_FAILURE: i32 = 121;
 
-/// MongoDB's code for a transaction that has not committed, and never will.
-pub const NO_SUCH_TRANSACTION: i32 = 251;
 
 /// How the message of a duplicate key starts.
 const DUPLICATE: &str = "E11000 duplicate key error ";
@@ -59,8 +54,8 @@ impl Refusal {
     }
 
     /// One of MongoDB's errors that only commands have.
-    pub fn named(code: i32, code_name: &'static str, message: impl Into<String>) -> Self {
-        DocumentError::named(code, code_name, message).into()
+    pub fn new(code: ErrorCode, message: impl Into<String>) -> Self {
+        DocumentError::new(code, message).into()
     }
 
     /// What is not possible in the current state of the replica set.
@@ -76,12 +71,12 @@ impl Refusal {
     /// What applying a command gave. The request itself was checked before, so it failed at the data.
     pub fn from_command(error: CommandError) -> Self {
         let CommandError { code, code_name, message, details } = error;
-        let kind = match code {
-            code::NAMESPACE_NOT_FOUND => RefusalKind::NotFound,
-            code::NAMESPACE_EXISTS | code::DUPLICATE_KEY => RefusalKind::Exists,
+        let kind = match ErrorCode::of(code) {
+            Some(ErrorCode::NamespaceNotFound) => RefusalKind::NotFound,
+            Some(ErrorCode::NamespaceExists | ErrorCode::DuplicateKey) => RefusalKind::Exists,
             _ => RefusalKind::State,
         };
-        let reasons = (code == VALIDATION_FAILURE).then(|| failed_validation::message(&details)).flatten();
+        let reasons = (code == ErrorCode::DocumentValidationFailure).then(|| failed_validation::message(&details)).flatten();
         let message = reasons.unwrap_or(message);
         Self { kind, code, code_name: code_name.into(), message, details }
     }
@@ -90,7 +85,7 @@ impl Refusal {
     /// Other errors are unchanged.
     #[must_use]
     pub fn in_collection(mut self, database: &str, collection: &str) -> Self {
-        if self.code == code::DUPLICATE_KEY
+        if self.code == ErrorCode::DuplicateKey
             && let Some((before, stored)) = self.message.split_once(DUPLICATE)
             && let Some((index, _)) =
                 stored.strip_prefix("index: ").and_then(|rest| rest.rsplit_once(" dup key: "))
@@ -107,7 +102,8 @@ impl Refusal {
 
     /// Whether a transaction that has failed with it can succeed when it runs again.
     pub fn is_transient(&self) -> bool {
-        [WRITE_CONFLICT, SNAPSHOT_TOO_OLD, NO_SUCH_TRANSACTION].contains(&self.code)
+        let transient = [ErrorCode::WriteConflict, ErrorCode::SnapshotTooOld, ErrorCode::NoSuchTransaction];
+        ErrorCode::is_among(self.code, &transient)
     }
 
     /// The same with `what` before the message.

@@ -8,7 +8,7 @@ use toml::Table;
 
 /// The folders of the crates, from the ground up; those on one floor do not know each other.
 const FLOORS: [&[&str]; 12] = [
-    &["memory"],
+    &["memory", "proto/codes"],
     &["proto", "wire", "tls", "disk"],
     &["storage/document", "testkit"],
     &["keyring", "migrate"],

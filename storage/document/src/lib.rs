@@ -46,13 +46,13 @@ mod decode;
 mod distinct;
 mod encode;
 mod error;
-mod event_limits;
 mod expression;
 mod filter;
 mod geo;
 mod index;
 mod insert;
 mod key_encoding;
+mod legacy;
 mod limits;
 mod memory;
 mod metadata;
@@ -65,7 +65,6 @@ mod pipeline;
 mod plan;
 mod projection;
 mod record_key;
-mod rules;
 mod sort;
 #[cfg(test)]
 mod testing;
@@ -79,11 +78,12 @@ pub use clause::KeyRange;
 pub use collation::Collation;
 pub use compare::{compare, element_type_name};
 pub use decode::{
-    FieldReader, decode_argument, decode_document, decode_event, decode_fields, decode_stored,
+    FieldReader, decode_argument, decode_document, decode_fields, decode_stored,
     validate_document,
 };
 pub use distinct::DistinctValues;
-pub use error::{DocumentError, code};
+pub use coffer_codes::ErrorCode;
+pub use error::DocumentError;
 pub use expression::{Expression, Variables};
 pub use filter::{ElementFilter, Filter, IdRange};
 pub use index::{INDEX_KEY_VERSION, IndexEntries, IndexSpec};
@@ -113,7 +113,7 @@ pub use plan::{
 };
 pub use projection::{AddFields, ProjectStage, Projection, ReplaceRoot};
 pub use record_key::{sequence_key, split_record_key};
-pub use rules::Rules;
+pub use legacy::Rules;
 pub use sort::{Sort, SortKey};
 pub use update::{Update, UpdateSpec, Updated};
 pub use work::steps_taken;

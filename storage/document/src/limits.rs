@@ -147,3 +147,21 @@ pub(crate) const MAX_GEO_INDEX_ENTRIES: usize = 16_000_000;
 
 /// Views that read each other, as in MongoDB.
 pub(crate) const MAX_VIEW_DEPTH: usize = 20;
+
+/// The limits on what stages and expressions compute.
+#[derive(Clone, Copy)]
+pub(crate) struct Limits {
+    pub(crate) nesting: usize,
+    pub(crate) computed_bytes: usize,
+}
+
+impl Limits {
+    /// Wider than those of the documents in an event: otherwise one at a limit would end every stream with a stage that reads it.
+    pub(crate) const EVENT: Self = Self { nesting: MAX_EVENT_NESTING, computed_bytes: MAX_EVENT_BYTES };
+}
+
+impl Default for Limits {
+    fn default() -> Self {
+        Self { nesting: MAX_NESTING, computed_bytes: MAX_COMPUTED_BYTES }
+    }
+}

@@ -95,8 +95,8 @@ fn check_length(database_bytes: usize, collection: &str) -> Result<(), DocumentE
 
 #[cfg(test)]
 mod tests {
+    use crate::ErrorCode;
     use super::*;
-    use crate::error::code;
 
     fn database_code(name: &str) -> Option<i32> {
         validate_database_name(name).err().map(|error| error.code)
@@ -111,16 +111,16 @@ mod tests {
         for good in ["a", "Test", "with-dash_and_1", "ünïcode", "administration", &"x".repeat(63)] {
             assert_eq!(database_code(good), None, "{good}");
         }
-        assert_eq!(database_code(""), Some(code::INVALID_NAMESPACE));
-        assert_eq!(database_code(&"x".repeat(64)), Some(code::INVALID_NAMESPACE));
-        assert_eq!(database_code(&"ü".repeat(32)), Some(code::INVALID_NAMESPACE), "bytes are counted");
+        assert_eq!(database_code(""), Some(ErrorCode::InvalidNamespace.number()));
+        assert_eq!(database_code(&"x".repeat(64)), Some(ErrorCode::InvalidNamespace.number()));
+        assert_eq!(database_code(&"ü".repeat(32)), Some(ErrorCode::InvalidNamespace.number()), "bytes are counted");
         for character in "/\\. \"$*<>:|?\0".chars() {
             for bad in [format!("{character}"), format!("a{character}"), format!("{character}a")] {
-                assert_eq!(database_code(&bad), Some(code::INVALID_NAMESPACE), "{bad:?}");
+                assert_eq!(database_code(&bad), Some(ErrorCode::InvalidNamespace.number()), "{bad:?}");
             }
         }
         for reserved in ["admin", "local", "config", "Admin", "LOCAL"] {
-            assert_eq!(database_code(reserved), Some(code::ILLEGAL_OPERATION), "{reserved}");
+            assert_eq!(database_code(reserved), Some(ErrorCode::IllegalOperation.number()), "{reserved}");
         }
     }
 
@@ -130,7 +130,7 @@ mod tests {
             assert_eq!(collection_code(good), None, "{good}");
         }
         for bad in ["", "$cmd", "a$b", "a\0b", ".a", "system.", "system.users", &"x".repeat(254)] {
-            assert_eq!(collection_code(bad), Some(code::INVALID_NAMESPACE), "{bad:?}");
+            assert_eq!(collection_code(bad), Some(ErrorCode::InvalidNamespace.number()), "{bad:?}");
         }
     }
 
@@ -138,7 +138,7 @@ mod tests {
     fn both_together() {
         assert!(validate_namespace(&"d".repeat(63), &"c".repeat(191)).is_ok());
         let error = validate_namespace(&"d".repeat(63), &"c".repeat(192)).unwrap_err();
-        assert_eq!(error.code, code::INVALID_NAMESPACE);
+        assert_eq!(error.code, ErrorCode::InvalidNamespace);
         assert!(error.message.contains("256 bytes"), "{}", error.message);
         assert!(validate_namespace("a.b", "c").is_err());
         assert!(validate_namespace("a", "").is_err());

@@ -37,7 +37,7 @@ pub mod transaction;
 pub(crate) use apply::Committed;
 pub(crate) use cost::{SHORT_BYTES, cost_of_byte};
 pub use databases::{
-    DatabaseMap, DatabaseSlot, Databases, LatePin, ReadSnapshot, SNAPSHOT_TOO_OLD, database_dir, note_of,
+    DatabaseMap, DatabaseSlot, Databases, LatePin, ReadSnapshot, database_dir, note_of,
 };
 pub use engine::Engine;
 pub use evaluate::{check_delete, check_update, check_update_and_insert};

@@ -14,12 +14,13 @@ use std::{
 };
 
 use bson::Document;
-use coffer_document::{code, decode_stored};
+use coffer_document::{ decode_stored};
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::{AppliedRecord, CollectionRecord, RetryRecord};
 use parking_lot::Mutex;
 use prost::Message;
 use rocksdb::{DB, FlushOptions, IteratorMode, ReadOptions, WriteBatch, WriteOptions, properties};
+use coffer_document::ErrorCode;
 
 use super::{
     Catalog, Changes, Key, OpenDb, Opener, Pinned, Remains, gaps::Gaps, live::end_manual_compactions,
@@ -213,8 +214,8 @@ impl DatabaseInstance {
     /// # Errors
     /// It is corrupted: an error of this member, not of a request.
     pub fn decode_document(&self, bytes: &[u8]) -> Result<Document, StorageError> {
-        decode_stored(bytes).map_err(|error| match error.code {
-            code::INVALID_BSON => self.record(wire::WireError::refused("document", &error)),
+        decode_stored(bytes).map_err(|error| match ErrorCode::of(error.code) {
+            Some(ErrorCode::InvalidBSON) => self.record(wire::WireError::refused("document", &error)),
             _ => error.into(),
         })
     }

@@ -17,7 +17,7 @@ mod record_cache;
 pub mod rewrite;
 mod usage;
 
-pub use catalog::{Catalog, CollectionCatalog, Index, TIME_INDEX, VALIDATION_FAILURE, Validator, parse_view};
+pub use catalog::{Catalog, CollectionCatalog, Index, TIME_INDEX, Validator, parse_view};
 pub use changes::{ChangedKeys, Changes};
 pub use database::{DatabaseInstance, Version};
 pub use keys::{FixedKey, NoKeys, RingKeys};

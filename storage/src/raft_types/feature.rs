@@ -163,7 +163,7 @@ fn needs_kinds(action: &Action) -> bool {
         Action::CreateIndexes(action) => action.specifications.iter().any(|bytes| {
             decode_document(bytes)
                 .and_then(|spec| IndexSpec::parse_stored(&spec))
-                .is_ok_and(|spec| spec.needs_feature_10())
+                .is_ok_and(|spec| spec.needs_searches())
         }),
         _ => false,
     }

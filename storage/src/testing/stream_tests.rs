@@ -12,6 +12,7 @@ use coffer_proto::internal::v1::{
 };
 use futures::FutureExt;
 use openraft::EntryPayload;
+use coffer_document::ErrorCode;
 
 use super::{
     TestNode,
@@ -23,7 +24,7 @@ use crate::{
     Cancel, StorageError, SystemKind, cluster_time,
     raft_types::{FEATURE, STREAMS_FEATURE, wire},
     streams::{
-        ChangeStream, FullDocument, HISTORY_LOST, Image, Namespaces, RETENTION_PARAMETER, Retention, Shape,
+        ChangeStream, FullDocument, Image, Namespaces, RETENTION_PARAMETER, Retention, Shape,
         Start, StreamRequest, Tail, Wanted, Watched,
     },
 };
@@ -169,7 +170,7 @@ fn a_stream_resumes_after_every_event_also_after_a_crash() {
         "insert 1, insert 2, update 1, delete 2"
     );
     let foreign = StreamRequest { cluster: [8; 16], ..request(Watched::Set, Start::After(token(&all[0]))) };
-    assert_eq!(member.open(foreign).err(), Some(HISTORY_LOST));
+    assert_eq!(member.open(foreign).err(), Some(ErrorCode::ChangeStreamHistoryLost.number()));
 }
 
 #[test]
@@ -195,7 +196,7 @@ fn a_write_without_events_is_a_gap_for_those_before_it() {
     let a = member.a;
     member.node.feature = STREAMS_FEATURE - 1;
     member.insert(a, "c", [1]);
-    assert_eq!(member.events(collection(), from_the_start()), Err(HISTORY_LOST));
+    assert_eq!(member.events(collection(), from_the_start()), Err(ErrorCode::ChangeStreamHistoryLost.number()));
     let mut stream = member.watch(collection(), Start::Now);
     member.node.feature = FEATURE;
     member.insert(a, "c", [2]);
@@ -203,12 +204,12 @@ fn a_write_without_events_is_a_gap_for_those_before_it() {
     member.node.feature = 4;
     member.insert(a, "c", [3]);
     assert_eq!(told(&member.read(&mut stream).unwrap()), "insert 2, insert 3");
-    assert_eq!(member.events(collection(), from_the_start()), Err(HISTORY_LOST));
+    assert_eq!(member.events(collection(), from_the_start()), Err(ErrorCode::ChangeStreamHistoryLost.number()));
 
     member.run_with(insert(a, "c", &[doc! {"_id": 4}]), |command| command.skips_events = true);
     let mut later = member.watch(collection(), Start::Now);
     member.insert(a, "c", [5]);
-    assert_eq!(member.read(&mut stream), Err(HISTORY_LOST));
+    assert_eq!(member.read(&mut stream), Err(ErrorCode::ChangeStreamHistoryLost.number()));
     assert_eq!(told(&member.read(&mut later).unwrap()), "insert 5");
 }
 
@@ -227,13 +228,13 @@ fn events_are_trimmed_by_age_and_by_size_also_in_a_closed_database() {
     assert_eq!(member.trim(start + 24 * HOUR), 0);
     assert!(member.node.engine.databases().close_idle(coffer_keyring::DatabaseId(a)).unwrap());
     assert_eq!(member.trim(start + 26 * HOUR + 1), 1);
-    assert_eq!(member.events(collection(), at(2)), Err(HISTORY_LOST));
-    assert_eq!(member.events(collection(), from_the_start()), Err(HISTORY_LOST));
+    assert_eq!(member.events(collection(), at(2)), Err(ErrorCode::ChangeStreamHistoryLost.number()));
+    assert_eq!(member.events(collection(), from_the_start()), Err(ErrorCode::ChangeStreamHistoryLost.number()));
     assert_eq!(member.events(collection(), at(3)).unwrap().len(), 7);
 
     member.retain(Retention { bytes: 60_000, ..Retention::default() });
     assert_eq!([member.trim(start), member.trim(start)], [1, 0]);
-    assert_eq!(member.events(collection(), at(7)), Err(HISTORY_LOST));
+    assert_eq!(member.events(collection(), at(7)), Err(ErrorCode::ChangeStreamHistoryLost.number()));
     assert_eq!(member.events(collection(), at(8)).unwrap().len(), 2);
 }
 
@@ -247,7 +248,7 @@ fn an_event_that_a_wrong_clock_has_dated_keeps_no_other_beyond_its_time() {
     }
     let tokens: Vec<_> = member.events(collection(), from_the_start()).unwrap().iter().map(token).collect();
     assert_eq!(member.trim(start + 2 * DAY), 1);
-    assert_eq!(member.events(collection(), Start::ResumeAfter(tokens[0].clone())), Err(HISTORY_LOST));
+    assert_eq!(member.events(collection(), Start::ResumeAfter(tokens[0].clone())), Err(ErrorCode::ChangeStreamHistoryLost.number()));
     let last = Start::At(cluster_time::of_index(member.node.engine.databases().published_index() - 1));
     assert_eq!(told(&member.events(collection(), last).unwrap()), "insert 3");
 }
@@ -269,7 +270,7 @@ fn the_drop_of_a_database_reaches_only_those_who_have_read_everything() {
     let again = member.node.run(create_database("a")).database_id;
     member.insert(again, "c", [3]);
 
-    assert_eq!(member.read(&mut slow), Err(HISTORY_LOST));
+    assert_eq!(member.read(&mut slow), Err(ErrorCode::ChangeStreamHistoryLost.number()));
     assert_eq!(told(&member.read(&mut quiet).unwrap()), "drop, invalidate");
     assert!(member.read(&mut missing).unwrap().is_empty() && !missing.is_done());
     assert_eq!(told(&member.read(&mut set).unwrap()), "drop, drop, dropDatabase, insert 3");

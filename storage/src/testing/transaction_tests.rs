@@ -14,6 +14,7 @@ use futures::FutureExt;
 use openraft::EntryPayload;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
+use coffer_document::ErrorCode;
 
 use super::{
     TestNode,
@@ -26,7 +27,7 @@ use crate::{
     Cancel, ReadState, StorageError,
     raft_types::{FEATURE, Proposal, wire},
     sequencer::{Commit, Grouping, Request, Sequencer, Step, database_of},
-    transaction::{Isolation, MAX_BYTES, Transaction, WRITE_CONFLICT},
+    transaction::{Isolation, MAX_BYTES, Transaction,},
 };
 
 /// A leader with the databases `a` and `b`. In each, `c` has the documents 1 and 2, and a unique index of `u`.
@@ -86,7 +87,7 @@ impl Leader {
         let written = transaction
             .write(self.node.engine.transactions(), &command(action))
             .map_err(|error| code_of(&error))?;
-        written.map_err(|_| WRITE_CONFLICT)
+        written.map_err(|_| ErrorCode::WriteConflict.number())
     }
 
     fn read(&self, transaction: &mut Transaction, database: &str, filter: Document) -> Vec<Document> {
@@ -227,7 +228,7 @@ fn the_first_writer_of_a_document_or_a_unique_key_wins() {
                 _ => Some(winner),
             };
             let refused = leader.write(&mut loser, second(leader.a)).err();
-            assert_eq!(refused, conflicts.then_some(WRITE_CONFLICT), "{number}, {way}");
+            assert_eq!(refused, conflicts.then_some(ErrorCode::WriteConflict.number()), "{number}, {way}");
         }
     }
 }
@@ -239,7 +240,7 @@ fn a_write_that_was_pending_when_the_first_transaction_began_conflicts() {
     let mut transaction = leader.begin(Isolation::Snapshot);
     let increment = || Action::Update(update(leader.a, "c", doc! {"_id": 1}, doc! {"$inc": {"n": 1}}));
     let (first, again) = (increment(), increment());
-    assert_eq!(leader.write(&mut transaction, first), Err(WRITE_CONFLICT));
+    assert_eq!(leader.write(&mut transaction, first), Err(ErrorCode::WriteConflict.number()));
     let later = leader.step(&leader.request(remove(leader.a, 1)));
     assert!(matches!(later, Step::Locked(_)), "it keeps the lock for its next snapshot");
     leader.apply(pending);
@@ -262,7 +263,7 @@ fn a_plain_write_waits_and_then_comes_before_later_transactions() {
     leader.commit(transaction).unwrap();
     assert_eq!(
         leader.write(&mut leader.begin(Isolation::Snapshot), remove(leader.a, 1)),
-        Err(WRITE_CONFLICT)
+        Err(ErrorCode::WriteConflict.number())
     );
     let (proposal, _) = proposed(leader.step(&Request { turn: turn.now_or_never(), ..request }));
     leader.apply(proposal);
@@ -276,7 +277,7 @@ fn a_command_that_the_members_evaluate_wins_against_open_transactions() {
     leader.write(&mut transaction, set(leader.a, 1, doc! {"n": 5})).unwrap();
     leader.node.feature = 6;
     leader.node.run(remove(leader.a, 1));
-    assert_eq!(leader.commit(transaction), Err(WRITE_CONFLICT));
+    assert_eq!(leader.commit(transaction), Err(ErrorCode::WriteConflict.number()));
 }
 
 #[test]
@@ -306,7 +307,7 @@ fn only_serializable_transactions_fail_when_what_they_read_has_changed() {
             let fails = is_seen && isolation == Isolation::Serializable;
             assert_eq!(
                 leader.commit(transaction).err(),
-                fails.then_some(WRITE_CONFLICT),
+                fails.then_some(ErrorCode::WriteConflict.number()),
                 "{number} {isolation:?}"
             );
         }
@@ -335,7 +336,7 @@ fn the_first_array_or_shape_of_an_index_allows_no_write_skew() {
             leader.write(&mut transaction, insert(leader.a, "c", &[doc! {"_id": id, "m": &value}])).unwrap();
             transaction
         });
-        assert_eq!(both.map(|one| leader.commit(one).err()), [None, Some(WRITE_CONFLICT)], "{key} {filter}");
+        assert_eq!(both.map(|one| leader.commit(one).err()), [None, Some(ErrorCode::WriteConflict.number())], "{key} {filter}");
         assert_eq!(leader.read(&mut leader.begin(Isolation::Snapshot), "a", filter).len(), 1);
     }
 }
@@ -352,7 +353,7 @@ fn a_commit_waits_for_the_drop_of_one_of_its_databases_and_then_fails_as_a_whole
     let sequencer = leader.sequencers.get_mut(&DatabaseId(b)).unwrap();
     assert!(sequencer.is_blocked_in(leader.node.engine.transactions(), leader.node.term));
     leader.apply(pending);
-    assert_eq!(leader.commit(transaction), Err(WRITE_CONFLICT));
+    assert_eq!(leader.commit(transaction), Err(ErrorCode::WriteConflict.number()));
     assert_eq!(leader.documents(a)[0].get_i32("n").unwrap(), 0);
 }
 
@@ -389,7 +390,7 @@ fn a_long_index_scan_conflicts_only_over_the_documents_within_its_limit() {
         assert_eq!(found.unwrap(), documents[..44]);
         leader.write(&mut transaction, set(leader.a, 1, doc! {"n": 1})).unwrap();
         leader.node.run(set(leader.b, changed, doc! {"n": 1}));
-        assert_eq!(leader.commit(transaction).err(), fails.then_some(WRITE_CONFLICT), "{changed}");
+        assert_eq!(leader.commit(transaction).err(), fails.then_some(ErrorCode::WriteConflict.number()), "{changed}");
     }
 }
 

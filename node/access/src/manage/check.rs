@@ -7,6 +7,7 @@ use coffer_proto::internal::v1::{GrantedRole, RoleRecord, UserRecord};
 use coffer_replica::{Refusal, ServiceError, agreed, shared_feature};
 use coffer_storage::DUMPS_FEATURE;
 use prost::Message;
+use coffer_document::ErrorCode;
 
 use super::{Edit, add_privileges, limits};
 use crate::roles::owns_key;
@@ -163,7 +164,7 @@ pub fn known(
     let Some(GrantedRole { role, database }) = roles.iter().find(is_missing) else { return Ok(roles) };
     let advice =
         if Role::named(role).is_some() { "it is granted on admin" } else { "`coffer user roles` lists all" };
-    Err(Refusal::named(31, "RoleNotFound", format!("Could not find role: {role}@{database}; {advice}")))
+    Err(Refusal::new(ErrorCode::RoleNotFound, format!("Could not find role: {role}@{database}; {advice}")))
 }
 
 fn finish_user(user: &mut UserRecord) -> Result<(), Refusal> {
@@ -225,7 +226,7 @@ fn finish_role(role: &mut RoleRecord) -> Result<(), Refusal> {
 }
 
 fn invalid_role(name: &str, problem: &str) -> Refusal {
-    Refusal::named(49, "InvalidRoleModification", format!("the role {name} {problem}"))
+    Refusal::new(ErrorCode::InvalidRoleModification, format!("the role {name} {problem}"))
 }
 
 fn check_name(name: &str) -> Result<(), Refusal> {

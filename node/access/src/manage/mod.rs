@@ -23,6 +23,7 @@ use std::sync::Arc;
 use coffer_replica::{Deadline, Refusal, ServiceError, Serving, detached, linearize, shared_feature};
 use coffer_storage::USERS_FEATURE;
 use tokio::time::timeout_at;
+use coffer_document::ErrorCode;
 
 pub use self::restore::{Replaced, Restored};
 pub use self::roles::{RoleChange, RoleFields, add_privileges};
@@ -110,7 +111,7 @@ impl Edit {
         linearize(&self.serving.raft, &self.deadline).await?;
         if shared_feature(&self.serving) < USERS_FEATURE {
             let message = "a member runs an older version without users, or has never answered: upgrade and start all members first";
-            return Err(Refusal::named(115, "CommandNotSupported", message).into());
+            return Err(Refusal::new(ErrorCode::CommandNotSupported, message).into());
         }
         // An earlier change in the queue may have taken the caller's rights.
         self.authorize(&change).await?;

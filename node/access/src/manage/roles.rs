@@ -5,6 +5,8 @@ use std::sync::Arc;
 
 use coffer_proto::internal::v1::{GrantedRole, Privilege, Restriction, RoleRecord};
 use coffer_replica::Refusal;
+use coffer_document::ErrorCode;
+use coffer_document::DocumentError;
 
 use super::check::{grant_of, known};
 use crate::rights::is_action;
@@ -55,11 +57,7 @@ impl RoleChange {
         }
         let mut role = match (roles.edit().remove(name), &self) {
             (Some(_), Self::Create(_)) => {
-                return Err(Refusal::named(
-                    51002,
-                    "Location51002",
-                    format!("Role \"{subject}\" already exists"),
-                ));
+                return Err(DocumentError::location(51002, format!("Role \"{subject}\" already exists")).into());
             }
             (Some(role), _) => Arc::unwrap_or_clone(role),
             (None, Self::Create(_)) => RoleRecord {
@@ -68,7 +66,7 @@ impl RoleChange {
                 ..RoleRecord::default()
             },
             (None, _) => {
-                return Err(Refusal::named(31, "RoleNotFound", format!("Could not find role: {subject}")));
+                return Err(Refusal::new(ErrorCode::RoleNotFound, format!("Could not find role: {subject}")));
             }
         };
         match self {

@@ -9,6 +9,7 @@ use coffer_replica::system_records::{self, Expect, PutError};
 use coffer_replica::{Refusal, ServiceError, now_ms};
 use coffer_storage::SystemKind;
 use prost::Message;
+use coffer_document::ErrorCode;
 
 use super::Edit;
 use super::check::changed;
@@ -131,7 +132,7 @@ impl Edit {
         };
         stored.map(drop).map_err(|error| match error {
             PutError::Conflict { .. } => {
-                Refusal::named(112, "WriteConflict", "the user was changed concurrently: try again").into()
+                Refusal::new(ErrorCode::WriteConflict, "the user was changed concurrently: try again").into()
             }
             PutError::Refused(reason) => Refusal::argument(reason).into(),
             other => other.into(),

@@ -7,6 +7,7 @@ use coffer_proto::internal::v1::{GrantedRole, Restriction, ScramKeys, UserRecord
 use coffer_replica::{Refusal, ServiceError, shared_feature};
 use coffer_storage::DUMPS_FEATURE;
 use zeroize::Zeroizing;
+use coffer_document::ErrorCode;
 
 use super::Edit;
 use super::check::{MAX_TEXT_BYTES, known};
@@ -87,7 +88,7 @@ impl UserChange {
         let mut user = match (users.by_name.remove(&name), &self) {
             (Some(_), Self::Create(_)) => {
                 return Err(
-                    Refusal::named(51003, "Location51003", format!("{subject} already exists")).into()
+                    Refusal::new(ErrorCode::UserExists, format!("{subject} already exists")).into()
                 );
             }
             (Some(user), _) => Arc::unwrap_or_clone(user),
@@ -95,7 +96,7 @@ impl UserChange {
             // An operator has no record until it gets a further role.
             (None, Self::Grant(_)) if edit.access.operator_role(&name).is_some() => new_user(name.clone())?,
             (None, _) => {
-                return Err(Refusal::named(11, "UserNotFound", format!("{subject} not found")).into());
+                return Err(Refusal::new(ErrorCode::UserNotFound, format!("{subject} not found")).into());
             }
         };
         match self {

@@ -6,6 +6,7 @@ use coffer_access::Right;
 use coffer_replica::Refusal;
 use coffer_storage::Cancel;
 use tokio_util::sync::CancellationToken;
+use coffer_document::ErrorCode;
 
 use super::{Cursors, Opened, Reader};
 
@@ -63,7 +64,7 @@ impl Lease {
     /// Resolves when the cursor is closed.
     pub async fn killed(&self) -> Refusal {
         self.ended.cancelled().await;
-        Refusal::named(237, "CursorKilled", "the cursor was killed while it waited")
+        Refusal::new(ErrorCode::CursorKilled, "the cursor was killed while it waited")
     }
 }
 

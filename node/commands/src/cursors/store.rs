@@ -12,6 +12,7 @@ use coffer_storage::Engine;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
+use coffer_document::ErrorCode;
 
 use super::ended::Why;
 use super::open::{Idle, Kind, LARGE_BYTES, Open, Slot};
@@ -93,7 +94,7 @@ impl Cursors {
                  or raise limits.memory",
                 self.limits.max_bytes >> 20
             );
-            return Err(DocumentError::exceeded_memory_limit(message).into());
+            return Err(DocumentError::new(ErrorCode::ExceededMemoryLimit, message).into());
         }
         let (namespace, cancel) = (cursor.namespace.clone(), cursor.given_up.flag());
         let kind = Kind::Command { namespace, cancel, ended: CancellationToken::new(), idle: None };
@@ -159,11 +160,11 @@ impl Cursors {
             if of != namespace {
                 let message =
                     format!("Requested getMore on namespace '{namespace}', but the cursor is of another one");
-                return Err(Refusal::named(13, "Unauthorized", message));
+                return Err(Refusal::new(ErrorCode::Unauthorized, message));
             }
             client.check_session(&opener)?;
             let idle = idle.take().ok_or_else(|| {
-                Refusal::named(12051, "CursorInUse", format!("cursor id {id} is already in use"))
+                Refusal::new(ErrorCode::CursorInUse, format!("cursor id {id} is already in use"))
             })?;
             let ended = ended.clone();
             match idle.reader {
@@ -311,7 +312,7 @@ fn not_found(id: i64, why: Option<Why>) -> Refusal {
             format!("cursor id {id} not found: the member closed it because {why}; retry the query")
         }
     };
-    Refusal { kind: RefusalKind::NotFound, ..Refusal::named(43, "CursorNotFound", message) }
+    Refusal { kind: RefusalKind::NotFound, ..Refusal::new(ErrorCode::CursorNotFound, message) }
 }
 
 #[cfg(test)]

@@ -7,6 +7,7 @@ use std::time::Duration;
 use bson::oid::ObjectId;
 use bson::{RawDocument, doc};
 use coffer_replica::{Refusal, ServiceError};
+use coffer_document::ErrorCode;
 
 use crate::activity::RunningCommand;
 use crate::arguments::Arguments;
@@ -35,7 +36,7 @@ pub async fn admit(call: &Call, arguments: &mut Arguments<'_>) -> Result<(), Ser
         let count = doc! { "count": COLLECTION, "query": { "_id": 1, "owner": owner } };
         if !run_inner(call, DATABASE, count, None).await?.get_i32("n").is_ok_and(|found| found == 1) {
             let message = "another `coffer migrate` has taken over, so this one may not write";
-            return Err(Refusal::named(20, "IllegalOperation", message).into());
+            return Err(Refusal::new(ErrorCode::IllegalOperation, message).into());
         }
         if !call.context.activity.running().values().any(|command| is_of_another(command, owner)) {
             return Ok(());

@@ -7,8 +7,9 @@ use bson::{Bson, Document, doc};
 use bytes::Bytes;
 use coffer_access::Resource;
 use coffer_access::manage::{Change, Replaced, Restored};
-use coffer_document::{DocumentError, apply_oplog_diff, code, decode_event};
+use coffer_document::{DocumentError, apply_oplog_diff, decode_stored};
 use coffer_replica::{Refusal, ServiceError};
+use coffer_document::ErrorCode;
 
 use super::{BUCKETS, admin, bucket_oplog};
 use crate::arguments::Arguments;
@@ -70,7 +71,7 @@ impl Edit {
 pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
     let mut entries = Vec::new();
     for entry in arguments.documents("applyOps")?.unwrap_or_default() {
-        read(decode_event(&entry)?, &mut entries)?;
+        read(decode_stored(&entry)?, &mut entries)?;
     }
     let (bypass, applied) = (arguments.flag("bypassDocumentValidation")?, entries.len());
     for Entry { namespace, action } in entries {
@@ -170,8 +171,8 @@ impl Replay<'_> {
     async fn command(&self, command: Document, uuid: Option<Bytes>) -> Result<(), ServiceError> {
         let is_creation = command.contains_key("create");
         let is_done = |found| {
-            matches!(found, code::NAMESPACE_NOT_FOUND | code::INDEX_NOT_FOUND)
-                || (is_creation && found == code::NAMESPACE_EXISTS)
+            ErrorCode::is_among(found, &[ErrorCode::NamespaceNotFound, ErrorCode::IndexNotFound])
+                || (is_creation && found == ErrorCode::NamespaceExists)
         };
         match run_inner(self.call, self.on.database, command, uuid).await {
             Err(ServiceError::Refused(refusal)) if is_done(refusal.code) => Ok(()),
@@ -201,7 +202,7 @@ impl Replay<'_> {
             Edit::Insert(document) => {
                 let insert = doc! { "insert": name, "documents": [document] };
                 match self.write(insert.clone()).await {
-                    Err(ServiceError::Refused(refusal)) if refusal.code == code::DUPLICATE_KEY => {
+                    Err(ServiceError::Refused(refusal)) if refusal.code == ErrorCode::DuplicateKey => {
                         self.write(delete).await?
                     }
                     inserted => return inserted,
@@ -227,7 +228,7 @@ impl Replay<'_> {
         };
         match self.write(doc! { "update": name, "updates": [update] }).await {
             // A later document, whose `_id` is equal only by the collation.
-            Err(ServiceError::Refused(refusal)) if refusal.code == code::IMMUTABLE_FIELD => Ok(()),
+            Err(ServiceError::Refused(refusal)) if refusal.code == ErrorCode::ImmutableField => Ok(()),
             updated => updated,
         }
     }
@@ -237,12 +238,9 @@ impl Replay<'_> {
         let reply = run_inner(self.call, self.on.database, command, None).await?;
         let error = reply.get_array("writeErrors").ok().and_then(|errors| errors.first()?.as_document());
         error.map_or(Ok(()), |error| {
-            Err(Refusal::named(
-                error.get_i32("code").unwrap_or(8),
-                "WriteError",
-                error.get_str("errmsg").unwrap_or_default(),
-            )
-            .into())
+            let message = error.get_str("errmsg").unwrap_or_default();
+            let error = DocumentError::location(error.get_i32("code").unwrap_or(8), message);
+            Err(DocumentError { code_name: "WriteError".into(), ..error }.into())
         })
     }
 

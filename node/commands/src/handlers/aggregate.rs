@@ -10,6 +10,7 @@ use coffer_document::{
 use coffer_replica::{GivenUp, Refusal, ServiceError};
 use coffer_storage::transaction::not_supported;
 use coffer_storage::{AggregateQuery, Operation};
+use coffer_document::ErrorCode;
 
 use super::change_stream;
 use super::explain::explain;
@@ -116,7 +117,7 @@ pub async fn run(call: &Call, arguments: Arguments<'_>) -> Result<Reply, Service
     let (database, scope) = (call.database.clone(), call.scope());
     if call.token.is_some() {
         let message = "$out and $merge don't support retryable writes, because a retry would write again";
-        return Err(Refusal::named(50768, "NotARetryableWriteCommand", message).into());
+        return Err(Refusal::new(ErrorCode::NotARetryableWriteCommand, message).into());
     }
     let given_up = GivenUp::default();
     let (cancel, of) = (given_up.flag(), database.clone());

@@ -14,6 +14,7 @@ use coffer_storage::streams::{
     ChangeStream, FullDocument, Image, Shape, Start, StreamRequest, Watched, history_lost,
 };
 use coffer_storage::{AggregateQuery, STREAMS_FEATURE};
+use coffer_document::ErrorCode;
 
 use crate::arguments::Arguments;
 use crate::call::Call;
@@ -71,7 +72,7 @@ pub async fn run(
                     .options
                     .is_some_and(|options| options.view.is_some() || options.time_series.is_some())
                 {
-                    return Err(DocumentError::command_not_supported_on_view(
+                    return Err(DocumentError::new(ErrorCode::CommandNotSupportedOnView, 
                         "views and time series have no change streams",
                     )
                     .into());

@@ -8,6 +8,7 @@ use coffer_replica::{Refusal, ServiceError, Serving, agreed, refuse_unless_leade
 use coffer_storage::streams::{RETENTION_PARAMETER, Retention};
 use coffer_storage::transaction::Isolation;
 use coffer_storage::{STREAMS_FEATURE, SystemKind, TRANSACTIONS_FEATURE};
+use coffer_document::ErrorCode;
 
 use crate::arguments::Arguments;
 use crate::call::Call;
@@ -80,7 +81,7 @@ pub async fn get(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
     arguments.finish()?;
     if !asked.iter().all(|name| name.is_some_and(|name| name == "*" || NAMES.contains(&name))) {
         let message = format!("the cluster parameters are {}", NAMES.join(" and "));
-        return Err(DocumentError::named(4, "NoSuchKey", message).into());
+        return Err(DocumentError::new(ErrorCode::NoSuchKey, message).into());
     }
     let all = call.read("the parameters were read", |serving| values(serving)).await?;
     let is_asked = |name: &str| asked.contains(&Some("*")) || asked.contains(&Some(name));

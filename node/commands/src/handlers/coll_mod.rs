@@ -7,6 +7,7 @@ use coffer_document::{DocumentError, decode_document};
 use coffer_proto::internal::v1::command::Action;
 use coffer_proto::internal::v1::{IndexReference, ModifyCollection};
 use coffer_replica::{GivenUp, Refusal, ServiceError};
+use coffer_document::ErrorCode;
 
 use crate::arguments::Arguments;
 use crate::call::{Call, collection};
@@ -104,7 +105,7 @@ async fn refuse_duplicates(
     let shown = groups.into_iter().filter(|_| may_read).map(|ids| doc! { "ids": ids });
     let details = doc! { "violations": shown.collect::<Vec<_>>() }.to_vec().unwrap_or_default();
     let message = "documents share keys of the index: change those in `violations`, and run collMod again";
-    Err(DocumentError::named(359, "CannotConvertIndexToUnique", message).with_details(details).into())
+    Err(DocumentError::new(ErrorCode::CannotConvertIndexToUnique, message).with_details(details).into())
 }
 
 /// Which index is meant, and its options that change.

@@ -2,10 +2,11 @@
 
 use bson::Document;
 use bytes::Bytes;
-use coffer_document::{Collation, code};
+use coffer_document::{Collation,};
 use coffer_proto::internal::v1::command::Action;
 use coffer_proto::internal::v1::{CollectionOptions, CreateCollection};
 use coffer_replica::{Refusal, ServiceError};
+use coffer_document::ErrorCode;
 
 use crate::arguments::Arguments;
 use crate::call::{Call, collection};
@@ -67,7 +68,7 @@ pub async fn with_uuid(
     match result.await {
         Ok(result) => Reply::new(Document::new(), result.applied_index),
         Err(ServiceError::Refused(refusal))
-            if refusal.code == code::NAMESPACE_EXISTS && call.transaction.is_none() =>
+            if refusal.code == ErrorCode::NamespaceExists && call.transaction.is_none() =>
         {
             let (name, options) = wanted;
             if is_there(call, name, options).await? {

@@ -8,6 +8,7 @@ use coffer_proto::internal::v1::CreateIndexes;
 use coffer_proto::internal::v1::command::Action;
 use coffer_replica::{Refusal, ServiceError};
 use coffer_storage::StorageError;
+use coffer_document::ErrorCode;
 
 use crate::arguments::Arguments;
 use crate::call::{Call, collection};
@@ -123,7 +124,7 @@ fn refuse_other_options(
         for other in &known {
             // Other conflicts are found when the command is applied.
             if index.is_hidden() != other.is_hidden() && index.conflicts_with(other) == Ok(true) {
-                return Err(DocumentError::index_options_conflict(format!(
+                return Err(DocumentError::new(ErrorCode::IndexOptionsConflict, format!(
                     "An equivalent index already exists with the same name but different options: '{}' is {}; change that with \
                      collMod",
                     other.name(),

@@ -1,10 +1,10 @@
 //! `drop`.
 
 use bson::{Document, doc};
-use coffer_document::code;
 use coffer_proto::internal::v1::DropCollection;
 use coffer_proto::internal::v1::command::Action;
 use coffer_replica::ServiceError;
+use coffer_document::ErrorCode;
 
 use crate::arguments::Arguments;
 use crate::call::{Call, collection};
@@ -25,7 +25,7 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
             let indexes = result.indexes.map_or(0, |indexes| indexes.before);
             Reply::new(doc! { "nIndexesWas": count(indexes.into()), "ns": namespace }, result.applied_index)
         }
-        Err(ServiceError::Refused(refusal)) if refusal.code == code::NAMESPACE_NOT_FOUND => {
+        Err(ServiceError::Refused(refusal)) if refusal.code == ErrorCode::NamespaceNotFound => {
             Reply::new(Document::new(), 0)
         }
         Err(error) => Err(error),

@@ -3,6 +3,7 @@
 use bson::{Document, doc};
 use coffer_document::validate_database_name;
 use coffer_replica::{Refusal, ServiceError};
+use coffer_document::DocumentError;
 
 use crate::arguments::{Arguments, as_double};
 use crate::call::Call;
@@ -15,7 +16,7 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
     arguments.finish()?;
     if !is_meant {
         let message = "Have to pass 1 as 'drop' parameter: {dropDatabase: 1} drops the database";
-        return Err(Refusal::named(5255100, "Location5255100", message).into());
+        return Err(DocumentError::location(5255100, message).into());
     }
     validate_database_name(&call.database)?;
     let database = call.database.clone();

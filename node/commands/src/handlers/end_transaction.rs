@@ -2,6 +2,7 @@
 
 use bson::Document;
 use coffer_replica::{Refusal, RetryToken, ServiceError};
+use coffer_document::ErrorCode;
 
 use crate::arguments::Arguments;
 use crate::call::Call;
@@ -25,14 +26,14 @@ fn read<'a>(call: &'a Call, mut arguments: Arguments<'_>) -> Result<&'a RetryTok
     // The token is for sharded clusters.
     arguments.ignore(&[call.name, "recoveryToken"]);
     arguments.finish()?;
-    let refusal = match (&call.transaction, &call.token) {
+    let (code, why) = match (&call.transaction, &call.token) {
         (Some((id, _)), _) if call.database == "admin" => {
             call.note_write();
             return Ok(id);
         }
-        (Some(_), _) => (13, "Unauthorized", "may only be run against the admin database"),
-        (None, Some(_)) => (50768, "NotARetryableWriteCommand", "needs 'autocommit: false'"),
-        (None, None) => (125, "CommandFailed", "must be run within a transaction"),
+        (Some(_), _) => (ErrorCode::Unauthorized, "may only be run against the admin database"),
+        (None, Some(_)) => (ErrorCode::NotARetryableWriteCommand, "needs 'autocommit: false'"),
+        (None, None) => (ErrorCode::CommandFailed, "must be run within a transaction"),
     };
-    Err(Refusal::named(refusal.0, refusal.1, format!("{} {}", call.name, refusal.2)).into())
+    Err(Refusal::new(code, format!("{} {why}", call.name)).into())
 }

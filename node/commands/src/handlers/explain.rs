@@ -6,6 +6,7 @@ use coffer_proto::internal::v1::Command;
 use coffer_proto::internal::v1::command::Action;
 use coffer_replica::{GivenUp, Refusal, ServiceError, now_ms};
 use coffer_storage::{Cancel, FEATURE, Operation, Verbosity};
+use coffer_document::ErrorCode;
 
 use super::{aggregate, count, delete, distinct, find, find_and_modify, update};
 use crate::arguments::Arguments;
@@ -36,7 +37,7 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
     Call::ignore_shared(&mut inner);
     let known = of_command(name).map(|(name, ..)| name).filter(|name| EXPLAINED.contains(name));
     let name = known.ok_or_else(|| {
-        Refusal::named(59, "CommandNotFound", format!("Explain failed due to unknown command: {name}"))
+        Refusal::new(ErrorCode::CommandNotFound, format!("Explain failed due to unknown command: {name}"))
     })?;
     authorize_explained(call, name, &inner).await?;
     let operation = match name {

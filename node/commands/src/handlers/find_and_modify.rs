@@ -10,6 +10,7 @@ use coffer_proto::internal::v1::command::Action;
 use coffer_proto::internal::v1::{CommandResult, DeleteDocuments, ReturnDocument, UpdateDocuments};
 use coffer_replica::{Refusal, ServiceError};
 use coffer_storage::{check_delete, check_update};
+use coffer_document::ErrorCode;
 
 use super::update::read_change;
 use crate::arguments::Arguments;
@@ -148,7 +149,7 @@ fn check_positional(filter: &[u8], projection: &[u8], new: bool) -> Result<(), R
 
 fn optional_change(arguments: &mut Arguments<'_>) -> Result<Option<(bytes::Bytes, bool)>, Refusal> {
     match read_change(arguments, "update") {
-        Err(refusal) if refusal.code == 40414 => Ok(None),
+        Err(refusal) if refusal.code == ErrorCode::IDLFailedToParse => Ok(None),
         change => change.map(Some),
     }
 }

@@ -8,6 +8,7 @@ use bson::{Binary, Document, doc};
 use coffer_access::login::{self, X509};
 use coffer_access::{EXTERNAL, Remote, UserName};
 use coffer_replica::{Refusal, ServiceError};
+use coffer_document::ErrorCode;
 
 use crate::arguments::Arguments;
 use crate::call::Call;
@@ -93,7 +94,7 @@ pub fn logout(call: &Call) -> Result<Reply, ServiceError> {
 
 fn remote(call: &Call) -> Result<&Remote, Refusal> {
     let refusal =
-        || Refusal::named(115, "CommandNotSupported", "only MongoDB clients log in and out with commands");
+        || Refusal::new(ErrorCode::CommandNotSupported, "only MongoDB clients log in and out with commands");
     call.caller.driver.map(|_| &*call.caller.identity.remote).ok_or_else(refusal)
 }
 
@@ -101,7 +102,7 @@ fn unavailable() -> Refusal {
     let message = format!(
         "unsupported authMechanism: use SCRAM-SHA-256 or {X509}; SCRAM-SHA-1 needs identity.scram_sha1"
     );
-    Refusal::named(334, "MechanismUnavailable", message)
+    Refusal::new(ErrorCode::MechanismUnavailable, message)
 }
 
 fn payload<'a>(arguments: &mut Arguments<'a>) -> Result<&'a [u8], Refusal> {

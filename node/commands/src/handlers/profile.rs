@@ -6,6 +6,7 @@ use bson::{Bson, Document, RawBsonRef, doc};
 use coffer_access::Right;
 use coffer_document::{DocumentError, Filter, decode_document};
 use coffer_replica::{Refusal, ServiceError, Weight};
+use coffer_document::ErrorCode;
 
 use crate::arguments::{Arguments, as_double, whole};
 use crate::call::Call;
@@ -85,14 +86,10 @@ pub async fn define(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, 
             "create" if profile.collection.get_or_insert_with(|| Entries::new(size)).capacity == size => {
                 Ok(doc! {})
             }
-            "create" => Err(Refusal::named(
-                48,
-                "NamespaceExists",
+            "create" => Err(Refusal::new(ErrorCode::NamespaceExists,
                 format!("{namespace} exists with another size: drop it first"),
             )),
-            _ if profile.settings.as_ref().is_some_and(|settings| settings.level > 0) => Err(Refusal::named(
-                20,
-                "IllegalOperation",
+            _ if profile.settings.as_ref().is_some_and(|settings| settings.level > 0) => Err(Refusal::new(ErrorCode::IllegalOperation,
                 "turn off profiling before dropping system.profile",
             )),
             _ => Ok(profile

@@ -6,6 +6,7 @@ use coffer_access::login::{X509, mechanisms};
 use coffer_document::DocumentError;
 use coffer_replica::{Refusal, ServiceError};
 use serde_json::json;
+use coffer_document::ErrorCode;
 
 use super::build_info::version;
 use super::hello::SESSION_MINUTES;
@@ -53,7 +54,7 @@ pub fn log(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, ServiceEr
         Some(name) if LOGS.contains(&name) => {}
         _ => {
             return Err(
-                Refusal::named(96, "OperationFailed", "the log must be global or startupWarnings").into()
+                Refusal::new(ErrorCode::OperationFailed, "the log must be global or startupWarnings").into()
             );
         }
     }

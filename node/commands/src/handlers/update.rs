@@ -6,6 +6,7 @@ use bytes::Bytes;
 use coffer_document::{DocumentError, decode_document};
 use coffer_proto::internal::v1::UpdateDocuments;
 use coffer_replica::{Refusal, ServiceError};
+use coffer_document::ErrorCode;
 
 use crate::arguments::{Arguments, check_shared};
 use crate::call::{Call, collection, hint};
@@ -45,7 +46,7 @@ pub fn read_single(call: &Call, arguments: Arguments<'_>) -> Result<UpdateDocume
 
 /// The error for explaining a batch.
 pub fn one_explained() -> Refusal {
-    Refusal::named(16, "InvalidLength", "explained write batches must be of size 1")
+    Refusal::new(ErrorCode::InvalidLength, "explained write batches must be of size 1")
 }
 
 /// Changes documents.
@@ -137,7 +138,7 @@ pub fn read_rest(
     if let Some(values) = fields.document(constants)? {
         if !action.is_pipeline {
             let message = "Constant values may only be specified for pipeline updates";
-            return Err(Refusal::named(51198, "Location51198", message));
+            return Err(DocumentError::location(51198, message).into());
         }
         action.r#let = with_constants(&action.r#let, &values)?;
     }

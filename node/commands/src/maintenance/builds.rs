@@ -12,12 +12,11 @@ use coffer_replica::{
 };
 use coffer_storage::IndexSummary;
 use tokio::time::{sleep, timeout_at};
+use coffer_document::ErrorCode;
 
 use super::{ENTRY_LIMIT, LOOK, leading, rest};
 use crate::context::Context;
 
-/// MongoDB's code for a build that did not come to its end.
-const ABORTED: i32 = 276;
 
 /// The documents and bytes of a step while nobody else writes. A write that comes meanwhile waits some tens of milliseconds.
 const LONG_STEP: (u32, u64) = (8000, 8 << 20);
@@ -105,7 +104,7 @@ impl Build {
             if !serving.engine.catalogs().is_building(self.database, self.id) {
                 match self.check(context) {
                     // What has ended it is noted a moment after it has: with the next step.
-                    Err(ServiceError::Refused(refusal)) if refusal.code == ABORTED && !has_ended => {
+                    Err(ServiceError::Refused(refusal)) if refusal.code == ErrorCode::IndexBuildAborted && !has_ended => {
                         has_ended = true;
                     }
                     result => return result,
@@ -146,7 +145,7 @@ impl Build {
         // Under an earlier leader, which alone knows the reason; or a client has dropped them.
         let message = "the indexes were dropped, or a document made the build fail: create them again to see the \
              error";
-        Err(Refusal::named(ABORTED, "IndexBuildAborted", message).into())
+        Err(Refusal::new(ErrorCode::IndexBuildAborted, message).into())
     }
 
     /// All indexes of the collection; none if it no longer exists.

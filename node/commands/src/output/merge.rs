@@ -11,6 +11,7 @@ use coffer_document::{
 use coffer_proto::internal::v1::command::Action;
 use coffer_proto::internal::v1::{CommandResult, InsertDocuments, UpdateDocuments};
 use coffer_replica::{Refusal, ServiceError, check};
+use coffer_document::ErrorCode;
 
 use super::{Namespace, OutputRows};
 use crate::query::collation_bytes;
@@ -147,7 +148,7 @@ fn check_matched(
         None => {
             let message = "$merge could not find a matching document in the target collection for at least one document in \
                            the source collection";
-            Err(Refusal::named(13113, "MergeStageNoMatchingDocument", message))
+            Err(Refusal::new(ErrorCode::MergeStageNoMatchingDocument, message))
         }
     }
 }

@@ -9,6 +9,7 @@ use coffer_proto::internal::v1::command::Action;
 use coffer_proto::internal::v1::{ModifyCollection, MoveLease};
 use coffer_replica::{Deadline, GivenUp, ServiceError, now_ms, propose_system};
 use coffer_storage::FindQuery;
+use coffer_document::ErrorCode;
 
 use super::staging::{Staging, UNDO_LIMIT, definition};
 use super::{Namespace, OutputRows};
@@ -94,7 +95,7 @@ impl Relocation {
         let (source, replaced) =
             (DatabaseId(lease.database_id), definition(write, staging.database, &self.target.collection)?);
         if replaced.exists && !self.drop_target {
-            return Err(DocumentError::namespace_exists(
+            return Err(DocumentError::new(ErrorCode::NamespaceExists, 
                 "target namespace exists: drop it first, or rename with dropTarget",
             )
             .into());

@@ -7,6 +7,7 @@ use bson::Document;
 use coffer_document::DocumentError;
 use coffer_proto::internal::v1::{CollectionDefinition, TimeSeries};
 use coffer_replica::{Refusal, ServiceError};
+use coffer_document::ErrorCode;
 
 use super::staging::{Staging, definition};
 use super::{Namespace, OutputRows};
@@ -57,7 +58,7 @@ fn definition_after(
     let refusal = if options.cap.is_some() {
         DocumentError::location(17152, "$out can't replace a capped collection: use $merge")
     } else if options.view.is_some() {
-        DocumentError::command_not_supported_on_view("$out can't replace a view")
+        DocumentError::new(ErrorCode::CommandNotSupportedOnView, "$out can't replace a view")
     } else if definition.exists && time_series.is_some() && time_series != options.time_series {
         DocumentError::location(
             7268700,

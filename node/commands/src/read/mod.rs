@@ -10,6 +10,7 @@ use coffer_document::{DocumentError, RESERVED_DATABASES, validate_database_name,
 use coffer_proto::v1::ReadConcern;
 use coffer_replica::{Deadline, Permit, ServiceError, Serving, blocking, linearize};
 use coffer_storage::DatabaseSummary;
+use coffer_document::ErrorCode;
 
 use crate::context::Context;
 
@@ -85,5 +86,5 @@ pub(crate) fn refuse_oplog(database: &str, collection: &str) -> Result<(), Docum
         return Ok(());
     }
     let message = "Coffer has no oplog: follow changes with change streams, which drivers open with watch()";
-    Err(DocumentError::named(115, "CommandNotSupported", message))
+    Err(DocumentError::new(ErrorCode::CommandNotSupported, message))
 }

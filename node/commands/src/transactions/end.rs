@@ -9,9 +9,10 @@ use coffer_keyring::planted;
 use coffer_replica::{
     Deadline, LeaderHint, RetryToken, ServiceError, Serving, Uncertainty, detached, linearize,
 };
-use coffer_storage::transaction::{Transaction, WRITE_CONFLICT, write_conflict};
+use coffer_storage::transaction::{Transaction, write_conflict};
 use metrics::counter;
 use tokio::time::timeout_at;
+use coffer_document::ErrorCode;
 
 use super::open::{Abort, SessionTransaction, Stage};
 use super::{TRANSACTION_CONFLICTS, Transactions, leading, leading_term, unknown};
@@ -110,7 +111,7 @@ impl SessionTransaction {
             Ok(index) => Stage::Committed(*index),
             Err(ServiceError::OutcomeUnknown(_)) => Stage::Unknown,
             Err(ServiceError::NotLeader(_)) => Stage::Aborted(Abort::LeaderChanged),
-            Err(ServiceError::Transaction(refusal)) if refusal.code == WRITE_CONFLICT => {
+            Err(ServiceError::Transaction(refusal)) if refusal.code == ErrorCode::WriteConflict => {
                 counter!(TRANSACTION_CONFLICTS, "outcome" => "aborted").increment(1);
                 Stage::Aborted(Abort::Conflict)
             }

@@ -22,7 +22,7 @@ use bson::{Binary, rawdoc};
 use bytes::Bytes;
 use coffer_memory::Budget;
 use coffer_replica::{
-    Deadline, Limits, Member, NO_SUCH_TRANSACTION, Refusal, RetryToken, ServiceError, Serving, agreed,
+    Deadline, Limits, Member, Refusal, RetryToken, ServiceError, Serving, agreed,
     blocking, leads, shared_feature, term_that_has_begun, wait_applied,
 };
 use coffer_storage::transaction::{Isolation, Transaction};
@@ -31,6 +31,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 use sha2::{Digest, Sha256};
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
+use coffer_document::ErrorCode;
 
 pub(crate) use self::arguments::Step;
 pub use self::arguments::{check_pipeline, ends_transaction};
@@ -262,7 +263,7 @@ fn name_in_events(id: &RetryToken, client: &Client, start: &Start) -> Bytes {
 }
 
 fn no_such_transaction(message: impl Into<String>) -> ServiceError {
-    ServiceError::Transaction(Refusal::named(NO_SUCH_TRANSACTION, "NoSuchTransaction", message))
+    ServiceError::Transaction(Refusal::new(ErrorCode::NoSuchTransaction, message))
 }
 
 fn unknown() -> ServiceError {
@@ -273,5 +274,5 @@ fn unknown() -> ServiceError {
 
 fn too_old() -> ServiceError {
     let message = "the session has already used a higher transaction number";
-    ServiceError::Transaction(Refusal::named(225, "TransactionTooOld", message))
+    ServiceError::Transaction(Refusal::new(ErrorCode::TransactionTooOld, message))
 }

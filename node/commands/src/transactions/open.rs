@@ -8,6 +8,7 @@ use coffer_replica::{Refusal, RetryToken, ServiceError};
 use coffer_storage::transaction::{Isolation, Transaction};
 use metrics::counter;
 use parking_lot::{Mutex, MutexGuard};
+use coffer_document::ErrorCode;
 
 use super::totals::{Resource, Share, Totals};
 use super::{Start, TRANSACTIONS_ABORTED, TRANSACTIONS_COMMITTED, no_such_transaction, too_old, unknown};
@@ -229,7 +230,7 @@ impl Stage {
             Self::Open(_) => Ok(()),
             Self::Committed(_) => {
                 let message = "the transaction has been committed";
-                Err(ServiceError::Transaction(Refusal::named(256, "TransactionCommitted", message)))
+                Err(ServiceError::Transaction(Refusal::new(ErrorCode::TransactionCommitted, message)))
             }
             Self::Aborted(why) => {
                 Err(no_such_transaction(format!("the transaction was aborted: {}", why.texts().1)))

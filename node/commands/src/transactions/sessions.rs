@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use coffer_replica::{LeaderHint, Limits, Refusal, RetryToken, ServiceError};
+use coffer_document::ErrorCode;
 
 use super::open::{Abort, SessionTransaction, Stage};
 use super::too_old;
@@ -45,9 +46,7 @@ impl Sessions {
             Some(last) if last.id.sequence() > new.id.sequence() => return Err(too_old()),
             Some(last) if last.id == new.id && !last.stage(|stage| matches!(stage, Stage::Unstarted)) => {
                 let message = "the session has already started a transaction with this number";
-                return Err(ServiceError::Transaction(Refusal::named(
-                    117,
-                    "ConflictingOperationInProgress",
+                return Err(ServiceError::Transaction(Refusal::new(ErrorCode::ConflictingOperationInProgress,
                     message,
                 )));
             }
@@ -76,7 +75,7 @@ impl Sessions {
             std::cmp::Ordering::Greater => return Err(too_old()),
             std::cmp::Ordering::Equal => {
                 let message = "the session has used this number for a transaction, not for a retryable write";
-                return Err(Refusal::named(217, "IncompleteTransactionHistory", message).into());
+                return Err(Refusal::new(ErrorCode::IncompleteTransactionHistory, message).into());
             }
             std::cmp::Ordering::Less => last.abort(Abort::Superseded),
         }

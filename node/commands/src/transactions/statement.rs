@@ -8,11 +8,12 @@ use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::CommandResult;
 use coffer_proto::internal::v1::command::Action;
 use coffer_replica::{Deadline, Proposer, ServiceError, Serving, warned};
-use coffer_storage::transaction::{Isolation, Transaction, WRITE_CONFLICT, write_conflict};
+use coffer_storage::transaction::{Isolation, Transaction, write_conflict};
 use coffer_storage::{Engine, ReadState};
 use metrics::counter;
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::timeout_at;
+use coffer_document::ErrorCode;
 
 use super::TRANSACTION_CONFLICTS;
 use super::open::{Abort, SessionTransaction, Stage};
@@ -62,7 +63,7 @@ impl Statement {
         };
         match &result {
             Ok(_) => self.has_succeeded = true,
-            Err(ServiceError::Transaction(refusal)) if refusal.code == WRITE_CONFLICT => {
+            Err(ServiceError::Transaction(refusal)) if refusal.code == ErrorCode::WriteConflict => {
                 counter!(TRANSACTION_CONFLICTS, "outcome" => "aborted").increment(1);
                 self.transaction.abort(Abort::Conflict);
             }

@@ -17,6 +17,7 @@ use coffer_proto::internal::v1::{CommandResult, DeleteDocuments, UpdateDocuments
 use coffer_proto::wire::MAX_COMMAND_BYTES;
 use coffer_replica::{Refusal, ServiceError, check, database_is_gone, shared_feature};
 use coffer_storage::{FEATURE, check_delete, check_update, check_update_and_insert};
+use coffer_document::ErrorCode;
 
 use super::update::partly;
 use super::{InsertBatch, Write, delete, in_collection, insert, update};
@@ -350,7 +351,7 @@ fn check_complete(result: CommandResult) -> Result<CommandResult, ServiceError> 
         return Ok(result);
     }
     let message = "the search for this _id needs a scan: send the statement as a command of its own";
-    Err(Refusal::named(175, "QueryPlanKilled", message).into())
+    Err(Refusal::new(ErrorCode::QueryPlanKilled, message).into())
 }
 
 /// The statement at `index`, if it inserts into the same collection.

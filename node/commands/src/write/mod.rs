@@ -18,6 +18,7 @@ use coffer_storage::INSERTION_ORDER_FEATURE;
 use openraft::async_runtime::watch::WatchReceiver;
 use tokio::sync::Mutex;
 use tokio::time::timeout_at;
+use coffer_document::ErrorCode;
 
 use crate::context::Context;
 use crate::transactions::SessionTransaction;
@@ -272,7 +273,7 @@ impl Write {
             let message = format!(
                 "db already exists with different case already have: [{other}] trying to create [{name}]"
             );
-            return Err(Refusal::named(13297, "DatabaseDifferCase", message).into());
+            return Err(Refusal::new(ErrorCode::DatabaseDifferCase, message).into());
         }
         let action = Action::CreateDatabase(CreateDatabase { name: name.to_owned() });
         let result = self.commands.propose_idempotent(action, term, turn).await?;

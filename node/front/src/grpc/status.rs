@@ -6,12 +6,12 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use coffer_document::code;
 use coffer_proto::help::HelpCode;
 use coffer_proto::wire::{ERROR_DOMAIN, error_metadata, reason};
 use coffer_replica::{LeaderHint, MemberState, Refusal, RefusalKind, ServiceError, Uncertainty};
 use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt};
+use coffer_document::ErrorCode;
 
 use super::refusal_details;
 
@@ -21,8 +21,6 @@ const RETRY_AFTER_ELECTION: Duration = Duration::from_millis(200);
 /// The retry delay for a member that isn't serving.
 const RETRY_AFTER_BOOT: Duration = Duration::from_secs(1);
 
-/// MongoDB's code for a retry whose first attempt is no longer on record.
-const INCOMPLETE_TRANSACTION_HISTORY: i32 = 217;
 
 /// The status of an error.
 pub fn to_status(error: ServiceError) -> Status {
@@ -59,32 +57,32 @@ pub fn to_status(error: ServiceError) -> Status {
             (Code::Unavailable, reason::READ_NOT_CONFIRMED)
         }
         ServiceError::Deadline(_) => {
-            mongodb(&mut metadata, code::MAX_TIME_MS_EXPIRED, "MaxTimeMSExpired");
+            mongodb(&mut metadata, ErrorCode::MaxTimeMSExpired);
             (Code::DeadlineExceeded, reason::READ_NOT_CONFIRMED)
         }
         ServiceError::Transaction(refusal) if refusal.is_transient() => {
-            mongodb(&mut metadata, refusal.code, &refusal.code_name);
+            add_code(&mut metadata, refusal.code, &refusal.code_name);
             (Code::Aborted, reason::TRANSACTION_ABORTED)
         }
         ServiceError::Refused(refusal) | ServiceError::Transaction(refusal) => {
-            mongodb(&mut metadata, refusal.code, &refusal.code_name);
+            add_code(&mut metadata, refusal.code, &refusal.code_name);
             let details = refusal_details::text(&refusal.details, &message);
             metadata.extend(details.map(|details| (error_metadata::DETAILS.to_owned(), details)));
             (refusal_code(refusal), reason::REFUSED)
         }
         ServiceError::StaleRetryToken => (Code::FailedPrecondition, reason::STALE_RETRY_TOKEN),
         ServiceError::DatabaseDropped => {
-            mongodb(&mut metadata, INCOMPLETE_TRANSACTION_HISTORY, "IncompleteTransactionHistory");
+            mongodb(&mut metadata, ErrorCode::IncompleteTransactionHistory);
             (Code::FailedPrecondition, reason::DATABASE_DROPPED)
         }
         ServiceError::OtherCluster(_) => (Code::FailedPrecondition, reason::OTHER_CLUSTER),
         ServiceError::Membership(_) => (Code::FailedPrecondition, reason::MEMBERSHIP),
         ServiceError::Unauthenticated(_) => {
-            mongodb(&mut metadata, 18, "AuthenticationFailed");
+            mongodb(&mut metadata, ErrorCode::AuthenticationFailed);
             (Code::Unauthenticated, reason::UNAUTHENTICATED)
         }
         ServiceError::Unauthorized(_) => {
-            mongodb(&mut metadata, 13, "Unauthorized");
+            mongodb(&mut metadata, ErrorCode::Unauthorized);
             (Code::PermissionDenied, reason::UNAUTHORIZED)
         }
         ServiceError::Internal => {
@@ -113,7 +111,11 @@ fn refusal_code(refusal: &Refusal) -> Code {
     }
 }
 
-fn mongodb(metadata: &mut HashMap<String, String>, code: i32, name: &str) {
+fn mongodb(metadata: &mut HashMap<String, String>, code: ErrorCode) {
+    add_code(metadata, code.number(), code.name());
+}
+
+fn add_code(metadata: &mut HashMap<String, String>, code: i32, name: &str) {
     metadata.insert(error_metadata::CODE.to_owned(), code.to_string());
     metadata.insert(error_metadata::CODE_NAME.to_owned(), name.to_owned());
 }

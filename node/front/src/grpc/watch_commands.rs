@@ -8,6 +8,7 @@ use coffer_commands::Command;
 use coffer_proto::v1::watch_request::Start;
 use coffer_proto::v1::{FullDocument, FullDocumentBeforeChange, ReadConcern, WatchRequest, WatchResponse};
 use coffer_replica::{Refusal, ServiceError};
+use coffer_document::ErrorCode;
 
 use super::call::concern;
 
@@ -101,7 +102,7 @@ fn options(request: &WatchRequest) -> Result<RawDocumentBuf, Refusal> {
 
 fn document<'a>(what: &str, bytes: &'a [u8]) -> Result<&'a RawDocument, Refusal> {
     RawDocument::from_bytes(bytes)
-        .map_err(|_| Refusal::named(22, "InvalidBSON", format!("{what} is not a BSON document")))
+        .map_err(|_| Refusal::new(ErrorCode::InvalidBSON, format!("{what} is not a BSON document")))
 }
 
 impl Batch {

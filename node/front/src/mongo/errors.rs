@@ -8,8 +8,8 @@ use bson::{RawArrayBuf, RawDocument, RawDocumentBuf, rawdoc};
 use coffer_commands::transactions::ends_transaction;
 use coffer_commands::{Context, Reply, is_write};
 use coffer_replica::{MemberState, ServiceError, Uncertainty};
-use coffer_storage::streams::{FATAL_ERROR, HISTORY_LOST};
 use coffer_wire::Request;
+use coffer_document::ErrorCode;
 
 use super::execute::argument;
 use crate::short_status::cut;
@@ -23,7 +23,7 @@ const RESUMABLE: &str = "ResumableChangeStreamError";
 const NOT_RESUMABLE: &str = "NonResumableChangeStreamError";
 
 /// The codes after which drivers check the state of the member.
-const STATE_CHANGES: [i32; 5] = [91, 10107, 11602, 13435, 13436];
+const STATE_CHANGES: &[ErrorCode] = &[ErrorCode::ShutdownInProgress, ErrorCode::NotWritablePrimary, ErrorCode::InterruptedDueToReplStateChange, ErrorCode::NotPrimaryNoSecondaryOk, ErrorCode::NotPrimaryOrSecondary];
 
 /// What the code of an error depends on, besides the error.
 #[derive(Clone, Copy, Debug, Default)]
@@ -83,7 +83,7 @@ fn reply(context: &Context, request: &Request, error: ServiceError, with_topolog
         reply.append(cstr!("errorLabels"), labels.iter().copied().collect::<RawArrayBuf>());
     }
     if with_topology
-        && STATE_CHANGES.contains(&code)
+        && ErrorCode::is_among(code, STATE_CHANGES)
         && let Ok(version) = RawDocumentBuf::try_from(&context.topology.version(&view))
     {
         reply.append(cstr!("topologyVersion"), version);
@@ -107,44 +107,44 @@ fn classify(error: &ServiceError, attempt: Attempt) -> (i32, &str, &'static [&'s
         }
         Attempt { .. } => (&[], &[], &[OVERLOADED, RETRYABLE]),
     };
-    match error {
+    let (code, labels): (_, &[&str]) = match error {
         ServiceError::NotServing(not_serving) if not_serving.state == MemberState::Stopping => {
-            (91, "ShutdownInProgress", not_done)
+            (ErrorCode::ShutdownInProgress, not_done)
         }
-        ServiceError::NotServing(_) => (13436, "NotPrimaryOrSecondary", not_done),
+        ServiceError::NotServing(_) => (ErrorCode::NotPrimaryOrSecondary, not_done),
         ServiceError::ReadNotConfirmed(_) if attempt.leads => {
-            (134, "ReadConcernMajorityNotAvailableYet", not_done)
+            (ErrorCode::ReadConcernMajorityNotAvailableYet, not_done)
         }
         ServiceError::NotLeader(_) | ServiceError::ReadNotConfirmed(_) => match attempt.writes {
-            true => (10107, "NotWritablePrimary", not_done),
-            false => (13435, "NotPrimaryNoSecondaryOk", not_done),
+            true => (ErrorCode::NotWritablePrimary, not_done),
+            false => (ErrorCode::NotPrimaryNoSecondaryOk, not_done),
         },
         ServiceError::OutcomeUnknown(Uncertainty::Interrupted(_)) => {
-            (11602, "InterruptedDueToReplStateChange", unknown)
+            (ErrorCode::InterruptedDueToReplStateChange, unknown)
         }
         ServiceError::OutcomeUnknown(Uncertainty::Deadline) | ServiceError::Deadline(_) => {
             match attempt.is_limited {
-                true => (50, "MaxTimeMSExpired", &[]),
-                false => (262, "ExceededTimeLimit", unknown),
+                true => (ErrorCode::MaxTimeMSExpired, &[]),
+                false => (ErrorCode::ExceededTimeLimit, unknown),
             }
         }
-        ServiceError::Overloaded { .. } => (462, "IngressRequestRateLimitExceeded", overloaded),
-        ServiceError::Transaction(refusal) if refusal.is_transient() => {
-            (refusal.code, &refusal.code_name, &[TRANSIENT])
-        }
-        ServiceError::Refused(refusal) if [HISTORY_LOST, FATAL_ERROR].contains(&refusal.code) => {
-            (refusal.code, &refusal.code_name, &[NOT_RESUMABLE])
-        }
+        ServiceError::Overloaded { .. } => (ErrorCode::IngressRequestRateLimitExceeded, overloaded),
         ServiceError::Refused(refusal) | ServiceError::Transaction(refusal) => {
-            (refusal.code, &refusal.code_name, &[])
+            let labels: &[&str] = match ErrorCode::of(refusal.code) {
+                _ if matches!(error, ServiceError::Transaction(_)) && refusal.is_transient() => &[TRANSIENT],
+                Some(ErrorCode::ChangeStreamHistoryLost | ErrorCode::ChangeStreamFatalError) => &[NOT_RESUMABLE],
+                _ => &[],
+            };
+            return (refusal.code, &refusal.code_name, labels);
         }
-        ServiceError::StaleRetryToken => (225, "TransactionTooOld", &[]),
-        ServiceError::DatabaseDropped => (217, "IncompleteTransactionHistory", &[]),
-        ServiceError::OtherCluster(_) | ServiceError::Membership(_) => (96, "OperationFailed", &[]),
-        ServiceError::Unauthenticated(_) => (18, "AuthenticationFailed", &[]),
-        ServiceError::Unauthorized(_) => (13, "Unauthorized", &[]),
-        ServiceError::Internal => (1, "InternalError", &[]),
-    }
+        ServiceError::StaleRetryToken => (ErrorCode::TransactionTooOld, &[]),
+        ServiceError::DatabaseDropped => (ErrorCode::IncompleteTransactionHistory, &[]),
+        ServiceError::OtherCluster(_) | ServiceError::Membership(_) => (ErrorCode::OperationFailed, &[]),
+        ServiceError::Unauthenticated(_) => (ErrorCode::AuthenticationFailed, &[]),
+        ServiceError::Unauthorized(_) => (ErrorCode::Unauthorized, &[]),
+        ServiceError::Internal => (ErrorCode::InternalError, &[]),
+    };
+    (code.number(), code.name(), labels)
 }
 
 #[cfg(test)]

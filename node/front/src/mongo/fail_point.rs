@@ -14,6 +14,7 @@ use coffer_document::decode_document;
 use coffer_replica::{Refusal, ServiceError};
 use coffer_wire::Request;
 use parking_lot::{Mutex, MutexGuard};
+use coffer_document::ErrorCode;
 
 use super::execute::argument;
 use super::forward::execute_or_forward;
@@ -90,10 +91,10 @@ fn configure(request: &Request) -> Result<Reply, ServiceError> {
     let command = decode_document(&request.command)?;
     if request.database != "admin" {
         let message = "configureFailPoint may only be run against the admin database.";
-        return Err(Refusal::named(13, "Unauthorized", message).into());
+        return Err(Refusal::new(ErrorCode::Unauthorized, message).into());
     }
     if command.get_str("configureFailPoint").ok() != Some("failCommand") {
-        return Err(Refusal::named(266, "FailPointSetFailed", "the only fail point is failCommand").into());
+        return Err(Refusal::new(ErrorCode::FailPointSetFailed, "the only fail point is failCommand").into());
     }
     let mode = match command.get("mode") {
         Some(Bson::String(mode)) if mode == "off" => Some(Mode::Times(0)),

@@ -110,7 +110,7 @@ impl Reader<'_> {
                     format!("the 'sortBy' of {name} must name a field"),
                 ));
             }
-            Bson::Document(sort) => Sort::parse_with(sort, self.variables.collation())?,
+            Bson::Document(sort) => Sort::parse_in(sort, self.variables)?,
             other => {
                 return Err(DocumentError::location(
                     10065,

@@ -6,6 +6,7 @@ use bson::Bson;
 
 use super::{AccumulatorState, Packed};
 use crate::{DocumentError, limits::MAX_ACCUMULATED_BYTES};
+use crate::ErrorCode;
 
 /// All inputs in order, except missing ones.
 #[derive(Default)]
@@ -23,7 +24,7 @@ pub(crate) fn check_held(operator: &str, held: usize) -> Result<(), DocumentErro
     if held <= MAX_ACCUMULATED_BYTES {
         return Ok(());
     }
-    Err(DocumentError::exceeded_memory_limit(format!(
+    Err(DocumentError::new(ErrorCode::ExceededMemoryLimit, format!(
         "{operator} used too much memory and cannot spill to disk. Memory limit: {MAX_ACCUMULATED_BYTES} bytes"
     )))
 }

@@ -1,6 +1,7 @@
 //! Units of time and their arithmetic.
 
 use super::{Civil, Zone};
+use crate::Rules;
 
 /// January 1, 2000, from which [`Unit::truncate`] counts.
 const REFERENCE: Civil = Civil { days: 10_957, millis: 0 };
@@ -77,20 +78,20 @@ impl Unit {
 
     /// Adds `amount` units to `date`; None if out of range. Units of a day and longer keep the local time, and a day
     /// past the end of a month becomes its last one.
-    pub(crate) fn add(self, date: i64, amount: i64, zone: &Zone) -> Option<i64> {
+    pub(crate) fn add(self, date: i64, amount: i64, zone: &Zone, rules: Rules) -> Option<i64> {
         match self.length() {
             Length::Millis(length) => date.checked_add(amount.checked_mul(length)?),
             Length::Days(length) => {
                 let civil = zone.civil(date);
                 let days = civil.days.checked_add(amount.checked_mul(length)?)?;
-                zone.moved(date, Civil { days, ..civil })
+                zone.moved(date, Civil { days, ..civil }, rules)
             }
             Length::Months(length) => {
                 let civil = zone.civil(date);
                 let (_, _, day) = civil.date();
                 let first = month(months(civil).checked_add(amount.checked_mul(length)?)?)?;
                 let next = month(months(first) + 1)?;
-                zone.moved(date, Civil { days: (first.days + day).min(next.days) - 1, ..civil })
+                zone.moved(date, Civil { days: (first.days + day).min(next.days) - 1, ..civil }, rules)
             }
         }
     }

@@ -9,6 +9,7 @@ use jiff::{
 
 use super::Civil;
 use crate::DocumentError;
+use crate::Rules;
 
 /// The compiled-in database, regardless of the system's.
 static REGIONS: LazyLock<TimeZoneDatabase> = LazyLock::new(TimeZoneDatabase::bundled);
@@ -93,10 +94,10 @@ impl Zone {
     }
 
     /// As [`Zone::date`], for a time that was computed from `start`. If it occurs twice, it keeps the offset of `start`.
-    pub(crate) fn moved(&self, start: i64, civil: Civil) -> Option<i64> {
+    pub(crate) fn moved(&self, start: i64, civil: Civil, rules: Rules) -> Option<i64> {
         let offset = self.offset(start);
         let same = civil.to_millis()?.checked_sub(offset * 1000);
-        same.filter(|date| crate::Rules::Feature6.apply() && self.offset(*date) == offset)
+        same.filter(|date| !rules.forgets_offset_of_moved_dates() && self.offset(*date) == offset)
             .or_else(|| self.date(civil))
     }
 }

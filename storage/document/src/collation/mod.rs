@@ -16,10 +16,10 @@ use icu_collator::CollatorBorrowed;
 use crate::{
     DocumentError, MAX_KEY_BYTES, Rules,
     compare::{compare, compare_by},
-    event_limits::max_nesting,
     key_encoding::KeyWriter,
     work,
 };
+use crate::{MAX_EVENT_NESTING, MAX_NESTING};
 use options::Options;
 
 /// Bytes of text that ICU processes in about the time of an evaluation step.
@@ -142,16 +142,16 @@ impl Collation {
 
     /// As [`crate::encode_key`], in the order of this collation.
     pub(crate) fn stored_key(&self, value: &Bson) -> Result<Vec<u8>, DocumentError> {
-        self.key_within(value, MAX_KEY_BYTES)
+        self.key_within(value, MAX_KEY_BYTES, MAX_NESTING)
     }
 
     /// The key of `value` for use in memory, without the size limit of stored keys.
     pub(crate) fn key(&self, value: &Bson) -> Result<Vec<u8>, DocumentError> {
-        self.key_within(value, usize::MAX)
+        self.key_within(value, usize::MAX, MAX_EVENT_NESTING)
     }
 
-    fn key_within(&self, value: &Bson, max_bytes: usize) -> Result<Vec<u8>, DocumentError> {
-        let mut writer = KeyWriter::new(max_bytes, max_nesting()).with_collation(self);
+    fn key_within(&self, value: &Bson, max_bytes: usize, max_nesting: usize) -> Result<Vec<u8>, DocumentError> {
+        let mut writer = KeyWriter::new(max_bytes, max_nesting).with_collation(self);
         writer.write(value)?;
         Ok(writer.finish())
     }

@@ -12,6 +12,7 @@ use icu_locale_core::Locale;
 
 use super::locales::{self, ROOT, ROOT_BACKWARDS};
 use crate::{DocumentError, compare::type_name, number::Number};
+use crate::ErrorCode;
 
 /// The only `version` that MongoDB writes and accepts. Coffer shows it too, so that dumps can be restored in both
 /// directions; the version of its own data is in the record of an index.
@@ -167,7 +168,7 @@ fn unsupported_locale() -> DocumentError {
 }
 
 pub(super) fn incompatible(message: String) -> DocumentError {
-    DocumentError::named(161, "IncompatibleCollationVersion", message)
+    DocumentError::new(ErrorCode::IncompatibleCollationVersion, message)
 }
 
 fn check_option(name: &str, value: &Bson) -> Result<(), DocumentError> {

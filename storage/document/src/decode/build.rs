@@ -3,7 +3,8 @@
 
 use bson::{Bson, Document, JavaScriptCodeWithScope, RawArray, RawBsonRef, RawDocument};
 
-use crate::{DocumentError, event_limits::is_too_deep, memory};
+use crate::{DocumentError, memory};
+use crate::MAX_EVENT_NESTING;
 
 /// Decodes the top-level fields that `is_wanted` accepts.
 ///
@@ -44,7 +45,7 @@ fn array(raw: &RawArray, level: usize) -> Result<Vec<Bson>, DocumentError> {
 
 /// Decodes a value that lies `level` levels deep.
 pub(crate) fn value(raw: RawBsonRef<'_>, level: usize) -> Result<Bson, DocumentError> {
-    if is_too_deep(level) {
+    if level > MAX_EVENT_NESTING {
         return Err(malformed(()));
     }
     memory::check()?;

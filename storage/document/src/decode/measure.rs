@@ -2,7 +2,8 @@
 
 use bson::{Bson, Document, spec::BinarySubtype};
 
-use crate::{DocumentError, db_pointer, event_limits::is_too_deep, limits::MAX_NESTING};
+use crate::{DocumentError, db_pointer, limits::MAX_NESTING};
+use crate::limits::Limits;
 
 /// The BSON length of `document`.
 ///
@@ -10,7 +11,7 @@ use crate::{DocumentError, db_pointer, event_limits::is_too_deep, limits::MAX_NE
 ///
 /// `Overflow` if it is nested deeper than [`MAX_NESTING`], so this can be called first for a document of unknown depth.
 pub(crate) fn measure(document: &Document) -> Result<usize, DocumentError> {
-    measure_document(document, 1)
+    measure_document(document, 1, MAX_NESTING)
 }
 
 /// The BSON length of `value`, without its type and its name.
@@ -19,24 +20,36 @@ pub(crate) fn measure(document: &Document) -> Result<usize, DocumentError> {
 ///
 /// As [`measure`], with `value` in a document.
 pub(crate) fn value_length(value: &Bson) -> Result<usize, DocumentError> {
-    measure_value(value, 1)
+    measure_value(value, 1, MAX_NESTING)
 }
 
 /// Checks that a value of unknown depth is nested no deeper than [`MAX_NESTING`]: `Overflow` if it is.
 pub(crate) fn check_nesting(value: &Bson) -> Result<(), DocumentError> {
-    measure_value(value, 0).map(drop)
+    measure_value(value, 0, MAX_NESTING).map(drop)
 }
 
-fn measure_document(document: &Document, level: usize) -> Result<usize, DocumentError> {
-    check_level(level)?;
+impl Limits {
+    /// As [`measure`], within these limits.
+    pub(crate) fn measure(self, document: &Document) -> Result<usize, DocumentError> {
+        measure_document(document, 1, self.nesting)
+    }
+
+    /// As [`value_length`], within these limits; 0 for a missing value.
+    pub(crate) fn value_length(self, value: Option<&Bson>) -> Result<usize, DocumentError> {
+        value.map_or(Ok(0), |value| measure_value(value, 1, self.nesting))
+    }
+}
+
+fn measure_document(document: &Document, level: usize, most: usize) -> Result<usize, DocumentError> {
+    check_level(level, most)?;
     let mut length = 5;
     for (name, value) in document {
-        length += 1 + name.len() + 1 + measure_value(value, level)?;
+        length += 1 + name.len() + 1 + measure_value(value, level, most)?;
     }
     Ok(length)
 }
 
-fn measure_value(value: &Bson, level: usize) -> Result<usize, DocumentError> {
+fn measure_value(value: &Bson, level: usize, most: usize) -> Result<usize, DocumentError> {
     Ok(match value {
         Bson::MinKey | Bson::Undefined | Bson::Null | Bson::MaxKey => 0,
         Bson::Boolean(_) => 1,
@@ -51,24 +64,24 @@ fn measure_value(value: &Bson, level: usize) -> Result<usize, DocumentError> {
         }
         Bson::RegularExpression(regex) => regex.pattern.as_str().len() + 1 + regex.options.as_str().len() + 1,
         Bson::DbPointer(_) => 4 + db_pointer::parts(value).0.len() + 1 + 12,
-        Bson::Document(document) => measure_document(document, level + 1)?,
+        Bson::Document(document) => measure_document(document, level + 1, most)?,
         Bson::Array(elements) => {
-            check_level(level + 1)?;
+            check_level(level + 1, most)?;
             let mut length = 5;
             for (index, element) in elements.iter().enumerate() {
                 let digits = index.checked_ilog10().unwrap_or(0) as usize + 1;
-                length += 1 + digits + 1 + measure_value(element, level + 1)?;
+                length += 1 + digits + 1 + measure_value(element, level + 1, most)?;
             }
             length
         }
         Bson::JavaScriptCodeWithScope(code) => {
-            4 + 4 + code.code.len() + 1 + measure_document(&code.scope, level + 1)?
+            4 + 4 + code.code.len() + 1 + measure_document(&code.scope, level + 1, most)?
         }
     })
 }
 
-fn check_level(level: usize) -> Result<(), DocumentError> {
-    if is_too_deep(level) {
+fn check_level(level: usize, most: usize) -> Result<(), DocumentError> {
+    if level > most {
         return Err(DocumentError::overflow(format!(
             "the document is nested deeper than {MAX_NESTING} levels"
         )));

@@ -22,9 +22,10 @@ pub(crate) use measure::{check_nesting, measure, value_length};
 pub(crate) use storable::check_storable;
 
 use crate::{
-    DocumentError, code, event_limits,
+    DocumentError,
     limits::{MAX_DOCUMENT_BYTES, MAX_NESTING},
 };
+use crate::ErrorCode;
 
 /// Decodes `bytes`, exactly one BSON document, which need not be storable.
 ///
@@ -62,22 +63,13 @@ fn decode_within(bytes: &[u8], limit: usize) -> Result<Document, DocumentError> 
     Ok(document)
 }
 
-/// Decodes a stored document, which [`decode_document`] validated before it was written.
+/// Decodes a stored document, which [`decode_document`] validated before it was written, or a change event.
 ///
 /// # Errors
 ///
 /// `InvalidBSON` if the bytes are not well-formed: the store is corrupted.
 pub fn decode_stored(bytes: &[u8]) -> Result<Document, DocumentError> {
     decode_fields(bytes, |_| true)
-}
-
-/// As [`decode_stored`], for a change event: it can be nested [`crate::MAX_EVENT_NESTING`] deep.
-///
-/// # Errors
-///
-/// As [`decode_stored`].
-pub fn decode_event(bytes: &[u8]) -> Result<Document, DocumentError> {
-    event_limits::for_event(|| decode_stored(bytes))
 }
 
 /// As [`decode_stored`], but decodes only the top-level fields that `is_wanted` accepts, which is cheap.
@@ -99,7 +91,7 @@ pub fn decode_fields(bytes: &[u8], is_wanted: impl Fn(&str) -> bool) -> Result<D
 /// `InvalidBSON` for other bytes.
 pub(crate) fn decode_own(bytes: &[u8]) -> Result<Document, DocumentError> {
     match decode_stored(bytes) {
-        Err(error) if error.code == code::INVALID_BSON => Document::from_reader(bytes).map_err(|_| error),
+        Err(error) if error.code == ErrorCode::InvalidBSON => Document::from_reader(bytes).map_err(|_| error),
         decoded => decoded,
     }
 }

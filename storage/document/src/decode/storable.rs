@@ -4,6 +4,7 @@ use bson::{Bson, Document};
 
 use super::measure;
 use crate::{DocumentError, compare::type_name, limits::MAX_DOCUMENT_BYTES};
+use crate::ErrorCode;
 
 /// Fully validates a document created by an update or an upsert: names, `_id`, nesting, size. `too_large` creates the
 /// error for its size from a message. `allows_dollar` decides on top-level fields whose names start with `$`.
@@ -28,7 +29,7 @@ pub(super) fn check_names_and_id(
 ) -> Result<(), DocumentError> {
     for (name, value) in document {
         if name.starts_with('$') && !allows_dollar(name, value) {
-            return Err(DocumentError::dollar_prefixed_field_name(format!(
+            return Err(DocumentError::new(ErrorCode::DollarPrefixedFieldName, format!(
                 "the field '{name}' cannot be stored: names at the top of a document must not start with '$'"
             )));
         }
@@ -44,7 +45,7 @@ pub(super) fn check_names_and_id(
 fn check_id(value: &Bson) -> Result<(), DocumentError> {
     match value {
         Bson::Array(_) | Bson::RegularExpression(_) | Bson::Undefined => {
-            Err(DocumentError::invalid_id_field(format!(
+            Err(DocumentError::new(ErrorCode::InvalidIdField, format!(
                 "the '_id' value cannot be of type {}; use another type, or omit it to have one generated",
                 type_name(value)
             )))
@@ -57,7 +58,7 @@ fn check_id(value: &Bson) -> Result<(), DocumentError> {
 fn check_names_in_id(document: &Document) -> Result<(), DocumentError> {
     for (name, value) in document {
         if name.starts_with('$') {
-            return Err(DocumentError::dollar_prefixed_field_name(format!(
+            return Err(DocumentError::new(ErrorCode::DollarPrefixedFieldName, format!(
                 "the field '{name}' within '_id' cannot be stored: names there must not start with '$'"
             )));
         }

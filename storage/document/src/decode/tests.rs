@@ -4,9 +4,10 @@ use rand::RngExt;
 
 use super::{decode_document, decode_fields, decode_stored, measure, validate_document};
 use crate::{
-    DocumentError, MAX_DOCUMENT_BYTES, MAX_NESTING, compare::identical_documents, error::code,
+    DocumentError, MAX_DOCUMENT_BYTES, MAX_NESTING, compare::identical_documents,
     testing::random_document,
 };
+use crate::ErrorCode;
 
 fn code_of<T>(result: Result<T, DocumentError>) -> Option<i32> {
     result.err().map(|error| error.code)
@@ -85,7 +86,7 @@ fn hostile_bytes_are_refused_or_read_faithfully() {
                 assert!(identical_documents(&again, &document), "{bytes:?}");
             }
             Err(error) => {
-                assert!([code::INVALID_BSON, code::OVERFLOW].contains(&error.code), "{bytes:?}");
+                assert!([ErrorCode::InvalidBSON.number(), ErrorCode::Overflow.number()].contains(&error.code), "{bytes:?}");
                 refused += 1;
             }
         }
@@ -137,7 +138,7 @@ fn broken_structure() {
         ("scope shorter than said", one_field(0x0F, &[15, 0, 0, 0, 1, 0, 0, 0, 0, 5, 0, 0, 0, 0, 0])),
     ];
     for (what, bytes) in cases {
-        assert_eq!(code_of(decode_document(bytes)), Some(code::INVALID_BSON), "{what}");
+        assert_eq!(code_of(decode_document(bytes)), Some(ErrorCode::InvalidBSON.number()), "{what}");
     }
     assert_eq!(
         code_of(decode_document(&one_field(0x0F, &[14, 0, 0, 0, 1, 0, 0, 0, 0, 5, 0, 0, 0, 0]))),
@@ -150,12 +151,12 @@ fn broken_structure() {
 fn nesting_is_limited_before_anything_recurses() {
     for kind in [0x03, 0x04] {
         assert_eq!(code_of(decode_document(&nested(MAX_NESTING, kind))), None);
-        assert_eq!(code_of(decode_document(&nested(MAX_NESTING + 1, kind))), Some(code::OVERFLOW));
-        assert_eq!(code_of(decode_document(&nested(20_000, kind))), Some(code::OVERFLOW));
+        assert_eq!(code_of(decode_document(&nested(MAX_NESTING + 1, kind))), Some(ErrorCode::Overflow.number()));
+        assert_eq!(code_of(decode_document(&nested(20_000, kind))), Some(ErrorCode::Overflow.number()));
     }
     let deepest = decode_document(&nested(MAX_NESTING, 0x04)).unwrap();
     assert!(measure(&deepest).is_ok());
-    assert_eq!(code_of(measure(&doc! {"a": deepest})), Some(code::OVERFLOW));
+    assert_eq!(code_of(measure(&doc! {"a": deepest})), Some(ErrorCode::Overflow.number()));
 }
 
 #[test]
@@ -166,7 +167,7 @@ fn size_is_limited() {
     assert_eq!(code_of(validate_document(&largest)), None);
     assert_eq!(
         code_of(validate_document(&of_size(MAX_DOCUMENT_BYTES + 1))),
-        Some(code::BSON_OBJECT_TOO_LARGE)
+        Some(ErrorCode::BSONObjectTooLarge.number())
     );
 }
 
@@ -177,7 +178,7 @@ fn a_name_twice_is_refused_by_name() {
     let in_array = one_field(0x04, &one_field(0x03, &twice));
     for bytes in [twice.to_vec(), one_field(0x03, &twice), in_array] {
         let error = decode_document(&bytes).unwrap_err();
-        assert_eq!(error.code, code::INVALID_BSON);
+        assert_eq!(error.code, ErrorCode::InvalidBSON);
         assert!(error.message.contains("'a'"), "{}", error.message);
     }
     // In an array, names have no meaning.
@@ -198,11 +199,11 @@ fn what_may_be_stored() {
         (doc! {"a": {"$b": 1}}, None),
         (doc! {"$a": 1}, None),
         (doc! {"_id": 1, "$set": {}}, None),
-        (doc! {"_id": [1]}, Some(code::INVALID_ID_FIELD)),
-        (doc! {"_id": Bson::Undefined}, Some(code::INVALID_ID_FIELD)),
-        (doc! {"_id": regex}, Some(code::INVALID_ID_FIELD)),
-        (doc! {"_id": {"$a": 1}}, Some(code::DOLLAR_PREFIXED_FIELD_NAME)),
-        (doc! {"_id": {"a": [{"$b": 1}]}}, Some(code::DOLLAR_PREFIXED_FIELD_NAME)),
+        (doc! {"_id": [1]}, Some(ErrorCode::InvalidIdField.number())),
+        (doc! {"_id": Bson::Undefined}, Some(ErrorCode::InvalidIdField.number())),
+        (doc! {"_id": regex}, Some(ErrorCode::InvalidIdField.number())),
+        (doc! {"_id": {"$a": 1}}, Some(ErrorCode::DollarPrefixedFieldName.number())),
+        (doc! {"_id": {"a": [{"$b": 1}]}}, Some(ErrorCode::DollarPrefixedFieldName.number())),
     ] {
         let bytes = Document::to_vec(&document).unwrap();
         assert_eq!(code_of(validate_document(&bytes)), expected, "{document}");
@@ -225,6 +226,6 @@ fn a_stored_document_is_read_as_a_whole_and_in_part() {
     }
     for kind in [0x03, 0x04] {
         let deep = decode_stored(&nested(20_000, kind));
-        assert_eq!(code_of(deep), Some(code::INVALID_BSON), "nothing recurses without bound");
+        assert_eq!(code_of(deep), Some(ErrorCode::InvalidBSON.number()), "nothing recurses without bound");
     }
 }

@@ -5,7 +5,8 @@ use std::borrow::Cow;
 use bson::Bson;
 
 use super::{Value, environment::Environment, node::Node, operators::Operator};
-use crate::{DocumentError, error::code};
+use crate::{DocumentError,};
+use crate::ErrorCode;
 
 /// The named arguments of an operator, with MongoDB's error codes.
 pub(super) struct Form {
@@ -139,7 +140,7 @@ impl Call {
             (Ok(Some(value)), _, _) => Ok(Some(Cow::Owned(value))),
             (Ok(None), Some(fallback), _) => fallback.evaluate(environment),
             (Ok(None), None, _) => Ok(Some(Cow::Owned(Bson::Null))),
-            (Err(error), _, Some(fallback)) if error.code == code::CONVERSION_FAILURE => {
+            (Err(error), _, Some(fallback)) if error.code == ErrorCode::ConversionFailure => {
                 fallback.evaluate(environment)
             }
             (Err(error), _, _) => Err(error),

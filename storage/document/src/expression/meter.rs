@@ -11,12 +11,13 @@ use bson::{Bson, Document};
 use super::Value;
 use crate::{
     Collation, DocumentError, Rules, Variables,
-    event_limits::max_nesting,
     limits::{MAX_EXPRESSION_BYTES, MAX_EXPRESSION_STEPS, MAX_NESTING},
     memory,
     pattern::{Pattern, RecentPatterns},
     work,
 };
+use crate::limits::Limits;
+use crate::ErrorCode;
 
 /// Counts the steps and the memory of an evaluation.
 ///
@@ -34,6 +35,7 @@ pub(super) struct Meter {
     most_held: usize,
     most_steps: usize,
     rules: Rules,
+    pub(super) limits: Limits,
     collation: Collation,
 }
 
@@ -54,6 +56,7 @@ impl Meter {
             most_held,
             most_steps,
             rules: variables.rules(),
+            limits: variables.limits,
             collation: variables.collation().clone(),
         }
     }
@@ -93,7 +96,7 @@ impl Meter {
 
     /// Compiles a regular expression; its cost counts unless it is cached.
     pub(super) fn pattern(&self, source: &str, options: &str) -> Result<Rc<Pattern>, DocumentError> {
-        self.patterns.borrow_mut().read(source, options, |steps, is_counted| {
+        self.patterns.borrow_mut().read(source, (options, self.rules), |steps, is_counted| {
             if is_counted {
                 self.counted.set(self.counted.get() + steps);
             }
@@ -105,7 +108,7 @@ impl Meter {
     pub(super) fn read(&self, values: &[Value<'_>]) -> Result<(), DocumentError> {
         for value in values.iter().flatten() {
             if matches!(**value, Bson::Array(_) | Bson::Document(_) | Bson::String(_)) {
-                self.work(size(value, max_nesting())? / size_of::<Bson>() + self.collation.steps(value))?;
+                self.work(size(value, self.limits.nesting)? / size_of::<Bson>() + self.collation.steps(value))?;
             }
         }
         Ok(())
@@ -125,7 +128,7 @@ impl Meter {
     pub(super) fn keep<'v>(&self, mark: usize, value: Value<'v>) -> Result<Value<'v>, DocumentError> {
         self.release(mark);
         if let Some(Cow::Owned(value)) = &value {
-            self.hold(size(value, max_nesting())?)?;
+            self.hold(size(value, self.limits.nesting)?)?;
         }
         Ok(value)
     }
@@ -133,7 +136,7 @@ impl Meter {
     /// Converts `value` to an owned one, to be stored in another value: a copy is counted before it is made.
     pub(super) fn own(&self, value: Cow<'_, Bson>) -> Result<Bson, DocumentError> {
         match value {
-            Cow::Borrowed(value) => self.hold(size(value, max_nesting())?).and_then(|()| memory::copy(value)),
+            Cow::Borrowed(value) => self.hold(size(value, self.limits.nesting)?).and_then(|()| memory::copy(value)),
             Cow::Owned(value) => Ok(value),
         }
     }
@@ -142,7 +145,7 @@ impl Meter {
     pub(super) fn check_room(&self, count: usize) -> Result<(), DocumentError> {
         let held = self.held.get().saturating_add(count.saturating_mul(size_of::<Bson>()));
         if held > self.most_held {
-            return Err(DocumentError::exceeded_memory_limit(format!(
+            return Err(DocumentError::new(ErrorCode::ExceededMemoryLimit, format!(
                 "the values of the expression would exceed {MAX_EXPRESSION_BYTES} bytes for one document"
             )));
         }

@@ -3,7 +3,8 @@
 use bson::{Bson, DateTime, Document, doc};
 
 use super::{Expression, Variables, environment::Environment, meter::Meter};
-use crate::{compare::identical, error::code::MAX_TIME_MS_EXPIRED};
+use crate::compare::identical;
+use crate::ErrorCode;
 
 /// Compares the values of expressions bit by bit, or their error codes. A missing value is undefined here. `$none` is a
 /// missing field, `$null` is null.
@@ -37,7 +38,7 @@ pub(super) fn steps(expression: &Bson, document: &Document) -> usize {
         let value = expression.root.evaluate(&Environment::new(document, &variables, &meter));
         match value.map_err(|error| error.code) {
             Ok(_) => true,
-            Err(MAX_TIME_MS_EXPIRED) => false,
+            Err(ErrorCode::MaxTimeMSExpired) => false,
             Err(code) => panic!("it fails with {code}"),
         }
     };

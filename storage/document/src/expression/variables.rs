@@ -12,6 +12,7 @@ use bson::{Bson, DateTime, Document};
 
 use super::{Environment, Expression, folded::Folded, meter::Meter, parse::check_variable_name};
 use crate::{Collation, DocumentError, Rules, View, Views};
+use crate::limits::Limits;
 
 /// The constants of a command: the time and the random seed, which the leader sets, and the variables that its caller
 /// or an outer stage defines (`let`).
@@ -22,6 +23,7 @@ pub struct Variables {
     seed: u64,
     named: Vec<(String, Option<Bson>)>,
     rules: Rules,
+    pub(crate) limits: Limits,
     collation: Collation,
     views: Option<Arc<Views>>,
     /// The number of `$rand`s parsed with these variables. Each gets its own number, so that two fields of a document
@@ -46,6 +48,11 @@ impl Variables {
     /// The rules for evaluating the command.
     pub fn rules(&self) -> Rules {
         self.rules
+    }
+
+    /// Only the collation and the rules, for filters on elements, which have no expressions.
+    pub(crate) fn for_elements(&self) -> Self {
+        Self { rules: self.rules, collation: self.collation.clone(), ..Self::default() }
     }
 
     /// Sets how strings compare. Must be the same for parsing and for evaluation.

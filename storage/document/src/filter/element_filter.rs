@@ -27,7 +27,7 @@ use crate::{Collation, DocumentError, Rules, Variables, path::Origin};
 pub struct ElementFilter {
     identifier: String,
     root: Condition,
-    /// Only the collation: array filters have no expressions.
+    /// Only the collation and the rules: array filters have no expressions.
     variables: Variables,
 }
 
@@ -40,23 +40,23 @@ impl ElementFilter {
     /// there is none; `BadValue` if the identifier doesn't consist of letters and digits, starting with a lower-case
     /// letter; `QueryFeatureNotAllowed` for operators on whole documents, such as `$expr`.
     pub fn parse(filter: &Document) -> Result<Self, DocumentError> {
-        Self::parse_counting(filter, Collation::SIMPLE, &Cell::new(0))
+        Self::parse_counting(filter, &Variables::default(), &Cell::new(0))
     }
 
     /// As [`ElementFilter::parse`], for one of several filters with a common limit on regular expressions.
     pub(crate) fn parse_counting(
         filter: &Document,
-        collation: &Collation,
+        command: &Variables,
         patterns: &Cell<usize>,
     ) -> Result<Self, DocumentError> {
-        Self::read(filter, collation, patterns).map_err(|error| DocumentError {
+        Self::read(filter, command, patterns).map_err(|error| DocumentError {
             message: format!("Error parsing array filter: {}", error.message),
             ..error
         })
     }
 
-    fn read(filter: &Document, collation: &Collation, patterns: &Cell<usize>) -> Result<Self, DocumentError> {
-        let (root, variables) = parse_root(filter, collation, patterns)?;
+    fn read(filter: &Document, command: &Variables, patterns: &Cell<usize>) -> Result<Self, DocumentError> {
+        let (root, variables) = parse_root(filter, command, patterns)?;
         let Some(identifier) = identifier(&root, None)? else {
             return Err(DocumentError::failed_to_parse(
                 "Cannot use an expression without a top-level field name in arrayFilters",
@@ -81,15 +81,15 @@ impl ElementFilter {
     /// Those of [`crate::Filter::parse`].
     pub(crate) fn of_condition(
         condition: &Bson,
-        collation: &Collation,
+        command: &Variables,
         patterns: &Cell<usize>,
     ) -> Result<Self, DocumentError> {
         let filter = doc! {"x": condition.clone()};
-        if !Rules::Feature6.apply() {
-            return Self::read(&filter, collation, patterns);
+        if command.rules().needs_path_in_pull() {
+            return Self::read(&filter, command, patterns);
         }
         // It may have no path left, as `{$all: []}`.
-        let (root, variables) = parse_root(&filter, collation, patterns)?;
+        let (root, variables) = parse_root(&filter, command, patterns)?;
         Ok(Self { identifier: String::new(), root, variables })
     }
 
@@ -121,11 +121,11 @@ impl fmt::Debug for ElementFilter {
 
 fn parse_root(
     filter: &Document,
-    collation: &Collation,
+    command: &Variables,
     patterns: &Cell<usize>,
 ) -> Result<(Condition, Variables), DocumentError> {
     crate::decode::measure(filter)?;
-    let variables = Variables::default().with_collation(collation.clone());
+    let variables = command.for_elements();
     let root = Parser::new(&variables, Scope::ArrayFilter, patterns).parse(filter)?;
     check_conditions(&root)?;
     Ok((root, variables))

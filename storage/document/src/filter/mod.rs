@@ -51,6 +51,7 @@ pub(crate) use operators::asks_elements_themselves;
 pub(crate) use value_set::ValueSet;
 
 use crate::{Collation, DocumentError, MAX_FILTER_CONDITIONS, Rules, Variables, path::Origin, work};
+use crate::ErrorCode;
 use condition::Condition;
 use explain::Room;
 use parse::{Parser, Scope};
@@ -107,12 +108,9 @@ impl Filter {
     /// As [`Filter::parse`], for the documents in an array that a `$pull` removes: `$expr` and `$jsonSchema` can't
     /// apply to them. `patterns` counts the regular expressions of the whole update.
     pub(crate) fn parse_for_elements(
-        filter: &Document,
-        collation: &Collation,
-        patterns: &Cell<usize>,
+        filter: &Document, command: &Variables, patterns: &Cell<usize>,
     ) -> Result<Self, DocumentError> {
-        let variables = Variables::default().with_collation(collation.clone());
-        Self::read(filter, Arc::new(variables), Scope::ArrayFilter, patterns)
+        Self::read(filter, Arc::new(command.for_elements()), Scope::ArrayFilter, patterns)
     }
 
     fn new(root: Condition, variables: Arc<Variables>) -> Self {
@@ -154,6 +152,11 @@ impl Filter {
         Self { root: self.root.clone(), variables: variables.clone(), ordered: OnceLock::new() }
     }
 
+    /// The variables with which it was parsed.
+    pub fn variables(&self) -> &Variables {
+        &self.variables
+    }
+
     /// How it compares strings.
     pub fn collation(&self) -> &Collation {
         self.variables.collation()
@@ -192,14 +195,14 @@ impl Filter {
     /// if the document doesn't match, or no array was traversed.
     ///
     /// For nested arrays it is the index in the outer one. If several conditions traverse arrays, the last one in
-    /// MongoDB's order of conditions determines it; under the rules of feature version 4, the last one written.
+    /// MongoDB's order of conditions determines it.
     /// Conditions below a negation don't count, nor below an `$or`, unless that lists several values for one path.
     ///
     /// # Errors
     ///
     /// As [`Filter::matches`].
     pub fn array_position(&self, document: &Document) -> Result<Option<usize>, DocumentError> {
-        let condition = if self.variables.rules() < Rules::Feature5 {
+        let condition = if self.variables.rules().matches_in_written_order() {
             &*self.root
         } else {
             self.ordered.get_or_init(|| Box::new(matched_element::in_order(&self.root)))
@@ -245,7 +248,7 @@ impl Filter {
     /// `QueryFeatureNotAllowed` for an `$expr`, which doesn't define the fields of a new document.
     pub fn check_upsert(&self) -> Result<(), DocumentError> {
         if equality::computes(&self.root) {
-            return Err(DocumentError::query_feature_not_allowed(
+            return Err(DocumentError::new(ErrorCode::QueryFeatureNotAllowed, 
                 "$expr is not allowed in the query predicate for an upsert",
             ));
         }

@@ -47,7 +47,7 @@ impl Parser<'_> {
         if let Some((operator, argument)) =
             operators.iter().next().filter(|(name, _)| Near::is_operator(name))
         {
-            self.check_feature_10(operator)?;
+            self.check_searches_known(operator)?;
             parts.push(
                 self.search(Search::Near(Arc::new(Near::parse(path, operator, argument, operators)?)))?,
             );
@@ -98,7 +98,7 @@ impl Parser<'_> {
                 Err(DocumentError::bad_value("$near or $nearSphere must be the first operator of its field"))
             }
             "$geoWithin" | "$within" | "$geoIntersects" => {
-                self.check_feature_10(operator)?;
+                self.check_searches_known(operator)?;
                 Ok(field(path, Predicate::Area(Arc::new(Area::parse(operator, value)?))))
             }
             "$where" | "$expr" | "$text" => Err(DocumentError::bad_value(format!(

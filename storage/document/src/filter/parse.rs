@@ -17,6 +17,7 @@ use crate::{
     path::FieldPath,
     text::TextQuery,
 };
+use crate::ErrorCode;
 
 /// What a filter applies to, which determines the allowed operators.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -111,11 +112,11 @@ impl<'v> Parser<'v> {
             "$comment" => return Ok(None),
             "$where" => return Err(unsupported(operator, "Coffer runs no JavaScript; use $expr")),
             "$text" => {
-                self.check_feature_10(operator)?;
+                self.check_searches_known(operator)?;
                 self.search(Search::Query(Arc::new(TextQuery::parse(value)?)))?
             }
             "$sampleRate" => {
-                self.check_feature_10(operator)?;
+                self.check_searches_known(operator)?;
                 let rate = Number::of(value).map(Number::to_double).filter(|rate| (0.0..=1.0).contains(rate));
                 let rate =
                     rate.ok_or_else(|| DocumentError::bad_value("$sampleRate must be a number from 0 to 1"))?;
@@ -131,10 +132,10 @@ impl<'v> Parser<'v> {
     }
 
     /// Older members would refuse `operator`, so all must.
-    pub(super) fn check_feature_10(self, operator: &str) -> Result<(), DocumentError> {
-        match self.variables.rules() >= Rules::Feature10 && Rules::Feature10.apply() {
-            true => Ok(()),
-            false => Err(unsupported(operator, "in a write, it needs feature version 10 on all members")),
+    pub(super) fn check_searches_known(self, operator: &str) -> Result<(), DocumentError> {
+        match self.variables.rules().lacks_searches() {
+            true => Err(unsupported(operator, "to use it in a write, upgrade all members")),
+            false => Ok(()),
         }
     }
 
@@ -150,7 +151,7 @@ impl<'v> Parser<'v> {
             Scope::Elements => Err(DocumentError::bad_value(format!(
                 "{operator} can only be applied to the top-level document"
             ))),
-            Scope::ArrayFilter => Err(DocumentError::query_feature_not_allowed(format!(
+            Scope::ArrayFilter => Err(DocumentError::new(ErrorCode::QueryFeatureNotAllowed, format!(
                 "{operator} is not allowed in this context"
             ))),
         }
@@ -204,13 +205,13 @@ impl<'v> Parser<'v> {
     /// Parses a regular expression as a condition.
     pub(super) fn regex(self, text: &str, options: &str) -> Result<Predicate, DocumentError> {
         self.count_pattern()?;
-        RegexTest::parse(text, options).map(Predicate::Regex)
+        RegexTest::parse(text, options, self.variables.rules()).map(Predicate::Regex)
     }
 
     /// Parses a regular expression of a schema.
     pub(super) fn pattern(self, text: &str) -> Result<Pattern, DocumentError> {
         self.count_pattern()?;
-        Pattern::parse(text, "")
+        Pattern::parse_by(text, "", self.variables.rules())
     }
 
     fn count_pattern(self) -> Result<(), DocumentError> {

@@ -3,6 +3,7 @@
 use bson::{Bson, Regex};
 
 use crate::{DocumentError, Pattern};
+use crate::Rules;
 
 /// A test for strings that match a pattern. An equal stored regular expression passes too.
 #[derive(Clone)]
@@ -16,8 +17,8 @@ impl RegexTest {
     /// # Errors
     ///
     /// Those of [`Pattern::parse`].
-    pub(super) fn parse(text: &str, options: &str) -> Result<Self, DocumentError> {
-        let pattern = Pattern::parse(text, options)?;
+    pub(super) fn parse(text: &str, options: &str, rules: Rules) -> Result<Self, DocumentError> {
+        let pattern = Pattern::parse_by(text, options, rules)?;
         Ok(Self { text: text.to_owned(), options: options.to_owned(), pattern })
     }
 

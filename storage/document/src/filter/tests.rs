@@ -14,10 +14,10 @@ use rand::RngExt;
 use super::Filter;
 use crate::{
     MAX_NESTING, MAX_PATH_INDEXES,
-    error::code,
     limits::MAX_PATH_BYTES,
     testing::{random_condition, random_document, random_filter, random_value},
 };
+use crate::ErrorCode;
 
 fn check(filter: Document, matching: &[Document], others: &[Document]) {
     let parsed = Filter::parse(&filter).unwrap();
@@ -351,7 +351,7 @@ fn what_cannot_be_parsed() {
         doc! {"a": {"$eq": Bson::Undefined}},
         doc! {"a": Bson::Undefined},
     ] {
-        assert_eq!(error_code(&filter), Some(code::BAD_VALUE), "{filter}");
+        assert_eq!(error_code(&filter), Some(ErrorCode::BadValue.number()), "{filter}");
     }
     let message = |filter| Filter::parse(&filter).unwrap_err().message;
     assert!(message(doc! {"$foo": 1}).starts_with("unknown top level operator: $foo"));
@@ -364,7 +364,7 @@ fn nesting_is_limited() {
     let nest = |levels| (0..levels).fold(doc! {"a": 1}, |inner, _| doc! {"$and": [inner]});
     assert!(Filter::parse(&nest(MAX_NESTING / 2 - 1)).unwrap().matches(&doc! {"a": 1}).unwrap());
     let error = Filter::parse(&nest(MAX_NESTING / 2)).unwrap_err();
-    assert_eq!(error.code, code::OVERFLOW);
+    assert_eq!(error.code, ErrorCode::Overflow);
 }
 
 #[test]
@@ -372,11 +372,11 @@ fn paths_are_limited() {
     let parse = |path: String| Filter::parse(&doc! {path: 1}).map_err(|error| error.code);
     let names = |count: usize| vec!["a"; count].join(".");
     assert!(parse(names(MAX_NESTING)).is_ok());
-    assert_eq!(parse(names(MAX_NESTING + 1)).map(|_| ()), Err(code::OVERFLOW));
+    assert_eq!(parse(names(MAX_NESTING + 1)).map(|_| ()), Err(ErrorCode::Overflow.number()));
     assert!(parse("a".repeat(MAX_PATH_BYTES)).is_ok());
-    assert_eq!(parse("a".repeat(MAX_PATH_BYTES + 1)).map(|_| ()), Err(code::OVERFLOW));
+    assert_eq!(parse("a".repeat(MAX_PATH_BYTES + 1)).map(|_| ()), Err(ErrorCode::Overflow.number()));
     let indexes = |count: usize| vec!["0"; count].join(".");
-    assert_eq!(parse(indexes(MAX_PATH_INDEXES + 1)).map(|_| ()), Err(code::BAD_VALUE));
+    assert_eq!(parse(indexes(MAX_PATH_INDEXES + 1)).map(|_| ()), Err(ErrorCode::BadValue.number()));
     // Each level can be interpreted in two ways; all combinations are tried, and none matches.
     let document = (0..45).fold(doc! {}, |inner, _| doc! {"0": [inner]});
     assert!(!parse(indexes(MAX_PATH_INDEXES)).unwrap().matches(&document).unwrap());
@@ -414,7 +414,7 @@ fn fields_fixed_by_equality() {
         doc! {"a": {"$all": [1, 2]}},
         doc! {"a.b.c": 1, "z": 1, "$and": [{"a.b": 2}]},
     ] {
-        assert_eq!(fields(filter.clone()).unwrap_err().code, code::NOT_SINGLE_VALUE_FIELD, "{filter}");
+        assert_eq!(fields(filter.clone()).unwrap_err().code, ErrorCode::NotSingleValueField, "{filter}");
     }
     assert_eq!(fields(doc! {"a": 1, "ab": 2, "a-": 3}).unwrap().len(), 3);
 }

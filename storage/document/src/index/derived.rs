@@ -4,10 +4,11 @@ use bson::{Bson, Document};
 
 use super::{FieldKind, IndexEntries, IndexField, IndexSpec, multikey, rows, wildcard::Wildcard};
 use crate::{
-    DocumentError, code, encode_key,
+    DocumentError, encode_key,
     geo::{Surface, cell_key},
     text::TextFields,
 };
+use crate::ErrorCode;
 
 impl IndexSpec {
     pub(super) fn text_entries(
@@ -16,7 +17,7 @@ impl IndexSpec {
         suffix: &[IndexField],
         document: &Document,
     ) -> Result<IndexEntries, DocumentError> {
-        let single = |fields| self.single_key(fields, document, code::CANNOT_BUILD_INDEX_KEYS);
+        let single = |fields| self.single_key(fields, document, ErrorCode::CannotBuildIndexKeys.number());
         let position = self.fields.len() - 1;
         let (prefix, suffix) = (single(&self.fields[..position])?, single(suffix)?);
         let value = if self.unique { suffix } else { Vec::new() };

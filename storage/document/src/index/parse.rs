@@ -19,6 +19,8 @@ use crate::{
     path::FieldPath,
     truth::is_true,
 };
+use crate::Rules;
+use crate::ErrorCode;
 
 /// The known options. The last is for the index of a clustered collection, as a dump lists it.
 pub(super) const OPTIONS: &[&str] = &[
@@ -38,18 +40,18 @@ pub(super) const OPTIONS: &[&str] = &[
     "clustered",
 ];
 
-pub(super) fn parse(spec: &Document, default: &Collation) -> Result<IndexSpec, DocumentError> {
+pub(super) fn parse(spec: &Document, default: &Collation, rules: Rules) -> Result<IndexSpec, DocumentError> {
     if measure(spec)? > MAX_INDEX_SPEC_BYTES {
         return Err(DocumentError::cannot_create_index(format!(
             "the specification of an index exceeds {MAX_INDEX_SPEC_BYTES} bytes; use a shorter name or \
              filter"
         )));
     }
-    read(spec, default)
+    read(spec, default, rules)
 }
 
 /// As [`parse`], without the size limit: the generated name has made the specification longer than the request.
-pub(super) fn read(spec: &Document, default: &Collation) -> Result<IndexSpec, DocumentError> {
+pub(super) fn read(spec: &Document, default: &Collation, rules: Rules) -> Result<IndexSpec, DocumentError> {
     let key_pattern = match spec.get("key") {
         Some(Bson::Document(keys)) => keys,
         Some(other) => return Err(wrong_type("key", "an object", other)),
@@ -81,7 +83,7 @@ pub(super) fn read(spec: &Document, default: &Collation) -> Result<IndexSpec, Do
         collation: spec.get("collation").map_or_else(|| Ok(default.clone()), parse_collation)?,
         shows_collation: spec.contains_key("collation"),
     };
-    if is_id_index && spec.get("clustered").is_some_and(is_true) && crate::Rules::Feature10.apply() {
+    if is_id_index && spec.get("clustered").is_some_and(is_true) && !rules.lacks_searches() {
         return Ok(IndexSpec::id_index_with(parsed.collation));
     }
     for (option, value) in spec {
@@ -94,7 +96,7 @@ pub(super) fn read(spec: &Document, default: &Collation) -> Result<IndexSpec, Do
                 )),
             });
         }
-        parse_option(&mut parsed, option, value)?;
+        parse_option(&mut parsed, option, value, rules)?;
     }
     if is_id_index {
         return Ok(IndexSpec::id_index_with(parsed.collation));
@@ -103,7 +105,7 @@ pub(super) fn read(spec: &Document, default: &Collation) -> Result<IndexSpec, Do
     Ok(parsed)
 }
 
-fn parse_option(spec: &mut IndexSpec, option: &str, value: &Bson) -> Result<(), DocumentError> {
+fn parse_option(spec: &mut IndexSpec, option: &str, value: &Bson, rules: Rules) -> Result<(), DocumentError> {
     match option {
         "key" | "ns" | "collation" => {}
         "name" => match value {
@@ -124,7 +126,7 @@ fn parse_option(spec: &mut IndexSpec, option: &str, value: &Bson) -> Result<(), 
             other => return Err(wrong_type(option, "a bool", other)),
         },
         "partialFilterExpression" => match value {
-            Bson::Document(filter) => spec.partial = Some(PartialFilter::parse(filter, &spec.collation)?),
+            Bson::Document(filter) => spec.partial = Some(PartialFilter::parse(filter, &spec.collation, rules)?),
             other => return Err(wrong_type(option, "an object", other)),
         },
         "expireAfterSeconds" => spec.expire_after_seconds = Some(parse_expiry(value)?),
@@ -246,7 +248,7 @@ fn check_count(fields: usize) -> Result<(), DocumentError> {
     match fields {
         0 => Err(DocumentError::cannot_create_index("Index keys cannot be empty.")),
         1..=MAX_INDEX_FIELDS => Ok(()),
-        _ => Err(DocumentError::too_many_sort_fields(format!(
+        _ => Err(DocumentError::new(ErrorCode::TooManySortFields, format!(
             "too many compound keys: the index has {fields} fields, the limit is {MAX_INDEX_FIELDS}"
         ))),
     }

@@ -3,6 +3,7 @@
 use bson::{Bson, Document};
 
 use crate::{Collation, DocumentError, Filter, Variables, limits::MAX_PARTIAL_CONDITIONS, truth::is_true};
+use crate::Rules;
 
 /// The documents in a partial index.
 #[derive(Clone)]
@@ -19,9 +20,9 @@ impl PartialFilter {
     ///
     /// Those of [`Filter::parse`], and `CannotCreateIndex` for an operator that partial indexes don't support, and for
     /// more than [`MAX_PARTIAL_CONDITIONS`] conditions.
-    pub(super) fn parse(document: &Document, collation: &Collation) -> Result<Self, DocumentError> {
+    pub(super) fn parse(document: &Document, collation: &Collation, rules: Rules) -> Result<Self, DocumentError> {
         let filter =
-            Filter::parse_with(document, Variables::default().with_collation(collation.clone()).into())?;
+            Filter::parse_with(document, Variables::default().with_rules(rules).with_collation(collation.clone()).into())?;
         check(document)?;
         if filter.conditions() > MAX_PARTIAL_CONDITIONS {
             return Err(DocumentError::cannot_create_index(format!(

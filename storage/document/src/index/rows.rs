@@ -16,6 +16,7 @@ use super::{
     multikey,
 };
 use crate::{DocumentError, limits::MAX_INDEX_STEPS, path::Component};
+use crate::ErrorCode;
 
 /// Calls `emit` with each row of `document`, one value per field, None if it is missing; rows can be repeated. Returns
 /// the bits of [`super::multikey`].
@@ -167,7 +168,7 @@ impl<'f, 'd, E: FnMut(&[Option<&'d Bson>]) -> Result<(), DocumentError>> Walk<'f
                 None => common = Some((elements, field)),
                 Some((first, _)) if ptr::eq(first, *elements) => {}
                 Some((_, other)) => {
-                    return Err(DocumentError::cannot_index_parallel_arrays(format!(
+                    return Err(DocumentError::new(ErrorCode::CannotIndexParallelArrays, format!(
                         "cannot index parallel arrays [{}] [{}]",
                         field.path.text(),
                         other.path.text()

@@ -69,13 +69,22 @@ impl IndexSpec {
     ///
     /// As [`IndexSpec::parse`].
     pub fn parse_in(spec: &Document, default: &Collation) -> Result<Self, DocumentError> {
-        let spec = parse::parse(spec, default)?;
-        if spec.needs_feature_10() && !Rules::Feature10.apply() {
+        Self::parse_by(spec, default, Rules::default())
+    }
+
+    /// As [`IndexSpec::parse_in`], for a command of the log.
+    ///
+    /// # Errors
+    ///
+    /// As [`IndexSpec::parse`].
+    pub fn parse_by(spec: &Document, default: &Collation, rules: Rules) -> Result<Self, DocumentError> {
+        let spec = parse::parse(spec, default, rules)?;
+        if spec.needs_searches() && rules.lacks_searches() {
             return Err(DocumentError::cannot_create_index(
-                "this index needs feature version 10: upgrade all members",
+                "a member runs an older release without this kind of index: upgrade all members",
             ));
         }
-        let background = spec.background.filter(|_| Rules::Feature6.apply());
+        let background = spec.background.filter(|_| !rules.drops_background_option());
         Ok(Self { shows_collation: !spec.collation.is_simple() || !default.is_simple(), background, ..spec })
     }
 
@@ -95,7 +104,7 @@ impl IndexSpec {
         if self.collation.version().is_some_and(|own| own != version) {
             self.collation = self.collation.with_version(version)?;
             if let Some(partial) = &mut self.partial {
-                *partial = PartialFilter::parse(&partial.document, &self.collation)?;
+                *partial = PartialFilter::parse(&partial.document, &self.collation, Rules::default())?;
             }
         }
         Ok(self)
@@ -112,7 +121,7 @@ impl IndexSpec {
     ///
     /// As [`IndexSpec::parse`], except for the size.
     pub fn parse_stored(spec: &Document) -> Result<Self, DocumentError> {
-        parse::read(spec, Collation::SIMPLE)
+        parse::read(spec, Collation::SIMPLE, Rules::default())
     }
 
     /// The specification in the format of `listIndexes`, which [`IndexSpec::parse_stored`] can parse.
@@ -186,7 +195,7 @@ impl IndexSpec {
     }
 
     /// Whether members before feature version 10 couldn't read it.
-    pub fn needs_feature_10(&self) -> bool {
+    pub fn needs_searches(&self) -> bool {
         !self.is_plain() || !self.options.is_empty() || self.prepare_unique
     }
 

@@ -19,9 +19,9 @@ use bson::Bson;
 use crate::{
     DocumentError,
     compare::TypeClass,
-    event_limits::max_nesting,
     limits::{MAX_KEY_BYTES, MAX_NESTING},
 };
+use crate::MAX_EVENT_NESTING;
 
 pub(crate) use reader::KeyReader;
 pub(crate) use writer::KeyWriter;
@@ -60,7 +60,7 @@ pub fn decode_key(key: &[u8]) -> Option<Bson> {
 ///
 /// `Overflow` if the value is nested deeper than [`crate::MAX_NESTING`].
 pub(crate) fn unbounded_key(value: &Bson) -> Result<Vec<u8>, DocumentError> {
-    let mut writer = KeyWriter::new(usize::MAX, max_nesting());
+    let mut writer = KeyWriter::new(usize::MAX, MAX_EVENT_NESTING);
     writer.write(value)?;
     Ok(writer.finish())
 }

@@ -11,9 +11,9 @@ use crate::{
     MAX_KEY_BYTES,
     compare::{TypeClass, compare},
     db_pointer,
-    error::code,
     testing::random_value,
 };
+use crate::ErrorCode;
 
 fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
@@ -156,18 +156,18 @@ fn length_and_depth_are_limited() {
     let text = |length| Bson::String("x".repeat(length));
     // A tag at the start, two bytes at the end.
     assert_eq!(encode_key(&text(MAX_KEY_BYTES - 3)).unwrap().len(), MAX_KEY_BYTES);
-    assert_eq!(encode_key(&text(MAX_KEY_BYTES - 2)).unwrap_err().code, code::KEY_TOO_LONG);
+    assert_eq!(encode_key(&text(MAX_KEY_BYTES - 2)).unwrap_err().code, ErrorCode::KeyTooLong);
     assert_eq!(
         encode_key(&Bson::String("\0".repeat(MAX_KEY_BYTES - 3))).unwrap_err().code,
-        code::KEY_TOO_LONG
+        ErrorCode::KeyTooLong
     );
     let long = vec![0; MAX_KEY_BYTES];
     let binary = Bson::Binary(Binary { subtype: BinarySubtype::Generic, bytes: long });
-    assert_eq!(encode_key(&binary).unwrap_err().code, code::KEY_TOO_LONG);
+    assert_eq!(encode_key(&binary).unwrap_err().code, ErrorCode::KeyTooLong);
     let many = Bson::Array(vec![Bson::Int32(1); MAX_KEY_BYTES / 10 + 1]);
-    assert_eq!(encode_key(&many).unwrap_err().code, code::KEY_TOO_LONG);
+    assert_eq!(encode_key(&many).unwrap_err().code, ErrorCode::KeyTooLong);
 
     let nested = |levels| (0..levels).fold(Bson::Int32(1), |inner, _| Bson::Array(vec![inner]));
     assert!(encode_key(&nested(100)).is_ok());
-    assert_eq!(encode_key(&nested(101)).unwrap_err().code, code::OVERFLOW);
+    assert_eq!(encode_key(&nested(101)).unwrap_err().code, ErrorCode::Overflow);
 }

@@ -22,14 +22,15 @@ pub(crate) struct Sum {
     fractions: u64,
     decimal_count: u64,
     specials: Specials,
+    rules: Rules,
 }
 
 impl Sum {
-    /// A sum under the given rules: the older ones round decimals after each number.
+    /// An empty sum under the given rules.
     pub(crate) fn by(rules: Rules) -> Self {
         let decimals =
-            if rules < Rules::Feature5 { DecimalSum::rounding_each() } else { DecimalSum::default() };
-        Self { decimals, ..Self::default() }
+            if rules.rounds_each_decimal_sum() { DecimalSum::rounding_each() } else { DecimalSum::default() };
+        Self { decimals, rules, ..Self::default() }
     }
 
     /// The sum of `count` int32s with this `total`.
@@ -134,7 +135,7 @@ impl Sum {
     fn double_total(&self) -> f64 {
         let (sum, rest) = self.doubles.parts();
         // The rest is all that is left if large numbers have cancelled each other.
-        self.specials.total().unwrap_or(if Rules::Feature6.apply() { sum + rest } else { sum })
+        self.specials.total().unwrap_or(if self.rules.drops_rest_of_sums() { sum } else { sum + rest })
     }
 
     fn decimal_total(&self) -> Decimal {
@@ -148,11 +149,7 @@ impl Sum {
             Decimal::nearest(self.integers < 0, integers, 0, false)
         } else {
             let (sum, rest) = self.doubles.parts();
-            let convert = if Rules::Feature6.apply() {
-                Decimal::from_double_exactly
-            } else {
-                Decimal::from_double_34_digits
-            };
+            let convert = if self.rules.drops_rest_of_sums() { Decimal::from_double_34_digits } else { Decimal::from_double_exactly };
             convert(sum).add(convert(rest))
         };
         let mut total = self.decimals;

@@ -12,6 +12,7 @@ use crate::{
     DocumentError,
     limits::{MAX_NESTING, MAX_PATH_BYTES},
 };
+use crate::ErrorCode;
 
 /// A path such as `a.b.0`, split once during parsing. Clones share it: an `$all` has one for each of its members.
 #[derive(Clone, PartialEq, Eq)]
@@ -162,12 +163,12 @@ pub(crate) fn check_field_name(name: &str) -> Result<(), DocumentError> {
 /// Checks a name in `text`.
 fn check_name(name: &str, text: &str) -> Result<(), DocumentError> {
     if name.is_empty() {
-        return Err(DocumentError::path_empty_component(format!(
+        return Err(DocumentError::new(ErrorCode::PathEmptyComponent, format!(
             "FieldPath field names may not be empty strings: '{text}'"
         )));
     }
     if is_operator_name(name) {
-        return Err(DocumentError::path_dollar_component(format!(
+        return Err(DocumentError::new(ErrorCode::PathDollarComponent, format!(
             "FieldPath field names may not start with '$': '{text}'"
         )));
     }

@@ -105,6 +105,7 @@ pub struct Pattern {
     states: usize,
     /// Whether word boundaries consider non-ASCII characters.
     unicode: bool,
+    rules: Rules,
 }
 
 impl Pattern {
@@ -116,6 +117,11 @@ impl Pattern {
     /// 51091 for an invalid or too large regular expression; 51108 for an unknown option; 51109 and 51110 for the NUL
     /// character in pattern and options; `BadValue` for a pattern of more than [`MAX_PATTERN_BYTES`].
     pub fn parse(pattern: &str, options: &str) -> Result<Self, DocumentError> {
+        Self::parse_by(pattern, options, Rules::default())
+    }
+
+    /// As [`Pattern::parse`], with the costs of `rules`.
+    pub(crate) fn parse_by(pattern: &str, options: &str, rules: Rules) -> Result<Self, DocumentError> {
         let options = Options::parse(options)?;
         if pattern.contains('\0') {
             return Err(DocumentError::location(
@@ -150,6 +156,7 @@ impl Pattern {
             prefix: translation.prefix,
             states: translation.size,
             unicode: translation.unicode,
+            rules,
         };
         if pattern.linear.is_none() {
             pattern.backtracking(0)?;
@@ -290,15 +297,15 @@ impl Pattern {
 
     /// As [`Pattern::worst`], where that is what happens.
     fn slowly(&self, bytes: usize) -> usize {
-        match Rules::Feature6.apply() {
-            true => self.states.saturating_mul(bytes) / SLOW_VISITS_IN_STEP,
-            false => self.worst(bytes),
+        match self.rules.charges_patterns_as_automata() {
+            true => self.worst(bytes),
+            false => self.states.saturating_mul(bytes) / SLOW_VISITS_IN_STEP,
         }
     }
 
     /// The pattern as a sequence, if it is a long one and `text` can take long.
     fn sequence(&self, text: &str) -> Option<&Sequence> {
-        if self.states < sequence::MIN_STATES || text.len() < sequence::MIN_STATES || !Rules::Feature6.apply()
+        if self.states < sequence::MIN_STATES || text.len() < sequence::MIN_STATES || self.rules.charges_patterns_as_automata()
         {
             return None;
         }

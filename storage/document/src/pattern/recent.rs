@@ -10,6 +10,7 @@ use std::{
 
 use super::{Pattern, options::Options};
 use crate::DocumentError;
+use crate::Rules;
 
 /// Size of the cache: as many patterns as an expression is likely to have.
 const KEPT: usize = 8;
@@ -37,11 +38,11 @@ impl RecentPatterns {
     fn get(
         &mut self,
         source: &str,
-        options: &str,
+        (options, rules): (&str, Rules),
         make: impl FnOnce() -> Result<Rc<Pattern>, DocumentError>,
     ) -> Result<(Rc<Pattern>, Option<usize>), DocumentError> {
         let parsed = Options::parse(options)?;
-        let known = self.0.iter().position(|known| known.source == source && known.options == parsed);
+        let known = self.0.iter().position(|known| known.source == source && known.options == parsed && known.rules == rules);
         let pattern = match known {
             Some(position) => self.0.remove(position),
             None => make()?,
@@ -60,12 +61,12 @@ impl RecentPatterns {
     pub(crate) fn read(
         &mut self,
         source: &str,
-        options: &str,
+        (options, rules): (&str, Rules),
         spend: impl FnOnce(usize, bool) -> Result<(), DocumentError>,
     ) -> Result<Rc<Pattern>, DocumentError> {
         let make = || {
-            let parse = || Pattern::parse(source, options).map(Rc::new);
-            let (pattern, place) = READ.with_borrow_mut(|read| read.get(source, options, parse))?;
+            let parse = || Pattern::parse_by(source, options, rules).map(Rc::new);
+            let (pattern, place) = READ.with_borrow_mut(|read| read.get(source, (options, rules), parse))?;
             let is_counted = place.is_some_and(|place| place < COUNTED.get());
             if !is_counted {
                 COUNTED.set(KEPT.min(COUNTED.get() + 1));
@@ -73,6 +74,6 @@ impl RecentPatterns {
             spend(pattern.cost(), is_counted)?;
             Ok(pattern)
         };
-        self.get(source, options, make).map(|(pattern, _)| pattern)
+        self.get(source, (options, rules), make).map(|(pattern, _)| pattern)
     }
 }

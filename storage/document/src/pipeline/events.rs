@@ -10,7 +10,8 @@ use super::{
     reorder::flag,
     stages::{PipelineKind, Stage},
 };
-use crate::{DocumentError, Variables, event_limits, path::is_operator_name, work};
+use crate::{DocumentError, Variables, path::is_operator_name, work};
+use crate::limits::Limits;
 
 /// A stage that converts an event to at most one.
 type EventStage = Arc<dyn Fn(Document, &Variables) -> Result<Option<Document>, DocumentError> + Send + Sync>;
@@ -40,9 +41,12 @@ impl EventPipeline {
     /// `IllegalOperation` for a stage that change streams don't permit; 40602 for another `$changeStream`; 7182802 for
     /// `$changeStreamSplitLargeEvent`; those of [`crate::Pipeline::parse`].
     pub fn parse(stages: &[Document], variables: &Arc<Variables>) -> Result<Self, DocumentError> {
-        let parsed = parse(stages, &Default::default(), variables, PipelineKind::Events, 0)?;
+        let mut variables = Variables::clone(variables);
+        variables.limits = Limits::EVENT;
+        let variables = Arc::new(variables);
+        let parsed = parse(stages, &Default::default(), &variables, PipelineKind::Events, 0)?;
         let stages = parsed.stages.into_iter().map(event_stage).collect::<Result<_, _>>()?;
-        Ok(Self { stages, variables: variables.clone() })
+        Ok(Self { stages, variables })
     }
 
     /// Whether a stage computes nothing, so that it can't bring one field's value into another.
@@ -63,7 +67,7 @@ impl EventPipeline {
         self.stages.is_empty()
     }
 
-    /// Applies the stages to an event, as [`crate::decode_event`] returns it; None if they filter it out. The caller
+    /// Applies the stages to an event, as [`crate::decode_stored`] returns it; None if they filter it out. The caller
     /// checks that the result still has its resume token.
     ///
     /// # Errors
@@ -71,7 +75,7 @@ impl EventPipeline {
     /// Those of the stages; `MaxTimeMSExpired` past [`crate::MAX_EXPRESSION_STEPS`] for all of them;
     /// `BSONObjectTooLarge` and `Overflow` for a result past [`crate::MAX_EVENT_BYTES`] or [`crate::MAX_EVENT_NESTING`].
     pub fn apply(&self, event: Document) -> Result<Option<Document>, DocumentError> {
-        event_limits::for_event(|| work::for_document(|| self.apply_stages(event)))
+        work::for_document(|| self.apply_stages(event))
     }
 
     fn apply_stages(&self, mut event: Document) -> Result<Option<Document>, DocumentError> {

@@ -11,6 +11,7 @@ use std::sync::{
 
 use super::ExecutionOptions;
 use crate::DocumentError;
+use crate::ErrorCode;
 
 /// The smallest run that a stage writes because the member's memory is scarce: smaller ones would mostly add merges.
 const MIN_EARLY_SPILL: usize = 2 << 20;
@@ -93,7 +94,7 @@ impl Reservation {
         if self.memory.spills {
             return Ok(true);
         }
-        Err(DocumentError::no_disk_use_allowed(format!(
+        Err(DocumentError::new(ErrorCode::QueryExceededMemoryLimitNoDiskUseAllowed, format!(
             "Exceeded memory limit of {} bytes for {stage}, but didn't allow external spilling; pass allowDiskUse:true to \
              opt in",
             self.memory.limit

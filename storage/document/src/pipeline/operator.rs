@@ -5,7 +5,8 @@ use std::sync::Arc;
 use bson::Document;
 
 use super::{Host, context::Context, merge::Merge, sink::Sink};
-use crate::{DocumentError, Metadata, Variables, decode::measure, event_limits::max_computed_bytes};
+use crate::{DocumentError, Metadata, Variables,};
+use crate::limits::Limits;
 
 /// A running stage: rows go in and come out one at a time. The caller takes all finished rows before it adds more, so
 /// that a stage buffers only what its semantics require.
@@ -77,7 +78,7 @@ pub(super) fn transform<T: Transform>(
     if T::BUILDS
         && let Some(row) = &row
     {
-        check_row(row)?;
+        check_row_within(row, variables.limits)?;
     }
     Ok(row)
 }
@@ -88,8 +89,12 @@ pub(super) fn transform<T: Transform>(
 ///
 /// `BSONObjectTooLarge` past [`crate::MAX_COMPUTED_BYTES`]; `Overflow` if it is nested deeper than a document may be.
 pub(super) fn check_row(row: &Document) -> Result<(), DocumentError> {
-    let limit = max_computed_bytes();
-    if measure(row)? > limit {
+    check_row_within(row, Limits::default())
+}
+
+fn check_row_within(row: &Document, limits: Limits) -> Result<(), DocumentError> {
+    let limit = limits.computed_bytes;
+    if limits.measure(row)? > limit {
         return Err(DocumentError::bson_object_too_large(format!(
             "a document between two stages exceeds {limit} bytes: use $unwind earlier, or \
              $project fewer fields"

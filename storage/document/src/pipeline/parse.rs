@@ -16,6 +16,7 @@ use crate::{
     limits::{MAX_PIPELINE_DEPTH, MAX_PIPELINE_STAGES},
     memory,
 };
+use crate::ErrorCode;
 
 /// A stage with its specification, which is needed for reordering.
 #[derive(Clone)]
@@ -53,7 +54,7 @@ pub(super) fn parse(
         ));
     }
     if depth > MAX_PIPELINE_DEPTH {
-        return Err(DocumentError::max_sub_pipeline_depth_exceeded(format!(
+        return Err(DocumentError::new(ErrorCode::MaxSubPipelineDepthExceeded, format!(
             "Maximum number of nested sub-pipelines exceeded. Limit is {MAX_PIPELINE_DEPTH}"
         )));
     }

@@ -6,6 +6,7 @@ use crate::{
     DocumentError,
     calendar::{Unit, Zone},
 };
+use crate::Rules;
 
 /// Parses the name of a unit.
 ///
@@ -23,7 +24,7 @@ pub(super) fn parse_unit(name: &str) -> Result<Unit, DocumentError> {
 ///
 /// `Overflow` if out of range.
 pub(super) fn add(date: DateTime, amount: i64, unit: Unit) -> Result<DateTime, DocumentError> {
-    unit.add(date.timestamp_millis(), amount, &Zone::UTC)
+    unit.add(date.timestamp_millis(), amount, &Zone::UTC, Rules::default())
         .map(DateTime::from_millis)
         .ok_or_else(|| DocumentError::overflow("a date in a range is out of range"))
 }
@@ -31,5 +32,5 @@ pub(super) fn add(date: DateTime, amount: i64, unit: Unit) -> Result<DateTime, D
 /// The milliseconds of a unit; `None` for months and multiples of them, which vary in length.
 pub(super) fn millis(unit: Unit) -> Option<i64> {
     let fixed = !matches!(unit, Unit::Month | Unit::Quarter | Unit::Year);
-    fixed.then(|| unit.add(0, 1, &Zone::UTC)).flatten()
+    fixed.then(|| unit.add(0, 1, &Zone::UTC, Rules::default())).flatten()
 }

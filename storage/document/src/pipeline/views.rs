@@ -7,6 +7,7 @@ use bson::{Bson, Document};
 use crate::{
     Collation, DocumentError, MAX_DOCUMENT_BYTES, Metadata, decode::measure, limits::MAX_VIEW_DEPTH,
 };
+use crate::ErrorCode;
 
 /// What each use of a view counts towards the size limit, besides its stages. Views that each join the next one twice
 /// would otherwise be parsed a million times.
@@ -60,7 +61,7 @@ impl Views {
     /// `OptionNotSupportedOnView`.
     pub fn check_not_bypassed(&self) -> Result<(), DocumentError> {
         self.bypassed.as_ref().map_or(Ok(()), |name| {
-            Err(DocumentError::option_not_supported_on_view(format!(
+            Err(DocumentError::new(ErrorCode::OptionNotSupportedOnView, format!(
                 "the $meta indexKey and geoNearPoint could show fields that the view '{name}' hides: use them in its own pipeline"
             )))
         })
@@ -139,25 +140,19 @@ impl<E: From<DocumentError>> Resolver<'_, E> {
 
     fn check(&self, name: &str, view: &View) -> Result<(), DocumentError> {
         Err(if self.trail.iter().any(|outer| outer == name) {
-            DocumentError::named(
-                5,
-                "GraphContainsCycle",
+            DocumentError::location(5,
                 format!("View cycle detected: '{name}' would read itself"),
             )
         } else if self.trail.len() >= MAX_VIEW_DEPTH {
-            DocumentError::named(
-                165,
-                "ViewDepthLimitExceeded",
+            DocumentError::location(165,
                 format!("views can be nested {MAX_VIEW_DEPTH} deep"),
             )
         } else if self.bytes > MAX_DOCUMENT_BYTES {
-            DocumentError::named(
-                195,
-                "ViewPipelineMaxSizeExceeded",
+            DocumentError::location(195,
                 "the pipelines of the views exceed 16 MiB together",
             )
         } else if !view.collation.has_options_of(self.collation) {
-            DocumentError::option_not_supported_on_view(format!(
+            DocumentError::new(ErrorCode::OptionNotSupportedOnView, format!(
                 "the view '{name}' can be read only with its own collation"
             ))
         } else {

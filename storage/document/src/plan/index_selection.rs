@@ -13,6 +13,7 @@ use super::{
     ranked,
 };
 use crate::{Collation, DocumentError, IndexSpec, path::FieldPath};
+use crate::ErrorCode;
 
 /// Limit on the scans of a plan; an `$or` or an `$in` that needs more isn't used.
 const MAX_SCANS: usize = 200;
@@ -74,7 +75,7 @@ fn select(
         sources.retain(|index| index.leaf.is_none() || index.has_derived_entries(&conjunction));
     }
     if sources.is_empty() {
-        return Err(DocumentError::no_query_execution_plans(
+        return Err(DocumentError::new(ErrorCode::NoQueryExecutionPlans, 
             "the hinted wildcard index has no path that the filter requires",
         ));
     }

@@ -12,6 +12,7 @@ use super::{
     choice::Choice, conjunction::Conjunction, indexed::Indexed, nearest::NearPlan, ranges::ranges,
 };
 use crate::{DocumentError, Filter, Metadata};
+use crate::ErrorCode;
 
 /// The greatest limit for which the best scores are kept.
 const MAX_BEST: u64 = 100_000;
@@ -40,7 +41,7 @@ pub(super) fn plan<'c>(
 }
 
 pub(crate) fn no_near_index() -> DocumentError {
-    DocumentError::no_query_execution_plans(
+    DocumentError::new(ErrorCode::NoQueryExecutionPlans, 
         "unable to find index for $geoNear query: create a 2dsphere index for GeoJSON or a 2d index for pairs, and filter by the fields before it",
     )
 }
@@ -60,7 +61,7 @@ fn by_scores<'c>(
             && access.combinations(access.bounds.len() - 1) <= 1
     };
     let access = access.filter(is_usable).ok_or_else(|| {
-        DocumentError::no_query_execution_plans("$text can't use its index: that must not be hidden, and the filter needs one value for each field before the text, and its partial filter")
+        DocumentError::new(ErrorCode::NoQueryExecutionPlans, "$text can't use its index: that must not be hidden, and the filter needs one value for each field before the text, and its partial filter")
     })?;
     let (terms, rest) = (ranges(&access, access.bounds.len()), request.filter.after_search());
     let rest_clause: Clause = rest.clause();

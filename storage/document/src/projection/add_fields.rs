@@ -39,7 +39,7 @@ impl AddFields {
     /// in it.
     pub fn parse(specification: &Document, variables: &Variables) -> Result<Self, DocumentError> {
         crate::decode::measure(specification)?;
-        let takes_empty = variables.rules() >= Rules::Feature5;
+        let takes_empty = !variables.rules().refuses_empty_added_fields();
         if specification.is_empty() && !takes_empty {
             return Err(DocumentError::location(40177, "specification must have at least one field"));
         }

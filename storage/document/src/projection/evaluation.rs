@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, btree_map::Entry};
 use bson::{Bson, Document};
 
 use super::computed::Computed;
-use crate::{DocumentError, Variables, decode::value_length, event_limits::max_computed_bytes};
+use crate::{DocumentError, Variables,};
 
 /// The original document, and the values computed from it.
 ///
@@ -31,7 +31,7 @@ impl<'a> Evaluation<'a> {
             including,
             arrays: 0,
             kept: BTreeMap::new(),
-            bytes_left: max_computed_bytes(),
+            bytes_left: variables.limits.computed_bytes,
         }
     }
 
@@ -56,7 +56,7 @@ impl<'a> Evaluation<'a> {
             Entry::Occupied(kept) => kept.into_mut(),
             Entry::Vacant(free) => free.insert(evaluate(computed, self.document, self.variables)?),
         };
-        spend(&mut self.bytes_left, *bytes)?;
+        spend(&mut self.bytes_left, *bytes, self.variables)?;
         Ok(value.clone())
     }
 
@@ -66,7 +66,7 @@ impl<'a> Evaluation<'a> {
     ///
     /// 10334 past [`crate::MAX_COMPUTED_BYTES`].
     pub(super) fn spend(&mut self, bytes: usize) -> Result<(), DocumentError> {
-        spend(&mut self.bytes_left, bytes)
+        spend(&mut self.bytes_left, bytes, self.variables)
     }
 }
 
@@ -76,16 +76,16 @@ fn evaluate(
     variables: &Variables,
 ) -> Result<(Option<Bson>, usize), DocumentError> {
     let value = computed.evaluate(document, variables)?;
-    let bytes = value.as_ref().map_or(Ok(0), value_length)?;
+    let bytes = variables.limits.value_length(value.as_ref())?;
     Ok((value, bytes))
 }
 
 /// Two more bytes for each value: its type and the terminator of its name.
-fn spend(left: &mut usize, bytes: usize) -> Result<(), DocumentError> {
+fn spend(left: &mut usize, bytes: usize, variables: &Variables) -> Result<(), DocumentError> {
     *left = left.checked_sub(bytes + 2).ok_or_else(|| {
         DocumentError::bson_object_too_large(format!(
             "the computed fields of one document exceed {} bytes",
-            max_computed_bytes()
+            variables.limits.computed_bytes
         ))
     })?;
     Ok(())

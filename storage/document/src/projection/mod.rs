@@ -99,7 +99,7 @@ impl Projection {
                 .into_iter()
                 .filter(|(name, value)| name != "$text" && !is_near(value))
                 .collect();
-            Filter::parse_for_elements(&filter, Collation::SIMPLE, &Cell::new(0))?;
+            Filter::parse_for_elements(&filter, &Variables::default().with_rules(self.variables.rules()), &Cell::new(0))?;
         }
         Ok(())
     }
@@ -141,7 +141,7 @@ impl Projection {
         filter: &Filter,
     ) -> Result<Document, DocumentError> {
         let Some(path) = &self.shape.positional else { return self.shape.apply(document, &self.variables) };
-        let searched = if self.variables.rules() < Rules::Feature5 { document } else { found };
+        let searched = if self.variables.rules().projects_position_after_update() { document } else { found };
         let position = filter.array_position(searched)?;
         let mut cut = crate::memory::copy_document(document)?;
         positional::cut(&mut cut, path, position)?;

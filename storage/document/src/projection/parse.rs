@@ -11,11 +11,12 @@ use super::{
     tree::{Collision, Node, Tree},
 };
 use crate::{
-    DocumentError, Expression, Filter, Variables, code,
+    DocumentError, Expression, Filter, Variables,
     number::Number,
     path::{FieldPath, check_expression_path, is_operator_name},
     truth::is_true,
 };
+use crate::ErrorCode;
 
 /// The kind of projection, with the variables of its expressions.
 #[derive(Clone, Copy)]
@@ -84,7 +85,7 @@ impl<'v> Parser<'v> {
                 format!("positional projection '{text}' cannot be used with an expression or sub object"),
             )),
             Bson::Document(inner) => match inner.keys().next() {
-                None => Err(DocumentError::projection_empty(format!(
+                None => Err(DocumentError::new(ErrorCode::ProjectionEmpty, format!(
                     "An empty sub-projection is not a valid value. Found empty object at path {text}"
                 ))),
                 // An operator must be the only name. Otherwise it is a field name, which is rejected.
@@ -149,12 +150,12 @@ impl<'v> Parser<'v> {
         } else {
             match (self.including, included) {
                 (Some(true), false) => {
-                    return Err(DocumentError::exclusion_in_inclusion(format!(
+                    return Err(DocumentError::new(ErrorCode::ExclusionInInclusion, format!(
                         "Cannot do exclusion on field {text} in inclusion projection"
                     )));
                 }
                 (Some(false), true) => {
-                    return Err(DocumentError::inclusion_in_exclusion(format!(
+                    return Err(DocumentError::new(ErrorCode::InclusionInExclusion, format!(
                         "Cannot do inclusion on field {text} in exclusion projection"
                     )));
                 }
@@ -206,7 +207,7 @@ impl<'v> Parser<'v> {
         self.expression(text, &Bson::Document(crate::memory::copy_document(operator)?)).map_err(|error| {
             // Only for the outermost operator, which is in the message, projections have a different code.
             let unknown =
-                error.code == code::INVALID_PIPELINE_OPERATOR && error.message.contains(&format!("'{name}'"));
+                error.code == ErrorCode::InvalidPipelineOperator && error.message.contains(&format!("'{name}'"));
             if unknown && name != "$elemMatch" {
                 DocumentError::location(31325, format!("Unknown expression {name}"))
             } else {
@@ -256,8 +257,8 @@ impl<'v> Parser<'v> {
     fn add(&mut self, path: &FieldPath, node: Node) -> Result<(), DocumentError> {
         let text = path.text();
         self.tree.add(path.components(), node).map_err(|collision| match collision {
-            Collision::Same => DocumentError::projection_collision(format!("Path collision at {text}")),
-            Collision::Within => DocumentError::projection_collision_within(format!(
+            Collision::Same => DocumentError::new(ErrorCode::ProjectionCollision, format!("Path collision at {text}")),
+            Collision::Within => DocumentError::new(ErrorCode::ProjectionCollisionWithin, format!(
                 "Path collision at {text}: a part of it is already projected"
             )),
         })

@@ -5,8 +5,7 @@ use std::fmt;
 use bson::{Bson, Document};
 
 use crate::{
-    DocumentError, Expression, Variables, compare::type_name, decode::value_length,
-    event_limits::max_computed_bytes,
+    DocumentError, Expression, Variables, compare::type_name,
 };
 
 /// `$replaceRoot` of a pipeline: replaces the document with a computed one.
@@ -59,10 +58,10 @@ impl ReplaceRoot {
     /// the expression.
     pub fn apply(&self, document: &Document, variables: &Variables) -> Result<Document, DocumentError> {
         let value = self.new_root.evaluate(document, variables)?;
-        if value.as_ref().map_or(Ok(0), value_length)? > max_computed_bytes() {
+        if variables.limits.value_length(value.as_ref())? > variables.limits.computed_bytes {
             return Err(DocumentError::bson_object_too_large(format!(
                 "the document of 'newRoot' exceeds {} bytes",
-                max_computed_bytes()
+                variables.limits.computed_bytes
             )));
         }
         match value {

@@ -6,8 +6,9 @@ use bson::{Bson, Document, doc};
 
 use super::Projection;
 use crate::{
-    Filter, MAX_NESTING, Rules, Variables, compare::identical_documents, error::code, limits::MAX_PATH_BYTES,
+    Filter, MAX_NESTING, Rules, Variables, compare::identical_documents, limits::MAX_PATH_BYTES,
 };
+use crate::ErrorCode;
 
 fn shows(projection: Document, document: Document, expected: Document) {
     let shown = Projection::parse(&projection).unwrap().apply(&document).unwrap();
@@ -222,7 +223,7 @@ fn fields_that_an_index_can_answer() {
 fn computed_bytes_are_bounded() {
     let document = doc! {"_id": 1, "text": "x".repeat(1 << 20), "a": vec![0; 100]};
     let error = Projection::parse(&doc! {"a.b": "$text"}).unwrap().apply(&document).unwrap_err();
-    assert_eq!(error.code, code::BSON_OBJECT_TOO_LARGE);
+    assert_eq!(error.code, ErrorCode::BSONObjectTooLarge);
 }
 
 /// Without a limit it would take minutes.
@@ -238,34 +239,34 @@ fn large_projections_of_large_arrays_take_no_square_of_time() {
 #[test]
 fn what_cannot_be_parsed() {
     for (projection, expected) in [
-        (doc! {"a": 1, "b": 0}, code::EXCLUSION_IN_INCLUSION),
-        (doc! {"_id": 1, "a": 1, "b": 0}, code::EXCLUSION_IN_INCLUSION),
-        (doc! {"a": "$b", "b": 0}, code::EXCLUSION_IN_INCLUSION),
-        (doc! {"a": 0, "b": 1}, code::INCLUSION_IN_EXCLUSION),
-        (doc! {"_id": 0, "a": 0, "b": {"c": 1}}, code::INCLUSION_IN_EXCLUSION),
-        (doc! {"a": 0, "b.$": 1}, code::INCLUSION_IN_EXCLUSION),
+        (doc! {"a": 1, "b": 0}, ErrorCode::ExclusionInInclusion.number()),
+        (doc! {"_id": 1, "a": 1, "b": 0}, ErrorCode::ExclusionInInclusion.number()),
+        (doc! {"a": "$b", "b": 0}, ErrorCode::ExclusionInInclusion.number()),
+        (doc! {"a": 0, "b": 1}, ErrorCode::InclusionInExclusion.number()),
+        (doc! {"_id": 0, "a": 0, "b": {"c": 1}}, ErrorCode::InclusionInExclusion.number()),
+        (doc! {"a": 0, "b.$": 1}, ErrorCode::InclusionInExclusion.number()),
         (doc! {"a": 0, "b": "$c"}, 31310),
         (doc! {"a": {"$fake": 1}}, 31325),
-        (doc! {"a": {"$eq": [1, {"$fake": 1}]}}, code::INVALID_PIPELINE_OPERATOR),
+        (doc! {"a": {"$eq": [1, {"$fake": 1}]}}, ErrorCode::InvalidPipelineOperator.number()),
         (doc! {"a": 0, "b": {"$literal": 1}}, 31252),
-        (doc! {"a": 1, "a.b": 1}, code::PROJECTION_COLLISION_WITHIN),
-        (doc! {"a": {"$slice": 1}, "a.b": 1}, code::PROJECTION_COLLISION_WITHIN),
-        (doc! {"_id": 1, "_id.a": 1}, code::PROJECTION_COLLISION_WITHIN),
-        (doc! {"a.b": 1, "a": 1}, code::PROJECTION_COLLISION),
-        (doc! {"a.b": 1, "a": {"b": 1}}, code::PROJECTION_COLLISION),
+        (doc! {"a": 1, "a.b": 1}, ErrorCode::ProjectionCollisionWithin.number()),
+        (doc! {"a": {"$slice": 1}, "a.b": 1}, ErrorCode::ProjectionCollisionWithin.number()),
+        (doc! {"_id": 1, "_id.a": 1}, ErrorCode::ProjectionCollisionWithin.number()),
+        (doc! {"a.b": 1, "a": 1}, ErrorCode::ProjectionCollision.number()),
+        (doc! {"a.b": 1, "a": {"b": 1}}, ErrorCode::ProjectionCollision.number()),
         (doc! {"": 1}, 40352),
         (doc! {"a.": 1}, 40353),
         (doc! {"a..$": 1}, 40353),
-        (doc! {"a..b": 0}, code::PATH_EMPTY_COMPONENT),
+        (doc! {"a..b": 0}, ErrorCode::PathEmptyComponent.number()),
         (doc! {"a": {"": 1}}, 40353),
-        (doc! {"$a": 1}, code::PATH_DOLLAR_COMPONENT),
-        (doc! {"$": 1}, code::PATH_DOLLAR_COMPONENT),
-        (doc! {"a": {"b": 1, "$c": 1}}, code::PATH_DOLLAR_COMPONENT),
+        (doc! {"$a": 1}, ErrorCode::PathDollarComponent.number()),
+        (doc! {"$": 1}, ErrorCode::PathDollarComponent.number()),
+        (doc! {"a": {"b": 1, "$c": 1}}, ErrorCode::PathDollarComponent.number()),
         // An operator and something else.
-        (doc! {"a": {"$slice": 1, "b": 1}}, code::PATH_DOLLAR_COMPONENT),
-        (doc! {"a": {"$elemMatch": {"c": 1}, "$slice": 1}}, code::PATH_DOLLAR_COMPONENT),
-        (doc! {"a": {"$literal": 1, "b": 1}}, code::PATH_DOLLAR_COMPONENT),
-        (doc! {"a": {}}, code::PROJECTION_EMPTY),
+        (doc! {"a": {"$slice": 1, "b": 1}}, ErrorCode::PathDollarComponent.number()),
+        (doc! {"a": {"$elemMatch": {"c": 1}, "$slice": 1}}, ErrorCode::PathDollarComponent.number()),
+        (doc! {"a": {"$literal": 1, "b": 1}}, ErrorCode::PathDollarComponent.number()),
+        (doc! {"a": {}}, ErrorCode::ProjectionEmpty.number()),
         (doc! {"a": {"$slice": "x"}}, 28667),
         (doc! {"a": {"$slice": [1]}}, 28667),
         (doc! {"a": {"$slice": [1, 0]}}, 28724),
@@ -282,8 +283,8 @@ fn what_cannot_be_parsed() {
         (doc! {"a.$": 0}, 31395),
         (doc! {"a": {"$meta": "other"}}, 17308),
         (doc! {"a": "$$none"}, 17276),
-        (doc! {"a.".repeat(MAX_NESTING) + "a": 1}, code::OVERFLOW),
-        (doc! {"a".repeat(MAX_PATH_BYTES): {"b": 1}}, code::OVERFLOW),
+        (doc! {"a.".repeat(MAX_NESTING) + "a": 1}, ErrorCode::Overflow.number()),
+        (doc! {"a".repeat(MAX_PATH_BYTES): {"b": 1}}, ErrorCode::Overflow.number()),
     ] {
         let error = Projection::parse(&projection).map(|_| ()).unwrap_err();
         assert_eq!(error.code, expected, "{projection}: {error}");

@@ -18,6 +18,8 @@ use crate::{
     number::{Decimal, Number, compare_numbers},
     path::{Component, FieldPath, check_expression_path},
 };
+use crate::Variables;
+use crate::ErrorCode;
 
 /// A sort by one or more dotted paths, each ascending (1) or descending (-1).
 ///
@@ -33,6 +35,7 @@ pub struct Sort {
 struct SortField {
     path: FieldPath,
     ascending: bool,
+    rules: Rules,
 }
 
 impl SortField {
@@ -58,9 +61,22 @@ impl Sort {
     ///
     /// As [`Sort::parse`].
     pub fn parse_with(sort: &Document, collation: &Collation) -> Result<Self, DocumentError> {
+        Self::read(sort, collation, Rules::default())
+    }
+
+    /// As [`Sort::parse`], with the collation and the rules of a command.
+    ///
+    /// # Errors
+    ///
+    /// As [`Sort::parse`].
+    pub fn parse_in(sort: &Document, variables: &Variables) -> Result<Self, DocumentError> {
+        Self::read(sort, variables.collation(), variables.rules())
+    }
+
+    fn read(sort: &Document, collation: &Collation, rules: Rules) -> Result<Self, DocumentError> {
         crate::decode::measure(sort)?;
         if sort.len() > MAX_SORT_FIELDS {
-            return Err(DocumentError::too_many_sort_fields(format!(
+            return Err(DocumentError::new(ErrorCode::TooManySortFields, format!(
                 "too many compound keys: the sort has {} fields, the limit is {MAX_SORT_FIELDS}",
                 sort.len()
             )));
@@ -68,25 +84,25 @@ impl Sort {
         let mut fields = Vec::with_capacity(sort.len());
         for (name, value) in sort {
             if let Some(kind) = value.as_document().and_then(|order| order.get("$meta"))
-                && Rules::Feature10.apply()
+                && !rules.lacks_searches()
             {
                 let kind = Metadata::parse(kind)
                     .ok()
                     .filter(|kind| !kind.has_any(Metadata::POINT | Metadata::INDEX_KEY));
                 let kind = kind
                     .ok_or_else(|| DocumentError::location(31138, "Illegal $meta sort: use 'textScore'"))?;
-                fields.push(SortField { path: kind.path()?, ascending: false });
+                fields.push(SortField { path: kind.path()?, ascending: false, rules });
                 continue;
             }
             let path = check_expression_path(name)?;
-            fields.push(SortField { path, ascending: is_ascending(name, value)? });
+            fields.push(SortField { path, ascending: is_ascending(name, value)?, rules });
         }
         Ok(Self { fields, collation: collation.clone() })
     }
 
     /// Nearest first, for rows with [`Metadata`].
     pub fn by_distance() -> Self {
-        let fields = Metadata::DISTANCE.path().into_iter().map(|path| SortField { path, ascending: true });
+        let fields = Metadata::DISTANCE.path().into_iter().map(|path| SortField { path, ascending: true, rules: Rules::default() });
         Self { fields: fields.collect(), collation: Collation::default() }
     }
 
@@ -163,7 +179,7 @@ pub(crate) fn value_along<'a>(element: &'a Bson, path: &[Component]) -> &'a Bson
 
 fn is_ascending(name: &str, value: &Bson) -> Result<bool, DocumentError> {
     let Some(number) = Number::of(value) else {
-        return Err(DocumentError::sort_order_type(format!(
+        return Err(DocumentError::new(ErrorCode::SortOrderType, format!(
             "$sort key ordering must be specified using a number: that of '{name}' is of type {}",
             type_name(value)
         )));
@@ -174,7 +190,7 @@ fn is_ascending(name: &str, value: &Bson) -> Result<bool, DocumentError> {
     } else if is(-1) {
         Ok(false)
     } else {
-        Err(DocumentError::sort_order_value(format!(
+        Err(DocumentError::new(ErrorCode::SortOrderValue, format!(
             "$sort key ordering must be 1 (for ascending) or -1 (for descending): that of '{name}' is neither"
         )))
     }

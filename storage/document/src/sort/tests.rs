@@ -4,7 +4,8 @@ use bson::{Bson, Document, doc};
 use coffer_testkit::seeded;
 
 use super::Sort;
-use crate::{MAX_SORT_FIELDS, error::code, testing::random_document};
+use crate::{MAX_SORT_FIELDS, testing::random_document};
+use crate::ErrorCode;
 
 /// Checks that the documents are strictly ascending, and their keys too.
 fn ascending(sort: Document, documents: &[Document]) {
@@ -124,17 +125,17 @@ fn by_id_alone() {
 fn what_cannot_be_parsed() {
     let many: Document = (0..=MAX_SORT_FIELDS).map(|i| (format!("f{i}"), Bson::Int32(1))).collect();
     for (sort, expected) in [
-        (doc! {"a": 0}, code::SORT_ORDER_VALUE),
-        (doc! {"a": 2}, code::SORT_ORDER_VALUE),
-        (doc! {"a": 1.5}, code::SORT_ORDER_VALUE),
-        (doc! {"a": f64::NAN}, code::SORT_ORDER_VALUE),
-        (doc! {"a": "asc"}, code::SORT_ORDER_TYPE),
-        (doc! {"a": true}, code::SORT_ORDER_TYPE),
-        (doc! {"a..b": 1}, code::PATH_EMPTY_COMPONENT),
+        (doc! {"a": 0}, ErrorCode::SortOrderValue.number()),
+        (doc! {"a": 2}, ErrorCode::SortOrderValue.number()),
+        (doc! {"a": 1.5}, ErrorCode::SortOrderValue.number()),
+        (doc! {"a": f64::NAN}, ErrorCode::SortOrderValue.number()),
+        (doc! {"a": "asc"}, ErrorCode::SortOrderType.number()),
+        (doc! {"a": true}, ErrorCode::SortOrderType.number()),
+        (doc! {"a..b": 1}, ErrorCode::PathEmptyComponent.number()),
         (doc! {"": 1}, 40352),
         (doc! {"a.": 1}, 40353),
-        (doc! {"$a": 1}, code::PATH_DOLLAR_COMPONENT),
-        (many, code::TOO_MANY_SORT_FIELDS),
+        (doc! {"$a": 1}, ErrorCode::PathDollarComponent.number()),
+        (many, ErrorCode::TooManySortFields.number()),
     ] {
         assert_eq!(Sort::parse(&sort).map(|_| ()).unwrap_err().code, expected, "{sort}");
     }

@@ -14,6 +14,7 @@ use crate::{
     limits::{MAX_TEXT_QUERY_BYTES, MAX_TEXT_TERMS},
     work,
 };
+use crate::ErrorCode;
 
 /// As it was written. Its meaning depends on the index.
 pub(crate) struct TextQuery {
@@ -44,7 +45,7 @@ impl TextQuery {
         let options =
             argument.as_document().ok_or_else(|| DocumentError::bad_value("$text expects an object"))?;
         if !options.contains_key("$search") {
-            return Err(DocumentError::named(4, "NoSuchKey", "$text needs a $search"));
+            return Err(DocumentError::new(ErrorCode::NoSuchKey, "$text needs a $search"));
         }
         let mut query = Self { search: String::new(), language: None, sensitivity: Sensitivity::default() };
         for (name, value) in options {

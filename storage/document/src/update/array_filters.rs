@@ -6,6 +6,7 @@ use bson::{Bson, Document};
 
 use super::budget::Budget;
 use crate::{Collation, DocumentError, ElementFilter, MAX_FILTER_CONDITIONS};
+use crate::Variables;
 
 /// Filters on array elements, which paths refer to by `$[identifier]`.
 #[derive(Clone)]
@@ -24,14 +25,14 @@ impl ArrayFilters {
     /// more conditions together than a filter may have.
     pub(super) fn parse(
         documents: &[Document],
-        collation: &Collation,
+        variables: &Variables,
         patterns: &Cell<usize>,
     ) -> Result<Self, DocumentError> {
         let mut filters = Vec::new();
         let mut identifiers = BTreeMap::new();
         let mut conditions = 0;
         for document in documents {
-            let filter = ElementFilter::parse_counting(document, collation, patterns)?;
+            let filter = ElementFilter::parse_counting(document, variables, patterns)?;
             conditions += filter.conditions();
             if conditions > MAX_FILTER_CONDITIONS {
                 return Err(DocumentError::bad_value(format!(

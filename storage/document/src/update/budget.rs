@@ -4,6 +4,7 @@
 
 use super::current_path::CurrentPath;
 use crate::{DocumentError, MAX_ARRAY_PADDING, MAX_COMPUTED_BYTES, MAX_UPDATE_STEPS, work};
+use crate::ErrorCode;
 
 /// The remaining limits.
 pub(super) struct Budget {
@@ -22,7 +23,7 @@ impl Budget {
     /// Counts the nulls added before a new element of an array.
     pub(super) fn pad(&mut self, nulls: usize, place: &CurrentPath<'_>) -> Result<(), DocumentError> {
         self.padding = self.padding.checked_sub(nulls).ok_or_else(|| {
-            DocumentError::cannot_backfill_array(format!(
+            DocumentError::new(ErrorCode::CannotBackfillArray, format!(
                 "the index in '{place}' is too far past the end of the array: one update can add at most \
                  {MAX_ARRAY_PADDING} nulls"
             ))

@@ -58,6 +58,7 @@ use crate::{
     path::Component,
     work,
 };
+use crate::ErrorCode;
 use array_filters::ArrayFilters;
 use operators::Operators;
 use pipeline::UpdatePipeline;
@@ -124,7 +125,7 @@ impl Update {
         variables: &Arc<Variables>,
     ) -> Result<Self, DocumentError> {
         let patterns = Cell::new(0);
-        let filters = ArrayFilters::parse(array_filters, variables.collation(), &patterns)?;
+        let filters = ArrayFilters::parse(array_filters, variables, &patterns)?;
         let kind = match update.into() {
             UpdateSpec::Pipeline(stages) => {
                 if !array_filters.is_empty() {
@@ -239,12 +240,12 @@ impl Update {
                 (updated, counts)
             }
         };
-        if !(counts && self.rules >= Rules::Feature6) && identical_documents(document, &updated) {
+        if (!counts || self.rules.ignores_rewritten_values()) && identical_documents(document, &updated) {
             return Ok((Updated::Unchanged, None));
         }
         // As in MongoDB, only a pipeline can write a top-level name with `$`; operators can leave one as it is.
         let allows_dollar = |name: &str, value: &Bson| {
-            self.rules >= Rules::Feature5
+            !self.rules.refuses_dollar_names()
                 && (matches!(self.kind, Kind::Pipeline(_))
                     || document.get(name).is_some_and(|old| identical(old, value)))
         };
@@ -273,7 +274,7 @@ impl Update {
         let document = crate::prepare_insert(document, generated_id);
         check_storable(
             &document,
-            |_, _| self.rules >= Rules::Feature5,
+            |_, _| !self.rules.refuses_dollar_names(),
             |message| DocumentError::location(17420, message),
         )?;
         Ok(document)
@@ -283,7 +284,7 @@ impl Update {
 /// The replacement with the `_id` of the replaced document.
 fn replace(document: &Document, mut replacement: Document) -> Result<Document, DocumentError> {
     match (document.get("_id"), replacement.remove("_id")) {
-        (Some(old), Some(new)) if compare(old, &new).is_ne() => Err(DocumentError::immutable_field(
+        (Some(old), Some(new)) if compare(old, &new).is_ne() => Err(DocumentError::new(ErrorCode::ImmutableField, 
             "After applying the update, the (immutable) field '_id' was found to have been altered; leave it out of the \
              replacement or insert a new document",
         )),
@@ -300,7 +301,7 @@ fn check_id_kept(operators: &Operators, before: &Document, after: &Document) -> 
     if after.get("_id").is_some_and(|new| identical(old, new)) && !operators.rename_into_id(before)? {
         return Ok(());
     }
-    Err(DocumentError::immutable_field(
+    Err(DocumentError::new(ErrorCode::ImmutableField, 
         "Performing an update on the path '_id' would modify the immutable field '_id'",
     ))
 }

@@ -18,7 +18,7 @@ pub(super) enum Modifier {
     /// `$set`, and `$currentDate`, whose time is in the command.
     Set(Bson),
     /// `$inc` and `$mul`.
-    Arithmetic(Arithmetic),
+    Arithmetic(Arithmetic, Rules),
     /// `$min`.
     Least(Bson, Collation),
     /// `$max`.
@@ -62,7 +62,7 @@ impl Modifier {
     pub(super) fn create(&self) -> Option<Bson> {
         match self {
             Self::Set(value) | Self::Least(value, _) | Self::Greatest(value, _) => Some(value.clone()),
-            Self::Arithmetic(arithmetic) => Some(arithmetic.create()),
+            Self::Arithmetic(arithmetic, _) => Some(arithmetic.create()),
             Self::Bits(bits) => bits.apply(&Bson::Int32(0)),
             Self::Push(push) => {
                 let mut elements = Vec::new();
@@ -102,13 +102,13 @@ impl Modifier {
                     (*value, effect) = (new.clone(), Effect::Replaced);
                 }
             }
-            (Self::Arithmetic(arithmetic), value) => {
+            (Self::Arithmetic(arithmetic, rules), value) => {
                 let result = arithmetic.apply(value, place)?;
                 let is_nan = Number::of(&result).is_some_and(Number::is_nan);
                 // An equal number keeps its sign and its digits.
                 let is_equal =
                     result.element_type() == value.element_type() && compare(&result, value).is_eq();
-                if !(is_equal && (Rules::Feature6.apply() || identical(&result, value))) {
+                if !is_equal || (rules.rewrites_equal_numbers() && !identical(&result, value)) {
                     (*value, effect) = (result, Effect::Replaced);
                 }
                 if is_nan {

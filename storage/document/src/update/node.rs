@@ -10,6 +10,7 @@ use super::{
     update_path::{Selector, Step, UpdatePath},
 };
 use crate::{DocumentError, path::Component};
+use crate::ErrorCode;
 
 /// A node of the tree, at the end of a path or within it.
 #[derive(Clone)]
@@ -47,7 +48,7 @@ impl Node {
     pub(super) fn add(&mut self, path: &UpdatePath<'_>, change: Change) -> Result<(), DocumentError> {
         self.insert(&path.steps, change).map_err(|left| {
             let names: Vec<&str> = path.text.split('.').take(path.steps.len() - left).collect();
-            DocumentError::conflicting_update_operators(format!(
+            DocumentError::new(ErrorCode::ConflictingUpdateOperators, format!(
                 "Updating the path '{}' would create a conflict at '{}'",
                 path.text,
                 names.join(".")

@@ -62,13 +62,13 @@ impl Operators {
     }
 
     /// Whether a `$rename` moves a field of `document` into its `_id`, which is rejected even if the value stays the
-    /// same. Under the rules of feature version 4 it isn't.
+    /// same.
     ///
     /// # Errors
     ///
     /// Those of paths.
     pub(super) fn rename_into_id(&self, document: &Document) -> Result<bool, DocumentError> {
-        for rename in self.renames.iter().filter(|_| self.rules >= Rules::Feature5) {
+        for rename in self.renames.iter().filter(|_| !self.rules.renames_into_id()) {
             if rename.changes_id(document)? {
                 return Ok(true);
             }

@@ -6,6 +6,7 @@ use bson::{Bson, Document};
 
 use super::{arguments, array_filters::ArrayFilters, operators::Operators};
 use crate::{DocumentError, Variables, compare::type_name};
+use crate::ErrorCode;
 
 /// Parses operators and rejects unused array filters.
 pub(super) fn operators(
@@ -38,7 +39,7 @@ pub(super) fn operators(
 /// Reads a replacement.
 pub(super) fn replacement(update: &Document) -> Result<Document, DocumentError> {
     if let Some(name) = update.keys().find(|name| name.starts_with('$')) {
-        return Err(DocumentError::dollar_prefixed_field_name(format!(
+        return Err(DocumentError::new(ErrorCode::DollarPrefixedFieldName, format!(
             "The dollar ($) prefixed field '{name}' is not allowed in the context of an update's replacement document"
         )));
     }

@@ -10,6 +10,7 @@ use crate::{
     compare::type_name,
     filter::{ValueSet, asks_elements_themselves},
 };
+use crate::Variables;
 
 /// The elements to remove from an array.
 #[derive(Clone)]
@@ -30,27 +31,25 @@ impl Pull {
     ///
     /// Those of the filters.
     pub(super) fn parse(
-        argument: &Bson,
-        collation: &Collation,
-        patterns: &Cell<usize>,
+        argument: &Bson, variables: &Variables, patterns: &Cell<usize>,
     ) -> Result<Self, DocumentError> {
         match argument {
             Bson::Document(filter) if !asks_elements_themselves(filter) => {
-                Filter::parse_for_elements(filter, collation, patterns)
+                Filter::parse_for_elements(filter, variables, patterns)
                     .map(|filter| Self::Documents(Box::new(filter)))
             }
             Bson::Document(filter)
-                if Rules::Feature6.apply() && filter.keys().next().is_some_and(|name| name == "$not") =>
+                if !variables.rules().pulls_by_not() && filter.keys().next().is_some_and(|name| name == "$not") =>
             {
                 Err(DocumentError::bad_value(
                     "a $pull can't start with $not: use the opposite operator, such as $ne or $nin",
                 ))
             }
             Bson::Document(_) | Bson::RegularExpression(_) => {
-                ElementFilter::of_condition(argument, collation, patterns)
+                ElementFilter::of_condition(argument, variables, patterns)
                     .map(|filter| Self::Elements(Box::new(filter)))
             }
-            value => Ok(Self::Values(ValueSet::new(vec![value.clone()], collation))),
+            value => Ok(Self::Values(ValueSet::new(vec![value.clone()], variables.collation()))),
         }
     }
 

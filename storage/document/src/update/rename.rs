@@ -4,6 +4,7 @@ use bson::{Bson, Document};
 
 use super::update_path::{is_positional, parse_plain};
 use crate::{DocumentError, compare::type_name, path::FieldPath};
+use crate::ErrorCode;
 
 /// Moves a field to another path.
 #[derive(Clone)]
@@ -75,7 +76,7 @@ impl Rename {
                     elements.get(index)
                 }
                 (other, _) => {
-                    return Err(DocumentError::path_not_viable(format!(
+                    return Err(DocumentError::new(ErrorCode::PathNotViable, format!(
                         "Cannot use the part ({}) of ({}) to traverse an element of type {}",
                         component.name,
                         self.from.text(),

@@ -5,6 +5,7 @@ use crate::{
     DocumentError,
     path::{Component, FieldPath},
 };
+use crate::ErrorCode;
 
 /// A path, split once.
 pub(super) struct UpdatePath<'t> {
@@ -63,7 +64,7 @@ pub(super) fn is_positional(text: &str) -> bool {
 
 fn split(text: &str) -> Result<FieldPath, DocumentError> {
     if text.is_empty() {
-        return Err(DocumentError::empty_field_name("An empty update path is not valid."));
+        return Err(DocumentError::new(ErrorCode::EmptyFieldName, "An empty update path is not valid."));
     }
     FieldPath::parse(text)
 }
@@ -107,7 +108,7 @@ fn step(
 /// document.
 fn check_name(text: &str, name: &str) -> Result<(), DocumentError> {
     if name.is_empty() {
-        return Err(DocumentError::empty_field_name(format!(
+        return Err(DocumentError::new(ErrorCode::EmptyFieldName, format!(
             "The update path '{text}' contains an empty field name, which is not allowed."
         )));
     }

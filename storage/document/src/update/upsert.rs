@@ -10,6 +10,7 @@ use super::{
     check_id_kept, operators::Operators, pipeline::UpdatePipeline, replace, update_path::parse_plain,
 };
 use crate::{DocumentError, Filter};
+use crate::ErrorCode;
 
 /// The replacement, with the `_id` that the filter defines.
 pub(super) fn by_replacement(replacement: &Document, filter: &Filter) -> Result<Document, DocumentError> {
@@ -18,7 +19,7 @@ pub(super) fn by_replacement(replacement: &Document, filter: &Filter) -> Result<
         if path == "_id" {
             fixed.insert(path, value);
         } else if path.starts_with("_id.") {
-            return Err(DocumentError::not_exact_value_field(format!(
+            return Err(DocumentError::new(ErrorCode::NotExactValueField, format!(
                 "field at '_id' must be exactly specified, field at sub-path '{path}' found"
             )));
         }
@@ -56,7 +57,7 @@ fn fixed_fields(filter: &Filter) -> Result<Document, DocumentError> {
                 document.entry(component.name.clone()).or_insert_with(|| Bson::Document(Document::new()));
             // No path of the filter lies within another, so there is no other value in the path.
             let Bson::Document(inner) = inner else {
-                return Err(DocumentError::not_single_value_field(format!(
+                return Err(DocumentError::new(ErrorCode::NotSingleValueField, format!(
                     "cannot infer query fields to set, a part of the path '{text}' is matched too"
                 )));
             };

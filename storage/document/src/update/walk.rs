@@ -18,6 +18,7 @@ use super::{
     update_path::Selector,
 };
 use crate::{DocumentError, compare::type_name, decode::value_length, path::Component};
+use crate::ErrorCode;
 
 /// A running update. The recursion is as deep as its paths, which the parser has limited.
 pub(super) struct Walk<'a> {
@@ -325,7 +326,7 @@ impl<'a> Walk<'a> {
     ) -> Result<(), DocumentError> {
         for node in nodes {
             if self.needs_place(node)? {
-                return Err(DocumentError::path_not_viable(format!(
+                return Err(DocumentError::new(ErrorCode::PathNotViable, format!(
                     "Cannot create field '{}' in element '{}' of type {found}",
                     component.name,
                     self.place.last()
@@ -362,6 +363,6 @@ impl<'a> Walk<'a> {
     }
 
     fn conflict(&self) -> DocumentError {
-        DocumentError::conflicting_update_operators(format!("Update created a conflict at '{}'", self.place))
+        DocumentError::new(ErrorCode::ConflictingUpdateOperators, format!("Update created a conflict at '{}'", self.place))
     }
 }

@@ -13,6 +13,7 @@ use std::{
 use coffer_document::DocumentError;
 use coffer_keyring::DatabaseId;
 use parking_lot::{Mutex, MutexGuard};
+use coffer_document::ErrorCode;
 
 use super::Databases;
 use crate::{
@@ -24,8 +25,6 @@ use crate::{
     instance::{DatabaseInstance, Key, Version},
 };
 
-/// MongoDB's code for a time that can no longer be read.
-pub const SNAPSHOT_TOO_OLD: i32 = 239;
 
 /// See the module.
 pub struct ReadSnapshot {
@@ -147,5 +146,5 @@ impl ReadSnapshot {
 fn too_old() -> StorageError {
     let message =
         "this member no longer has the database as it was at that time: start again with a new snapshot";
-    DocumentError::named(SNAPSHOT_TOO_OLD, "SnapshotTooOld", message).into()
+    DocumentError::new(ErrorCode::SnapshotTooOld, message).into()
 }

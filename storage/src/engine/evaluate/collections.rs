@@ -6,6 +6,7 @@ use coffer_proto::internal::v1::{
     CappedState, CollectionKind, CollectionOptions, CollectionRecord, CommandResult, CreateCollection,
     DropCollection, Event, EventKind, IndexesResult, ModifyCollection, MoveLease, RenameCollection,
 };
+use coffer_document::ErrorCode;
 
 use super::{
     Evaluation,
@@ -112,7 +113,7 @@ pub fn rename_collection(
     let (mut result, mut description) = (CommandResult::default(), Document::new());
     if let Some(target) = evaluation.state.collection_or_view(&action.to)? {
         if !action.drop_target || target.kind() == CollectionKind::View {
-            return Err(DocumentError::namespace_exists(
+            return Err(DocumentError::new(ErrorCode::NamespaceExists, 
                 "target namespace exists: drop it first, or rename with dropTarget",
             )
             .into());
@@ -192,7 +193,7 @@ pub fn modify_collection(
 
 fn check_renamable(record: &CollectionRecord) -> Result<(), DocumentError> {
     let refusal = || {
-        DocumentError::command_not_supported_on_view(
+        DocumentError::new(ErrorCode::CommandNotSupportedOnView, 
             "views and time series can't be renamed: create a new one",
         )
     };
@@ -294,14 +295,12 @@ fn set_options(
 }
 
 fn target_changed() -> DocumentError {
-    DocumentError::named(
-        125,
-        "CommandFailed",
+    DocumentError::new(ErrorCode::CommandFailed,
         "the indexes or options of the target collection were changed during processing, or it was created \
          or dropped: run the command again",
     )
 }
 
 fn already_there() -> DocumentError {
-    DocumentError::namespace_exists("a collection with this name already exists")
+    DocumentError::new(ErrorCode::NamespaceExists, "a collection with this name already exists")
 }

@@ -11,6 +11,7 @@ use coffer_proto::internal::v1::{
     Event, IndexRecord,
 };
 use prost::Message;
+use coffer_document::ErrorCode;
 
 use super::{Evaluator, Leading, Worklist};
 use crate::{
@@ -243,5 +244,5 @@ impl<'a> Evaluation<'a> {
 
 /// The error of a write and a move that meet.
 pub fn conflicting(message: &str) -> DocumentError {
-    DocumentError::named(117, "ConflictingOperationInProgress", message)
+    DocumentError::new(ErrorCode::ConflictingOperationInProgress, message)
 }

@@ -8,11 +8,12 @@ use std::borrow::Cow;
 use bson::{Bson, Document, doc};
 use coffer_document::{MAX_WRITE_ERROR_BYTES, Variables, decode_document, steps_taken};
 use coffer_proto::internal::v1::{CommandError, CommandResult, InsertDocuments};
+use coffer_document::ErrorCode;
 
 use crate::{
     engine::state::to_bytes,
     error::StorageError,
-    instance::{VALIDATION_FAILURE, Validator},
+    instance::{ Validator},
 };
 
 /// Limit on the steps for all explanations of a command: some tens of milliseconds.
@@ -26,7 +27,7 @@ pub fn explained(
     variables: &Variables,
 ) -> StorageError {
     match (error, validator) {
-        (StorageError::Document(error), Some(validator)) if error.code == VALIDATION_FAILURE => {
+        (StorageError::Document(error), Some(validator)) if error.code == ErrorCode::DocumentValidationFailure => {
             match details(validator, document, variables, MAX_STEPS) {
                 Some(details) => error.with_details(details).into(),
                 None => error.into(),
@@ -46,7 +47,7 @@ pub fn explain_failures(
     let begin = steps_taken();
     let mut room = MAX_WRITE_ERROR_BYTES;
     for failure in &mut result.failures {
-        let Some(error) = failure.error.as_mut().filter(|error| error.code == VALIDATION_FAILURE) else {
+        let Some(error) = failure.error.as_mut().filter(|error| error.code == ErrorCode::DocumentValidationFailure) else {
             continue;
         };
         let left = MAX_STEPS.saturating_sub(steps_taken() - begin);
@@ -74,7 +75,7 @@ fn details(validator: &Validator, document: &Document, variables: &Variables, st
 /// The result to store for retries.
 pub fn kept(result: &CommandResult) -> Cow<'_, CommandResult> {
     fn is_explained(error: &CommandError) -> bool {
-        error.code == VALIDATION_FAILURE && !error.details.is_empty()
+        error.code == ErrorCode::DocumentValidationFailure && !error.details.is_empty()
     }
     let failures = result.failures.iter().filter_map(|failure| failure.error.as_ref());
     if !result.error.iter().chain(failures).any(is_explained) {

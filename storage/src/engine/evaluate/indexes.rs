@@ -36,7 +36,7 @@ pub fn create_indexes(
     let (before, known) = (catalog.counted_indexes(), specs.len());
     for bytes in &action.specifications {
         let given = decode_document(bytes)?;
-        let spec = IndexSpec::parse_in(&given, &catalog.collation)?
+        let spec = IndexSpec::parse_by(&given, &catalog.collation, evaluation.variables.rules())?
             .with_collation_version(evaluation.variables.rules().collation_version())?;
         if spec.is_id_index() && !spec.collation().has_options_of(&catalog.collation) {
             return Err(
@@ -186,9 +186,7 @@ pub fn find_index<'a>(
     let mut found = catalog.secondary_indexes().filter(is_meant);
     match (found.next(), found.next(), &keys) {
         (Some(index), None, _) => Ok(index),
-        (Some(_), Some(_), _) => Err(DocumentError::named(
-            181,
-            "AmbiguousIndexKeyPattern",
+        (Some(_), Some(_), _) => Err(DocumentError::location(181,
             "several indexes have this key pattern: specify the index by its name",
         )),
         (None, _, Some(keys)) => {

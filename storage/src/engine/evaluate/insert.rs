@@ -1,8 +1,9 @@
 //! Inserts documents that the leader has prepared: each has an `_id`.
 
-use coffer_document::{MAX_WRITE_ERROR_BYTES, code, decode_document};
+use coffer_document::{MAX_WRITE_ERROR_BYTES, decode_document};
 use coffer_keyring::planted;
 use coffer_proto::internal::v1::{CommandResult, DocumentFailure, InsertDocuments};
+use coffer_document::ErrorCode;
 
 use super::{
     Evaluation,
@@ -23,7 +24,7 @@ pub fn insert(
     }
     let record = match separate(evaluation.existing_or_new(&action.collection))? {
         // MongoDB blames the documents.
-        Err(error) if error.code == code::COMMAND_NOT_SUPPORTED_ON_VIEW => {
+        Err(error) if error.code == ErrorCode::CommandNotSupportedOnView => {
             let (error, refused) =
                 (Some(command_error(error)), if action.ordered { 1 } else { action.documents.len() });
             result

@@ -46,7 +46,7 @@ pub use self::{
     indexes::find_index,
     position::is_in_index,
     rebase::{check_unchanged, rebase},
-    refusal::{WRITE_CONFLICT, refused, write_conflict},
+    refusal::{ refused, write_conflict},
     worklist::Worklist,
 };
 use super::state::{Changes, State};
@@ -103,10 +103,7 @@ pub fn evaluate(
     let mut effect = retry::once(
         Evaluation { events, evaluator, ..Evaluation::with(state, command, leading) },
         command,
-        |evaluation| {
-            let rules = evaluation.variables.rules();
-            rules.enforce(|| run(evaluation, command, index))
-        },
+        |evaluation| run(evaluation, command, index),
     )?;
     effect.result.database_id = state.instance.id().0;
     effect.events.take_if(|_| state.instance.id() == ADMIN);

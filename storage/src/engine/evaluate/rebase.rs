@@ -5,8 +5,9 @@
 
 use std::{borrow::Cow, collections::BTreeSet, sync::Arc};
 
-use coffer_document::{code, split_record_key};
+use coffer_document::{ split_record_key};
 use coffer_proto::internal::v1::{CollectionOptions, CollectionRecord, Command};
+use coffer_document::ErrorCode;
 
 use super::{Evaluation, write_conflict, writer::Writer};
 use crate::{
@@ -44,7 +45,7 @@ pub fn rebase(
     let mut evaluation = Evaluation { changes: created, ..Evaluation::new(&state, command) };
     for (written, target) in pairs {
         write_documents(&mut evaluation, own, written, target).map_err(|error| match error {
-            StorageError::Document(error) if error.code != code::EXCEEDED_MEMORY_LIMIT => {
+            StorageError::Document(error) if error.code != ErrorCode::ExceededMemoryLimit => {
                 write_conflict("an index that was created meanwhile refuses one of its documents").into()
             }
             error => error,

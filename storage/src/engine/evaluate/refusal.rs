@@ -6,6 +6,7 @@
 use bson::{Document, doc};
 use coffer_document::{DocumentError, IndexSpec};
 use coffer_proto::internal::v1::{CommandError, CommandResult};
+use coffer_document::ErrorCode;
 
 use crate::engine::state::to_bytes;
 use crate::error::StorageError;
@@ -48,17 +49,13 @@ pub fn duplicate(index: &IndexSpec, key: &[u8], document: Option<&Document>) -> 
         _ => index.key_values(key),
     };
     let told = doc! {"keyPattern": index.key_pattern().clone(), "keyValue": values.unwrap_or_default()};
-    DocumentError::duplicate_key(message).with_details(to_bytes(&told).unwrap_or_default())
+    DocumentError::new(ErrorCode::DuplicateKey, message).with_details(to_bytes(&told).unwrap_or_default())
 }
 
-/// MongoDB's code for a transaction that has lost against another write.
-pub const WRITE_CONFLICT: i32 = 112;
 
 /// The error of a transaction that has lost, because of `why`.
 pub fn write_conflict(why: &str) -> DocumentError {
-    DocumentError::named(
-        WRITE_CONFLICT,
-        "WriteConflict",
+    DocumentError::new(ErrorCode::WriteConflict,
         format!("Write conflict: {why}. Run the transaction again"),
     )
 }

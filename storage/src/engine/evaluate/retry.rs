@@ -10,6 +10,7 @@ use coffer_document::{Direction, DocumentError};
 use coffer_keyring::planted;
 use coffer_proto::internal::v1::{Command, CommandResult, RetryId, RetryRecord, command::Action};
 use prost::Message;
+use coffer_document::ErrorCode;
 
 use super::{
     Effect, Evaluation,
@@ -24,8 +25,6 @@ const FORGET_AT_ONCE: usize = 4;
 /// Number of results from which they are deleted by a range deletion, which costs later reads a little.
 const MANY_PARTS: u32 = 100;
 
-/// MongoDB's code for a statement that is older than the session's last.
-const TRANSACTION_TOO_OLD: i32 = 225;
 
 /// Evaluates a command by `run`, unless an earlier try has. An error of the request becomes its result.
 ///
@@ -77,7 +76,7 @@ fn earlier_try(
              next one",
             record.sequence, id.sequence
         );
-        let error = DocumentError::named(TRANSACTION_TOO_OLD, "TransactionTooOld", message);
+        let error = DocumentError::new(ErrorCode::TransactionTooOld, message);
         return Ok(Some(CommandResult { format: wire::FORMAT, ..refused(error) }));
     }
     if record.sequence < id.sequence || id.part >= record.parts {

@@ -3,6 +3,7 @@
 use coffer_document::DocumentError;
 use coffer_proto::internal::v1::{CommandResult, PutSystemRecord, SystemRecord};
 use prost::Message;
+use coffer_document::ErrorCode;
 
 use super::{Evaluation, refusal::refused};
 use crate::{
@@ -22,8 +23,6 @@ pub const MAX_ID_BYTES: usize = 256;
 /// Maximum number of system records; together with the value limit, this bounds their size.
 pub const MAX_RECORDS: usize = 4096;
 
-/// MongoDB's code for a write conflict.
-const WRITE_CONFLICT: i32 = 112;
 
 pub fn put_system_record(
     evaluation: &mut Evaluation<'_>,
@@ -42,7 +41,7 @@ pub fn put_system_record(
             "the record has revision {revision} instead of {}: read it again",
             action.expected_revision
         );
-        let error = DocumentError::named(WRITE_CONFLICT, "RevisionConflict", message);
+        let error = DocumentError { code_name: "RevisionConflict".into(), ..DocumentError::new(ErrorCode::WriteConflict, message) };
         return Ok(CommandResult { revision, ..refused(error) });
     }
     if action.remove {

@@ -5,6 +5,7 @@ use coffer_document::{DocumentError, Pipeline, Variables, Views};
 use coffer_proto::internal::v1::{
     CollectionKind, CollectionOptions, CollectionRecord, CommandResult, EventKind, ModifyCollection,
 };
+use coffer_document::ErrorCode;
 
 use super::Evaluation;
 use crate::{
@@ -61,7 +62,7 @@ fn define(
             .flat_map(|stage| stage.keys())
             .any(|name| matches!(name.as_str(), "$out" | "$merge" | "$changeStream"))
         {
-            return Err(DocumentError::option_not_supported_on_view(
+            return Err(DocumentError::new(ErrorCode::OptionNotSupportedOnView, 
                 "a view can't have $out, $merge or $changeStream",
             )
             .into());

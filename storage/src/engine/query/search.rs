@@ -7,9 +7,10 @@ use std::{borrow::Cow, sync::Arc};
 use bson::Document;
 use coffer_document::{
     Direction, FieldReader, Filter, GroupEnds, Hint, IndexCandidate, IndexSpec, Match, Metadata, Nearest,
-    Plan, PlanRequest, Scan, Sort, Source, code,
+    Plan, PlanRequest, Scan, Sort, Source,
 };
 use coffer_proto::internal::v1::CollectionRecord;
+use coffer_document::ErrorCode;
 
 use super::{
     examined::Examined,
@@ -171,7 +172,7 @@ impl Search {
     /// returned unchanged.
     pub fn damaged(&self, error: StorageError) -> StorageError {
         match error {
-            StorageError::Document(error) if error.code == code::INVALID_BSON => {
+            StorageError::Document(error) if error.code == ErrorCode::InvalidBSON => {
                 let what = "a document or an entry of an index";
                 self.database.instance.record(WireError::refused(what, &error))
             }

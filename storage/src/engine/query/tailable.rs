@@ -6,6 +6,7 @@ use bytes::Bytes;
 use coffer_document::{Direction, DocumentError, split_record_key};
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::CollectionRecord;
+use coffer_document::ErrorCode;
 
 use super::{FindQuery, find::ParsedFind};
 use crate::{
@@ -77,7 +78,7 @@ impl TailableCursor {
         if !self.after.is_empty() && *evicted > *self.after {
             let message = "the capped collection has evicted documents that the cursor had not read: read faster, or \
                  raise its size";
-            return Err(DocumentError::named(136, "CappedPositionLost", message).into());
+            return Err(DocumentError::new(ErrorCode::CappedPositionLost, message).into());
         }
         let all = Key::documents(CollectionId(self.collection.id));
         let from = match std::cmp::max(&evicted[..], &self.after[..]) {
@@ -142,9 +143,7 @@ impl Tail for TailableCursor {
 }
 
 fn gone() -> DocumentError {
-    DocumentError::named(
-        175,
-        "QueryPlanKilled",
+    DocumentError::new(ErrorCode::QueryPlanKilled,
         "the collection of the tailable cursor was dropped or renamed",
     )
 }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bson::{Bson, Document, doc};
 use coffer_document::{DistinctValues, DocumentError, Execution, Hint, Pipeline, Variables, Views};
+use coffer_document::ErrorCode;
 
 use super::{
     AggregateQuery, FindQuery, Queries,
@@ -96,7 +97,7 @@ impl FindQuery {
 }
 
 pub(super) fn unsupported_option() -> DocumentError {
-    DocumentError::invalid_pipeline_operator(
+    DocumentError::new(ErrorCode::InvalidPipelineOperator, 
         "a find on a view can't be tailable, or have returnKey, showRecordId, min or max",
     )
 }

@@ -28,6 +28,7 @@ use coffer_document::{Direction, DocumentError, View};
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::{CollectionKind, CollectionRecord, RetryRecord};
 use rocksdb::ErrorKind;
+use coffer_document::ErrorCode;
 
 use self::stored_keys::{SharedIterator, StoredKeys};
 pub use self::{
@@ -320,7 +321,7 @@ impl State {
 
 /// The error of a command that needs a collection.
 pub fn is_a_view() -> DocumentError {
-    DocumentError::command_not_supported_on_view(
+    DocumentError::new(ErrorCode::CommandNotSupportedOnView, 
         "the namespace is a view, not a collection: use the collection that it reads",
     )
 }

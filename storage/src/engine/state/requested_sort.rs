@@ -1,7 +1,7 @@
 //! The sort order requested by a caller.
 
 use bson::{Bson, Document};
-use coffer_document::{Collation, DocumentError, Hint, Sort};
+use coffer_document::{DocumentError, Hint, Sort, Variables};
 
 /// Parses a sort; `None`: any order. `{$natural: 1}` and `{$natural: -1}` select the direction of a collection scan,
 /// and become the `hint`.
@@ -10,12 +10,12 @@ use coffer_document::{Collation, DocumentError, Hint, Sort};
 /// Those of [`Sort::parse`] and [`Hint::parse`].
 pub fn read_sort(
     sort: &Document,
-    collation: &Collation,
+    variables: &Variables,
     hint: &mut Option<Hint>,
 ) -> Result<Option<Sort>, DocumentError> {
     if sort.contains_key("$natural") {
         *hint = Hint::parse(&Bson::Document(sort.clone()))?;
         return Ok(None);
     }
-    Ok(Some(Sort::parse_with(sort, collation)?).filter(|sort| !sort.is_empty()))
+    Ok(Some(Sort::parse_in(sort, variables)?).filter(|sort| !sort.is_empty()))
 }

@@ -4,12 +4,13 @@ use std::sync::Arc;
 
 use bson::{Bson, Document, RawDocumentBuf};
 use bytes::Bytes;
-use coffer_document::{DocumentError, EventPipeline, Variables, decode_event};
+use coffer_document::{DocumentError, EventPipeline, Variables, decode_stored};
 use coffer_keyring::planted;
 use coffer_proto::internal::v1::EventKind;
+use coffer_document::ErrorCode;
 
 use super::{
-    Batch, FATAL_ERROR, Namespaces, Position, Shape, Start, Streams, Tail, Wanted, Watched, Watcher,
+    Batch, Namespaces, Position, Shape, Start, Streams, Tail, Wanted, Watched, Watcher,
     database_filter::DatabaseFilter,
     merge::{Covered, Found},
     required::RequiredImages,
@@ -126,7 +127,7 @@ impl ChangeStream {
         {
             let message = "cannot resume stream; the resume token was not found: it is from an event of another \
                  collection or database, so watch what the stream of that token has watched";
-            return Err(DocumentError::named(FATAL_ERROR, "ChangeStreamFatalError", message).into());
+            return Err(DocumentError::new(ErrorCode::ChangeStreamFatalError, message).into());
         }
         self.unchecked_token = None;
         Ok(())
@@ -230,7 +231,7 @@ impl ChangeStream {
         if event.as_bytes().len() <= MAX_SENT_BYTES {
             if self.watcher.position > position.with_part(0) && position.part == Position::WHOLE {
                 let message = "the stream was resumed within a split event, which is no longer split: use the same options";
-                return Err(DocumentError::named(FATAL_ERROR, "ChangeStreamFatalError", message).into());
+                return Err(DocumentError::new(ErrorCode::ChangeStreamFatalError, message).into());
             }
             return Ok(batch.add(event.into_bytes().into()));
         }
@@ -252,13 +253,13 @@ impl ChangeStream {
         if self.pipeline.is_empty() {
             return Ok(Some(event));
         }
-        let event = decode_event(event.as_bytes())?;
+        let event = decode_stored(event.as_bytes())?;
         let token: Option<Bson> = event.get("_id").cloned();
         let Some(event) = self.pipeline.apply(event)? else { return Ok(None) };
         if event.get("_id") != token.as_ref() {
             let message =
                 "the pipeline has changed the _id of an event, which is its resume token: keep it unchanged";
-            return Err(DocumentError::named(FATAL_ERROR, "ChangeStreamFatalError", message));
+            return Err(DocumentError::new(ErrorCode::ChangeStreamFatalError, message));
         }
         RawDocumentBuf::try_from(&event)
             .map(Some)

@@ -35,6 +35,7 @@ use std::sync::Arc;
 use bson::RawDocumentBuf;
 use bytes::Bytes;
 use coffer_document::DocumentError;
+use coffer_document::ErrorCode;
 
 use self::signals::Signals;
 pub(super) use self::signals::Touched;
@@ -50,11 +51,7 @@ use super::{databases::Databases, records::Position, system::SystemRecords};
 use crate::engine::state::Cancel;
 use crate::error::StorageError;
 
-/// MongoDB's code for a stream that would miss events.
-pub const HISTORY_LOST: i32 = 286;
 
-/// MongoDB's code for a stream that can't continue for another reason.
-pub const FATAL_ERROR: i32 = 280;
 
 /// What change streams and tailable cursors read, and what wakes them.
 pub struct Streams {
@@ -171,7 +168,7 @@ pub fn history_lost(why: &str) -> DocumentError {
     let message = format!(
         "the change stream can't continue without a gap, because {why}: copy the data again, and start a new stream"
     );
-    DocumentError::named(HISTORY_LOST, "ChangeStreamHistoryLost", message)
+    DocumentError::new(ErrorCode::ChangeStreamHistoryLost, message)
 }
 
 #[cfg(test)]

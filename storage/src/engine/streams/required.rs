@@ -4,7 +4,8 @@
 use std::sync::Arc;
 
 use bson::{Bson, Document, RawDocument, doc};
-use coffer_document::{DocumentError, EventPipeline, Variables, decode_event};
+use coffer_document::{DocumentError, EventPipeline, Variables, decode_stored};
+use coffer_document::ErrorCode;
 
 use super::{FullDocument, Image, Shape};
 
@@ -44,12 +45,12 @@ impl RequiredImages {
     pub fn check(&self, event: &RawDocument) -> Result<(), DocumentError> {
         for (field, filters) in &self.0 {
             let is_missing = matches!(event.get(field), Ok(Some(bson::RawBsonRef::Null)));
-            if is_missing && filters.apply(decode_event(event.as_bytes())?)?.is_some() {
+            if is_missing && filters.apply(decode_stored(event.as_bytes())?)?.is_some() {
                 let message = format!(
                     "the stream requires {field}, but the collection has kept no image of this change: enable \
                      changeStreamPreAndPostImages with collMod, or use whenAvailable"
                 );
-                return Err(DocumentError::named(47, "NoMatchingDocument", message));
+                return Err(DocumentError::new(ErrorCode::NoMatchingDocument, message));
             }
         }
         Ok(())

@@ -2,6 +2,7 @@
 
 use bson::{Document, Timestamp};
 use coffer_document::DocumentError;
+use coffer_document::ErrorCode;
 
 use super::{Position, Streams, history_lost, merge::Covered, token::Tokens};
 use crate::{cluster_time, engine::records::EventLog, error::StorageError};
@@ -49,7 +50,7 @@ impl Start {
             Self::ResumeAfter(token) => match tokens.position(token)? {
                 Position { part: Position::INVALIDATED, .. } => {
                     let message = "resumeAfter can't continue after an invalidate event: use startAfter";
-                    return Err(DocumentError::named(260, "InvalidResumeToken", message).into());
+                    return Err(DocumentError::new(ErrorCode::InvalidResumeToken, message).into());
                 }
                 position => position,
             },

@@ -23,13 +23,14 @@ use coffer_proto::internal::v1::{
     Command, CommandResult, DocumentFailure, Event, EventKind, Events, command::Action,
 };
 use prost::Message;
+use coffer_document::ErrorCode;
 
 pub use self::conflicts::{Conflict, Holder, Queued};
 pub(super) use self::{
     conflicts::{Conflicts, Written},
     keys::{in_database, unknown_writes},
 };
-pub use super::evaluate::{WRITE_CONFLICT, write_conflict};
+pub use super::evaluate::{ write_conflict};
 use super::{
     apply::databases_of,
     databases::Databases,
@@ -38,7 +39,7 @@ use super::{
 };
 use crate::{
     contain_panic,
-    engine::databases::{ReadSnapshot, SNAPSHOT_TOO_OLD},
+    engine::databases::{ReadSnapshot,},
     error::StorageError,
     instance::Key,
 };
@@ -424,19 +425,19 @@ fn check_index_creation(
 
 /// The error of a command that no transaction may contain.
 pub fn not_supported(message: impl Into<String>) -> DocumentError {
-    DocumentError::named(263, "OperationNotSupportedInTransaction", message)
+    DocumentError::new(ErrorCode::OperationNotSupportedInTransaction, message)
 }
 
 pub(super) fn too_large() -> DocumentError {
     let message =
         format!("the transaction changes more than {MAX_BYTES} bytes with its index entries: split it");
-    DocumentError::named(388, "TransactionTooLargeForCache", message)
+    DocumentError::new(ErrorCode::TransactionTooLargeForCache, message)
 }
 
 /// Makes the drop of a database a conflict.
 pub(super) fn lost_database(error: StorageError) -> StorageError {
     match &error {
-        StorageError::Document(error) if error.code == SNAPSHOT_TOO_OLD => {}
+        StorageError::Document(error) if error.code == ErrorCode::SnapshotTooOld => {}
         StorageError::DatabaseNotFound(_) => {}
         _ => return error,
     }

@@ -7,9 +7,8 @@ use std::{borrow::Cow, sync::Arc};
 use bson::Document;
 use coffer_document::{Collation, DocumentError, Filter, Rules, Variables, decode_document};
 use coffer_proto::internal::v1::{CollectionOptions, ValidationAction, ValidationLevel};
+use coffer_document::ErrorCode;
 
-/// MongoDB's code for a document that fails validation.
-pub const VALIDATION_FAILURE: i32 = 121;
 
 /// A filter that written documents must match.
 pub struct Validator {
@@ -82,9 +81,7 @@ impl Validator {
         if self.warn {
             return Ok(false);
         }
-        Err(DocumentError::named(
-            VALIDATION_FAILURE,
-            "DocumentValidationFailure",
+        Err(DocumentError::new(ErrorCode::DocumentValidationFailure,
             "Document failed validation: it does not match the validator of the collection",
         ))
     }
@@ -111,7 +108,7 @@ impl Validator {
 
 fn read(validator: &Document, rules: Rules, collation: &Collation) -> Result<Filter, DocumentError> {
     let variables = Variables::default().with_rules(rules).with_collation(collation.clone());
-    rules.enforce(|| Filter::parse_with(validator, Arc::new(variables)))
+    Filter::parse_with(validator, Arc::new(variables))
 }
 
 #[cfg(test)]

@@ -2,12 +2,13 @@
 
 use bson::{Document, doc};
 use coffer_proto::internal::v1::command::Action;
+use coffer_document::ErrorCode;
 
 use super::{Member, collection, from_the_start, request, token, told};
 use crate::{
     SystemKind,
     raft_types::{FEATURE, record_of_feature},
-    streams::{FATAL_ERROR, HISTORY_LOST, Namespaces, Start, StreamRequest, Tail, Watched},
+    streams::{ Namespaces, Start, StreamRequest, Tail, Watched},
     testing::commands::{create_database, drop_database, put_system},
 };
 
@@ -45,7 +46,7 @@ fn a_stream_over_the_set_outlives_the_drop_of_a_database_that_it_filters_out() {
     member.node.run(drop_database("b", member.b));
     member.insert(member.a, "c", [2]);
     let read = streams.each_mut().map(|stream| member.read(stream).map(|events| told(&events)));
-    assert_eq!(read, [Ok("insert 2".to_owned()), Err(HISTORY_LOST)]);
+    assert_eq!(read, [Ok("insert 2".to_owned()), Err(ErrorCode::ChangeStreamHistoryLost.number())]);
 }
 
 #[test]
@@ -62,7 +63,7 @@ fn only_a_stream_that_has_the_event_of_a_token_resumes_there() {
             |token: &Document| member.open(request(watched.clone(), Start::ResumeAfter(token.clone())));
         tokens.iter().map(|token| open(token).err()).collect()
     };
-    let refused = Some(FATAL_ERROR);
+    let refused = Some(ErrorCode::ChangeStreamFatalError.number());
     // The first may be an earlier version's token for the end of a batch.
     assert_eq!(refusals(&member, collection()), [None, refused, refused, None]);
     assert_eq!(refusals(&member, Watched::Database("a".to_owned())), [None, None, refused, None]);

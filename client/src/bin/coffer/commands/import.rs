@@ -7,6 +7,7 @@ use std::path::Path;
 
 use coffer_client::{Collection, ErrorKind};
 use serde_json::json;
+use coffer_proto::ErrorCode;
 
 use super::Context;
 use super::documents::collection;
@@ -22,7 +23,6 @@ use crate::import::tally::Tally;
 use crate::input::read_argument;
 use crate::table::{documents, grouped};
 
-const NAMESPACE_NOT_FOUND: i32 = 26;
 
 /// Runs it.
 pub async fn run(cx: &mut Context, args: Import) -> Result<(), Failure> {
@@ -181,7 +181,7 @@ async fn import(
                 return Err(not_dropped(&args.file, why));
             }
             _ => match collection.drop().await {
-                Err(error) if error.code() != Some(NAMESPACE_NOT_FOUND) => return Err(error.into()),
+                Err(error) if error.code() != Some(ErrorCode::NamespaceNotFound.number()) => return Err(error.into()),
                 _ => {}
             },
         }

@@ -10,6 +10,7 @@ use coffer_client::{ChangeStream, Error, ErrorKind, WatchOptions, WatchStart};
 use futures::{FutureExt, TryStreamExt};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
+use coffer_proto::ErrorCode;
 
 use super::Context;
 use super::documents::{argument, collection};
@@ -18,8 +19,6 @@ use crate::args::{Watch, Watched};
 use crate::ext_json::to_line;
 use crate::failure::Failure;
 
-/// MongoDB's code `ChangeStreamHistoryLost`.
-const HISTORY_LOST: i32 = 286;
 
 const AFTER_LOST_HISTORY: &str = "\
 the events from this position are not stored. Watch again without --resume-after and --start-at, then read the data \
@@ -91,8 +90,8 @@ async fn print(printer: &Printer, events: &mut ChangeStream, args: &Watch) -> Re
 }
 
 fn explain(error: Error) -> Failure {
-    match error.code() {
-        Some(HISTORY_LOST) => Failure::Refused(format!("{error}\n{AFTER_LOST_HISTORY}")),
+    match error.code().and_then(ErrorCode::of) {
+        Some(ErrorCode::ChangeStreamHistoryLost) => Failure::Refused(format!("{error}\n{AFTER_LOST_HISTORY}")),
         _ => error.into(),
     }
 }

@@ -5,6 +5,7 @@ use std::collections::HashMap;
 use bson::{Bson, Document, doc};
 use coffer_client::{Collection, Error, FindOptions, InsertManyOptions, InsertManyResult, WriteError};
 use futures::TryStreamExt;
+use coffer_proto::ErrorCode;
 
 use super::tally::Tally;
 use crate::ext_json::to_line;
@@ -12,7 +13,7 @@ use crate::failure::Failure;
 
 /// MongoDB's error codes for a document that no collection accepts: nested too deep, invalid BSON, a name with a dollar
 /// sign, an `_id` of an invalid type, too large. Members of 0.1.0 reject the whole write because of it.
-const OWN_FAULTS: [i32; 5] = [15, 22, 52, 53, 10334];
+const OWN_FAULTS: &[ErrorCode] = &[ErrorCode::Overflow, ErrorCode::InvalidBSON, ErrorCode::DollarPrefixedFieldName, ErrorCode::InvalidIdField, ErrorCode::BSONObjectTooLarge];
 
 /// Inserts a batch and counts the result of each document.
 pub async fn insert(
@@ -25,12 +26,12 @@ pub async fn insert(
         let documents = part.iter().map(|(_, document)| document.clone());
         match collection.insert_many(documents, InsertManyOptions { unordered: true }).await {
             Ok(outcome) => settle(collection, part, outcome, tally).await?,
-            Err(Error::Refused { code, .. }) if OWN_FAULTS.contains(&code) && part.len() > 1 => {
+            Err(Error::Refused { code, .. }) if ErrorCode::is_among(code, OWN_FAULTS) && part.len() > 1 => {
                 // One document refused the whole write: find it by halving the batch.
                 let (first, second) = part.split_at(part.len() / 2);
                 parts.extend([second, first]);
             }
-            Err(Error::Refused { code, code_name, message, .. }) if OWN_FAULTS.contains(&code) => {
+            Err(Error::Refused { code, code_name, message, .. }) if ErrorCode::is_among(code, OWN_FAULTS) => {
                 let (position, document) = &part[0];
                 tally.refuse(*position, &format!("{message} ({code_name})"), || {
                     to_line(document.clone(), true)

@@ -11,6 +11,7 @@ mod parts;
 
 use super::Zone;
 use crate::DocumentError;
+use crate::ErrorCode;
 
 /// Parses a date in any common notation. A time without an offset is in `zone`.
 ///
@@ -35,5 +36,5 @@ pub(crate) fn parse_as(text: &str, format: &str, zone: &Zone) -> Result<i64, Doc
 }
 
 fn failure(reason: &str) -> DocumentError {
-    DocumentError::conversion_failure(format!("Error parsing date string: {reason}"))
+    DocumentError::new(ErrorCode::ConversionFailure, format!("Error parsing date string: {reason}"))
 }

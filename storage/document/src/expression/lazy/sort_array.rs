@@ -40,7 +40,7 @@ pub(super) fn parse(name: &str, argument: &Bson, scope: &Scope<'_>) -> Result<No
             return Err(DocumentError::location(2_942_505, "'sortBy' of $sortArray must name a field"));
         }
         Bson::Document(fields) => Order::Fields(
-            Sort::parse_with(fields, scope.variables().collation())
+            Sort::parse_in(fields, scope.variables())
                 .map_err(|error| DocumentError::location(2_942_505, error.message))?,
         ),
         other => match Number::of(other).map(Number::to_integer) {
@@ -80,7 +80,7 @@ impl Lazy for SortArray {
         match &self.order {
             Order::Ascending => sorted.sort_by(|a, b| meter.collation().compare(a, b)),
             Order::Descending => sorted.sort_by(|a, b| meter.collation().compare(b, a)),
-            Order::Fields(sort) if meter.rules() >= Rules::Feature5 => {
+            Order::Fields(sort) if !meter.rules().sorts_arrays_by_extremes() => {
                 sorted.sort_by_cached_key(|element| sort.element_key(element));
             }
             // By the least or greatest element of a field that is an array.

@@ -21,6 +21,7 @@ use crate::{
     DocumentError, Metadata, Rules, memory,
     path::{check_expression_path, check_field_name},
 };
+use crate::ErrorCode;
 
 /// Parses an expression within the nesting limit. Also returns whether it reads the document.
 pub(super) fn parse(expression: &Bson, variables: &Variables) -> Result<(Node, bool), DocumentError> {
@@ -76,7 +77,7 @@ pub(super) fn list(
     let (code, takes) = if least == most {
         let converts = name.starts_with("$to") && !matches!(name, "$toLower" | "$toUpper");
         (
-            if converts && scope.variables().rules() >= Rules::Feature10 { 50723 } else { 16020 },
+            if converts && !scope.variables().rules().lacks_conversions() { 50723 } else { 16020 },
             format!("exactly {least} arguments"),
         )
     } else if most == usize::MAX {
@@ -154,10 +155,10 @@ fn operator(
     if matches!(name, "$literal" | "$const") {
         return Ok(Node::Constant(Some(memory::copy(argument)?)));
     }
-    let unknown = || DocumentError::invalid_pipeline_operator(format!("Unrecognized expression '{name}'"));
+    let unknown = || DocumentError::new(ErrorCode::InvalidPipelineOperator, format!("Unrecognized expression '{name}'"));
     match name {
         "$meta" | "$sigmoid" | "$toArray" | "$toObject" | "$toHashedIndexKey"
-            if scope.variables().rules() < Rules::Feature10 =>
+            if scope.variables().rules().lacks_conversions() =>
         {
             return Err(unknown());
         }
@@ -170,7 +171,7 @@ fn operator(
             return node(&bson!({"$divide": [1, {"$add": [1, power]}]}), scope);
         }
         "$function" => {
-            return Err(DocumentError::invalid_pipeline_operator(
+            return Err(DocumentError::new(ErrorCode::InvalidPipelineOperator, 
                 "$function is not supported: Coffer runs no JavaScript",
             ));
         }
@@ -200,7 +201,7 @@ fn operator(
     let lacks_weeks = matches!(name, "$dateDiff" | "$dateTrunc")
         && argument.as_document().is_some_and(|parts| parts.get("startOfWeek") == Some(&Bson::Null));
     Ok(match scope.fold(node) {
-        Node::Call(_) if lacks_weeks && Rules::Feature6.apply() => Node::Constant(Some(Bson::Null)),
+        Node::Call(_) if lacks_weeks && !scope.variables().rules().ignores_null_start_of_week() => Node::Constant(Some(Bson::Null)),
         node => node,
     })
 }

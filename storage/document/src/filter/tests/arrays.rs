@@ -3,7 +3,8 @@
 use bson::{Bson, Document, doc};
 
 use super::{check, error_code};
-use crate::{Filter, MAX_NESTING, MAX_PATH_INDEXES, error::code};
+use crate::{Filter, MAX_NESTING, MAX_PATH_INDEXES,};
+use crate::ErrorCode;
 
 #[test]
 fn all() {
@@ -35,7 +36,7 @@ fn all() {
         vec![Bson::from(5), doc! {"$elemMatch": {"x": 1}}.into()].into(),
         vec![Bson::Undefined].into(),
     ] {
-        assert_eq!(error_code(&doc! {"a": {"$all": argument.clone()}}), Some(code::BAD_VALUE), "{argument}");
+        assert_eq!(error_code(&doc! {"a": {"$all": argument.clone()}}), Some(ErrorCode::BadValue.number()), "{argument}");
     }
 }
 
@@ -107,7 +108,7 @@ fn elem_match_of_values() {
     ] {
         assert_eq!(
             error_code(&doc! {"a": {"$elemMatch": argument.clone()}}),
-            Some(code::BAD_VALUE),
+            Some(ErrorCode::BadValue.number()),
             "{argument}"
         );
     }
@@ -132,7 +133,7 @@ fn size() {
         (1i64 << 31).into(),
         Bson::Null,
     ] {
-        assert_eq!(error_code(&doc! {"a": {"$size": argument.clone()}}), Some(code::BAD_VALUE), "{argument}");
+        assert_eq!(error_code(&doc! {"a": {"$size": argument.clone()}}), Some(ErrorCode::BadValue.number()), "{argument}");
     }
 }
 
@@ -140,7 +141,7 @@ fn size() {
 fn nested_indexes_are_limited_together() {
     // Each index can be interpreted in two ways, within an $elemMatch and around it.
     let nest = |levels| (0..levels).fold(doc! {"0.0": 1}, |inner, _| doc! {"0.0": {"$elemMatch": inner}});
-    assert_eq!(error_code(&nest(MAX_PATH_INDEXES / 2)), Some(code::BAD_VALUE));
+    assert_eq!(error_code(&nest(MAX_PATH_INDEXES / 2)), Some(ErrorCode::BadValue.number()));
     let filter = Filter::parse(&nest(MAX_PATH_INDEXES / 2 - 1)).unwrap();
     let document = (0..MAX_NESTING / 2 - 1).fold(doc! {}, |inner, _| doc! {"0": [inner]});
     assert!(!filter.matches(&document).unwrap());
@@ -151,7 +152,7 @@ fn the_parts_of_an_elem_match_count() {
     let conditions = |filter: Document| Filter::parse(&filter).unwrap().conditions();
     assert_eq!(conditions(doc! {"a": {"$elemMatch": {"$gt": 1, "$lt": 5}}}), 4);
     assert_eq!(conditions(doc! {"a": {"$all": [1, 2, 3]}}), 4);
-    assert_eq!(error_code(&doc! {"a": {"$all": vec![1; 1000]}}), Some(code::BAD_VALUE));
+    assert_eq!(error_code(&doc! {"a": {"$all": vec![1; 1000]}}), Some(ErrorCode::BadValue.number()));
 }
 
 #[test]

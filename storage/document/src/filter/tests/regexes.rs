@@ -3,7 +3,8 @@
 use bson::{Bson, Document, Regex, doc};
 
 use super::{check, error_code, regex, symbol};
-use crate::{Filter, MAX_FILTER_PATTERNS, encode_key, error::code};
+use crate::{Filter, MAX_FILTER_PATTERNS, encode_key,};
+use crate::ErrorCode;
 
 fn with_options(pattern: &str, options: &str) -> Bson {
     Bson::RegularExpression(Regex {
@@ -80,15 +81,15 @@ fn negations() {
 #[test]
 fn what_cannot_be_read() {
     for (operators, expected) in [
-        (doc! {"$regex": 1}, code::BAD_VALUE),
-        (doc! {"$regex": "x", "$options": 1}, code::BAD_VALUE),
-        (doc! {"$options": "i"}, code::BAD_VALUE),
+        (doc! {"$regex": 1}, ErrorCode::BadValue.number()),
+        (doc! {"$regex": "x", "$options": 1}, ErrorCode::BadValue.number()),
+        (doc! {"$options": "i"}, ErrorCode::BadValue.number()),
         (doc! {"$options": "i", "$regex": with_options("x", "i")}, 51074),
         (doc! {"$regex": with_options("x", "i"), "$options": "i"}, 51075),
         (doc! {"$regex": "("}, 51091),
         (doc! {"$regex": "x", "$options": "g"}, 51108),
         (doc! {"$in": [regex("(")]}, 51091),
-        (doc! {"$regex": "x".repeat(50_000)}, code::BAD_VALUE),
+        (doc! {"$regex": "x".repeat(50_000)}, ErrorCode::BadValue.number()),
     ] {
         assert_eq!(
             error_code(&doc! {"a": operators.clone()}),
@@ -99,7 +100,7 @@ fn what_cannot_be_read() {
     }
     let many = |count| doc! {"a": {"$in": vec![regex("x"); count]}};
     assert_eq!(error_code(&many(MAX_FILTER_PATTERNS)), None);
-    assert_eq!(error_code(&many(MAX_FILTER_PATTERNS + 1)), Some(code::BAD_VALUE));
+    assert_eq!(error_code(&many(MAX_FILTER_PATTERNS + 1)), Some(ErrorCode::BadValue.number()));
 }
 
 /// It is unknown whether it matches, so its negation must not match either.

@@ -3,7 +3,8 @@
 use bson::{Bson, Document, bson, doc};
 
 use super::{check, decimal, error_code, symbol};
-use crate::{Filter, MAX_EXPLANATION_BYTES, decode::measure, error::code};
+use crate::{Filter, MAX_EXPLANATION_BYTES, decode::measure,};
+use crate::ErrorCode;
 
 /// Checks a schema of the field `a` with valid and invalid values.
 fn accepts(schema: Document, accepted: &[Bson], refused: &[Bson]) {
@@ -153,9 +154,9 @@ fn combinations() {
 
 #[test]
 fn what_is_no_schema() {
-    const TYPE: i32 = code::TYPE_MISMATCH;
-    const PARSE: i32 = code::FAILED_TO_PARSE;
-    const VALUE: i32 = code::BAD_VALUE;
+    const TYPE: i32 = ErrorCode::TypeMismatch.number();
+    const PARSE: i32 = ErrorCode::FailedToParse.number();
+    const VALUE: i32 = ErrorCode::BadValue.number();
     assert_eq!(error_code(&doc! {"$jsonSchema": 1}), Some(TYPE));
     for (schema, expected) in [
         (doc! {"foo": 1}, PARSE),

@@ -3,7 +3,7 @@
 use bson::{Binary, Bson, Document, bson, doc, spec::BinarySubtype};
 
 use super::{check, decimal, error_code, regex, symbol};
-use crate::error::code;
+use crate::ErrorCode;
 
 fn binary(bytes: &[u8]) -> Bson {
     Bson::Binary(Binary { subtype: BinarySubtype::Generic, bytes: bytes.to_vec() })
@@ -37,16 +37,16 @@ fn types() {
     check(doc! {"a": {"$type": 127}}, &[doc! {"a": Bson::MaxKey}], &[doc! {"a": Bson::MinKey}]);
     check(doc! {"a": {"$type": "regex"}}, &[doc! {"a": regex("x")}], &[doc! {"a": "x"}]);
     for (argument, expected) in [
-        (bson!("integer"), code::BAD_VALUE),
-        (bson!("missing"), code::BAD_VALUE),
-        (bson!("String"), code::BAD_VALUE),
-        (bson!(0), code::BAD_VALUE),
-        (bson!(20), code::BAD_VALUE),
-        (bson!(255), code::BAD_VALUE),
-        (bson!(1.5), code::BAD_VALUE),
-        (bson!([]), code::FAILED_TO_PARSE),
-        (bson!(true), code::TYPE_MISMATCH),
-        (bson!([["int"]]), code::TYPE_MISMATCH),
+        (bson!("integer"), ErrorCode::BadValue.number()),
+        (bson!("missing"), ErrorCode::BadValue.number()),
+        (bson!("String"), ErrorCode::BadValue.number()),
+        (bson!(0), ErrorCode::BadValue.number()),
+        (bson!(20), ErrorCode::BadValue.number()),
+        (bson!(255), ErrorCode::BadValue.number()),
+        (bson!(1.5), ErrorCode::BadValue.number()),
+        (bson!([]), ErrorCode::FailedToParse.number()),
+        (bson!(true), ErrorCode::TypeMismatch.number()),
+        (bson!([["int"]]), ErrorCode::TypeMismatch.number()),
     ] {
         assert_eq!(error_code(&doc! {"a": {"$type": argument.clone()}}), Some(expected), "{argument}");
     }
@@ -87,7 +87,7 @@ fn remainders() {
         bson!([4, (f64::INFINITY)]),
         bson!([1e300, 1]),
     ] {
-        assert_eq!(error_code(&doc! {"a": {"$mod": argument.clone()}}), Some(code::BAD_VALUE), "{argument}");
+        assert_eq!(error_code(&doc! {"a": {"$mod": argument.clone()}}), Some(ErrorCode::BadValue.number()), "{argument}");
     }
 }
 
@@ -137,16 +137,16 @@ fn bits() {
     );
     check(doc! {"a": {"$bitsAllClear": []}}, &[doc! {"a": 1}, doc! {"a": binary(&[1])}], &[doc! {"a": "x"}]);
     for (argument, expected) in [
-        (bson!(-1), code::FAILED_TO_PARSE),
-        (bson!(1.5), code::FAILED_TO_PARSE),
-        (bson!(1e300), code::FAILED_TO_PARSE),
-        (bson!("1"), code::BAD_VALUE),
-        (bson!(null), code::BAD_VALUE),
-        (bson!(["1"]), code::BAD_VALUE),
-        (bson!([-1]), code::BAD_VALUE),
-        (bson!([1.5]), code::BAD_VALUE),
-        (bson!([(1i64 << 31)]), code::BAD_VALUE),
-        (bson!([(f64::NAN)]), code::BAD_VALUE),
+        (bson!(-1), ErrorCode::FailedToParse.number()),
+        (bson!(1.5), ErrorCode::FailedToParse.number()),
+        (bson!(1e300), ErrorCode::FailedToParse.number()),
+        (bson!("1"), ErrorCode::BadValue.number()),
+        (bson!(null), ErrorCode::BadValue.number()),
+        (bson!(["1"]), ErrorCode::BadValue.number()),
+        (bson!([-1]), ErrorCode::BadValue.number()),
+        (bson!([1.5]), ErrorCode::BadValue.number()),
+        (bson!([(1i64 << 31)]), ErrorCode::BadValue.number()),
+        (bson!([(f64::NAN)]), ErrorCode::BadValue.number()),
     ] {
         assert_eq!(error_code(&doc! {"a": {"$bitsAnySet": argument.clone()}}), Some(expected), "{argument}");
     }
@@ -157,15 +157,15 @@ fn constants_and_comments() {
     check(doc! {"$alwaysTrue": 1}, &[doc! {}], &[]);
     check(doc! {"$alwaysFalse": 1.0}, &[], &[doc! {}]);
     check(doc! {"a": 1, "$nor": [{"$alwaysFalse": 1}], "$comment": {"b": 1}}, &[doc! {"a": 1}], &[doc! {}]);
-    assert_eq!(error_code(&doc! {"$alwaysTrue": 2}), Some(code::FAILED_TO_PARSE));
-    assert_eq!(error_code(&doc! {"$alwaysFalse": true}), Some(code::FAILED_TO_PARSE));
+    assert_eq!(error_code(&doc! {"$alwaysTrue": 2}), Some(ErrorCode::FailedToParse.number()));
+    assert_eq!(error_code(&doc! {"$alwaysFalse": true}), Some(ErrorCode::FailedToParse.number()));
     assert!(crate::Filter::parse(&doc! {"$alwaysFalse": 1}).unwrap().id_range().is_empty());
 }
 
 #[test]
 fn what_there_is_not() {
     let error = crate::Filter::parse(&doc! {"$where": "this.a"}).unwrap_err();
-    assert_eq!(error.code, code::BAD_VALUE);
+    assert_eq!(error.code, ErrorCode::BadValue);
     assert!(error.message.contains("JavaScript"), "{error}");
     for filter in [
         doc! {"a": {"$where": "x"}},
@@ -173,6 +173,6 @@ fn what_there_is_not() {
         doc! {"a": {"$comment": "x"}},
         doc! {"a": {"$id": 1}},
     ] {
-        assert_eq!(error_code(&filter), Some(code::BAD_VALUE), "{filter}");
+        assert_eq!(error_code(&filter), Some(ErrorCode::BadValue.number()), "{filter}");
     }
 }

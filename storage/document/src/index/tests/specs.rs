@@ -6,9 +6,9 @@ use rand::{RngExt, seq::IndexedRandom};
 use crate::{
     Filter, IndexSpec, MAX_INDEX_FIELDS, MAX_INDEXES,
     compare::identical,
-    error::code,
     testing::{random_document, random_value},
 };
+use crate::ErrorCode;
 
 fn parse(spec: Document) -> IndexSpec {
     IndexSpec::parse(&spec).unwrap_or_else(|error| panic!("{spec}: {error}"))
@@ -58,53 +58,53 @@ fn what_cannot_be_read() {
         spec
     };
     for (spec, expected) in [
-        (doc! {}, code::FAILED_TO_PARSE),
-        (doc! {"key": 1}, code::TYPE_MISMATCH),
-        (doc! {"key": {}}, code::CANNOT_CREATE_INDEX),
-        (doc! {"key": {"a": 0}}, code::CANNOT_CREATE_INDEX),
-        (doc! {"key": {"a": f64::NAN}}, code::CANNOT_CREATE_INDEX),
-        (doc! {"key": {"a": true}}, code::CANNOT_CREATE_INDEX),
-        (doc! {"key": {"a": ""}}, code::CANNOT_CREATE_INDEX),
-        (doc! {"key": {"a": "foo"}}, code::CANNOT_CREATE_INDEX),
-        (doc! {"key": {"": 1}}, code::CANNOT_CREATE_INDEX),
-        (doc! {"key": {"a..b": 1}}, code::CANNOT_CREATE_INDEX),
-        (doc! {"key": {"$a": 1}}, code::CANNOT_CREATE_INDEX),
-        (doc! {"key": {"$id": 1}}, code::CANNOT_CREATE_INDEX),
+        (doc! {}, ErrorCode::FailedToParse.number()),
+        (doc! {"key": 1}, ErrorCode::TypeMismatch.number()),
+        (doc! {"key": {}}, ErrorCode::CannotCreateIndex.number()),
+        (doc! {"key": {"a": 0}}, ErrorCode::CannotCreateIndex.number()),
+        (doc! {"key": {"a": f64::NAN}}, ErrorCode::CannotCreateIndex.number()),
+        (doc! {"key": {"a": true}}, ErrorCode::CannotCreateIndex.number()),
+        (doc! {"key": {"a": ""}}, ErrorCode::CannotCreateIndex.number()),
+        (doc! {"key": {"a": "foo"}}, ErrorCode::CannotCreateIndex.number()),
+        (doc! {"key": {"": 1}}, ErrorCode::CannotCreateIndex.number()),
+        (doc! {"key": {"a..b": 1}}, ErrorCode::CannotCreateIndex.number()),
+        (doc! {"key": {"$a": 1}}, ErrorCode::CannotCreateIndex.number()),
+        (doc! {"key": {"$id": 1}}, ErrorCode::CannotCreateIndex.number()),
         (doc! {"key": wide}, 13103),
         (doc! {"key": {"a": "hashed", "b": "hashed"}}, 31303),
         (doc! {"key": {"a": "hashed"}, "unique": true}, 16764),
-        (doc! {"key": {"_id": -1}}, code::BAD_VALUE),
-        (doc! {"key": {"_id": 1}, "hidden": true}, code::BAD_VALUE),
-        (doc! {"key": {"_id": 1}, "unique": true}, code::INVALID_INDEX_SPECIFICATION_OPTION),
-        (with(doc! {"foo": 1}), code::INVALID_INDEX_SPECIFICATION_OPTION),
-        (with(doc! {"name": 1}), code::TYPE_MISMATCH),
-        (with(doc! {"name": ""}), code::CANNOT_CREATE_INDEX),
-        (with(doc! {"name": "*"}), code::BAD_VALUE),
-        (with(doc! {"name": "_id_"}), code::BAD_VALUE),
-        (with(doc! {"name": "x".repeat(70_000)}), code::CANNOT_CREATE_INDEX),
-        (with(doc! {"unique": "yes"}), code::TYPE_MISMATCH),
-        (with(doc! {"hidden": 1}), code::TYPE_MISMATCH),
-        (with(doc! {"v": 0}), code::CANNOT_CREATE_INDEX),
-        (with(doc! {"v": "2"}), code::TYPE_MISMATCH),
-        (with(doc! {"collation": {"locale": "xx"}}), code::BAD_VALUE),
-        (with(doc! {"collation": {"locale": "simple", "strength": 6}}), code::BAD_VALUE),
-        (with(doc! {"collation": {}}), code::BAD_VALUE),
-        (with(doc! {"expireAfterSeconds": "1"}), code::CANNOT_CREATE_INDEX),
-        (with(doc! {"expireAfterSeconds": -1}), code::CANNOT_CREATE_INDEX),
-        (with(doc! {"expireAfterSeconds": 1i64 << 31}), code::CANNOT_CREATE_INDEX),
-        (with(doc! {"expireAfterSeconds": f64::NAN}), code::CANNOT_CREATE_INDEX),
-        (doc! {"key": {"a": 1, "b": 1}, "expireAfterSeconds": 1}, code::CANNOT_CREATE_INDEX),
-        (with(doc! {"partialFilterExpression": 1}), code::TYPE_MISMATCH),
-        (with(doc! {"partialFilterExpression": {"a": {"$foo": 1}}}), code::BAD_VALUE),
-        (with(doc! {"partialFilterExpression": {"a": {"$ne": 1}}}), code::CANNOT_CREATE_INDEX),
-        (with(doc! {"partialFilterExpression": {"a": {"$exists": false}}}), code::CANNOT_CREATE_INDEX),
-        (with(doc! {"partialFilterExpression": {"$and": [{"$nor": [{"a": 1}]}]}}), code::CANNOT_CREATE_INDEX),
-        (with(doc! {"partialFilterExpression": {"$expr": true}}), code::CANNOT_CREATE_INDEX),
+        (doc! {"key": {"_id": -1}}, ErrorCode::BadValue.number()),
+        (doc! {"key": {"_id": 1}, "hidden": true}, ErrorCode::BadValue.number()),
+        (doc! {"key": {"_id": 1}, "unique": true}, ErrorCode::InvalidIndexSpecificationOption.number()),
+        (with(doc! {"foo": 1}), ErrorCode::InvalidIndexSpecificationOption.number()),
+        (with(doc! {"name": 1}), ErrorCode::TypeMismatch.number()),
+        (with(doc! {"name": ""}), ErrorCode::CannotCreateIndex.number()),
+        (with(doc! {"name": "*"}), ErrorCode::BadValue.number()),
+        (with(doc! {"name": "_id_"}), ErrorCode::BadValue.number()),
+        (with(doc! {"name": "x".repeat(70_000)}), ErrorCode::CannotCreateIndex.number()),
+        (with(doc! {"unique": "yes"}), ErrorCode::TypeMismatch.number()),
+        (with(doc! {"hidden": 1}), ErrorCode::TypeMismatch.number()),
+        (with(doc! {"v": 0}), ErrorCode::CannotCreateIndex.number()),
+        (with(doc! {"v": "2"}), ErrorCode::TypeMismatch.number()),
+        (with(doc! {"collation": {"locale": "xx"}}), ErrorCode::BadValue.number()),
+        (with(doc! {"collation": {"locale": "simple", "strength": 6}}), ErrorCode::BadValue.number()),
+        (with(doc! {"collation": {}}), ErrorCode::BadValue.number()),
+        (with(doc! {"expireAfterSeconds": "1"}), ErrorCode::CannotCreateIndex.number()),
+        (with(doc! {"expireAfterSeconds": -1}), ErrorCode::CannotCreateIndex.number()),
+        (with(doc! {"expireAfterSeconds": 1i64 << 31}), ErrorCode::CannotCreateIndex.number()),
+        (with(doc! {"expireAfterSeconds": f64::NAN}), ErrorCode::CannotCreateIndex.number()),
+        (doc! {"key": {"a": 1, "b": 1}, "expireAfterSeconds": 1}, ErrorCode::CannotCreateIndex.number()),
+        (with(doc! {"partialFilterExpression": 1}), ErrorCode::TypeMismatch.number()),
+        (with(doc! {"partialFilterExpression": {"a": {"$foo": 1}}}), ErrorCode::BadValue.number()),
+        (with(doc! {"partialFilterExpression": {"a": {"$ne": 1}}}), ErrorCode::CannotCreateIndex.number()),
+        (with(doc! {"partialFilterExpression": {"a": {"$exists": false}}}), ErrorCode::CannotCreateIndex.number()),
+        (with(doc! {"partialFilterExpression": {"$and": [{"$nor": [{"a": 1}]}]}}), ErrorCode::CannotCreateIndex.number()),
+        (with(doc! {"partialFilterExpression": {"$expr": true}}), ErrorCode::CannotCreateIndex.number()),
         (
             with(doc! {"partialFilterExpression": {"$and": vec![doc! {"a": 1}; 100]}}),
-            code::CANNOT_CREATE_INDEX,
+            ErrorCode::CannotCreateIndex.number(),
         ),
-        (with(doc! {"partialFilterExpression": {"a": 1}, "sparse": true}), code::CANNOT_CREATE_INDEX),
+        (with(doc! {"partialFilterExpression": {"a": 1}, "sparse": true}), ErrorCode::CannotCreateIndex.number()),
     ] {
         let error = IndexSpec::parse(&spec).map(|_| ()).unwrap_err();
         assert_eq!(error.code, expected, "{spec}: {error}");
@@ -124,19 +124,19 @@ fn indexes_beside_each_other() {
         (doc! {"key": {"c": 1}}, Ok(true)),
         (doc! {"key": {"_id": 1}}, Ok(false)),
         (doc! {"key": {"a": 1.0}}, Ok(false)),
-        (doc! {"key": {"a": 1}, "name": "x"}, Err(code::INDEX_OPTIONS_CONFLICT)),
+        (doc! {"key": {"a": 1}, "name": "x"}, Err(ErrorCode::IndexOptionsConflict.number())),
         (doc! {"key": {"a": 1}, "hidden": true}, Ok(false)),
-        (doc! {"key": {"a": 1}, "hidden": true, "name": "x"}, Err(code::INDEX_OPTIONS_CONFLICT)),
+        (doc! {"key": {"a": 1}, "hidden": true, "name": "x"}, Err(ErrorCode::IndexOptionsConflict.number())),
         (doc! {"key": {"p": 1}, "partialFilterExpression": {"b": {"$gt": 5.0}}}, Ok(false)),
         (
             doc! {"key": {"p": 1}, "partialFilterExpression": {"b": {"$gt": 6}}},
-            Err(code::INDEX_KEY_SPECS_CONFLICT),
+            Err(ErrorCode::IndexKeySpecsConflict.number()),
         ),
-        (doc! {"key": {"t": 1}, "expireAfterSeconds": 6}, Err(code::INDEX_OPTIONS_CONFLICT)),
-        (doc! {"key": {"c": 1}, "name": "other"}, Err(code::INDEX_KEY_SPECS_CONFLICT)),
-        (doc! {"key": {"a": 1}, "unique": true}, Err(code::INDEX_KEY_SPECS_CONFLICT)),
+        (doc! {"key": {"t": 1}, "expireAfterSeconds": 6}, Err(ErrorCode::IndexOptionsConflict.number())),
+        (doc! {"key": {"c": 1}, "name": "other"}, Err(ErrorCode::IndexKeySpecsConflict.number())),
+        (doc! {"key": {"a": 1}, "unique": true}, Err(ErrorCode::IndexKeySpecsConflict.number())),
         // The name decides first.
-        (doc! {"key": {"a": 1}, "name": "other"}, Err(code::INDEX_KEY_SPECS_CONFLICT)),
+        (doc! {"key": {"a": 1}, "name": "other"}, Err(ErrorCode::IndexKeySpecsConflict.number())),
         // Not the same as an index on `a`.
         (doc! {"key": {"a": 1}, "unique": true, "name": "x"}, Ok(true)),
         (doc! {"key": {"a": 1}, "sparse": true, "name": "x"}, Ok(true)),
@@ -149,7 +149,7 @@ fn indexes_beside_each_other() {
     let many: Vec<IndexSpec> = (1..MAX_INDEXES).map(|i| parse(doc! {"key": {format!("f{i}"): 1}})).collect();
     let new = parse(doc! {"key": {"new": 1}});
     assert!(new.is_new(many[1..].iter()).unwrap());
-    assert_eq!(new.is_new(many.iter()).unwrap_err().code, code::CANNOT_CREATE_INDEX);
+    assert_eq!(new.is_new(many.iter()).unwrap_err().code, ErrorCode::CannotCreateIndex);
     assert!(!many[5].is_new(many.iter()).unwrap());
 }
 
@@ -189,13 +189,13 @@ fn options_can_be_changed() {
         doc! {"v": 2, "key": {"t": 1}, "name": "t_1", "hidden": true, "expireAfterSeconds": 20}
     );
     for (options, expected) in [
-        (doc! {"hidden": 1}, code::TYPE_MISMATCH),
-        (doc! {"expireAfterSeconds": -1}, code::CANNOT_CREATE_INDEX),
-        (doc! {"unique": true}, code::INVALID_OPTIONS),
+        (doc! {"hidden": 1}, ErrorCode::TypeMismatch.number()),
+        (doc! {"expireAfterSeconds": -1}, ErrorCode::CannotCreateIndex.number()),
+        (doc! {"unique": true}, ErrorCode::InvalidOptions.number()),
     ] {
         assert_eq!(spec.with_options(&options).unwrap_err().code, expected, "{options}");
     }
-    assert_eq!(IndexSpec::id_index().with_options(&doc! {"hidden": true}).unwrap_err().code, code::BAD_VALUE);
+    assert_eq!(IndexSpec::id_index().with_options(&doc! {"hidden": true}).unwrap_err().code, ErrorCode::BadValue);
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use bson::{Bson, Document, bson, doc};
 
 use super::{documents, variables};
-use crate::{EventPipeline, MAX_DOCUMENT_BYTES, MAX_NESTING, decode_event, decode_stored};
+use crate::{EventPipeline, MAX_DOCUMENT_BYTES, MAX_NESTING, decode_stored};
 
 fn run(stages: Bson, event: &Document) -> Result<Option<Document>, i32> {
     fn sent<T: Send>(value: T) -> T {
@@ -59,7 +59,7 @@ fn other_stages_are_refused() {
 fn events_are_deeper_than_documents() {
     let deepest = (1..MAX_NESTING).fold(doc! {"a": "x"}, |inner, _| doc! {"a": inner});
     let bytes = doc! {"_id": 1, "updateDescription": {"updatedFields": deepest}}.to_vec().unwrap();
-    let event = decode_event(&bytes).unwrap();
+    let event = decode_stored(&bytes).unwrap();
     let stages = bson!([
         {"$match": {"updateDescription": {"$nin": [1, {"a": "x"}]}}},
         {"$match": {"$expr": {"$size": {"$setUnion": [["$$ROOT"], [1]]}}}},

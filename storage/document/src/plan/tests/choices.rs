@@ -5,7 +5,8 @@ use std::sync::Arc;
 use bson::{Bson, Document, bson, doc};
 
 use super::store::Store;
-use crate::{Direction, Filter, Hint, Plan, PlanRequest, Sort, Variables, error::code, plan};
+use crate::{Direction, Filter, Hint, Plan, PlanRequest, Sort, Variables, plan};
+use crate::ErrorCode;
 
 /// A stage with its input stages: `FETCH(a_1 a: [5, 5])`. An index scan is its name and bounds, after a `<` if it is
 /// read backward.
@@ -323,19 +324,19 @@ fn hints_and_projections() {
         assert_eq!(planned(&query, Some(hint), None).unwrap(), expected, "{query}");
     }
     for (hint, expected) in [
-        (Bson::from("x"), code::BAD_VALUE),
-        ("d_1".into(), code::BAD_VALUE),
-        (bson!({"a": 1}), code::BAD_VALUE),
-        (bson!({"a": 1, "b": -1}), code::BAD_VALUE),
-        (bson!({"b": 1, "a": 1}), code::BAD_VALUE),
-        (bson!({"e": 1}), code::INDEX_NOT_FOUND),
+        (Bson::from("x"), ErrorCode::BadValue.number()),
+        ("d_1".into(), ErrorCode::BadValue.number()),
+        (bson!({"a": 1}), ErrorCode::BadValue.number()),
+        (bson!({"a": 1, "b": -1}), ErrorCode::BadValue.number()),
+        (bson!({"b": 1, "a": 1}), ErrorCode::BadValue.number()),
+        (bson!({"e": 1}), ErrorCode::IndexNotFound.number()),
     ] {
         assert_eq!(planned(&doc! {}, Some(hint.clone()), None).unwrap_err().code, expected, "{hint}");
     }
     for (hint, expected) in [
-        (Bson::Int32(1), code::FAILED_TO_PARSE),
-        (bson!({"$natural": 2}), code::BAD_VALUE),
-        (bson!({"$natural": 1, "a": 1}), code::BAD_VALUE),
+        (Bson::Int32(1), ErrorCode::FailedToParse.number()),
+        (bson!({"$natural": 2}), ErrorCode::BadValue.number()),
+        (bson!({"$natural": 1, "a": 1}), ErrorCode::BadValue.number()),
     ] {
         assert_eq!(Hint::parse(&hint).unwrap_err().code, expected, "{hint}");
     }

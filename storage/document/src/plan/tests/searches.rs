@@ -128,18 +128,19 @@ fn an_array_elsewhere_widens_no_range_of_a_wildcard_index() {
 #[test]
 fn limits_and_older_rules_refuse_a_search() {
     let store = store(doc! {"v": "text"}, std::iter::empty());
-    let code = |filter: &Document| {
-        let parsed = Filter::parse_query(filter, Arc::default());
+    let code_by = |filter: &Document, rules| {
+        let parsed = Filter::parse_query(filter, Arc::new(crate::Variables::default().with_rules(rules)));
         parsed
             .and_then(|filter| filter.for_indexes([&store.indexes[0].spec].into_iter()))
             .err()
             .map(|error| error.code)
     };
+    let code = |filter: &Document| code_by(filter, Rules::default());
     let terms = |count| doc! {"$text": {"$search": (0..count).map(|n| format!("t{n}")).collect::<Vec<_>>().join(" ")}};
     let points = |count| doc! {"v": {"$geoIntersects": {"$geometry": {"type": "LineString", "coordinates": (0..count).map(|n| bson!([n % 2, 0])).collect::<Bson>()}}}};
     for (allowed, refused) in [(terms(1000), terms(1001)), (points(1000), points(250_001))] {
         assert_eq!(
-            (code(&allowed), code(&refused), Rules::Feature6.enforce(|| code(&allowed))),
+            (code(&allowed), code(&refused), code_by(&allowed, Rules::Feature6)),
             (None, Some(2), Some(2))
         );
     }

@@ -3,7 +3,7 @@
 use bson::{Bson, Document, Regex, bson, doc};
 
 use super::check_all;
-use crate::error::code;
+use crate::ErrorCode;
 
 /// Checks the result of an operator on the array `a`.
 fn check_arrays(cases: impl IntoIterator<Item = (Bson, &'static str, Bson, Result<Bson, i32>)>) {
@@ -15,7 +15,7 @@ fn check_arrays(cases: impl IntoIterator<Item = (Bson, &'static str, Bson, Resul
 
 #[test]
 fn push() {
-    let bad = Err(code::BAD_VALUE);
+    let bad = Err(ErrorCode::BadValue.number());
     check_arrays([
         (bson!([1]), "$push", bson!(2), Ok(bson!([1, 2]))),
         (bson!([1]), "$push", bson!([2, 3]), Ok(bson!([1, [2, 3]]))),
@@ -90,9 +90,9 @@ fn add_to_set() {
             Ok(bson!([{"x": 1, "y": 2}, {"y": 2, "x": 1}])),
         ),
         (bson!([]), "$addToSet", bson!({"$each": []}), Ok(bson!([]))),
-        (bson!(1), "$addToSet", bson!(1), Err(code::BAD_VALUE)),
-        (bson!([]), "$addToSet", bson!({"$each": 1}), Err(code::TYPE_MISMATCH)),
-        (bson!([]), "$addToSet", bson!({"$each": [], "$slice": 1}), Err(code::BAD_VALUE)),
+        (bson!(1), "$addToSet", bson!(1), Err(ErrorCode::BadValue.number())),
+        (bson!([]), "$addToSet", bson!({"$each": 1}), Err(ErrorCode::TypeMismatch.number())),
+        (bson!([]), "$addToSet", bson!({"$each": [], "$slice": 1}), Err(ErrorCode::BadValue.number())),
     ]);
     check_all([(doc! {}, doc! {"$addToSet": {"a": {"$each": [2, 1, 2]}}}, Ok(doc! {"a": [2, 1]}))]);
 }
@@ -104,10 +104,10 @@ fn pop() {
         (bson!([1, 2, 3]), "$pop", bson!(-1.0), Ok(bson!([2, 3]))),
         (bson!([]), "$pop", bson!(1), Ok(bson!([]))),
         (bson!([]), "$pop", bson!(-1), Ok(bson!([]))),
-        (bson!("x"), "$pop", bson!(1), Err(code::TYPE_MISMATCH)),
-        (bson!([1]), "$pop", bson!(0), Err(code::FAILED_TO_PARSE)),
-        (bson!([1]), "$pop", bson!(1.5), Err(code::FAILED_TO_PARSE)),
-        (bson!([1]), "$pop", bson!("x"), Err(code::FAILED_TO_PARSE)),
+        (bson!("x"), "$pop", bson!(1), Err(ErrorCode::TypeMismatch.number())),
+        (bson!([1]), "$pop", bson!(0), Err(ErrorCode::FailedToParse.number())),
+        (bson!([1]), "$pop", bson!(1.5), Err(ErrorCode::FailedToParse.number())),
+        (bson!([1]), "$pop", bson!("x"), Err(ErrorCode::FailedToParse.number())),
     ]);
     check_all([(doc! {"b": {}}, doc! {"$pop": {"a": 1, "b.c": 1}}, Ok(doc! {"b": {}}))]);
 }
@@ -161,10 +161,10 @@ fn pull() {
         ),
         (bson!([{"$ref": "c", "$id": 1}, 1]), "$pull", bson!({"$id": 1}), Ok(bson!([1]))),
         (bson!([{"x": 1}, 1]), "$pull", bson!({"$alwaysTrue": 1}), Ok(bson!([1]))),
-        (bson!([{"x": 1}]), "$pull", bson!({"$expr": true}), Err(code::QUERY_FEATURE_NOT_ALLOWED)),
-        (bson!([{"x": 1}]), "$pull", bson!({"$jsonSchema": {}}), Err(code::QUERY_FEATURE_NOT_ALLOWED)),
-        (bson!([1]), "$pull", bson!({"$foo": 1}), Err(code::BAD_VALUE)),
-        (bson!(1), "$pull", bson!(1), Err(code::BAD_VALUE)),
+        (bson!([{"x": 1}]), "$pull", bson!({"$expr": true}), Err(ErrorCode::QueryFeatureNotAllowed.number())),
+        (bson!([{"x": 1}]), "$pull", bson!({"$jsonSchema": {}}), Err(ErrorCode::QueryFeatureNotAllowed.number())),
+        (bson!([1]), "$pull", bson!({"$foo": 1}), Err(ErrorCode::BadValue.number())),
+        (bson!(1), "$pull", bson!(1), Err(ErrorCode::BadValue.number())),
         (
             bson!([1, 2.0, 3, {"a": 1, "b": 1}]),
             "$pullAll",
@@ -172,8 +172,8 @@ fn pull() {
             Ok(bson!([3, {"a": 1, "b": 1}])),
         ),
         (bson!([1]), "$pullAll", bson!([]), Ok(bson!([1]))),
-        (bson!(1), "$pullAll", bson!([1]), Err(code::BAD_VALUE)),
-        (bson!([1]), "$pullAll", bson!(1), Err(code::BAD_VALUE)),
+        (bson!(1), "$pullAll", bson!([1]), Err(ErrorCode::BadValue.number())),
+        (bson!([1]), "$pullAll", bson!(1), Err(ErrorCode::BadValue.number())),
     ]);
     let missing: Document = doc! {"$pull": {"a": 1}, "$pullAll": {"b.c": [1]}};
     check_all([(doc! {"x": 1}, missing, Ok(doc! {"x": 1}))]);

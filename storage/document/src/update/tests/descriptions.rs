@@ -12,7 +12,7 @@ use super::{
 use crate::{
     DocumentError, Filter,
     compare::{identical, identical_documents},
-    decode_event, steps_taken,
+    decode_stored, steps_taken,
     testing::{random_document, random_value},
 };
 
@@ -55,7 +55,7 @@ fn descriptions_are_those_of_mongodb() {
         let case: Document = serde_json::from_str(line).unwrap();
         let event = match describe(&case) {
             Ok((Updated::Changed(_), Some(bytes))) => {
-                let description = decode_event(&bytes).unwrap();
+                let description = decode_stored(&bytes).unwrap();
                 assert_eq!(description.to_vec().unwrap(), bytes, "{line}");
                 description.into()
             }
@@ -167,7 +167,7 @@ fn a_description_leads_from_the_old_document_to_the_new_one() {
             continue;
         };
         described[usize::from(is_pipeline)] += 1;
-        let (mirrored, new) = (mirror(&old, &decode_event(&description).unwrap()), Bson::Document(new));
+        let (mirrored, new) = (mirror(&old, &decode_stored(&description).unwrap()), Bson::Document(new));
         let (mirrored, new) = if is_pipeline { (sorted(&mirrored), sorted(&new)) } else { (mirrored, new) };
         assert!(identical(&mirrored, &new), "{case} gave {mirrored}");
     }
@@ -190,6 +190,6 @@ fn a_description_larger_than_a_document_becomes_a_replacement() {
 fn an_id_that_a_pipeline_omits_is_not_removed() {
     let case =
         doc! {"document": {"_id": 1, "a": 1, "b": "x".repeat(50)}, "update": [{"$unset": ["_id", "a"]}]};
-    let description = decode_event(&describe(&case).unwrap().1.unwrap()).unwrap();
+    let description = decode_stored(&describe(&case).unwrap().1.unwrap()).unwrap();
     assert_eq!(description, doc! {"updatedFields": {}, "removedFields": ["a"], "truncatedArrays": []});
 }

@@ -3,7 +3,7 @@
 use bson::{Bson, DateTime, Document, Timestamp, doc};
 
 use super::{NOW, check_all};
-use crate::error::code;
+use crate::ErrorCode;
 
 fn decimal(text: &str) -> Bson {
     Bson::Decimal128(text.parse().unwrap())
@@ -45,7 +45,7 @@ fn set() {
             doc! {"$inc": {"a.$b": 1, "a.$c.d": 1}},
             Ok(doc! {"a": {"$b": 2, "$c": {"d": 1}}}),
         ),
-        (doc! {"a": 1}, doc! {"$set": {"$b": 1}}, Err(code::DOLLAR_PREFIXED_FIELD_NAME)),
+        (doc! {"a": 1}, doc! {"$set": {"$b": 1}}, Err(ErrorCode::DollarPrefixedFieldName.number())),
         (doc! {"a": 1}, doc! {"$unset": {"$b": 1}}, Ok(doc! {"a": 1})),
     ]);
 }
@@ -64,9 +64,9 @@ fn set_in_arrays() {
             doc! {"$set": {"a.2": 2, "a.5": 5, "a.1": 1}},
             Ok(doc! {"a": [0, 1, 2, null, null, 5]}),
         ),
-        (doc! {"a": [1]}, doc! {"$set": {"a.b": 5}}, Err(code::PATH_NOT_VIABLE)),
-        (doc! {"a": [1]}, doc! {"$set": {"a.01": 5}}, Err(code::PATH_NOT_VIABLE)),
-        (doc! {"a": [1]}, doc! {"$set": {"a.0.b": 5}}, Err(code::PATH_NOT_VIABLE)),
+        (doc! {"a": [1]}, doc! {"$set": {"a.b": 5}}, Err(ErrorCode::PathNotViable.number())),
+        (doc! {"a": [1]}, doc! {"$set": {"a.01": 5}}, Err(ErrorCode::PathNotViable.number())),
+        (doc! {"a": [1]}, doc! {"$set": {"a.0.b": 5}}, Err(ErrorCode::PathNotViable.number())),
     ]);
 }
 
@@ -102,18 +102,18 @@ fn increment_and_multiply() {
         (Bson::Int32(i32::MAX), "$inc", Bson::Int32(1), Ok(Bson::Int64(1 << 31))),
         (Bson::Int32(0), "$inc", Bson::Int64(0), Ok(Bson::Int64(0))),
         (Bson::Int32(1), "$inc", Bson::Int32(0), Ok(Bson::Int32(1))),
-        (Bson::Int64(i64::MAX), "$inc", Bson::Int32(1), Err(code::BAD_VALUE)),
+        (Bson::Int64(i64::MAX), "$inc", Bson::Int32(1), Err(ErrorCode::BadValue.number())),
         (Bson::Int32(3), "$mul", Bson::Int32(2), Ok(Bson::Int32(6))),
         (Bson::Int32(3), "$mul", Bson::Int64(2), Ok(Bson::Int64(6))),
         (Bson::Int32(3), "$mul", Bson::Double(0.5), Ok(Bson::Double(1.5))),
         (Bson::Double(1.5), "$mul", decimal("2"), Ok(decimal("3.00000000000000"))),
         (Bson::Int32(i32::MAX), "$mul", Bson::Int32(2), Ok(Bson::Int64(4_294_967_294))),
-        (Bson::Int64(i64::MAX), "$mul", Bson::Int32(2), Err(code::BAD_VALUE)),
-        (Bson::from("x"), "$inc", Bson::Int32(1), Err(code::TYPE_MISMATCH)),
-        (Bson::Null, "$inc", Bson::Int32(1), Err(code::TYPE_MISMATCH)),
-        (Bson::from(vec![1]), "$mul", Bson::Int32(1), Err(code::TYPE_MISMATCH)),
-        (Bson::Int32(1), "$inc", "x".into(), Err(code::TYPE_MISMATCH)),
-        (Bson::Int32(1), "$mul", Bson::Null, Err(code::TYPE_MISMATCH)),
+        (Bson::Int64(i64::MAX), "$mul", Bson::Int32(2), Err(ErrorCode::BadValue.number())),
+        (Bson::from("x"), "$inc", Bson::Int32(1), Err(ErrorCode::TypeMismatch.number())),
+        (Bson::Null, "$inc", Bson::Int32(1), Err(ErrorCode::TypeMismatch.number())),
+        (Bson::from(vec![1]), "$mul", Bson::Int32(1), Err(ErrorCode::TypeMismatch.number())),
+        (Bson::Int32(1), "$inc", "x".into(), Err(ErrorCode::TypeMismatch.number())),
+        (Bson::Int32(1), "$mul", Bson::Null, Err(ErrorCode::TypeMismatch.number())),
     ] {
         check_all([(
             doc! {"a": value},
@@ -166,10 +166,10 @@ fn bits() {
         (Bson::Int64(-1), doc! {"and": 6}, Ok(Bson::Int64(6))),
         (Bson::Int32(-1), doc! {"xor": 1}, Ok(Bson::Int32(-2))),
         (Bson::Int32(1), doc! {"or": 6, "and": 5}, Ok(Bson::Int32(5))),
-        (Bson::Double(1.0), doc! {"or": 6}, Err(code::BAD_VALUE)),
-        (Bson::Int32(1), doc! {"or": 6.0}, Err(code::BAD_VALUE)),
-        (Bson::Int32(1), doc! {"not": 6}, Err(code::BAD_VALUE)),
-        (Bson::Int32(1), doc! {}, Err(code::BAD_VALUE)),
+        (Bson::Double(1.0), doc! {"or": 6}, Err(ErrorCode::BadValue.number())),
+        (Bson::Int32(1), doc! {"or": 6.0}, Err(ErrorCode::BadValue.number())),
+        (Bson::Int32(1), doc! {"not": 6}, Err(ErrorCode::BadValue.number())),
+        (Bson::Int32(1), doc! {}, Err(ErrorCode::BadValue.number())),
     ] {
         check_all([(
             doc! {"a": value},
@@ -179,7 +179,7 @@ fn bits() {
     }
     check_all([
         (doc! {}, doc! {"$bit": {"a": {"or": 5}, "b": {"and": 5i64}}}, Ok(doc! {"a": 5, "b": 0i64})),
-        (doc! {}, doc! {"$bit": {"a": 5}}, Err(code::BAD_VALUE)),
+        (doc! {}, doc! {"$bit": {"a": 5}}, Err(ErrorCode::BadValue.number())),
     ]);
 }
 
@@ -193,10 +193,10 @@ fn current_date() {
             doc! {"$currentDate": {"a": true, "b": {"$type": "date"}, "c.d": {"$type": "timestamp"}}},
             Ok(doc! {"a": now, "b": now, "c": {"d": timestamp}}),
         ),
-        (doc! {}, doc! {"$currentDate": {"a": 1}}, Err(code::BAD_VALUE)),
-        (doc! {}, doc! {"$currentDate": {"a": {"$type": "time"}}}, Err(code::BAD_VALUE)),
-        (doc! {}, doc! {"$currentDate": {"a": {"$type": "date", "x": 1}}}, Err(code::BAD_VALUE)),
-        (doc! {}, doc! {"$currentDate": {"a": {}}}, Err(code::BAD_VALUE)),
+        (doc! {}, doc! {"$currentDate": {"a": 1}}, Err(ErrorCode::BadValue.number())),
+        (doc! {}, doc! {"$currentDate": {"a": {"$type": "time"}}}, Err(ErrorCode::BadValue.number())),
+        (doc! {}, doc! {"$currentDate": {"a": {"$type": "date", "x": 1}}}, Err(ErrorCode::BadValue.number())),
+        (doc! {}, doc! {"$currentDate": {"a": {}}}, Err(ErrorCode::BadValue.number())),
     ]);
 }
 
@@ -219,24 +219,24 @@ fn rename() {
         (document(), rename("none", "a"), Ok(document())),
         (document(), rename("b.none.x", "a.b"), Ok(document())),
         (document(), rename("e.9", "a"), Ok(document())),
-        (document(), rename("a", "e.0"), Err(code::BAD_VALUE)),
-        (document(), rename("e.0", "x"), Err(code::BAD_VALUE)),
-        (document(), rename("e.1.f", "x"), Err(code::BAD_VALUE)),
-        (document(), rename("e.f", "x"), Err(code::PATH_NOT_VIABLE)),
-        (document(), rename("a.b", "x"), Err(code::PATH_NOT_VIABLE)),
-        (document(), rename("b.c", "a.x"), Err(code::PATH_NOT_VIABLE)),
-        (document(), rename("_id", "x"), Err(code::IMMUTABLE_FIELD)),
-        (document(), rename("a", "_id.x"), Err(code::PATH_NOT_VIABLE)),
-        (document(), rename("a", "a"), Err(code::BAD_VALUE)),
-        (document(), rename("b", "b.c"), Err(code::BAD_VALUE)),
-        (document(), rename("b.c", "b"), Err(code::BAD_VALUE)),
-        (document(), rename("a.$", "b"), Err(code::BAD_VALUE)),
-        (document(), rename("a", "b.$[]"), Err(code::BAD_VALUE)),
-        (document(), rename("a", ""), Err(code::EMPTY_FIELD_NAME)),
-        (document(), doc! {"$rename": {"a": 1}}, Err(code::BAD_VALUE)),
-        (document(), doc! {"$rename": {"a": "x"}, "$set": {"a": 2}}, Err(code::CONFLICTING_UPDATE_OPERATORS)),
-        (document(), doc! {"$rename": {"a": "x", "b": "x"}}, Err(code::CONFLICTING_UPDATE_OPERATORS)),
-        (document(), doc! {"$rename": {"a": "x", "b": "a"}}, Err(code::CONFLICTING_UPDATE_OPERATORS)),
+        (document(), rename("a", "e.0"), Err(ErrorCode::BadValue.number())),
+        (document(), rename("e.0", "x"), Err(ErrorCode::BadValue.number())),
+        (document(), rename("e.1.f", "x"), Err(ErrorCode::BadValue.number())),
+        (document(), rename("e.f", "x"), Err(ErrorCode::PathNotViable.number())),
+        (document(), rename("a.b", "x"), Err(ErrorCode::PathNotViable.number())),
+        (document(), rename("b.c", "a.x"), Err(ErrorCode::PathNotViable.number())),
+        (document(), rename("_id", "x"), Err(ErrorCode::ImmutableField.number())),
+        (document(), rename("a", "_id.x"), Err(ErrorCode::PathNotViable.number())),
+        (document(), rename("a", "a"), Err(ErrorCode::BadValue.number())),
+        (document(), rename("b", "b.c"), Err(ErrorCode::BadValue.number())),
+        (document(), rename("b.c", "b"), Err(ErrorCode::BadValue.number())),
+        (document(), rename("a.$", "b"), Err(ErrorCode::BadValue.number())),
+        (document(), rename("a", "b.$[]"), Err(ErrorCode::BadValue.number())),
+        (document(), rename("a", ""), Err(ErrorCode::EmptyFieldName.number())),
+        (document(), doc! {"$rename": {"a": 1}}, Err(ErrorCode::BadValue.number())),
+        (document(), doc! {"$rename": {"a": "x"}, "$set": {"a": 2}}, Err(ErrorCode::ConflictingUpdateOperators.number())),
+        (document(), doc! {"$rename": {"a": "x", "b": "x"}}, Err(ErrorCode::ConflictingUpdateOperators.number())),
+        (document(), doc! {"$rename": {"a": "x", "b": "a"}}, Err(ErrorCode::ConflictingUpdateOperators.number())),
     ]);
 }
 
@@ -250,7 +250,7 @@ fn paths_through_values_without_fields() {
         doc! {"$pull": {"a.b": 1}},
     ] {
         for value in [Bson::Int32(5), Bson::Null, "x".into()] {
-            check_all([(doc! {"a": value}, update.clone(), Err(code::PATH_NOT_VIABLE))]);
+            check_all([(doc! {"a": value}, update.clone(), Err(ErrorCode::PathNotViable.number()))]);
         }
     }
     let document = doc! {"a": {"b": "secret"}};
@@ -266,6 +266,6 @@ fn replacement() {
         (doc! {"_id": 1, "a": 1}, doc! {"b": 2, "_id": 1}, Ok(doc! {"_id": 1, "b": 2})),
         (doc! {"_id": 1, "a": 1, "b": 2}, doc! {"b": 2, "a": 1}, Ok(doc! {"_id": 1, "b": 2, "a": 1})),
         (doc! {"_id": 1, "a": 1}, doc! {"a": 1}, Ok(doc! {"_id": 1, "a": 1})),
-        (doc! {"_id": 1}, doc! {"a": 1, "$b": 1}, Err(code::DOLLAR_PREFIXED_FIELD_NAME)),
+        (doc! {"_id": 1}, doc! {"a": 1, "$b": 1}, Err(ErrorCode::DollarPrefixedFieldName.number())),
     ]);
 }

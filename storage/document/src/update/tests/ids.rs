@@ -5,9 +5,10 @@ use std::sync::Arc;
 use bson::{Bson, Document, bson, doc, oid::ObjectId};
 
 use super::{Outcome, Update, apply, check};
-use crate::{Filter, Rules, Variables, error::code};
+use crate::{Filter, Rules, Variables,};
+use crate::ErrorCode;
 
-const CHANGED: Outcome = Err(code::IMMUTABLE_FIELD);
+const CHANGED: Outcome = Err(ErrorCode::ImmutableField.number());
 
 #[test]
 fn operators() {
@@ -22,7 +23,7 @@ fn operators() {
         (plain(), doc! {"$set": {"_id": 1i64}}, CHANGED),
         (plain(), doc! {"$set": {"_id": 1.0}}, CHANGED),
         (plain(), doc! {"$set": {"_id": "1"}}, CHANGED),
-        (plain(), doc! {"$set": {"_id.x": 1}}, Err(code::PATH_NOT_VIABLE)),
+        (plain(), doc! {"$set": {"_id.x": 1}}, Err(ErrorCode::PathNotViable.number())),
         (plain(), doc! {"$unset": {"_id": ""}}, CHANGED),
         (plain(), doc! {"$unset": {"_id.x": ""}}, Ok(plain())),
         (plain(), doc! {"$setOnInsert": {"_id": 2}}, Ok(plain())),
@@ -38,13 +39,13 @@ fn operators() {
         (plain(), doc! {"$bit": {"_id": {"or": 0}}}, Ok(plain())),
         (plain(), doc! {"$bit": {"_id": {"or": 2}}}, CHANGED),
         (plain(), doc! {"$currentDate": {"_id": true}}, CHANGED),
-        (plain(), doc! {"$push": {"_id": 1}}, Err(code::BAD_VALUE)),
+        (plain(), doc! {"$push": {"_id": 1}}, Err(ErrorCode::BadValue.number())),
         (plain(), doc! {"$rename": {"_id": "c"}}, CHANGED),
         (plain(), doc! {"$rename": {"b": "_id"}}, CHANGED),
         // An error even if the value would not change: the field can't be removed.
         (plain(), doc! {"$rename": {"a": "_id"}}, CHANGED),
         (plain(), doc! {"$rename": {"none": "_id"}}, Ok(plain())),
-        (plain(), doc! {"$rename": {"a": "_id.x"}}, Err(code::PATH_NOT_VIABLE)),
+        (plain(), doc! {"$rename": {"a": "_id.x"}}, Err(ErrorCode::PathNotViable.number())),
         (parts(), doc! {"$rename": {"a": "_id.x"}}, CHANGED),
         (parts(), doc! {"$rename": {"a": "_id.z"}}, CHANGED),
         (parts(), doc! {"$rename": {"_id.x": "c"}}, CHANGED),

@@ -3,7 +3,8 @@
 use bson::{Bson, Document, doc, oid::ObjectId};
 
 use super::{Update, Updated, apply, check_all};
-use crate::{Filter, MAX_ARRAY_PADDING, MAX_DOCUMENT_BYTES, MAX_FILTER_PATTERNS, MAX_NESTING, error::code};
+use crate::{Filter, MAX_ARRAY_PADDING, MAX_DOCUMENT_BYTES, MAX_FILTER_PATTERNS, MAX_NESTING,};
+use crate::ErrorCode;
 
 #[test]
 fn padding() {
@@ -12,12 +13,12 @@ fn padding() {
     let half = (MAX_ARRAY_PADDING / 2 + 1).to_string();
     check_all([
         (document.clone(), doc! {"$set": {format!("a.{past}"): 1}}, Err(34)),
-        (document.clone(), doc! {"$set": {"a.99999999999999999999": 1}}, Err(code::PATH_NOT_VIABLE)),
+        (document.clone(), doc! {"$set": {"a.99999999999999999999": 1}}, Err(ErrorCode::PathNotViable.number())),
         // The limit applies to the whole update.
         (
             document.clone(),
             doc! {"$set": {format!("a.{half}"): 1, format!("b.{half}"): 1}},
-            Err(code::CANNOT_BACKFILL_ARRAY),
+            Err(ErrorCode::CannotBackfillArray.number()),
         ),
     ]);
     let Ok(Updated::Changed(updated)) = apply(&document, &doc! {"$set": {"a.1000": 1}}, &doc! {}, &[]) else {
@@ -42,8 +43,8 @@ fn results() {
     let deep = doc! {"_id": 1, "a": nest(MAX_NESTING - 1)};
     let path = "a.".repeat(MAX_NESTING - 1);
     check_all([
-        (doc! {"a": large.clone()}, doc! {"$set": {"b": large.clone()}}, Err(code::UPDATED_TOO_LARGE)),
-        (deep.clone(), doc! {"$set": {format!("{path}b"): {}}}, Err(code::OVERFLOW)),
+        (doc! {"a": large.clone()}, doc! {"$set": {"b": large.clone()}}, Err(ErrorCode::UpdatedTooLarge.number())),
+        (deep.clone(), doc! {"$set": {format!("{path}b"): {}}}, Err(ErrorCode::Overflow.number())),
     ]);
     let upsert = Update::parse(&doc! {"$set": {"b": large.clone()}}).unwrap();
     let filter = Filter::parse(&doc! {"a": large}).unwrap();
@@ -62,14 +63,14 @@ fn work_within_arrays() {
     let fields: Document = (0..1000).map(|i| (format!("a.$[].0.f{i}"), Bson::Null)).collect();
     let lacking: Vec<i32> = (0..10_000).collect();
     check_all([
-        (long.clone(), doc! {"$push": {"a.$[]": text.clone()}}, Err(code::UPDATED_TOO_LARGE)),
+        (long.clone(), doc! {"$push": {"a.$[]": text.clone()}}, Err(ErrorCode::UpdatedTooLarge.number())),
         (
             long.clone(),
             doc! {"$push": {"a.$[]": {"$each": [text], "$slice": 0}}},
-            Err(code::UPDATED_TOO_LARGE),
+            Err(ErrorCode::UpdatedTooLarge.number()),
         ),
-        (long.clone(), doc! {"$addToSet": {"a.$[]": {"$each": lacking}}}, Err(code::UPDATED_TOO_LARGE)),
-        (long, doc! {"$unset": fields}, Err(code::BAD_VALUE)),
+        (long.clone(), doc! {"$addToSet": {"a.$[]": {"$each": lacking}}}, Err(ErrorCode::UpdatedTooLarge.number())),
+        (long, doc! {"$unset": fields}, Err(ErrorCode::BadValue.number())),
     ]);
 }
 
@@ -81,7 +82,7 @@ fn regular_expressions() {
     };
     check_all([
         (doc! {"a": 1}, doc! {"$pull": pulls(MAX_FILTER_PATTERNS)}, Ok(doc! {"a": 1})),
-        (doc! {"a": 1}, doc! {"$pull": pulls(MAX_FILTER_PATTERNS + 1)}, Err(code::BAD_VALUE)),
+        (doc! {"a": 1}, doc! {"$pull": pulls(MAX_FILTER_PATTERNS + 1)}, Err(ErrorCode::BadValue.number())),
     ]);
 }
 

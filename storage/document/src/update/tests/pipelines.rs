@@ -5,7 +5,8 @@ use std::sync::Arc;
 use bson::{Document, doc};
 
 use super::{Update, check, variables};
-use crate::{Filter, MAX_PIPELINE_STAGES, Rules, error::code};
+use crate::{Filter, MAX_PIPELINE_STAGES, Rules,};
+use crate::ErrorCode;
 
 #[test]
 fn stages() {
@@ -28,20 +29,20 @@ fn stages() {
             Ok(doc! {"_id": 1, "a": 2, "b": {}, "d": {"e": {}}}),
         ),
         (vec![doc! {"$addFields": {}}], Ok(document.clone())),
-        (vec![doc! {"$set": {"a": {"$divide": ["$a", 0]}}}], Err(code::BAD_VALUE)),
+        (vec![doc! {"$set": {"a": {"$divide": ["$a", 0]}}}], Err(ErrorCode::BadValue.number())),
         // The _id stays, whatever the stages remove.
         (vec![doc! {"$project": {"_id": 0, "a": 1}}], Ok(doc! {"_id": 1, "a": 2})),
         (vec![doc! {"$replaceWith": "$b"}], Ok(doc! {"_id": 1, "c": 3})),
         (vec![doc! {"$replaceRoot": {"newRoot": {"x": "$a", "_id": 1}}}], Ok(doc! {"_id": 1, "x": 2})),
-        (vec![doc! {"$set": {"_id": 2}}], Err(code::IMMUTABLE_FIELD)),
+        (vec![doc! {"$set": {"_id": 2}}], Err(ErrorCode::ImmutableField.number())),
         (vec![doc! {"$replaceWith": "$a"}], Err(40228)),
-        (vec![doc! {"$match": {"a": 1}}], Err(code::INVALID_OPTIONS)),
+        (vec![doc! {"$match": {"a": 1}}], Err(ErrorCode::InvalidOptions.number())),
         (vec![doc! {"$foo": 1}], Err(40324)),
         (vec![doc! {}], Err(40323)),
         (vec![doc! {"$set": {"a": 1}, "$unset": "b"}], Err(40323)),
         (vec![doc! {"$set": 1}], Err(40272)),
         (vec![doc! {"$project": 1}], Err(15969)),
-        (many, Err(code::FAILED_TO_PARSE)),
+        (many, Err(ErrorCode::FailedToParse.number())),
     ] {
         let result = Update::parse_with(&stages, &[], &variables())
             .and_then(|update| update.apply(&document, &Filter::parse(&doc! {})?));
@@ -49,7 +50,7 @@ fn stages() {
     }
     let filters = [doc! {"x": 1}];
     let error = Update::parse_with(&vec![doc! {"$set": {"a": 1}}], &filters, &variables()).unwrap_err();
-    assert_eq!(error.code, code::FAILED_TO_PARSE);
+    assert_eq!(error.code, ErrorCode::FailedToParse);
 }
 
 /// A log entry written by an older leader is rejected as on members of its version.

@@ -3,9 +3,9 @@
 use bson::{Bson, Document, bson, doc};
 
 use super::{Outcome, apply, check};
-use crate::error::code;
+use crate::ErrorCode;
 
-const BAD: Outcome = Err(code::BAD_VALUE);
+const BAD: Outcome = Err(ErrorCode::BadValue.number());
 
 #[test]
 fn the_matched_element() {
@@ -48,7 +48,7 @@ fn the_matched_element() {
             doc! {"a": [1, 5]},
             doc! {"a": 5},
             doc! {"$set": {"a.$": 0, "a.1": 2}},
-            Err(code::CONFLICTING_UPDATE_OPERATORS),
+            Err(ErrorCode::ConflictingUpdateOperators.number()),
         ),
         (
             doc! {"a": [{"x": 1}]},
@@ -116,42 +116,42 @@ fn chosen_elements() {
             doc! {"a": [{"n": 1}, {"n": 2}]},
             doc! {"$set": {"a.$[x].p": 1, "a.$[y].p": 2}},
             vec![doc! {"x.n": 1}, doc! {"y.n": 1}],
-            Err(code::CONFLICTING_UPDATE_OPERATORS),
+            Err(ErrorCode::ConflictingUpdateOperators.number()),
         ),
         (
             doc! {"a": [{"n": 1}]},
             doc! {"$set": {"a.$[x]": 1, "a.$[].p": 2}},
             vec![doc! {"x.n": 1}],
-            Err(code::CONFLICTING_UPDATE_OPERATORS),
+            Err(ErrorCode::ConflictingUpdateOperators.number()),
         ),
         (
             doc! {"a": [1]},
             doc! {"$set": {"a.$[]": 1, "a.0": 2}},
             vec![],
-            Err(code::CONFLICTING_UPDATE_OPERATORS),
+            Err(ErrorCode::ConflictingUpdateOperators.number()),
         ),
         (doc! {"b": 1}, doc! {"$set": {"a.$[]": 1}}, vec![], BAD),
         (doc! {"a": 1}, doc! {"$set": {"a.$[]": 1}}, vec![], BAD),
         (doc! {"a": {}}, doc! {"$unset": {"a.$[].b": 1}}, vec![], BAD),
-        (doc! {"a": [1]}, doc! {"$set": {"a.$[].b": 1}}, vec![], Err(code::PATH_NOT_VIABLE)),
+        (doc! {"a": [1]}, doc! {"$set": {"a.$[].b": 1}}, vec![], Err(ErrorCode::PathNotViable.number())),
         (doc! {"a": [1]}, doc! {"$set": {"$[]": 1}}, vec![], BAD),
         (doc! {"a": [1]}, doc! {"$set": {"a.$[x]": 1}}, vec![], BAD),
         (doc! {"a": 1}, doc! {"$set": {"a.b.$[]": 1}}, vec![], BAD),
         (doc! {"a": 1}, doc! {"$unset": {"a.b.$[].c": 1}}, vec![], BAD),
-        (doc! {"a": [1]}, doc! {"$set": {"a.$[x": 1}}, vec![], Err(code::PATH_NOT_VIABLE)),
-        (doc! {"a": [1]}, doc! {"$set": {"a": 1}}, vec![doc! {"x": 1}], Err(code::FAILED_TO_PARSE)),
-        (doc! {"a": [1]}, doc! {"a": 1}, vec![doc! {"x": 1}], Err(code::FAILED_TO_PARSE)),
+        (doc! {"a": [1]}, doc! {"$set": {"a.$[x": 1}}, vec![], Err(ErrorCode::PathNotViable.number())),
+        (doc! {"a": [1]}, doc! {"$set": {"a": 1}}, vec![doc! {"x": 1}], Err(ErrorCode::FailedToParse.number())),
+        (doc! {"a": [1]}, doc! {"a": 1}, vec![doc! {"x": 1}], Err(ErrorCode::FailedToParse.number())),
         (
             doc! {"a": [1]},
             doc! {"$set": {"a.$[x]": 1}},
             vec![doc! {"x": 1}, doc! {"x": 2}],
-            Err(code::FAILED_TO_PARSE),
+            Err(ErrorCode::FailedToParse.number()),
         ),
         (
             doc! {"a": [1]},
             doc! {"$set": {"a.$[x]": 1}},
             vec![doc! {"x": 1, "y": 2}],
-            Err(code::FAILED_TO_PARSE),
+            Err(ErrorCode::FailedToParse.number()),
         ),
         (doc! {"a": [1]}, doc! {"$set": {"a.$[X]": 1}}, vec![doc! {"X": 1}], BAD),
     ] {

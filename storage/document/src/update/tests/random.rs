@@ -7,9 +7,9 @@ use rand::{RngExt, seq::IndexedRandom};
 use super::{Updated, apply};
 use crate::{
     compare::identical_documents,
-    error::code,
     testing::{random_document, random_value},
 };
+use crate::ErrorCode;
 
 /// Operators with an argument that each accepts; None for any value.
 pub(super) fn random_operation(random: &mut impl RngExt) -> (&'static str, Bson) {
@@ -78,7 +78,7 @@ fn updates_are_whole_and_repeatable() {
             Ok(Updated::Unchanged) => outcomes[1] += 1,
             Err(error) => {
                 outcomes[2] += 1;
-                assert_ne!(error.code, code::UPDATED_TOO_LARGE, "{update}");
+                assert_ne!(error.code, ErrorCode::UpdatedTooLarge, "{update}");
             }
         }
         let again = apply(&document, &update, &filter, &array_filters);

@@ -3,29 +3,30 @@
 use bson::{Document, doc};
 
 use super::{Update, variables};
-use crate::{MAX_NESTING, error::code};
+use crate::{MAX_NESTING,};
+use crate::ErrorCode;
 
 #[test]
 fn what_cannot_be_parsed() {
     for (update, expected) in [
-        (doc! {"$foo": {"a": 1}}, code::FAILED_TO_PARSE),
-        (doc! {"$set": {"a": 1}, "b": 1}, code::FAILED_TO_PARSE),
-        (doc! {"$set": 1}, code::FAILED_TO_PARSE),
-        (doc! {"$set": [1]}, code::FAILED_TO_PARSE),
-        (doc! {"$set": {"": 1}}, code::EMPTY_FIELD_NAME),
-        (doc! {"$set": {"a..b": 1}}, code::EMPTY_FIELD_NAME),
-        (doc! {"$set": {"a.": 1}}, code::EMPTY_FIELD_NAME),
-        (doc! {"$set": {".a": 1}}, code::EMPTY_FIELD_NAME),
-        (doc! {"$set": {"a": 1}, "$inc": {"a": 1}}, code::CONFLICTING_UPDATE_OPERATORS),
-        (doc! {"$set": {"a": 1}, "$setOnInsert": {"a": 1}}, code::CONFLICTING_UPDATE_OPERATORS),
-        (doc! {"$set": {"a.$": 1}, "$inc": {"a.$": 1}}, code::CONFLICTING_UPDATE_OPERATORS),
-        (doc! {"$set": {"a.$[]": 1}, "$inc": {"a.$[].b": 1}}, code::CONFLICTING_UPDATE_OPERATORS),
-        (doc! {"$set": {"a": 1, "a.b": 1}}, code::CONFLICTING_UPDATE_OPERATORS),
+        (doc! {"$foo": {"a": 1}}, ErrorCode::FailedToParse.number()),
+        (doc! {"$set": {"a": 1}, "b": 1}, ErrorCode::FailedToParse.number()),
+        (doc! {"$set": 1}, ErrorCode::FailedToParse.number()),
+        (doc! {"$set": [1]}, ErrorCode::FailedToParse.number()),
+        (doc! {"$set": {"": 1}}, ErrorCode::EmptyFieldName.number()),
+        (doc! {"$set": {"a..b": 1}}, ErrorCode::EmptyFieldName.number()),
+        (doc! {"$set": {"a.": 1}}, ErrorCode::EmptyFieldName.number()),
+        (doc! {"$set": {".a": 1}}, ErrorCode::EmptyFieldName.number()),
+        (doc! {"$set": {"a": 1}, "$inc": {"a": 1}}, ErrorCode::ConflictingUpdateOperators.number()),
+        (doc! {"$set": {"a": 1}, "$setOnInsert": {"a": 1}}, ErrorCode::ConflictingUpdateOperators.number()),
+        (doc! {"$set": {"a.$": 1}, "$inc": {"a.$": 1}}, ErrorCode::ConflictingUpdateOperators.number()),
+        (doc! {"$set": {"a.$[]": 1}, "$inc": {"a.$[].b": 1}}, ErrorCode::ConflictingUpdateOperators.number()),
+        (doc! {"$set": {"a": 1, "a.b": 1}}, ErrorCode::ConflictingUpdateOperators.number()),
         (
             doc! {"$set": {"a.b.c": 1, "a-": 1, "a.a": 1}, "$unset": {"a.b": 1}},
-            code::CONFLICTING_UPDATE_OPERATORS,
+            ErrorCode::ConflictingUpdateOperators.number(),
         ),
-        (doc! {"$set": {"a.".repeat(MAX_NESTING) + "a": 1}}, code::OVERFLOW),
+        (doc! {"$set": {"a.".repeat(MAX_NESTING) + "a": 1}}, ErrorCode::Overflow.number()),
     ] {
         let error = Update::parse(&update).map(|_| ()).unwrap_err();
         assert_eq!(error.code, expected, "{update}");
@@ -53,7 +54,7 @@ fn replacements_are_for_one_document() {
         let update = update.unwrap();
         assert_eq!(update.is_replacement(), replaces);
         let multi = update.check_multi().err().map(|error| error.code);
-        assert_eq!(multi, replaces.then_some(code::FAILED_TO_PARSE));
+        assert_eq!(multi, replaces.then_some(ErrorCode::FailedToParse.number()));
     }
 }
 

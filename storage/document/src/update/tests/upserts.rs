@@ -3,7 +3,8 @@
 use bson::{Document, doc, oid::ObjectId};
 
 use super::{Update, variables};
-use crate::{Filter, compare::identical_documents, error::code};
+use crate::{Filter, compare::identical_documents,};
+use crate::ErrorCode;
 
 const GENERATED: ObjectId = ObjectId::from_bytes([9; 12]);
 
@@ -33,7 +34,7 @@ fn by_documents() {
             Ok(doc! {"_id": 7, "a": 1, "b": {"c": 2}}),
         ),
         (doc! {"a": 1}, doc! {"$setOnInsert": {"a": 2}}, Ok(doc! {"_id": id, "a": 2})),
-        (doc! {"_id": 7}, doc! {"$set": {"_id": 7.0}}, Err(code::IMMUTABLE_FIELD)),
+        (doc! {"_id": 7}, doc! {"$set": {"_id": 7.0}}, Err(ErrorCode::ImmutableField.number())),
         (doc! {"_id": 7}, doc! {"_id": 7.0}, Ok(doc! {"_id": 7.0})),
         (doc! {"_id.a": 7}, doc! {"$set": {"b": 1}}, Ok(doc! {"_id": {"a": 7}, "b": 1})),
         (doc! {"a": 1}, doc! {"$unset": {"a": 1, "b": 1}}, Ok(doc! {"_id": id})),
@@ -49,18 +50,18 @@ fn by_documents() {
         (doc! {"a": 1}, doc! {"b": 2, "_id": 6}, Ok(doc! {"_id": 6, "b": 2})),
         (doc! {"_id": 6}, doc! {"b": 2, "_id": 6}, Ok(doc! {"_id": 6, "b": 2})),
         (doc! {"_id": {"$gt": 6}}, doc! {}, Ok(doc! {"_id": id})),
-        (doc! {"_id": 5}, doc! {"$set": {"_id": 6}}, Err(code::IMMUTABLE_FIELD)),
-        (doc! {"_id": 5}, doc! {"_id": 6}, Err(code::IMMUTABLE_FIELD)),
-        (doc! {"_id.a": 5}, doc! {"b": 6}, Err(code::NOT_EXACT_VALUE_FIELD)),
-        (doc! {"a": 1, "a.b": 1}, doc! {"$set": {"c": 6}}, Err(code::NOT_SINGLE_VALUE_FIELD)),
-        (doc! {"_id": [1]}, doc! {"$set": {"c": 6}}, Err(code::INVALID_ID_FIELD)),
-        (doc! {"a": 1}, doc! {"$set": {"_id": [1]}}, Err(code::INVALID_ID_FIELD)),
-        (doc! {"a": 1}, doc! {"$set": {"a.b": 1}}, Err(code::PATH_NOT_VIABLE)),
-        (doc! {"a": "x"}, doc! {"$inc": {"a": 1}}, Err(code::TYPE_MISMATCH)),
-        (doc! {"a..b": 1}, doc! {"$set": {"c": 6}}, Err(code::EMPTY_FIELD_NAME)),
+        (doc! {"_id": 5}, doc! {"$set": {"_id": 6}}, Err(ErrorCode::ImmutableField.number())),
+        (doc! {"_id": 5}, doc! {"_id": 6}, Err(ErrorCode::ImmutableField.number())),
+        (doc! {"_id.a": 5}, doc! {"b": 6}, Err(ErrorCode::NotExactValueField.number())),
+        (doc! {"a": 1, "a.b": 1}, doc! {"$set": {"c": 6}}, Err(ErrorCode::NotSingleValueField.number())),
+        (doc! {"_id": [1]}, doc! {"$set": {"c": 6}}, Err(ErrorCode::InvalidIdField.number())),
+        (doc! {"a": 1}, doc! {"$set": {"_id": [1]}}, Err(ErrorCode::InvalidIdField.number())),
+        (doc! {"a": 1}, doc! {"$set": {"a.b": 1}}, Err(ErrorCode::PathNotViable.number())),
+        (doc! {"a": "x"}, doc! {"$inc": {"a": 1}}, Err(ErrorCode::TypeMismatch.number())),
+        (doc! {"a..b": 1}, doc! {"$set": {"c": 6}}, Err(ErrorCode::EmptyFieldName.number())),
         // No array was searched, so there is no matched element.
-        (doc! {"a": 1}, doc! {"$set": {"a.$": 1}}, Err(code::BAD_VALUE)),
-        (doc! {"b": 1}, doc! {"$set": {"a.$[]": 1}}, Err(code::BAD_VALUE)),
+        (doc! {"a": 1}, doc! {"$set": {"a.$": 1}}, Err(ErrorCode::BadValue.number())),
+        (doc! {"b": 1}, doc! {"$set": {"a.$[]": 1}}, Err(ErrorCode::BadValue.number())),
     ] {
         check(&filter, &update.to_string(), Update::parse(&update).unwrap(), &expected);
     }
@@ -72,7 +73,7 @@ fn by_pipelines() {
         (doc! {"a": 1}, vec![doc! {"$set": {"b": "$a"}}], Ok(doc! {"_id": GENERATED, "a": 1, "b": 1})),
         (doc! {"a": 1, "_id": 5}, vec![doc! {"$replaceWith": {"b": "$a"}}], Ok(doc! {"_id": 5, "b": 1})),
         (doc! {"a": 1}, vec![doc! {"$set": {"_id": "$a"}}], Ok(doc! {"_id": 1, "a": 1})),
-        (doc! {"_id": 5}, vec![doc! {"$set": {"_id": 6}}], Err(code::IMMUTABLE_FIELD)),
+        (doc! {"_id": 5}, vec![doc! {"$set": {"_id": 6}}], Err(ErrorCode::ImmutableField.number())),
         (doc! {}, vec![], Ok(doc! {"_id": GENERATED})),
     ] {
         let update = Update::parse_with(&stages, &[], &variables()).unwrap();
@@ -84,8 +85,8 @@ fn by_pipelines() {
 fn filters_that_compute() {
     for (filter, expected) in [
         (doc! {"a": 1, "$jsonSchema": {}}, Ok(())),
-        (doc! {"$expr": {"$eq": ["$a", 1]}}, Err(code::QUERY_FEATURE_NOT_ALLOWED)),
-        (doc! {"$nor": [{"a": 1}, {"b": 1, "$expr": true}]}, Err(code::QUERY_FEATURE_NOT_ALLOWED)),
+        (doc! {"$expr": {"$eq": ["$a", 1]}}, Err(ErrorCode::QueryFeatureNotAllowed.number())),
+        (doc! {"$nor": [{"a": 1}, {"b": 1, "$expr": true}]}, Err(ErrorCode::QueryFeatureNotAllowed.number())),
     ] {
         let outcome = Filter::parse(&filter).unwrap().check_upsert().map_err(|error| error.code);
         assert_eq!(outcome, expected, "{filter}");

@@ -11,10 +11,11 @@ mod record_order;
 use bson::Document;
 use coffer_document::{
     Direction, DocumentError, Filter, Hint, Match, Metadata, Plan, PlanRequest, ReadCollection as _, Sort,
-    SortKey, code,
+    SortKey,
 };
 use coffer_keyring::planted;
 use coffer_proto::internal::v1::{CollectionRecord, IndexReference, ScanPosition, ScanWindow};
+use coffer_document::ErrorCode;
 
 use super::{
     Evaluation, Evaluator, Worklist, position, scouting,
@@ -69,7 +70,7 @@ impl Selection {
             true => None,
             false => {
                 let sort = coffer_document::decode_document(sort)?;
-                let parsed = read_sort(&sort, filter.collation(), &mut hint)?;
+                let parsed = read_sort(&sort, filter.variables(), &mut hint)?;
                 filter.check_metadata(Metadata::used_by(&sort)).map(|()| parsed)?
             }
         };
@@ -394,7 +395,7 @@ impl<'a> Searched<'a> {
     /// others'.
     fn not_of_the_request(&self, error: StorageError) -> StorageError {
         match error {
-            StorageError::Document(error) if error.code == code::INVALID_BSON => {
+            StorageError::Document(error) if error.code == ErrorCode::InvalidBSON => {
                 self.state.instance.record(WireError::refused("an index entry", &error))
             }
             other => other,
@@ -488,9 +489,7 @@ fn checksum(plan: &Plan) -> u32 {
 }
 
 fn other_way() -> DocumentError {
-    DocumentError::named(
-        175,
-        "QueryPlanKilled",
+    DocumentError::new(ErrorCode::QueryPlanKilled,
         "an index used by the command was dropped while it ran, or another one would be better now: earlier changes \
          remain; send the command again for the rest",
     )

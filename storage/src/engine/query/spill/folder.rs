@@ -11,6 +11,7 @@ use std::{
 
 use coffer_disk::Disk;
 use coffer_document::DocumentError;
+use coffer_document::ErrorCode;
 
 use crate::{
     StorageOptions,
@@ -18,8 +19,6 @@ use crate::{
     instance::opener::{create_dirs, remove_tree},
 };
 
-/// MongoDB's code for a spill without disk space.
-const OUT_OF_DISK_SPACE: i32 = 14031;
 
 /// Disk space that stays free: a member whose log can't grow accepts no writes.
 const KEPT_FREE: u64 = 512 << 20;
@@ -85,7 +84,7 @@ impl SpillFolder {
             "a sort or group exceeds the memory limit and can't be written to disk: {why}; use an index \
              for the sort order, a narrower $match, or fewer fields"
         );
-        Err(DocumentError::named(OUT_OF_DISK_SPACE, "OutOfDiskSpace", message).into())
+        Err(DocumentError::new(ErrorCode::OutOfDiskSpace, message).into())
     }
 
     /// Gives room back.

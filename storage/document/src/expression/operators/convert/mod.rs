@@ -19,19 +19,19 @@ use crate::{
     DocumentError, Rules,
     calendar::{self, Zone},
     compare::type_name,
-    error::code,
     expression::form::Form,
     truth::is_true,
 };
+use crate::ErrorCode;
 use binary::Format;
 use target::Target;
 pub(super) use text::number_text;
 
 const FORM: Form = Form {
     names: &["input", "to", "base", "format", "byteOrder"],
-    required: &[("input", code::FAILED_TO_PARSE), ("to", code::FAILED_TO_PARSE)],
-    unknown: code::FAILED_TO_PARSE,
-    no_document: Some(code::FAILED_TO_PARSE),
+    required: &[("input", ErrorCode::FailedToParse.number()), ("to", ErrorCode::FailedToParse.number())],
+    unknown: ErrorCode::FailedToParse.number(),
+    no_document: Some(ErrorCode::FailedToParse.number()),
     fallbacks: &["onNull", "onError"],
 };
 
@@ -107,7 +107,7 @@ impl Conversion {
     /// Converts a value that is not null.
     fn convert(&self, value: &Bson) -> Result<Bson, DocumentError> {
         match (self.target, value) {
-            _ if self.rules < Rules::Feature10 => {}
+            _ if self.rules.lacks_conversions() => {}
             (Target::Binary(_), Bson::Array(elements)) => return self.to_vector(elements),
             (Target::Other("array"), Bson::Binary(vector)) => return self.vector_elements(vector),
             (Target::Other(name @ ("array" | "object")), Bson::String(text)) => {
@@ -150,7 +150,7 @@ impl Conversion {
 }
 
 fn failure(reason: &str) -> DocumentError {
-    DocumentError::conversion_failure(format!("{reason} in $convert with no onError value"))
+    DocumentError::new(ErrorCode::ConversionFailure, format!("{reason} in $convert with no onError value"))
 }
 
 #[cfg(test)]

@@ -65,7 +65,7 @@ impl Conversion {
             Bson::String(text) => {
                 let number: f64 = text.parse().map_err(|_| malformed())?;
                 let is_named = text.ends_with(|last: char| last.is_ascii_alphabetic());
-                let is_lost = self.rules >= Rules::Feature5 && number == 0.0 && has_value(text);
+                let is_lost = !self.rules.converts_underflow_to_zero() && number == 0.0 && has_value(text);
                 if is_lost || (number.is_infinite() && !is_named) { Err(overflow()) } else { Ok(number) }
             }
             Bson::Binary(binary) => self.double_of_bytes(&binary.bytes),
@@ -89,7 +89,7 @@ impl Conversion {
             Bson::String(text) => {
                 let decimal = parse_decimal(text)?;
                 let is_zero = matches!(decimal, Decimal::Finite { coefficient: 0, .. });
-                if self.rules >= Rules::Feature5 && is_zero && has_value(text) {
+                if !self.rules.converts_underflow_to_zero() && is_zero && has_value(text) {
                     return Err(overflow());
                 }
                 decimal

@@ -3,7 +3,7 @@
 use bson::Bson;
 
 use super::{Arguments, Operator, argument, is_null};
-use crate::{DocumentError, compare::type_name, decode::measure};
+use crate::{DocumentError, compare::type_name,};
 
 /// The operators of this family.
 pub(in super::super) const OPERATORS: &[Operator] = &[
@@ -23,8 +23,8 @@ pub(in super::super) const OPERATORS: &[Operator] = &[
     Operator {
         name: "$bsonSize",
         arguments: Arguments::Listed(1, 1),
-        apply: |values, _| match argument(values, 0) {
-            Bson::Document(document) => Ok(Some(Bson::Int32(measure(document)? as i32))),
+        apply: |values, meter| match argument(values, 0) {
+            Bson::Document(document) => Ok(Some(Bson::Int32(meter.limits.measure(document)? as i32))),
             value if is_null(value) => Ok(Some(Bson::Null)),
             other => Err(DocumentError::location(
                 31393,

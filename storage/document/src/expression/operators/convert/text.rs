@@ -20,7 +20,7 @@ impl Conversion {
                 let is_uuid = value.subtype == BinarySubtype::Uuid;
                 binary::write(&value.bytes, is_uuid, binary::required(self.format)?)
             }
-            _ if self.rules < Rules::Feature10 && Number::of(value).is_none() => Err(self.unsupported(value)),
+            _ if self.rules.lacks_conversions() && Number::of(value).is_none() => Err(self.unsupported(value)),
             Bson::Document(_) | Bson::Array(_) => {
                 let mut json = String::new();
                 self.write_json(value, &mut json).map(|()| json)

@@ -10,6 +10,8 @@ use crate::{
     expression::form::Form,
     number::Number,
 };
+use crate::Rules;
+use crate::ErrorCode;
 
 const ADD: Form = Form {
     names: &["startDate", "unit", "amount", "timezone"],
@@ -40,12 +42,12 @@ pub(in super::super) const OPERATORS: &[Operator] = &[
     Operator {
         name: "$dateAdd",
         arguments: Arguments::Form(&ADD),
-        apply: |values, _| add(values, "$dateAdd", 1),
+        apply: |values, meter| add(values, "$dateAdd", 1, meter.rules()),
     },
     Operator {
         name: "$dateSubtract",
         arguments: Arguments::Form(&ADD),
-        apply: |values, _| add(values, "$dateSubtract", -1),
+        apply: |values, meter| add(values, "$dateSubtract", -1, meter.rules()),
     },
     Operator {
         name: "$dateDiff",
@@ -70,7 +72,7 @@ fn date(value: &Bson, name: &str, code: i32) -> Result<i64, DocumentError> {
 }
 
 /// Adds an amount of units, multiplied by `sign`.
-fn add(values: &[Value<'_>], name: &str, sign: i64) -> Result<Option<Bson>, DocumentError> {
+fn add(values: &[Value<'_>], name: &str, sign: i64, rules: Rules) -> Result<Option<Bson>, DocumentError> {
     if values.iter().any(is_given_null) {
         return Ok(None);
     }
@@ -95,10 +97,10 @@ fn add(values: &[Value<'_>], name: &str, sign: i64) -> Result<Option<Bson>, Docu
     if !unit.may_lie_between_dates(amount) {
         return Err(refuse(5_976_500));
     }
-    unit.add(start, amount, &zone).map(|date| Some(DateTime::from_millis(date).into())).ok_or_else(|| {
+    unit.add(start, amount, &zone, rules).map(|date| Some(DateTime::from_millis(date).into())).ok_or_else(|| {
         let message = format!("{name} overflowed: the result is out of range");
         match unit {
-            Unit::Millisecond => DocumentError::duration_overflow(message),
+            Unit::Millisecond => DocumentError::new(ErrorCode::DurationOverflow, message),
             _ => DocumentError::location(5_166_406, message),
         }
     })

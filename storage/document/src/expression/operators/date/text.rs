@@ -9,6 +9,7 @@ use crate::{
     compare::type_name,
     expression::form::Form,
 };
+use crate::ErrorCode;
 
 const TO_STRING: Form = Form {
     names: &["date", "format", "timezone"],
@@ -83,7 +84,7 @@ fn from_string(values: &[Value<'_>]) -> Result<Option<Bson>, DocumentError> {
         value if is_null(value) => return Ok(None),
         Bson::String(text) => text,
         other => {
-            return Err(DocumentError::conversion_failure(format!(
+            return Err(DocumentError::new(ErrorCode::ConversionFailure, format!(
                 "$dateFromString requires that 'dateString' be a string, found: {}",
                 type_name(other)
             )));

@@ -22,7 +22,7 @@ pub(in super::super) const OPERATORS: &[Operator] = &[
         arguments: Arguments::Listed(2, 4),
         apply: |values, meter| {
             let from_byte = |text: &str, byte: usize| text[..byte].chars().count();
-            let find = if meter.rules() < Rules::Feature5 { find_within } else { find_beginning };
+            let find = if meter.rules().finds_text_only_within_end() { find_within } else { find_beginning };
             index_of(values, "$indexOfCP", 40093, byte_of, from_byte, find)
         },
     },
