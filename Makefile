@@ -39,6 +39,8 @@ MINUTES ?= 60
 MEMBERS ?= 3
 SEED ?=
 OUT ?= soak
+# `make upgrade`: the last release.
+RELEASED ?= a85e853
 SIMULATIONS := verdicts storage keystore rotation recall
 
 # `make compare`: MongoDB's server, and what is sent to it.
@@ -65,7 +67,7 @@ NEXTEST := $(shell command -v cargo-nextest 2>/dev/null)
 # Arguments for criterion in `make microbench`: --test, --quick, --save-baseline NAME, --baseline NAME, or a part of a name.
 ARGS ?=
 
-.PHONY: help build chaos clients compare containers soak demo demo-stop test verify fix clean env needs-build idle bench microbench release install package
+.PHONY: help build chaos clients compare containers soak upgrade demo demo-stop test verify fix clean env needs-build idle bench microbench release install package
 
 help: ## List the targets
 	@echo "Coffer: a replicated document database with encryption at rest."
@@ -110,7 +112,11 @@ clients: ## Install MongoDB's drivers, API clients, Chromium and Prometheus for 
 	@scripts/need.sh rust python node openssl curl chromium prometheus
 	@scripts/stock-clients.sh "$(COFFER_CLIENTS_DIR)"
 
-soak: chaos ## Run the simulations, a long chaos test with random seeds, and a minute beside a greedy user: MINUTES=60 MEMBERS=3 SEED=random OUT=soak
+upgrade: chaos ## Build the last release, and upgrade a replica set of it member by member under load: RELEASED=commit
+	scripts/released-programs.sh "$(RELEASED)" "$(CARGO_TARGET_DIR)/released/$(RELEASED)"
+	COFFER_RELEASED_BIN_DIR="$(CARGO_TARGET_DIR)/released/$(RELEASED)" $(CARGO) test $(TESTS) --test processes -- --ignored peers::upgrade
+
+soak: chaos upgrade ## Run the rolling upgrade, the simulations, a long chaos test with random seeds, and a minute beside a greedy user: MINUTES=60 MEMBERS=3 SEED=random OUT=soak
 	bin/chaos/coffer-chaos simulate every-sync --seeds 0..1000
 	first=$(or $(SEED),$$SRANDOM); for name in $(SIMULATIONS); do \
 		bin/chaos/coffer-chaos simulate "$$name" --seeds "$$first..$$((first + 1000000))" --seconds 30; done

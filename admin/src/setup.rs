@@ -7,10 +7,10 @@ use std::path::Path;
 
 use bson::doc;
 use coffer_client::{Client, ClientOptions, Credentials};
+use coffer_proto::ErrorCode;
 use coffer_tls::{Authority, CA_FILE, CONSOLE, Holder, OPERATOR};
 use serde_json::json;
 use toml::Value;
-use coffer_proto::ErrorCode;
 
 use crate::actions::accounts::new_api_key;
 use crate::args::{Init, Owner, ReplicaSet};
@@ -21,7 +21,6 @@ use crate::problem::Problem;
 use crate::records::{Database, Records, RecordsKey};
 
 pub type Result<T, E = Box<dyn std::error::Error>> = std::result::Result<T, E>;
-
 
 pub async fn init(path: &Path, init: &Init) -> Result<String> {
     if path.exists() {

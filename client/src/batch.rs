@@ -5,8 +5,8 @@
 use bson::oid::ObjectId;
 use bson::{Bson, Document};
 use bytes::Bytes;
-use coffer_proto::wire::MAX_DOCUMENT_BYTES;
 use coffer_proto::ErrorCode;
+use coffer_proto::wire::MAX_DOCUMENT_BYTES;
 
 use crate::{Error, Result, WriteError};
 
@@ -35,7 +35,12 @@ impl Unsendable {
     /// The same as a write error, as a member would return it.
     pub(crate) fn refuse(self, index: usize) -> WriteError {
         let Self { code, why, .. } = self;
-        WriteError { index, code: code.number(), code_name: code.name().to_owned(), message: format!("the document {why}") }
+        WriteError {
+            index,
+            code: code.number(),
+            code_name: code.name().to_owned(),
+            message: format!("the document {why}"),
+        }
     }
 }
 

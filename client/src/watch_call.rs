@@ -3,13 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use coffer_proto::ErrorCode;
 use coffer_proto::v1::change_streams_client::ChangeStreamsClient;
 use coffer_proto::v1::watch_request::Start;
 use coffer_proto::v1::{ClusterTime, WatchRequest, WatchResponse};
 use coffer_proto::wire::MAX_CLIENT_MESSAGE_BYTES;
 use tokio::time::{sleep, timeout};
 use tonic::{Request, Status, Streaming};
-use coffer_proto::ErrorCode;
 
 use crate::backoff::Backoff;
 use crate::batch::encode;
@@ -19,7 +19,6 @@ use crate::credentials::Channel;
 use crate::operation::{Plan, Route};
 use crate::verdict::{Verdict, classify};
 use crate::{Error, Result, WatchStart};
-
 
 /// What all calls of a stream share.
 #[derive(Debug)]

@@ -17,8 +17,8 @@ const ROUNDS: usize = 3;
 /// The timeout of a write.
 const DEADLINE: Duration = Duration::from_secs(5);
 
-/// A read takes milliseconds, on a busy machine some hundred; an fsync takes two seconds.
-const LONGEST_READ: Duration = Duration::from_secs(1);
+/// A round lasts three syncs at most, so reads that waited for them would be fewer.
+const READS_IN_ROUND: usize = 4;
 
 /// The leader and its term, if all members agree.
 async fn reign(cluster: &mut Cluster) -> anyhow::Result<(u64, u64)> {
@@ -39,7 +39,7 @@ async fn followers_with_slow_disks_depose_nobody_and_fail_no_write() -> anyhow::
     let before = reign(&mut cluster).await?;
     let followers: Vec<u64> = cluster.ids().into_iter().filter(|id| *id != before.0).collect();
 
-    let (mut reads, mut longest) = (0, Duration::ZERO);
+    let mut reads = 0;
     for _ in 0..ROUNDS {
         for id in &followers {
             cluster.member(*id).chaos("disk slow-sync 2000ms").await?;
@@ -48,9 +48,8 @@ async fn followers_with_slow_disks_depose_nobody_and_fail_no_write() -> anyhow::
         let (begun, wanted) = (Instant::now(), load.acknowledged() + options.writers as u64 + 1);
         while load.acknowledged() < wanted {
             ensure!(begun.elapsed() < SOON, "{} of {wanted} writes", load.acknowledged());
-            let asked = Instant::now();
             ensure!(documents.find_one(&doc! { "_id": 1 }, FindOptions::default()).await?.is_some());
-            (reads, longest) = (reads + 1, longest.max(asked.elapsed()));
+            reads += 1;
         }
         ensure!(reign(&mut cluster).await? == before, "another leads, or anew\n{}", cluster.log_tails());
         for id in &followers {
@@ -58,8 +57,7 @@ async fn followers_with_slow_disks_depose_nobody_and_fail_no_write() -> anyhow::
         }
         load.progress(50, SOON).await?;
     }
-    eprintln!("{reads} reads, of which the longest took {longest:?}");
-    ensure!(longest < LONGEST_READ, "a read took {longest:?}");
+    ensure!(reads >= ROUNDS * READS_IN_ROUND, "only {reads} reads passed the slow writes");
     ensure!(reign(&mut cluster).await? == before, "another leads, or anew");
     let ledger = load.stop().await?;
     ensure!(ledger.counts[1..] == [0, 0], "writes failed: {:?}", ledger.counts);

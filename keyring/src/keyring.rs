@@ -278,7 +278,7 @@ impl Keyring {
         change: impl FnOnce(&mut View),
     ) -> Result<(), KeystoreError> {
         let audit = self.missing_audit_key(&mut body, master.as_deref())?;
-        debug_assert_eq!(body.check(master.is_some()), Ok(()), "an edit keeps the body valid");
+        assert_eq!(body.check(master.is_some()), Ok(()), "an edit keeps the body valid");
         let bytes = encode(&body, master.as_deref());
         if let Err(error) = writer.file.replace(&bytes) {
             let failed = events.into_iter().map(|event| event.failed(&error)).collect();

@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use bson::{Bson, doc};
+use coffer_document::ErrorCode;
 use futures::{StreamExt, TryStreamExt, stream};
 use serde::{Deserialize, Serialize};
 use wildmatch::WildMatch;
-use coffer_document::ErrorCode;
 
 use crate::definition::{Definition, Kind};
-use crate::error::{ unless};
+use crate::error::unless;
 use crate::server::documents_in;
 use crate::target::state;
 use crate::{Error, Server};

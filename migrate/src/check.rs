@@ -4,14 +4,14 @@ use std::fmt;
 use std::sync::Arc;
 
 use bson::{Document, doc};
+use coffer_document::ErrorCode;
 use coffer_document::{DocumentError, Filter, IndexSpec, Pipeline, Variables, validate_namespace};
 use serde::Serialize;
-use coffer_document::ErrorCode;
 
 use crate::catalog::{Catalog, Namespace, Selection};
 use crate::changes::Changes;
 use crate::definition::{Definition, Kind};
-use crate::error::{ unless};
+use crate::error::unless;
 use crate::quiet::UNSEEN_TRANSACTIONS;
 use crate::server::documents_in;
 use crate::target::state::{self, State};
@@ -292,7 +292,11 @@ impl Plan<'_> {
 fn with_advice(error: &Error) -> String {
     format!(
         "{error}{}",
-        if error.has_code(&[ErrorCode::Unauthorized]) { "; its login needs the role readAnyDatabase" } else { "" }
+        if error.has_code(&[ErrorCode::Unauthorized]) {
+            "; its login needs the role readAnyDatabase"
+        } else {
+            ""
+        }
     )
 }
 

@@ -2,15 +2,50 @@
 
 use std::time::{Duration, Instant};
 
-use mongodb::error::{self as driver, ErrorKind, WriteFailure};
 use coffer_document::ErrorCode;
+use mongodb::error::{self as driver, ErrorKind, WriteFailure};
 
 use crate::progress::Progress;
 
-
 /// Elections, shutdowns, timeouts and overload; cursors, builds and collections that went away meanwhile. The driver
 /// reports each as a failed login if it interrupts one.
-const TRANSIENT: [ErrorCode; 35] = [ErrorCode::HostUnreachable, ErrorCode::HostNotFound, ErrorCode::AuthenticationFailed, ErrorCode::LockTimeout, ErrorCode::NamespaceNotFound, ErrorCode::CursorNotFound, ErrorCode::MaxTimeMSExpired, ErrorCode::WriteConcernTimeout, ErrorCode::NetworkTimeout, ErrorCode::ShutdownInProgress, ErrorCode::WriteConflict, ErrorCode::ConflictingOperationInProgress, ErrorCode::FailedToSatisfyReadPreference, ErrorCode::ReadConcernMajorityNotAvailableYet, ErrorCode::CappedPositionLost, ErrorCode::QueryPlanKilled, ErrorCode::PrimarySteppedDown, ErrorCode::DatabaseDropPending, ErrorCode::RetryChangeStream, ErrorCode::CursorKilled, ErrorCode::SnapshotUnavailable, ErrorCode::NoSuchTransaction, ErrorCode::ExceededTimeLimit, ErrorCode::IndexBuildAborted, ErrorCode::TemporarilyUnavailable, ErrorCode::IngressRequestRateLimitExceeded, ErrorCode::SocketException, ErrorCode::LegacyNotPrimary, ErrorCode::NotWritablePrimary, ErrorCode::InterruptedAtShutdown, ErrorCode::Interrupted, ErrorCode::InterruptedDueToReplStateChange, ErrorCode::BackgroundOperationInProgressForNamespace, ErrorCode::NotPrimaryNoSecondaryOk, ErrorCode::NotPrimaryOrSecondary];
+const TRANSIENT: [ErrorCode; 35] = [
+    ErrorCode::HostUnreachable,
+    ErrorCode::HostNotFound,
+    ErrorCode::AuthenticationFailed,
+    ErrorCode::LockTimeout,
+    ErrorCode::NamespaceNotFound,
+    ErrorCode::CursorNotFound,
+    ErrorCode::MaxTimeMSExpired,
+    ErrorCode::WriteConcernTimeout,
+    ErrorCode::NetworkTimeout,
+    ErrorCode::ShutdownInProgress,
+    ErrorCode::WriteConflict,
+    ErrorCode::ConflictingOperationInProgress,
+    ErrorCode::FailedToSatisfyReadPreference,
+    ErrorCode::ReadConcernMajorityNotAvailableYet,
+    ErrorCode::CappedPositionLost,
+    ErrorCode::QueryPlanKilled,
+    ErrorCode::PrimarySteppedDown,
+    ErrorCode::DatabaseDropPending,
+    ErrorCode::RetryChangeStream,
+    ErrorCode::CursorKilled,
+    ErrorCode::SnapshotUnavailable,
+    ErrorCode::NoSuchTransaction,
+    ErrorCode::ExceededTimeLimit,
+    ErrorCode::IndexBuildAborted,
+    ErrorCode::TemporarilyUnavailable,
+    ErrorCode::IngressRequestRateLimitExceeded,
+    ErrorCode::SocketException,
+    ErrorCode::LegacyNotPrimary,
+    ErrorCode::NotWritablePrimary,
+    ErrorCode::InterruptedAtShutdown,
+    ErrorCode::Interrupted,
+    ErrorCode::InterruptedDueToReplStateChange,
+    ErrorCode::BackgroundOperationInProgressForNamespace,
+    ErrorCode::NotPrimaryNoSecondaryOk,
+    ErrorCode::NotPrimaryOrSecondary,
+];
 
 /// By these, a server or the driver says of any error that it can pass.
 const TRANSIENT_LABELS: [&str; 6] = [
@@ -153,6 +188,9 @@ mod tests {
         };
         assert!(passes(133, ""));
         assert!(passes(8, "ResumableChangeStreamError") && passes(8, "RetryableWriteError"));
-        assert!(!passes(8, "") && !passes(ErrorCode::ChangeStreamHistoryLost.number(), "NonResumableChangeStreamError"));
+        assert!(
+            !passes(8, "")
+                && !passes(ErrorCode::ChangeStreamHistoryLost.number(), "NonResumableChangeStreamError")
+        );
     }
 }

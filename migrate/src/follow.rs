@@ -12,7 +12,7 @@ use crate::changes::{Change, Changes, Operation, Subject};
 use crate::collections::{Collections, in_parallel};
 use crate::definition::{Definition, Kind};
 use crate::documents::Key;
-use crate::error::{ unless};
+use crate::error::unless;
 use crate::server::Time;
 use crate::target::state::{self, State};
 use crate::{CheckOptions, Error, Migration, Phase, Verdict};

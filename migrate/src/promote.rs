@@ -1,14 +1,13 @@
 //! `promote`: ends a migration whose source is lost, with what the target has.
 
-use serde::Serialize;
 use coffer_document::ErrorCode;
+use serde::Serialize;
 
 use crate::definition::{EXPIRY, NEVER, whole};
-use crate::error::{ unless};
+use crate::error::unless;
 use crate::target::state::{Copy, Stage, State};
 use crate::target::{Claim, Target};
 use crate::{Error, Finding};
-
 
 /// What a target is like after [`Target::promote`].
 #[derive(Debug, Serialize)]

@@ -5,13 +5,20 @@ use coffer_document::ErrorCode;
 
 use crate::catalog::Namespace;
 use crate::definition::{Definition, EXPIRY, Kind, differing};
-use crate::error::{ unless};
+use crate::error::unless;
 use crate::{Error, Target};
 
 const INDEX_CONFLICTS: [ErrorCode; 2] = [ErrorCode::IndexOptionsConflict, ErrorCode::IndexKeySpecsConflict];
 
 /// An index can't hold a document.
-const UNINDEXABLE: [ErrorCode; 6] = [ErrorCode::CannotIndexParallelArrays, ErrorCode::GeoValuesNotNumbers, ErrorCode::PointOutOfBounds, ErrorCode::CannotExtractGeoKeys, ErrorCode::ArrayInHashedField, ErrorCode::UnknownTextLanguage];
+const UNINDEXABLE: [ErrorCode; 6] = [
+    ErrorCode::CannotIndexParallelArrays,
+    ErrorCode::GeoValuesNotNumbers,
+    ErrorCode::PointOutOfBounds,
+    ErrorCode::CannotExtractGeoKeys,
+    ErrorCode::ArrayInHashedField,
+    ErrorCode::UnknownTextLanguage,
+];
 
 pub enum Outcome {
     Equal,
@@ -47,7 +54,9 @@ impl Target {
             }
         }
         is_complete &= match self.build(name, [&plain[..], &unique].concat()).await {
-            Err(error) if error.has_code(&[ErrorCode::DuplicateKey]) => self.build_apart(name, plain, unique).await?,
+            Err(error) if error.has_code(&[ErrorCode::DuplicateKey]) => {
+                self.build_apart(name, plain, unique).await?
+            }
             built => built?,
         };
         Ok(if is_complete { Outcome::Equal } else { Outcome::Waits })

@@ -4,12 +4,12 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use bson::{Bson, Document, RawArray, RawDocument, RawDocumentBuf, Timestamp, doc};
+use coffer_document::ErrorCode;
 use futures::TryStreamExt;
 use mongodb::options::{AuthMechanism, ClientOptions, ConnectionString, Credential, Tls, TlsOptions};
 use mongodb::raw_batch_cursor::{RawBatch, RawBatchCursor};
 use mongodb::{Client, ClientSession};
 use serde::{Deserialize, Serialize};
-use coffer_document::ErrorCode;
 
 use crate::Error;
 use crate::target::state::DATABASE;

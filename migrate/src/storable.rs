@@ -1,10 +1,8 @@
 //! Finds the documents that MongoDB stores and Coffer refuses, with the code that a member uses.
 
 use bson::{RawDocument, doc};
-use coffer_document::{
-    DocumentError, IndexSpec, MAX_KEY_BYTES, MAX_NESTING, encode_key, validate_document,
-};
 use coffer_document::ErrorCode;
+use coffer_document::{DocumentError, IndexSpec, MAX_KEY_BYTES, MAX_NESTING, encode_key, validate_document};
 
 use crate::catalog::{Namespace, Size};
 use crate::definition::Definition;
@@ -72,7 +70,9 @@ fn obstacle(document: &RawDocument, indexes: &[IndexSpec]) -> Option<String> {
 fn describe(error: &DocumentError) -> String {
     match ErrorCode::of(error.code) {
         Some(ErrorCode::Overflow) => format!("more than {MAX_NESTING} levels"),
-        Some(ErrorCode::InvalidBSON) => "a name twice, text that is not UTF-8, or other invalid BSON".to_owned(),
+        Some(ErrorCode::InvalidBSON) => {
+            "a name twice, text that is not UTF-8, or other invalid BSON".to_owned()
+        }
         Some(ErrorCode::KeyTooLong) => format!("a key of more than {} MiB", MAX_KEY_BYTES >> 20),
         _ => format!("a value that Coffer refuses with code {}", error.code),
     }

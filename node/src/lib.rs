@@ -1,7 +1,7 @@
 //! `cofferd`: the daemon of one member of a replica set.
 //!
 //! This crate runs the lower ones as a process: [`config`] reads the configuration; `boot` starts a member step by
-//! step, and `life` runs it until its exit; [`metrics`] serves Prometheus; `compare` regularly compares the members'
+//! step, and `lifecycle` runs it until its exit; [`metrics`] serves Prometheus; `compare` regularly compares the members'
 //! data; `restore` works on backups without a running member.
 //!
 //! Invariant: no document content, no names of databases, collections or fields, and no keys reach a log, a metric or a
@@ -9,13 +9,14 @@
 
 mod announce;
 pub mod args;
-mod attend;
 mod boot;
 mod compare;
+mod concerns;
 pub mod config;
 pub mod exit;
 pub mod init_config;
-mod life;
+mod leader;
+mod lifecycle;
 mod logging;
 mod machine_memory;
 mod manual;

@@ -12,7 +12,7 @@ use crate::args::{Args, Command, MemberArgs, RunArgs};
 use crate::config::{Config, ConfigError};
 use crate::exit::Exit;
 use crate::init_config::InitConfigError;
-use crate::{init_config, life, logging, manual, process, restore, test_pause};
+use crate::{init_config, lifecycle, logging, manual, process, restore, test_pause};
 
 /// Threads for async tasks: network and Raft; blocking work has its own threads. At least two, so that a computing task
 /// never delays heartbeats.
@@ -79,7 +79,7 @@ fn run(args: &RunArgs) -> Exit {
             return Exit::Internal;
         }
     };
-    let life::Ended { exit, by, restart } = runtime.block_on(life::life(&config));
+    let lifecycle::Ended { exit, by, restart } = runtime.block_on(lifecycle::run(&config));
     process::end_after(
         by.saturating_duration_since(Instant::now()),
         if restart { Exit::Storage } else { exit },

@@ -78,8 +78,7 @@ pub enum StorageError {
     Snapshot(String),
     /// A command of a later feature version.
     #[error(
-        "the replica set uses feature version {needed}, but this version of cofferd supports only {known}: \
-         use a newer one"
+        "this data is of a later release (feature version {needed}; this cofferd knows {known}): use a newer cofferd"
     )]
     Feature {
         /// What the command needs.

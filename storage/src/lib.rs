@@ -22,6 +22,7 @@ pub mod cluster_time;
 mod engine;
 mod error;
 mod instance;
+mod legacy;
 mod log;
 pub mod meter;
 mod options;
@@ -41,7 +42,7 @@ pub mod write_stages;
 pub mod raft {
     pub use crate::{
         raft_types::{
-            Entry, LeaderId, LogId, Membership, Outcome, Proposal, SnapshotMeta, StoredMembership,
+            Entry, LeaderId, LogId, Membership, Node, Outcome, Proposal, SnapshotMeta, StoredMembership,
             TypeConfig, Vote, WriteAnswer, WriteResponder, restores_leader, wire,
         },
         snapshot::Snapshot,
@@ -55,21 +56,18 @@ pub use engine::{
     ADMIN, AggregateQuery, BuildProgress, Cancel, Catalogs, CollectionHash, CollectionStats,
     CollectionSummary, Cursor, DatabaseKeyProgress, DatabaseLoader, DatabaseStats, DatabaseSummary,
     Databases, DropState, Engine, FindQuery, IndexStats, IndexSummary, Integrity, LogArchive, LogHold,
-    Observer, Operation, Queries, ReadSnapshot, ReadState, Restoration, Sample, Sessions,
-    StateHash, Statistics, StorageKeys, SystemKind, SystemRecord, SystemRecords, TEMPORARY_PREFIX,
+    Observer, Operation, Queries, RESTORED_BUCKETS_PREFIX, ReadSnapshot, ReadState, Restoration, Sample,
+    Sessions, StateHash, Statistics, StorageKeys, SystemKind, SystemRecord, SystemRecords, TEMPORARY_PREFIX,
     TailableCursor, TtlIndex, UNACCEPTED_RESTORE, Verbosity, check_delete, check_update,
     check_update_and_insert, options_document,
 };
 pub use engine::{sequencer, streams, transaction};
 pub use error::StorageError;
+pub use legacy::required_feature;
 pub use log::{LogStore, PeerMemory, WallClock, went_back};
 pub use options::StorageOptions;
 pub use panics::{contain_panic, panic_is_contained};
-pub use raft_types::{
-    BACKUP_DELETION_FEATURE, BACKUP_FEATURE, DUMPS_FEATURE, EFFECTS_FEATURE, FEATURE,
-    INSERTION_ORDER_FEATURE, PRIVATE_NETWORK_FEATURE, RESTORED_BUCKETS_PREFIX, STATE_FEATURE,
-    STREAMS_FEATURE, TRANSACTIONS_FEATURE, USERS_FEATURE, record_of_feature, required_feature,
-};
+pub use raft_types::{FEATURE, Feature, Features};
 pub use rotation::{rebuild_form, remove_clear_copies};
 pub use snapshot::{PinnedDatabase, PinnedDatabases, SnapshotReceiver, SnapshotSource};
 pub use state_machine::StateMachine;

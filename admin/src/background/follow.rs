@@ -124,7 +124,9 @@ async fn apply(link: &Link, project: &Project, name: &str, applied: &mut Revisio
     if applied.deferral != wanted.deferral && days > 0 {
         match keys.defer_rotation(days).await {
             // MongoDB's IllegalOperation: this cluster has no scheduled rotation.
-            Err(error) if error.kind() == ErrorKind::Refused && error.code() == Some(ErrorCode::IllegalOperation.number()) => {}
+            Err(error)
+                if error.kind() == ErrorKind::Refused
+                    && error.code() == Some(ErrorCode::IllegalOperation.number()) => {}
             other => drop(other?),
         }
     }

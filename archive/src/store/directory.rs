@@ -11,7 +11,7 @@ use super::{Backend, Failure, Listed, MARKER, MAX_OBJECT_BYTES, check_listed};
 /// Ends the name of a file that is being written. No reader asks for it, and it is deleted with its folder.
 const PARTIAL: &str = ".partial";
 
-/// See the module.
+/// A directory as a store, such as a share that all members have mounted.
 pub struct Directory(pub PathBuf);
 
 impl Directory {

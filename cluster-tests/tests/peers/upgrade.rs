@@ -1,4 +1,4 @@
-//! A rolling upgrade from a release, with TLS and under load. `cluster-tests/released/README.md` says how to run it.
+//! A rolling upgrade from a release, with TLS and under load. `make upgrade` runs it.
 
 use std::path::Path;
 use std::sync::Arc;

@@ -21,7 +21,7 @@ use super::process::Process;
 use super::state::{DATABASE, STATE};
 use crate::Error;
 use crate::catalog::Namespace;
-use crate::error::{ unless};
+use crate::error::unless;
 use crate::server::write_errors;
 
 /// Coffer's argument.
@@ -92,13 +92,16 @@ impl Target {
     pub(super) async fn raise_fence(&self, owner: ObjectId) -> Result<Fence, Error> {
         // Coffer answers when the running commands of earlier owners have ended.
         let probe = doc! { "count": STATE, OWNER.as_str(): owner };
-        let checks_owner =
-            self.is_coffer && unless(&[ErrorCode::IDLUnknownField], self.run(DATABASE, probe).await)?.is_some();
+        let checks_owner = self.is_coffer
+            && unless(&[ErrorCode::IDLUnknownField], self.run(DATABASE, probe).await)?.is_some();
         // Also then: the target may have been upgraded since they were made.
         self.revoke_leases(owner).await?;
         if !checks_owner {
             // Transactions that create it at the same time would conflict.
-            unless(&[ErrorCode::NamespaceExists], self.send(DATABASE, doc! { "create": self.copies_name() }).await)?;
+            unless(
+                &[ErrorCode::NamespaceExists],
+                self.send(DATABASE, doc! { "create": self.copies_name() }).await,
+            )?;
         }
         let leases = (!checks_owner).then(|| Leases::new(owner));
         Ok(Fence {

@@ -9,9 +9,9 @@ use std::ops::Range;
 
 use bson::oid::ObjectId;
 use bson::{Bson, Document, RawArray, RawArrayBuf, RawDocumentBuf, doc};
+use coffer_document::ErrorCode;
 use mongodb::ClientSession;
 use mongodb::options::{ReadConcern, WriteConcern};
-use coffer_document::ErrorCode;
 
 use super::Target;
 use super::fence::{Refusals, Write};
@@ -19,11 +19,10 @@ use super::state::DATABASE;
 use crate::Error;
 use crate::catalog::Namespace;
 use crate::definition::Kind;
-use crate::error::{ unless};
+use crate::error::unless;
 use crate::server::write_errors;
 
 const LEASES: &str = "leases";
-
 
 /// The sessions of an owner. It has one for each write that it makes at the same time.
 pub(super) struct Leases {
@@ -112,10 +111,12 @@ impl Target {
             };
             match refused {
                 None => parts.written(),
-                Some((_, error)) if error.has_code(&[ErrorCode::TransactionTooLargeForCache]) => match part.len() {
-                    1 => return Ok(None),
-                    length => parts.shorten(length / 2),
-                },
+                Some((_, error)) if error.has_code(&[ErrorCode::TransactionTooLargeForCache]) => {
+                    match part.len() {
+                        1 => return Ok(None),
+                        length => parts.shorten(length / 2),
+                    }
+                }
                 Some((0, error)) => {
                     refusals.push((part.start, error));
                     parts.skip_one();

@@ -5,14 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bson::oid::ObjectId;
 use bson::{Bson, DateTime, Document, doc, serialize_to_bson};
+use coffer_document::ErrorCode;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use coffer_document::ErrorCode;
 
 use super::Target;
 use super::process::Process;
 use crate::catalog::{Namespace, Selection};
-use crate::error::{ unless};
+use crate::error::unless;
 use crate::server::{SetName, Time};
 use crate::{Error, Server};
 

@@ -9,7 +9,7 @@ use coffer_document::ErrorCode;
 
 pub use self::fate::Fate;
 use self::fate::{KEEPS_OWN, Policy, gained_roles};
-use crate::error::{ unless};
+use crate::error::unless;
 use crate::server::documents_in;
 use crate::target::state::{self, Finished, State};
 use crate::{Error, Migration, Server};
@@ -241,8 +241,11 @@ impl Migration {
     async fn merge(&self, table: Table, entries: Vec<Document>) -> Result<(), Error> {
         let staging = format!("temp{}s", table.kind);
         let clear = async || {
-            unless(&[ErrorCode::NamespaceNotFound], self.target.change("admin", doc! { "drop": &staging }).await)
-                .map(drop)
+            unless(
+                &[ErrorCode::NamespaceNotFound],
+                self.target.change("admin", doc! { "drop": &staging }).await,
+            )
+            .map(drop)
         };
         clear().await?;
         self.target.change("admin", doc! { "insert": &staging, "documents": entries }).await?;

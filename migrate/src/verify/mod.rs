@@ -10,15 +10,15 @@ mod scan;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use serde::Serialize;
 use coffer_document::ErrorCode;
+use serde::Serialize;
 
 use self::scan::{Scan, describe};
 use crate::catalog::Namespace;
 use crate::changes::{self, Change, Subject};
 use crate::definition::{Definition, Kind};
 use crate::documents::Key;
-use crate::error::{ unless};
+use crate::error::unless;
 use crate::server::Time;
 use crate::target::state::{self, State, Verified};
 use crate::users::{Account, TABLES};
@@ -109,7 +109,9 @@ impl Migration {
         }
         let after = Verified { source: position, target: self.target.now().await? };
         let changed = match earlier {
-            Some(earlier) => unless(&[ErrorCode::ChangeStreamHistoryLost], self.changed(earlier, after, whole).await)?,
+            Some(earlier) => {
+                unless(&[ErrorCode::ChangeStreamHistoryLost], self.changed(earlier, after, whole).await)?
+            }
             None => None,
         };
         let mut pass = Pass {

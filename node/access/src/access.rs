@@ -12,12 +12,9 @@ use std::time::Duration;
 use coffer_keyring::audit::{AuditAction, AuditEvent};
 use coffer_keys::Keys;
 use coffer_proto::internal::v1::GrantedRole;
-use coffer_replica::{
-    Deadline, MemberState, ServiceError, Serving, majority_silence, now_ms, term_that_has_begun,
-};
+use coffer_replica::{Deadline, MemberState, ServiceError, Serving, now_ms, term_that_has_begun};
 use coffer_storage::streams::Namespaces;
 use coffer_tls::Presented;
-use openraft::async_runtime::watch::WatchReceiver;
 use parking_lot::Mutex;
 
 use crate::journal::{Journal, Occurrence};
@@ -382,7 +379,7 @@ impl Access {
     async fn await_current(&self, right: Right, needs_leader: bool) -> Result<(), ServiceError> {
         let Ok(serving) = self.keys.member.serving() else { return Ok(()) };
         let deadline = Deadline::after(self.keys.member.limits().default_deadline);
-        let leads = serving.raft.metrics().borrow_watched().state.is_leader();
+        let leads = serving.is_leader();
         // The status must be available when nothing else is.
         if needs_leader || (leads && (right.is_of_database() || OPERATE.contains(&right))) {
             match term_that_has_begun(&serving.raft, &deadline).await {
@@ -406,7 +403,7 @@ impl Access {
 
     /// How long ago this member was known to have all committed changes.
     fn staleness(&self, serving: &Serving) -> Duration {
-        let as_leader = majority_silence(&serving.raft.metrics().borrow_watched());
+        let as_leader = serving.with_view(|view| view.majority_silence());
         as_leader.unwrap_or_else(|| {
             let current_at =
                 self.keys.member.freshness().current_at_ms(serving.engine.databases().published_index());
@@ -420,12 +417,7 @@ impl Access {
         let member = &self.keys.member;
         let was_removed = || member.log().is_some_and(|log| member.trust().was_removed(id, log));
         let Ok(serving) = member.serving() else { return was_removed() };
-        let metrics = serving.raft.server_metrics().borrow_watched().clone();
-        let memberships = [metrics.membership_config, metrics.committed_membership_config];
-        let is_known = memberships.iter().any(|stored| stored.membership().get_node(&id).is_some());
-        !is_known
-            && metrics.current_leader != Some(id)
-            && (self.staleness(&serving) < IN_TOUCH || was_removed())
+        !serving.knows_member(id) && (self.staleness(&serving) < IN_TOUCH || was_removed())
     }
 }
 

@@ -87,7 +87,7 @@ fn event((who, address, what): Entry, count: u64) -> AuditEvent {
     .by(who)
 }
 
-/// See the module.
+/// Writes logins and refusals to the access log, and remembers who is not ready for `require`.
 pub struct Journal {
     audit: Audit,
     logins: Mutex<Tally>,

@@ -5,7 +5,6 @@ use coffer_proto::internal::v1::EntryKind;
 use coffer_proto::internal::v1::command::Action;
 use coffer_storage::StorageError;
 use coffer_storage::raft::wire;
-use openraft::EntryPayload;
 
 use crate::error::Result;
 
@@ -22,8 +21,7 @@ pub(crate) fn catalog_change(segment: &mut Segment, index: u64) -> Result<Option
     };
     let entry = wire::decode_entry(bytes)
         .map_err(|source| StorageError::Record { instance: "backup".to_owned(), source })?;
-    let EntryPayload::Normal(proposal) = entry.payload else { return Ok(None) };
-    Ok(match proposal.decode().ok().and_then(|command| command.action) {
+    Ok(match wire::command_of(&entry).and_then(|command| command.action) {
         Some(Action::Effects(effects)) => effects.cause.and_then(|cause| cause.action),
         action => action,
     })

@@ -36,6 +36,7 @@ use std::sync::Arc;
 pub use backups::{BackupLimits, Backups};
 pub use error::BackupError;
 pub use extract::{Extract, Extracted};
+pub use leader::lead;
 pub use leader::{BACKUP_LAG, BACKUP_TIME};
 pub use replay::{Replayed, replay};
 pub use scratch::Scratch;
@@ -47,6 +48,5 @@ pub async fn work(backups: &Arc<Backups>) -> Infallible {
     tokio::select! {
         never = worker::follow(backups, &serving) => never,
         never = worker::keep_keys(backups, &serving) => never,
-        never = leader::lead(backups, &serving) => never,
     }
 }

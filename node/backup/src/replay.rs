@@ -6,7 +6,8 @@ use std::sync::mpsc;
 use coffer_archive::{ArchiveError, Chain, LogReader, Manifest, RestorePlan};
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::ArchivedDatabase;
-use coffer_storage::{ADMIN, Engine, FEATURE, Restoration, StorageError};
+use coffer_storage::Features;
+use coffer_storage::{ADMIN, Engine, Restoration};
 
 use crate::error::{BackupError, Result};
 
@@ -41,9 +42,7 @@ pub fn replay(
     mut proceed: impl FnMut(usize) -> Result<()>,
 ) -> Result<Replayed> {
     let Manifest { head, databases } = Manifest::read(chain, plan.backup.id)?;
-    if head.feature > FEATURE {
-        return Err(StorageError::Feature { needed: head.feature, known: FEATURE }.into());
-    }
+    Features::check_known(head.feature)?;
     let engine = into.engine();
     let wanted = |id, index| id == ADMIN || wanted(engine, id, index);
     let mut state =

@@ -23,7 +23,7 @@ const KEPT_FREE: u64 = 1 << 30;
 /// The name of the key that [`Forgetful`] stands in for.
 const NO_KEY: &str = "arn:aws:kms:us-east-1:000000000000:key/00000000-0000-0000-0000-000000000000";
 
-/// See the module. It is deleted when this is dropped.
+/// A temporary place to restore into. It is deleted when this is dropped.
 pub struct Scratch {
     /// The databases. Declared first, so that they are closed before their folder is removed.
     pub restoration: Restoration,

@@ -12,6 +12,7 @@ use tokio::sync::Notify;
 use crate::command::Caller;
 use crate::cursors::Client;
 use crate::latency::Latencies;
+use crate::spec::Spec;
 
 /// The most collections that `top` reports; its reply stays below 16 MiB.
 const MAX_NAMESPACES: usize = 10_000;
@@ -41,48 +42,12 @@ pub struct Traffic {
     pub bytes_out: AtomicU64,
 }
 
-/// MongoDB's classes of operations.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum OpClass {
-    Insert,
-    Query,
-    Update,
-    Remove,
-    GetMore,
-    Command,
-}
-
-impl OpClass {
-    /// As `currentOp` and the profiler call it.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Insert => "insert",
-            Self::Query => "query",
-            Self::Update => "update",
-            Self::Remove => "remove",
-            Self::GetMore => "getmore",
-            Self::Command => "command",
-        }
-    }
-
-    pub fn of(command: &str) -> Self {
-        match command {
-            "insert" => Self::Insert,
-            "find" => Self::Query,
-            "update" => Self::Update,
-            "delete" => Self::Remove,
-            "getMore" => Self::GetMore,
-            _ => Self::Command,
-        }
-    }
-}
-
 /// The number and duration of operations, indexed by [`OpClass`].
 pub(crate) type Usage = [(u64, Duration); 6];
 
 /// A running command.
 pub(crate) struct RunningCommand {
-    pub name: &'static str,
+    pub spec: &'static Spec,
     /// `database.collection`, or `database.$cmd`.
     pub namespace: String,
     pub body: Bytes,
@@ -143,10 +108,10 @@ impl Activity {
 
 impl Drop for Registration<'_> {
     fn drop(&mut self) {
-        let RunningCommand { name, namespace, started, .. } = &*self.command;
+        let RunningCommand { spec, namespace, started, .. } = &*self.command;
         let elapsed = started.elapsed();
         let add = |usage: &mut Usage| {
-            let (count, time) = &mut usage[OpClass::of(name) as usize];
+            let (count, time) = &mut usage[spec.class as usize];
             *count += 1;
             *time += elapsed;
         };
@@ -154,7 +119,7 @@ impl Drop for Registration<'_> {
         ledger.running.remove(&self.id);
         add(&mut ledger.total);
         let usage = &mut ledger.by_namespace;
-        match (*name, namespace.strip_suffix("$cmd")) {
+        match (spec.name, namespace.strip_suffix("$cmd")) {
             _ if !self.succeeded => {}
             ("dropDatabase", Some(database)) => usage.retain(|known, _| !known.starts_with(database)),
             (_, Some(_)) => {}
@@ -165,7 +130,7 @@ impl Drop for Registration<'_> {
                 }
                 if let Some((usage, latencies)) = usage.get_mut(namespace) {
                     add(usage);
-                    latencies.add(name, elapsed);
+                    latencies.add(spec, elapsed);
                 }
             }
         }

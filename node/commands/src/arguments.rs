@@ -6,14 +6,15 @@
 use bson::raw::RawBsonRef;
 use bson::{Document, RawDocument};
 use bytes::Bytes;
+use coffer_document::ErrorCode;
 use coffer_document::{DocumentError, decode_argument, element_type_name};
 use coffer_proto::wire::MAX_BATCH_DOCUMENTS;
 use coffer_replica::Refusal;
-use coffer_document::ErrorCode;
 
 use crate::command::Sequence;
-use crate::fields::{Fields, OPEN, SHARED, of_command, of_part};
+use crate::fields::{Fields, SHARED, of_part};
 use crate::kinds::Kind;
+use crate::spec::{Spec, Trait};
 
 /// Most fields of a command or of a part of it. None has half as many.
 const MAX_FIELDS: usize = 64;
@@ -44,31 +45,25 @@ impl<'a> Arguments<'a> {
         Ok(arguments)
     }
 
-    /// Reads a command, whose name is that of its first field; of one that is not known nothing is checked.
+    /// Reads a command, whose name is that of its first field, with the `sequences` sent beside it. Of one that `find` doesn't know,
+    /// nothing is checked.
     ///
     /// # Errors
     /// As [`Arguments::read`].
-    pub fn read_command(source: &'a Bytes) -> Result<(&'a str, Self), Refusal> {
-        Self::read_command_with(source, Vec::new())
-    }
-
-    /// As [`Arguments::read_command`], with arguments sent separately.
-    ///
-    /// # Errors
-    /// As [`Arguments::read`].
-    pub fn read_command_with(
+    pub fn read_command(
         source: &'a Bytes,
         sequences: Vec<Sequence>,
+        find: impl FnOnce(&str) -> Option<&'static Spec>,
     ) -> Result<(&'a str, Self), Refusal> {
         let mut arguments = Self::read_unchecked("command", source)?;
         arguments.add(sequences)?;
         let name = arguments.fields.first().map_or("", |(field, _)| *field);
         name.clone_into(&mut arguments.name);
-        if let Some((canonical, first, fields)) = of_command(name) {
+        if let Some(spec @ &Spec { first, fields, .. }) = find(name) {
             let known = |fields: Fields, field: &str| fields.iter().find(|(known, _)| *known == field);
             arguments.check(|field| match known(fields, field).or_else(|| known(SHARED, field)) {
                 _ if field == name => Some(first),
-                None if OPEN.contains(&canonical) => Some(Kind::Any),
+                None if spec.has(Trait::AnyFields) => Some(Kind::Any),
                 found => found.map(|(_, kind)| *kind),
             })?;
             let is_array = |sequence: &&Sequence| {
@@ -419,7 +414,8 @@ fn malformed(name: &str) -> Refusal {
 }
 
 fn batch_size(got: &str) -> Refusal {
-    Refusal::new(ErrorCode::InvalidLength,
+    Refusal::new(
+        ErrorCode::InvalidLength,
         format!("Write batch sizes must be between 1 and {MAX_BATCH_DOCUMENTS}. Got {got} operations."),
     )
 }
@@ -469,7 +465,7 @@ mod tests {
         let sequence = |name: &str| Sequence { name: name.to_owned(), documents: vec![document()] };
         let read = |command: bson::Document, sequences: Vec<Sequence>| {
             let source = bytes(command);
-            let (_, mut arguments) = Arguments::read_command_with(&source, sequences)?;
+            let (_, mut arguments) = crate::table::read(&source, sequences)?;
             arguments.ignore(&["insert"]);
             let documents = arguments.batch("documents")?;
             arguments.finish()?;

@@ -7,31 +7,29 @@ use std::collections::BTreeSet;
 
 use bson::raw::RawBsonRef;
 use bytes::Bytes;
-use coffer_access::{Resource, Right, right_of};
+use coffer_access::{Resource, Right};
 use coffer_replica::{Refusal, ServiceError};
 
 use crate::arguments::{Arguments, whole};
 use crate::call::Call;
-use crate::dumps;
-use crate::fields::{changes_users, of_command};
-use crate::handlers::operations;
+use crate::internal_collections::checks_own_rights;
 use crate::kinds::Kind;
 use crate::needs::right_of_source;
+use crate::spec::Form;
+use crate::spec::Spec;
+use crate::spec::Trait;
 
 /// What a command needs on its own collection or database.
-pub fn own_right(name: &str, database: &str, arguments: &Arguments<'_>) -> Right {
-    match name {
+pub fn own_right(spec: &Spec, database: &str, arguments: &Arguments<'_>) -> Right {
+    match spec.name {
         "aggregate" => of_pipeline(database, arguments).unwrap_or(Right::Find),
-        "applyOps" | "bulkWrite" | "create" | "dataSize" | "explain" | "filemd5" | "killOp"
-        | "renameCollection" | "usersInfo" => Right::Login,
         "currentOp" if is_set(arguments, "$ownOps") => Right::Login,
         "listCollections" if is_set(arguments, "authorizedCollections") && is_set(arguments, "nameOnly") => {
             Right::Login
         }
-        "profile" if crate::handlers::profile::only_reads(arguments) => Right::DbStats,
-        _ if changes_users(name) || dumps::checks_own_rights(name, database, arguments) => Right::Login,
-        // A command that the table lacks needs what no user has.
-        _ => right_of(name).map_or(Right::UnsealedPeer, |(_, right)| right),
+        "profile" if only_reads_profile(arguments) => Right::DbStats,
+        name if spec.has(Trait::ChecksRights) || checks_own_rights(name, database, arguments) => Right::Login,
+        _ => spec.right,
     }
 }
 
@@ -43,7 +41,7 @@ fn of_pipeline(database: &str, arguments: &Arguments<'_>) -> Option<Right> {
     let is_on =
         |option| options.as_document().is_some_and(|options| options.get_bool(option).unwrap_or(false));
     // With a name, even an error would tell whether that is a view.
-    let has_no_collection = own_collection(arguments).is_none();
+    let has_no_collection = arguments.peek("aggregate").and_then(RawBsonRef::as_str).is_none();
     Some(match name.as_str() {
         // It shows only what its user may watch, which `tail` checks.
         "$changeStream" if is_on("allChangesForCluster") && database == "admin" && has_no_collection => {
@@ -59,10 +57,12 @@ fn of_pipeline(database: &str, arguments: &Arguments<'_>) -> Option<Right> {
 }
 
 /// The collection that a command names in its first field.
-pub fn own_collection<'a>(arguments: &Arguments<'a>) -> Option<&'a str> {
+pub fn own_collection<'a>(spec: &Spec, arguments: &Arguments<'a>) -> Option<&'a str> {
     let field = arguments.first()?;
-    let (name, first, _) = of_command(field)?;
-    arguments.peek(field).filter(|_| first == Kind::Collection || name == "aggregate")?.as_str()
+    arguments
+        .peek(field)
+        .filter(|_| spec.first == Kind::Collection || matches!(spec.form, Form::Pipeline))?
+        .as_str()
 }
 
 /// Admits or refuses a command.
@@ -73,10 +73,10 @@ pub async fn authorize(call: &Call, arguments: &Arguments<'_>) -> Result<(), Ser
     if call.context.access.settings.is_open() {
         return Ok(());
     }
-    let own = call.resource(own_collection(arguments).unwrap_or_default());
+    let own = call.resource(own_collection(call.spec, arguments).unwrap_or_default());
     // Not one of its `Needs`: a cursor keeps this right itself.
-    call.context.access.authorize(&call.caller.identity, call.name, call.right, own).await?;
-    authorize_arguments(call, call.name, call.right, own, arguments).await
+    call.context.access.authorize(&call.caller.identity, call.spec.name, call.right, own).await?;
+    authorize_arguments(call, call.spec.name, call.right, own, arguments).await
 }
 
 /// Admits the `explain` of a command for those who may run it.
@@ -85,15 +85,15 @@ pub async fn authorize(call: &Call, arguments: &Arguments<'_>) -> Result<(), Ser
 /// As [`Call::require`].
 pub async fn authorize_explained(
     call: &Call,
-    name: &str,
+    spec: &Spec,
     arguments: &Arguments<'_>,
 ) -> Result<(), ServiceError> {
     let (right, own) = (
-        own_right(name, &call.database, arguments),
-        call.resource(own_collection(arguments).unwrap_or_default()),
+        own_right(spec, &call.database, arguments),
+        call.resource(own_collection(spec, arguments).unwrap_or_default()),
     );
     call.require(right, own).await?;
-    authorize_arguments(call, name, right, own, arguments).await
+    authorize_arguments(call, spec.name, right, own, arguments).await
 }
 
 /// What the arguments of a command call for, besides its `right` on its `own` collection.
@@ -116,9 +116,7 @@ async fn authorize_arguments(
         }
         "findAndModify" => call.require_write(of_update(is_set(arguments, "upsert")), own, bypass).await,
         "bulkWrite" => authorize_bulk(call, arguments, bypass).await,
-        "killOp" if !operations::names_own(call, arguments) => {
-            call.require(Right::KillOp, Resource::SET).await
-        }
+        "killOp" if !names_own_operation(call, arguments) => call.require(Right::KillOp, Resource::SET).await,
         "dataSize" => {
             let namespace = arguments.first().and_then(|field| arguments.peek(field)?.as_str());
             call.require(Right::Find, Resource::of_namespace(namespace.unwrap_or_default())).await
@@ -183,4 +181,18 @@ fn documents(arguments: &Arguments<'_>, field: &str) -> Result<Vec<Bytes>, Refus
 
 fn is_set(arguments: &Arguments<'_>, flag: &str) -> bool {
     arguments.peek(flag).is_some() && arguments.only(flag).flag(flag).unwrap_or(true)
+}
+
+/// Whether the command only asks for the settings.
+pub fn only_reads_profile(arguments: &Arguments<'_>) -> bool {
+    arguments.peek("profile").and_then(whole).is_some_and(|level| !(0..=2).contains(&level))
+        && ["slowms", "sampleRate", "filter"].iter().all(|field| arguments.peek(field).is_none())
+}
+
+/// Whether a `killOp` is about a command of its own user, which needs no right.
+fn names_own_operation(call: &Call, arguments: &Arguments<'_>) -> bool {
+    let id = arguments.peek("op").and_then(whole).and_then(|id| i32::try_from(id).ok());
+    id.is_some_and(|id| {
+        call.context.activity.running().get(&id).is_some_and(|named| named.client.user == call.client.user)
+    })
 }

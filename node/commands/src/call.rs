@@ -15,20 +15,20 @@ use coffer_access::manage::{self, Change};
 use coffer_access::{Resource, Right};
 use coffer_document::DocumentError;
 use coffer_proto::internal::v1::CollectionOptions;
-use coffer_replica::{Deadline, Permit, Refusal, RetryToken, ServiceError, Serving, blocking};
+use coffer_replica::{Boxed, Deadline, Permit, Refusal, RetryToken, ServiceError, Serving, blocking};
 use parking_lot::Mutex;
 
 use crate::arguments::Arguments;
-use crate::authorize::own_right;
 use crate::command::{Caller, Command};
 use crate::consistency::Consistency;
 use crate::context::Context;
 use crate::cursors::Client;
-use crate::fields::is_write;
-use crate::monitor::ShapeId;
 use crate::needs::{Needs, rights_of_joins};
 use crate::read::Scope;
 use crate::reply::Reply;
+use crate::shape_id::ShapeId;
+use crate::spec::Spec;
+use crate::spec::Trait;
 use crate::timestamps::EmptyTimestamps;
 use crate::transactions::{Start, Statement, Step};
 use crate::write::Write;
@@ -50,14 +50,29 @@ const IGNORED: [&str; 11] = [
     "clientOperationKey",
 ];
 
-/// The commands of snapshot sessions. `getMore` continues with the snapshot of its cursor.
-const SNAPSHOT_READS: [&str; 5] = ["aggregate", "distinct", "explain", "find", "getMore"];
+/// All commands, for those that contain or list others.
+pub trait Table: Sync {
+    /// All of them.
+    fn specs(&self) -> Vec<&'static Spec>;
+
+    /// The one with this name or alias.
+    fn find(&self, name: &str) -> Option<&'static Spec>;
+
+    /// See [`Call::run_inner`].
+    fn run_inner<'a>(
+        &self,
+        outer: &'a Call,
+        database: &'a str,
+        command: Document,
+        uuid: Option<Bytes>,
+    ) -> Boxed<'a, Result<Document, ServiceError>>;
+}
 
 /// A command on its way.
 pub struct Call {
     pub context: Context,
-    /// The name of the command.
-    pub name: &'static str,
+    pub spec: &'static Spec,
+    pub table: &'static dyn Table,
     pub caller: Caller,
     /// What it needs on its collection or database, also for further batches.
     pub right: Right,
@@ -94,13 +109,13 @@ pub struct Call {
 }
 
 impl Call {
-    /// Takes the arguments that all commands share.
+    /// Takes the arguments that all commands share. `right` is what the command needs on its collection or database.
     ///
     /// # Errors
     /// What is wrong with them.
     pub fn new(
         context: &Context,
-        name: &'static str,
+        (table, spec, right): (&'static dyn Table, &'static Spec, Right),
         caller: Caller,
         deadline: Deadline,
         command: Command,
@@ -109,9 +124,9 @@ impl Call {
         let Command { database, retry_token: token, read_concern: concern, transaction: joined, body } =
             command;
         if caller.driver.is_some() {
-            stable_api::check(name, arguments)?;
+            stable_api::check(spec, arguments)?;
         }
-        let step = Step::read(name, &database, arguments, joined.is_some())?;
+        let step = Step::read(spec, &database, arguments, joined.is_some())?;
         let consistency = match (step, caller.driver) {
             (Some(_), _) => Consistency::of_transaction(arguments)?,
             (None, Some(_)) => Consistency::of_driver(arguments)?,
@@ -119,11 +134,15 @@ impl Call {
         };
         // Calls have always had a linearizable read for that level.
         if consistency.is_snapshot
-            && !SNAPSHOT_READS.contains(&name)
+            && ![Trait::TakesSnapshot, Trait::Continues, Trait::Explains]
+                .into_iter()
+                .any(|wanted| spec.has(wanted))
             && (caller.driver.is_some() || consistency.at.is_some())
         {
-            let message =
-                format!("{name} does not support the readConcern level snapshot outside of a transaction");
+            let message = format!(
+                "{} does not support the readConcern level snapshot outside of a transaction",
+                spec.name
+            );
             return Err(DocumentError::invalid_options(message).into());
         }
         arguments.ignore(&IGNORED);
@@ -156,17 +175,16 @@ impl Call {
             Some((id, _)) => Client::in_transaction(&caller.identity, id),
             None => Client::of(&caller.identity, session),
         };
-        let right = own_right(name, &database, arguments);
         let timestamps = EmptyTimestamps { are_kept: arguments.flag("bypassEmptyTsReplacement")? };
         let command_bytes = arguments.source_bytes();
         let (context, writes) = (context.clone(), AtomicBool::new(false));
         Ok(Self {
             context,
-            name,
+            spec,
+            table,
             caller,
             right,
-            needs: matches!(name, "aggregate" | "find" | "listCollections" | "listIndexes")
-                .then(Mutex::default),
+            needs: spec.has(Trait::OpensCursor).then(Mutex::default),
             database,
             deadline,
             max_time,
@@ -202,6 +220,19 @@ impl Call {
         ]);
     }
 
+    /// Runs a command as a part of this one, with its caller's rights. A collection that it creates gets the `uuid`.
+    ///
+    /// # Errors
+    /// Those of the command.
+    pub async fn run_inner(
+        &self,
+        database: &str,
+        command: Document,
+        uuid: Option<Bytes>,
+    ) -> Result<Document, ServiceError> {
+        self.table.run_inner(self, database, command, uuid).await
+    }
+
     /// Takes its snapshot, or waits for its turn in its transaction.
     ///
     /// # Errors
@@ -223,7 +254,7 @@ impl Call {
                 context.transactions.start(context, id, self.client, start, deadline).await?
             }
             Some((id, Step::Continue)) => context.transactions.join(context, id, deadline).await?,
-            None if consistency.is_snapshot && matches!(self.name, "aggregate" | "distinct" | "find") => {
+            None if consistency.is_snapshot && self.spec.has(Trait::TakesSnapshot) => {
                 let snapshot = consistency.snapshot(context, deadline).await?;
                 self.scope.get_or_init(|| Scope::Snapshot(snapshot));
                 return Ok(None);
@@ -280,7 +311,7 @@ impl Call {
     /// A collection of its database, or all of them for an empty name or that of a cursor without one. Rights on a time
     /// series hold for its buckets.
     pub fn resource<'a>(&'a self, collection: &'a str) -> Resource<'a> {
-        let collection = collection.strip_prefix(crate::dumps::BUCKETS).unwrap_or(collection);
+        let collection = collection.strip_prefix(crate::internal_collections::BUCKETS).unwrap_or(collection);
         Resource {
             database: &self.database,
             collection: if collection.starts_with('$') { "" } else { collection },
@@ -293,10 +324,10 @@ impl Call {
     /// As [`coffer_access::Access::authorize`].
     pub async fn require(&self, right: Right, on: Resource<'_>) -> Result<(), ServiceError> {
         let (access, who) = (&self.context.access, &self.caller.identity);
-        if self.name == "explain" {
-            return access.authorize_read(who, self.name, right, on).await;
+        if self.spec.has(Trait::Explains) {
+            return access.authorize_read(who, self.spec.name, right, on).await;
         }
-        access.authorize(who, self.name, right, on).await?;
+        access.authorize(who, self.spec.name, right, on).await?;
         self.note_need(right, on);
         Ok(())
     }
@@ -355,9 +386,10 @@ impl Call {
     /// See [`manage::change`].
     ///
     /// # Errors
-    /// The same.
+    /// Those of the function named above.
     pub async fn change_users(&self, change: Change) -> Result<usize, ServiceError> {
-        manage::change(&self.context.access, &self.caller.identity, self.name, change, self.deadline).await
+        manage::change(&self.context.access, &self.caller.identity, self.spec.name, change, self.deadline)
+            .await
     }
 
     /// The options of a collection; the default ones if it doesn't exist.
@@ -484,7 +516,7 @@ fn max_time(arguments: &mut Arguments<'_>) -> Result<Option<Duration>, Refusal> 
 /// `InvalidNamespace`.
 pub fn collection(call: &Call, arguments: &mut Arguments<'_>) -> Result<String, Refusal> {
     let name = unchecked_collection(arguments)?;
-    if is_write(call.name) {
+    if call.spec.has(Trait::Writes) {
         coffer_document::validate_namespace(&call.database, name)?;
     } else {
         read::validate_names(&call.database, Some(name))?;

@@ -5,10 +5,9 @@ use std::sync::Arc;
 use bson::raw::RawBsonRef;
 use coffer_document::DocumentError;
 use coffer_proto::v1::ReadConcern;
-use coffer_replica::{Deadline, LeaderHint, Member, Refusal, ServiceError, linearize, wait_applied};
+use coffer_replica::{Deadline, Member, Refusal, ServiceError, linearize, wait_applied};
 use coffer_storage::ReadSnapshot;
 use coffer_storage::transaction::Isolation;
-use openraft::async_runtime::watch::WatchReceiver;
 
 use crate::arguments::Arguments;
 use crate::cluster_time;
@@ -160,7 +159,7 @@ impl Consistency {
         }
         let serving = member.serving()?;
         if self.primary_only && standing(&serving) != Standing::Primary {
-            return Err(ServiceError::NotLeader(LeaderHint::from(&*serving.raft.metrics().borrow_watched())));
+            return Err(ServiceError::NotLeader(serving.view().leader()));
         }
         // A member that is cut off never catches up, and the driver can try another one.
         let deadline = deadline.within(member.limits().default_deadline);
@@ -245,7 +244,7 @@ mod tests {
         for (mode, concern, of_driver, of_call) in cases {
             let command = doc! { "ping": 1, "$readPreference": { "mode": mode }, "readConcern": concern };
             let bytes = Bytes::from(command.to_vec().unwrap());
-            let arguments = || Arguments::read_command(&bytes).unwrap().1;
+            let arguments = || crate::table::read(&bytes, Vec::new()).unwrap().1;
             let found = Consistency::of_driver(&mut arguments()).map_err(|refusal| refusal.code);
             assert_eq!(
                 found.map(|found| (found.concern, found.primary_only, found.after)),

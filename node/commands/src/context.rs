@@ -3,15 +3,16 @@
 use std::sync::Arc;
 
 use coffer_access::Access;
-use coffer_replica::{Gate, Limits, Member, NotServing, Serving};
+use coffer_replica::{Gate, Limits};
 use coffer_storage::Observer;
-use tokio::sync::Mutex;
 
 use crate::activity::Activity;
 use crate::cursors::{CursorLimits, Cursors};
-use crate::maintenance::IndexBuilds;
+use crate::index_builds::IndexBuilds;
 use crate::monitor::{Monitor, MonitorOptions};
 use crate::read::KeptSnapshots;
+use crate::services::Services;
+use crate::staged_users::StagedUsers;
 use crate::topology::{SetNames, Topology};
 use crate::transactions::Transactions;
 
@@ -24,14 +25,7 @@ const MAX_FORWARDS: usize = 32;
 /// What all commands of a member share.
 #[derive(Clone)]
 pub struct Context {
-    /// The member.
-    pub member: Arc<Member>,
-    /// Who may do what.
-    pub access: Arc<Access>,
-    /// The way in for writes.
-    pub writes: Gate,
-    /// The way in for reads; for a cursor, for each of its batches.
-    pub reads: Gate,
+    services: Services,
     /// The way out for commands that the leader runs for this member.
     pub forwards: Gate,
     /// The cursors that wait for their clients.
@@ -40,8 +34,6 @@ pub struct Context {
     pub transactions: Arc<Transactions>,
     /// The snapshots of snapshot sessions.
     pub snapshots: Arc<KeptSnapshots>,
-    /// Held while a new database is entered: its name depends on those that there are.
-    pub new_databases: Arc<Mutex<()>>,
     /// Index builds that clients wait for.
     pub index_builds: Arc<IndexBuilds>,
     /// The replica set as drivers see it.
@@ -50,7 +42,7 @@ pub struct Context {
     pub activity: Arc<Activity>,
     /// What operations cost.
     pub monitor: Arc<Monitor>,
-    pub(crate) staged_users: Arc<crate::dumps::staging::Staging>,
+    pub(crate) staged_users: Arc<StagedUsers>,
     observer: Arc<MemberObserver>,
 }
 
@@ -90,37 +82,39 @@ impl Context {
             observer: Arc::new(MemberObserver { host, activity: activity.clone() }),
             topology: Topology::start(member.clone(), names),
             activity,
-            member,
-            access,
-            writes: Gate::new("writes", max_concurrent_writes, max_queued_writes).with_bytes(write_bytes),
-            reads: Gate::new("reads", max_concurrent_reads, max_queued_reads),
+            monitor: Arc::new(Monitor::new(member.clone(), MonitorOptions::default())),
+            services: Services {
+                member,
+                access,
+                writes: Gate::new("writes", max_concurrent_writes, max_queued_writes).with_bytes(write_bytes),
+                reads: Gate::new("reads", max_concurrent_reads, max_queued_reads),
+                new_databases: Arc::default(),
+            },
             forwards: Gate::new("forwarded_commands", MAX_FORWARDS, max_queued_writes),
             open_cursors,
             transactions,
             snapshots,
-            new_databases: Arc::default(),
             index_builds: Arc::default(),
             staged_users: Arc::default(),
-            monitor: Arc::default(),
         }
     }
 
     /// With other options than the default ones; before it is cloned.
     #[must_use]
     pub fn monitored(self, options: MonitorOptions) -> Self {
-        Self { monitor: Arc::new(Monitor::new(options)), ..self }
+        Self { monitor: Arc::new(Monitor::new(self.member.clone(), options)), ..self }
     }
 
     /// What pipelines need for statistics.
     pub fn observer(&self) -> Option<Arc<dyn Observer>> {
         Some(self.observer.clone())
     }
+}
 
-    /// What the member serves with.
-    ///
-    /// # Errors
-    /// It does not serve.
-    pub fn serving(&self) -> Result<Arc<Serving>, NotServing> {
-        self.member.serving()
+impl std::ops::Deref for Context {
+    type Target = Services;
+
+    fn deref(&self) -> &Services {
+        &self.services
     }
 }

@@ -5,6 +5,8 @@ use std::time::Duration;
 use bson::{Document, doc};
 
 use crate::reply::long;
+use crate::spec::Spec;
+use crate::spec::Trait;
 
 /// Each bucket starts at twice the microseconds of the one before; the last at nine minutes.
 const BUCKETS: usize = 30;
@@ -24,11 +26,11 @@ struct Histogram {
 }
 
 impl Latencies {
-    /// Counts a command with this name.
-    pub fn add(&mut self, command: &str, elapsed: Duration) {
+    /// Counts a command.
+    pub fn add(&mut self, command: &Spec, elapsed: Duration) {
         let histogram = match command {
-            "aggregate" | "count" | "distinct" | "find" | "getMore" => &mut self.reads,
-            "delete" | "findAndModify" | "insert" | "update" => &mut self.writes,
+            _ if command.has(Trait::ReadsDocuments) => &mut self.reads,
+            _ if command.has(Trait::WritesDocuments) => &mut self.writes,
             _ => &mut self.commands,
         };
         histogram.total += elapsed;

@@ -1,11 +1,11 @@
 //! MongoDB's commands on a member of a replica set.
 //!
-//! [`run()`] executes a command from any source. `handlers` has a file for each command, `fields` every argument with
-//! its type. The work is done by [`read`] and [`mod@write`], which typed calls use too; [`cursors`] contains open cursors,
+//! [`run()`] executes a command from any source. `table` has a row for each command, and `handlers` a
+//! file. The work is done by [`read`] and [`mod@write`], which typed calls use too; [`cursors`] contains open cursors,
 //! [`transactions`] those of sessions, `output` writes the results of pipelines, and [`maintenance`] contains the leader's background work.
 //!
 //! Invariants:
-//! - Arguments that are not in `fields`, or have another type, are rejected first; a rejected command has changed
+//! - Arguments that are not in its row, or have another type, are rejected first; a rejected command has changed
 //!   nothing, and the reply to a batch lists the rejected statements.
 //! - A write is fully validated before it is proposed, so that invalid requests cost no log entries. Everything that
 //!   the request doesn't determine (time, generated `_id`s) is decided here, once, by the leader.
@@ -26,6 +26,8 @@ mod dumps;
 mod fields;
 mod first_batch;
 mod handlers;
+mod index_builds;
+mod internal_collections;
 mod kinds;
 mod latency;
 pub mod maintenance;
@@ -37,8 +39,12 @@ mod query;
 pub mod read;
 mod reply;
 mod run;
+mod services;
+mod shape_id;
+mod spec;
 mod stable_api;
-mod system_collections;
+mod staged_users;
+mod table;
 mod tail;
 mod timestamps;
 mod topology;
@@ -53,8 +59,10 @@ pub use activity::{Activity, Traffic};
 pub use coffer_storage::cluster_time;
 pub use command::{Caller, Command, DriverConnection, Sequence};
 pub use context::Context;
-pub use fields::{NAMES, is_write};
 pub use reply::Reply;
 pub use run::{COMMAND_SECONDS, COMMANDS, run};
+pub use services::Services;
+pub use spec::{Spec, Trait};
+pub use table::{commands, has_trait, spec_of};
 pub use topology::{SetHost, SetNames, SetView, Standing, Topology};
 pub use weight::weight;

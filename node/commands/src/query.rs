@@ -1,13 +1,14 @@
 //! The arguments that `find`, `count` and `distinct` share, and the `collation` of all commands.
 
 use bytes::Bytes;
-use coffer_document::{Collation, DocumentError};
+use coffer_document::Collation;
 use coffer_replica::Refusal;
 use coffer_storage::FindQuery;
 
 use crate::arguments::Arguments;
 use crate::call::{Call, collection, hint};
 use crate::read::{NOT_YET_KNOWN, hint as read_hint, refuse_oplog, variables};
+use crate::reply::collation_bytes;
 
 /// Takes the collection, the filter (which is called `filter` by find alone), the hint, the variables and the collation.
 ///
@@ -56,12 +57,4 @@ pub fn forget_icu_version(collation: &mut bson::Document) {
 /// As [`Collation::parse`].
 pub fn write_collation(arguments: &mut Arguments<'_>) -> Result<Bytes, Refusal> {
     Ok(read_collation(arguments)?.as_ref().map(collation_bytes).transpose()?.unwrap_or_default())
-}
-
-/// A collation as log entries contain it: with all options, so that it doesn't depend on the defaults of a member.
-///
-/// # Errors
-/// None for a parsed collation.
-pub fn collation_bytes(collation: &Collation) -> Result<Bytes, DocumentError> {
-    crate::reply::encode(&collation.to_document())
 }

@@ -3,7 +3,7 @@
 use bson::spec::ElementType;
 use bson::{Bson, Document, RawDocument, RawDocumentBuf, doc, rawdoc};
 use bytes::Bytes;
-use coffer_document::{DocumentError, MAX_WRITE_ERROR_BYTES, decode_document, int_or_long};
+use coffer_document::{Collation, DocumentError, MAX_WRITE_ERROR_BYTES, decode_document, int_or_long};
 use coffer_replica::{Refusal, ServiceError};
 
 use crate::arguments::Arguments;
@@ -178,6 +178,14 @@ pub fn count(number: u64) -> Bson {
 /// A number that is always a long in MongoDB's replies.
 pub fn long(number: impl TryInto<i64>) -> i64 {
     number.try_into().unwrap_or(i64::MAX)
+}
+
+/// A collation as log entries contain it: with all options, so that it doesn't depend on the defaults of a member.
+///
+/// # Errors
+/// None for a parsed collation.
+pub fn collation_bytes(collation: &Collation) -> Result<Bytes, DocumentError> {
+    encode(&collation.to_document())
 }
 
 #[cfg(test)]

@@ -4,64 +4,21 @@
 
 use bson::raw::RawBsonRef;
 use coffer_document::DocumentError;
-use coffer_replica::Refusal;
 use coffer_document::ErrorCode;
+use coffer_replica::Refusal;
 
 use crate::arguments::Arguments;
-
-/// The commands of version 1, each with its arguments that are not part of it.
-const VERSION_1: &[(&str, &[&str])] = &[
-    ("abortTransaction", &[]),
-    ("aggregate", &[]),
-    ("authenticate", &[]),
-    ("bulkWrite", &[]),
-    ("collMod", &[]),
-    ("commitTransaction", &[]),
-    ("count", &[]),
-    ("create", &["autoIndexId", "indexOptionDefaults", "storageEngine"]),
-    ("createIndexes", &[]),
-    ("delete", &[]),
-    ("drop", &[]),
-    ("dropDatabase", &[]),
-    ("dropIndexes", &[]),
-    ("endSessions", &[]),
-    ("explain", &[]),
-    (
-        "find",
-        &[
-            "awaitData",
-            "max",
-            "min",
-            "noCursorTimeout",
-            "oplogReplay",
-            "returnKey",
-            "showRecordId",
-            "tailable",
-        ],
-    ),
-    ("findAndModify", &[]),
-    ("getMore", &[]),
-    ("hello", &[]),
-    ("insert", &[]),
-    ("killCursors", &[]),
-    ("listCollections", &[]),
-    ("listDatabases", &[]),
-    ("listIndexes", &[]),
-    ("ping", &[]),
-    ("refreshSessions", &[]),
-    ("saslContinue", &[]),
-    ("saslStart", &[]),
-    ("update", &[]),
-];
+use crate::spec::Spec;
+use crate::spec::Trait;
 
 /// The stages that Coffer has and version 1 doesn't. Both must be the first of their pipeline.
 const OTHER_STAGES: [&str; 2] = ["$currentOp", "$indexStats"];
 
-/// Takes the arguments of the Stable API, and checks the command `name` against them.
+/// Takes the arguments of the Stable API, and checks the command against them.
 ///
 /// # Errors
 /// `APIVersionError`, `APIStrictError`; 4886600 for flags without a version.
-pub fn check(name: &str, arguments: &mut Arguments<'_>) -> Result<(), Refusal> {
+pub fn check(spec: &Spec, arguments: &mut Arguments<'_>) -> Result<(), Refusal> {
     let strict = arguments.optional_flag("apiStrict")?;
     // Nothing is deprecated in version 1.
     let deprecation = arguments.optional_flag("apiDeprecationErrors")?;
@@ -75,10 +32,10 @@ pub fn check(name: &str, arguments: &mut Arguments<'_>) -> Result<(), Refusal> {
             return Err(DocumentError::location(4886600, message).into());
         }
     }
-    let outside = match VERSION_1.iter().find(|(known, _)| *known == name) {
-        None => Some(format!("the command {name}")),
-        Some((_, others)) => {
-            let field = others.iter().copied().find(|field| arguments.peek(field).is_some());
+    let outside = match spec.has(Trait::Stable) {
+        false => Some(format!("the command {}", spec.name)),
+        true => {
+            let field = spec.unstable.iter().copied().find(|field| arguments.peek(field).is_some());
             field.or(first_stage(arguments).filter(|stage| OTHER_STAGES.contains(stage))).map(str::to_owned)
         }
     };

@@ -41,7 +41,7 @@ impl Rights {
     pub fn of(call: &Call, right: Right, visible: Namespaces) -> Result<Self, ServiceError> {
         let (access, identity) = (call.context.access.clone(), call.caller.identity.clone());
         let visible = if right == Right::Login { visible } else { Namespaces::all() };
-        let mut rights = Self { access, identity, call: call.name, right, visible };
+        let mut rights = Self { access, identity, call: call.spec.name, right, visible };
         rights.refresh()?;
         Ok(rights)
     }

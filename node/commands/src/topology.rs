@@ -12,10 +12,10 @@ use std::time::Duration;
 
 use bson::oid::ObjectId;
 use bson::{Document, doc};
-use coffer_replica::{Member, Serving, majority_silence, now_ms};
-use coffer_storage::raft::TypeConfig;
-use openraft::RaftMetrics;
-use openraft::async_runtime::watch::WatchReceiver;
+use coffer_replica::LeadershipWatch;
+use coffer_replica::RaftView;
+use coffer_replica::membership::members;
+use coffer_replica::{Member, Serving, now_ms};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
@@ -100,7 +100,11 @@ impl Topology {
     pub fn current(&self) -> SetView {
         // Observed under the lock, so that an older observation can't replace a newer one.
         self.view.send_if_modified(|view| {
-            let observed = self.member.serving().map(|serving| observe(&serving)).unwrap_or_default();
+            let observed = self
+                .member
+                .serving()
+                .map(|serving| serving.with_view(|raft| observe(&serving, raft)))
+                .unwrap_or_default();
             let observed = SetView { counter: view.counter, ..observed };
             let changed = observed != *view;
             if changed {
@@ -137,11 +141,10 @@ impl Topology {
 
     async fn follow(self: Arc<Self>) {
         let mut condition = self.member.watch();
-        // Only the server's metrics: the others change with every write.
         let mut server = None;
         while !self.member.draining().is_cancelled() {
             if let Ok(serving) = self.member.serving() {
-                server.get_or_insert_with(|| serving.raft.server_metrics());
+                server.get_or_insert_with(|| LeadershipWatch::new(&serving.raft));
                 self.member.freshness().current_at_ms(serving.engine.databases().published_index());
             }
             let standing = self.current().standing;
@@ -150,7 +153,7 @@ impl Topology {
                 self.member.freshness().committed(0, now_ms());
             }
             let is_elected = standing == Standing::Elected;
-            let raft_changed = async { server.as_mut()?.changed().await.ok() };
+            let raft_changed = async { server.as_mut()?.roles_changed().await.then_some(()) };
             tokio::select! {
                 Some(()) = raft_changed => {}
                 Ok(()) = condition.changed() => {}
@@ -164,35 +167,27 @@ impl Topology {
 
 /// The standing of a member that serves.
 pub(crate) fn standing(serving: &Serving) -> Standing {
-    standing_in(serving, &serving.raft.metrics().borrow_watched())
+    serving.with_view(|raft| standing_in(serving, raft))
 }
 
-fn standing_in(serving: &Serving, metrics: &RaftMetrics<TypeConfig>) -> Standing {
-    // After this time, the other members have started an election.
-    let silence = Duration::from_millis(2 * serving.raft.config().election_timeout_max);
-    let has_begun = metrics.last_applied.is_some_and(|id| *id.leader_id == metrics.current_term);
-    match majority_silence(metrics) {
-        _ if metrics.membership_config.membership().get_node(&metrics.id).is_none() => Standing::Unavailable,
-        _ if !metrics.state.is_leader() => Standing::Secondary,
-        Some(elapsed) if elapsed > silence => Standing::Secondary,
-        Some(_) if has_begun => Standing::Primary,
+fn standing_in(serving: &Serving, raft: &RaftView<'_>) -> Standing {
+    match raft.majority_silence() {
+        _ if raft.membership().get_node(&raft.id()).is_none() => Standing::Unavailable,
+        _ if !raft.is_leader() => Standing::Secondary,
+        Some(elapsed) if elapsed > serving.election_silence() => Standing::Secondary,
+        Some(_) if raft.has_term_begun() => Standing::Primary,
         Some(_) | None => Standing::Elected,
     }
 }
 
-fn observe(serving: &Serving) -> SetView {
-    let metrics = serving.raft.metrics();
-    let metrics = metrics.borrow_watched();
-    let standing = standing_in(serving, &metrics);
-    let membership = metrics.membership_config.membership();
-    let hosts = membership.nodes().map(|(id, node)| {
-        (*id, SetHost { address: node.addr.clone(), votes: membership.voter_ids().any(|voter| voter == *id) })
-    });
+fn observe(serving: &Serving, raft: &RaftView<'_>) -> SetView {
+    let standing = standing_in(serving, raft);
+    let hosts = members(raft.membership()).into_iter();
     SetView {
         counter: 0,
         standing,
-        term: metrics.current_term,
-        primary: metrics.current_leader.filter(|id| *id != metrics.id || standing == Standing::Primary),
-        hosts: hosts.collect(),
+        term: raft.term(),
+        primary: raft.leader().id.filter(|id| *id != raft.id() || standing == Standing::Primary),
+        hosts: hosts.map(|host| (host.id, SetHost { address: host.address, votes: host.voter })).collect(),
     }
 }

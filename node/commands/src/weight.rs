@@ -7,6 +7,8 @@ use bson::raw::RawBsonRef;
 use coffer_replica::Weight;
 
 use crate::arguments::Arguments;
+use crate::spec::Form;
+use crate::spec::Spec;
 
 /// Decoding this many bytes takes about half a millisecond.
 const LIGHT_BYTES: usize = 32 << 10;
@@ -59,20 +61,19 @@ pub fn weight<'a>(bytes: usize, parsed: impl IntoIterator<Item = &'a [u8]>) -> W
 }
 
 /// The weight of a command.
-pub(crate) fn of_command(name: &str, bytes: usize, arguments: &Arguments<'_>) -> Weight {
+pub(crate) fn of_command(spec: &Spec, bytes: usize, arguments: &Arguments<'_>) -> Weight {
     let document = |field| arguments.peek(field).and_then(RawBsonRef::as_document).map(RawDocument::as_bytes);
-    match name {
+    match spec.form {
         // A few bytes of a bucket can unpack to megabytes, and a profile or the users are decoded whole.
         _ if arguments
-            .peek(name)
+            .peek(spec.name)
             .and_then(RawBsonRef::as_str)
             .is_some_and(|collection| collection.starts_with("system.")) =>
         {
             Weight::Heavy
         }
-        "abortTransaction" | "commitTransaction" | "endSessions" | "getMore" | "insert" | "killCursors"
-        | "ping" => weight(bytes, None),
-        "aggregate"
+        Form::Plain => weight(bytes, None),
+        Form::Pipeline
             if arguments.has_stage(&[
                 "$currentOp",
                 "$listLocalSessions",
@@ -83,14 +84,13 @@ pub(crate) fn of_command(name: &str, bytes: usize, arguments: &Arguments<'_>) ->
         {
             Weight::Heavy
         }
-        "aggregate" | "count" | "distinct" | "find" => weight(bytes, document("let")),
-        "findAndModify" if document("update").is_some() || arguments.peek("update").is_none() => {
+        Form::Pipeline | Form::Filter(_) => weight(bytes, document("let")),
+        Form::Modification if document("update").is_some() || arguments.peek("update").is_none() => {
             let filters = arguments.peek("arrayFilters").and_then(RawBsonRef::as_array);
             let parts = ["query", "update", "fields", "let"].into_iter().filter_map(document);
             weight(bytes, parts.chain(filters.map(bson::RawArray::as_bytes)))
         }
-        "update" | "delete" if bytes <= LIGHT_BYTES => {
-            let field = if name == "update" { "updates" } else { "deletes" };
+        Form::Statements(field) if bytes <= LIGHT_BYTES => {
             match arguments.only(field).documents(field).ok().flatten().as_deref() {
                 Some([only]) => weight(bytes, document("let").into_iter().chain([&only[..]])),
                 _ => Weight::Heavy,
@@ -154,7 +154,11 @@ mod tests {
         ] {
             let body = Bytes::from(command.to_vec().unwrap());
             let arguments = Arguments::read("command", &body).unwrap();
-            assert_eq!(of_command(arguments.first().unwrap(), body.len(), &arguments), wanted, "{command}");
+            assert_eq!(
+                of_command(crate::spec_of(arguments.first().unwrap()).unwrap(), body.len(), &arguments),
+                wanted,
+                "{command}"
+            );
         }
     }
 }

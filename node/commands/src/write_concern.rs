@@ -12,15 +12,15 @@ use std::time::Duration;
 use bson::raw::{RawBsonRef, cstr};
 use bson::{Document, RawDocumentBuf, doc};
 use coffer_document::DocumentError;
-use coffer_replica::{Deadline, Member, PeerCall, PeerCallError, Refusal, ServiceError, leads};
-use coffer_storage::raft::{Raft, TypeConfig};
+use coffer_document::ErrorCode;
+use coffer_replica::RaftView;
+use coffer_replica::RaftWatch;
+use coffer_replica::{Deadline, Member, PeerCall, PeerCallError, Refusal, ServiceError};
+use coffer_storage::raft::Raft;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use openraft::RaftMetrics;
-use openraft::async_runtime::watch::WatchReceiver;
 use tokio::time::{sleep, timeout_at};
 use tonic::Code;
-use coffer_document::ErrorCode;
 
 use crate::arguments::{Arguments, whole};
 use crate::context::Context;
@@ -133,21 +133,21 @@ impl WriteConcern {
             Some(limit) => (deadline.within(limit).at(), Unmet::TimedOut),
             None => (deadline.at(), Unmet::Deadline),
         };
-        let mut metrics = raft.metrics();
+        let mut watch = RaftWatch::new(raft);
         loop {
-            let now = metrics.borrow_watched().clone();
-            if self.members > now.membership_config.voter_ids().count() {
+            let now = watch.current();
+            if self.members > now.membership().voter_ids().count() {
                 return Some(Unmet::TooFewMembers);
             }
-            if !leads(&now) {
+            if !now.leads() {
                 return Some(Unmet::SteppedDown);
             }
             if holders(&now, index) >= self.members {
-                let voters: Vec<u64> = now.membership_config.voter_ids().collect();
+                let voters: Vec<u64> = now.membership().voter_ids().collect();
                 if self.members <= voters.len() / 2 + 1 {
                     return None;
                 }
-                let others = voters.into_iter().filter(|id| *id != now.id);
+                let others = voters.into_iter().filter(|id| *id != now.id());
                 let applying: FuturesUnordered<_> = others.map(|id| applied_at(member, id, index)).collect();
                 let applied = timeout_at(ends_at, applying.take(self.members - 1).count());
                 return match member.draining().run_until_cancelled(applied).await {
@@ -155,10 +155,9 @@ impl WriteConcern {
                     None => Some(Unmet::SteppedDown),
                 };
             }
-            match timeout_at(ends_at, metrics.changed()).await {
-                Ok(Ok(())) => {}
-                // Raft has stopped.
-                Ok(Err(_)) => return Some(Unmet::SteppedDown),
+            match timeout_at(ends_at, watch.changed()).await {
+                Ok(true) => {}
+                Ok(false) => return Some(Unmet::SteppedDown),
                 Err(_) => return Some(over),
             }
         }
@@ -209,12 +208,8 @@ async fn applied_at(member: &Member, peer: u64, index: u64) {
 }
 
 /// How many voters hold the entry at `index` on stable storage. This one, the leader, has applied it, and applies nothing that it does not hold.
-fn holders(metrics: &RaftMetrics<TypeConfig>, index: u64) -> usize {
-    let matched = |id: u64| metrics.replication.as_ref()?.get(&id).copied().flatten();
-    let voters = metrics.membership_config.voter_ids();
-    voters
-        .filter(|id| *id == metrics.id || matched(*id).is_some_and(|matched| matched.index >= index))
-        .count()
+fn holders(raft: &RaftView<'_>, index: u64) -> usize {
+    raft.membership().voter_ids().filter(|id| *id == raft.id() || raft.matched(*id) >= Some(index)).count()
 }
 
 fn unknown_mode(name: &str) -> Refusal {
@@ -246,7 +241,7 @@ mod tests {
 
     fn read(concern: Bson) -> Result<WriteConcern, i32> {
         let command: Bytes = doc! { "ping": 1, "writeConcern": concern }.to_vec().unwrap().into();
-        let (_, mut arguments) = Arguments::read_command(&command).map_err(|refusal| refusal.code)?;
+        let (_, mut arguments) = crate::table::read(&command, Vec::new()).map_err(|refusal| refusal.code)?;
         WriteConcern::read(&mut arguments).map_err(|refusal| refusal.code)
     }
 

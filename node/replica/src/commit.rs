@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use coffer_memory::Consumer;
 use coffer_proto::internal::v1::Command;
-use coffer_storage::TRANSACTIONS_FEATURE;
+use coffer_storage::Feature;
 use coffer_storage::raft::wire::FORMAT;
 use coffer_storage::sequencer::Commit;
 use coffer_storage::transaction::Transaction;
 
 use crate::Boxed;
 use crate::error::{LeaderHint, ServiceError};
-use crate::feature::{agreed, record_first_feature, shared_feature};
+use crate::feature::{record_first_feature, require};
 use crate::member::Serving;
 use crate::propose::RetryToken;
 use crate::sequencers::{Sequenced, Work};
@@ -37,7 +37,8 @@ impl Serving {
         deadline: &'a Deadline,
     ) -> Boxed<'a, Result<u64, ServiceError>> {
         Box::pin(async move {
-            let feature = agreed(TRANSACTIONS_FEATURE, shared_feature(self))?;
+            let features = self.features();
+            require(features, Feature::Transactions)?;
             let stamp = self.log_clock.stamp(&self.raft, &self.engine, deadline).await?;
             if stamp.term != term {
                 return Err(ServiceError::NotLeader(LeaderHint::default()));
@@ -58,7 +59,7 @@ impl Serving {
             let (time_ms, retry) = (stamp.time_ms, Some(id.part(0)));
             let command = Command {
                 format: FORMAT,
-                feature,
+                feature: features.version(),
                 time_ms,
                 retry,
                 now_ms: now_ms(),

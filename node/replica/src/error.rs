@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use coffer_document::DocumentError;
+use coffer_document::ErrorCode;
 use coffer_storage::StorageError;
 use coffer_storage::raft::TypeConfig;
 use openraft::RaftMetrics;
 use openraft::errors::ForwardToLeader;
-use coffer_document::ErrorCode;
 
 use crate::condition::NotServing;
 use crate::help::{hint, of_storage};

@@ -95,7 +95,7 @@ impl Gate {
     /// As [`Gate::enter`], outside of a request.
     ///
     /// # Errors
-    /// The same.
+    /// Those of the function named above.
     pub async fn enter_for(
         &self,
         consumer: Consumer,

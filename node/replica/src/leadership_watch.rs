@@ -1,5 +1,7 @@
 //! Tells a task when this member starts or stops leading.
 
+use std::convert::Infallible;
+
 use coffer_storage::raft::{Raft, TypeConfig};
 use openraft::async_runtime::WatchReceiver;
 use openraft::metrics::RaftServerMetrics;
@@ -25,6 +27,11 @@ impl LeadershipWatch {
         self.seen
     }
 
+    /// Waits for any change of this member's role, its leader or the membership; `false` if Raft has stopped.
+    pub async fn roles_changed(&mut self) -> bool {
+        self.metrics.changed().await.is_ok()
+    }
+
     /// Returns [`current`](Self::current) once it differs from what was seen last.
     pub async fn changed(&mut self) -> Option<u64> {
         let before = self.seen;
@@ -35,5 +42,21 @@ impl LeadershipWatch {
             }
         }
         self.seen
+    }
+}
+
+/// Runs `work` in each term that this member leads, and drops it when that ends.
+pub async fn each_term<F: Future<Output = Infallible>>(raft: &Raft, work: impl Fn(u64) -> F) -> Infallible {
+    let mut leadership = LeadershipWatch::new(raft);
+    loop {
+        let Some(term) = leadership.current() else {
+            leadership.changed().await;
+            continue;
+        };
+        tokio::select! {
+            biased;
+            _ = leadership.changed() => {}
+            never = work(term) => match never {},
+        }
     }
 }

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use coffer_proto::v1;
 use coffer_storage::FEATURE;
+use coffer_storage::Features;
 use coffer_storage::raft::{Membership, Raft, TypeConfig};
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{ClientWriteError, RaftError};
@@ -24,7 +25,7 @@ use crate::member::{Member, Recall, Serving};
 use crate::refusal::Refusal;
 use crate::submission::write_error;
 use crate::time::Deadline;
-use crate::transfer::{Unfit, answered_within, answers, hand_over, has_caught_up, wait};
+use crate::transfer::{Ineligible, answered_within, answers, hand_over, has_caught_up, wait};
 use crate::transport::{RecallError, ask_recall};
 
 /// The timeout for a new member's answer.
@@ -113,7 +114,7 @@ pub async fn remove(
         ChangeMembers::RemoveNodes(BTreeSet::from([id]))
     };
     if id == metrics.id {
-        let unfit = Unfit::known(&serving.engine, &serving.log);
+        let unfit = Ineligible::known(&serving.engine, &serving.log);
         let leader = hand_over(&serving.raft, None, &unfit, deadline.left()).await?;
         let address = membership.get_node(&leader).map(|node| node.addr.clone());
         return Err(ServiceError::NotLeader(LeaderHint { id: Some(leader), address }));
@@ -197,7 +198,7 @@ fn check_address(address: &str) -> Result<(), Refusal> {
 
 /// What is in the log may be more than an older program knows, and would be again as soon as the last old member has gone.
 fn check_program(id: u64, feature: u32) -> Result<(), ServiceError> {
-    if feature < FEATURE {
+    if !Features::of(feature).covers(FEATURE) {
         return Err(refused(format!(
             "member {id} runs an older version than the leader: start it with the leader's version or a \
              newer one"

@@ -6,22 +6,24 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use coffer_document::DocumentError;
+use coffer_document::ErrorCode;
 use coffer_proto::internal::v1::command::Action;
 use coffer_proto::internal::v1::{Command, CommandResult, PutSystemRecord, RetryId};
 use coffer_proto::v1;
 use coffer_proto::wire::MAX_COMMAND_BYTES;
+use coffer_storage::Feature;
+use coffer_storage::Features;
 use coffer_storage::meter::Meter;
 use coffer_storage::raft::wire::FORMAT;
 use coffer_storage::raft::{Proposal, Raft};
 use coffer_storage::sequencer::{Continuation, Grouping, Request, window_of};
-use coffer_storage::{EFFECTS_FEATURE, StorageError, TRANSACTIONS_FEATURE, required_feature};
+use coffer_storage::{StorageError, required_feature};
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::RaftError;
 use prost::Message as _;
-use coffer_document::ErrorCode;
 
 use crate::error::{LeaderHint, ServiceError, Uncertainty, interrupted};
-use crate::feature::{agreed, record_first_feature, shared_feature};
+use crate::feature::{record_first_feature, require_version};
 use crate::gate::Permit;
 use crate::log_clock::term_that_has_begun;
 use crate::member::Serving;
@@ -31,38 +33,37 @@ use crate::submission::{Submission, applied, in_time, queue, submit, write_error
 use crate::time::{Deadline, now_ms};
 use crate::validation_warnings::warned;
 
-
 /// The commands of one call: they share a deadline, a retry token, their timestamp and random seed, and are numbered.
 pub struct Proposer {
-    serving: Arc<Serving>,
-    deadline: Deadline,
+    pub(crate) serving: Arc<Serving>,
+    pub(crate) deadline: Deadline,
     token: Option<RetryToken>,
-    part: u32,
+    pub(crate) part: u32,
     /// The timestamp and the random seed of evaluations.
     now_ms: i64,
     seed: u64,
     /// See `Command::cluster_index`.
     cluster_index: u64,
     /// Its place among the writes.
-    permit: Permit,
+    pub(crate) permit: Permit,
     /// The term outside of which nothing is proposed.
     term: Option<u64>,
-    begun: Begun,
+    pub(crate) begun: PartialEffect,
     /// That of the statement that runs.
     continuation: Continuation,
 }
 
 /// Whether a command of a call has taken effect, so that an error can't say that nothing was done. Clones share it.
 #[derive(Clone, Default)]
-pub struct Begun(Arc<AtomicBool>);
+pub struct PartialEffect(Arc<AtomicBool>);
 
-impl Begun {
+impl PartialEffect {
     /// `error`, as it is true now.
     pub fn adjust(&self, error: ServiceError) -> ServiceError {
         if self.0.load(Ordering::Relaxed) { error.after_effect() } else { error }
     }
 
-    /// As [`Begun::adjust`], for an error of the whole call that says nothing of earlier parts.
+    /// As [`PartialEffect::adjust`], for an error of the whole call that says nothing of earlier parts.
     pub fn interrupt(&self, error: ServiceError) -> ServiceError {
         match error {
             ServiceError::Refused(refusal) if self.0.load(Ordering::Relaxed) => {
@@ -72,7 +73,7 @@ impl Begun {
         }
     }
 
-    fn set(&self) {
+    pub(crate) fn set(&self) {
         self.0.store(true, Ordering::Relaxed);
     }
 }
@@ -81,7 +82,7 @@ impl Proposer {
     /// The commands of a call.
     pub fn new(serving: Arc<Serving>, deadline: Deadline, token: Option<RetryToken>, permit: Permit) -> Self {
         let (now_ms, seed) = (serving.log.wall_clock().now_ms(), rand::random());
-        let (cluster_index, begun) = (serving.engine.databases().visible_index(), Begun::default());
+        let (cluster_index, begun) = (serving.engine.databases().visible_index(), PartialEffect::default());
         let continuation = Continuation::default();
         Self {
             serving,
@@ -103,12 +104,13 @@ impl Proposer {
     /// # Errors
     /// A member doesn't support it.
     pub fn command(&self, action: Action) -> Result<Command, Refusal> {
-        let command = agreed_command(action, shared_feature(&self.serving))?;
+        let command = agreed_command(action, self.serving.features())?;
         Ok(self.stamped(command))
     }
 
     fn stamped(&self, command: Command) -> Command {
-        let cluster_index = if command.feature >= TRANSACTIONS_FEATURE { self.cluster_index } else { 0 };
+        let cluster_index =
+            if Features::of(command.feature).has(Feature::Transactions) { self.cluster_index } else { 0 };
         let skips_events = skips_events(&self.serving);
         Command { now_ms: self.now_ms, seed: self.seed, cluster_index, skips_events, ..command }
     }
@@ -116,7 +118,7 @@ impl Proposer {
     /// See [`Permit::release_while`].
     ///
     /// # Errors
-    /// The same.
+    /// Those of the function named above.
     pub async fn release_while<T>(&mut self, wait: impl Future<Output = T>) -> Result<T, ServiceError> {
         self.permit.release_while(wait).await
     }
@@ -148,39 +150,6 @@ impl Proposer {
             self.begun.set();
         }
         Ok(result)
-    }
-
-    /// Proposes the next parts of the call's write concurrently. In an `ordered` batch, which needs a retry token, each
-    /// takes effect only if the previous one has: otherwise its result says that it did not run. Only for replica
-    /// sets that [can't share entries](Proposer::can_share_entries), and so have no locks.
-    ///
-    /// # Errors
-    /// As [`Proposer::next_part`]. Parts without a result may have taken effect.
-    pub async fn next_parts(
-        &mut self,
-        actions: Vec<Action>,
-        ordered: bool,
-    ) -> Result<Vec<CommandResult>, ServiceError> {
-        let mut answers = Vec::with_capacity(actions.len());
-        for (place, action) in actions.into_iter().enumerate() {
-            let submitted = self.submit(vec![action], Grouping::Pipelined, ordered && place > 0).await;
-            answers.push(submitted.map_err(|error| self.after_begin(error))?);
-            self.part += 1;
-            self.begun.set();
-        }
-        let mut results = Vec::with_capacity(answers.len());
-        for answer in answers {
-            let result = answer.result(&self.serving, &self.deadline, Some(&mut self.permit)).await;
-            let result = result.map_err(|error| self.after_begin(error))?;
-            warned(&result);
-            results.push(result);
-        }
-        Ok(results)
-    }
-
-    /// Whether [`Proposer::share_entries`] can be used: all members know effects.
-    pub fn can_share_entries(&self) -> bool {
-        shared_feature(&self.serving) >= EFFECTS_FEATURE
     }
 
     /// Proposes the next parts of the call's write, all for one database, in as few entries as possible. Returns the
@@ -217,23 +186,10 @@ impl Proposer {
         Ok(all)
     }
 
-    /// Takes back the numbers of the last parts, which have not run.
-    pub fn take_back(&mut self, parts: usize) {
-        self.part = self.part.saturating_sub(u32::try_from(parts).unwrap_or(u32::MAX));
-    }
-
     /// Exchanges the number of the next part with `part`. Each database has its own retry records, so a call numbers
     /// its parts per database: what a retry finds in one can't shift the numbers in another.
     pub fn swap_part(&mut self, part: &mut u32) {
         std::mem::swap(&mut self.part, part);
-    }
-
-    /// Checks that all members support an action, before the first part of its call is proposed.
-    ///
-    /// # Errors
-    /// `CommandNotSupported`.
-    pub fn check_supported(&self, action: &Action) -> Result<(), Refusal> {
-        agreed(required_feature(action), shared_feature(&self.serving)).map(drop)
     }
 
     /// Whether a retry of the call is recognised.
@@ -266,7 +222,7 @@ impl Proposer {
     }
 
     /// Submits the next parts as one request.
-    async fn submit(
+    pub(crate) async fn submit(
         &self,
         actions: Vec<Action>,
         grouping: Grouping,
@@ -280,7 +236,7 @@ impl Proposer {
         if let Some(shortage) = coffer_memory::shortage() {
             return Err(refusal(shortage, deadline));
         }
-        let (feature, mut commands) = (shared_feature(serving), Vec::with_capacity(actions.len()));
+        let (feature, mut commands) = (serving.features(), Vec::with_capacity(actions.len()));
         for action in actions {
             let command = Command { chained, ..self.stamped(agreed_command(action, feature)?) };
             // No member could send it to another, and nothing behind it would ever be committed.
@@ -327,7 +283,7 @@ impl Proposer {
         term: u64,
         turn: T,
     ) -> Result<CommandResult, ServiceError> {
-        let command = agreed_command(action, shared_feature(&self.serving))?;
+        let command = agreed_command(action, self.serving.features())?;
         let answer = queue(&self.serving, &command, term, Some(self.serving.log.trace_write())).await;
         let answered = tokio::spawn(async move {
             let answer = applied(answer).await;
@@ -345,7 +301,7 @@ impl Proposer {
     }
 
     /// The same, for errors that don't come from proposing.
-    pub fn begun(&self) -> Begun {
+    pub fn begun(&self) -> PartialEffect {
         self.begun.clone()
     }
 }
@@ -361,10 +317,11 @@ fn skips_events(serving: &Serving) -> bool {
     serving.engine.system().retention().is_ok_and(|retention| !retention.records())
 }
 
-/// A command by the newest rules that all members know, which is version `shared`.
-fn agreed_command(action: Action, shared: u32) -> Result<Command, Refusal> {
+/// A command by the newest rules that all members know.
+fn agreed_command(action: Action, in_force: Features) -> Result<Command, Refusal> {
     let command = command(action);
-    Ok(Command { feature: agreed(command.feature, shared)?, ..command })
+    require_version(in_force, command.feature)?;
+    Ok(Command { feature: in_force.version(), ..command })
 }
 
 /// Proposes a command of the leader's background work. Each window of a search is a command of its own.
@@ -377,7 +334,7 @@ pub async fn propose_system(
     limit: Duration,
 ) -> Result<CommandResult, ServiceError> {
     let (deadline, command) = (Deadline::after(limit), command(action));
-    let feature = command.feature.max(shared_feature(serving));
+    let feature = command.feature.max(serving.features().version());
     let commands = vec![Command { feature, skips_events: skips_events(serving), ..command }];
     let term = term_that_has_begun(&serving.raft, &deadline).await?;
     let submitted =

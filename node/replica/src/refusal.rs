@@ -5,13 +5,11 @@ use std::fmt;
 
 use bson::{Bson, Document};
 use bytes::Bytes;
+use coffer_document::ErrorCode;
 use coffer_document::{DocumentError, decode_document};
 use coffer_proto::internal::v1::CommandError;
-use coffer_document::ErrorCode;
 
 use crate::failed_validation;
-
-
 
 /// How the message of a duplicate key starts.
 const DUPLICATE: &str = "E11000 duplicate key error ";
@@ -76,7 +74,9 @@ impl Refusal {
             Some(ErrorCode::NamespaceExists | ErrorCode::DuplicateKey) => RefusalKind::Exists,
             _ => RefusalKind::State,
         };
-        let reasons = (code == ErrorCode::DocumentValidationFailure).then(|| failed_validation::message(&details)).flatten();
+        let reasons = (code == ErrorCode::DocumentValidationFailure)
+            .then(|| failed_validation::message(&details))
+            .flatten();
         let message = reasons.unwrap_or(message);
         Self { kind, code, code_name: code_name.into(), message, details }
     }

@@ -26,7 +26,7 @@ const MAX_LAG: u64 = 64;
 const MAX_SILENCE: Duration = Duration::from_secs(2);
 
 /// How often to check whether the successor has started to shut down.
-const LOOK: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Why leadership was not transferred.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -71,14 +71,14 @@ fn denied_members(engine: &Engine) -> BTreeSet<u64> {
 }
 
 /// Who is not to lead next.
-pub struct Unfit {
+pub struct Ineligible {
     /// Never chosen, but one of them may be named.
     denied: BTreeSet<u64>,
     /// Tracks the members that are shutting down, which can't take over.
     peers: PeerMemory,
 }
 
-impl Unfit {
+impl Ineligible {
     /// As a member knows it that has these.
     pub fn known(engine: &Engine, log: &LogStore) -> Self {
         Self { denied: denied_members(engine), peers: log.peer_memory().clone() }
@@ -93,7 +93,7 @@ impl Unfit {
 /// Answers the call: who leads now. `to` is 0 for the most up-to-date voter.
 pub async fn transfer(serving: Arc<Serving>, to: u64, deadline: Deadline) -> Result<u64, ServiceError> {
     let to = (to != 0).then_some(to);
-    let unfit = Unfit::known(&serving.engine, &serving.log);
+    let unfit = Ineligible::known(&serving.engine, &serving.log);
     Ok(hand_over(&serving.raft, to, &unfit, deadline.left()).await?)
 }
 
@@ -105,7 +105,7 @@ pub async fn transfer(serving: Arc<Serving>, to: u64, deadline: Deadline) -> Res
 pub async fn hand_over(
     raft: &Raft,
     to: Option<u64>,
-    unfit: &Unfit,
+    unfit: &Ineligible,
     limit: Duration,
 ) -> Result<u64, HandOverError> {
     let deadline = Instant::now() + limit;
@@ -157,7 +157,7 @@ fn others(metrics: &RaftMetrics<TypeConfig>) -> impl Iterator<Item = u64> {
 }
 
 /// The requested member, or the most up-to-date voter; `None` if it could not be elected now.
-fn fit(metrics: &RaftMetrics<TypeConfig>, to: Option<u64>, unfit: &Unfit) -> Option<u64> {
+fn fit(metrics: &RaftMetrics<TypeConfig>, to: Option<u64>, unfit: &Ineligible) -> Option<u64> {
     others(metrics)
         .filter(|id| unfit.may_lead(*id, to))
         .filter(|id| answers(metrics, *id) && has_caught_up(metrics, *id))
@@ -190,7 +190,7 @@ pub fn has_caught_up(metrics: &RaftMetrics<TypeConfig>, id: u64) -> bool {
 async fn await_fit(
     raft: &Raft,
     to: Option<u64>,
-    unfit: &Unfit,
+    unfit: &Ineligible,
     deadline: Instant,
 ) -> Result<u64, HandOverError> {
     let now = Instant::now();
@@ -242,7 +242,7 @@ pub(super) async fn wait(
         if wanted(&metrics) {
             return Ok(Some(metrics));
         }
-        match timeout_at(deadline.min(Instant::now() + LOOK), watched.changed()).await {
+        match timeout_at(deadline.min(Instant::now() + POLL_INTERVAL), watched.changed()).await {
             Ok(Ok(())) => {}
             Ok(Err(_)) => return Err(HandOverError::Stopped),
             Err(_) if Instant::now() >= deadline => return Ok(None),

@@ -1,46 +1,25 @@
 //! Steps 15 to 17: Raft is set up, its services can answer, and it runs; a new replica set is started.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use coffer_keyring::Keyring;
-use coffer_replica::{LogClock, Member, Serving, elect_early, set_up_raft};
-use coffer_storage::raft::{Raft, restores_leader};
+use coffer_replica::{LogClock, Member, RaftTimes, Serving, elect_early, raft_options, set_up_raft};
+use coffer_storage::raft::Raft;
 use coffer_storage::{Engine, LogStore};
-use openraft::{BasicNode, Config, SnapshotPolicy};
 
 use super::BootError;
 use super::election_clock::ElectionClock;
 use crate::config::{ClusterSection, RaftSection};
 
-/// As many as openraft has for the requests that lead to them.
-const APPLIES: u64 = 1 << 16;
-
-/// openraft's options, none left to its defaults that were chosen for a cluster in one process.
-fn options(cluster: &ClusterSection, raft: &RaftSection, id: u64) -> Result<Config, BootError> {
+fn times(raft: &RaftSection, id: u64) -> RaftTimes {
     let clock = ElectionClock::new(raft.election_timeout.0, id);
-    let config = Config {
-        cluster_name: cluster.id.clone(),
-        heartbeat_interval: raft.heartbeat_interval.as_millis(),
-        election_timeout_min: clock.min,
-        election_timeout_max: clock.max,
-        install_snapshot_timeout: raft.snapshot_timeout.as_millis(),
-        // The checkpointer decides, by bytes, when a snapshot is taken and the log purged; never openraft, by entries.
-        snapshot_policy: SnapshotPolicy::Never,
-        max_in_snapshot_log_to_keep: u64::MAX,
-        // Commits that wait for this member's own disk before they are applied. With openraft's 1,024 a slow disk would fill the queue, and
-        // openraft's loop would wait instead of answering heartbeats.
-        state_machine_channel_size: Some(APPLIES),
-        // A member that was away does not disturb a leader that works.
-        enable_pre_vote: Some(true),
-        // A restarted leader never resumes its term, but must be elected again. The simulation of storage uses the same
-        // function.
-        enable_leader_restore: Some(restores_leader()),
-        // A leader that reaches no majority stops its heartbeats, so that a member that does reach one is elected.
-        quorum_loss_probe_interval: Some(clock.longest()),
-        ..Config::default()
-    };
-    config.validate().map_err(|error| BootError::Raft(error.to_string()))
+    RaftTimes {
+        heartbeat_ms: raft.heartbeat_interval.as_millis(),
+        election_min_ms: clock.min,
+        election_max_ms: clock.max,
+        longest_election_ms: clock.longest(),
+        snapshot_ms: raft.snapshot_timeout.as_millis(),
+    }
 }
 
 /// Sets Raft up; it does not run yet.
@@ -52,7 +31,8 @@ pub(crate) async fn build(
     engine: Arc<Engine>,
 ) -> Result<Raft, BootError> {
     let id = member.identity().member_id.0;
-    let options = options(cluster, section, id)?;
+    let options =
+        raft_options(&cluster.id, &times(section, id)).map_err(|error| BootError::Raft(error.to_string()))?;
     set_up_raft(member.clone(), options, log, engine)
         .await
         .map_err(|error| BootError::Raft(error.to_string()))
@@ -67,21 +47,8 @@ pub(crate) fn run(member: &Arc<Member>, raft: &Raft, engine: Arc<Engine>, log: L
 
 /// Starts the replica set from the configured members.
 pub(crate) async fn start_set(raft: &Raft, cluster: &ClusterSection) -> Result<(), BootError> {
-    let members: BTreeMap<u64, BasicNode> =
-        cluster.members.iter().map(|member| (member.id, BasicNode::new(&member.address))).collect();
-    let ids: Vec<u64> = members.keys().copied().collect();
-    match raft.initialize(members).await {
-        Ok(()) => {
-            tracing::info!(members = ?ids, "initialized the replica set");
-            Ok(())
-        }
-        // A leader was quicker than this call: the set exists, which is all that was wanted.
-        Err(openraft::error::RaftError::APIError(error)) => {
-            tracing::info!(%error, "the replica set already exists");
-            Ok(())
-        }
-        Err(openraft::error::RaftError::Fatal(error)) => Err(BootError::Raft(error.to_string())),
-    }
+    let members = cluster.members.iter().map(|member| (member.id, member.address.clone())).collect();
+    coffer_replica::start_set(raft, members).await.map_err(|error| BootError::Raft(error.to_string()))
 }
 
 #[cfg(test)]
@@ -92,10 +59,10 @@ mod tests {
 
     #[test]
     fn the_defaults_are_valid_and_safe() {
-        let options = options(&ClusterSection::default(), &RaftSection::default(), 1).unwrap();
+        let options = raft_options("", &times(&RaftSection::default(), 1)).unwrap();
         assert_eq!(options.enable_leader_restore, Some(false));
         assert_eq!(options.enable_pre_vote, Some(true));
-        assert_eq!(options.snapshot_policy, SnapshotPolicy::Never);
+        assert_eq!(options.snapshot_policy, openraft::SnapshotPolicy::Never);
         assert_eq!(options.heartbeat_interval, 200);
     }
 
@@ -108,7 +75,7 @@ mod tests {
                 ..RaftSection::default()
             };
             for id in 0..16 {
-                options(&ClusterSection::default(), &section, id).unwrap();
+                raft_options("", &times(&section, id)).unwrap();
             }
         }
     }

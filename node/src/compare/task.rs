@@ -14,7 +14,6 @@ use coffer_replica::state_hash::hash_message;
 use coffer_replica::{Member, Serving};
 use coffer_storage::Cancel;
 use futures::future::join_all;
-use openraft::async_runtime::watch::WatchReceiver;
 use tokio::time::{sleep, timeout};
 use tonic::Request;
 
@@ -27,21 +26,17 @@ const HASH_LIMIT: Duration = Duration::from_secs(600);
 const TRIES: u32 = 3;
 const PAUSE: Duration = Duration::from_secs(2);
 
-/// Compares one database after the other, one in each `interval`, while this member leads; until it is dropped.
-pub(crate) async fn compare(keys: &Arc<Keys>, interval: Duration) -> Infallible {
+/// Compares one database after the other, one in each `interval`, until it is dropped.
+pub(crate) async fn compare(keys: &Keys, serving: &Arc<Serving>, interval: Duration) -> Infallible {
     if interval.is_zero() {
         return std::future::pending().await;
     }
     let mut last = None;
     loop {
         sleep(interval).await;
-        let Ok(serving) = keys.member.serving() else { continue };
-        if !serving.raft.metrics().borrow_watched().state.is_leader() {
-            continue;
-        }
-        if let Some((id, name)) = next(&serving, last) {
+        if let Some((id, name)) = next(serving, last) {
             last = Some(id);
-            compare_one(keys, &serving, id, &name).await;
+            compare_one(keys, serving, id, &name).await;
         }
     }
 }

@@ -6,16 +6,17 @@ use coffer_commands::monitor::{DISK_BYTES, FREE_DISK_BYTES};
 use coffer_keys::Keys;
 use coffer_keys::alerts::AlertKind;
 use coffer_keys::cmk::{RegionStatus, VERDICTS, since, until};
+use coffer_proto::v1::RaftRole;
 use coffer_replica::{MemberState, Serving};
+use coffer_storage::Features;
 use coffer_storage::raft::LogId;
 use metrics::gauge;
-use openraft::async_runtime::watch::WatchReceiver;
-use openraft::{Instant as _, ServerState};
 use parking_lot::Mutex;
 
 /// Every gauge and what it says.
-pub(super) const GAUGES: [(&str, &str); 37] = [
+pub(super) const GAUGES: [(&str, &str); 38] = [
     ("coffer_build_info", "Always 1; the version is a label"),
+    ("coffer_release_in_force", "1 for the release by whose rules the replica set works, 0 for the others"),
     ("coffer_uptime_seconds", "Seconds since the process started"),
     ("coffer_member_state", "1 for the current state of the member, 0 for the others"),
     ("coffer_incarnation", "Number of starts of this member"),
@@ -57,11 +58,11 @@ pub(super) const GAUGES: [(&str, &str); 37] = [
     (coffer_backup::BACKUP_TIME, "On a leader: time of the newest backup, in seconds since 1970"),
 ];
 
-const ROLES: [(&str, ServerState); 4] = [
-    ("leader", ServerState::Leader),
-    ("follower", ServerState::Follower),
-    ("candidate", ServerState::Candidate),
-    ("learner", ServerState::Learner),
+const ROLES: [(&str, RaftRole); 4] = [
+    ("leader", RaftRole::Leader),
+    ("follower", RaftRole::Follower),
+    ("candidate", RaftRole::Candidate),
+    ("learner", RaftRole::Learner),
 ];
 
 /// Numbers on the page are floating point; an index past 2^53 would lose its last digits, which takes centuries.
@@ -159,24 +160,29 @@ fn forget_regions(known: &[RegionStatus]) {
     *shown = now;
 }
 
-fn take_raft(serving: &Serving) {
-    // The guard of the watch holds a lock that Raft needs: the value is cloned and the guard let go.
-    let raft = serving.raft.metrics().borrow_watched().clone();
-    for (name, role) in ROLES {
-        gauge!("coffer_raft_role", "role" => name).set(flag(raft.state == role));
+fn show_release(in_force: Features) {
+    for release in [Features::OLDEST, Features::OWN].map(Features::release) {
+        gauge!("coffer_release_in_force", "release" => release).set(flag(release == in_force.release()));
     }
-    gauge!("coffer_raft_term").set(number(raft.current_term));
-    gauge!("coffer_raft_leader_id").set(number(raft.current_leader.unwrap_or(0)));
+}
+
+fn take_raft(serving: &Serving) {
+    let raft = serving.view();
+    show_release(serving.reported_features());
+    for (name, role) in ROLES {
+        gauge!("coffer_raft_role", "role" => name).set(flag(raft.role() == role));
+    }
+    gauge!("coffer_raft_term").set(number(raft.term()));
+    gauge!("coffer_raft_leader_id").set(number(raft.leader().id.unwrap_or(0)));
     gauge!("coffer_raft_applied_index").set(index(serving.engine.databases().applied().as_ref()));
     gauge!("coffer_checkpoint_index").set(number(serving.engine.databases().checkpoint_index()));
-    let unanswered =
-        if raft.state == ServerState::Leader { serving.since.elapsed().as_secs_f64() } else { 0.0 };
-    let age = raft.last_quorum_acked.map(|at| at.elapsed().as_secs_f64());
+    let unanswered = if raft.is_leader() { serving.since.elapsed().as_secs_f64() } else { 0.0 };
+    let age = raft.quorum_age().map(|age| age.as_secs_f64());
     gauge!("coffer_raft_quorum_age_seconds").set(age.unwrap_or(unanswered));
-    let last = raft.last_log_index.unwrap_or(0);
+    let last = raft.last_index().unwrap_or(0);
     // Members are few and their ids fixed, so they may be labels.
-    for (peer, matched) in raft.replication.into_iter().flatten() {
-        let lag = last.saturating_sub(matched.map_or(0, |id| id.index));
+    for (peer, matched) in raft.progress() {
+        let lag = last.saturating_sub(matched.unwrap_or(0));
         gauge!("coffer_raft_peer_lag_entries", "member" => peer.to_string()).set(number(lag));
     }
 }

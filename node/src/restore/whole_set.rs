@@ -12,8 +12,7 @@ use coffer_backup::replay;
 use coffer_keyring::kms::KmsErrorClass;
 use coffer_keyring::{ClusterId, Keyring, KeystoreParams, UnsealError};
 use coffer_storage::Restoration;
-use coffer_storage::raft::Membership;
-use openraft::BasicNode;
+use coffer_storage::raft::{Membership, Node};
 
 use super::RestoreError;
 use super::source::{self, Source};
@@ -55,7 +54,7 @@ pub(super) fn restore(args: &RestoreArgs) -> Result<(), RestoreError> {
     let databases = restoration.engine().databases().count() - names.len();
 
     let nodes: BTreeMap<_, _> =
-        config.cluster.members.iter().map(|peer| (peer.id, BasicNode::new(&peer.address))).collect();
+        config.cluster.members.iter().map(|peer| (peer.id, Node::new(&peer.address))).collect();
     let voters: BTreeSet<u64> = nodes.keys().copied().collect();
     let restored = format!("replica set {source} at log index {}", state.index);
     let lacking: Vec<_> = state.lacking.iter().map(|id| id.0).collect();

@@ -50,3 +50,11 @@ fn every_crate_uses_only_the_floors_below_it() {
         }
     }
 }
+
+#[test]
+fn only_storage_and_the_replica_know_openraft() {
+    let knows = |folder: &&str| {
+        manifest(folder).get("dependencies").is_some_and(|used| used.get("openraft").is_some())
+    };
+    assert_eq!(FLOORS.concat().into_iter().filter(knows).collect::<Vec<_>>(), ["storage", "node/replica"]);
+}

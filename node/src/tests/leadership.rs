@@ -7,7 +7,7 @@ use coffer_proto::internal::v1::MemberKeysRecord;
 use coffer_proto::v1::{CountRequest, RaftRole, ReadConcern, StatusRequest, TransferLeaderRequest};
 use coffer_proto::wire::{error_metadata, reason as reasons};
 use coffer_replica::system_records::{Expect, put};
-use coffer_replica::{LeadershipWatch, Limits, Unfit};
+use coffer_replica::{Ineligible, LeadershipWatch, Limits};
 use coffer_storage::SystemKind;
 use futures::FutureExt;
 use prost::Message;
@@ -131,7 +131,7 @@ async fn leadership_does_not_go_to_a_member_that_was_denied_the_key() {
     put(&serving.raft, kind, &denied.to_string(), Expect::Anything, bytes, crate::tests::PATIENCE)
         .await
         .unwrap();
-    let unfit = Unfit::known(&serving.engine, &serving.log);
+    let unfit = Ineligible::known(&serving.engine, &serving.log);
     assert_eq!([denied, other].map(|id| unfit.may_lead(id, None)), [false, true]);
     drop(serving);
     let to = TransferLeaderRequest { to: 0 };

@@ -10,8 +10,9 @@ use coffer_proto::internal::v1 as pb;
 use coffer_proto::internal::v1::raft_client::RaftClient;
 use coffer_proto::internal::v1::recall_response::Answer;
 use coffer_replica::transport::{Route, ask_recall};
-use coffer_replica::{Member, MemberIdentity, shared_feature};
+use coffer_replica::{Member, MemberIdentity};
 use coffer_storage::FEATURE;
+use coffer_storage::Features;
 use futures::stream;
 use tokio::net::TcpListener;
 use tonic::transport::Channel;
@@ -128,7 +129,7 @@ async fn peers_remember_each_other_and_answer_before_they_serve() {
     })
     .await;
     until("the leader knows what all members know", || async {
-        shared_feature(&leader.serving()) == FEATURE
+        leader.serving().features() == Features::OWN
     })
     .await;
     let stranger = Member::new(identity(&set.cluster, 77), limits());

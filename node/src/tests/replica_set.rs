@@ -21,8 +21,9 @@ use coffer_proto::v1::documents_client::DocumentsClient;
 use coffer_proto::v1::key_admin_client::KeyAdminClient;
 use coffer_proto::wire::MAX_CLIENT_MESSAGE_BYTES;
 use coffer_replica::{Limits, LogClock, Member, MemberIdentity, MemberState, Serving, now_ms, set_up_raft};
+use coffer_storage::Features;
 use coffer_storage::raft::Raft;
-use coffer_storage::{Checkpointer, CheckpointerHandle, Engine, FEATURE, LogStore, StorageOptions};
+use coffer_storage::{Checkpointer, CheckpointerHandle, Engine, LogStore, StorageOptions};
 use coffer_testkit::SimDisk;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::{BasicNode, Config, SnapshotPolicy};
@@ -160,7 +161,7 @@ impl ReplicaSet {
             self.leads().is_some_and(|leader| {
                 let engine = leader.serving().engine.clone();
                 let published = leader.raft().metrics().borrow_watched().last_applied;
-                engine.system().recorded_feature() == Some(FEATURE)
+                engine.system().recorded_features() == Some(Features::OWN)
                     && published == engine.databases().applied()
             })
         })
@@ -356,9 +357,10 @@ impl TestMember {
         let work = commands.clone();
         tokio::spawn(async move {
             let stop = work.member.draining().clone();
+            let Ok(serving) = work.serving() else { return };
             tokio::select! {
                 () = stop.cancelled() => {}
-                never = maintenance::work(&work, EXPIRY_INTERVAL) => match never {},
+                never = coffer_replica::each_term(&serving.raft, |term| maintenance::work(&work, &serving, term, EXPIRY_INTERVAL)) => match never {},
             }
         });
         Self { id, address, member, keys, commands, rotator, backups, checkpointer, server }

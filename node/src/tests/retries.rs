@@ -11,7 +11,8 @@ use coffer_proto::v1::{
     RunCommandRequest, TransferLeaderRequest, UpdateRequest, UpdateResponse,
 };
 use coffer_proto::wire::reason as reasons;
-use coffer_replica::{Deadline, RetryToken, ServiceError, now_ms, shared_feature};
+use coffer_replica::{Deadline, RetryToken, ServiceError, now_ms};
+use coffer_storage::Feature;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
@@ -259,7 +260,8 @@ async fn so_is_that_of_inserted_documents() {
     let set = ReplicaSet::start().await;
     let leader = set.leader().await;
     let serving = leader.member.serving().unwrap();
-    until("all members have told their version", || async { shared_feature(&serving) >= 5 }).await;
+    until("all members have told their version", || async { serving.features().has(Feature::TimedIds) })
+        .await;
     drop(serving);
     let second = || now_ms() / 1000;
     let added = InsertRequest {

@@ -1,4 +1,4 @@
-//! The modules of the engine and of the console: each uses only those on the floors below it.
+//! The modules of the engine, the commands and the console: each uses only those on the floors below it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -17,6 +17,36 @@ const ENGINE: &[&[&str]] = &[
     &["sequencer"],
     &["engine"],
     &["restoration"],
+];
+
+const COMMANDS: &[&[&str]] = &[
+    &[
+        "command",
+        "index_builds",
+        "kinds",
+        "needs",
+        "nested",
+        "services",
+        "shape_id",
+        "staged_users",
+        "timestamps",
+        "topology",
+    ],
+    &["cursors", "fields"],
+    &["spec"],
+    &["arguments"],
+    &["capped", "reply", "stable_api", "transactions", "validation", "weight"],
+    &["latency", "read"],
+    &["activity", "monitor", "user_documents"],
+    &["context", "internal_collections"],
+    &["consistency", "maintenance", "write", "write_concern"],
+    &["call"],
+    &["authorize", "collection_kinds", "query", "tail"],
+    &["first_batch", "output"],
+    &["handlers"],
+    &["dumps"],
+    &["table"],
+    &["run"],
 ];
 
 const CONSOLE: &[&[&str]] = &[
@@ -45,9 +75,14 @@ fn modules(folder: &Path, module: &[String]) -> BTreeMap<Vec<String>, String> {
     let mut found = BTreeMap::new();
     for path in fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()) {
         let name = path.file_stem().unwrap().to_str().unwrap().to_owned();
-        let own = if name == "mod" { module.to_vec() } else { [module, &[name]].concat() };
+        let own = if name == "mod" || name == "lib" {
+            module.to_vec()
+        } else {
+            [module, std::slice::from_ref(&name)].concat()
+        };
         match path.is_dir() {
             true => found.extend(modules(&path, &own)),
+            false if name == "tests" || path.extension().is_none_or(|extension| extension != "rs") => {}
             false => found.extend([(own, code(&path))]),
         }
     }
@@ -103,6 +138,7 @@ fn arrows(path: &str) -> (BTreeSet<String>, BTreeSet<(String, String)>) {
         for path in paths(code, |word| matches!(word, "crate" | "super")) {
             let up = path.iter().take_while(|word| *word == "super").count();
             let whole = match up {
+                0 if top == "src" => [std::slice::from_ref(&top), &path[1..]].concat(),
                 0 => path[1..].to_vec(),
                 _ => [&module[..module.len().saturating_sub(up)], &path[up..]].concat(),
             };
@@ -111,7 +147,11 @@ fn arrows(path: &str) -> (BTreeSet<String>, BTreeSet<(String, String)>) {
                 [exported_by_crate] if *exported_by_crate != top => exported_by_crate,
                 _ => continue,
             };
-            let used = exported.get(name).filter(|used| **used != module[1]);
+            let used = rooms
+                .get(name)
+                .filter(|_| whole[0] == top)
+                .or(exported.get(name))
+                .filter(|used| **used != module[1]);
             arrows.extend(used.map(|used| (module[1].clone(), used.clone())));
         }
     }
@@ -130,6 +170,32 @@ fn check_floors(path: &str, floors: &[&[&str]]) {
 #[test]
 fn the_modules_of_the_engine_use_only_the_floors_below_them() {
     check_floors("storage/src/engine", ENGINE);
+}
+
+#[test]
+fn the_modules_of_the_commands_use_only_the_floors_below_them() {
+    check_floors("node/commands/src", COMMANDS);
+}
+
+#[test]
+fn only_one_type_and_the_legacy_modules_compare_versions() {
+    let is_version =
+        |word: &str| word.ends_with("feature") || word.contains("FEATURE") || word.contains(".since()");
+    for path in ["storage/src", "storage/document/src", "node"] {
+        for (module, code) in modules(&folder(path), &[]) {
+            if module.iter().any(|name| ["legacy", "testing", "tests"].contains(&name.as_str()))
+                || module == ["raft_types", "feature"]
+            {
+                continue;
+            }
+            let words: Vec<_> = code.split_whitespace().collect();
+            let is_order = |word: &str| matches!(word, "<" | "<=" | ">" | ">=");
+            let found = words
+                .windows(3)
+                .find(|words| is_order(words[1]) && (is_version(words[0]) || is_version(words[2])));
+            assert_eq!(found, None, "{path}: {module:?}");
+        }
+    }
 }
 
 #[test]

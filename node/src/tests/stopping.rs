@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use coffer_proto::v1::TransferLeaderRequest;
-use coffer_replica::{HandOverError, Unfit, hand_over};
+use coffer_replica::{HandOverError, Ineligible, hand_over};
 
 use super::{ReplicaSet, TestMember, until};
 use crate::announce::tell_stopping;
@@ -25,7 +25,7 @@ async fn nobody_hands_over_to_a_member_that_stops() {
     let set = ReplicaSet::start().await;
     let leader = set.leader().await;
     let serving = leader.serving();
-    let unfit = Unfit::known(&serving.engine, &serving.log);
+    let unfit = Ineligible::known(&serving.engine, &serving.log);
     let followers: Vec<_> = set.members.iter().filter(|member| member.id != leader.id).collect();
     tell_until_heard(followers[0], leader).await;
     let named = TransferLeaderRequest { to: followers[0].id };
@@ -57,7 +57,7 @@ async fn a_leader_that_stops_learns_who_stops_too() {
         followers.iter().all(|follower| peers.is_stopping(follower.id))
     })
     .await;
-    let unfit = Unfit::known(&serving.engine, &serving.log);
+    let unfit = Ineligible::known(&serving.engine, &serving.log);
     assert_eq!(hand_over(&serving.raft, None, &unfit, LIMIT).await, Err(HandOverError::AllStopping));
     drop(serving);
     set.stop().await;
@@ -70,7 +70,7 @@ async fn a_successor_that_is_asked_to_stop_is_replaced() {
     let leader = set.leader().await;
     let followers: Vec<_> = set.members.iter().filter(|member| member.id != leader.id).collect();
     let serving = leader.serving();
-    let unfit = Unfit::known(&serving.engine, &serving.log);
+    let unfit = Ineligible::known(&serving.engine, &serving.log);
     // It refuses, and the leader hears why only afterwards.
     followers[0].member.begin_stopping();
     let late = async {

@@ -36,7 +36,9 @@ impl DocumentError {
     pub fn location(code: i32, message: impl Into<String>) -> Self {
         let code_name = match ErrorCode::of(code) {
             // Retry records have these two without their names, and all versions must store the same.
-            None | Some(ErrorCode::IDLFailedToParse | ErrorCode::IDLUnknownField) => Cow::Owned(format!("Location{code}")),
+            None | Some(ErrorCode::IDLFailedToParse | ErrorCode::IDLUnknownField) => {
+                Cow::Owned(format!("Location{code}"))
+            }
             Some(code) => Cow::Borrowed(code.name()),
         };
         Self { code, code_name, message: message.into(), details: Box::default() }
@@ -44,7 +46,12 @@ impl DocumentError {
 
     /// An error without details.
     pub fn new(code: ErrorCode, message: impl Into<String>) -> Self {
-        Self { code: code.number(), code_name: code.name().into(), message: message.into(), details: Box::default() }
+        Self {
+            code: code.number(),
+            code_name: code.name().into(),
+            message: message.into(),
+            details: Box::default(),
+        }
     }
 
     /// This error with details.

@@ -75,20 +75,20 @@ mod work;
 
 pub use buckets::{BucketLayout, BucketPacker, sorted_meta};
 pub use clause::KeyRange;
+pub use coffer_codes::ErrorCode;
 pub use collation::Collation;
 pub use compare::{compare, element_type_name};
 pub use decode::{
-    FieldReader, decode_argument, decode_document, decode_fields, decode_stored,
-    validate_document,
+    FieldReader, decode_argument, decode_document, decode_fields, decode_stored, validate_document,
 };
 pub use distinct::DistinctValues;
-pub use coffer_codes::ErrorCode;
 pub use error::DocumentError;
 pub use expression::{Expression, Variables};
 pub use filter::{ElementFilter, Filter, IdRange};
 pub use index::{INDEX_KEY_VERSION, IndexEntries, IndexSpec};
 pub use insert::prepare_insert;
 pub use key_encoding::{decode_key, encode_key};
+pub use legacy::Rules;
 pub use limits::{
     DEFAULT_PIPELINE_MEMORY_BYTES, MAX_ACCUMULATED_BYTES, MAX_ARRAY_PADDING, MAX_BACKTRACKED_BYTES,
     MAX_BACKTRACKS, MAX_COMPUTED_BYTES, MAX_DATABASE_NAME_BYTES, MAX_DENSIFIED_DOCUMENTS, MAX_DOCUMENT_BYTES,
@@ -113,7 +113,6 @@ pub use plan::{
 };
 pub use projection::{AddFields, ProjectStage, Projection, ReplaceRoot};
 pub use record_key::{sequence_key, split_record_key};
-pub use legacy::Rules;
 pub use sort::{Sort, SortKey};
 pub use update::{Update, UpdateSpec, Updated};
 pub use work::steps_taken;

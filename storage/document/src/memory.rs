@@ -16,7 +16,9 @@ impl From<Shortage> for DocumentError {
     fn from(shortage: Shortage) -> Self {
         match shortage {
             Shortage::Time => Self::max_time_ms_expired(shortage.to_string()),
-            Shortage::TooLarge(_) | Shortage::Busy => Self::exceeded_memory_limit(shortage.to_string()),
+            Shortage::TooLarge(_) | Shortage::Busy => {
+                Self::new(crate::ErrorCode::ExceededMemoryLimit, shortage.to_string())
+            }
         }
     }
 }

@@ -95,8 +95,8 @@ fn check_length(database_bytes: usize, collection: &str) -> Result<(), DocumentE
 
 #[cfg(test)]
 mod tests {
-    use crate::ErrorCode;
     use super::*;
+    use crate::ErrorCode;
 
     fn database_code(name: &str) -> Option<i32> {
         validate_database_name(name).err().map(|error| error.code)
@@ -113,7 +113,11 @@ mod tests {
         }
         assert_eq!(database_code(""), Some(ErrorCode::InvalidNamespace.number()));
         assert_eq!(database_code(&"x".repeat(64)), Some(ErrorCode::InvalidNamespace.number()));
-        assert_eq!(database_code(&"ü".repeat(32)), Some(ErrorCode::InvalidNamespace.number()), "bytes are counted");
+        assert_eq!(
+            database_code(&"ü".repeat(32)),
+            Some(ErrorCode::InvalidNamespace.number()),
+            "bytes are counted"
+        );
         for character in "/\\. \"$*<>:|?\0".chars() {
             for bad in [format!("{character}"), format!("a{character}"), format!("{character}a")] {
                 assert_eq!(database_code(&bad), Some(ErrorCode::InvalidNamespace.number()), "{bad:?}");

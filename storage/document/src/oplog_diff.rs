@@ -14,7 +14,7 @@ use bson::{Bson, Document};
 
 use crate::{DocumentError, MAX_ARRAY_PADDING};
 
-/// See the module.
+/// Applies the `diff` of an update in MongoDB's oplog.
 ///
 /// # Errors
 ///

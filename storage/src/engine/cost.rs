@@ -21,6 +21,7 @@ pub fn cost_of_byte(databases: &Databases, command: &Command) -> Option<usize> {
         let deleted =
             changes.clone().filter(|change| change.value.is_none() && change.key.starts_with(Key::DOCUMENTS));
         open(section.database_id).is_some()
+            && section.pieces.is_none()
             && deleted.count() <= FEW_DELETED
             && changes.all(|change| {
                 !matches!(change.value, Some(Value::Delta(_))) && !Key::is_of_catalog(&change.key)

@@ -36,9 +36,7 @@ pub mod transaction;
 
 pub(crate) use apply::Committed;
 pub(crate) use cost::{SHORT_BYTES, cost_of_byte};
-pub use databases::{
-    DatabaseMap, DatabaseSlot, Databases, LatePin, ReadSnapshot, database_dir, note_of,
-};
+pub use databases::{DatabaseMap, DatabaseSlot, Databases, LatePin, ReadSnapshot, database_dir, note_of};
 pub use engine::Engine;
 pub use evaluate::{check_delete, check_update, check_update_and_insert};
 pub use keys::{DatabaseKeyProgress, DropState, LogRewrite, StorageKeys};
@@ -49,8 +47,8 @@ pub use query::{
     StateHash, Statistics, TailableCursor, TtlIndex, Verbosity,
 };
 pub use records::{
-    ADMIN, CollectionSummary, SystemKind, SystemRecord, TEMPORARY_PREFIX, catalog_entry, options_document,
-    read_catalog, stored_membership,
+    ADMIN, CollectionSummary, RESTORED_BUCKETS_PREFIX, SystemKind, SystemRecord, TEMPORARY_PREFIX,
+    catalog_entry, options_document, read_catalog, stored_membership,
 };
 pub use restoration::{DatabaseLoader, Restoration};
 pub use sessions::Sessions;

@@ -21,7 +21,7 @@ const SPARE_BYTES: usize = 64;
 /// Changed keys in order, with their values; `None` for deleted ones.
 pub type ChangedKeys<'a> = btree_map::Range<'a, Bytes, Option<Bytes>>;
 
-/// See the module. Ranges are deleted before single keys are changed.
+/// Changes of a database's keys that RocksDB doesn't have yet: those of one command, of an entry, or of several. Ranges are deleted before single keys are changed.
 #[derive(Clone, Default)]
 pub struct Changes {
     ranges: Vec<Range<Bytes>>,

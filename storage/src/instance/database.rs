@@ -14,13 +14,13 @@ use std::{
 };
 
 use bson::Document;
-use coffer_document::{ decode_stored};
+use coffer_document::ErrorCode;
+use coffer_document::decode_stored;
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::{AppliedRecord, CollectionRecord, RetryRecord};
 use parking_lot::Mutex;
 use prost::Message;
 use rocksdb::{DB, FlushOptions, IteratorMode, ReadOptions, WriteBatch, WriteOptions, properties};
-use coffer_document::ErrorCode;
 
 use super::{
     Catalog, Changes, Key, OpenDb, Opener, Pinned, Remains, gaps::Gaps, live::end_manual_compactions,
@@ -321,7 +321,7 @@ impl DatabaseInstance {
     /// Writes a part of the next [`DatabaseInstance::write`] that changes no answer, under a new key that no `KeyScan` reads.
     ///
     /// # Errors
-    /// The same.
+    /// Those of the function named above.
     pub fn write_ahead(&self, key: &[u8], value: &[u8]) -> Result<(), StorageError> {
         self.check_open()?;
         let mut batch = WriteBatch::default();

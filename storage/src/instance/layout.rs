@@ -26,6 +26,7 @@
 //! 'E'                                   EventLogRecord
 //! 'F'                                   LostEvents: those that were trimmed
 //! 'L'                                   LastDrop                      (admin database only)
+//! 'P' number (4, BE)                    a piece of an effect that spans entries, until its last entry
 //! 'R' session (16)                      DroppedSession                (admin database only)
 //! 'S' kind (4, BE) id                   SystemRecord                  (admin database only)
 //! 'T'                                   log time (8, BE) of the last commit   (admin database only)
@@ -74,6 +75,8 @@ impl Key {
     pub const COMMITS: &'static [u8] = b"t";
     /// The time of the last commit.
     pub const LAST_COMMIT: &'static [u8] = b"T";
+    /// Prefix of the pieces of an effect that spans entries.
+    pub const PIECES: &'static [u8] = b"P";
     /// Prefix of all events.
     pub const EVENTS: &'static [u8] = b"e";
     /// How far the events go.
@@ -99,6 +102,11 @@ impl Key {
     /// Whether a key has one of the prefixes [`Key::CATALOG`].
     pub fn is_of_catalog(key: &[u8]) -> bool {
         Self::CATALOG.iter().any(|prefix| key.starts_with(prefix))
+    }
+
+    /// A piece of an effect that spans entries.
+    pub fn piece(number: u32) -> Vec<u8> {
+        [Self::PIECES, &number.to_be_bytes()].concat()
     }
 
     /// A collection's record.

@@ -18,7 +18,7 @@ use crate::{error::StorageError, sealed_fs::KeySource};
 /// The size at which a table ends: that of RocksDB's own.
 const TABLE_BYTES: u64 = if cfg!(test) { 64 << 10 } else { 64 << 20 };
 
-/// See the module.
+/// Fills a new database with sorted entries: of a snapshot, a backup, or a copy under other keys.
 ///
 /// # Invariant
 /// `table` and `syncing` borrow `options`; fields are dropped in this order.

@@ -17,7 +17,7 @@ use rocksdb::DB;
 use super::opener::remove_tree;
 use crate::error::StorageError;
 
-/// See the module.
+/// An open RocksDB, and a directory that is deleted with its last reader.
 ///
 /// # Invariant
 /// Fields are dropped in this order: the directory is removed after RocksDB is closed.

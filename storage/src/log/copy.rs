@@ -14,7 +14,7 @@ use crate::error::StorageError;
 
 /// Writes `state` and `entries` into `dir`, which has no segments. The segment that makes them a log is created last, after
 /// they were read back.
-pub(super) fn write_log(
+pub(crate) fn write_log(
     dir: LogDirectory,
     state: LogState,
     entries: impl Iterator<Item = Result<LogEntry, StorageError>>,

@@ -25,7 +25,7 @@ const PREFIX: &str = "segment-";
 
 /// Whether a segment is written to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Phase {
+pub(crate) enum Phase {
     Open,
     Closed,
 }
@@ -43,8 +43,8 @@ impl Phase {
 pub(crate) struct LogDirectory {
     pub(super) disk: Arc<dyn Disk>,
     /// `None` with encryption off.
-    pub(super) keys: Option<Arc<dyn KeySource>>,
-    pub(super) path: PathBuf,
+    pub(crate) keys: Option<Arc<dyn KeySource>>,
+    pub(crate) path: PathBuf,
     /// The size at which a segment is closed: the unit in which purged entries leave the disk.
     pub(super) segment_bytes: u64,
     next_number: AtomicU64,
@@ -78,12 +78,12 @@ impl LogDirectory {
     }
 
     /// The names of all files.
-    pub(super) fn names(&self) -> Result<Vec<String>, StorageError> {
+    pub(crate) fn names(&self) -> Result<Vec<String>, StorageError> {
         list(&*self.disk, &self.path)
     }
 
     /// All segments, in the order of their creation.
-    pub(super) fn segments(&self) -> Result<Vec<(u64, Phase)>, StorageError> {
+    pub(crate) fn segments(&self) -> Result<Vec<(u64, Phase)>, StorageError> {
         let parse = |name: &String| {
             let (number, extension) = name.strip_prefix(PREFIX)?.split_once('.')?;
             let phase = [Phase::Open, Phase::Closed].into_iter().find(|phase| phase.extension() == extension);
@@ -131,16 +131,16 @@ impl LogDirectory {
     }
 
     /// Deletes a segment. Durable after [`Self::sync`].
-    pub(super) fn remove(&self, number: u64, phase: Phase) -> Result<(), StorageError> {
+    pub(crate) fn remove(&self, number: u64, phase: Phase) -> Result<(), StorageError> {
         self.remove_file(&self.path_of(number, phase))
     }
 
-    pub(super) fn remove_file(&self, path: &Path) -> Result<(), StorageError> {
+    pub(crate) fn remove_file(&self, path: &Path) -> Result<(), StorageError> {
         self.disk.remove(path).map_err(failed("delete", path))
     }
 
     /// Makes all names durable.
-    pub(super) fn sync(&self) -> Result<(), StorageError> {
+    pub(crate) fn sync(&self) -> Result<(), StorageError> {
         self.disk.sync_dir(&self.path).map_err(failed("sync", &self.path))
     }
 
@@ -163,7 +163,7 @@ pub(super) fn remove_other_logs(options: &StorageOptions, live: &Path) -> Result
     Ok(())
 }
 
-pub(super) fn is_number(text: &str) -> bool {
+pub(crate) fn is_number(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
 }
 

@@ -14,29 +14,28 @@
 //! * After the first I/O error, nothing more is written, and `failed` is set: the process must exit.
 
 mod appender;
-mod copy;
+pub(crate) mod copy;
 #[cfg(test)]
 mod crash_tests;
-mod directory;
+pub(crate) mod directory;
 mod durability;
 #[cfg(test)]
 mod fixture;
 mod known_log;
-mod migration;
 #[cfg(test)]
 mod migration_tests;
 mod peer_memory;
 mod raft_storage;
 #[cfg(test)]
 mod read_tests;
-mod reader;
+pub(crate) mod reader;
 mod recent;
-mod recovery;
+pub(crate) mod recovery;
 mod rewrite;
 mod shared_feature;
 mod shared_log;
 mod store;
-mod stored;
+pub(crate) mod stored;
 mod sync_thread;
 mod wall_clock;
 mod went_back;

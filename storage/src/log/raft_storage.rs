@@ -99,6 +99,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                 }
                 if state.last == state.purged {
                     state.first = entry.log_id.index;
+                } else {
+                    assert_eq!(entry.log_id.index, end(state.last), "the log has no gap and no entry twice");
                 }
                 state.last = Some(entry.log_id);
                 let stored = wire::entry_to_pb(state.recent.push(&entry));

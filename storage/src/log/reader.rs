@@ -101,7 +101,7 @@ pub(super) fn entries_of(run: &PinnedRun) -> impl Iterator<Item = Result<LogEntr
     })
 }
 
-pub(super) fn lacks(index: u64) -> StorageError {
+pub(crate) fn lacks(index: u64) -> StorageError {
     StorageError::RolledBack { what: format!("the log lacks entry {index}") }
 }
 

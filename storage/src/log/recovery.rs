@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// The name of the log in messages.
-pub(super) const INSTANCE: &str = "raft";
+pub(crate) const INSTANCE: &str = "raft";
 
 /// Opens the log in `dir`; with `may_create`, an empty one if there is none.
 pub(super) fn open(dir: LogDirectory, may_create: bool) -> Result<(Arc<LogFiles>, Appender), StorageError> {
@@ -96,6 +96,6 @@ pub(super) fn missing() -> StorageError {
     StorageError::RolledBack { what: format!("{INSTANCE} is missing") }
 }
 
-pub(super) fn unreadable(source: WireError) -> StorageError {
+pub(crate) fn unreadable(source: WireError) -> StorageError {
     StorageError::Record { instance: INSTANCE.to_owned(), source }
 }

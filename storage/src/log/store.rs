@@ -22,12 +22,12 @@ use super::{
     PeerMemory, WallClock,
     directory::{LogDirectory, Phase, remove_other_logs},
     known_log::{KnownLog, end},
-    migration,
     reader::{PinnedEntries, lacks},
     recovery,
     shared_log::SharedLog,
     sync_thread::{self, SyncThread, Waiter},
 };
+use crate::legacy;
 use crate::{
     StorageOptions,
     error::StorageError,
@@ -72,9 +72,9 @@ impl LogStore {
             .encryption_enabled()
             .then(|| Arc::new(RingKeys::new(keyring.clone(), KeyOwner::Raft)) as Arc<dyn KeySource>);
         let dir = || LogDirectory::new(options, path.clone(), keys.clone());
-        migration::migrate(options, &dir()?, is_first)?;
+        legacy::log::migrate(options, &dir()?, is_first)?;
         let (files, appender) = recovery::open(dir()?, is_first)?;
-        migration::remove_instance(&files.dir)?;
+        legacy::log::remove_instance(&files.dir)?;
         let state = KnownLog::new(&files.stored().state, keyring.generation().0)?;
         let peers = PeerMemory::new(files.stored().state.peers.clone());
         let inner = Arc::new(SharedLog {
@@ -112,7 +112,7 @@ impl LogStore {
     pub fn exists(options: &StorageOptions, keyring: &Keyring) -> Result<bool, StorageError> {
         let dir = LogDirectory::new(options, options.raft_dir(keyring.raft_generation()), None)?;
         let has_segment = dir.segments()?.iter().any(|(_, phase)| *phase == Phase::Open);
-        Ok(has_segment || dir.names()?.iter().any(|name| name == migration::CURRENT))
+        Ok(has_segment || dir.names()?.iter().any(|name| name == legacy::log::CURRENT))
     }
 
     /// The vote on stable storage.

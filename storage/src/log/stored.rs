@@ -142,6 +142,6 @@ impl StoredLog {
 }
 
 /// One more than the index; 0 for none.
-pub(super) fn end(id: Option<RecordLogId>) -> u64 {
+pub(crate) fn end(id: Option<RecordLogId>) -> u64 {
     id.map_or(0, |id| id.index + 1)
 }

@@ -39,6 +39,8 @@ pub type Vote = openraft::type_config::alias::VoteOf<TypeConfig>;
 pub type LogId = openraft::type_config::alias::LogIdOf<TypeConfig>;
 /// A log entry.
 pub type Entry = openraft::type_config::alias::EntryOf<TypeConfig>;
+/// A member with its address.
+pub type Node = openraft::BasicNode;
 /// Voters and learners.
 pub type Membership = openraft::Membership<u64, openraft::BasicNode>;
 /// A membership with the log id of its entry.

@@ -216,3 +216,9 @@ pub fn entry_from_pb(entry: pb::LogEntry) -> Result<Entry, WireError> {
     };
     Ok(Entry { log_id: log_id_from_pb(log_id), payload })
 }
+
+/// The command of an entry, if it has a readable one.
+pub fn command_of(entry: &Entry) -> Option<coffer_proto::internal::v1::Command> {
+    let openraft::EntryPayload::Normal(proposal) = &entry.payload else { return None };
+    proposal.decode().ok()
+}

@@ -29,7 +29,7 @@ const ASK_AGAIN: Duration = Duration::from_secs(2);
 /// Timeout for a step in progress during a shutdown: a flush of the databases' memory.
 const STOP: Duration = Duration::from_secs(2);
 
-/// See the module.
+/// The background task for keys: shreds drops, and rewrites the log and databases under new keys.
 pub struct KeyMaintenance {
     engine: Arc<Engine>,
     log: LogStore,

@@ -7,7 +7,8 @@ use coffer_proto::internal::v1::{
 };
 use prost::bytes::Bytes;
 
-use crate::raft_types::{required_feature, wire};
+use crate::raft_types::wire;
+use crate::required_feature;
 
 pub fn bytes(document: &Document) -> Bytes {
     document.to_vec().unwrap_or_default().into()

@@ -23,7 +23,7 @@ use crate::raft_types::{Entry, LogId, Vote};
 /// Room enough for any run.
 const DISK_BYTES: u64 = 256 << 20;
 
-/// See the module.
+/// A member: its disk, its running storage, and its acknowledgements.
 pub struct Member {
     pub id: u64,
     pub disk: SimDisk,

@@ -68,6 +68,7 @@ impl ReplicaSet {
             }
             match sequencer.sequence(life.engine.transactions(), &request) {
                 Ok(sequencer::Step::Propose(proposal, _)) => proposals.push(proposal),
+                Ok(sequencer::Step::Again) => self.stats.count("retries behind their first try"),
                 Ok(_) => return Err(Stop::Wrong("a command of this term gets no entry".to_owned())),
                 Err(error) => return self.members[&leader].allow("evaluate", Err(error)),
             }

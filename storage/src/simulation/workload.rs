@@ -12,7 +12,8 @@ use super::{
     content::COLLECTION,
     model::Model,
 };
-use crate::raft_types::{required_feature, wire};
+use crate::raft_types::wire;
+use crate::required_feature;
 
 /// Few, so that they meet.
 const NAMES: usize = 3;

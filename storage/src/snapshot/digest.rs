@@ -5,7 +5,8 @@ use coffer_proto::internal::v1::SnapshotDatabase;
 use sha2::{Digest, Sha256};
 
 use super::entries;
-use crate::raft_types::SNAPSHOT_CRC_FEATURE;
+use crate::Feature;
+use crate::Features;
 
 /// Counts and hashes the entries of one database.
 pub struct DatabaseDigest {
@@ -39,7 +40,7 @@ impl Hasher {
 impl DatabaseDigest {
     /// Begins with a database of a snapshot that has this `feature` version.
     pub fn new(database: u64, feature: u32) -> Self {
-        let hasher = match feature >= SNAPSHOT_CRC_FEATURE {
+        let hasher = match Features::of(feature).has(Feature::SnapshotCrc) {
             true => Hasher::Crc32(crc32fast::Hasher::new()),
             false => Hasher::Sha256(Sha256::new()),
         };

@@ -4,7 +4,10 @@
 use bytes::{Buf as _, Bytes};
 use coffer_proto::internal::v1::SnapshotChunk;
 
-use crate::{error::StorageError, raft_types::PACKED_SNAPSHOT_FEATURE};
+use crate::Feature;
+use crate::Features;
+use crate::error::StorageError;
+use crate::legacy;
 
 /// The only column family.
 const FAMILY: [u8; 4] = [0; 4];
@@ -41,16 +44,10 @@ pub fn unpack<'a>(
 /// # Errors
 /// An entry is malformed.
 pub fn into_chunk(database_id: u64, packed: Bytes, feature: u32) -> Result<SnapshotChunk, StorageError> {
-    let mut chunk = SnapshotChunk { database_id, ..SnapshotChunk::default() };
-    if feature >= PACKED_SNAPSHOT_FEATURE {
-        return Ok(SnapshotChunk { packed, ..chunk });
+    match Features::of(feature).has(Feature::PackedSnapshots) {
+        true => Ok(SnapshotChunk { database_id, packed, ..SnapshotChunk::default() }),
+        false => legacy::snapshots::unpacked_chunk(database_id, &packed),
     }
-    unpack(&packed, |key, value| {
-        chunk.keys.push(packed.slice_ref(key));
-        chunk.values.push(packed.slice_ref(value));
-        Ok(())
-    })?;
-    Ok(chunk)
 }
 
 /// The packed entries of a chunk of any version.
@@ -62,14 +59,7 @@ pub fn of_chunk(chunk: &SnapshotChunk) -> Result<Bytes, StorageError> {
     if has_both || chunk.keys.len() != chunk.values.len() || chunk.column_family != 0 {
         return Err(invalid());
     }
-    if chunk.keys.is_empty() {
-        return Ok(chunk.packed.clone());
-    }
-    let mut packed = Vec::new();
-    for (key, value) in chunk.keys.iter().zip(&chunk.values) {
-        pack(key, value, |part| packed.extend_from_slice(part));
-    }
-    Ok(packed.into())
+    Ok(if chunk.keys.is_empty() { chunk.packed.clone() } else { legacy::snapshots::packed_entries(chunk) })
 }
 
 fn next_part<'a>(packed: &mut &'a [u8]) -> Result<&'a [u8], StorageError> {
@@ -89,9 +79,9 @@ mod tests {
 
     #[test]
     fn older_members_send_and_get_a_field_for_each_entry() {
-        let old = into_chunk(7, TWO.into(), PACKED_SNAPSHOT_FEATURE - 1).unwrap();
+        let old = into_chunk(7, TWO.into(), Feature::PackedSnapshots.since() - 1).unwrap();
         assert!(old.keys == ["a", "b"] && old.values == ["xy", ""] && old.packed.is_empty());
-        let new = into_chunk(7, TWO.into(), PACKED_SNAPSHOT_FEATURE).unwrap();
+        let new = into_chunk(7, TWO.into(), Feature::PackedSnapshots.since()).unwrap();
         assert!(new.keys.is_empty());
         assert_eq!([&old, &new].map(|chunk| of_chunk(chunk).unwrap()), [TWO, TWO]);
         assert!(of_chunk(&SnapshotChunk { packed: TWO.into(), ..old.clone() }).is_err());

@@ -8,7 +8,7 @@
 //! deleted after it.
 
 mod digest;
-mod entries;
+pub(crate) mod entries;
 mod install;
 mod receiver;
 mod source;

@@ -7,11 +7,12 @@ use coffer_proto::internal::v1::{SnapshotChunk, SnapshotDatabase, SnapshotHeader
 use parking_lot::Mutex;
 
 use super::{Snapshot, SnapshotSource, StagedGeneration, digest::DatabaseDigest, entries};
+use crate::Features;
 use crate::{
     engine::{ADMIN, Engine, database_dir, note_of, stored_membership},
     error::StorageError,
     instance::{DatabaseInstance, FixedKey, Loader, NoKeys, opener::remove_tree},
-    raft_types::{FEATURE, SnapshotMeta, Vote, wire},
+    raft_types::{SnapshotMeta, Vote, wire},
     sealed_fs::KeySource,
 };
 
@@ -42,9 +43,7 @@ impl SnapshotReceiver {
     pub fn begin(engine: &Arc<Engine>, header: &SnapshotHeader) -> Result<Self, StorageError> {
         let refuse = |why: String| StorageError::Snapshot(why);
         wire::check_format("snapshot header", header.format).map_err(|error| refuse(error.to_string()))?;
-        if header.feature > FEATURE {
-            return Err(StorageError::Feature { needed: header.feature, known: FEATURE });
-        }
+        Features::check_known(header.feature)?;
         let vote = header.vote.as_ref().ok_or_else(|| refuse("the header lacks the vote".to_owned()))?;
         let vote = wire::vote_from_pb(vote);
         let last =

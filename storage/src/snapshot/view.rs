@@ -4,11 +4,12 @@ use std::sync::{Arc, Weak};
 
 use coffer_keyring::DatabaseId;
 
+use crate::Features;
 use crate::{
     engine::{ADMIN, DatabaseSlot, Engine, LatePin, Sending, SendingGuard, catalog_entry},
     error::StorageError,
     instance::{DatabaseInstance, Key, Pinned},
-    raft_types::{STATE_FEATURE, SnapshotMeta},
+    raft_types::SnapshotMeta,
 };
 
 /// All databases, pinned between two entries; closed ones are opened when they are read.
@@ -53,8 +54,9 @@ impl PinnedDatabases {
     /// rolling upgrade the state is still that of the older version.
     pub(super) fn feature(&self, leader: u64) -> u32 {
         let membership = self.meta.last_membership.membership();
-        let shared = self.engine.upgrade().map(|engine| engine.system().feature_in_force(leader, membership));
-        shared.map_or(STATE_FEATURE, |shared| shared.min(STATE_FEATURE))
+        let shared =
+            self.engine.upgrade().map(|engine| engine.system().features_in_force(leader, membership));
+        shared.unwrap_or(Features::OWN).version()
     }
 
     /// How many databases there are.

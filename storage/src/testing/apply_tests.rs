@@ -10,6 +10,7 @@ use super::{
         code, count, create_database, delete, drop_database, find, insert, update, window, with_retry,
     },
 };
+use crate::Feature;
 
 fn node() -> (tempfile::TempDir, TestNode, u64) {
     let dir = tempfile::tempdir().unwrap();
@@ -31,7 +32,7 @@ fn numbered(range: std::ops::Range<i32>) -> Vec<Document> {
 #[test]
 fn documents_of_older_collections_come_back_in_the_order_of_their_ids() {
     let (_dir, mut node, db) = node();
-    node.feature = crate::INSERTION_ORDER_FEATURE - 1;
+    node.feature = Feature::InsertionOrder.since() - 1;
     let mut documents = numbered(0..10);
     documents.reverse();
     let result = node.run(insert(db, "things", &documents));

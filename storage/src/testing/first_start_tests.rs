@@ -20,10 +20,11 @@ use super::{
     TestNode,
     commands::{create_database, find, insert},
 };
+use crate::required_feature;
 use crate::{
     LogStore, SnapshotReceiver, SnapshotSource, StorageOptions,
     engine::Engine,
-    raft_types::{Entry, Proposal, Vote, required_feature, wire},
+    raft_types::{Entry, Proposal, Vote, wire},
     simulation::member_keys::{DATA_DIR, open_keyring},
     snapshot::PinnedDatabases,
 };

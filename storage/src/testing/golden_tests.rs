@@ -369,7 +369,7 @@ fn records_of_feature_version_seven_are_still_read_and_written() {
         database_id: 5,
         ranges: vec![DeletedRange { from: bytes("a"), to: bytes("b") }],
         changes: changes.map(|value| KeyChange { key: bytes("k"), value }).into(),
-        events: None,
+        ..Section::default()
     };
     let effects = Effects { sections: vec![section], kind: 6, cause: Some(Box::default()) };
     check("effects_7", &command(command::Action::Effects(Box::new(effects))));

@@ -16,9 +16,10 @@ use super::{
     },
     conformance::carry_over,
 };
+use crate::required_feature;
 use crate::{
     Cancel,
-    raft_types::{Entry, Proposal, required_feature, wire},
+    raft_types::{Entry, Proposal, wire},
     simulation::indexes::compare_indexes,
     snapshot::{PinnedDatabases, SnapshotSource},
 };

@@ -8,7 +8,8 @@ use super::{
     TestNode,
     commands::{build_all, create_database, create_indexes, delete, find, insert, update},
 };
-use crate::{Cancel, INSERTION_ORDER_FEATURE};
+use crate::Cancel;
+use crate::Feature;
 
 fn node() -> (tempfile::TempDir, TestNode, u64) {
     let dir = tempfile::tempdir().unwrap();
@@ -50,9 +51,9 @@ fn scans_and_ties_in_an_index_follow_insertion() {
 fn an_older_collection_keeps_its_order_and_both_have_the_same_hash() {
     let (_dir, mut node, db) = node();
     node.run(insert(db, "new", &documents()));
-    node.feature = INSERTION_ORDER_FEATURE - 1;
+    node.feature = Feature::InsertionOrder.since() - 1;
     node.run(insert(db, "c", &documents()[..1]));
-    node.feature = INSERTION_ORDER_FEATURE;
+    node.feature = Feature::InsertionOrder.since();
     node.run(insert(db, "c", &documents()[1..]));
     assert_eq!(ids(&node, db, doc! {}, doc! {}), bson!([5, "a", "m", "z"]));
     let hashes =

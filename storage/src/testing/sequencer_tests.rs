@@ -17,10 +17,11 @@ use super::{
     grouping_tests::{self, prepare, stored},
     node::proposed,
 };
+use crate::Feature;
 use crate::{
     StorageError, contain_panic,
     engine::{Committed, FindQuery},
-    raft_types::{EFFECTS_FEATURE, Entry, FEATURE, Proposal, wire},
+    raft_types::{Entry, FEATURE, Proposal, wire},
     sequencer::{Grouping, Request, Sequencer, Step, database_of},
 };
 
@@ -134,13 +135,25 @@ fn effects_on_pending_effects_equal_commands_that_members_evaluate() {
             // One part at a time, as calls send them.
             command.retry.iter_mut().for_each(|retry| retry.part = 0);
             command.chained = false;
-            let expected = old.run_command(Command { feature: EFFECTS_FEATURE - 1, ..command.clone() });
+            let expected =
+                old.run_command(Command { feature: Feature::Effects.since() - 1, ..command.clone() });
             let sequencer = &mut sequencers[usize::from(database_of(&command).unwrap().0 != databases[0])];
             let request = Request::new(new.term, vec![command], Grouping::Pipelined);
             if sequencer.is_blocked(new.engine.transactions(), &request) {
                 apply(&new, std::mem::take(&mut pending));
             }
-            let (proposal, mut results) = proposed(new.sequence(sequencer, &request));
+            let mut next = new.sequence(sequencer, &request);
+            if matches!(next, Step::Again) {
+                assert!(
+                    sequencer.is_blocked(new.engine.transactions(), &request),
+                    "a retry waits for its first try"
+                );
+                apply(&new, std::mem::take(&mut pending));
+                assert!(!sequencer.is_blocked(new.engine.transactions(), &request));
+                next = new.sequence(sequencer, &request);
+            }
+            let (proposal, mut results) = proposed(next);
+            assert!(matches!(proposal.decode().unwrap().action, Some(Action::Effects(_))));
             pending.push((
                 Committed::new(&new.append(EntryPayload::Normal(proposal))),
                 (results.pop(), expected),
@@ -272,14 +285,57 @@ fn a_small_change_of_a_large_document_is_a_small_entry() {
     assert_eq!(count(&leader.node, leader.db, "c", doc! {"n": 2, "list": {"$size": 50_002}}, 0, 0), 1);
 }
 
-#[test]
-fn members_evaluate_a_command_whose_effect_fits_no_entry() {
+/// A leader, and an insert whose index entries fit no log entry.
+fn large_insert() -> (Leader, Request) {
     let mut leader = Leader::new();
     let indexes: Vec<_> = ["a", "b", "c"].iter().map(|other| doc! {"key": {"s": 1, *other: 1}}).collect();
     leader.node.run(create_indexes(leader.db, "c", &indexes));
     let texts: Vec<_> = (0..14_000).map(|number| format!("{number:01000}")).collect();
-    let large = insert(leader.db, "c", &[doc! {"_id": 1, "s": texts}]);
-    let (proposal, results) = proposed(leader.step([large], Grouping::Alone));
+    let request = leader.request([insert(leader.db, "c", &[doc! {"_id": 1, "s": texts}])], Grouping::Alone);
+    (leader, request)
+}
+
+fn has_pieces(leader: &Leader) -> bool {
+    let state = leader.node.engine.databases().state(DatabaseId(leader.db)).unwrap();
+    state.with_prefix(crate::instance::Key::PIECES).next().is_some()
+}
+
+#[test]
+fn an_effect_that_fits_no_entry_spans_several_and_shows_with_the_last() {
+    let (mut leader, request) = large_insert();
+    let Step::Span(proposals, results) = leader.node.sequence(&mut leader.sequencer, &request) else {
+        panic!()
+    };
+    assert_eq!((proposals.len(), results[0].inserted), (4, 1));
+    for proposal in proposals {
+        assert!(leader.documents().is_empty() && proposal.bytes().len() < 17 << 20);
+        assert!(matches!(proposal.decode().unwrap().action, Some(Action::Effects(_))));
+        leader.commit(proposal);
+    }
+    assert_eq!(count(&leader.node, leader.db, "c", doc! {"s": format!("{:01000}", 13_999)}, 0, 0), 1);
+    assert!(!has_pieces(&leader));
+}
+
+#[test]
+fn the_pieces_of_an_interrupted_write_go_with_the_next_one() {
+    let (mut leader, request) = large_insert();
+    let Step::Span(proposals, _) = leader.node.sequence(&mut leader.sequencer, &request) else { panic!() };
+    proposals.into_iter().take(2).for_each(|piece| drop(leader.commit(piece)));
+    assert!(has_pieces(&leader));
+    leader.sequencer = Sequencer::new(DatabaseId(leader.db));
+    let Step::Span(proposals, _) = leader.step([insert(leader.db, "c", &[doc! {"_id": 2}])], Grouping::Alone)
+    else {
+        panic!()
+    };
+    proposals.into_iter().for_each(|proposal| drop(leader.commit(proposal)));
+    assert!(!has_pieces(&leader) && leader.documents() == [doc! {"_id": 2}]);
+}
+
+#[test]
+fn older_members_evaluate_a_command_whose_effect_fits_no_entry() {
+    let (mut leader, mut request) = large_insert();
+    request.commands[0].feature = Feature::SpanningEffects.since() - 1;
+    let (proposal, results) = proposed(leader.node.sequence(&mut leader.sequencer, &request));
     assert!(results.is_empty() && matches!(proposal.decode().unwrap().action, Some(Action::Insert(_))));
     assert_eq!(leader.commit(proposal).inserted, 1);
 }

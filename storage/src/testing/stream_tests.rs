@@ -7,12 +7,12 @@ mod shared;
 use std::sync::Arc;
 
 use bson::{Document, Timestamp, doc};
+use coffer_document::ErrorCode;
 use coffer_proto::internal::v1::{
     Command, DropCollection, ModifyCollection, RenameCollection, command::Action,
 };
 use futures::FutureExt;
 use openraft::EntryPayload;
-use coffer_document::ErrorCode;
 
 use super::{
     TestNode,
@@ -20,12 +20,13 @@ use super::{
         build_all, create_database, create_indexes, delete, drop_database, insert, put_system, update,
     },
 };
+use crate::Feature;
 use crate::{
     Cancel, StorageError, SystemKind, cluster_time,
-    raft_types::{FEATURE, STREAMS_FEATURE, wire},
+    raft_types::{FEATURE, wire},
     streams::{
-        ChangeStream, FullDocument, Image, Namespaces, RETENTION_PARAMETER, Retention, Shape,
-        Start, StreamRequest, Tail, Wanted, Watched,
+        ChangeStream, FullDocument, Image, Namespaces, RETENTION_PARAMETER, Retention, Shape, Start,
+        StreamRequest, Tail, Wanted, Watched,
     },
 };
 
@@ -194,9 +195,12 @@ fn writes_to_other_collections_wake_nobody_and_still_move_the_token() {
 fn a_write_without_events_is_a_gap_for_those_before_it() {
     let mut member = Member::new();
     let a = member.a;
-    member.node.feature = STREAMS_FEATURE - 1;
+    member.node.feature = Feature::Streams.since() - 1;
     member.insert(a, "c", [1]);
-    assert_eq!(member.events(collection(), from_the_start()), Err(ErrorCode::ChangeStreamHistoryLost.number()));
+    assert_eq!(
+        member.events(collection(), from_the_start()),
+        Err(ErrorCode::ChangeStreamHistoryLost.number())
+    );
     let mut stream = member.watch(collection(), Start::Now);
     member.node.feature = FEATURE;
     member.insert(a, "c", [2]);
@@ -204,7 +208,10 @@ fn a_write_without_events_is_a_gap_for_those_before_it() {
     member.node.feature = 4;
     member.insert(a, "c", [3]);
     assert_eq!(told(&member.read(&mut stream).unwrap()), "insert 2, insert 3");
-    assert_eq!(member.events(collection(), from_the_start()), Err(ErrorCode::ChangeStreamHistoryLost.number()));
+    assert_eq!(
+        member.events(collection(), from_the_start()),
+        Err(ErrorCode::ChangeStreamHistoryLost.number())
+    );
 
     member.run_with(insert(a, "c", &[doc! {"_id": 4}]), |command| command.skips_events = true);
     let mut later = member.watch(collection(), Start::Now);
@@ -229,7 +236,10 @@ fn events_are_trimmed_by_age_and_by_size_also_in_a_closed_database() {
     assert!(member.node.engine.databases().close_idle(coffer_keyring::DatabaseId(a)).unwrap());
     assert_eq!(member.trim(start + 26 * HOUR + 1), 1);
     assert_eq!(member.events(collection(), at(2)), Err(ErrorCode::ChangeStreamHistoryLost.number()));
-    assert_eq!(member.events(collection(), from_the_start()), Err(ErrorCode::ChangeStreamHistoryLost.number()));
+    assert_eq!(
+        member.events(collection(), from_the_start()),
+        Err(ErrorCode::ChangeStreamHistoryLost.number())
+    );
     assert_eq!(member.events(collection(), at(3)).unwrap().len(), 7);
 
     member.retain(Retention { bytes: 60_000, ..Retention::default() });
@@ -248,7 +258,10 @@ fn an_event_that_a_wrong_clock_has_dated_keeps_no_other_beyond_its_time() {
     }
     let tokens: Vec<_> = member.events(collection(), from_the_start()).unwrap().iter().map(token).collect();
     assert_eq!(member.trim(start + 2 * DAY), 1);
-    assert_eq!(member.events(collection(), Start::ResumeAfter(tokens[0].clone())), Err(ErrorCode::ChangeStreamHistoryLost.number()));
+    assert_eq!(
+        member.events(collection(), Start::ResumeAfter(tokens[0].clone())),
+        Err(ErrorCode::ChangeStreamHistoryLost.number())
+    );
     let last = Start::At(cluster_time::of_index(member.node.engine.databases().published_index() - 1));
     assert_eq!(told(&member.events(collection(), last).unwrap()), "insert 3");
 }

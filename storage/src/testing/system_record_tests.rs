@@ -9,12 +9,12 @@ use super::{
     commands::{create_database, insert, put_system},
     conformance::carry_over,
 };
+use crate::Features;
+use crate::required_feature;
 use crate::{
     SystemKind,
     error::StorageError,
-    raft_types::{
-        Entry, FEATURE, Membership, OLDEST_FEATURE, Proposal, record_of_feature, required_feature, wire,
-    },
+    raft_types::{Entry, FEATURE, Membership, Proposal, wire},
     snapshot::{PinnedDatabases, SnapshotSource},
 };
 
@@ -175,15 +175,18 @@ fn the_version_in_force_is_that_of_the_log_whoever_was_not_heard() {
     node.append(EntryPayload::Blank);
     let nodes = std::collections::BTreeMap::from([1, 2].map(|id| (id, openraft::BasicNode::new("a:1"))));
     let membership = Membership::new(vec![[1, 2].into()], nodes).unwrap();
-    assert_eq!(node.engine.system().feature_in_force(1, &membership), OLDEST_FEATURE);
+    assert_eq!(node.engine.system().features_in_force(1, &membership), Features::OLDEST);
     for (feature, in_force) in [(FEATURE - 1, FEATURE - 1), (FEATURE, FEATURE), (FEATURE - 2, FEATURE)] {
-        let id = record_of_feature(feature).unwrap();
+        let id = Features::of(feature).record_id().unwrap();
         let record = Action::PutSystemRecord(put_system(SystemKind::Parameter, &id, 0, &[]));
         assert_eq!(required_feature(&record), feature, "older programs must refuse it");
         node.run(record);
-        assert_eq!(node.engine.system().feature_in_force(1, &membership), in_force);
+        assert_eq!(node.engine.system().features_in_force(1, &membership).version(), in_force);
     }
     node.commit();
     node.crash();
-    assert_eq!(TestNode::open(dir.path(), 1).engine.system().feature_in_force(1, &membership), FEATURE);
+    assert_eq!(
+        TestNode::open(dir.path(), 1).engine.system().features_in_force(1, &membership),
+        Features::OWN
+    );
 }

@@ -13,6 +13,7 @@ use super::{
         with_retry,
     },
 };
+use crate::Feature;
 use crate::simulation::indexes::compare_indexes;
 
 fn node() -> (tempfile::TempDir, TestNode, u64) {
@@ -218,7 +219,7 @@ fn plans_of_several_scans_go_on_where_they_were() {
     let many =
         UpdateDocuments { multi: true, ..update(db, "c", either.clone(), doc! {"$inc": {"count": 1}}) };
     // With trials, so few matches are taken in the order of their records, which is one scan.
-    let newest = std::mem::replace(&mut node.feature, crate::raft_types::TRIALS_FEATURE - 1);
+    let newest = std::mem::replace(&mut node.feature, Feature::Trials.since() - 1);
     let (sum, way) = run_parts(&mut node, many, 4);
     node.feature = newest;
     assert_eq!((code(&sum), sum.modified, way.scans), (0, expected, 2));

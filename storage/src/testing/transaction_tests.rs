@@ -5,6 +5,7 @@ mod durability;
 use std::collections::BTreeMap;
 
 use bson::{Document, doc};
+use coffer_document::ErrorCode;
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::{
     Command, CommandResult, DeleteDocuments, DropCollection, UpdateDocuments, command::Action,
@@ -14,7 +15,6 @@ use futures::FutureExt;
 use openraft::EntryPayload;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use coffer_document::ErrorCode;
 
 use super::{
     TestNode,
@@ -27,7 +27,7 @@ use crate::{
     Cancel, ReadState, StorageError,
     raft_types::{FEATURE, Proposal, wire},
     sequencer::{Commit, Grouping, Request, Sequencer, Step, database_of},
-    transaction::{Isolation, MAX_BYTES, Transaction,},
+    transaction::{Isolation, MAX_BYTES, Transaction},
 };
 
 /// A leader with the databases `a` and `b`. In each, `c` has the documents 1 and 2, and a unique index of `u`.
@@ -336,7 +336,11 @@ fn the_first_array_or_shape_of_an_index_allows_no_write_skew() {
             leader.write(&mut transaction, insert(leader.a, "c", &[doc! {"_id": id, "m": &value}])).unwrap();
             transaction
         });
-        assert_eq!(both.map(|one| leader.commit(one).err()), [None, Some(ErrorCode::WriteConflict.number())], "{key} {filter}");
+        assert_eq!(
+            both.map(|one| leader.commit(one).err()),
+            [None, Some(ErrorCode::WriteConflict.number())],
+            "{key} {filter}"
+        );
         assert_eq!(leader.read(&mut leader.begin(Isolation::Snapshot), "a", filter).len(), 1);
     }
 }
@@ -390,7 +394,11 @@ fn a_long_index_scan_conflicts_only_over_the_documents_within_its_limit() {
         assert_eq!(found.unwrap(), documents[..44]);
         leader.write(&mut transaction, set(leader.a, 1, doc! {"n": 1})).unwrap();
         leader.node.run(set(leader.b, changed, doc! {"n": 1}));
-        assert_eq!(leader.commit(transaction).err(), fails.then_some(ErrorCode::WriteConflict.number()), "{changed}");
+        assert_eq!(
+            leader.commit(transaction).err(),
+            fails.then_some(ErrorCode::WriteConflict.number()),
+            "{changed}"
+        );
     }
 }
 

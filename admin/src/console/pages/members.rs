@@ -200,6 +200,11 @@ impl<'a> MemberRow<'a> {
         self.member.status.as_ref().map_or("Unknown", |status| &status.version)
     }
 
+    /// The release by whose rules the replica set works; empty if the member doesn't say.
+    pub fn release_in_force(&self) -> &str {
+        self.member.status.as_ref().map_or("", |status| &status.release_in_force)
+    }
+
     /// Why it doesn't serve, or when it will stop.
     pub fn note(&self) -> String {
         match self.member.encryption().filter(|key| key.shutdown_in_ms > 0 && self.member.silence.is_none()) {

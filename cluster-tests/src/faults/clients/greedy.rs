@@ -31,7 +31,7 @@ const HEAD_START: Duration = Duration::from_secs(2);
 /// How often each kind of request got each code; 0 is success.
 pub type Outcomes = BTreeMap<String, BTreeMap<i32, usize>>;
 
-/// See the module.
+/// One user sends every [`Heavy`] request and every [`Abuse`], all at once and again and again.
 #[derive(Debug, Default)]
 pub struct ClientGreedy {
     /// Has the user's certificate, where logins are required.

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use coffer_proto::internal::v1::{GrantedRole, RoleRecord, UserRecord};
-use coffer_replica::{Refusal, ServiceError, agreed, shared_feature};
-use coffer_storage::DUMPS_FEATURE;
-use prost::Message;
 use coffer_document::ErrorCode;
+use coffer_proto::internal::v1::{GrantedRole, RoleRecord, UserRecord};
+use coffer_replica::{Refusal, ServiceError, require};
+use coffer_storage::Feature;
+use prost::Message;
 
 use super::{Edit, add_privileges, limits};
 use crate::roles::owns_key;
@@ -32,7 +32,7 @@ impl Edit {
         // What users change of their own is small, and must work in a full database.
         let has_share = !self.is_own && !self.access.permits(&self.who, Right::GrantRole, Resource::SET);
         limits::check(before, after, has_share)?;
-        let is_supported = || agreed(DUMPS_FEATURE, shared_feature(&self.serving));
+        let is_supported = || require(self.serving.features(), Feature::Dumps);
         for name in changed(&before.roles.0, &after.roles.0) {
             is_supported()?;
             after.roles.edit().get_mut(&name).map(Arc::make_mut).map(finish_role).transpose()?;

@@ -20,10 +20,10 @@ mod users;
 
 use std::sync::Arc;
 
-use coffer_replica::{Deadline, Refusal, ServiceError, Serving, detached, linearize, shared_feature};
-use coffer_storage::USERS_FEATURE;
-use tokio::time::timeout_at;
 use coffer_document::ErrorCode;
+use coffer_replica::{Deadline, Refusal, ServiceError, Serving, detached, linearize};
+use coffer_storage::Feature;
+use tokio::time::timeout_at;
 
 pub use self::restore::{Replaced, Restored};
 pub use self::roles::{RoleChange, RoleFields, add_privileges};
@@ -109,7 +109,7 @@ impl Edit {
         let turn = timeout_at(self.deadline.at(), self.access.changing.lock()).await;
         let _turn = turn.map_err(|_| ServiceError::Deadline("other changes of users were complete"))?;
         linearize(&self.serving.raft, &self.deadline).await?;
-        if shared_feature(&self.serving) < USERS_FEATURE {
+        if !self.serving.features().has(Feature::Users) {
             let message = "a member runs an older version without users, or has never answered: upgrade and start all members first";
             return Err(Refusal::new(ErrorCode::CommandNotSupported, message).into());
         }

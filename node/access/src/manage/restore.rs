@@ -13,7 +13,7 @@ use crate::{Identity, Right, Role};
 /// For a custom role of MongoDB's whose name is built in here.
 const CUSTOM_SUFFIX: &str = ".custom";
 
-/// See the module.
+/// Takes the users and roles of a dump.
 #[derive(Default)]
 pub struct Restored {
     /// Those of other databases are left out; empty for all.

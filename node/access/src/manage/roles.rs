@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use coffer_document::DocumentError;
+use coffer_document::ErrorCode;
 use coffer_proto::internal::v1::{GrantedRole, Privilege, Restriction, RoleRecord};
 use coffer_replica::Refusal;
-use coffer_document::ErrorCode;
-use coffer_document::DocumentError;
 
 use super::check::{grant_of, known};
 use crate::rights::is_action;
@@ -57,7 +57,9 @@ impl RoleChange {
         }
         let mut role = match (roles.edit().remove(name), &self) {
             (Some(_), Self::Create(_)) => {
-                return Err(DocumentError::location(51002, format!("Role \"{subject}\" already exists")).into());
+                return Err(
+                    DocumentError::location(51002, format!("Role \"{subject}\" already exists")).into()
+                );
             }
             (Some(role), _) => Arc::unwrap_or_clone(role),
             (None, Self::Create(_)) => RoleRecord {

@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use coffer_document::ErrorCode;
 use coffer_keyring::audit::{AuditAction, AuditEvent};
 use coffer_proto::internal::v1::{GrantedRole, OwnerGrant, UserRecord};
 use coffer_replica::system_records::{self, Expect, PutError};
 use coffer_replica::{Refusal, ServiceError, now_ms};
 use coffer_storage::SystemKind;
 use prost::Message;
-use coffer_document::ErrorCode;
 
 use super::Edit;
 use super::check::changed;

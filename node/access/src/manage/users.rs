@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use coffer_proto::internal::v1::{GrantedRole, Restriction, ScramKeys, UserRecord};
-use coffer_replica::{Refusal, ServiceError, shared_feature};
-use coffer_storage::DUMPS_FEATURE;
-use zeroize::Zeroizing;
 use coffer_document::ErrorCode;
+use coffer_proto::internal::v1::{GrantedRole, Restriction, ScramKeys, UserRecord};
+use coffer_replica::{Refusal, ServiceError};
+use coffer_storage::Feature;
+use zeroize::Zeroizing;
 
 use super::Edit;
 use super::check::{MAX_TEXT_BYTES, known};
@@ -87,9 +87,7 @@ impl UserChange {
         let subject = format!("User \"{}@{}\"", name.name, name.database);
         let mut user = match (users.by_name.remove(&name), &self) {
             (Some(_), Self::Create(_)) => {
-                return Err(
-                    Refusal::new(ErrorCode::UserExists, format!("{subject} already exists")).into()
-                );
+                return Err(Refusal::new(ErrorCode::UserExists, format!("{subject} already exists")).into());
             }
             (Some(user), _) => Arc::unwrap_or_clone(user),
             (None, Self::Create(_)) => new_user(name.clone())?,
@@ -140,7 +138,7 @@ impl UserFields {
             )
             .into());
         }
-        let is_stored = mechanism == Mechanism::Sha256 || shared_feature(&edit.serving) >= DUMPS_FEATURE;
+        let is_stored = mechanism == Mechanism::Sha256 || edit.serving.features().has(Feature::Dumps);
         if !is_stored || !mechanisms(&edit.access).contains(&mechanism) {
             return Ok(None);
         }

@@ -9,8 +9,8 @@ use coffer_proto::v1::delete_backups_request::Target;
 use coffer_proto::v1::{
     BackupInfo, DeleteBackupsRequest, DeleteBackupsResponse, ObjectLock, RestorableRange,
 };
-use coffer_replica::{Deadline, Serving, now_ms, shared_feature};
-use coffer_storage::BACKUP_DELETION_FEATURE;
+use coffer_replica::{Deadline, Serving, now_ms};
+use coffer_storage::Feature;
 use tokio::time::timeout;
 
 use super::settings::invalid;
@@ -48,7 +48,7 @@ pub async fn delete(
     let serving = leading(backups)?;
     let target = request.target.filter(|target| *target != Target::Unencrypted(false));
     let target = target.ok_or_else(|| invalid("name a backup, a chain, or all that are not encrypted"))?;
-    if shared_feature(&serving) < BACKUP_DELETION_FEATURE {
+    if !serving.features().has(Feature::BackupDeletion) {
         return Err(refuse(
             "a member of this replica set runs an older version that can't delete backups: upgrade all members first",
         ));

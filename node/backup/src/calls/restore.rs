@@ -22,7 +22,6 @@ use coffer_proto::wire::ENTRY_TARGET_BYTES;
 use coffer_replica::system_records::{Expect, remove};
 use coffer_replica::{Deadline, Refusal, ServiceError, Serving, now_ms, propose_system};
 use coffer_storage::{SystemKind, TEMPORARY_PREFIX, UNACCEPTED_RESTORE};
-use openraft::async_runtime::watch::WatchReceiver;
 use tokio::sync::mpsc;
 
 use super::leading;
@@ -71,7 +70,7 @@ pub async fn start_restore(backups: &Arc<Backups>, mut request: StartRestoreRequ
         };
         valid.map_err(ServiceError::from)?;
     }
-    let term = serving.raft.metrics().borrow_watched().current_term;
+    let term = serving.term();
     let change = |record: &mut BackupRecord| {
         require_store(record)?;
         check_free(&serving, &request)?;
@@ -154,7 +153,7 @@ impl Restore {
     }
 
     fn leads(&self) -> bool {
-        self.serving.raft.metrics().borrow_watched().current_term == self.term
+        self.serving.term() == self.term
     }
 
     async fn copy(&mut self, record: BackupRecord) -> Result<()> {

@@ -10,8 +10,8 @@ use coffer_proto::v1::{
     BackupJob, BackupStatus, BackupStore, ObjectLock, SetBackupsRequest, SetBackupsResponse,
     StartBackupRequest,
 };
-use coffer_replica::{Deadline, Refusal, ServiceError, Serving, now_ms, shared_feature};
-use coffer_storage::BACKUP_FEATURE;
+use coffer_replica::{Deadline, Refusal, ServiceError, Serving, now_ms};
+use coffer_storage::Feature;
 use futures::future::join_all;
 
 use super::status::{public_job, require_running, status};
@@ -47,7 +47,7 @@ pub async fn set(
     deadline: &Deadline,
 ) -> Result<SetBackupsResponse> {
     let serving = leading(backups)?;
-    if shared_feature(&serving) < BACKUP_FEATURE {
+    if !serving.features().has(Feature::Backups) {
         return Err(refuse(
             "a member of this replica set runs an older version without backups: upgrade all members first",
         ));

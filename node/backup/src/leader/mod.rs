@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 use coffer_keyring::kms::KeyArn;
 use coffer_keys::rotation::ordered_encryption;
 use coffer_proto::v1::BackupCheck;
-use coffer_replica::{Deadline, LeadershipWatch, ServiceError, Serving, now_ms};
+use coffer_replica::{Boxed, Deadline, ServiceError, Serving, now_ms};
 use metrics::gauge;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
@@ -122,28 +122,30 @@ pub(crate) fn wanted_cmk(backups: &Backups, serving: &Serving) -> Result<Option<
     backups.keys.access.cmk().map(Some).ok_or_else(|| refuse("the replica set has no customer key yet"))
 }
 
-/// Works in each term that this member leads.
-pub(crate) async fn lead(backups: &Arc<Backups>, serving: &Arc<Serving>) -> Infallible {
-    let mut leadership = LeadershipWatch::new(&serving.raft);
-    loop {
-        let Some(term) = leadership.current() else {
-            leadership.changed().await;
-            continue;
-        };
+/// The work of the leader of `term`. What it has found out is forgotten when it is dropped.
+pub fn lead<'a>(backups: &'a Arc<Backups>, serving: &'a Arc<Serving>, term: u64) -> Boxed<'a, Infallible> {
+    Box::pin(async move {
+        let _findings = Findings(backups);
         tokio::select! {
-            _ = leadership.changed() => {}
-            never = coordinate::run(backups, serving, term) => match never {},
-            never = ship::run(backups, serving) => match never {},
-            never = survey::run(backups, serving) => match never {},
-            never = hidden::run(backups, serving) => match never {},
-            never = needed_keys::run(backups, serving) => match never {},
-            never = deletions::run(backups, serving) => match never {},
+            never = coordinate::run(backups, serving, term) => never,
+            never = ship::run(backups, serving) => never,
+            never = survey::run(backups, serving) => never,
+            never = hidden::run(backups, serving) => never,
+            never = needed_keys::run(backups, serving) => never,
+            never = deletions::run(backups, serving) => never,
         }
-        lock(&backups.leading.key_checks).clear();
-        *lock(&backups.leading.surveyed) = None;
-        *lock(&backups.leading.hidden) = hidden::Hidden::default();
-        lock(&backups.leading.problems).clear();
-        backups.leading.shipped.send_replace(Shipped::default());
+    })
+}
+
+struct Findings<'a>(&'a Backups);
+
+impl Drop for Findings<'_> {
+    fn drop(&mut self) {
+        lock(&self.0.leading.key_checks).clear();
+        *lock(&self.0.leading.surveyed) = None;
+        *lock(&self.0.leading.hidden) = hidden::Hidden::default();
+        lock(&self.0.leading.problems).clear();
+        self.0.leading.shipped.send_replace(Shipped::default());
         for name in [BACKUP_LAG, BACKUP_TIME] {
             gauge!(name).set(0.0);
         }

@@ -21,7 +21,7 @@ use crate::peers::{self, SEGMENT_BYTES};
 use crate::record::{self, RAFT_LIMIT, edit, open_chains, policy};
 
 /// How often the size of the unshipped log is checked.
-const LOOK: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// After this much silence, an empty segment shows that nothing was written.
 const SILENCE: Duration = Duration::from_secs(300);
@@ -74,7 +74,7 @@ pub(super) async fn run(backups: &Arc<Backups>, serving: &Arc<Serving>) -> Infal
             continue;
         }
         tokio::select! {
-            () = sleep(LOOK), if !is_off(&record) => {}
+            () = sleep(POLL_INTERVAL), if !is_off(&record) => {}
             _ = changes.changed() => {}
             _ = wanted.changed() => {}
         }

@@ -23,7 +23,7 @@ const GROUP_BYTES: u64 = 1 << 30;
 const SHIPPING: Duration = Duration::from_secs(60);
 
 /// The pause between two looks at that.
-const LOOK: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Returns the id of the backup that passed.
 pub(super) async fn rehearse(mut pace: Pace, record: BackupRecord) -> Result<u64> {
@@ -106,9 +106,9 @@ fn shipped_catalog(pace: &Pace, record: &BackupRecord, index: u64) -> Result<Cat
         if Instant::now() > deadline {
             return Err(ArchiveError::Refused("the log is not being shipped".to_owned()).into());
         }
-        pace.wait(Instant::now() + LOOK)?;
+        pace.wait(Instant::now() + POLL_INTERVAL)?;
     }
-    let mut pause = LOOK;
+    let mut pause = POLL_INTERVAL;
     loop {
         let catalog = backups.catalog(record)?;
         if catalog.plan(Target::Index(index)).is_ok_and(|plan| plan.backup.id == newest) {

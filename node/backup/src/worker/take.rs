@@ -4,7 +4,7 @@ use coffer_archive::{ArchiveError, Chain, Manifest, ManifestHead, SnapshotWriter
 use coffer_proto::internal::v1::{BackupRecord, JobRecord};
 use coffer_proto::v1::BackupInfo;
 use coffer_replica::now_ms;
-use coffer_storage::{PinnedDatabase, PinnedDatabases, STATE_FEATURE, SnapshotSource, StorageError};
+use coffer_storage::{PinnedDatabase, PinnedDatabases, SnapshotSource, StorageError};
 
 use super::pace::{Pace, in_background};
 use crate::error::{BackupError, Result};
@@ -24,7 +24,7 @@ pub(super) async fn take(mut pace: Pace, record: BackupRecord, job: JobRecord) -
         whole_index: last.index,
         whole_ms: time_ms,
         // While a member is older, nothing newer is stored. A follower may never have heard of another one.
-        feature: STATE_FEATURE.min(coffer_replica::reported_feature(&pace.serving)),
+        feature: pace.serving.reported_features().version(),
         kept_until_ms: job.kept_until_ms,
         on_demand: job.on_demand,
         description: job.description.clone(),

@@ -54,7 +54,7 @@ impl fmt::Display for Why {
     }
 }
 
-/// See the module. The oldest are forgotten first.
+/// Remembers the cursors that the member has closed, with the reason for their owners. The oldest are forgotten first.
 #[derive(Default)]
 pub struct Ended {
     why: HashMap<i64, Why>,

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use coffer_access::Right;
+use coffer_document::ErrorCode;
 use coffer_replica::Refusal;
 use coffer_storage::Cancel;
 use tokio_util::sync::CancellationToken;
-use coffer_document::ErrorCode;
 
 use super::{Cursors, Opened, Reader};
 
@@ -42,7 +42,7 @@ impl Lease {
     }
 
     /// That of the command that has opened the cursor.
-    pub fn shape(&self) -> Option<crate::monitor::ShapeId> {
+    pub fn shape(&self) -> Option<crate::shape_id::ShapeId> {
         self.cursor.as_ref()?.shape
     }
 

@@ -11,7 +11,7 @@ const MAX_HELD_BYTES: usize = 16 << 20;
 /// the most loses one.
 const AT_WORK: Duration = Duration::from_secs(60);
 
-/// See the module.
+/// How many cursors may wait, for how long, and with how much in memory.
 #[derive(Clone, Copy, Debug)]
 pub struct CursorLimits {
     /// How long one waits for its next `getMore`.

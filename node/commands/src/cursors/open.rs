@@ -19,7 +19,7 @@ pub(super) const LARGE_BYTES: usize = 16 << 10;
 /// When another try makes sense for who found no place.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
-/// See the module.
+/// The open cursors, and which of them give way: what is under the lock.
 #[derive(Default)]
 pub(super) struct Open {
     pub(super) by_id: HashMap<i64, Slot>,

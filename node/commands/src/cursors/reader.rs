@@ -4,7 +4,7 @@ use coffer_storage::streams::{Namespaces, Tail};
 
 use super::Batches;
 
-/// See the module.
+/// What a cursor has left to read.
 pub enum Reader {
     /// The rest of one snapshot.
     Batches(Batches),

@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use coffer_access::Right;
 use coffer_document::DocumentError;
+use coffer_document::ErrorCode;
 use coffer_memory::{Account, Budget};
 use coffer_replica::{GivenUp, Refusal, RefusalKind, ServiceError};
 use coffer_storage::Engine;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
-use coffer_document::ErrorCode;
 
 use super::ended::Why;
 use super::open::{Idle, Kind, LARGE_BYTES, Open, Slot};
@@ -50,7 +50,7 @@ pub struct Opened {
     /// Its name in a snapshot session.
     pub at_cluster_time: Option<bson::Timestamp>,
     /// That of the command that has opened it.
-    pub shape: Option<crate::monitor::ShapeId>,
+    pub shape: Option<crate::shape_id::ShapeId>,
     /// Whether it may be idle for longer than others.
     pub no_timeout: bool,
     /// Ends what it reads when it is dropped.

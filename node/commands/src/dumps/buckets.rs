@@ -16,7 +16,6 @@ use crate::cursors::{Batches, Rows};
 use crate::handlers::find;
 use crate::read::{in_database, optional};
 use crate::reply::{Reply, count, encode, write_errors};
-use crate::run::run_inner;
 use crate::write::{InsertBatch, Inserted, Write, run_insert};
 
 /// Longer than a restore takes until it comes to its oplog.
@@ -197,7 +196,7 @@ pub(super) async fn run(
     name: &str,
     mut arguments: Arguments<'_>,
 ) -> Result<Reply, ServiceError> {
-    match (call.name, Series::find(call, &call.database, name).await?) {
+    match (call.spec.name, Series::find(call, &call.database, name).await?) {
         ("find", Some(series)) => series.dump(call, arguments).await,
         ("find", None) => find::run(call, arguments).await,
         ("drop", None) => Reply::new(doc! {}, 0),
@@ -224,7 +223,7 @@ pub(super) async fn run(
             {
                 to_measurements(index, &series.layout);
             }
-            Reply::new(run_inner(call, &call.database, forwarded, None).await?, 0)
+            Reply::new(call.run_inner(&call.database, forwarded, None).await?, 0)
         }
     }
 }

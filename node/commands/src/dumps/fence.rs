@@ -6,16 +6,13 @@ use std::time::Duration;
 
 use bson::oid::ObjectId;
 use bson::{RawDocument, doc};
-use coffer_replica::{Refusal, ServiceError};
 use coffer_document::ErrorCode;
+use coffer_replica::{Refusal, ServiceError};
 
 use crate::activity::RunningCommand;
 use crate::arguments::Arguments;
 use crate::call::Call;
-use crate::run::run_inner;
-
-/// The name of the argument, which every command takes.
-pub const OWNER: &str = "migrationOwner";
+use crate::fields::MIGRATION_OWNER;
 
 /// Where `coffer migrate` names its owner.
 const DATABASE: &str = "coffer_migration";
@@ -29,12 +26,13 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// # Errors
 /// `IllegalOperation` if it doesn't name the present owner; the caller may not read who that is.
 pub async fn admit(call: &Call, arguments: &mut Arguments<'_>) -> Result<(), ServiceError> {
-    let Some(named) = arguments.take(OWNER) else { return Ok(()) };
-    let owner = named.as_object_id().ok_or_else(|| arguments.wrong_type(OWNER, named, "objectId"))?;
+    let Some(named) = arguments.take(MIGRATION_OWNER) else { return Ok(()) };
+    let owner =
+        named.as_object_id().ok_or_else(|| arguments.wrong_type(MIGRATION_OWNER, named, "objectId"))?;
     loop {
         // Anew each time: two that wait for each other can't both be the owner.
         let count = doc! { "count": COLLECTION, "query": { "_id": 1, "owner": owner } };
-        if !run_inner(call, DATABASE, count, None).await?.get_i32("n").is_ok_and(|found| found == 1) {
+        if !call.run_inner(DATABASE, count, None).await?.get_i32("n").is_ok_and(|found| found == 1) {
             let message = "another `coffer migrate` has taken over, so this one may not write";
             return Err(Refusal::new(ErrorCode::IllegalOperation, message).into());
         }
@@ -50,6 +48,6 @@ pub async fn admit(call: &Call, arguments: &mut Arguments<'_>) -> Result<(), Ser
 
 /// A build can take hours, and changes no document.
 fn is_of_another(command: &RunningCommand, owner: ObjectId) -> bool {
-    let named = RawDocument::from_bytes(&command.body).and_then(|body| body.get_object_id(OWNER));
-    command.name != "createIndexes" && named.is_ok_and(|named| named != owner)
+    let named = RawDocument::from_bytes(&command.body).and_then(|body| body.get_object_id(MIGRATION_OWNER));
+    command.spec.name != "createIndexes" && named.is_ok_and(|named| named != owner)
 }

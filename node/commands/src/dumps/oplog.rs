@@ -7,15 +7,17 @@ use bson::{Bson, Document, doc};
 use bytes::Bytes;
 use coffer_access::Resource;
 use coffer_access::manage::{Change, Replaced, Restored};
+use coffer_document::ErrorCode;
 use coffer_document::{DocumentError, apply_oplog_diff, decode_stored};
 use coffer_replica::{Refusal, ServiceError};
-use coffer_document::ErrorCode;
 
-use super::{BUCKETS, admin, bucket_oplog};
+use super::bucket_oplog;
 use crate::arguments::Arguments;
 use crate::call::Call;
+use crate::handlers::admin_collections;
+use crate::internal_collections::BUCKETS;
+use crate::internal_collections::{ADMIN_ROLES, ADMIN_USERS};
 use crate::reply::{Reply, count, encode, only};
-use crate::run::run_inner;
 use crate::user_documents::{read_role, read_user};
 
 /// Options that only MongoDB's own members give each other.
@@ -174,7 +176,7 @@ impl Replay<'_> {
             ErrorCode::is_among(found, &[ErrorCode::NamespaceNotFound, ErrorCode::IndexNotFound])
                 || (is_creation && found == ErrorCode::NamespaceExists)
         };
-        match run_inner(self.call, self.on.database, command, uuid).await {
+        match self.call.run_inner(self.on.database, command, uuid).await {
             Err(ServiceError::Refused(refusal)) if is_done(refusal.code) => Ok(()),
             result => result.map(drop),
         }
@@ -182,7 +184,7 @@ impl Replay<'_> {
 
     async fn edit(&self, id: Bson, edit: Edit) -> Result<(), ServiceError> {
         match (self.on.database, self.on.collection) {
-            ("admin", admin::USERS | admin::ROLES) => self.edit_user(&id, edit).await,
+            ("admin", ADMIN_USERS | ADMIN_ROLES) => self.edit_user(&id, edit).await,
             ("admin", name) if name.starts_with("system.") => Ok(()),
             (_, "system.views") => self.edit_view(&id, edit).await,
             (database, name) => match name.strip_prefix(BUCKETS) {
@@ -212,13 +214,14 @@ impl Replay<'_> {
             Edit::Replace(document) => doc! { "q": key, "u": replacement(document) },
             Edit::Modify(operators) => doc! { "q": key, "u": operators },
             Edit::Patch(_) => {
-                let found = run_inner(
-                    self.call,
-                    self.on.database,
-                    doc! { "find": name, "filter": &key, "singleBatch": true },
-                    None,
-                )
-                .await?;
+                let found = self
+                    .call
+                    .run_inner(
+                        self.on.database,
+                        doc! { "find": name, "filter": &key, "singleBatch": true },
+                        None,
+                    )
+                    .await?;
                 let before = || {
                     found.get_document("cursor").ok()?.get_array("firstBatch").ok()?.first()?.as_document()
                 };
@@ -235,7 +238,7 @@ impl Replay<'_> {
 
     async fn write(&self, mut command: Document) -> Result<(), ServiceError> {
         command.insert("bypassDocumentValidation", self.bypass);
-        let reply = run_inner(self.call, self.on.database, command, None).await?;
+        let reply = self.call.run_inner(self.on.database, command, None).await?;
         let error = reply.get_array("writeErrors").ok().and_then(|errors| errors.first()?.as_document());
         error.map_or(Ok(()), |error| {
             let message = error.get_str("errmsg").unwrap_or_default();
@@ -267,7 +270,7 @@ impl Replay<'_> {
             id.as_str().and_then(|id| id.split_once('.')).filter(|(database, _)| !database.is_empty());
         let (database, name) =
             named.ok_or_else(|| Refusal::argument("the _id of a user or a role is DATABASE.NAME"))?;
-        let before = admin::documents(self.call, self.on.collection)?
+        let before = admin_collections::documents(self.call, self.on.collection)?
             .into_iter()
             .find(|one| one.get("_id") == Some(id));
         if before.is_none() && !matches!(edit, Edit::Insert(_) | Edit::Delete) {
@@ -276,7 +279,7 @@ impl Replay<'_> {
         let (after, replaced) =
             (edit.apply(before)?.as_ref().map(encode).transpose()?, Replaced::One(name.to_owned()));
         let mut restored = Restored { database: database.to_owned(), ..Restored::default() };
-        if self.on.collection == admin::USERS {
+        if self.on.collection == ADMIN_USERS {
             (restored.users, restored.replaced_users) =
                 (after.iter().map(read_user).collect::<Result<_, _>>()?, replaced);
         } else {

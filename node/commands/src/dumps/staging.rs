@@ -1,9 +1,7 @@
 //! Users and roles on their way in: `mongorestore` inserts them into two collections, and has those merged at once.
-//!
-//! They wait in the leader's memory, apart for each login.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant};
+use std::collections::BTreeMap;
+use std::time::Instant;
 
 use bson::doc;
 use bytes::Bytes;
@@ -11,47 +9,18 @@ use coffer_access::manage::{Change, Replaced, Restored};
 use coffer_access::{Resource, Right};
 use coffer_document::decode_document;
 use coffer_replica::{Refusal, ServiceError, refuse_unless_leader};
-use parking_lot::{Mutex, MutexGuard};
 
-use super::{SCHEMA_PARAMETER, SCHEMA_VERSION};
 use crate::arguments::Arguments;
 use crate::call::Call;
 use crate::handlers::server;
+use crate::internal_collections::{SCHEMA_PARAMETER, SCHEMA_VERSION, STAGED_ROLES, STAGED_USERS};
 use crate::reply::{Reply, count};
 use crate::user_documents::{read_role, read_user};
-
-const USERS: &str = "tempusers";
-const ROLES: &str = "temproles";
-pub(super) const COLLECTIONS: [&str; 2] = [USERS, ROLES];
 
 /// Of all logins together. The largest number of users needs a tenth of it.
 const MAX_BYTES: usize = 16 << 20;
 /// Of one database, unless an administrator of all databases restores it.
 const MAX_DATABASE_BYTES: usize = MAX_BYTES / 8;
-const LIFETIME: Duration = Duration::from_secs(600);
-
-type Login = Option<[u8; 32]>;
-
-/// See the module.
-#[derive(Default)]
-pub struct Staging(Mutex<Staged>);
-
-/// A user or a role, with its database.
-type Held = (String, Bytes);
-
-#[derive(Default)]
-struct Staged {
-    collections: BTreeMap<(Login, String), (Instant, Vec<Held>)>,
-    /// Who has begun a restore at this member. For others, a missing collection may have been lost with a leader.
-    announced: BTreeSet<Login>,
-}
-
-fn staged(call: &Call) -> MutexGuard<'_, Staged> {
-    let mut staged = call.context.staged_users.0.lock();
-    staged.collections.retain(|_, (since, _)| since.elapsed() < LIFETIME);
-    staged
-}
-
 /// `getParameter`. The tools ask before they change anything, so who can't restore users learns it in time.
 pub(super) fn announce(call: &Call, arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
     let (roles, sees_parameters) =
@@ -62,7 +31,7 @@ pub(super) fn announce(call: &Call, arguments: Arguments<'_>) -> Result<Reply, S
         let message = "not authorized to dump or restore users: use a role such as root, or leave them out with --nsExclude='admin.*'";
         return Err(ServiceError::Unauthorized(message.to_owned()));
     }
-    staged(call).announced.insert(call.client.user);
+    call.context.staged_users.lock().announced.insert(call.client.user);
     let others = sees_parameters.then(|| server::parameters(call, arguments).ok()).flatten();
     let mut reply = others.map(|reply| decode_document(&reply.bytes)).transpose()?.unwrap_or_default();
     reply.insert(SCHEMA_PARAMETER, SCHEMA_VERSION);
@@ -76,22 +45,25 @@ pub(super) async fn run(
     mut arguments: Arguments<'_>,
 ) -> Result<Reply, ServiceError> {
     let key = (call.client.user, collection.to_owned());
-    if call.name == "drop" {
-        staged(call).collections.remove(&key);
+    if call.spec.name == "drop" {
+        call.context.staged_users.lock().collections.remove(&key);
         return Reply::new(doc! {}, 0);
     }
     refuse_unless_leader(&call.context.serving()?.raft)?;
     let documents = arguments.batch("documents")?;
     let mut added = Vec::new();
     for document in &documents {
-        let database =
-            if collection == USERS { read_user(document)?.database } else { read_role(document)?.database };
+        let database = if collection == STAGED_USERS {
+            read_user(document)?.database
+        } else {
+            read_role(document)?.database
+        };
         call.require(Right::CreateUser, Resource::database(&database)).await?;
         // A copy, which doesn't hold the whole message.
         added.push((database, Bytes::copy_from_slice(document)));
     }
     let has_share = !call.may(Right::CreateUser, Resource::SET);
-    let mut staged = staged(call);
+    let mut staged = call.context.staged_users.lock();
     let mut bytes = BTreeMap::<&str, usize>::new();
     for (database, document) in staged.collections.values().flat_map(|(_, held)| held).chain(&added) {
         *bytes.entry(database).or_default() += document.len();
@@ -125,7 +97,7 @@ pub async fn merge(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, S
         Some(_) => Err(Refusal::argument(format!("'{field}' must be admin.{collection}"))),
     };
     let ((users, replaced_users), (roles, replaced_roles)) =
-        (take("tempUsersCollection", USERS)?, take("tempRolesCollection", ROLES)?);
+        (take("tempUsersCollection", STAGED_USERS)?, take("tempRolesCollection", STAGED_ROLES)?);
     let users = users.iter().map(read_user).collect::<Result<_, _>>()?;
     let roles = roles.iter().map(read_role).collect::<Result<_, _>>()?;
     call.change_users(Change::Restore(Restored { database, users, roles, replaced_users, replaced_roles }))
@@ -134,7 +106,7 @@ pub async fn merge(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, S
 }
 
 fn contents(call: &Call, collection: &str) -> Result<Vec<Bytes>, Refusal> {
-    let staged = staged(call);
+    let staged = call.context.staged_users.lock();
     match staged.collections.get(&(call.client.user, collection.to_owned())) {
         Some((_, held)) => Ok(held.iter().map(|(_, document)| document.clone()).collect()),
         None if staged.announced.contains(&call.client.user) => Ok(Vec::new()),

@@ -3,6 +3,7 @@
 use bson::Document;
 use bson::raw::RawBsonRef;
 use coffer_access::{Resource, Right};
+use coffer_document::ErrorCode;
 use coffer_document::{
     DocumentError, MergeStage, Output, Pipeline, WhenMatched, WhenNotMatched, decode_argument,
     validate_database_name,
@@ -10,7 +11,6 @@ use coffer_document::{
 use coffer_replica::{GivenUp, Refusal, ServiceError};
 use coffer_storage::transaction::not_supported;
 use coffer_storage::{AggregateQuery, Operation};
-use coffer_document::ErrorCode;
 
 use super::change_stream;
 use super::explain::explain;
@@ -109,7 +109,7 @@ pub async fn run(call: &Call, arguments: Arguments<'_>) -> Result<Reply, Service
     if is_stream {
         return change_stream::run(call, query, first, namespace).await;
     }
-    crate::system_collections::expand(call, &mut query).await?;
+    super::system_collections::expand(call, &mut query).await?;
     // Only the engine can parse the pipeline, because that depends on the default collation.
     if !query.pipeline.last().is_some_and(is_output) {
         return reply(call, query, first, namespace).await;

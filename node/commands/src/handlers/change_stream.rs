@@ -6,15 +6,16 @@ use bson::raw::RawBsonRef;
 use bson::{Bson, Document};
 use bytes::Bytes;
 use coffer_access::Right;
+use coffer_document::ErrorCode;
 use coffer_document::{
     DocumentError, RESERVED_DATABASES, Variables, validate_database_name, validate_namespace,
 };
-use coffer_replica::{Refusal, ServiceError, agreed, refuse_unless_leader, reported_feature};
+use coffer_replica::{Refusal, ServiceError, refuse_unless_leader, require};
+use coffer_storage::AggregateQuery;
+use coffer_storage::Feature;
 use coffer_storage::streams::{
     ChangeStream, FullDocument, Image, Shape, Start, StreamRequest, Watched, history_lost,
 };
-use coffer_storage::{AggregateQuery, STREAMS_FEATURE};
-use coffer_document::ErrorCode;
 
 use crate::arguments::Arguments;
 use crate::call::Call;
@@ -55,7 +56,7 @@ pub async fn run(
     let serving = call.context.serving()?;
     // Only a leader hears from all. Elsewhere the stream ends with the first write that records nothing.
     if refuse_unless_leader(&serving.raft).is_ok() {
-        agreed(STREAMS_FEATURE, reported_feature(&serving))?;
+        require(serving.reported_features(), Feature::Streams)?;
     }
     first
         .of_tail(call, namespace, true, move |serving, visible| {
@@ -72,7 +73,8 @@ pub async fn run(
                     .options
                     .is_some_and(|options| options.view.is_some() || options.time_series.is_some())
                 {
-                    return Err(DocumentError::new(ErrorCode::CommandNotSupportedOnView, 
+                    return Err(DocumentError::new(
+                        ErrorCode::CommandNotSupportedOnView,
                         "views and time series have no change streams",
                     )
                     .into());

@@ -3,12 +3,13 @@
 use bson::{Document, doc};
 use bytes::Bytes;
 use coffer_document::DocumentError;
+use coffer_document::ErrorCode;
 use coffer_replica::system_records::{Expect, put};
-use coffer_replica::{Refusal, ServiceError, Serving, agreed, refuse_unless_leader, shared_feature};
+use coffer_replica::{Refusal, ServiceError, Serving, refuse_unless_leader, require};
+use coffer_storage::Feature;
+use coffer_storage::SystemKind;
 use coffer_storage::streams::{RETENTION_PARAMETER, Retention};
 use coffer_storage::transaction::Isolation;
-use coffer_storage::{STREAMS_FEATURE, SystemKind, TRANSACTIONS_FEATURE};
-use coffer_document::ErrorCode;
 
 use crate::arguments::Arguments;
 use crate::call::Call;
@@ -28,9 +29,9 @@ pub async fn set(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
     let only = |name: &str| given.get_document(name).ok().filter(|_| given.len() == 1);
     let (name, feature, value) = match NAMES.map(only) {
         [Some(retention), _] => {
-            (RETENTION_PARAMETER, STREAMS_FEATURE, read_retention(retention)?.to_record())
+            (RETENTION_PARAMETER, Feature::Streams, read_retention(retention)?.to_record())
         }
-        [_, Some(isolation)] => (ISOLATION_PARAMETER, TRANSACTIONS_FEATURE, read_level(isolation)?.into()),
+        [_, Some(isolation)] => (ISOLATION_PARAMETER, Feature::Transactions, read_level(isolation)?.into()),
         _ => {
             return Err(Refusal::argument(format!(
                 "expected one parameter with an object: {}",
@@ -41,7 +42,7 @@ pub async fn set(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
     };
     let serving = call.context.serving()?;
     refuse_unless_leader(&serving.raft)?;
-    agreed(feature, shared_feature(&serving))?;
+    require(serving.features(), feature)?;
     let kind = SystemKind::Parameter.number();
     let index = put(&serving.raft, kind, name, Expect::Anything, value, call.deadline.left()).await?;
     Reply::new(doc! {}, index)

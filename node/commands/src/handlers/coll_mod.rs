@@ -3,11 +3,11 @@
 use bson::{Document, doc};
 use bytes::Bytes;
 use coffer_access::Right;
+use coffer_document::ErrorCode;
 use coffer_document::{DocumentError, decode_document};
 use coffer_proto::internal::v1::command::Action;
 use coffer_proto::internal::v1::{IndexReference, ModifyCollection};
 use coffer_replica::{GivenUp, Refusal, ServiceError};
-use coffer_document::ErrorCode;
 
 use crate::arguments::Arguments;
 use crate::call::{Call, collection};

@@ -2,19 +2,20 @@
 
 use bson::Document;
 use bytes::Bytes;
-use coffer_document::{Collation,};
+use coffer_document::Collation;
+use coffer_document::ErrorCode;
 use coffer_proto::internal::v1::command::Action;
 use coffer_proto::internal::v1::{CollectionOptions, CreateCollection};
 use coffer_replica::{Refusal, ServiceError};
-use coffer_document::ErrorCode;
 
 use crate::arguments::Arguments;
 use crate::call::{Call, collection};
 use crate::capped::{read_cap, read_images};
 use crate::collection_kinds::{authorize_view, read_kind};
-use crate::query::{collation_bytes, forget_icu_version, read_collation};
+use crate::query::{forget_icu_version, read_collation};
 use crate::read::in_database;
 use crate::reply::Reply;
+use crate::reply::collation_bytes;
 use crate::validation::Validation;
 
 /// Creates a collection or a view, and its database if missing. As in MongoDB since 7.0, this succeeds if the collection exists

@@ -2,13 +2,13 @@
 
 use bson::{Bson, doc};
 use bytes::Bytes;
+use coffer_document::ErrorCode;
 use coffer_document::{Collation, DocumentError, IndexSpec, decode_document};
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::CreateIndexes;
 use coffer_proto::internal::v1::command::Action;
 use coffer_replica::{Refusal, ServiceError};
 use coffer_storage::StorageError;
-use coffer_document::ErrorCode;
 
 use crate::arguments::Arguments;
 use crate::call::{Call, collection};

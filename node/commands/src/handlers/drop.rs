@@ -1,10 +1,10 @@
 //! `drop`.
 
 use bson::{Document, doc};
+use coffer_document::ErrorCode;
 use coffer_proto::internal::v1::DropCollection;
 use coffer_proto::internal::v1::command::Action;
 use coffer_replica::ServiceError;
-use coffer_document::ErrorCode;
 
 use crate::arguments::Arguments;
 use crate::call::{Call, collection};

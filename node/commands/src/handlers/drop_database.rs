@@ -1,9 +1,9 @@
 //! `dropDatabase`.
 
 use bson::{Document, doc};
-use coffer_document::validate_database_name;
-use coffer_replica::{Refusal, ServiceError};
 use coffer_document::DocumentError;
+use coffer_document::validate_database_name;
+use coffer_replica::ServiceError;
 
 use crate::arguments::{Arguments, as_double};
 use crate::call::Call;

@@ -1,8 +1,8 @@
 //! `commitTransaction` and `abortTransaction`.
 
 use bson::Document;
-use coffer_replica::{Refusal, RetryToken, ServiceError};
 use coffer_document::ErrorCode;
+use coffer_replica::{Refusal, RetryToken, ServiceError};
 
 use crate::arguments::Arguments;
 use crate::call::Call;
@@ -24,7 +24,7 @@ pub async fn abort(call: &Call, arguments: Arguments<'_>) -> Result<Reply, Servi
 
 fn read<'a>(call: &'a Call, mut arguments: Arguments<'_>) -> Result<&'a RetryToken, ServiceError> {
     // The token is for sharded clusters.
-    arguments.ignore(&[call.name, "recoveryToken"]);
+    arguments.ignore(&[call.spec.name, "recoveryToken"]);
     arguments.finish()?;
     let (code, why) = match (&call.transaction, &call.token) {
         (Some((id, _)), _) if call.database == "admin" => {
@@ -35,5 +35,5 @@ fn read<'a>(call: &'a Call, mut arguments: Arguments<'_>) -> Result<&'a RetryTok
         (None, Some(_)) => (ErrorCode::NotARetryableWriteCommand, "needs 'autocommit: false'"),
         (None, None) => (ErrorCode::CommandFailed, "must be run within a transaction"),
     };
-    Err(Refusal::new(code, format!("{} {why}", call.name)).into())
+    Err(Refusal::new(code, format!("{} {why}", call.spec.name)).into())
 }

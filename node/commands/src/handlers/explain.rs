@@ -1,22 +1,20 @@
 //! `explain`.
 
 use bson::{Document, doc};
+use coffer_document::ErrorCode;
 use coffer_document::decode_document;
 use coffer_proto::internal::v1::Command;
 use coffer_proto::internal::v1::command::Action;
 use coffer_replica::{GivenUp, Refusal, ServiceError, now_ms};
 use coffer_storage::{Cancel, FEATURE, Operation, Verbosity};
-use coffer_document::ErrorCode;
 
 use super::{aggregate, count, delete, distinct, find, find_and_modify, update};
 use crate::arguments::Arguments;
 use crate::authorize::authorize_explained;
 use crate::call::Call;
-use crate::fields::of_command;
 use crate::read::in_database;
 use crate::reply::Reply;
-
-const EXPLAINED: [&str; 7] = ["aggregate", "count", "delete", "distinct", "find", "findAndModify", "update"];
+use crate::spec::Trait;
 
 /// Tells how a command would find its documents, and with `executionStats` what that took. Nothing is written.
 pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
@@ -33,14 +31,14 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
     let command = arguments.document("explain")?;
     let command = arguments.required("explain", command)?;
     arguments.finish()?;
-    let (name, mut inner) = Arguments::read_command(&command)?;
+    let (name, mut inner) = Arguments::read_command(&command, Vec::new(), |name| call.table.find(name))?;
     Call::ignore_shared(&mut inner);
-    let known = of_command(name).map(|(name, ..)| name).filter(|name| EXPLAINED.contains(name));
-    let name = known.ok_or_else(|| {
+    let known = call.table.find(name).filter(|spec| spec.has(Trait::Explainable));
+    let spec = known.ok_or_else(|| {
         Refusal::new(ErrorCode::CommandNotFound, format!("Explain failed due to unknown command: {name}"))
     })?;
-    authorize_explained(call, name, &inner).await?;
-    let operation = match name {
+    authorize_explained(call, spec, &inner).await?;
+    let operation = match spec.name {
         "find" => Operation::Find(find::read(call, inner)?.0),
         "count" => Operation::Count(count::read(call, inner)?),
         "distinct" => {

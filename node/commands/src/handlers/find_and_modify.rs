@@ -5,12 +5,12 @@
 
 use bson::raw::{RawBsonRef, cstr};
 use bson::{Document, RawDocument, RawDocumentBuf, doc, rawdoc};
+use coffer_document::ErrorCode;
 use coffer_document::{DocumentError, Projection, decode_document};
 use coffer_proto::internal::v1::command::Action;
 use coffer_proto::internal::v1::{CommandResult, DeleteDocuments, ReturnDocument, UpdateDocuments};
 use coffer_replica::{Refusal, ServiceError};
 use coffer_storage::{check_delete, check_update};
-use coffer_document::ErrorCode;
 
 use super::update::read_change;
 use crate::arguments::Arguments;

@@ -39,8 +39,8 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
     if waits {
         return batch.await;
     }
-    let operation = Operation { name: call.name, database: &call.database, collection };
-    Observation::new(&call.context, &call.caller.identity, operation, None, shape)
+    let operation = Operation { command: call.spec, database: &call.database, collection };
+    Observation::new(&call.context.monitor, &call.caller.identity, operation, None, shape)
         .run_command(call.body.clone(), batch)
         .await
 }

@@ -34,7 +34,7 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
     }
     await_change(call, &mut arguments).await?;
     let limit = |limit: usize| i32::try_from(limit).unwrap_or(i32::MAX);
-    let mut reply = describe(call, if call.name == "hello" { "isWritablePrimary" } else { "ismaster" });
+    let mut reply = describe(call, if call.spec.name == "hello" { "isWritablePrimary" } else { "ismaster" });
     reply.extend(doc! {
         "maxBsonObjectSize": limit(MAX_DOCUMENT_BYTES),
         "maxMessageSizeBytes": limit(MAX_BATCH_BYTES),

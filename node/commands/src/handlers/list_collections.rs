@@ -6,9 +6,9 @@ use coffer_document::{Collation, Filter, IndexSpec};
 use coffer_replica::ServiceError;
 use coffer_storage::{CollectionSummary, options_document};
 
+use super::admin_collections;
 use crate::arguments::Arguments;
 use crate::call::Call;
-use crate::dumps::admin;
 use crate::first_batch::First;
 use crate::read::{applied_index, in_database, optional, validate_names};
 use crate::reply::{Reply, encode, only};
@@ -42,7 +42,7 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
     let own = collections.iter().filter(|collection| sees_all || has_privilege(&collection.name)).map(show);
     let (mut documents, name_of) = (Vec::new(), |shown| only(shown, &["name", "type"]));
     for shown in own.chain(
-        admin::listing(call)?
+        admin_collections::listing(call)?
             .into_iter()
             .chain(super::profile::listing(call).filter(|_| sees_all || has_privilege(PROFILE)))
             .map(Ok),

@@ -5,9 +5,9 @@ use coffer_document::Filter;
 use coffer_replica::ServiceError;
 use coffer_storage::{ADMIN, DatabaseSummary};
 
+use super::admin_collections;
 use crate::arguments::Arguments;
 use crate::call::Call;
-use crate::dumps::admin;
 use crate::read::{all_databases, applied_index};
 use crate::reply::{Reply, only};
 
@@ -22,7 +22,7 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
         Ok((all_databases(serving)?, applied_index))
     });
     let (mut databases, applied_index) = listed.await?;
-    if admin::is_listed(call)? {
+    if admin_collections::is_listed(call)? {
         databases.push(DatabaseSummary {
             id: ADMIN,
             name: "admin".to_owned(),

@@ -7,8 +7,8 @@ use bson::spec::BinarySubtype;
 use bson::{Binary, Document, doc};
 use coffer_access::login::{self, X509};
 use coffer_access::{EXTERNAL, Remote, UserName};
-use coffer_replica::{Refusal, ServiceError};
 use coffer_document::ErrorCode;
+use coffer_replica::{Refusal, ServiceError};
 
 use crate::arguments::Arguments;
 use crate::call::Call;

@@ -1,6 +1,7 @@
 //! The commands, a file for each: it reads the arguments, and refuses what it does not do. An option without effect would be a
 //! promise.
 
+pub mod admin_collections;
 pub mod aggregate;
 pub mod build_info;
 pub mod bulk_write;
@@ -39,6 +40,7 @@ pub mod replica_set;
 pub mod server;
 pub mod server_status;
 pub mod sessions;
+pub mod system_collections;
 pub mod update;
 pub mod user_info;
 pub mod users;

@@ -9,11 +9,13 @@ use coffer_access::{Resource, Right};
 use coffer_document::{DocumentError, Filter, decode_document};
 use coffer_replica::{Refusal, ServiceError};
 
-use crate::activity::{OpClass, RunningCommand, Usage};
-use crate::arguments::{Arguments, whole};
+use crate::activity::{RunningCommand, Usage};
+use crate::arguments::Arguments;
 use crate::call::Call;
 use crate::cursors::Client;
 use crate::reply::{Reply, long};
+use crate::spec::OpClass;
+use crate::spec::Trait;
 use crate::transactions::{SessionTransaction, level_name};
 
 /// Longer commands are shown by their name, as in MongoDB.
@@ -118,10 +120,9 @@ fn show(call: &Call, id: i32, command: &RunningCommand) -> Document {
     let database = command.namespace.split('.').next().unwrap_or_default();
     let is_own = command.client.user == call.client.user;
     let is_readable =
-        is_own || (command.name != "bulkWrite" && call.may(Right::Find, Resource::database(database)));
-    let has_passwords = command.name.ends_with("User")
-        || command.name == "applyOps"
-        || (command.name, database) == ("insert", "admin");
+        is_own || (command.spec.name != "bulkWrite" && call.may(Right::Find, Resource::database(database)));
+    let has_passwords =
+        command.spec.has(Trait::HasPasswords) || (command.spec.name, database) == ("insert", "admin");
     let is_shown = is_readable && !has_passwords && command.body.len() <= MAX_SHOWN_BYTES;
     let body = is_shown.then(|| decode_document(&command.body).ok()).flatten();
 
@@ -133,9 +134,9 @@ fn show(call: &Call, id: i32, command: &RunningCommand) -> Document {
         "opid": id,
         "secs_running": long(elapsed.as_secs()),
         "microsecs_running": long(elapsed.as_micros()),
-        "op": OpClass::of(command.name).name(),
+        "op": command.spec.class.name(),
         "ns": &command.namespace,
-        "command": body.unwrap_or_else(|| doc! { "$truncated": command.name }),
+        "command": body.unwrap_or_else(|| doc! { "$truncated": command.spec.name }),
     };
     if let Some(login) = &command.caller.identity.login {
         shown.extend(doc! { "effectiveUsers": [{ "user": &login.name.name, "db": &login.name.database }] });
@@ -144,14 +145,6 @@ fn show(call: &Call, id: i32, command: &RunningCommand) -> Document {
         shown.extend(doc! { "desc": format!("conn{}", connection.id), "connectionId": connection.id });
     }
     shown
-}
-
-/// Whether a `killOp` is about a command of its own user, which needs no right.
-pub fn names_own(call: &Call, arguments: &Arguments<'_>) -> bool {
-    let id = arguments.peek("op").and_then(whole).and_then(|id| i32::try_from(id).ok());
-    id.is_some_and(|id| {
-        call.context.activity.running().get(&id).is_some_and(|named| named.client.user == call.client.user)
-    })
 }
 
 /// `killOp`: interrupts a read. A write runs to its end.

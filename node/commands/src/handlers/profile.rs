@@ -4,27 +4,22 @@ use std::sync::Arc;
 
 use bson::{Bson, Document, RawBsonRef, doc};
 use coffer_access::Right;
+use coffer_document::ErrorCode;
 use coffer_document::{DocumentError, Filter, decode_document};
 use coffer_replica::{Refusal, ServiceError, Weight};
-use coffer_document::ErrorCode;
 
-use crate::arguments::{Arguments, as_double, whole};
+use crate::arguments::{Arguments, as_double};
+use crate::authorize::only_reads_profile;
 use crate::call::Call;
 use crate::monitor::profiler::{COLLECTION, DEFAULT_BYTES, Entries, MAX_BYTES, Settings};
 use crate::read::validate_names;
 use crate::reply::{Reply, count, long};
 
-/// Whether the command only asks for the settings.
-pub fn only_reads(arguments: &Arguments<'_>) -> bool {
-    arguments.peek("profile").and_then(whole).is_some_and(|level| !(0..=2).contains(&level))
-        && ["slowms", "sampleRate", "filter"].iter().all(|field| arguments.peek(field).is_none())
-}
-
 /// Changes the settings of the database, and returns those from before.
 pub fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
     validate_names(&call.database, None)?;
     let (monitor, serving, changes) =
-        (&call.context.monitor, call.context.serving()?, !only_reads(&arguments));
+        (&call.context.monitor, call.context.serving()?, !only_reads_profile(&arguments));
     let default_ms = long(monitor.options.slow.as_millis());
     let old = monitor.profiler.read(&serving.engine, &call.database, |profile| profile.settings.clone());
     let old = old.unwrap_or(Settings { slow_ms: default_ms, sample_rate: 1.0, ..Settings::default() });
@@ -77,19 +72,21 @@ fn filter(given: RawBsonRef<'_>) -> Result<Option<Arc<(Document, Filter)>>, Refu
 pub async fn define(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
     validate_names(&call.database, None)?;
     call.require(Right::EnableProfiler, call.resource("")).await?;
-    arguments.ignore(&[call.name, "capped"]);
+    arguments.ignore(&[call.spec.name, "capped"]);
     let size = arguments.count("size")?.map_or(DEFAULT_BYTES, |size| size.min(MAX_BYTES as u64) as usize);
     arguments.finish()?;
     let (serving, namespace) = (call.context.serving()?, call.namespace(COLLECTION));
-    let reply =
-        call.context.monitor.profiler.change(&serving.engine, &call.database, |profile| match call.name {
+    let reply = call.context.monitor.profiler.change(&serving.engine, &call.database, |profile| {
+        match call.spec.name {
             "create" if profile.collection.get_or_insert_with(|| Entries::new(size)).capacity == size => {
                 Ok(doc! {})
             }
-            "create" => Err(Refusal::new(ErrorCode::NamespaceExists,
+            "create" => Err(Refusal::new(
+                ErrorCode::NamespaceExists,
                 format!("{namespace} exists with another size: drop it first"),
             )),
-            _ if profile.settings.as_ref().is_some_and(|settings| settings.level > 0) => Err(Refusal::new(ErrorCode::IllegalOperation,
+            _ if profile.settings.as_ref().is_some_and(|settings| settings.level > 0) => Err(Refusal::new(
+                ErrorCode::IllegalOperation,
                 "turn off profiling before dropping system.profile",
             )),
             _ => Ok(profile
@@ -97,7 +94,8 @@ pub async fn define(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, 
                 .take()
                 .map(|_| doc! { "nIndexesWas": 0, "ns": namespace })
                 .unwrap_or_default()),
-        });
+        }
+    });
     Reply::new(reply?, 0)
 }
 

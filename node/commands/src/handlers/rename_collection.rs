@@ -2,11 +2,11 @@
 
 use bson::Document;
 use coffer_access::{Resource, Right};
+use coffer_document::ErrorCode;
 use coffer_document::{DocumentError, validate_namespace};
 use coffer_proto::internal::v1::RenameCollection;
 use coffer_proto::internal::v1::command::Action;
 use coffer_replica::{Refusal, ServiceError};
-use coffer_document::ErrorCode;
 
 use crate::arguments::Arguments;
 use crate::call::Call;
@@ -29,7 +29,8 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
     .await?;
     if database != target {
         if call.token.is_some() {
-            return Err(Refusal::new(ErrorCode::NotARetryableWriteCommand,
+            return Err(Refusal::new(
+                ErrorCode::NotARetryableWriteCommand,
                 "a rename into another database can't be retried",
             )
             .into());

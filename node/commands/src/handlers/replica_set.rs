@@ -1,8 +1,7 @@
 //! `replSetGetStatus` and `replSetGetConfig`.
 
 use bson::{DateTime, Document, doc};
-use coffer_replica::{ServiceError, answers};
-use openraft::async_runtime::watch::WatchReceiver;
+use coffer_replica::ServiceError;
 
 use super::hello::{SET_VERSION, last_write, op_time};
 use crate::call::Call;
@@ -17,13 +16,13 @@ const DOWN: (i32, &str) = (8, "(not reachable/healthy)");
 /// The state of each member. Only the leader has contact with all; followers report each other as unknown.
 pub fn status(call: &Call) -> Result<Reply, ServiceError> {
     let (serving, topology) = (call.context.serving()?, &call.context.topology);
-    let metrics = serving.raft.metrics().borrow_watched().clone();
+    let raft = serving.view();
     let view = topology.current();
     let (own_time, own_date) = last_write(call, &view);
     let state = |id: u64| match id {
         _ if view.primary == Some(id) => PRIMARY,
-        _ if id == metrics.id || answers(&metrics, id) => SECONDARY,
-        _ if metrics.state.is_leader() => DOWN,
+        _ if id == raft.id() || raft.answers(id) => SECONDARY,
+        _ if raft.is_leader() => DOWN,
         _ => UNKNOWN,
     };
     let members = view.hosts.iter().map(|(id, host)| {
@@ -36,12 +35,12 @@ pub fn status(call: &Call) -> Result<Reply, ServiceError> {
         if state(*id) != UNKNOWN {
             member.insert("health", f64::from(state(*id) != DOWN));
         }
-        if *id == metrics.id {
+        if *id == raft.id() {
             let uptime = count(call.context.member.uptime().as_secs());
             member
                 .extend(doc! { "uptime": uptime, "optime": &own_time, "optimeDate": own_date, "self": true });
-        } else if let Some(Some(matched)) = metrics.replication.as_ref().and_then(|all| all.get(id)) {
-            member.insert("optime", op_time(matched.index, &view));
+        } else if let Some(matched) = raft.matched(*id) {
+            member.insert("optime", op_time(matched, &view));
         }
         member
     });
@@ -49,9 +48,9 @@ pub fn status(call: &Call) -> Result<Reply, ServiceError> {
     let reply = doc! {
         "set": topology.set_name(),
         "date": DateTime::now(),
-        "myState": state(metrics.id).0,
+        "myState": state(raft.id()).0,
         "term": long(view.term),
-        "heartbeatIntervalMillis": long(serving.raft.config().heartbeat_interval),
+        "heartbeatIntervalMillis": long(serving.heartbeat_interval().as_millis()),
         "votingMembersCount": count(voters),
         "majorityVoteCount": count(voters / 2 + 1),
         "writeMajorityCount": count(voters / 2 + 1),
@@ -83,7 +82,7 @@ pub fn config(call: &Call) -> Result<Reply, ServiceError> {
         "members": members.collect::<Vec<Document>>(),
         "protocolVersion": 1_i64,
         "writeConcernMajorityJournalDefault": true,
-        "settings": { "heartbeatIntervalMillis": count(serving.raft.config().heartbeat_interval) },
+        "settings": { "heartbeatIntervalMillis": count(serving.heartbeat_interval().as_millis() as u64) },
     };
     Reply::new(doc! { "config": config }, 0)
 }

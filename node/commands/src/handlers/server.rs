@@ -4,16 +4,17 @@ use bson::raw::RawBsonRef;
 use bson::{DateTime, Document, doc};
 use coffer_access::login::{X509, mechanisms};
 use coffer_document::DocumentError;
+use coffer_document::ErrorCode;
 use coffer_replica::{Refusal, ServiceError};
 use serde_json::json;
-use coffer_document::ErrorCode;
 
 use super::build_info::version;
 use super::hello::SESSION_MINUTES;
 use crate::arguments::Arguments;
 use crate::call::Call;
-use crate::fields::{NAMES, is_write};
 use crate::reply::{Reply, count, long};
+use crate::spec::Spec;
+use crate::spec::Trait;
 
 /// The logs of `getLog`. Both contain the member's warnings; everything else goes to its standard error.
 const LOGS: [&str; 2] = ["global", "startupWarnings"];
@@ -53,9 +54,11 @@ pub fn log(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, ServiceEr
         Some("*") => return Reply::new(doc! { "names": LOGS.to_vec() }, 0),
         Some(name) if LOGS.contains(&name) => {}
         _ => {
-            return Err(
-                Refusal::new(ErrorCode::OperationFailed, "the log must be global or startupWarnings").into()
-            );
+            return Err(Refusal::new(
+                ErrorCode::OperationFailed,
+                "the log must be global or startupWarnings",
+            )
+            .into());
         }
     }
     let member = &call.context.member;
@@ -102,11 +105,14 @@ pub fn parameters(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Se
 }
 
 /// `listCommands`.
-pub fn list_commands() -> Result<Reply, ServiceError> {
-    let entry = |name: &str| {
-        (name.to_owned(), doc! { "help": "", "adminOnly": false, "secondaryOk": !is_write(name) }.into())
+pub fn list_commands(call: &Call) -> Result<Reply, ServiceError> {
+    let entry = |spec: &Spec| {
+        (
+            spec.name.to_owned(),
+            doc! { "help": "", "adminOnly": false, "secondaryOk": !spec.has(Trait::Writes) }.into(),
+        )
     };
-    Reply::new(doc! { "commands": NAMES.into_iter().map(entry).collect::<Document>() }, 0)
+    Reply::new(doc! { "commands": call.table.specs().into_iter().map(entry).collect::<Document>() }, 0)
 }
 
 /// `whatsmyuri`.

@@ -7,10 +7,10 @@ use coffer_replica::{Gate, ServiceError};
 
 use super::build_info::version;
 use super::hello::describe;
-use crate::activity::OpClass;
 use crate::arguments::Arguments;
 use crate::call::Call;
 use crate::reply::{Reply, count, long};
+use crate::spec::OpClass;
 
 /// Reports this member's counters. A section is left out if the command sets its name to 0.
 pub fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, ServiceError> {

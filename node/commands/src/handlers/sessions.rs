@@ -9,8 +9,8 @@ use bson::spec::BinarySubtype;
 use bson::{Binary, DateTime, Document, doc};
 use coffer_access::{Resource, Right, UserName};
 use coffer_document::DocumentError;
-use coffer_replica::{Refusal, ServiceError};
 use coffer_document::ErrorCode;
+use coffer_replica::{Refusal, ServiceError};
 
 use super::hello::SESSION_MINUTES;
 use crate::arguments::Arguments;
@@ -114,7 +114,8 @@ pub fn expand_stage(
     let takes_all = options.flag("allUsers")?;
     options.finish()?;
     if (takes_all || users != [call.client.user]) && !call.may(Right::ListSessions, Resource::SET) {
-        return Err(Refusal::new(ErrorCode::Unauthorized,
+        return Err(Refusal::new(
+            ErrorCode::Unauthorized,
             "the sessions of other users need the role clusterMonitor",
         )
         .into());

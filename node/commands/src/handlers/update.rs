@@ -3,10 +3,10 @@
 use bson::raw::RawBsonRef;
 use bson::{Bson, Document, doc};
 use bytes::Bytes;
+use coffer_document::ErrorCode;
 use coffer_document::{DocumentError, decode_document};
 use coffer_proto::internal::v1::UpdateDocuments;
 use coffer_replica::{Refusal, ServiceError};
-use coffer_document::ErrorCode;
 
 use crate::arguments::{Arguments, check_shared};
 use crate::call::{Call, collection, hint};

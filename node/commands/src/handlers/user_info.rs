@@ -137,7 +137,7 @@ impl Details {
         let (with_privileges, with_restrictions) =
             (arguments.flag("showPrivileges")?, arguments.flag("showAuthenticationRestrictions")?);
         // Every member lists built-in roles, also without a leader.
-        if call.name == "usersInfo" {
+        if call.spec.name == "usersInfo" {
             drop(call.begin_read().await?);
         }
         Ok(Self { custom: manage::custom_roles(&call.context.access)?, with_privileges, with_restrictions })

@@ -17,7 +17,7 @@ use crate::user_documents::{
 /// Changes those of the command's database.
 pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
     validate_database(&call.database)?;
-    let change = match call.name {
+    let change = match call.spec.name {
         "dropAllUsersFromDatabase" => Change::DropUsers(call.database.clone()),
         "dropAllRolesFromDatabase" => Change::DropRoles(call.database.clone()),
         command => {
@@ -31,7 +31,7 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
     };
     let dropped = call.change_users(change).await?;
     Reply::new(
-        if call.name.starts_with("dropAll") {
+        if call.spec.name.starts_with("dropAll") {
             doc! { "n": count(dropped as u64) }
         } else {
             doc! {}
@@ -52,7 +52,7 @@ fn read_user_change(call: &Call, mut arguments: Arguments<'_>) -> Result<UserCha
     if fields.is_digested && fields.mechanisms.as_deref() != Some(&[Mechanism::Sha1]) {
         return Err(Refusal::argument("SCRAM-SHA-256 needs a password that the server digests"));
     }
-    match (call.name, fields) {
+    match (call.spec.name, fields) {
         ("dropUser", _) => Ok(UserChange::Drop),
         (
             "updateUser",
@@ -94,7 +94,7 @@ fn read_role_change(call: &Call, mut arguments: Arguments<'_>) -> Result<RoleCha
         restrictions: read_restrictions(&mut arguments)?,
     };
     let (privileges, roles) = (fields.privileges.as_ref().map(Vec::len), fields.roles.as_ref().map(Vec::len));
-    match call.name {
+    match call.spec.name {
         "dropRole" => Ok(RoleChange::Drop),
         "createRole" => {
             arguments.required("privileges", privileges)?;

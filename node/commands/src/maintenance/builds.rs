@@ -3,20 +3,20 @@
 use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
+use coffer_document::ErrorCode;
 use coffer_document::Rules;
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::command::Action;
+use coffer_replica::Serving;
 use coffer_replica::{
     Deadline, LeaderHint, Refusal, ServiceError, Uncertainty, propose_system, refuse_unless_leader,
-    shared_feature,
 };
 use coffer_storage::IndexSummary;
 use tokio::time::{sleep, timeout_at};
-use coffer_document::ErrorCode;
 
-use super::{ENTRY_LIMIT, LOOK, leading, rest};
+use super::{ENTRY_LIMIT, POLL_INTERVAL, rest};
 use crate::context::Context;
-
+use crate::index_builds::IndexBuilds;
 
 /// The documents and bytes of a step while nobody else writes. A write that comes meanwhile waits some tens of milliseconds.
 const LONG_STEP: (u32, u64) = (8000, 8 << 20);
@@ -24,43 +24,39 @@ const LONG_STEP: (u32, u64) = (8000, 8 << 20);
 /// How long nobody else must have written for that.
 const QUIET: Duration = Duration::from_millis(50);
 
-/// Builds while this member leads.
-pub(super) async fn build_indexes(context: &Context) -> Infallible {
+pub(super) async fn build_indexes(builds: &IndexBuilds, serving: &Serving) -> Infallible {
     loop {
         let (mut last_index, mut others_wrote) = (0, Instant::now());
-        while let Some(serving) = leading(&context.member)
-            && let Some(mut stretch) = serving.engine.catalogs().next_build_stretch().or_else(|| {
-                // Only with collation data that all members have.
-                serving
-                    .engine
-                    .catalogs()
-                    .next_rebuild(Rules::of_feature(shared_feature(&serving)).collation_version())
-            })
-        {
+        while let Some(mut stretch) = serving.engine.catalogs().next_build_stretch().or_else(|| {
+            // Only with collation data that all members have.
+            serving
+                .engine
+                .catalogs()
+                .next_rebuild(Rules::of_feature(serving.features().version()).collation_version())
+        }) {
             let (began, is_alone) = (Instant::now(), others_wrote.elapsed() >= QUIET);
             if is_alone {
                 (stretch.max_documents, stretch.max_bytes) = LONG_STEP;
             }
-            match propose_system(&serving, Action::BuildIndex(stretch), ENTRY_LIMIT).await {
+            match propose_system(serving, Action::BuildIndex(stretch), ENTRY_LIMIT).await {
                 Ok(result) => {
                     if std::mem::replace(&mut last_index, result.applied_index) + 1 != result.applied_index {
                         others_wrote = Instant::now();
                     }
-                    context.index_builds.note(result);
+                    builds.note(result);
                 }
                 Err(error) => {
                     tracing::debug!(%error, "an index build step failed and will be retried");
                     break;
                 }
             }
-            drop(serving);
             if !is_alone {
                 rest(began.elapsed()).await;
             }
         }
         tokio::select! {
-            () = context.index_builds.wanted() => {}
-            () = sleep(LOOK) => {}
+            () = builds.wanted() => {}
+            () = sleep(POLL_INTERVAL) => {}
         }
     }
 }
@@ -104,7 +100,9 @@ impl Build {
             if !serving.engine.catalogs().is_building(self.database, self.id) {
                 match self.check(context) {
                     // What has ended it is noted a moment after it has: with the next step.
-                    Err(ServiceError::Refused(refusal)) if refusal.code == ErrorCode::IndexBuildAborted && !has_ended => {
+                    Err(ServiceError::Refused(refusal))
+                        if refusal.code == ErrorCode::IndexBuildAborted && !has_ended =>
+                    {
                         has_ended = true;
                     }
                     result => return result,
@@ -118,7 +116,7 @@ impl Build {
                 tokio::select! {
                     _ = steps.changed() => true,
                     // Regularly check whether this member still leads.
-                    () = sleep(LOOK) => true,
+                    () = sleep(POLL_INTERVAL) => true,
                     () = member.draining().cancelled() => false,
                 }
             };

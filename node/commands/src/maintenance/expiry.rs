@@ -1,37 +1,36 @@
 //! Deletes documents whose time is over (`expireAfterSeconds`).
 
 use std::convert::Infallible;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bson::DateTime;
 use coffer_proto::internal::v1::command::Action;
 use coffer_proto::internal::v1::{DeleteDocuments, IndexReference, ScanWindow};
-use coffer_replica::{Member, now_ms, propose_system};
+use coffer_replica::Serving;
+use coffer_replica::{now_ms, propose_system};
 use coffer_storage::TtlIndex;
 use metrics::counter;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
-use super::{ENTRY_LIMIT, leading, rest};
-use crate::query::collation_bytes;
+use super::{ENTRY_LIMIT, rest};
+use crate::reply::collation_bytes;
 
 /// Documents that were deleted because their time was over.
 pub const EXPIRED: &str = "coffer_expired_documents_total";
 
-/// Looks every `interval` while this member leads.
-pub(super) async fn delete_expired(member: &Arc<Member>, interval: Duration) -> Infallible {
+pub(super) async fn delete_expired(serving: &Serving, interval: Duration) -> Infallible {
     loop {
         sleep(interval).await;
-        let Some(serving) = leading(member) else { continue };
         // What has expired since a restored moment stays until somebody has looked at it.
         if !matches!(serving.engine.system().unaccepted_restore(), Ok(None)) {
             continue;
         }
-        let listed = spawn_blocking(move || serving.engine.catalogs().ttl_indexes()).await;
+        let engine = serving.engine.clone();
+        let listed = spawn_blocking(move || engine.catalogs().ttl_indexes()).await;
         let Ok(Ok(indexes)) = listed else { continue };
         for index in indexes {
-            if let Err(error) = delete_by(member, &index).await {
+            if let Err(error) = delete_by(serving, &index).await {
                 tracing::debug!(%error, "deleting expired documents failed and will be retried");
             }
         }
@@ -40,7 +39,7 @@ pub(super) async fn delete_expired(member: &Arc<Member>, interval: Duration) -> 
 
 /// Deletes all that an index says, over as many entries as it takes.
 async fn delete_by(
-    member: &Arc<Member>,
+    serving: &Serving,
     index: &TtlIndex,
 ) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
     let now = DateTime::from_millis(now_ms());
@@ -59,10 +58,8 @@ async fn delete_by(
         ..DeleteDocuments::default()
     };
     loop {
-        let Some(serving) = leading(member) else { return Ok(()) };
         let began = Instant::now();
-        let result = propose_system(&serving, Action::Delete(action.clone()), ENTRY_LIMIT).await?;
-        drop(serving);
+        let result = propose_system(serving, Action::Delete(action.clone()), ENTRY_LIMIT).await?;
         counter!(EXPIRED).increment(result.deleted);
         // The index may be gone by now, or the collection.
         if result.error.is_some() || result.resume_after.is_empty() {

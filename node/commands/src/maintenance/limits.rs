@@ -1,27 +1,26 @@
 //! Keeps events within their retention, and capped collections within their size.
 
 use std::convert::Infallible;
-use std::sync::Arc;
 use std::time::Instant;
 
 use coffer_proto::internal::v1::command::Action;
-use coffer_replica::{Member, now_ms, propose_system};
+use coffer_replica::Serving;
+use coffer_replica::{now_ms, propose_system};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
-use super::{ENTRY_LIMIT, LOOK, leading, rest};
+use super::{ENTRY_LIMIT, POLL_INTERVAL, rest};
 
-/// Trims events while this member leads. What fails is found again at the next look.
-pub(super) async fn trim_events(member: &Arc<Member>) -> Infallible {
+/// What fails is found again in the next round.
+pub(super) async fn trim_events(serving: &Serving) -> Infallible {
     loop {
-        sleep(LOOK).await;
-        let Some(serving) = leading(member) else { continue };
+        sleep(POLL_INTERVAL).await;
         let engine = serving.engine.clone();
         let Ok(Ok(trims)) = spawn_blocking(move || engine.streams().due_trims(now_ms())).await else {
             continue;
         };
         for trim in trims {
-            if propose_system(&serving, Action::TrimEvents(trim), ENTRY_LIMIT).await.is_err() {
+            if propose_system(serving, Action::TrimEvents(trim), ENTRY_LIMIT).await.is_err() {
                 break;
             }
         }
@@ -29,17 +28,15 @@ pub(super) async fn trim_events(member: &Arc<Member>) -> Infallible {
 }
 
 /// Evicts what single commands had no room for, one part of each collection in turn.
-pub(super) async fn evict(member: &Arc<Member>) -> Infallible {
+pub(super) async fn evict(serving: &Serving) -> Infallible {
     loop {
         let (began, mut has_evicted) = (Instant::now(), false);
-        if let Some(serving) = leading(member) {
-            let engine = serving.engine.clone();
-            let due = spawn_blocking(move || engine.catalogs().due_evictions()).await;
-            for action in due.into_iter().flatten().flatten() {
-                let result = propose_system(&serving, Action::Evict(action), ENTRY_LIMIT).await;
-                has_evicted |= result.is_ok_and(|result| result.deleted > 0);
-            }
+        let engine = serving.engine.clone();
+        let due = spawn_blocking(move || engine.catalogs().due_evictions()).await;
+        for action in due.into_iter().flatten().flatten() {
+            let result = propose_system(serving, Action::Evict(action), ENTRY_LIMIT).await;
+            has_evicted |= result.is_ok_and(|result| result.deleted > 0);
         }
-        if has_evicted { rest(began.elapsed()).await } else { sleep(LOOK).await }
+        if has_evicted { rest(began.elapsed()).await } else { sleep(POLL_INTERVAL).await }
     }
 }

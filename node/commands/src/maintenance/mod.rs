@@ -7,22 +7,19 @@
 
 mod builds;
 mod expiry;
-mod index_builds;
 mod limits;
 mod temporary;
 
 use std::convert::Infallible;
-use std::sync::Arc;
 use std::time::Duration;
 
-use coffer_replica::{Member, Serving, raise_feature, refuse_unless_leader};
+use coffer_replica::{Boxed, Serving, raise_features};
 use tokio::time::sleep;
 
 use crate::context::Context;
 
 pub use builds::Build;
 pub use expiry::EXPIRED;
-pub use index_builds::IndexBuilds;
 pub use temporary::temporary_collection;
 
 /// How long one entry may take.
@@ -32,25 +29,25 @@ const ENTRY_LIMIT: Duration = Duration::from_secs(30);
 const MAX_PAUSE: Duration = Duration::from_millis(200);
 
 /// How often the leader checks for work that an earlier leader has left.
-const LOOK: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Works while this member leads, until it is dropped. Documents that have expired are looked for every `expiry_interval`.
-pub fn work(context: &Context, expiry_interval: Duration) -> coffer_replica::Boxed<'_, Infallible> {
+/// The work of the leader of `term`, until it is dropped. Expired documents are deleted every `expiry_interval`.
+pub fn work<'a>(
+    context: &'a Context,
+    serving: &'a Serving,
+    term: u64,
+    expiry_interval: Duration,
+) -> Boxed<'a, Infallible> {
     Box::pin(async move {
         tokio::select! {
-            never = raise_feature(&context.member) => never,
-            never = builds::build_indexes(context) => never,
-            never = expiry::delete_expired(&context.member, expiry_interval) => never,
-            never = limits::trim_events(&context.member) => never,
-            never = limits::evict(&context.member) => never,
-            never = temporary::drop_left_behind(&context.member) => never,
+            never = raise_features(serving) => never,
+            never = builds::build_indexes(&context.index_builds, serving) => never,
+            never = expiry::delete_expired(serving, expiry_interval) => never,
+            never = limits::trim_events(serving) => never,
+            never = limits::evict(serving) => never,
+            never = temporary::drop_left_behind(serving, term) => never,
         }
     })
-}
-
-/// What this member serves with, if it leads.
-fn leading(member: &Member) -> Option<Arc<Serving>> {
-    member.serving().ok().filter(|serving| refuse_unless_leader(&serving.raft).is_ok())
 }
 
 /// Rests as long as the last entry took, so that half of the time is left to others.

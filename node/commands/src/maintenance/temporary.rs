@@ -4,17 +4,15 @@
 //! abandoned, and are dropped.
 
 use std::convert::Infallible;
-use std::sync::Arc;
 
 use coffer_proto::internal::v1::DropCollection;
 use coffer_proto::internal::v1::command::Action;
-use coffer_replica::{Member, Serving, propose_system};
+use coffer_replica::{Serving, propose_system};
 use coffer_storage::TEMPORARY_PREFIX;
-use openraft::async_runtime::watch::WatchReceiver;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
-use super::{ENTRY_LIMIT, LOOK, leading};
+use super::{ENTRY_LIMIT, POLL_INTERVAL};
 
 /// The name of a temporary collection created in `term`; `unique` distinguishes it from others.
 pub fn temporary_collection(term: u64, unique: u64) -> String {
@@ -26,25 +24,22 @@ fn term_of(name: &str) -> Option<u64> {
     name.strip_prefix(TEMPORARY_PREFIX)?.split_once('.')?.0.parse().ok()
 }
 
-/// Drops what earlier terms have left, once in each term that this member leads.
-pub(super) async fn drop_left_behind(member: &Arc<Member>) -> Infallible {
-    let mut looked_in = 0;
+/// Drops what the terms before `term` have left.
+pub(super) async fn drop_left_behind(serving: &Serving, term: u64) -> Infallible {
     loop {
-        sleep(LOOK).await;
-        let Some(serving) = leading(member) else { continue };
-        let term = serving.raft.metrics().borrow_watched().current_term;
-        if term != looked_in && drop_all(serving, term).await {
-            looked_in = term;
+        sleep(POLL_INTERVAL).await;
+        if drop_all(serving, term).await {
+            return std::future::pending().await;
         }
     }
 }
 
 /// Whether there is nothing left that is older than `term`.
-async fn drop_all(serving: Arc<Serving>, term: u64) -> bool {
+async fn drop_all(serving: &Serving, term: u64) -> bool {
     let engine = serving.engine.clone();
     let Ok(found) = spawn_blocking(move || left_behind(&engine, term)).await else { return false };
     for action in found {
-        if propose_system(&serving, Action::DropCollection(action), ENTRY_LIMIT).await.is_err() {
+        if propose_system(serving, Action::DropCollection(action), ENTRY_LIMIT).await.is_err() {
             return false;
         }
     }

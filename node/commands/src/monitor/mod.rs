@@ -11,17 +11,18 @@ mod shape;
 mod shapes;
 
 use std::convert::Infallible;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use coffer_proto::v1::MemberUsage;
+use coffer_replica::Member;
 use coffer_storage::Engine;
 use metrics::gauge;
 use parking_lot::{Mutex, MutexGuard};
 
 pub use self::observation::{Observation, Operation};
 pub use self::shape::{Query, stop_after};
-pub use self::shapes::{ShapeId, list};
-use crate::context::Context;
+pub use self::shapes::list;
 
 /// Operations that took at least `log.slow_operation`.
 pub const SLOW_OPERATIONS: &str = "coffer_slow_operations_total";
@@ -51,21 +52,25 @@ impl Default for MonitorOptions {
     }
 }
 
-/// See the module.
-#[derive(Default)]
+/// The costs of the operations of one member.
 pub struct Monitor {
+    member: Arc<Member>,
     pub(crate) options: MonitorOptions,
     pub(crate) profiler: profiler::Profiler,
     shapes: shapes::Shapes,
     usage: Mutex<MemberUsage>,
-    /// When the present second began, and its lines.
-    logged: Mutex<Option<(Instant, u32)>>,
+    logged: LoggedLines,
 }
+
+/// When the present second began, and its lines.
+#[derive(Default)]
+struct LoggedLines(Mutex<Option<(Instant, u32)>>);
 
 impl Monitor {
     /// One that has seen nothing yet.
-    pub fn new(options: MonitorOptions) -> Self {
-        Self { options, ..Self::default() }
+    pub fn new(member: Arc<Member>, options: MonitorOptions) -> Self {
+        let (profiler, shapes, usage, logged) = Default::default();
+        Self { member, options, profiler, shapes, usage, logged }
     }
 
     /// Operations and the disk.
@@ -77,9 +82,11 @@ impl Monitor {
         self.shapes.forget_dropped(engine);
         self.profiler.forget_dropped(engine);
     }
+}
 
+impl LoggedLines {
     fn may_log(&self, now: Instant) -> bool {
-        let mut logged = lock(&self.logged);
+        let mut logged = lock(&self.0);
         logged.take_if(|(since, _)| now - *since >= Duration::from_secs(1));
         let (_, lines) = logged.get_or_insert((now, 0));
         *lines += 1;
@@ -88,16 +95,16 @@ impl Monitor {
 }
 
 /// The background work while a member serves.
-pub async fn work(context: &Context) -> Infallible {
+pub async fn work(monitor: &Monitor) -> Infallible {
     // A rate needs the series before its first event.
     metrics::counter!(SLOW_OPERATIONS).increment(0);
     loop {
-        if let Ok(serving) = context.serving() {
-            context.monitor.forget_dropped(&serving.engine);
+        if let Ok(serving) = monitor.member.serving() {
+            monitor.forget_dropped(&serving.engine);
             let directory = serving.engine.databases().data_dir().to_owned();
             drop(serving);
             if let Ok(Ok(disk)) = tokio::task::spawn_blocking(move || rustix::fs::statvfs(directory)).await {
-                let mut usage = lock(&context.monitor.usage);
+                let mut usage = lock(&monitor.usage);
                 [usage.disk_bytes, usage.free_disk_bytes] =
                     [disk.f_blocks, disk.f_bavail].map(|blocks| blocks.saturating_mul(disk.f_frsize));
                 gauge!(DISK_BYTES).set(usage.disk_bytes as f64);
@@ -118,8 +125,8 @@ mod tests {
 
     #[test]
     fn a_stall_writes_a_limited_number_of_lines() {
-        let (monitor, now) = (Monitor::default(), Instant::now());
-        assert_eq!((0..1000).filter(|_| monitor.may_log(now)).count(), 100);
-        assert!(monitor.may_log(now + Duration::from_secs(1)));
+        let (lines, now) = (LoggedLines::default(), Instant::now());
+        assert_eq!((0..1000).filter(|_| lines.may_log(now)).count(), 100);
+        assert!(lines.may_log(now + Duration::from_secs(1)));
     }
 }

@@ -8,15 +8,17 @@ use coffer_replica::ServiceError;
 use coffer_storage::meter::{AccessPath, Meter, Reading};
 use metrics::counter;
 
-use super::{Query, SLOW_OPERATIONS, ShapeId, lock};
-use crate::context::Context;
+use super::{Monitor, Query, SLOW_OPERATIONS, lock};
 use crate::reply::Reply;
+use crate::shape_id::ShapeId;
+use crate::spec::Spec;
+use crate::spec::Trait;
 
 /// What is done, and where.
 #[derive(Clone, Copy)]
 pub struct Operation<'a> {
-    /// The name of MongoDB's command.
-    pub name: &'static str,
+    /// MongoDB's command for it.
+    pub command: &'static Spec,
     /// Its database.
     pub database: &'a str,
     /// Empty if it has none.
@@ -32,7 +34,7 @@ pub(super) struct Cost {
 
 /// Records its operation when it is dropped.
 pub struct Observation<'a> {
-    pub(super) context: &'a Context,
+    pub(super) monitor: &'a Monitor,
     pub(super) who: &'a Identity,
     pub(super) operation: Operation<'a>,
     /// `None` for a later batch.
@@ -49,15 +51,15 @@ pub struct Observation<'a> {
 
 impl<'a> Observation<'a> {
     /// Starts the clock. The caller has the right to the operation.
-    pub fn begin(context: &'a Context, who: &'a Identity, operation: Operation<'a>, query: Query) -> Self {
-        let has_shape = context.monitor.options.collects_shapes && !operation.collection.is_empty();
-        let shape = has_shape.then(|| context.monitor.shapes.id(&operation, &query));
-        Self::new(context, who, operation, Some(query), shape)
+    pub fn begin(monitor: &'a Monitor, who: &'a Identity, operation: Operation<'a>, query: Query) -> Self {
+        let has_shape = monitor.options.collects_shapes && !operation.collection.is_empty();
+        let shape = has_shape.then(|| monitor.shapes.id(&operation, &query));
+        Self::new(monitor, who, operation, Some(query), shape)
     }
 
     /// Without a query, for a later batch of the cursor that a call with `shape` has opened.
     pub(crate) fn new(
-        context: &'a Context,
+        monitor: &'a Monitor,
         who: &'a Identity,
         operation: Operation<'a>,
         query: Option<Query>,
@@ -65,7 +67,7 @@ impl<'a> Observation<'a> {
     ) -> Self {
         let (body, reply) = Default::default();
         Self {
-            context,
+            monitor,
             who,
             operation,
             query,
@@ -106,7 +108,7 @@ impl<'a> Observation<'a> {
     fn log(&self, cost: &Cost) {
         let plan = cost.read.plan.as_ref();
         tracing::info!(
-            command = self.operation.name,
+            command = self.operation.command.name,
             millis = cost.micros / 1000,
             plan = plan.map(|plan| if plan.path == AccessPath::Collection { "COLLSCAN" } else { "IXSCAN" }),
             sorted_in_memory = plan.map(|plan| plan.sorts),
@@ -136,19 +138,19 @@ impl Drop for Observation<'_> {
             Some(Ok(returned)) => *returned,
             Some(Err(_)) | None => 0,
         };
-        let (monitor, elapsed) = (&self.context.monitor, self.started.elapsed());
+        let (monitor, elapsed) = (self.monitor, self.started.elapsed());
         let mut cost = Cost { micros: elapsed.as_micros() as u64, read: self.meter.read(), returned };
-        match (self.operation.name, &mut *lock(&monitor.usage)) {
-            ("aggregate" | "count" | "distinct" | "find" | "getMore", usage) => {
+        match (self.operation.command, &mut *lock(&monitor.usage)) {
+            (command, usage) if command.has(Trait::ReadsDocuments) => {
                 (usage.reads, usage.read_micros) = (usage.reads + 1, usage.read_micros + cost.micros);
             }
-            ("bulkWrite" | "delete" | "findAndModify" | "insert" | "update", usage) => {
+            (command, usage) if command.has(Trait::WritesDocuments) => {
                 (usage.writes, usage.write_micros) = (usage.writes + 1, usage.write_micros + cost.micros);
             }
             _ => {}
         }
         if let Some(id) = self.shape {
-            let database = || self.context.serving().ok()?.engine.databases().id(self.operation.database);
+            let database = || monitor.member.serving().ok()?.engine.databases().id(self.operation.database);
             let plan = monitor.shapes.add(id, &self.operation, self.query.as_ref(), &cost, database);
             if self.query.is_none() {
                 cost.read.plan = plan;
@@ -159,7 +161,8 @@ impl Drop for Observation<'_> {
             counter!(SLOW_OPERATIONS).increment(1);
         }
         // A database can lower the threshold, but can't hide from the member's operators.
-        if (monitor.profiler.record(self, &cost) || is_slow) && monitor.may_log(self.started + elapsed) {
+        if (monitor.profiler.record(self, &cost) || is_slow) && monitor.logged.may_log(self.started + elapsed)
+        {
             self.log(&cost);
         }
     }

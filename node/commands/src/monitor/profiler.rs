@@ -16,8 +16,9 @@ use super::lock;
 use super::observation::{Cost, Observation, Operation};
 use super::shape::fields;
 use super::shapes::plan_text;
-use crate::activity::OpClass;
 use crate::reply::{count, encode};
+use crate::spec::OpClass;
+use crate::spec::Spec;
 
 pub const COLLECTION: &str = "system.profile";
 /// MongoDB's default size.
@@ -141,7 +142,7 @@ impl Profiler {
         {
             return false;
         }
-        let serving = seen.context.serving().ok();
+        let serving = seen.monitor.member.serving().ok();
         let Some(settings) = serving
             .and_then(|serving| self.read(&serving.engine, database, |profile| profile.settings.clone()))
         else {
@@ -174,8 +175,7 @@ impl Profiler {
 }
 
 fn entry(seen: &Observation<'_>, cost: &Cost) -> Document {
-    let (Operation { name, database, collection }, class) =
-        (seen.operation, OpClass::of(seen.operation.name));
+    let Operation { command: Spec { name, class, .. }, database, collection } = seen.operation;
     let mut entry = doc! {
         "op": class.name(),
         "ns": format!("{database}.{collection}"),
@@ -235,7 +235,7 @@ fn command(seen: &Observation<'_>) -> Document {
         // An entry nests it, and must stay readable.
         decode_document(bytes).ok().filter(|document| document.values().all(|value| is_within(value, 64)))
     };
-    let mut command = doc! { seen.operation.name: seen.operation.collection };
+    let mut command = doc! { seen.operation.command.name: seen.operation.collection };
     if let Some(mut whole) = decoded(&seen.body) {
         whole.remove("documents");
         return whole;
@@ -248,7 +248,9 @@ fn command(seen: &Observation<'_>) -> Document {
         let stages: Vec<_> = query.pipeline.iter().map_while(decoded).collect();
         command.extend((!stages.is_empty()).then(|| ("pipeline".to_owned(), stages.into())));
     }
-    command.extend((!seen.body.is_empty()).then(|| ("$truncated".to_owned(), seen.operation.name.into())));
+    command.extend(
+        (!seen.body.is_empty()).then(|| ("$truncated".to_owned(), seen.operation.command.name.into())),
+    );
     command
 }
 

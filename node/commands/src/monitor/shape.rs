@@ -4,6 +4,9 @@ use bson::{RawBsonRef, RawDocument};
 use bytes::Bytes;
 
 use crate::arguments::{Arguments, as_double};
+use crate::spec::Form;
+use crate::spec::OpClass;
+use crate::spec::Spec;
 
 /// Longer shapes are cut, which also limits the time and the depth of a walk.
 const MAX_BYTES: usize = 1024;
@@ -25,21 +28,20 @@ pub struct Query {
 
 impl Query {
     /// That of a command. A batch is judged by its first statement, which is returned too.
-    pub(crate) fn of_command(name: &str, arguments: &Arguments<'_>) -> (Self, Option<Bytes>) {
+    pub(crate) fn of_command(spec: &Spec, arguments: &Arguments<'_>) -> (Self, Option<Bytes>) {
         let all = |field| arguments.only(field).documents(field).ok().flatten().unwrap_or_default();
-        let statements = match name {
-            "find" => return (Self::of(arguments, "filter"), None),
-            "count" | "distinct" => return (Self::of(arguments, "query"), None),
-            "findAndModify" => return (Self { limit: Some(1), ..Self::of(arguments, "query") }, None),
-            "aggregate" => return (Self { pipeline: all("pipeline"), ..Self::of(arguments, "") }, None),
-            "update" => all("updates"),
-            "delete" => all("deletes"),
-            _ => Vec::new(),
+        let statements = match spec.form {
+            Form::Filter(field) => return (Self::of(arguments, field), None),
+            Form::Modification => return (Self { limit: Some(1), ..Self::of(arguments, "query") }, None),
+            Form::Pipeline => return (Self { pipeline: all("pipeline"), ..Self::of(arguments, "") }, None),
+            Form::Statements(field) => all(field),
+            Form::Other | Form::Plain => Vec::new(),
         };
         let first = statements.into_iter().next();
         let query = first.as_ref().and_then(|first| {
-            let statement = Arguments::read(name, first).ok()?;
-            let is_single = name == "update" && statement.peek("multi") != Some(RawBsonRef::Boolean(true));
+            let statement = Arguments::read(spec.name, first).ok()?;
+            let is_single =
+                spec.class == OpClass::Update && statement.peek("multi") != Some(RawBsonRef::Boolean(true));
             let query = Self::of(&statement, "q");
             Some(Self { limit: is_single.then_some(1).or(query.limit), ..query })
         });
@@ -174,8 +176,8 @@ mod tests {
 
     fn query(command: Document) -> Query {
         let body = Bytes::from(command.to_vec().unwrap());
-        let (name, arguments) = Arguments::read_command(&body).unwrap();
-        Query::of_command(name, &arguments).0
+        let (name, arguments) = crate::table::read(&body, Vec::new()).unwrap();
+        Query::of_command(crate::spec_of(name).unwrap(), &arguments).0
     }
 
     #[test]

@@ -2,8 +2,8 @@
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
-use std::fmt;
 use std::hash::{BuildHasher, RandomState};
+use std::sync::Arc;
 use std::time::Duration;
 
 use coffer_access::{Identity, Resource, Right};
@@ -15,11 +15,13 @@ use coffer_storage::Engine;
 use coffer_storage::meter::{AccessPath, PlanSummary};
 use parking_lot::Mutex;
 
+use super::Monitor;
 use super::advice::{Adviser, Example, MIN_GAIN};
 use super::observation::{Cost, Operation};
 use super::{Query, lock};
-use crate::context::Context;
 use crate::read;
+use crate::services::Services;
+use crate::shape_id::ShapeId;
 
 /// Each takes at most 12 KiB. Beyond it, the quarter with the least time goes.
 const MAX_SHAPES: usize = 2000;
@@ -30,16 +32,6 @@ const MIN_EXAMPLE: u64 = 100;
 /// Of one list: the shapes for which they are tried, and the time for that.
 const MAX_ADVISED: usize = 32;
 const ADVICE_TIME: Duration = Duration::from_secs(5);
-
-/// Names a shape on this member, until its restart.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct ShapeId(u64);
-
-impl fmt::Display for ShapeId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:016X}", self.0)
-    }
-}
 
 #[derive(Default)]
 pub(super) struct Shapes {
@@ -60,7 +52,7 @@ struct Shape {
 impl Shapes {
     pub fn id(&self, operation: &Operation<'_>, query: &Query) -> ShapeId {
         ShapeId(self.hasher.hash_one((
-            operation.name,
+            operation.command.name,
             operation.database,
             operation.collection,
             query.shape(),
@@ -87,7 +79,7 @@ impl Shapes {
                 ids: vec![id.to_string()],
                 database: operation.database.to_owned(),
                 collection: operation.collection.to_owned(),
-                command: operation.name.to_owned(),
+                command: operation.command.name.to_owned(),
                 shape: query.shape(),
                 ..QueryShape::default()
             };
@@ -196,14 +188,15 @@ pub(super) fn plan_text(plan: &PlanSummary) -> String {
 ///
 /// This member doesn't serve, or is overloaded.
 pub async fn list(
-    context: &Context,
+    services: &Services,
+    monitor: Arc<Monitor>,
     who: &Identity,
     deadline: &Deadline,
     wanted: QueriesRequest,
 ) -> Result<Vec<QueryShape>, ServiceError> {
-    let (monitor, access, who) = (context.monitor.clone(), context.access.clone(), who.clone());
+    let (access, who) = (services.access.clone(), who.clone());
     let advice_deadline = deadline.within(ADVICE_TIME.min(deadline.left() / 2));
-    read::run(context, deadline, ReadConcern::Local, "the queries were listed", move |serving| {
+    read::run(services, deadline, ReadConcern::Local, "the queries were listed", move |serving| {
         monitor.forget_dropped(&serving.engine);
         let mut shapes: Vec<_> = lock(&monitor.shapes.all).values().cloned().collect();
         shapes.retain(|Shape { totals: QueryShape { ids, database, collection, .. }, .. }| {
@@ -227,7 +220,11 @@ mod tests {
     fn a_flood_of_cheap_shapes_is_bounded_and_keeps_the_expensive_one() {
         let (shapes, query) = (Shapes::default(), Query::default());
         for number in 0..10_000 {
-            let operation = Operation { name: "find", database: "shop", collection: &number.to_string() };
+            let operation = Operation {
+                command: crate::spec_of("find").unwrap(),
+                database: "shop",
+                collection: &number.to_string(),
+            };
             let cost = Cost { micros: if number == 0 { 9_000_000 } else { number % 50 }, ..Cost::default() };
             shapes
                 .add(shapes.id(&operation, &query), &operation, Some(&query), &cost, || Some(DatabaseId(1)));

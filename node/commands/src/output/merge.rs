@@ -5,16 +5,16 @@
 
 use bson::{Bson, Document, doc};
 use bytes::Bytes;
+use coffer_document::ErrorCode;
 use coffer_document::{
     Collation, DocumentError, IndexSpec, MergeStage, WhenMatched, WhenNotMatched, decode_document,
 };
 use coffer_proto::internal::v1::command::Action;
 use coffer_proto::internal::v1::{CommandResult, InsertDocuments, UpdateDocuments};
 use coffer_replica::{Refusal, ServiceError, check};
-use coffer_document::ErrorCode;
 
 use super::{Namespace, OutputRows};
-use crate::query::collation_bytes;
+use crate::reply::collation_bytes;
 use crate::write::{AT_ONCE, IdSource, InsertBatch, Write, run_update, stages_to_bytes};
 
 /// Merges the rows into the target.

@@ -4,12 +4,12 @@
 //! writes meanwhile, and runs out by itself if this member dies. After a failure, the source is always there.
 
 use coffer_document::DocumentError;
+use coffer_document::ErrorCode;
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::command::Action;
 use coffer_proto::internal::v1::{ModifyCollection, MoveLease};
 use coffer_replica::{Deadline, GivenUp, ServiceError, now_ms, propose_system};
 use coffer_storage::FindQuery;
-use coffer_document::ErrorCode;
 
 use super::staging::{Staging, UNDO_LIMIT, definition};
 use super::{Namespace, OutputRows};
@@ -95,7 +95,8 @@ impl Relocation {
         let (source, replaced) =
             (DatabaseId(lease.database_id), definition(write, staging.database, &self.target.collection)?);
         if replaced.exists && !self.drop_target {
-            return Err(DocumentError::new(ErrorCode::NamespaceExists, 
+            return Err(DocumentError::new(
+                ErrorCode::NamespaceExists,
                 "target namespace exists: drop it first, or rename with dropTarget",
             )
             .into());

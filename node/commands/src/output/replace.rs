@@ -5,9 +5,9 @@
 
 use bson::Document;
 use coffer_document::DocumentError;
+use coffer_document::ErrorCode;
 use coffer_proto::internal::v1::{CollectionDefinition, TimeSeries};
 use coffer_replica::{Refusal, ServiceError};
-use coffer_document::ErrorCode;
 
 use super::staging::{Staging, definition};
 use super::{Namespace, OutputRows};

@@ -6,13 +6,13 @@ mod snapshots;
 
 use std::sync::Arc;
 
+use coffer_document::ErrorCode;
 use coffer_document::{DocumentError, RESERVED_DATABASES, validate_database_name, validate_namespace};
 use coffer_proto::v1::ReadConcern;
 use coffer_replica::{Deadline, Permit, ServiceError, Serving, blocking, linearize};
 use coffer_storage::DatabaseSummary;
-use coffer_document::ErrorCode;
 
-use crate::context::Context;
+use crate::services::Services;
 
 pub use query::{NOT_YET_KNOWN, hint, in_database, optional, variables};
 pub use scope::Scope;
@@ -23,13 +23,13 @@ pub use snapshots::KeptSnapshots;
 /// # Errors
 /// Those of the read; the required consistency can't be reached, or this member is overloaded.
 pub async fn run<T: Send + 'static>(
-    context: &Context,
+    services: &Services,
     deadline: &Deadline,
     concern: ReadConcern,
     what: &'static str,
     read: impl FnOnce(&Arc<Serving>) -> Result<T, ServiceError> + Send + 'static,
 ) -> Result<T, ServiceError> {
-    let (serving, place) = begin(context, deadline, concern).await?;
+    let (serving, place) = begin(services, deadline, concern).await?;
     blocking(what, place, deadline, move || read(&serving)).await
 }
 
@@ -38,12 +38,12 @@ pub async fn run<T: Send + 'static>(
 /// # Errors
 /// It can't, or this member is overloaded.
 pub async fn begin(
-    context: &Context,
+    services: &Services,
     deadline: &Deadline,
     concern: ReadConcern,
 ) -> Result<(Arc<Serving>, Permit), ServiceError> {
-    let serving = context.serving()?;
-    let place = context.reads.enter(0, deadline).await?;
+    let serving = services.serving()?;
+    let place = services.reads.enter(0, deadline).await?;
     match concern {
         ReadConcern::Linearizable => linearize(&serving.raft, deadline).await?,
         ReadConcern::Local => {}

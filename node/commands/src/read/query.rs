@@ -9,7 +9,7 @@ use coffer_proto::internal::v1::IndexReference;
 use coffer_replica::{Refusal, ServiceError, Serving};
 use coffer_storage::{ADMIN, StorageError, cluster_time};
 
-use crate::context::Context;
+use crate::services::Services;
 
 /// A query has its database from the moment that it is run.
 pub const NOT_YET_KNOWN: DatabaseId = ADMIN;
@@ -37,8 +37,8 @@ pub fn in_database<T>(
 ///
 /// # Errors
 /// Those of the definitions.
-pub fn variables(context: &Context, definitions: &[u8]) -> Result<Arc<Variables>, Refusal> {
-    let index = context.serving().map_or(0, |serving| serving.engine.databases().visible_index());
+pub fn variables(services: &Services, definitions: &[u8]) -> Result<Arc<Variables>, Refusal> {
+    let index = services.serving().map_or(0, |serving| serving.engine.databases().visible_index());
     let variables = cluster_time::define(Variables::new(DateTime::now(), rand::random()), index);
     match definitions.is_empty() {
         true => Ok(Arc::new(variables)),

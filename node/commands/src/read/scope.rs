@@ -10,7 +10,7 @@ use coffer_storage::{ReadSnapshot, ReadState, StorageError};
 use super::in_database;
 use crate::transactions::SessionTransaction;
 
-/// See the module.
+/// Which state of the databases a query reads.
 #[derive(Clone, Default)]
 pub enum Scope {
     /// The published one.

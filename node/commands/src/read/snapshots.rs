@@ -18,7 +18,7 @@ const KEPT: Duration = Duration::from_secs(300);
 const MAX_KEPT: usize = 1024;
 
 /// How often old ones are released.
-const LOOK: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// By their log indexes, for each consumer that uses one.
 #[derive(Default)]
@@ -70,7 +70,7 @@ impl KeptSnapshots {
         let snapshots = Arc::downgrade(self);
         tokio::spawn(async move {
             loop {
-                let is_over = draining.run_until_cancelled(sleep(LOOK)).await.is_none();
+                let is_over = draining.run_until_cancelled(sleep(POLL_INTERVAL)).await.is_none();
                 let Some(snapshots) = snapshots.upgrade() else { return };
                 snapshots.kept().retain(|_, one| !is_over && one.taken.elapsed() < KEPT);
                 if is_over {

@@ -6,21 +6,8 @@ use coffer_replica::Refusal;
 use coffer_storage::transaction::not_supported;
 
 use crate::arguments::Arguments;
-
-/// The commands that read or write in a transaction.
-const STATEMENTS: [&str; 11] = [
-    "aggregate",
-    "bulkWrite",
-    "create",
-    "createIndexes",
-    "delete",
-    "distinct",
-    "find",
-    "findAndModify",
-    "getMore",
-    "insert",
-    "update",
-];
+use crate::spec::Spec;
+use crate::spec::Trait;
 
 /// Stages that write, or that read something else than documents.
 const OTHER_STAGES: [&str; 6] =
@@ -44,7 +31,7 @@ impl Step {
     /// # Errors
     /// They contradict each other, or no transaction can contain the command.
     pub fn read(
-        name: &str,
+        spec: &Spec,
         database: &str,
         arguments: &mut Arguments<'_>,
         is_joined: bool,
@@ -52,7 +39,7 @@ impl Step {
         let invalid = |message: &str| Err(DocumentError::invalid_options(message).into());
         let (start, autocommit) =
             (arguments.optional_flag("startTransaction")?, arguments.optional_flag("autocommit")?);
-        let (is_numbered, is_end) = (arguments.peek("txnNumber").is_some(), ends_transaction(name));
+        let (is_numbered, is_end) = (arguments.peek("txnNumber").is_some(), spec.has(Trait::EndsTransaction));
         let starts = match (autocommit, start) {
             (None, None) if is_joined => false,
             _ if is_joined => return invalid("the call is already part of a transaction"),
@@ -63,9 +50,9 @@ impl Step {
             (_, Some(false)) => return invalid("Specifying startTransaction=false is not allowed"),
             (_, start) => start.is_some(),
         };
-        if !(STATEMENTS.contains(&name) || (!starts && (is_end || name == "killCursors"))) {
-            let place =
-                if starts && (is_end || name == "killCursors") { "as the first command of" } else { "in" };
+        let (name, can_follow) = (spec.name, is_end || spec.has(Trait::JoinsTransaction));
+        if !spec.has(Trait::Statement) && (starts || !can_follow) {
+            let place = if can_follow { "as the first command of" } else { "in" };
             let advice = if name == "count" { ": use countDocuments" } else { "" };
             return Err(not_supported(format!(
                 "Cannot run '{name}' {place} a multi-document transaction{advice}"
@@ -94,11 +81,6 @@ impl Step {
             Self::Continue
         }))
     }
-}
-
-/// Whether a command commits or aborts.
-pub fn ends_transaction(name: &str) -> bool {
-    matches!(name, "commitTransaction" | "abortTransaction")
 }
 
 /// Refuses a pipeline that no transaction can contain.

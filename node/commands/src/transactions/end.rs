@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use coffer_document::ErrorCode;
 use coffer_keyring::planted;
 use coffer_replica::{
     Deadline, LeaderHint, RetryToken, ServiceError, Serving, Uncertainty, detached, linearize,
@@ -12,11 +13,10 @@ use coffer_replica::{
 use coffer_storage::transaction::{Transaction, write_conflict};
 use metrics::counter;
 use tokio::time::timeout_at;
-use coffer_document::ErrorCode;
 
 use super::open::{Abort, SessionTransaction, Stage};
 use super::{TRANSACTION_CONFLICTS, Transactions, leading, leading_term, unknown};
-use crate::context::Context;
+use crate::services::Services;
 
 impl Transactions {
     /// Commits the transaction `id`, unless it has committed. Returns a log index that includes it.
@@ -25,16 +25,16 @@ impl Transactions {
     /// `Transaction` if it has not committed and never will; after others, the caller repeats the commit.
     pub async fn commit(
         &self,
-        context: &Context,
+        services: &Services,
         id: &RetryToken,
         deadline: &Deadline,
     ) -> Result<u64, ServiceError> {
-        let (serving, term) = leading(context, deadline).await?;
+        let (serving, term) = leading(services, deadline).await?;
         // Planted: what this leader doesn't have in its memory has not committed.
         if planted!(UnknownWithoutReadIndex) && self.sessions().last(id.session(), term).is_none() {
             return Err(unknown());
         }
-        let last = self.last_of_session(context, &serving, id, term, deadline).await?;
+        let last = self.last_of_session(services, &serving, id, term, deadline).await?;
         let refusal = match last.ok_or_else(unknown).and_then(|last| last.numbered(id)) {
             Ok(last) => {
                 let turn = last.wait_for_turn(deadline).await?;
@@ -45,10 +45,10 @@ impl Transactions {
                 }
                 match last.take(Stage::Committing) {
                     Ok(transaction) => {
-                        let (context, deadline) = (context.clone(), *deadline);
+                        let (services, deadline) = (services.clone(), *deadline);
                         let commit = detached(async move {
                             let _turn = turn;
-                            last.commit(&context, &serving, *transaction, &deadline).await
+                            last.commit(&services, &serving, *transaction, &deadline).await
                         });
                         let unknown = Err(ServiceError::OutcomeUnknown(Uncertainty::Deadline));
                         return timeout_at(deadline.at(), commit).await.unwrap_or(unknown);
@@ -69,12 +69,12 @@ impl Transactions {
     /// This member doesn't lead; the transaction is not open.
     pub async fn abort(
         &self,
-        context: &Context,
+        services: &Services,
         id: &RetryToken,
         deadline: &Deadline,
     ) -> Result<(), ServiceError> {
-        let (serving, term) = leading(context, deadline).await?;
-        let last = self.last_of_session(context, &serving, id, term, deadline).await?;
+        let (serving, term) = leading(services, deadline).await?;
+        let last = self.last_of_session(services, &serving, id, term, deadline).await?;
         let last = last.ok_or_else(unknown)?.numbered(id)?;
         let _turn = last.wait_for_turn(deadline).await.inspect_err(|_| last.abort(Abort::Asked))?;
         last.stage(Stage::check_open)?;
@@ -86,7 +86,7 @@ impl Transactions {
 impl SessionTransaction {
     async fn commit(
         &self,
-        context: &Context,
+        services: &Services,
         serving: &Arc<Serving>,
         transaction: Transaction,
         deadline: &Deadline,
@@ -97,7 +97,7 @@ impl SessionTransaction {
             ))
         } else if transaction.has_written() {
             let _no_new_database = match transaction.depends_on_absence() {
-                true => Some(context.new_databases.lock().await),
+                true => Some(services.new_databases.lock().await),
                 false => None,
             };
             serving.commit((&self.id, self.term), transaction, deadline).await

@@ -20,29 +20,29 @@ use std::time::Duration;
 use bson::spec::BinarySubtype;
 use bson::{Binary, rawdoc};
 use bytes::Bytes;
+use coffer_document::ErrorCode;
 use coffer_memory::Budget;
 use coffer_replica::{
-    Deadline, Limits, Member, Refusal, RetryToken, ServiceError, Serving, agreed,
-    blocking, leads, shared_feature, term_that_has_begun, wait_applied,
+    Deadline, Limits, Member, Refusal, RetryToken, ServiceError, Serving, blocking, require,
+    term_that_has_begun, wait_applied,
 };
+use coffer_storage::Feature;
+use coffer_storage::ReadSnapshot;
 use coffer_storage::transaction::{Isolation, Transaction};
-use coffer_storage::{ReadSnapshot, TRANSACTIONS_FEATURE};
-use openraft::async_runtime::watch::WatchReceiver;
 use sha2::{Digest, Sha256};
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
-use coffer_document::ErrorCode;
 
 pub(crate) use self::arguments::Step;
-pub use self::arguments::{check_pipeline, ends_transaction};
+pub use self::arguments::check_pipeline;
 use self::open::Stage;
 pub use self::open::{Abort, SessionTransaction};
 pub(crate) use self::parameter::{ISOLATION_PARAMETER, level_name, stored_isolation};
 use self::sessions::Sessions;
 pub use self::statement::Statement;
 use self::totals::Totals;
-use crate::context::Context;
 use crate::cursors::Client;
+use crate::services::Services;
 
 /// Transactions that were committed.
 pub const TRANSACTIONS_COMMITTED: &str = "coffer_transactions_committed_total";
@@ -54,7 +54,7 @@ pub const TRANSACTIONS_ABORTED: &str = "coffer_transactions_aborted_total";
 pub const TRANSACTION_CONFLICTS: &str = "coffer_transaction_conflicts_total";
 
 /// How often transactions are checked for their age and their term.
-const LOOK: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// How long a command waits for the one that starts its transaction, which it may have overtaken on another connection.
 const START_WAIT: Duration = Duration::from_millis(100);
@@ -72,7 +72,7 @@ pub struct Start {
     pub session: [u8; 16],
 }
 
-/// See the module.
+/// The transactions of all sessions, on the leader.
 pub struct Transactions {
     sessions: parking_lot::Mutex<Sessions>,
     totals: Arc<Totals>,
@@ -97,7 +97,7 @@ impl Transactions {
             (Arc::downgrade(self), member.draining().clone(), Arc::downgrade(member));
         tokio::spawn(async move {
             loop {
-                let is_over = draining.run_until_cancelled(sleep(LOOK)).await.is_none();
+                let is_over = draining.run_until_cancelled(sleep(POLL_INTERVAL)).await.is_none();
                 let (Some(transactions), Some(member)) = (transactions.upgrade(), member.upgrade()) else {
                     return;
                 };
@@ -117,23 +117,23 @@ impl Transactions {
     /// This member doesn't lead, or has too many; the session has used this number.
     pub async fn start(
         &self,
-        context: &Context,
+        services: &Services,
         id: &RetryToken,
         client: Client,
         start: Start,
         deadline: &Deadline,
     ) -> Result<Statement, ServiceError> {
-        let (serving, term) = leading(context, deadline).await?;
-        agreed(TRANSACTIONS_FEATURE, shared_feature(&serving))?;
+        let (serving, term) = leading(services, deadline).await?;
+        require(serving.features(), Feature::Transactions)?;
         if start.after > serving.engine.databases().published_index() {
-            let deadline = deadline.within(context.member.limits().default_deadline);
+            let deadline = deadline.within(services.member.limits().default_deadline);
             wait_applied(&serving.engine, start.after, &deadline).await?;
         }
         let isolation = match self.default_isolation.get(&serving)? {
             Isolation::Snapshot => start.isolation,
             Isolation::Serializable => Isolation::Serializable,
         };
-        self.last_of_session(context, &serving, id, term, deadline).await?;
+        self.last_of_session(services, &serving, id, term, deadline).await?;
         // No read index: a commit proves that this member still leads, and a leader has applied all that it has acknowledged.
         let transaction = Transaction::begin(serving.engine.transactions(), isolation, start.at.clone())
             .named(name_in_events(id, &client, &start));
@@ -157,16 +157,16 @@ impl Transactions {
     /// This member doesn't lead; the transaction is not open.
     pub async fn join(
         &self,
-        context: &Context,
+        services: &Services,
         id: &RetryToken,
         deadline: &Deadline,
     ) -> Result<Statement, ServiceError> {
-        let (serving, term) = leading(context, deadline).await?;
+        let (serving, term) = leading(services, deadline).await?;
         let find =
             || self.sessions().last(id.session(), term).filter(|last| last.id.sequence() >= id.sequence());
         let mut last = find();
         if last.is_none() {
-            last = self.last_of_session(context, &serving, id, term, deadline).await?;
+            last = self.last_of_session(services, &serving, id, term, deadline).await?;
         }
         if last.as_ref().is_none_or(|last| last.id.sequence() < id.sequence()) {
             let started = async {
@@ -209,7 +209,7 @@ impl Transactions {
     /// The session's last transaction, which an earlier leader may have committed.
     async fn last_of_session(
         &self,
-        context: &Context,
+        services: &Services,
         serving: &Arc<Serving>,
         id: &RetryToken,
         term: u64,
@@ -219,7 +219,7 @@ impl Transactions {
             return Ok(Some(last));
         }
         let (session, engine, place) =
-            (*id.session(), serving.engine.clone(), context.reads.enter(0, deadline).await?);
+            (*id.session(), serving.engine.clone(), services.reads.enter(0, deadline).await?);
         let number = blocking("the session was looked up", place, deadline, move || {
             engine.sessions().last_commit(&session).map_err(|error| match error {
                 coffer_storage::StorageError::DatabaseNotFound(_) => {
@@ -242,16 +242,14 @@ impl Transactions {
 }
 
 /// What this member serves with, and the term that it has begun.
-async fn leading(context: &Context, deadline: &Deadline) -> Result<(Arc<Serving>, u64), ServiceError> {
-    let serving = context.serving()?;
+async fn leading(services: &Services, deadline: &Deadline) -> Result<(Arc<Serving>, u64), ServiceError> {
+    let serving = services.serving()?;
     let term = term_that_has_begun(&serving.raft, deadline).await?;
     Ok((serving, term))
 }
 
 fn leading_term(serving: &Serving) -> Option<u64> {
-    let metrics = serving.raft.metrics();
-    let metrics = metrics.borrow_watched();
-    leads(&metrics).then_some(metrics.current_term)
+    serving.with_view(|raft| raft.leads().then_some(raft.term()))
 }
 
 /// The fields of a transaction's events. MongoDB's `uid` is the hash of the user's name.

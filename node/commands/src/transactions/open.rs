@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
 
+use coffer_document::ErrorCode;
 use coffer_replica::{Refusal, RetryToken, ServiceError};
 use coffer_storage::transaction::{Isolation, Transaction};
 use metrics::counter;
 use parking_lot::{Mutex, MutexGuard};
-use coffer_document::ErrorCode;
 
 use super::totals::{Resource, Share, Totals};
 use super::{Start, TRANSACTIONS_ABORTED, TRANSACTIONS_COMMITTED, no_such_transaction, too_old, unknown};
@@ -68,7 +68,7 @@ pub(super) enum Stage {
     Unstarted,
 }
 
-/// See the module.
+/// One transaction of a session, from its start to its end.
 pub struct SessionTransaction {
     /// Its session and its number.
     pub id: RetryToken,

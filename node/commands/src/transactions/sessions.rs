@@ -6,8 +6,8 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use coffer_replica::{LeaderHint, Limits, Refusal, RetryToken, ServiceError};
 use coffer_document::ErrorCode;
+use coffer_replica::{LeaderHint, Limits, Refusal, RetryToken, ServiceError};
 
 use super::open::{Abort, SessionTransaction, Stage};
 use super::too_old;
@@ -18,7 +18,7 @@ const MAX_ENDED: usize = 50_000;
 /// How long they are remembered: that of an idle session.
 const REMEMBERED: Duration = Duration::from_secs(30 * 60);
 
-/// See the module.
+/// The last transaction of each session in the present term.
 #[derive(Default)]
 pub(super) struct Sessions {
     term: u64,
@@ -46,7 +46,8 @@ impl Sessions {
             Some(last) if last.id.sequence() > new.id.sequence() => return Err(too_old()),
             Some(last) if last.id == new.id && !last.stage(|stage| matches!(stage, Stage::Unstarted)) => {
                 let message = "the session has already started a transaction with this number";
-                return Err(ServiceError::Transaction(Refusal::new(ErrorCode::ConflictingOperationInProgress,
+                return Err(ServiceError::Transaction(Refusal::new(
+                    ErrorCode::ConflictingOperationInProgress,
                     message,
                 )));
             }

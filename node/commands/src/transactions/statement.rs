@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use coffer_document::ErrorCode;
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::CommandResult;
 use coffer_proto::internal::v1::command::Action;
@@ -13,7 +14,6 @@ use coffer_storage::{Engine, ReadState};
 use metrics::counter;
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::timeout_at;
-use coffer_document::ErrorCode;
 
 use super::TRANSACTION_CONFLICTS;
 use super::open::{Abort, SessionTransaction, Stage};

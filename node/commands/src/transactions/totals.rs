@@ -3,10 +3,10 @@
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Weak};
 
+use coffer_document::ErrorCode;
 use coffer_memory::{Account, Budget};
 use coffer_replica::{Limits, Refusal, ServiceError, overloaded};
 use parking_lot::{Mutex, MutexGuard};
-use coffer_document::ErrorCode;
 
 use super::open::{Abort, SessionTransaction};
 use crate::cursors::{Client, Group, Ledger};
@@ -98,7 +98,8 @@ impl Share {
         if bytes > limit {
             let message =
                 format!("the transaction needs more than {limit} bytes of this member's memory: split it");
-            return Err(ServiceError::Transaction(Refusal::new(ErrorCode::TransactionTooLargeForCache,
+            return Err(ServiceError::Transaction(Refusal::new(
+                ErrorCode::TransactionTooLargeForCache,
                 message,
             )));
         }

@@ -11,13 +11,14 @@
 use std::ops::Range;
 
 use bytes::Bytes;
+use coffer_document::ErrorCode;
 use coffer_document::{DocumentError, Filter, decode_document};
 use coffer_proto::internal::v1::command::Action;
 use coffer_proto::internal::v1::{CommandResult, DeleteDocuments, UpdateDocuments};
 use coffer_proto::wire::MAX_COMMAND_BYTES;
-use coffer_replica::{Refusal, ServiceError, check, database_is_gone, shared_feature};
-use coffer_storage::{FEATURE, check_delete, check_update, check_update_and_insert};
-use coffer_document::ErrorCode;
+use coffer_replica::{Refusal, ServiceError, check, database_is_gone};
+use coffer_storage::Features;
+use coffer_storage::{check_delete, check_update, check_update_and_insert};
 
 use super::update::partly;
 use super::{InsertBatch, Write, delete, in_collection, insert, update};
@@ -201,7 +202,7 @@ fn check_supported(
     count: usize,
     statement: &impl Fn(usize) -> Result<Statement, Refusal>,
 ) -> Result<(), Refusal> {
-    if shared_feature(write.serving()) == FEATURE {
+    if write.serving().features() == Features::OWN {
         return Ok(());
     }
     (0..count).try_for_each(|index| match statement(index)? {

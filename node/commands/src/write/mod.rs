@@ -6,19 +6,18 @@ use std::sync::Arc;
 use bson::{RawArrayBuf, RawDocument};
 use bytes::Bytes;
 use coffer_document::DocumentError;
+use coffer_document::ErrorCode;
 use coffer_keyring::DatabaseId;
 use coffer_memory::Consumer;
 use coffer_proto::internal::v1::command::Action;
 use coffer_proto::internal::v1::{CommandResult, CreateDatabase};
 use coffer_replica::{
     Deadline, Proposer, Refusal, RetryToken, ServiceError, Serving, Weight, check, database_is_gone,
-    detached, linearize, refuse_unless_leader, shared_feature,
+    detached, linearize, refuse_unless_leader,
 };
-use coffer_storage::INSERTION_ORDER_FEATURE;
-use openraft::async_runtime::watch::WatchReceiver;
+use coffer_storage::Feature;
 use tokio::sync::Mutex;
 use tokio::time::timeout_at;
-use coffer_document::ErrorCode;
 
 use crate::context::Context;
 use crate::transactions::SessionTransaction;
@@ -36,9 +35,6 @@ pub use delete::run as run_delete;
 pub use insert::{Inserted, run as run_insert};
 pub use insert_batch::{IdSource, InsertBatch, check_size as check_insert_size};
 pub use update::run as run_update;
-
-/// The first feature version in which results of inserts contain the time of their `_id`s.
-const TIMED_IDS: u32 = 5;
 
 /// What a write needs: the databases as this member has them, and the way to propose.
 pub struct Write {
@@ -154,7 +150,7 @@ where
 /// As [`begin`], or as a statement of a `transaction` whose turn the caller has.
 ///
 /// # Errors
-/// The same.
+/// Those of the function named above.
 pub async fn begin_in<T, F>(
     context: &Context,
     deadline: Deadline,
@@ -181,10 +177,10 @@ where
     let place = context.writes.enter_for(consumer, bytes, &deadline).await?;
     let commands = Proposer::new(serving.clone(), deadline, token.clone(), place);
     // If a member with an earlier version becomes the leader, it returns `_id`s without a time for a retry.
-    let feature = shared_feature(&serving);
-    let ids_ms = if feature >= TIMED_IDS { commands.now_ms() } else { 0 };
+    let features = serving.features();
+    let ids_ms = if features.has(Feature::TimedIds) { commands.now_ms() } else { 0 };
     let ids_number = match IdSource::ascending(ids_ms) {
-        IdSource::Repeatable { first, .. } if feature >= INSERTION_ORDER_FEATURE => first,
+        IdSource::Repeatable { first, .. } if features.has(Feature::InsertionOrder) => first,
         _ => 0,
     };
     let (new_databases, begun) = (context.new_databases.clone(), commands.begun());
@@ -264,7 +260,7 @@ impl Write {
         if let Some(id) = self.serving.engine.databases().id(name) {
             return Ok(id);
         }
-        let term = self.serving.raft.metrics().borrow_watched().current_term;
+        let term = self.serving.term();
         self.linearize().await?;
         if let Some(id) = self.serving.engine.databases().id(name) {
             return Ok(id);

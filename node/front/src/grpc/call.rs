@@ -13,11 +13,9 @@ use coffer_commands::write::{Write, begin_in};
 use coffer_proto::v1;
 use coffer_proto::v1::ReadConcern;
 use coffer_proto::wire::CLUSTER_ID_METADATA;
-use coffer_replica::{Deadline, LeaderHint, Limits, Member, Refusal, RetryToken, ServiceError, Uncertainty};
-use coffer_storage::raft::TypeConfig;
+use coffer_replica::RaftWatch;
+use coffer_replica::{Deadline, Limits, Member, Refusal, RetryToken, ServiceError, Uncertainty};
 use metrics::{counter, histogram};
-use openraft::RaftMetrics;
-use openraft::async_runtime::watch::WatchReceiver;
 use tonic::metadata::MetadataMap;
 use tonic::{Code, Response, Status};
 
@@ -162,10 +160,11 @@ pub async fn name_leader(member: &Member, mut error: ServiceError) -> ServiceErr
     if hint.id.is_none()
         && let Ok(serving) = member.serving()
     {
-        let is_known = |metrics: &RaftMetrics<TypeConfig>| metrics.current_leader.is_some();
+        let mut watch = RaftWatch::new(&serving.raft);
+        let known = async { while watch.current().leader().id.is_none() && watch.changed().await {} };
         // At the limit there may be no leader: then the error says so.
-        drop(serving.raft.wait(Some(LIMIT)).metrics(is_known, "a leader is known").await);
-        *hint = LeaderHint::from(&*serving.raft.metrics().borrow_watched());
+        drop(tokio::time::timeout(LIMIT, known).await);
+        *hint = serving.view().leader();
     }
     error
 }

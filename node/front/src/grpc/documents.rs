@@ -77,8 +77,9 @@ async fn typed<
     let ((weight, bytes), deadline) = (request.weigh(), deadline(metadata, context.member.limits())?);
     let (database, collection) =
         (request.resource().database.to_owned(), request.resource().collection.to_owned());
-    let operation = Operation { name: R::COMMAND, database: &database, collection: &collection };
-    let mut observation = Observation::begin(context, who, operation, request.query());
+    let command = coffer_commands::spec_of(R::COMMAND).ok_or(ServiceError::Internal)?;
+    let operation = Operation { command, database: &database, collection: &collection };
+    let mut observation = Observation::begin(&context.monitor, who, operation, request.query());
     // Boxed, since it has kilobytes.
     let call: BoxFuture<'_, _> = Box::pin(run(joined.scope(), request));
     let (consumer, call) = (Consumer::of(who.owner(), &database), observation.run(call, R::returned));

@@ -37,7 +37,7 @@ pub fn caller(extensions: &http::Extensions) -> Result<&Identity, ServiceError> 
     extensions.get().ok_or(ServiceError::Internal)
 }
 
-/// See the module.
+/// Identifies the caller of every gRPC call and checks its right, before the message is read.
 #[derive(Clone)]
 pub struct Guard<S> {
     access: Arc<Access>,

@@ -24,7 +24,14 @@ impl Monitoring for MonitoringService {
         answer(&self.0, "Queries", &metadata, async {
             let deadline = deadline(&metadata, self.0.member.limits())?;
             Ok(v1::QueriesResponse {
-                shapes: monitor::list(&self.0, caller(&extensions)?, &deadline, wanted).await?,
+                shapes: monitor::list(
+                    &self.0,
+                    self.0.monitor.clone(),
+                    caller(&extensions)?,
+                    &deadline,
+                    wanted,
+                )
+                .await?,
             })
         })
         .await

@@ -6,12 +6,12 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
+use coffer_document::ErrorCode;
 use coffer_proto::help::HelpCode;
 use coffer_proto::wire::{ERROR_DOMAIN, error_metadata, reason};
 use coffer_replica::{LeaderHint, MemberState, Refusal, RefusalKind, ServiceError, Uncertainty};
 use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt};
-use coffer_document::ErrorCode;
 
 use super::refusal_details;
 
@@ -20,7 +20,6 @@ const RETRY_AFTER_ELECTION: Duration = Duration::from_millis(200);
 
 /// The retry delay for a member that isn't serving.
 const RETRY_AFTER_BOOT: Duration = Duration::from_secs(1);
-
 
 /// The status of an error.
 pub fn to_status(error: ServiceError) -> Status {

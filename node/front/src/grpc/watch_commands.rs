@@ -5,10 +5,10 @@
 use bson::{RawArrayBuf, RawDocument, RawDocumentBuf, Timestamp, cstr, rawdoc};
 use bytes::Bytes;
 use coffer_commands::Command;
+use coffer_document::ErrorCode;
 use coffer_proto::v1::watch_request::Start;
 use coffer_proto::v1::{FullDocument, FullDocumentBeforeChange, ReadConcern, WatchRequest, WatchResponse};
 use coffer_replica::{Refusal, ServiceError};
-use coffer_document::ErrorCode;
 
 use super::call::concern;
 

@@ -12,7 +12,8 @@ use bson::raw::{RawBinaryRef, RawBsonRef, cstr};
 use bson::spec::BinarySubtype;
 use bson::{RawArrayBuf, RawDocument, RawDocumentBuf, rawdoc};
 use bytes::Bytes;
-use coffer_commands::{Caller, Context, Reply, cluster_time, is_write};
+use coffer_commands::{Caller, Context, Reply, cluster_time};
+use coffer_commands::{Trait, has_trait};
 use coffer_memory::Consumer;
 use coffer_replica::ServiceError;
 use coffer_wire::{Compressor, ErrorKind, Refusal, Request, Responder, fields};
@@ -130,7 +131,7 @@ impl<'a> Conversation<'a> {
             let result = tokio::select! {
                 biased;
                 result = executed => result?,
-                error = self.socket.closed(), if !is_write(request.name()) => return Err(error),
+                error = self.socket.closed(), if !has_trait(request.name(), Trait::Writes) => return Err(error),
             };
             let reply = result.unwrap_or_else(|error| error_reply(self.context, &request, error));
             let times = (!is_hello(&request)).then(|| self.times(&request, &reply));
@@ -196,7 +197,7 @@ impl<'a> Conversation<'a> {
             Some(cursor.get_i64("id").ok()? != 0 && (!is_empty || began.elapsed() >= MIN_EMPTY_BATCH))
         };
         request.exhaust_allowed
-            && request.name() == "getMore"
+            && has_trait(request.name(), Trait::Continues)
             && !self.context.member.draining().is_cancelled()
             && has_more() == Some(true)
     }
@@ -229,7 +230,8 @@ impl<'a> Conversation<'a> {
         let applied = self.context.serving().map_or(0, |serving| serving.engine.databases().visible_index());
         let time = cluster_time::of_index(applied.max(reply.applied_index));
         // A change stream that starts at the time of a write must have it, whatever others have written since.
-        let has_own = is_write(request.name()) && reply.applied_index > 0 && !reply.has_write_errors();
+        let has_own =
+            has_trait(request.name(), Trait::Writes) && reply.applied_index > 0 && !reply.has_write_errors();
         let operation = if has_own { cluster_time::of_index(reply.applied_index) } else { time };
         let mut signature = rawdoc! {};
         signature.append(cstr!("hash"), RawBinaryRef { subtype: BinarySubtype::Generic, bytes: &[0; 20] });
@@ -244,7 +246,7 @@ impl<'a> Conversation<'a> {
 }
 
 fn is_hello(request: &Request) -> bool {
-    matches!(request.name(), "hello" | "isMaster" | "ismaster")
+    has_trait(request.name(), Trait::Hello)
 }
 
 /// The field of `hello` that names the client's compressors that are supported.

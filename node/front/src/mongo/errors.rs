@@ -5,11 +5,11 @@
 
 use bson::raw::cstr;
 use bson::{RawArrayBuf, RawDocument, RawDocumentBuf, rawdoc};
-use coffer_commands::transactions::ends_transaction;
-use coffer_commands::{Context, Reply, is_write};
+use coffer_commands::{Context, Reply};
+use coffer_commands::{Trait, has_trait};
+use coffer_document::ErrorCode;
 use coffer_replica::{MemberState, ServiceError, Uncertainty};
 use coffer_wire::Request;
-use coffer_document::ErrorCode;
 
 use super::execute::argument;
 use crate::short_status::cut;
@@ -23,7 +23,13 @@ const RESUMABLE: &str = "ResumableChangeStreamError";
 const NOT_RESUMABLE: &str = "NonResumableChangeStreamError";
 
 /// The codes after which drivers check the state of the member.
-const STATE_CHANGES: &[ErrorCode] = &[ErrorCode::ShutdownInProgress, ErrorCode::NotWritablePrimary, ErrorCode::InterruptedDueToReplStateChange, ErrorCode::NotPrimaryNoSecondaryOk, ErrorCode::NotPrimaryOrSecondary];
+const STATE_CHANGES: &[ErrorCode] = &[
+    ErrorCode::ShutdownInProgress,
+    ErrorCode::NotWritablePrimary,
+    ErrorCode::InterruptedDueToReplStateChange,
+    ErrorCode::NotPrimaryNoSecondaryOk,
+    ErrorCode::NotPrimaryOrSecondary,
+];
 
 /// What the code of an error depends on, besides the error.
 #[derive(Clone, Copy, Debug, Default)]
@@ -62,12 +68,12 @@ fn reply(context: &Context, request: &Request, error: ServiceError, with_topolog
     let error = context.access.redact(error);
     let view = context.topology.current();
     let (is_in_transaction, is_end) =
-        (argument(request, "autocommit").is_some(), ends_transaction(request.name()));
+        (argument(request, "autocommit").is_some(), has_trait(request.name(), Trait::EndsTransaction));
     let attempt = Attempt {
         is_statement: is_in_transaction && !is_end,
         is_end,
-        continues: request.name() == "getMore",
-        writes: is_write(request.name()) || is_in_transaction,
+        continues: has_trait(request.name(), Trait::Continues),
+        writes: has_trait(request.name(), Trait::Writes) || is_in_transaction,
         is_retryable: argument(request, "txnNumber").is_some(),
         is_limited: argument(request, "maxTimeMS").is_some(),
         leads: view.standing.leads(),
@@ -132,7 +138,9 @@ fn classify(error: &ServiceError, attempt: Attempt) -> (i32, &str, &'static [&'s
         ServiceError::Refused(refusal) | ServiceError::Transaction(refusal) => {
             let labels: &[&str] = match ErrorCode::of(refusal.code) {
                 _ if matches!(error, ServiceError::Transaction(_)) && refusal.is_transient() => &[TRANSIENT],
-                Some(ErrorCode::ChangeStreamHistoryLost | ErrorCode::ChangeStreamFatalError) => &[NOT_RESUMABLE],
+                Some(ErrorCode::ChangeStreamHistoryLost | ErrorCode::ChangeStreamFatalError) => {
+                    &[NOT_RESUMABLE]
+                }
                 _ => &[],
             };
             return (refusal.code, &refusal.code_name, labels);

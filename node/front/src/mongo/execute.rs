@@ -10,7 +10,8 @@ use std::time::Duration;
 
 use bson::RawDocument;
 use bson::raw::RawBsonRef;
-use coffer_commands::{Caller, Command, Context, Reply, Sequence, is_write};
+use coffer_commands::{Caller, Command, Context, Reply, Sequence};
+use coffer_commands::{Trait, has_trait};
 use coffer_proto::v1::ReadConcern;
 use coffer_proto::wire::MAX_BATCH_DOCUMENTS;
 use coffer_replica::{Deadline, LeaderHint, ServiceError, Uncertainty, interrupted};
@@ -47,7 +48,7 @@ pub async fn execute(context: &Context, caller: &Caller, request: &Request) -> R
                 Ok(reply) => return Ok(reply),
                 Err(error) => error,
             },
-            () = deposed(context), if is_write(request.name()) => interrupted(LeaderHint::default()),
+            () = deposed(context), if has_trait(request.name(), Trait::Writes) => interrupted(LeaderHint::default()),
         };
         is_uncertain |= matches!(error, ServiceError::OutcomeUnknown(_));
         let error = match error {
@@ -65,7 +66,7 @@ pub async fn execute(context: &Context, caller: &Caller, request: &Request) -> R
         let may_repeat = match &error {
             ServiceError::NotLeader(_) => true,
             // A failed batch has closed its cursor.
-            ServiceError::ReadNotConfirmed(_) => request.name() != "getMore",
+            ServiceError::ReadNotConfirmed(_) => !has_trait(request.name(), Trait::Continues),
             ServiceError::OutcomeUnknown(Uncertainty::Interrupted(_)) => {
                 argument(request, "txnNumber").is_some()
             }

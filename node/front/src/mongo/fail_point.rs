@@ -8,13 +8,13 @@ use std::time::Duration;
 use bson::raw::RawBsonRef;
 use bson::{Bson, Document, doc};
 use coffer_access::{Resource, Right};
-use coffer_commands::transactions::ends_transaction;
 use coffer_commands::{Caller, Context, Reply};
+use coffer_commands::{Trait, has_trait};
+use coffer_document::ErrorCode;
 use coffer_document::decode_document;
 use coffer_replica::{Refusal, ServiceError};
 use coffer_wire::Request;
 use parking_lot::{Mutex, MutexGuard};
-use coffer_document::ErrorCode;
 
 use super::execute::argument;
 use super::forward::execute_or_forward;
@@ -146,7 +146,7 @@ fn labelled(
     applied_index: u64,
 ) -> Result<Reply, ServiceError> {
     let is_in_transaction = argument(request, "autocommit").is_some();
-    let is_statement = is_in_transaction && !ends_transaction(request.name());
+    let is_statement = is_in_transaction && !has_trait(request.name(), Trait::EndsTransaction);
     let is_retryable = RETRYABLE.contains(&code) && argument(request, "txnNumber").is_some();
     let labels = match data.get_array("errorLabels") {
         Ok(labels) => labels.clone(),

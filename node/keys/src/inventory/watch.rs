@@ -20,7 +20,7 @@ use super::file::InventoryFile;
 use crate::Keys;
 
 /// How soon a change of a record or of a verdict is noticed: well within the confirmation of a denial.
-const LOOK: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Probe intervals between two checks of a replica: a minute by default.
 const OFTEN: u32 = 2;
@@ -64,7 +64,7 @@ pub async fn watch(keys: Arc<Keys>, data_dir: PathBuf, interval: Duration) -> In
             save(&keys);
         }
         tokio::select! {
-            () = sleep_until(now + LOOK.min(interval)) => {}
+            () = sleep_until(now + POLL_INTERVAL.min(interval)) => {}
             () = keys.member.draining().cancelled() => return std::future::pending().await,
             Some((asked_ms, answer, arn, is_former)) = asking.next() => {
                 let is_refused = answer.as_ref().is_err_and(|error| error.class == KmsErrorClass::Denied);

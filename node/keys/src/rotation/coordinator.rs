@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use coffer_proto::internal::v1 as pb;
 use coffer_replica::system_records::{Expect, PutError, put, remove};
-use coffer_replica::{LeadershipWatch, PeerCall, PeerCallError, Serving, Unfit, hand_over};
+use coffer_replica::{Ineligible, LeadershipWatch, PeerCall, PeerCallError, Serving, hand_over};
 use coffer_storage::SystemKind;
 use coffer_storage::raft::Raft;
 use prost::Message;
@@ -100,7 +100,7 @@ async fn look_and_act(rotator: &Arc<Rotator>, serving: &Arc<Serving>) -> Duratio
             store(&serving.raft, observation.targets, &targets).await;
         }
         Decision::HandOver => {
-            let unfit = Unfit::known(&serving.engine, &serving.log);
+            let unfit = Ineligible::known(&serving.engine, &serving.log);
             match hand_over(&serving.raft, None, &unfit, HAND_OVER_LIMIT).await {
                 Ok(leader) => {
                     tracing::info!(leader, "transferring leadership, so that this member can restart")

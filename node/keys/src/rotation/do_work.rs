@@ -11,7 +11,6 @@ use coffer_proto::internal::v1::{
     EncryptionWork, KeyWorkOrder, KeyWorkResult, MasterWork, ReportKeysRequest, SettingsRecord,
 };
 use coffer_replica::Serving;
-use openraft::async_runtime::watch::WatchReceiver;
 use tokio::time::{Instant, timeout_at};
 
 use super::Rotator;
@@ -84,7 +83,7 @@ pub async fn do_key_work(
 async fn work(rotator: &Arc<Rotator>, serving: &Serving, order: KeyWorkOrder) -> Result<(), WorkRefused> {
     let worker = &rotator.worker;
     // What Raft heard counts too.
-    worker.note_term(serving.raft.metrics().borrow_watched().current_term);
+    worker.note_term(serving.term());
     let turn = worker.begin(order.term)?;
     let (settings, deadline) = (order.settings.unwrap_or_default(), Instant::now() + WORK_LIMIT);
     wait_for_settings(rotator, settings.version, deadline).await?;

@@ -11,7 +11,6 @@ use coffer_storage::raft::wire::WireError;
 use coffer_storage::raft::{Membership, wire};
 use coffer_storage::{Engine, StorageError, SystemKind};
 use futures::future::join_all;
-use openraft::async_runtime::watch::WatchReceiver;
 
 use super::plan::{MemberView, Situation};
 use super::report::report;
@@ -71,12 +70,12 @@ pub(super) async fn observe(
     rotator: &Arc<Rotator>,
     serving: &Arc<Serving>,
 ) -> Result<Option<Observation>, ObserveError> {
-    let before = serving.raft.metrics().borrow_watched().current_term;
+    let before = serving.term();
     linearize(&serving.raft, &Deadline::after(LEADER_LIMIT)).await?;
-    let metrics = serving.raft.metrics().borrow_watched().clone();
-    let (leader, term) = (metrics.id, metrics.current_term);
+    let raft = serving.view();
+    let (leader, term) = (raft.id(), raft.term());
     // A term that starts in between belongs to another leader: an order must not contain it.
-    if term != before || !metrics.state.is_leader() {
+    if term != before || !raft.is_leader() {
         return Err(ServiceError::NotLeader(LeaderHint::default()).into());
     }
     rotator.memory().lead(term, Instant::now());
@@ -88,7 +87,7 @@ pub(super) async fn observe(
         databases: targets.record().databases.iter().map(|database| database.database_id).collect(),
         term,
     };
-    let membership = metrics.membership_config.membership();
+    let membership = raft.membership();
     let answers = ask(rotator, serving, membership, leader, &request).await;
     let now = Instant::now();
     let members = view(rotator, membership, &answers, &stored, now);

@@ -8,7 +8,6 @@ use coffer_proto::v1;
 use coffer_replica::system_records::{PutError, put};
 use coffer_replica::{Deadline, Refusal, ServiceError, Serving, linearize, now_ms};
 use coffer_storage::SystemKind;
-use openraft::async_runtime::watch::WatchReceiver;
 
 use super::observe::{ONLY, ObserveError, observe, read_targets};
 use super::plan::{Situation, date, members_text, next_due, notices, tasks};
@@ -188,8 +187,7 @@ async fn edit<T>(
 }
 
 fn check_member(serving: &Serving, id: u64) -> Result<(), ServiceError> {
-    let metrics = serving.raft.metrics().borrow_watched().clone();
-    let known = metrics.membership_config.membership().get_node(&id).is_some();
+    let known = serving.view().membership().get_node(&id).is_some();
     known.then_some(()).ok_or_else(|| refuse(format!("the replica set has no member {id} (CK0047)")))
 }
 

@@ -12,7 +12,6 @@ use coffer_keyring::Keyring;
 use coffer_keyring::audit::{AuditAction, AuditEvent};
 use coffer_replica::system_records::PutError;
 use coffer_replica::{Serving, now_ms};
-use openraft::async_runtime::watch::WatchReceiver;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
@@ -115,7 +114,7 @@ async fn step(keys: &Keys, serving: &Serving, seed: Option<&KeySettings>) -> Res
 
 /// Writes the first settings, where this member leads.
 async fn begin(serving: &Serving, seed: &KeySettings) {
-    if !serving.raft.metrics().borrow_watched().state.is_leader() {
+    if !serving.is_leader() {
         return;
     }
     let first = seed.clone().with_version(1, now_ms());

@@ -16,11 +16,9 @@ use coffer_proto::v1::{
 use coffer_replica::system_records::PutError;
 use coffer_replica::{
     Deadline, LeaderHint, PeerCall, PeerCallError, ServiceError, Serving, Uncertainty, linearize, now_ms,
-    shared_feature,
 };
-use coffer_storage::PRIVATE_NETWORK_FEATURE;
+use coffer_storage::Feature;
 use futures::future::join_all;
-use openraft::async_runtime::watch::WatchReceiver;
 
 use super::change::{apply, concerns_kms, replace_access};
 use super::key_settings::public;
@@ -98,7 +96,7 @@ pub async fn change(
     let record = next.to_record();
     if record.require_private_network
         && !current.require_private_network
-        && shared_feature(serving) < PRIVATE_NETWORK_FEATURE
+        && !serving.features().has(Feature::PrivateNetworks)
     {
         let problem = "a member runs an older version that would ignore require_private_network: upgrade all members first";
         answer.findings = into_public(vec![Finding::error(codes::BAD_VALUE, problem)]);
@@ -205,8 +203,7 @@ async fn ask_members(
     deadline: &Deadline,
 ) -> Result<Vec<Found>, ServiceError> {
     let own = keys.member.identity().member_id.0;
-    let metrics = serving.raft.metrics().borrow_watched().clone();
-    let members: BTreeSet<u64> = metrics.membership_config.membership().nodes().map(|(id, _)| *id).collect();
+    let members: BTreeSet<u64> = serving.view().membership().nodes().map(|(id, _)| *id).collect();
     let limit = (CHECK_LIMIT + ROUND_TRIP).min(deadline.left().saturating_sub(WRITE_TIME));
     if limit < WRITE_TIME {
         return Err(ServiceError::Deadline("the members could be asked"));

@@ -115,7 +115,7 @@ struct Job {
     joined: Vec<Caller>,
 }
 
-/// See the module.
+/// Runs the [`Sequencer`] of each database that has writes under way, as a task of its own.
 pub(crate) struct Sequencers {
     raft: Raft,
     engine: Arc<Engine>,
@@ -339,6 +339,10 @@ impl Task {
                     )
                 }
             };
+            if matches!(step, Ok(Step::Again)) {
+                self.waiting.push_front(job);
+                break;
+            }
             steps.push((job, Some(step)));
         }
         steps
@@ -363,7 +367,21 @@ impl Task {
     }
 
     async fn pass_on(&self, job: Job, step: Result<Step, StorageError>) {
+        let step = match step {
+            Ok(Step::Span(mut proposals, results)) => {
+                let last = proposals.pop().expect("a span has entries");
+                for piece in proposals {
+                    // If Raft refuses one, the log refuses the last one too.
+                    let (mut queued, _) = Queued::new(piece.dated_by_log(), job.work.term(), None);
+                    queued.count_in(&self.in_flight);
+                    self.shared.proposals.push(queued).await;
+                }
+                Ok(Step::Propose(last, results))
+            }
+            step => step,
+        };
         let sequenced = match step {
+            Ok(Step::Span(..) | Step::Again) => unreachable!("they were handled before"),
             Ok(Step::Propose(proposal, results)) => {
                 job.trace.iter().for_each(|trace| trace.add_writes(job.joined.len()));
                 let proposal = match &job.work {

@@ -38,7 +38,7 @@ pub enum Showing {
     VerifiedKey,
 }
 
-/// See the module.
+/// Which peers may send and get data: those that prove, on each connection, a key that only the customer key unseals.
 pub struct PeerTrust {
     identity: MemberIdentity,
     /// The certificates, and whether peers are called with them.

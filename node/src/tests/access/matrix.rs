@@ -7,7 +7,6 @@ use std::time::{Duration, SystemTime};
 
 use bson::{Document, doc};
 use coffer_access::{CALLS, ROLES};
-use coffer_commands::NAMES;
 use coffer_proto::v1::RunCommandRequest;
 use coffer_tls::{Authority, Holder, MemberTls};
 use futures::future::join_all;
@@ -139,9 +138,9 @@ async fn enroll(secured: &Secured, other_ca: &Authority, role: &str) -> [(&'stat
 }
 
 #[test]
-fn every_call_and_command_has_one_right() {
+fn every_call_has_one_right() {
     let paths = paths();
-    let mut existing: Vec<&str> = paths.iter().map(|path| call_name(path)).chain(NAMES).collect();
+    let mut existing: Vec<&str> = paths.iter().map(|path| call_name(path)).collect();
     let mut listed: Vec<&str> = CALLS.iter().flat_map(|(_, calls)| calls.iter().copied()).collect();
     existing.sort_unstable();
     listed.sort_unstable();
@@ -167,7 +166,9 @@ async fn what_passes_is_what_the_manual_says() {
             ("members", of_members.clone()),
             ("unsealed members", of_unsealed.clone()),
         ];
-        let commands = groups.clone().map(|(name, group)| (name, &group & &NAMES.map(str::to_owned).into()));
+        let commands = groups.clone().map(|(name, group)| {
+            (name, &group & &coffer_commands::commands().map(|spec| spec.name.to_owned()).collect())
+        });
         let mut table =
             "| Certificate | Login | MongoDB protocol | gRPC |\n| --- | --- | --- | --- |\n".to_owned();
         for (whose, certificate) in certificates {
@@ -187,7 +188,8 @@ async fn what_passes_is_what_the_manual_says() {
     .await;
 
     let mut rows = BTreeMap::<String, Vec<String>>::new();
-    for call in CALLS.iter().flat_map(|(_, calls)| calls.iter().copied()) {
+    let commands = coffer_commands::commands().map(|spec| spec.name);
+    for call in CALLS.iter().flat_map(|(_, calls)| calls.iter().copied()).chain(commands) {
         let mut who: Vec<_> =
             of_roles.iter().filter(|(_, own, _)| own.contains(call)).map(|(role, ..)| *role).collect();
         if who.len() == ROLES.len() {

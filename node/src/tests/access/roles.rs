@@ -31,12 +31,19 @@ pub async fn with_clerk(secured: &Secured, privileges: &[Document]) -> (SecureWi
 async fn each_command_needs_the_action_of_its_row() {
     let secured = Secured::start(1).await;
     let (mut root, mut ada) = with_clerk(&secured, &[]).await;
-    let actions: Vec<_> = CALLS.iter().filter_map(|(right, _)| right.action()).collect();
+    let actions: Vec<_> = CALLS
+        .iter()
+        .map(|(right, _)| *right)
+        .chain(coffer_commands::commands().map(|spec| spec.right))
+        .filter_map(|right| right.action())
+        .collect::<std::collections::BTreeSet<_>>()
+        .into_iter()
+        .collect();
     let mut commands = samples();
     commands.dedup_by_key(|command| command.keys().next().cloned());
     for command in commands {
         let name = command.keys().next().unwrap().as_str();
-        let Some(own) = coffer_access::right_of(name).unwrap().1.action() else { continue };
+        let Some(own) = coffer_commands::spec_of(name).unwrap().right.action() else { continue };
         // What it needs besides, and what could stand in for its own.
         let (further, alternative): (&[&str], _) = match name {
             "_mergeAuthzCollections" => (&["createRole", "setAuthenticationRestriction"], ""),

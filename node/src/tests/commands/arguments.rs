@@ -8,7 +8,7 @@ use Takes::{
 };
 use bson::{Bson, Document, doc};
 use bytes::Bytes;
-use coffer_commands::{NAMES, is_write};
+use coffer_commands::{Trait, has_trait};
 use coffer_proto::v1::RunCommandRequest;
 
 use super::{Commands, ReplicaSet, SHOP, everything, limits, refusal};
@@ -508,13 +508,17 @@ async fn every_argument_refuses_what_it_does_not_take() {
     let commands = commands();
     let known: BTreeSet<&str> =
         commands.iter().map(|(command, _)| &**command.keys().next().unwrap()).collect();
-    assert_eq!(known, BTreeSet::from(NAMES), "every command has its line");
+    assert_eq!(
+        known,
+        coffer_commands::commands().map(|spec| spec.name).collect::<BTreeSet<_>>(),
+        "every command has its line"
+    );
     let mut wrong = Vec::new();
     for (command, arguments) in &commands {
         let name = command.keys().next().unwrap().as_str();
         let takes_any = matches!(name, "currentOp" | "getParameter" | "hello" | "isMaster" | "serverStatus");
         let mut cases = if takes_any { vec![] } else { vec![("extra", 1.into(), 40415)] };
-        if is_write(name) && matches!(arguments.first(), Some((_, Collection))) {
+        if has_trait(name, Trait::Writes) && matches!(arguments.first(), Some((_, Collection))) {
             cases.push((name, "system.a".into(), 73));
         }
         for (path, takes) in arguments.iter().chain(&SHARED) {

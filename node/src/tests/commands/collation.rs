@@ -5,9 +5,9 @@ use std::time::Duration;
 use bson::{Bson, Document, bson, doc};
 use coffer_proto::internal::v1::PeerStamp;
 use coffer_proto::v1::FindRequest;
-use coffer_replica::shared_feature;
 use coffer_replica::system_records::{self, Expect};
-use coffer_storage::{FEATURE, SystemKind, record_of_feature};
+use coffer_storage::Features;
+use coffer_storage::SystemKind;
 
 use super::{Commands, ReplicaSet, batch, limits, refusal};
 use crate::tests::{batches, find, until};
@@ -159,11 +159,12 @@ async fn writes_with_a_collation_are_refused_while_a_member_is_older() {
     let commands = Commands::of(leader);
     commands.ok(doc! { "insert": "rows", "documents": [{ "s": "a" }] }).await;
     // As if it had always run the older release.
-    let (serving, record) = (leader.serving(), record_of_feature(FEATURE).unwrap());
-    until("the version is recorded", || async { serving.engine.system().recorded_feature().is_some() }).await;
+    let (serving, record) = (leader.serving(), Features::OWN.record_id().unwrap());
+    until("the version is recorded", || async { serving.engine.system().recorded_features().is_some() })
+        .await;
     let stamp = PeerStamp { incarnation: u64::MAX, feature: 4, ..PeerStamp::default() };
     serving.log.peer_memory().note(older, &stamp);
-    assert_eq!(shared_feature(&serving), FEATURE, "what a peer tells doesn't lower the version in force");
+    assert_eq!(serving.features(), Features::OWN, "what a peer tells doesn't lower the version in force");
     let kind = SystemKind::Parameter.number();
     system_records::remove(&serving.raft, kind, &record, Expect::Anything, Duration::from_secs(60))
         .await

@@ -5,8 +5,8 @@ use std::collections::VecDeque;
 use bson::Bson;
 
 use super::{AccumulatorState, Packed};
-use crate::{DocumentError, limits::MAX_ACCUMULATED_BYTES};
 use crate::ErrorCode;
+use crate::{DocumentError, limits::MAX_ACCUMULATED_BYTES};
 
 /// All inputs in order, except missing ones.
 #[derive(Default)]
@@ -24,9 +24,12 @@ pub(crate) fn check_held(operator: &str, held: usize) -> Result<(), DocumentErro
     if held <= MAX_ACCUMULATED_BYTES {
         return Ok(());
     }
-    Err(DocumentError::new(ErrorCode::ExceededMemoryLimit, format!(
-        "{operator} used too much memory and cannot spill to disk. Memory limit: {MAX_ACCUMULATED_BYTES} bytes"
-    )))
+    Err(DocumentError::new(
+        ErrorCode::ExceededMemoryLimit,
+        format!(
+            "{operator} used too much memory and cannot spill to disk. Memory limit: {MAX_ACCUMULATED_BYTES} bytes"
+        ),
+    ))
 }
 
 impl AccumulatorState for Pushed {

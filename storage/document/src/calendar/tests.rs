@@ -61,7 +61,7 @@ fn clocks_of_regions() {
         for unit in ["year", "quarter", "month", "week", "day", "hour", "minute", "second", "millisecond"] {
             let unit = Unit::parse(unit).unwrap();
             for amount in [i64::MIN, -1, 0, 1, i64::MAX] {
-                let _ = unit.add(far, amount, &berlin);
+                let _ = unit.add(far, amount, &berlin, crate::Rules::default());
                 let _ = unit.difference(far, amount, &berlin, 6);
                 let _ = unit.truncate(far, amount.max(1), &berlin, 6);
             }

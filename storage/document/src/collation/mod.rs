@@ -150,7 +150,12 @@ impl Collation {
         self.key_within(value, usize::MAX, MAX_EVENT_NESTING)
     }
 
-    fn key_within(&self, value: &Bson, max_bytes: usize, max_nesting: usize) -> Result<Vec<u8>, DocumentError> {
+    fn key_within(
+        &self,
+        value: &Bson,
+        max_bytes: usize,
+        max_nesting: usize,
+    ) -> Result<Vec<u8>, DocumentError> {
         let mut writer = KeyWriter::new(max_bytes, max_nesting).with_collation(self);
         writer.write(value)?;
         Ok(writer.finish())

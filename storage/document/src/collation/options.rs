@@ -11,8 +11,8 @@ use icu_collator::{
 use icu_locale_core::Locale;
 
 use super::locales::{self, ROOT, ROOT_BACKWARDS};
-use crate::{DocumentError, compare::type_name, number::Number};
 use crate::ErrorCode;
+use crate::{DocumentError, compare::type_name, number::Number};
 
 /// The only `version` that MongoDB writes and accepts. Coffer shows it too, so that dumps can be restored in both
 /// directions; the version of its own data is in the record of an index.

@@ -3,8 +3,8 @@
 
 use bson::{Bson, Document, JavaScriptCodeWithScope, RawArray, RawBsonRef, RawDocument};
 
-use crate::{DocumentError, memory};
 use crate::MAX_EVENT_NESTING;
+use crate::{DocumentError, memory};
 
 /// Decodes the top-level fields that `is_wanted` accepts.
 ///

@@ -15,7 +15,7 @@ use crate::{DocumentError, MAX_NESTING};
 /// Larger documents and arrays are left to the decoder, which asks the memory budget.
 const MAX_NESTED_BYTES: usize = 4 << 10;
 
-/// See the module.
+/// Decodes the same few fields of many stored documents, for scans.
 pub struct FieldReader {
     /// The top-level fields, sorted by [`rank`]; `None` for all.
     names: Option<Vec<String>>,

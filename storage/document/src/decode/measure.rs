@@ -2,8 +2,8 @@
 
 use bson::{Bson, Document, spec::BinarySubtype};
 
-use crate::{DocumentError, db_pointer, limits::MAX_NESTING};
 use crate::limits::Limits;
+use crate::{DocumentError, db_pointer, limits::MAX_NESTING};
 
 /// The BSON length of `document`.
 ///

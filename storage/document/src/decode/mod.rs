@@ -21,11 +21,11 @@ pub use field_reader::FieldReader;
 pub(crate) use measure::{check_nesting, measure, value_length};
 pub(crate) use storable::check_storable;
 
+use crate::ErrorCode;
 use crate::{
     DocumentError,
     limits::{MAX_DOCUMENT_BYTES, MAX_NESTING},
 };
-use crate::ErrorCode;
 
 /// Decodes `bytes`, exactly one BSON document, which need not be storable.
 ///

@@ -3,8 +3,8 @@
 use bson::{Bson, Document};
 
 use super::measure;
-use crate::{DocumentError, compare::type_name, limits::MAX_DOCUMENT_BYTES};
 use crate::ErrorCode;
+use crate::{DocumentError, compare::type_name, limits::MAX_DOCUMENT_BYTES};
 
 /// Fully validates a document created by an update or an upsert: names, `_id`, nesting, size. `too_large` creates the
 /// error for its size from a message. `allows_dollar` decides on top-level fields whose names start with `$`.
@@ -29,9 +29,12 @@ pub(super) fn check_names_and_id(
 ) -> Result<(), DocumentError> {
     for (name, value) in document {
         if name.starts_with('$') && !allows_dollar(name, value) {
-            return Err(DocumentError::new(ErrorCode::DollarPrefixedFieldName, format!(
-                "the field '{name}' cannot be stored: names at the top of a document must not start with '$'"
-            )));
+            return Err(DocumentError::new(
+                ErrorCode::DollarPrefixedFieldName,
+                format!(
+                    "the field '{name}' cannot be stored: names at the top of a document must not start with '$'"
+                ),
+            ));
         }
         check_no_nul(name)?;
         if name == "_id" {
@@ -44,12 +47,13 @@ pub(super) fn check_names_and_id(
 /// Checks that `value` can be an `_id`.
 fn check_id(value: &Bson) -> Result<(), DocumentError> {
     match value {
-        Bson::Array(_) | Bson::RegularExpression(_) | Bson::Undefined => {
-            Err(DocumentError::new(ErrorCode::InvalidIdField, format!(
+        Bson::Array(_) | Bson::RegularExpression(_) | Bson::Undefined => Err(DocumentError::new(
+            ErrorCode::InvalidIdField,
+            format!(
                 "the '_id' value cannot be of type {}; use another type, or omit it to have one generated",
                 type_name(value)
-            )))
-        }
+            ),
+        )),
         Bson::Document(document) => check_names_in_id(document),
         _ => Ok(()),
     }
@@ -58,9 +62,12 @@ fn check_id(value: &Bson) -> Result<(), DocumentError> {
 fn check_names_in_id(document: &Document) -> Result<(), DocumentError> {
     for (name, value) in document {
         if name.starts_with('$') {
-            return Err(DocumentError::new(ErrorCode::DollarPrefixedFieldName, format!(
-                "the field '{name}' within '_id' cannot be stored: names there must not start with '$'"
-            )));
+            return Err(DocumentError::new(
+                ErrorCode::DollarPrefixedFieldName,
+                format!(
+                    "the field '{name}' within '_id' cannot be stored: names there must not start with '$'"
+                ),
+            ));
         }
         check_no_nul(name)?;
         check_names_in_value(value)?;

@@ -3,11 +3,10 @@ use coffer_testkit::seeded;
 use rand::RngExt;
 
 use super::{decode_document, decode_fields, decode_stored, measure, validate_document};
-use crate::{
-    DocumentError, MAX_DOCUMENT_BYTES, MAX_NESTING, compare::identical_documents,
-    testing::random_document,
-};
 use crate::ErrorCode;
+use crate::{
+    DocumentError, MAX_DOCUMENT_BYTES, MAX_NESTING, compare::identical_documents, testing::random_document,
+};
 
 fn code_of<T>(result: Result<T, DocumentError>) -> Option<i32> {
     result.err().map(|error| error.code)
@@ -86,7 +85,10 @@ fn hostile_bytes_are_refused_or_read_faithfully() {
                 assert!(identical_documents(&again, &document), "{bytes:?}");
             }
             Err(error) => {
-                assert!([ErrorCode::InvalidBSON.number(), ErrorCode::Overflow.number()].contains(&error.code), "{bytes:?}");
+                assert!(
+                    [ErrorCode::InvalidBSON.number(), ErrorCode::Overflow.number()].contains(&error.code),
+                    "{bytes:?}"
+                );
                 refused += 1;
             }
         }
@@ -151,7 +153,10 @@ fn broken_structure() {
 fn nesting_is_limited_before_anything_recurses() {
     for kind in [0x03, 0x04] {
         assert_eq!(code_of(decode_document(&nested(MAX_NESTING, kind))), None);
-        assert_eq!(code_of(decode_document(&nested(MAX_NESTING + 1, kind))), Some(ErrorCode::Overflow.number()));
+        assert_eq!(
+            code_of(decode_document(&nested(MAX_NESTING + 1, kind))),
+            Some(ErrorCode::Overflow.number())
+        );
         assert_eq!(code_of(decode_document(&nested(20_000, kind))), Some(ErrorCode::Overflow.number()));
     }
     let deepest = decode_document(&nested(MAX_NESTING, 0x04)).unwrap();

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use bson::Bson;
 
 use super::{Value, environment::Environment, node::Node, operators::Operator};
-use crate::{DocumentError,};
+use crate::DocumentError;
 use crate::ErrorCode;
 
 /// The named arguments of an operator, with MongoDB's error codes.

@@ -9,6 +9,8 @@ use std::{
 use bson::{Bson, Document};
 
 use super::Value;
+use crate::ErrorCode;
+use crate::limits::Limits;
 use crate::{
     Collation, DocumentError, Rules, Variables,
     limits::{MAX_EXPRESSION_BYTES, MAX_EXPRESSION_STEPS, MAX_NESTING},
@@ -16,8 +18,6 @@ use crate::{
     pattern::{Pattern, RecentPatterns},
     work,
 };
-use crate::limits::Limits;
-use crate::ErrorCode;
 
 /// Counts the steps and the memory of an evaluation.
 ///
@@ -108,7 +108,9 @@ impl Meter {
     pub(super) fn read(&self, values: &[Value<'_>]) -> Result<(), DocumentError> {
         for value in values.iter().flatten() {
             if matches!(**value, Bson::Array(_) | Bson::Document(_) | Bson::String(_)) {
-                self.work(size(value, self.limits.nesting)? / size_of::<Bson>() + self.collation.steps(value))?;
+                self.work(
+                    size(value, self.limits.nesting)? / size_of::<Bson>() + self.collation.steps(value),
+                )?;
             }
         }
         Ok(())
@@ -136,7 +138,9 @@ impl Meter {
     /// Converts `value` to an owned one, to be stored in another value: a copy is counted before it is made.
     pub(super) fn own(&self, value: Cow<'_, Bson>) -> Result<Bson, DocumentError> {
         match value {
-            Cow::Borrowed(value) => self.hold(size(value, self.limits.nesting)?).and_then(|()| memory::copy(value)),
+            Cow::Borrowed(value) => {
+                self.hold(size(value, self.limits.nesting)?).and_then(|()| memory::copy(value))
+            }
             Cow::Owned(value) => Ok(value),
         }
     }
@@ -145,9 +149,12 @@ impl Meter {
     pub(super) fn check_room(&self, count: usize) -> Result<(), DocumentError> {
         let held = self.held.get().saturating_add(count.saturating_mul(size_of::<Bson>()));
         if held > self.most_held {
-            return Err(DocumentError::new(ErrorCode::ExceededMemoryLimit, format!(
-                "the values of the expression would exceed {MAX_EXPRESSION_BYTES} bytes for one document"
-            )));
+            return Err(DocumentError::new(
+                ErrorCode::ExceededMemoryLimit,
+                format!(
+                    "the values of the expression would exceed {MAX_EXPRESSION_BYTES} bytes for one document"
+                ),
+            ));
         }
         memory::reserve::<Bson>(count)
     }

@@ -3,8 +3,8 @@
 use bson::{Bson, DateTime, Document, doc};
 
 use super::{Expression, Variables, environment::Environment, meter::Meter};
-use crate::compare::identical;
 use crate::ErrorCode;
+use crate::compare::identical;
 
 /// Compares the values of expressions bit by bit, or their error codes. A missing value is undefined here. `$none` is a
 /// missing field, `$null` is null.
@@ -38,7 +38,7 @@ pub(super) fn steps(expression: &Bson, document: &Document) -> usize {
         let value = expression.root.evaluate(&Environment::new(document, &variables, &meter));
         match value.map_err(|error| error.code) {
             Ok(_) => true,
-            Err(ErrorCode::MaxTimeMSExpired) => false,
+            Err(code) if code == ErrorCode::MaxTimeMSExpired => false,
             Err(code) => panic!("it fails with {code}"),
         }
     };

@@ -11,8 +11,8 @@ use std::{
 use bson::{Bson, DateTime, Document};
 
 use super::{Environment, Expression, folded::Folded, meter::Meter, parse::check_variable_name};
-use crate::{Collation, DocumentError, Rules, View, Views};
 use crate::limits::Limits;
+use crate::{Collation, DocumentError, Rules, View, Views};
 
 /// The constants of a command: the time and the random seed, which the leader sets, and the variables that its caller
 /// or an outer stage defines (`let`).

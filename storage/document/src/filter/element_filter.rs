@@ -11,7 +11,7 @@ use super::{
     condition::Condition,
     parse::{Parser, Scope},
 };
-use crate::{Collation, DocumentError, Rules, Variables, path::Origin};
+use crate::{DocumentError, Variables, path::Origin};
 
 /// A filter on array elements, which it refers to by an identifier: `{"grade.score": {$gt: 5}}` or `{grade: {$gt: 5}}`.
 ///

@@ -23,7 +23,7 @@ impl Filter {
     ///
     /// # Errors
     ///
-    /// The same.
+    /// Those of the function named above.
     pub fn matches_stored(&self, bytes: &[u8], fields: &mut FieldReader) -> Result<bool, DocumentError> {
         match bytes.len() >= Self::LARGE_DOCUMENT_BYTES {
             true => self.matches_encoded(bytes),

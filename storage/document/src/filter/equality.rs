@@ -3,8 +3,8 @@
 use bson::Bson;
 
 use super::{comparison::Comparison, condition::Condition, predicate::Predicate};
-use crate::{DocumentError, path::FieldPath};
 use crate::ErrorCode;
+use crate::{DocumentError, path::FieldPath};
 
 /// Collects equalities from the root, through `$and` and through an `$or` of one branch, as MongoDB's upsert does. An
 /// `$all` and an `$in` of one value are equalities too; the parser has converted them.
@@ -16,17 +16,20 @@ pub(super) fn fields(root: &Condition) -> Result<Vec<(String, Bson)>, DocumentEr
     for pair in ordered.windows(2) {
         let [first, second] = pair else { continue };
         if first == second {
-            return Err(DocumentError::new(ErrorCode::NotSingleValueField, format!(
-                "cannot infer query fields to set, path '{}' is matched twice",
-                first.text()
-            )));
+            return Err(DocumentError::new(
+                ErrorCode::NotSingleValueField,
+                format!("cannot infer query fields to set, path '{}' is matched twice", first.text()),
+            ));
         }
         if first.is_prefix_of(second) {
-            return Err(DocumentError::new(ErrorCode::NotSingleValueField, format!(
-                "cannot infer query fields to set, both paths '{}' and '{}' are matched",
-                first.text(),
-                second.text()
-            )));
+            return Err(DocumentError::new(
+                ErrorCode::NotSingleValueField,
+                format!(
+                    "cannot infer query fields to set, both paths '{}' and '{}' are matched",
+                    first.text(),
+                    second.text()
+                ),
+            ));
         }
     }
     Ok(found.into_iter().map(|(path, value)| (path.text().to_owned(), value.clone())).collect())

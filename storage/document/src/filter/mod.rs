@@ -50,8 +50,8 @@ pub use id_range::IdRange;
 pub(crate) use operators::asks_elements_themselves;
 pub(crate) use value_set::ValueSet;
 
-use crate::{Collation, DocumentError, MAX_FILTER_CONDITIONS, Rules, Variables, path::Origin, work};
 use crate::ErrorCode;
+use crate::{Collation, DocumentError, MAX_FILTER_CONDITIONS, Variables, path::Origin, work};
 use condition::Condition;
 use explain::Room;
 use parse::{Parser, Scope};
@@ -100,7 +100,7 @@ impl Filter {
     /// As [`Filter::parse_with`], for a collection: it can have a `$text` or a `$near`. See [`Filter::for_indexes`].
     ///
     /// # Errors
-    /// The same.
+    /// Those of the function named above.
     pub fn parse_query(filter: &Document, variables: Arc<Variables>) -> Result<Self, DocumentError> {
         Self::read(filter, variables, Scope::Documents, &Cell::new(0))
     }
@@ -108,7 +108,9 @@ impl Filter {
     /// As [`Filter::parse`], for the documents in an array that a `$pull` removes: `$expr` and `$jsonSchema` can't
     /// apply to them. `patterns` counts the regular expressions of the whole update.
     pub(crate) fn parse_for_elements(
-        filter: &Document, command: &Variables, patterns: &Cell<usize>,
+        filter: &Document,
+        command: &Variables,
+        patterns: &Cell<usize>,
     ) -> Result<Self, DocumentError> {
         Self::read(filter, Arc::new(command.for_elements()), Scope::ArrayFilter, patterns)
     }
@@ -248,7 +250,8 @@ impl Filter {
     /// `QueryFeatureNotAllowed` for an `$expr`, which doesn't define the fields of a new document.
     pub fn check_upsert(&self) -> Result<(), DocumentError> {
         if equality::computes(&self.root) {
-            return Err(DocumentError::new(ErrorCode::QueryFeatureNotAllowed, 
+            return Err(DocumentError::new(
+                ErrorCode::QueryFeatureNotAllowed,
                 "$expr is not allowed in the query predicate for an upsert",
             ));
         }

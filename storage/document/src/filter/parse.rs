@@ -8,8 +8,9 @@ use super::{
     comparison::Comparison, condition::Condition, operators::is_operators, predicate::Predicate,
     regex_test::RegexTest, schema::Schema, search::Search, whole_number,
 };
+use crate::ErrorCode;
 use crate::{
-    DocumentError, Pattern, Rules, Variables,
+    DocumentError, Pattern, Variables,
     compare::type_name,
     expression::Expression,
     limits::{MAX_FILTER_PATTERNS, MAX_PATH_INDEXES},
@@ -17,7 +18,6 @@ use crate::{
     path::FieldPath,
     text::TextQuery,
 };
-use crate::ErrorCode;
 
 /// What a filter applies to, which determines the allowed operators.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -151,9 +151,10 @@ impl<'v> Parser<'v> {
             Scope::Elements => Err(DocumentError::bad_value(format!(
                 "{operator} can only be applied to the top-level document"
             ))),
-            Scope::ArrayFilter => Err(DocumentError::new(ErrorCode::QueryFeatureNotAllowed, format!(
-                "{operator} is not allowed in this context"
-            ))),
+            Scope::ArrayFilter => Err(DocumentError::new(
+                ErrorCode::QueryFeatureNotAllowed,
+                format!("{operator} is not allowed in this context"),
+            )),
         }
     }
 

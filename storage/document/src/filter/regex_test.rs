@@ -2,8 +2,8 @@
 
 use bson::{Bson, Regex};
 
-use crate::{DocumentError, Pattern};
 use crate::Rules;
+use crate::{DocumentError, Pattern};
 
 /// A test for strings that match a pattern. An equal stored regular expression passes too.
 #[derive(Clone)]

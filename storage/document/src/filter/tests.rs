@@ -12,12 +12,12 @@ use coffer_testkit::seeded;
 use rand::RngExt;
 
 use super::Filter;
+use crate::ErrorCode;
 use crate::{
     MAX_NESTING, MAX_PATH_INDEXES,
     limits::MAX_PATH_BYTES,
     testing::{random_condition, random_document, random_filter, random_value},
 };
-use crate::ErrorCode;
 
 fn check(filter: Document, matching: &[Document], others: &[Document]) {
     let parsed = Filter::parse(&filter).unwrap();

@@ -6,8 +6,8 @@
 use bson::Document;
 
 use super::{kind::text_pattern, spec::IndexSpec};
-use crate::{DocumentError, compare::compare, limits::MAX_INDEXES};
 use crate::ErrorCode;
+use crate::{DocumentError, compare::compare, limits::MAX_INDEXES};
 
 impl IndexSpec {
     /// Whether this index must be created in addition to the existing ones; false if it is one of them.
@@ -60,26 +60,35 @@ impl IndexSpec {
                 .all(|name| self.shares_option(existing, name));
         match (self.name == existing.name, equivalent) {
             (false, false) => Ok(false),
-            (true, false) => Err(DocumentError::new(ErrorCode::IndexKeySpecsConflict, format!(
-                "An existing index has the same name as the requested index. When index names are not specified, they are \
+            (true, false) => Err(DocumentError::new(
+                ErrorCode::IndexKeySpecsConflict,
+                format!(
+                    "An existing index has the same name as the requested index. When index names are not specified, they are \
                  auto generated and can cause conflicts. Requested index: '{}'",
-                self.name
-            ))),
+                    self.name
+                ),
+            )),
             (true, true) if same_options => Ok(true),
-            (true, true) => Err(DocumentError::new(ErrorCode::IndexOptionsConflict, format!(
-                "An equivalent index already exists with the same name but different options. Requested index: '{}'; change \
+            (true, true) => Err(DocumentError::new(
+                ErrorCode::IndexOptionsConflict,
+                format!(
+                    "An equivalent index already exists with the same name but different options. Requested index: '{}'; change \
                  options with collMod, or drop the index first",
-                self.name
-            ))),
-            (false, true) if same_options => Err(DocumentError::new(ErrorCode::IndexOptionsConflict, format!(
-                "Index already exists with a different name: {}",
-                existing.name
-            ))),
-            (false, true) => Err(DocumentError::new(ErrorCode::IndexOptionsConflict, format!(
-                "An equivalent index already exists with a different name and options. Requested index: '{}', existing \
+                    self.name
+                ),
+            )),
+            (false, true) if same_options => Err(DocumentError::new(
+                ErrorCode::IndexOptionsConflict,
+                format!("Index already exists with a different name: {}", existing.name),
+            )),
+            (false, true) => Err(DocumentError::new(
+                ErrorCode::IndexOptionsConflict,
+                format!(
+                    "An equivalent index already exists with a different name and options. Requested index: '{}', existing \
                  index: '{}'",
-                self.name, existing.name
-            ))),
+                    self.name, existing.name
+                ),
+            )),
         }
     }
 

@@ -3,12 +3,12 @@
 use bson::{Bson, Document};
 
 use super::{FieldKind, IndexEntries, IndexField, IndexSpec, multikey, rows, wildcard::Wildcard};
+use crate::ErrorCode;
 use crate::{
     DocumentError, encode_key,
     geo::{Surface, cell_key},
     text::TextFields,
 };
-use crate::ErrorCode;
 
 impl IndexSpec {
     pub(super) fn text_entries(

@@ -9,6 +9,8 @@ use super::{
     partial::PartialFilter,
     spec::IndexSpec,
 };
+use crate::ErrorCode;
+use crate::Rules;
 use crate::{
     Collation, DocumentError,
     compare::type_name,
@@ -19,8 +21,6 @@ use crate::{
     path::FieldPath,
     truth::is_true,
 };
-use crate::Rules;
-use crate::ErrorCode;
 
 /// The known options. The last is for the index of a clustered collection, as a dump lists it.
 pub(super) const OPTIONS: &[&str] = &[
@@ -126,7 +126,9 @@ fn parse_option(spec: &mut IndexSpec, option: &str, value: &Bson, rules: Rules) 
             other => return Err(wrong_type(option, "a bool", other)),
         },
         "partialFilterExpression" => match value {
-            Bson::Document(filter) => spec.partial = Some(PartialFilter::parse(filter, &spec.collation, rules)?),
+            Bson::Document(filter) => {
+                spec.partial = Some(PartialFilter::parse(filter, &spec.collation, rules)?)
+            }
             other => return Err(wrong_type(option, "an object", other)),
         },
         "expireAfterSeconds" => spec.expire_after_seconds = Some(parse_expiry(value)?),
@@ -248,9 +250,10 @@ fn check_count(fields: usize) -> Result<(), DocumentError> {
     match fields {
         0 => Err(DocumentError::cannot_create_index("Index keys cannot be empty.")),
         1..=MAX_INDEX_FIELDS => Ok(()),
-        _ => Err(DocumentError::new(ErrorCode::TooManySortFields, format!(
-            "too many compound keys: the index has {fields} fields, the limit is {MAX_INDEX_FIELDS}"
-        ))),
+        _ => Err(DocumentError::new(
+            ErrorCode::TooManySortFields,
+            format!("too many compound keys: the index has {fields} fields, the limit is {MAX_INDEX_FIELDS}"),
+        )),
     }
 }
 

@@ -2,8 +2,8 @@
 
 use bson::{Bson, Document};
 
-use crate::{Collation, DocumentError, Filter, Variables, limits::MAX_PARTIAL_CONDITIONS, truth::is_true};
 use crate::Rules;
+use crate::{Collation, DocumentError, Filter, Variables, limits::MAX_PARTIAL_CONDITIONS, truth::is_true};
 
 /// The documents in a partial index.
 #[derive(Clone)]
@@ -20,9 +20,15 @@ impl PartialFilter {
     ///
     /// Those of [`Filter::parse`], and `CannotCreateIndex` for an operator that partial indexes don't support, and for
     /// more than [`MAX_PARTIAL_CONDITIONS`] conditions.
-    pub(super) fn parse(document: &Document, collation: &Collation, rules: Rules) -> Result<Self, DocumentError> {
-        let filter =
-            Filter::parse_with(document, Variables::default().with_rules(rules).with_collation(collation.clone()).into())?;
+    pub(super) fn parse(
+        document: &Document,
+        collation: &Collation,
+        rules: Rules,
+    ) -> Result<Self, DocumentError> {
+        let filter = Filter::parse_with(
+            document,
+            Variables::default().with_rules(rules).with_collation(collation.clone()).into(),
+        )?;
         check(document)?;
         if filter.conditions() > MAX_PARTIAL_CONDITIONS {
             return Err(DocumentError::cannot_create_index(format!(

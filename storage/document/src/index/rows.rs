@@ -15,8 +15,8 @@ use super::{
     field::{FieldKind, IndexField},
     multikey,
 };
-use crate::{DocumentError, limits::MAX_INDEX_STEPS, path::Component};
 use crate::ErrorCode;
+use crate::{DocumentError, limits::MAX_INDEX_STEPS, path::Component};
 
 /// Calls `emit` with each row of `document`, one value per field, None if it is missing; rows can be repeated. Returns
 /// the bits of [`super::multikey`].
@@ -168,11 +168,14 @@ impl<'f, 'd, E: FnMut(&[Option<&'d Bson>]) -> Result<(), DocumentError>> Walk<'f
                 None => common = Some((elements, field)),
                 Some((first, _)) if ptr::eq(first, *elements) => {}
                 Some((_, other)) => {
-                    return Err(DocumentError::new(ErrorCode::CannotIndexParallelArrays, format!(
-                        "cannot index parallel arrays [{}] [{}]",
-                        field.path.text(),
-                        other.path.text()
-                    )));
+                    return Err(DocumentError::new(
+                        ErrorCode::CannotIndexParallelArrays,
+                        format!(
+                            "cannot index parallel arrays [{}] [{}]",
+                            field.path.text(),
+                            other.path.text()
+                        ),
+                    ));
                 }
             }
         }

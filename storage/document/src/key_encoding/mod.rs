@@ -16,12 +16,12 @@ mod writer;
 
 use bson::Bson;
 
+use crate::MAX_EVENT_NESTING;
 use crate::{
     DocumentError,
     compare::TypeClass,
     limits::{MAX_KEY_BYTES, MAX_NESTING},
 };
-use crate::MAX_EVENT_NESTING;
 
 pub(crate) use reader::KeyReader;
 pub(crate) use writer::KeyWriter;

@@ -7,13 +7,13 @@ use coffer_testkit::seeded;
 use rand::RngExt;
 
 use super::{KeyReader, class_end, class_start, encode_key};
+use crate::ErrorCode;
 use crate::{
     MAX_KEY_BYTES,
     compare::{TypeClass, compare},
     db_pointer,
     testing::random_value,
 };
-use crate::ErrorCode;
 
 fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()

@@ -3,6 +3,7 @@
 use bson::{Bson, Document};
 
 use super::{HASH_TAG, number::write_number};
+use crate::ErrorCode;
 use crate::{
     Collation, DocumentError,
     collation::Collator,
@@ -10,7 +11,6 @@ use crate::{
     db_pointer,
     number::Number,
 };
-use crate::ErrorCode;
 
 /// Ends a document or an array; below every tag, so that the shorter one sorts first.
 const END: u8 = 0x00;
@@ -157,10 +157,13 @@ impl<'c> KeyWriter<'c> {
 
     fn check_length(&self, more: usize) -> Result<(), DocumentError> {
         if self.bytes.len() + more > self.max_bytes {
-            return Err(DocumentError::new(ErrorCode::KeyTooLong, format!(
-                "the value is too large for a key: its encoding exceeds {} bytes; use a shorter value",
-                self.max_bytes
-            )));
+            return Err(DocumentError::new(
+                ErrorCode::KeyTooLong,
+                format!(
+                    "the value is too large for a key: its encoding exceeds {} bytes; use a shorter value",
+                    self.max_bytes
+                ),
+            ));
         }
         Ok(())
     }

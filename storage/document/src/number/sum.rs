@@ -149,7 +149,11 @@ impl Sum {
             Decimal::nearest(self.integers < 0, integers, 0, false)
         } else {
             let (sum, rest) = self.doubles.parts();
-            let convert = if self.rules.drops_rest_of_sums() { Decimal::from_double_34_digits } else { Decimal::from_double_exactly };
+            let convert = if self.rules.drops_rest_of_sums() {
+                Decimal::from_double_34_digits
+            } else {
+                Decimal::from_double_exactly
+            };
             convert(sum).add(convert(rest))
         };
         let mut total = self.decimals;

@@ -8,11 +8,11 @@ use std::{cmp::Ordering, sync::Arc};
 pub(crate) use used_fields::UsedFields;
 pub(crate) use visit::{FinalArray, Origin, visit, visit_from};
 
+use crate::ErrorCode;
 use crate::{
     DocumentError,
     limits::{MAX_NESTING, MAX_PATH_BYTES},
 };
-use crate::ErrorCode;
 
 /// A path such as `a.b.0`, split once during parsing. Clones share it: an `$all` has one for each of its members.
 #[derive(Clone, PartialEq, Eq)]
@@ -163,14 +163,16 @@ pub(crate) fn check_field_name(name: &str) -> Result<(), DocumentError> {
 /// Checks a name in `text`.
 fn check_name(name: &str, text: &str) -> Result<(), DocumentError> {
     if name.is_empty() {
-        return Err(DocumentError::new(ErrorCode::PathEmptyComponent, format!(
-            "FieldPath field names may not be empty strings: '{text}'"
-        )));
+        return Err(DocumentError::new(
+            ErrorCode::PathEmptyComponent,
+            format!("FieldPath field names may not be empty strings: '{text}'"),
+        ));
     }
     if is_operator_name(name) {
-        return Err(DocumentError::new(ErrorCode::PathDollarComponent, format!(
-            "FieldPath field names may not start with '$': '{text}'"
-        )));
+        return Err(DocumentError::new(
+            ErrorCode::PathDollarComponent,
+            format!("FieldPath field names may not start with '$': '{text}'"),
+        ));
     }
     Ok(())
 }

@@ -305,7 +305,9 @@ impl Pattern {
 
     /// The pattern as a sequence, if it is a long one and `text` can take long.
     fn sequence(&self, text: &str) -> Option<&Sequence> {
-        if self.states < sequence::MIN_STATES || text.len() < sequence::MIN_STATES || self.rules.charges_patterns_as_automata()
+        if self.states < sequence::MIN_STATES
+            || text.len() < sequence::MIN_STATES
+            || self.rules.charges_patterns_as_automata()
         {
             return None;
         }

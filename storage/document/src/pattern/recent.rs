@@ -42,7 +42,10 @@ impl RecentPatterns {
         make: impl FnOnce() -> Result<Rc<Pattern>, DocumentError>,
     ) -> Result<(Rc<Pattern>, Option<usize>), DocumentError> {
         let parsed = Options::parse(options)?;
-        let known = self.0.iter().position(|known| known.source == source && known.options == parsed && known.rules == rules);
+        let known = self
+            .0
+            .iter()
+            .position(|known| known.source == source && known.options == parsed && known.rules == rules);
         let pattern = match known {
             Some(position) => self.0.remove(position),
             None => make()?,

@@ -25,7 +25,7 @@ const KEPT: usize = 256;
 /// Ascending ranges of characters.
 type Characters = Vec<(char, char)>;
 
-/// See the module.
+/// Searches for long patterns that are a fixed sequence of characters and classes, such as a quoted text.
 #[derive(Clone, Default)]
 pub(super) struct Sequence {
     /// The positions of each different class.

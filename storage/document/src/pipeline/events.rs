@@ -10,8 +10,8 @@ use super::{
     reorder::flag,
     stages::{PipelineKind, Stage},
 };
-use crate::{DocumentError, Variables, path::is_operator_name, work};
 use crate::limits::Limits;
+use crate::{DocumentError, Variables, path::is_operator_name, work};
 
 /// A stage that converts an event to at most one.
 type EventStage = Arc<dyn Fn(Document, &Variables) -> Result<Option<Document>, DocumentError> + Send + Sync>;

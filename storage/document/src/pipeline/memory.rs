@@ -94,11 +94,14 @@ impl Reservation {
         if self.memory.spills {
             return Ok(true);
         }
-        Err(DocumentError::new(ErrorCode::QueryExceededMemoryLimitNoDiskUseAllowed, format!(
-            "Exceeded memory limit of {} bytes for {stage}, but didn't allow external spilling; pass allowDiskUse:true to \
+        Err(DocumentError::new(
+            ErrorCode::QueryExceededMemoryLimitNoDiskUseAllowed,
+            format!(
+                "Exceeded memory limit of {} bytes for {stage}, but didn't allow external spilling; pass allowDiskUse:true to \
              opt in",
-            self.memory.limit
-        )))
+                self.memory.limit
+            ),
+        ))
     }
 }
 

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use bson::Document;
 
 use super::{Host, context::Context, merge::Merge, sink::Sink};
-use crate::{DocumentError, Metadata, Variables,};
 use crate::limits::Limits;
+use crate::{DocumentError, Metadata, Variables};
 
 /// A running stage: rows go in and come out one at a time. The caller takes all finished rows before it adds more, so
 /// that a stage buffers only what its semantics require.

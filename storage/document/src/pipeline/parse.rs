@@ -10,13 +10,13 @@ use super::{
     source::Source,
     stages::{PipelineKind, Scope, Stage},
 };
+use crate::ErrorCode;
 use crate::{
     DocumentError, Variables,
     decode::measure,
     limits::{MAX_PIPELINE_DEPTH, MAX_PIPELINE_STAGES},
     memory,
 };
-use crate::ErrorCode;
 
 /// A stage with its specification, which is needed for reordering.
 #[derive(Clone)]
@@ -54,9 +54,10 @@ pub(super) fn parse(
         ));
     }
     if depth > MAX_PIPELINE_DEPTH {
-        return Err(DocumentError::new(ErrorCode::MaxSubPipelineDepthExceeded, format!(
-            "Maximum number of nested sub-pipelines exceeded. Limit is {MAX_PIPELINE_DEPTH}"
-        )));
+        return Err(DocumentError::new(
+            ErrorCode::MaxSubPipelineDepthExceeded,
+            format!("Maximum number of nested sub-pipelines exceeded. Limit is {MAX_PIPELINE_DEPTH}"),
+        ));
     }
     let mut parsed =
         Parsed { source: Source::Collection, stages: Vec::new(), output: None, nested: Nested::default() };

@@ -7,8 +7,8 @@
 
 use bson::Document;
 
-use crate::{DocumentError, decode::decode_own};
 use crate::ErrorCode;
+use crate::{DocumentError, decode::decode_own};
 
 const LENGTH_BYTES: usize = 4;
 
@@ -37,8 +37,8 @@ impl Record {
     ///
     /// `KeyTooLong` past 4 GiB.
     pub(super) fn of_encoded(key: &[u8], document: &[u8]) -> Result<Self, DocumentError> {
-        let length =
-            u32::try_from(key.len()).map_err(|_| DocumentError::new(ErrorCode::KeyTooLong, "a sort key exceeds 4 GiB"))?;
+        let length = u32::try_from(key.len())
+            .map_err(|_| DocumentError::new(ErrorCode::KeyTooLong, "a sort key exceeds 4 GiB"))?;
         let mut bytes = Vec::with_capacity(LENGTH_BYTES + key.len() + document.len());
         bytes.extend(length.to_le_bytes());
         bytes.extend(key);

@@ -6,7 +6,7 @@ use bson::Document;
 use super::{Host, context::Context, host::Lent};
 use crate::{DocumentError, FieldReader};
 
-/// See the module.
+/// Stages that read all rows before they return one.
 pub(super) trait Sink<H: Host> {
     /// Has the effect of [`super::operator::Operator::push`].
     fn take_lent(&mut self, row: LentRow<'_>, context: &Context<H>) -> Result<(), H::Error>;

@@ -2,11 +2,11 @@
 
 use bson::DateTime;
 
+use crate::Rules;
 use crate::{
     DocumentError,
     calendar::{Unit, Zone},
 };
-use crate::Rules;
 
 /// Parses the name of a unit.
 ///

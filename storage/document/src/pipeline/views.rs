@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use bson::{Bson, Document};
 
+use crate::ErrorCode;
 use crate::{
     Collation, DocumentError, MAX_DOCUMENT_BYTES, Metadata, decode::measure, limits::MAX_VIEW_DEPTH,
 };
-use crate::ErrorCode;
 
 /// What each use of a view counts towards the size limit, besides its stages. Views that each join the next one twice
 /// would otherwise be parsed a million times.
@@ -140,21 +140,16 @@ impl<E: From<DocumentError>> Resolver<'_, E> {
 
     fn check(&self, name: &str, view: &View) -> Result<(), DocumentError> {
         Err(if self.trail.iter().any(|outer| outer == name) {
-            DocumentError::location(5,
-                format!("View cycle detected: '{name}' would read itself"),
-            )
+            DocumentError::location(5, format!("View cycle detected: '{name}' would read itself"))
         } else if self.trail.len() >= MAX_VIEW_DEPTH {
-            DocumentError::location(165,
-                format!("views can be nested {MAX_VIEW_DEPTH} deep"),
-            )
+            DocumentError::location(165, format!("views can be nested {MAX_VIEW_DEPTH} deep"))
         } else if self.bytes > MAX_DOCUMENT_BYTES {
-            DocumentError::location(195,
-                "the pipelines of the views exceed 16 MiB together",
-            )
+            DocumentError::location(195, "the pipelines of the views exceed 16 MiB together")
         } else if !view.collation.has_options_of(self.collation) {
-            DocumentError::new(ErrorCode::OptionNotSupportedOnView, format!(
-                "the view '{name}' can be read only with its own collation"
-            ))
+            DocumentError::new(
+                ErrorCode::OptionNotSupportedOnView,
+                format!("the view '{name}' can be read only with its own collation"),
+            )
         } else {
             return Ok(());
         })

@@ -12,8 +12,8 @@ use super::{
     order::{Order, order},
     ranked,
 };
-use crate::{Collation, DocumentError, IndexSpec, path::FieldPath};
 use crate::ErrorCode;
+use crate::{Collation, DocumentError, IndexSpec, path::FieldPath};
 
 /// Limit on the scans of a plan; an `$or` or an `$in` that needs more isn't used.
 const MAX_SCANS: usize = 200;
@@ -75,7 +75,8 @@ fn select(
         sources.retain(|index| index.leaf.is_none() || index.has_derived_entries(&conjunction));
     }
     if sources.is_empty() {
-        return Err(DocumentError::new(ErrorCode::NoQueryExecutionPlans, 
+        return Err(DocumentError::new(
+            ErrorCode::NoQueryExecutionPlans,
             "the hinted wildcard index has no path that the filter requires",
         ));
     }

@@ -14,7 +14,7 @@ use crate::{
 /// They are built for every index that a query might use.
 const MAX_RANGES: usize = 1000;
 
-/// See the module.
+/// Bounds on a field of an index that follows a range, or a field without a condition.
 #[derive(Debug)]
 pub(super) struct Jumps {
     /// Whether each of the earlier fields descends.

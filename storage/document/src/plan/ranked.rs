@@ -11,8 +11,8 @@ use super::{
     Clause, Direction, Hint, IndexCandidate, Match, Plan, PlanRequest, Stored, access::Access,
     choice::Choice, conjunction::Conjunction, indexed::Indexed, nearest::NearPlan, ranges::ranges,
 };
-use crate::{DocumentError, Filter, Metadata};
 use crate::ErrorCode;
+use crate::{DocumentError, Filter, Metadata};
 
 /// The greatest limit for which the best scores are kept.
 const MAX_BEST: u64 = 100_000;
@@ -41,7 +41,8 @@ pub(super) fn plan<'c>(
 }
 
 pub(crate) fn no_near_index() -> DocumentError {
-    DocumentError::new(ErrorCode::NoQueryExecutionPlans, 
+    DocumentError::new(
+        ErrorCode::NoQueryExecutionPlans,
         "unable to find index for $geoNear query: create a 2dsphere index for GeoJSON or a 2d index for pairs, and filter by the fields before it",
     )
 }

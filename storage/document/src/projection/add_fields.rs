@@ -9,7 +9,7 @@ use super::{
     shape::Shape,
     tree::{Node, Tree},
 };
-use crate::{DocumentError, Expression, Rules, Variables, path::check_expression_path};
+use crate::{DocumentError, Expression, Variables, path::check_expression_path};
 
 /// `$addFields` of a pipeline: adds computed fields and keeps all others.
 ///

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, btree_map::Entry};
 use bson::{Bson, Document};
 
 use super::computed::Computed;
-use crate::{DocumentError, Variables,};
+use crate::{DocumentError, Variables};
 
 /// The original document, and the values computed from it.
 ///

@@ -34,7 +34,7 @@ pub use add_fields::AddFields;
 pub use project_stage::ProjectStage;
 pub use replace_root::ReplaceRoot;
 
-use crate::{Collation, DocumentError, Filter, Rules, Variables, geo::Near};
+use crate::{DocumentError, Filter, Variables, geo::Near};
 use parse::Language;
 use shape::Shape;
 
@@ -99,7 +99,7 @@ impl Projection {
                 .into_iter()
                 .filter(|(name, value)| name != "$text" && !is_near(value))
                 .collect();
-            Filter::parse_for_elements(&filter, &Variables::default().with_rules(self.variables.rules()), &Cell::new(0))?;
+            Filter::parse_for_elements(&filter, &Variables::default(), &Cell::new(0))?;
         }
         Ok(())
     }

@@ -10,13 +10,13 @@ use super::{
     slice::Slice,
     tree::{Collision, Node, Tree},
 };
+use crate::ErrorCode;
 use crate::{
     DocumentError, Expression, Filter, Variables,
     number::Number,
     path::{FieldPath, check_expression_path, is_operator_name},
     truth::is_true,
 };
-use crate::ErrorCode;
 
 /// The kind of projection, with the variables of its expressions.
 #[derive(Clone, Copy)]
@@ -85,9 +85,12 @@ impl<'v> Parser<'v> {
                 format!("positional projection '{text}' cannot be used with an expression or sub object"),
             )),
             Bson::Document(inner) => match inner.keys().next() {
-                None => Err(DocumentError::new(ErrorCode::ProjectionEmpty, format!(
-                    "An empty sub-projection is not a valid value. Found empty object at path {text}"
-                ))),
+                None => Err(DocumentError::new(
+                    ErrorCode::ProjectionEmpty,
+                    format!(
+                        "An empty sub-projection is not a valid value. Found empty object at path {text}"
+                    ),
+                )),
                 // An operator must be the only name. Otherwise it is a field name, which is rejected.
                 Some(name) if inner.len() == 1 && is_operator_name(name) => self.operator(text, name, inner),
                 Some(_) => {
@@ -150,14 +153,16 @@ impl<'v> Parser<'v> {
         } else {
             match (self.including, included) {
                 (Some(true), false) => {
-                    return Err(DocumentError::new(ErrorCode::ExclusionInInclusion, format!(
-                        "Cannot do exclusion on field {text} in inclusion projection"
-                    )));
+                    return Err(DocumentError::new(
+                        ErrorCode::ExclusionInInclusion,
+                        format!("Cannot do exclusion on field {text} in inclusion projection"),
+                    ));
                 }
                 (Some(false), true) => {
-                    return Err(DocumentError::new(ErrorCode::InclusionInExclusion, format!(
-                        "Cannot do inclusion on field {text} in exclusion projection"
-                    )));
+                    return Err(DocumentError::new(
+                        ErrorCode::InclusionInExclusion,
+                        format!("Cannot do inclusion on field {text} in exclusion projection"),
+                    ));
                 }
                 _ => self.including = Some(included),
             }
@@ -206,8 +211,8 @@ impl<'v> Parser<'v> {
         }
         self.expression(text, &Bson::Document(crate::memory::copy_document(operator)?)).map_err(|error| {
             // Only for the outermost operator, which is in the message, projections have a different code.
-            let unknown =
-                error.code == ErrorCode::InvalidPipelineOperator && error.message.contains(&format!("'{name}'"));
+            let unknown = error.code == ErrorCode::InvalidPipelineOperator
+                && error.message.contains(&format!("'{name}'"));
             if unknown && name != "$elemMatch" {
                 DocumentError::location(31325, format!("Unknown expression {name}"))
             } else {
@@ -257,10 +262,13 @@ impl<'v> Parser<'v> {
     fn add(&mut self, path: &FieldPath, node: Node) -> Result<(), DocumentError> {
         let text = path.text();
         self.tree.add(path.components(), node).map_err(|collision| match collision {
-            Collision::Same => DocumentError::new(ErrorCode::ProjectionCollision, format!("Path collision at {text}")),
-            Collision::Within => DocumentError::new(ErrorCode::ProjectionCollisionWithin, format!(
-                "Path collision at {text}: a part of it is already projected"
-            )),
+            Collision::Same => {
+                DocumentError::new(ErrorCode::ProjectionCollision, format!("Path collision at {text}"))
+            }
+            Collision::Within => DocumentError::new(
+                ErrorCode::ProjectionCollisionWithin,
+                format!("Path collision at {text}: a part of it is already projected"),
+            ),
         })
     }
 

@@ -4,9 +4,7 @@ use std::fmt;
 
 use bson::{Bson, Document};
 
-use crate::{
-    DocumentError, Expression, Variables, compare::type_name,
-};
+use crate::{DocumentError, Expression, Variables, compare::type_name};
 
 /// `$replaceRoot` of a pipeline: replaces the document with a computed one.
 #[derive(Clone)]

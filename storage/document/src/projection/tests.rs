@@ -5,10 +5,8 @@ use std::sync::Arc;
 use bson::{Bson, Document, doc};
 
 use super::Projection;
-use crate::{
-    Filter, MAX_NESTING, Rules, Variables, compare::identical_documents, limits::MAX_PATH_BYTES,
-};
 use crate::ErrorCode;
+use crate::{Filter, MAX_NESTING, Rules, Variables, compare::identical_documents, limits::MAX_PATH_BYTES};
 
 fn shows(projection: Document, document: Document, expected: Document) {
     let shown = Projection::parse(&projection).unwrap().apply(&document).unwrap();

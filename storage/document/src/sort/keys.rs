@@ -23,7 +23,8 @@ pub(super) fn values<'a>(
         .enumerate()
         .map(|(index, field)| Cursor {
             field: index,
-            ascending: field.ascending, rules: field.rules,
+            ascending: field.ascending,
+            rules: field.rules,
             collation,
             document,
             path: field.path.components(),
@@ -43,7 +44,9 @@ pub(super) fn only_value<'a>(
     collation: &Collation,
 ) -> Option<&'a Bson> {
     let path = field.path.components();
-    match (Cursor { field: 0, ascending: field.ascending, rules: field.rules, collation, document, path }).advance() {
+    match (Cursor { field: 0, ascending: field.ascending, rules: field.rules, collation, document, path })
+        .advance()
+    {
         Reached::Value(value) => Some(value),
         Reached::Array(..) => None,
     }
@@ -83,7 +86,9 @@ impl<'a, 'p> Cursor<'a, 'p> {
                 (Bson::Array(elements), Some((first, _))) => {
                     match first.index.and_then(|index| elements.get(index)) {
                         // An array that the last name selects by its position counts as a whole.
-                        Some(whole @ Bson::Array(inner)) if path.len() == 1 && !self.rules.sorts_by_elements_at_position() => {
+                        Some(whole @ Bson::Array(inner))
+                            if path.len() == 1 && !self.rules.sorts_by_elements_at_position() =>
+                        {
                             return Reached::Value(if inner.is_empty() { &Bson::Undefined } else { whole });
                         }
                         Some(element) => Some(element),

@@ -11,6 +11,8 @@ use bson::{Bson, Document};
 
 pub use sort_key::SortKey;
 
+use crate::ErrorCode;
+use crate::Variables;
 use crate::{
     Collation, DocumentError, Metadata, Rules,
     compare::type_name,
@@ -18,8 +20,6 @@ use crate::{
     number::{Decimal, Number, compare_numbers},
     path::{Component, FieldPath, check_expression_path},
 };
-use crate::Variables;
-use crate::ErrorCode;
 
 /// A sort by one or more dotted paths, each ascending (1) or descending (-1).
 ///
@@ -76,10 +76,13 @@ impl Sort {
     fn read(sort: &Document, collation: &Collation, rules: Rules) -> Result<Self, DocumentError> {
         crate::decode::measure(sort)?;
         if sort.len() > MAX_SORT_FIELDS {
-            return Err(DocumentError::new(ErrorCode::TooManySortFields, format!(
-                "too many compound keys: the sort has {} fields, the limit is {MAX_SORT_FIELDS}",
-                sort.len()
-            )));
+            return Err(DocumentError::new(
+                ErrorCode::TooManySortFields,
+                format!(
+                    "too many compound keys: the sort has {} fields, the limit is {MAX_SORT_FIELDS}",
+                    sort.len()
+                ),
+            ));
         }
         let mut fields = Vec::with_capacity(sort.len());
         for (name, value) in sort {
@@ -102,7 +105,11 @@ impl Sort {
 
     /// Nearest first, for rows with [`Metadata`].
     pub fn by_distance() -> Self {
-        let fields = Metadata::DISTANCE.path().into_iter().map(|path| SortField { path, ascending: true, rules: Rules::default() });
+        let fields = Metadata::DISTANCE.path().into_iter().map(|path| SortField {
+            path,
+            ascending: true,
+            rules: Rules::default(),
+        });
         Self { fields: fields.collect(), collation: Collation::default() }
     }
 
@@ -179,10 +186,13 @@ pub(crate) fn value_along<'a>(element: &'a Bson, path: &[Component]) -> &'a Bson
 
 fn is_ascending(name: &str, value: &Bson) -> Result<bool, DocumentError> {
     let Some(number) = Number::of(value) else {
-        return Err(DocumentError::new(ErrorCode::SortOrderType, format!(
-            "$sort key ordering must be specified using a number: that of '{name}' is of type {}",
-            type_name(value)
-        )));
+        return Err(DocumentError::new(
+            ErrorCode::SortOrderType,
+            format!(
+                "$sort key ordering must be specified using a number: that of '{name}' is of type {}",
+                type_name(value)
+            ),
+        ));
     };
     let is = |direction| compare_numbers(number, Number::Decimal(Decimal::from_int(direction))).is_eq();
     if is(1) {
@@ -190,9 +200,12 @@ fn is_ascending(name: &str, value: &Bson) -> Result<bool, DocumentError> {
     } else if is(-1) {
         Ok(false)
     } else {
-        Err(DocumentError::new(ErrorCode::SortOrderValue, format!(
-            "$sort key ordering must be 1 (for ascending) or -1 (for descending): that of '{name}' is neither"
-        )))
+        Err(DocumentError::new(
+            ErrorCode::SortOrderValue,
+            format!(
+                "$sort key ordering must be 1 (for ascending) or -1 (for descending): that of '{name}' is neither"
+            ),
+        ))
     }
 }
 

@@ -4,8 +4,8 @@ use bson::{Bson, Document, doc};
 use coffer_testkit::seeded;
 
 use super::Sort;
-use crate::{MAX_SORT_FIELDS, testing::random_document};
 use crate::ErrorCode;
+use crate::{MAX_SORT_FIELDS, testing::random_document};
 
 /// Checks that the documents are strictly ascending, and their keys too.
 fn ascending(sort: Document, documents: &[Document]) {

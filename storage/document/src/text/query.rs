@@ -9,12 +9,12 @@ use super::{
     fields::wrong_type,
     language::{Language, Sensitivity},
 };
+use crate::ErrorCode;
 use crate::{
     DocumentError,
     limits::{MAX_TEXT_QUERY_BYTES, MAX_TEXT_TERMS},
     work,
 };
-use crate::ErrorCode;
 
 /// As it was written. Its meaning depends on the index.
 pub(crate) struct TextQuery {

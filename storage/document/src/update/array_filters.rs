@@ -5,8 +5,8 @@ use std::{cell::Cell, collections::BTreeMap};
 use bson::{Bson, Document};
 
 use super::budget::Budget;
-use crate::{Collation, DocumentError, ElementFilter, MAX_FILTER_CONDITIONS};
 use crate::Variables;
+use crate::{DocumentError, ElementFilter, MAX_FILTER_CONDITIONS};
 
 /// Filters on array elements, which paths refer to by `$[identifier]`.
 #[derive(Clone)]

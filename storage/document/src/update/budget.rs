@@ -3,8 +3,8 @@
 //! A path can select every element of an array, so a short update can require a large amount of both.
 
 use super::current_path::CurrentPath;
-use crate::{DocumentError, MAX_ARRAY_PADDING, MAX_COMPUTED_BYTES, MAX_UPDATE_STEPS, work};
 use crate::ErrorCode;
+use crate::{DocumentError, MAX_ARRAY_PADDING, MAX_COMPUTED_BYTES, MAX_UPDATE_STEPS, work};
 
 /// The remaining limits.
 pub(super) struct Budget {
@@ -23,10 +23,13 @@ impl Budget {
     /// Counts the nulls added before a new element of an array.
     pub(super) fn pad(&mut self, nulls: usize, place: &CurrentPath<'_>) -> Result<(), DocumentError> {
         self.padding = self.padding.checked_sub(nulls).ok_or_else(|| {
-            DocumentError::new(ErrorCode::CannotBackfillArray, format!(
-                "the index in '{place}' is too far past the end of the array: one update can add at most \
+            DocumentError::new(
+                ErrorCode::CannotBackfillArray,
+                format!(
+                    "the index in '{place}' is too far past the end of the array: one update can add at most \
                  {MAX_ARRAY_PADDING} nulls"
-            ))
+                ),
+            )
         })?;
         Ok(())
     }

@@ -50,6 +50,7 @@ use bson::{Bson, Document, oid::ObjectId};
 
 pub use update_spec::UpdateSpec;
 
+use crate::ErrorCode;
 use crate::{
     DocumentError, Filter, Rules, Variables,
     compare::{compare, identical, identical_documents},
@@ -58,7 +59,6 @@ use crate::{
     path::Component,
     work,
 };
-use crate::ErrorCode;
 use array_filters::ArrayFilters;
 use operators::Operators;
 use pipeline::UpdatePipeline;
@@ -284,7 +284,8 @@ impl Update {
 /// The replacement with the `_id` of the replaced document.
 fn replace(document: &Document, mut replacement: Document) -> Result<Document, DocumentError> {
     match (document.get("_id"), replacement.remove("_id")) {
-        (Some(old), Some(new)) if compare(old, &new).is_ne() => Err(DocumentError::new(ErrorCode::ImmutableField, 
+        (Some(old), Some(new)) if compare(old, &new).is_ne() => Err(DocumentError::new(
+            ErrorCode::ImmutableField,
             "After applying the update, the (immutable) field '_id' was found to have been altered; leave it out of the \
              replacement or insert a new document",
         )),
@@ -301,7 +302,8 @@ fn check_id_kept(operators: &Operators, before: &Document, after: &Document) -> 
     if after.get("_id").is_some_and(|new| identical(old, new)) && !operators.rename_into_id(before)? {
         return Ok(());
     }
-    Err(DocumentError::new(ErrorCode::ImmutableField, 
+    Err(DocumentError::new(
+        ErrorCode::ImmutableField,
         "Performing an update on the path '_id' would modify the immutable field '_id'",
     ))
 }

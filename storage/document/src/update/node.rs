@@ -9,8 +9,8 @@ use super::{
     change::Change,
     update_path::{Selector, Step, UpdatePath},
 };
-use crate::{DocumentError, path::Component};
 use crate::ErrorCode;
+use crate::{DocumentError, path::Component};
 
 /// A node of the tree, at the end of a path or within it.
 #[derive(Clone)]
@@ -48,11 +48,10 @@ impl Node {
     pub(super) fn add(&mut self, path: &UpdatePath<'_>, change: Change) -> Result<(), DocumentError> {
         self.insert(&path.steps, change).map_err(|left| {
             let names: Vec<&str> = path.text.split('.').take(path.steps.len() - left).collect();
-            DocumentError::new(ErrorCode::ConflictingUpdateOperators, format!(
-                "Updating the path '{}' would create a conflict at '{}'",
-                path.text,
-                names.join(".")
-            ))
+            DocumentError::new(
+                ErrorCode::ConflictingUpdateOperators,
+                format!("Updating the path '{}' would create a conflict at '{}'", path.text, names.join(".")),
+            )
         })
     }
 

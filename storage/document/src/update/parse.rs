@@ -5,8 +5,8 @@ use std::cell::Cell;
 use bson::{Bson, Document};
 
 use super::{arguments, array_filters::ArrayFilters, operators::Operators};
-use crate::{DocumentError, Variables, compare::type_name};
 use crate::ErrorCode;
+use crate::{DocumentError, Variables, compare::type_name};
 
 /// Parses operators and rejects unused array filters.
 pub(super) fn operators(
@@ -39,9 +39,12 @@ pub(super) fn operators(
 /// Reads a replacement.
 pub(super) fn replacement(update: &Document) -> Result<Document, DocumentError> {
     if let Some(name) = update.keys().find(|name| name.starts_with('$')) {
-        return Err(DocumentError::new(ErrorCode::DollarPrefixedFieldName, format!(
-            "The dollar ($) prefixed field '{name}' is not allowed in the context of an update's replacement document"
-        )));
+        return Err(DocumentError::new(
+            ErrorCode::DollarPrefixedFieldName,
+            format!(
+                "The dollar ($) prefixed field '{name}' is not allowed in the context of an update's replacement document"
+            ),
+        ));
     }
     crate::memory::copy_document(update)
 }

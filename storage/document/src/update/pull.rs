@@ -5,12 +5,12 @@ use std::cell::Cell;
 use bson::Bson;
 
 use super::budget::Budget;
+use crate::Variables;
 use crate::{
-    Collation, DocumentError, ElementFilter, Filter, Rules,
+    Collation, DocumentError, ElementFilter, Filter,
     compare::type_name,
     filter::{ValueSet, asks_elements_themselves},
 };
-use crate::Variables;
 
 /// The elements to remove from an array.
 #[derive(Clone)]
@@ -31,7 +31,9 @@ impl Pull {
     ///
     /// Those of the filters.
     pub(super) fn parse(
-        argument: &Bson, variables: &Variables, patterns: &Cell<usize>,
+        argument: &Bson,
+        variables: &Variables,
+        patterns: &Cell<usize>,
     ) -> Result<Self, DocumentError> {
         match argument {
             Bson::Document(filter) if !asks_elements_themselves(filter) => {
@@ -39,7 +41,8 @@ impl Pull {
                     .map(|filter| Self::Documents(Box::new(filter)))
             }
             Bson::Document(filter)
-                if !variables.rules().pulls_by_not() && filter.keys().next().is_some_and(|name| name == "$not") =>
+                if !variables.rules().pulls_by_not()
+                    && filter.keys().next().is_some_and(|name| name == "$not") =>
             {
                 Err(DocumentError::bad_value(
                     "a $pull can't start with $not: use the opposite operator, such as $ne or $nin",

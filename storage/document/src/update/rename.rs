@@ -3,8 +3,8 @@
 use bson::{Bson, Document};
 
 use super::update_path::{is_positional, parse_plain};
-use crate::{DocumentError, compare::type_name, path::FieldPath};
 use crate::ErrorCode;
+use crate::{DocumentError, compare::type_name, path::FieldPath};
 
 /// Moves a field to another path.
 #[derive(Clone)]
@@ -76,12 +76,15 @@ impl Rename {
                     elements.get(index)
                 }
                 (other, _) => {
-                    return Err(DocumentError::new(ErrorCode::PathNotViable, format!(
-                        "Cannot use the part ({}) of ({}) to traverse an element of type {}",
-                        component.name,
-                        self.from.text(),
-                        type_name(other)
-                    )));
+                    return Err(DocumentError::new(
+                        ErrorCode::PathNotViable,
+                        format!(
+                            "Cannot use the part ({}) of ({}) to traverse an element of type {}",
+                            component.name,
+                            self.from.text(),
+                            type_name(other)
+                        ),
+                    ));
                 }
             };
             match next {

@@ -1,11 +1,11 @@
 //! Paths of updates, with positional operators: `a.$.b`, `a.$[].b`, `a.$[identifier].b`.
 
 use super::array_filters::ArrayFilters;
+use crate::ErrorCode;
 use crate::{
     DocumentError,
     path::{Component, FieldPath},
 };
-use crate::ErrorCode;
 
 /// A path, split once.
 pub(super) struct UpdatePath<'t> {
@@ -108,9 +108,10 @@ fn step(
 /// document.
 fn check_name(text: &str, name: &str) -> Result<(), DocumentError> {
     if name.is_empty() {
-        return Err(DocumentError::new(ErrorCode::EmptyFieldName, format!(
-            "The update path '{text}' contains an empty field name, which is not allowed."
-        )));
+        return Err(DocumentError::new(
+            ErrorCode::EmptyFieldName,
+            format!("The update path '{text}' contains an empty field name, which is not allowed."),
+        ));
     }
     if name.contains('\0') {
         return Err(DocumentError::bad_value("a field name must not contain the NUL character"));

@@ -9,8 +9,8 @@ use bson::{Bson, Document};
 use super::{
     check_id_kept, operators::Operators, pipeline::UpdatePipeline, replace, update_path::parse_plain,
 };
-use crate::{DocumentError, Filter};
 use crate::ErrorCode;
+use crate::{DocumentError, Filter};
 
 /// The replacement, with the `_id` that the filter defines.
 pub(super) fn by_replacement(replacement: &Document, filter: &Filter) -> Result<Document, DocumentError> {
@@ -19,9 +19,10 @@ pub(super) fn by_replacement(replacement: &Document, filter: &Filter) -> Result<
         if path == "_id" {
             fixed.insert(path, value);
         } else if path.starts_with("_id.") {
-            return Err(DocumentError::new(ErrorCode::NotExactValueField, format!(
-                "field at '_id' must be exactly specified, field at sub-path '{path}' found"
-            )));
+            return Err(DocumentError::new(
+                ErrorCode::NotExactValueField,
+                format!("field at '_id' must be exactly specified, field at sub-path '{path}' found"),
+            ));
         }
     }
     replace(&fixed, replacement.clone())
@@ -57,9 +58,10 @@ fn fixed_fields(filter: &Filter) -> Result<Document, DocumentError> {
                 document.entry(component.name.clone()).or_insert_with(|| Bson::Document(Document::new()));
             // No path of the filter lies within another, so there is no other value in the path.
             let Bson::Document(inner) = inner else {
-                return Err(DocumentError::new(ErrorCode::NotSingleValueField, format!(
-                    "cannot infer query fields to set, a part of the path '{text}' is matched too"
-                )));
+                return Err(DocumentError::new(
+                    ErrorCode::NotSingleValueField,
+                    format!("cannot infer query fields to set, a part of the path '{text}' is matched too"),
+                ));
             };
             document = inner;
         }

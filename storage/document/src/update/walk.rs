@@ -17,8 +17,8 @@ use super::{
     node::{Names, Node},
     update_path::Selector,
 };
-use crate::{DocumentError, compare::type_name, decode::value_length, path::Component};
 use crate::ErrorCode;
+use crate::{DocumentError, compare::type_name, decode::value_length, path::Component};
 
 /// A running update. The recursion is as deep as its paths, which the parser has limited.
 pub(super) struct Walk<'a> {
@@ -326,11 +326,14 @@ impl<'a> Walk<'a> {
     ) -> Result<(), DocumentError> {
         for node in nodes {
             if self.needs_place(node)? {
-                return Err(DocumentError::new(ErrorCode::PathNotViable, format!(
-                    "Cannot create field '{}' in element '{}' of type {found}",
-                    component.name,
-                    self.place.last()
-                )));
+                return Err(DocumentError::new(
+                    ErrorCode::PathNotViable,
+                    format!(
+                        "Cannot create field '{}' in element '{}' of type {found}",
+                        component.name,
+                        self.place.last()
+                    ),
+                ));
             }
         }
         Ok(())
@@ -363,6 +366,9 @@ impl<'a> Walk<'a> {
     }
 
     fn conflict(&self) -> DocumentError {
-        DocumentError::new(ErrorCode::ConflictingUpdateOperators, format!("Update created a conflict at '{}'", self.place))
+        DocumentError::new(
+            ErrorCode::ConflictingUpdateOperators,
+            format!("Update created a conflict at '{}'", self.place),
+        )
     }
 }

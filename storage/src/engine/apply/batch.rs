@@ -140,6 +140,7 @@ impl<'a> Batch<'a> {
         changes: &Changes,
         log_id: &LogId,
     ) -> Result<(), StorageError> {
+        assert!(!instance.has(log_id.index), "an entry changes a database once, and in order");
         instance.write(changes, log_id)?;
         self.unpublished.push(instance);
         Ok(())

@@ -4,6 +4,7 @@ use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::{Command, EntryKind, command::Action};
 use openraft::EntryPayload;
 
+use crate::Features;
 use crate::{
     engine::records::ADMIN,
     error::StorageError,
@@ -96,7 +97,7 @@ fn supported(decoded: Result<Command, prost::DecodeError>) -> Result<Content, St
         instance: "raft".to_owned(),
         source: wire::WireError::Decode { what: "command", source },
     })?;
-    if command.format > wire::FORMAT || command.feature > FEATURE {
+    if command.format > wire::FORMAT || !Features::OWN.covers(command.feature) {
         return Err(StorageError::Feature { needed: command.feature.max(command.format), known: FEATURE });
     }
     Ok(Content::Command(Box::new(command)))

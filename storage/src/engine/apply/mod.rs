@@ -8,6 +8,7 @@ mod batch;
 mod catalog;
 mod committed;
 mod delta;
+pub mod pieces;
 mod section;
 
 use std::sync::Arc;
@@ -71,6 +72,10 @@ impl Applier {
         let (mut batch, mut waiting) = (Batch::new(&self.databases, &self.streams), Vec::new());
         let mut entries = entries.into_iter().peekable();
         while let Some((entry, caller)) = entries.next() {
+            assert!(
+                entries.peek().is_none_or(|(next, _)| next.log_id.index > entry.log_id.index),
+                "entries come in order"
+            );
             let joins_next = entry.can_join() && entries.peek().is_some_and(|(next, _)| next.can_join());
             let (log_id, mut membership) = (entry.log_id, None);
             let result = match entry.content? {

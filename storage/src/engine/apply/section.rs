@@ -6,7 +6,7 @@ use bytes::Bytes;
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::{DeletedRange, Events, KeyChange, Section, key_change::Value};
 
-use super::delta;
+use super::{delta, pieces};
 use crate::{
     engine::state::{Changes, State},
     error::StorageError,
@@ -35,6 +35,7 @@ pub fn to_section(
         ranges: ranges.collect(),
         changes: changes.keys().map(change).collect(),
         events: events.map(|events| without_copies(events, changes)),
+        pieces: None,
     }
 }
 
@@ -61,6 +62,9 @@ fn without_copies(mut events: Events, changes: &Changes) -> Events {
 /// # Errors
 /// The disk fails, or this member's data differs from the leader's.
 pub fn from_section(section: &Section, state: &State) -> Result<(Changes, Option<Events>), StorageError> {
+    if let Some(pieces) = &section.pieces {
+        return from_section(&pieces::join(pieces, state)?, state);
+    }
     let differs = || {
         let why = "it differs from the one that the leader has changed".to_owned();
         state.instance.record(WireError::Inconsistent { what: "a document", why })

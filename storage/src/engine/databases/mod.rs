@@ -28,7 +28,7 @@ pub use self::{
     names::DatabaseMap,
     parallel::{FEW, for_all},
     slot::{DatabaseSlot, LatePin},
-    snapshot::{ReadSnapshot,},
+    snapshot::ReadSnapshot,
 };
 use crate::{
     LogStore, StorageOptions,

@@ -111,6 +111,11 @@ impl Databases {
         written: &[Arc<DatabaseInstance>],
     ) {
         let mut applied = self.publication.applied.lock();
+        let end = log_id.map_or(0, |id| id.index + 1);
+        assert!(
+            written.iter().all(|instance| instance.writes_end() <= end),
+            "no reader sees a write before its index"
+        );
         let replaced: Vec<_> = written.iter().map(|instance| instance.publish()).collect();
         let mut snapshots = self.publication.snapshots.lock();
         written.iter().zip(&replaced).for_each(|(instance, version)| snapshots.keep(instance, version));

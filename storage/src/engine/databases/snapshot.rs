@@ -11,9 +11,9 @@ use std::{
 };
 
 use coffer_document::DocumentError;
+use coffer_document::ErrorCode;
 use coffer_keyring::DatabaseId;
 use parking_lot::{Mutex, MutexGuard};
-use coffer_document::ErrorCode;
 
 use super::Databases;
 use crate::{
@@ -25,8 +25,7 @@ use crate::{
     instance::{DatabaseInstance, Key, Version},
 };
 
-
-/// See the module.
+/// All databases as they were after one entry.
 pub struct ReadSnapshot {
     index: u64,
     kept: Mutex<HashMap<DatabaseId, State>>,

@@ -1,12 +1,12 @@
 //! Commands on the collections of a database.
 
 use bson::{Bson, Document, doc};
+use coffer_document::ErrorCode;
 use coffer_document::{DocumentError, IndexSpec, decode_document};
 use coffer_proto::internal::v1::{
     CappedState, CollectionKind, CollectionOptions, CollectionRecord, CommandResult, CreateCollection,
     DropCollection, Event, EventKind, IndexesResult, ModifyCollection, MoveLease, RenameCollection,
 };
-use coffer_document::ErrorCode;
 
 use super::{
     Evaluation,
@@ -17,6 +17,7 @@ use super::{
     time_series,
     views::{create_view, modify_view},
 };
+use crate::engine::records::RESTORED_BUCKETS_PREFIX;
 use crate::{
     engine::{
         records::{TEMPORARY_PREFIX, action_name, collection_definition, level_name, options_document, uuid},
@@ -24,7 +25,7 @@ use crate::{
     },
     error::StorageError,
     instance::{CollectionId, Validator},
-    raft_types::{RESTORED_BUCKETS_PREFIX, wire},
+    raft_types::wire,
 };
 
 pub fn create_collection(
@@ -113,7 +114,8 @@ pub fn rename_collection(
     let (mut result, mut description) = (CommandResult::default(), Document::new());
     if let Some(target) = evaluation.state.collection_or_view(&action.to)? {
         if !action.drop_target || target.kind() == CollectionKind::View {
-            return Err(DocumentError::new(ErrorCode::NamespaceExists, 
+            return Err(DocumentError::new(
+                ErrorCode::NamespaceExists,
                 "target namespace exists: drop it first, or rename with dropTarget",
             )
             .into());
@@ -193,7 +195,8 @@ pub fn modify_collection(
 
 fn check_renamable(record: &CollectionRecord) -> Result<(), DocumentError> {
     let refusal = || {
-        DocumentError::new(ErrorCode::CommandNotSupportedOnView, 
+        DocumentError::new(
+            ErrorCode::CommandNotSupportedOnView,
             "views and time series can't be renamed: create a new one",
         )
     };
@@ -295,7 +298,8 @@ fn set_options(
 }
 
 fn target_changed() -> DocumentError {
-    DocumentError::new(ErrorCode::CommandFailed,
+    DocumentError::new(
+        ErrorCode::CommandFailed,
         "the indexes or options of the target collection were changed during processing, or it was created \
          or dropped: run the command again",
     )

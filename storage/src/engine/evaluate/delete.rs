@@ -8,7 +8,7 @@ use coffer_proto::internal::v1::{CommandResult, DeleteDocuments};
 use super::{
     Evaluation,
     refusal::{command_error, separate},
-    selection::{Searched, Selection, WindowEnd},
+    selection::{Selection, WindowEnd, WriteTarget},
     update::{parse_projection, show},
     writer::Writer,
 };
@@ -22,7 +22,7 @@ pub fn delete(
         parse(action, evaluation.variables_with(&action.r#let, &action.collation, &action.collection)?)?;
     let mut result = CommandResult::default();
     let Some(collection) = evaluation.writable(&action.collection)? else { return Ok(result) };
-    let searched = Searched::new(evaluation, &collection);
+    let searched = WriteTarget::new(evaluation, &collection);
     wanted.filter = searched.bound(&wanted.filter)?;
     let mut writer = Writer::new(evaluation, collection.clone(), true);
     let taken = searched.take(&wanted, None, |found| {

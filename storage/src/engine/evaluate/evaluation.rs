@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bson::DateTime;
+use coffer_document::ErrorCode;
 use coffer_document::{
     Collation, DocumentError, IndexSpec, Rules, Variables, count_patterns_anew, decode_document,
 };
@@ -11,18 +12,19 @@ use coffer_proto::internal::v1::{
     Event, IndexRecord,
 };
 use prost::Message;
-use coffer_document::ErrorCode;
 
 use super::{Evaluator, Leading, Worklist};
+use crate::Feature;
+use crate::Features;
 use crate::{
     cluster_time,
     engine::state::{Changes, State},
     error::StorageError,
     instance::{CollectionId, IndexId, Key},
-    raft_types::{INSERTION_ORDER_FEATURE, wire},
+    raft_types::wire,
 };
 
-/// See the module.
+/// The changes of one command, and what all commands need to make them.
 pub struct Evaluation<'a> {
     /// The database before the command.
     pub state: &'a State,
@@ -31,8 +33,8 @@ pub struct Evaluation<'a> {
     pub events: Option<Vec<Event>>,
     /// The values that the leader set in the command: its timestamp and its random seed.
     pub variables: Arc<Variables>,
-    /// The command's feature version.
-    pub feature: u32,
+    /// Those of the command.
+    pub features: Features,
     pub evaluator: Evaluator,
     /// See [`Leading::worklist`].
     pub worklist: Option<&'a Worklist>,
@@ -64,7 +66,7 @@ impl<'a> Evaluation<'a> {
             changes,
             events: None,
             variables,
-            feature: command.feature,
+            features: Features::of(command.feature),
             evaluator: Evaluator::Leader,
             worklist: leading.worklist,
             refused_document: None,
@@ -138,7 +140,7 @@ impl<'a> Evaluation<'a> {
     /// The record for a new collection, which is not saved yet.
     pub fn new_record(&mut self, name: &str) -> Result<CollectionRecord, StorageError> {
         let id = self.new_id()?;
-        let (format, next_sequence) = if self.feature >= INSERTION_ORDER_FEATURE {
+        let (format, next_sequence) = if self.features.has(Feature::InsertionOrder) {
             (wire::SEQUENCED_FORMAT, 1)
         } else {
             (wire::FORMAT, 0)

@@ -10,6 +10,8 @@ use coffer_proto::internal::v1::{
 use prost::Message;
 
 use super::Evaluation;
+use crate::Feature;
+use crate::Features;
 use crate::{
     engine::{
         records::{EventLog, is_listed, options_document, type_name},
@@ -17,7 +19,6 @@ use crate::{
     },
     error::StorageError,
     instance::Key,
-    raft_types::STREAMS_FEATURE,
 };
 
 /// Whether a command records its events in `state`.
@@ -27,7 +28,8 @@ use crate::{
 pub fn records_events(state: &State, command: &Command) -> Result<bool, StorageError> {
     // Commands have a lower version while a new member has not told its own, and streams must not end for that. No
     // member without events can have got past those that are there.
-    Ok(!command.skips_events && (command.feature >= STREAMS_FEATURE || state.get(Key::EVENT_LOG)?.is_some()))
+    Ok(!command.skips_events
+        && (Features::of(command.feature).has(Feature::Streams) || state.get(Key::EVENT_LOG)?.is_some()))
 }
 
 /// An event of a collection, without its details.

@@ -9,7 +9,7 @@ use coffer_proto::internal::v1::{Command, command::Action};
 
 use super::{
     Evaluation,
-    selection::{DryRun, Searched, Selection},
+    selection::{DryRun, Selection, WriteTarget},
     update::Request,
 };
 use crate::{
@@ -122,11 +122,11 @@ impl WritePlan {
         };
         if let Some(record) = evaluation.state.collection(collection)? {
             let begun = Instant::now();
-            let searched = Searched::new(evaluation, &record);
+            let searched = WriteTarget::new(evaluation, &record);
             let (tree, keys, documents) = searched.explain(wanted, dry_run, seen)?;
             plan.tree = tree;
             let millis = u64::try_from(begun.elapsed().as_millis()).unwrap_or(u64::MAX);
-            plan.cost = dry_run.runs.then(|| WriteCost { keys, documents, millis });
+            plan.cost = dry_run.runs.then_some(WriteCost { keys, documents, millis });
         }
         Ok(plan)
     }

@@ -6,15 +6,11 @@
 use std::borrow::Cow;
 
 use bson::{Bson, Document, doc};
+use coffer_document::ErrorCode;
 use coffer_document::{MAX_WRITE_ERROR_BYTES, Variables, decode_document, steps_taken};
 use coffer_proto::internal::v1::{CommandError, CommandResult, InsertDocuments};
-use coffer_document::ErrorCode;
 
-use crate::{
-    engine::state::to_bytes,
-    error::StorageError,
-    instance::{ Validator},
-};
+use crate::{engine::state::to_bytes, error::StorageError, instance::Validator};
 
 /// Limit on the steps for all explanations of a command: some tens of milliseconds.
 const MAX_STEPS: u64 = 1_000_000;
@@ -27,7 +23,9 @@ pub fn explained(
     variables: &Variables,
 ) -> StorageError {
     match (error, validator) {
-        (StorageError::Document(error), Some(validator)) if error.code == ErrorCode::DocumentValidationFailure => {
+        (StorageError::Document(error), Some(validator))
+            if error.code == ErrorCode::DocumentValidationFailure =>
+        {
             match details(validator, document, variables, MAX_STEPS) {
                 Some(details) => error.with_details(details).into(),
                 None => error.into(),
@@ -47,7 +45,9 @@ pub fn explain_failures(
     let begin = steps_taken();
     let mut room = MAX_WRITE_ERROR_BYTES;
     for failure in &mut result.failures {
-        let Some(error) = failure.error.as_mut().filter(|error| error.code == ErrorCode::DocumentValidationFailure) else {
+        let Some(error) =
+            failure.error.as_mut().filter(|error| error.code == ErrorCode::DocumentValidationFailure)
+        else {
             continue;
         };
         let left = MAX_STEPS.saturating_sub(steps_taken() - begin);

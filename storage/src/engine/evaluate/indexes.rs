@@ -186,7 +186,8 @@ pub fn find_index<'a>(
     let mut found = catalog.secondary_indexes().filter(is_meant);
     match (found.next(), found.next(), &keys) {
         (Some(index), None, _) => Ok(index),
-        (Some(_), Some(_), _) => Err(DocumentError::location(181,
+        (Some(_), Some(_), _) => Err(DocumentError::location(
+            181,
             "several indexes have this key pattern: specify the index by its name",
         )),
         (None, _, Some(keys)) => {

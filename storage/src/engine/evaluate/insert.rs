@@ -1,9 +1,9 @@
 //! Inserts documents that the leader has prepared: each has an `_id`.
 
+use coffer_document::ErrorCode;
 use coffer_document::{MAX_WRITE_ERROR_BYTES, decode_document};
 use coffer_keyring::planted;
 use coffer_proto::internal::v1::{CommandResult, DocumentFailure, InsertDocuments};
-use coffer_document::ErrorCode;
 
 use super::{
     Evaluation,

@@ -1,7 +1,7 @@
 //! A write command and a state give an effect: changes of keys, and the result for the caller.
 //!
 //! The leader evaluates commands before it proposes their effects. Members evaluate those that are in the log themselves:
-//! in old logs and backups, during an upgrade, and if an effect is too large for an entry.
+//! system records, and the writes in old logs and backups, and during an upgrade.
 //!
 //! Invariants: nothing is written here. The effect depends only on the state and the command: no clock, no random
 //! numbers, no other database. An error of the request ([`StorageError::Document`]) is part of the result, and reverts
@@ -22,11 +22,11 @@ mod indexes;
 mod insert;
 mod position;
 mod prepared;
+mod prescan;
 mod rebase;
 mod rebuild;
 mod refusal;
 mod retry;
-mod scouting;
 mod selection;
 mod system;
 mod time_series;
@@ -46,7 +46,7 @@ pub use self::{
     indexes::find_index,
     position::is_in_index,
     rebase::{check_unchanged, rebase},
-    refusal::{ refused, write_conflict},
+    refusal::{refused, write_conflict},
     worklist::Worklist,
 };
 use super::state::{Changes, State};
@@ -73,7 +73,7 @@ pub enum Evaluator {
     /// The leader for a client, with other writes between the windows.
     Sequencer,
     /// The leader outside its sequencer, to find the next window with a match. The effect is discarded.
-    Scout,
+    Prescan,
     /// Each for itself, from the log: all versions must choose the same.
     Members,
 }

@@ -5,9 +5,9 @@
 
 use std::{borrow::Cow, collections::BTreeSet, sync::Arc};
 
-use coffer_document::{ split_record_key};
-use coffer_proto::internal::v1::{CollectionOptions, CollectionRecord, Command};
 use coffer_document::ErrorCode;
+use coffer_document::split_record_key;
+use coffer_proto::internal::v1::{CollectionOptions, CollectionRecord, Command};
 
 use super::{Evaluation, write_conflict, writer::Writer};
 use crate::{

@@ -4,9 +4,9 @@
 //! answers the caller adds the namespace and the values to it.
 
 use bson::{Document, doc};
+use coffer_document::ErrorCode;
 use coffer_document::{DocumentError, IndexSpec};
 use coffer_proto::internal::v1::{CommandError, CommandResult};
-use coffer_document::ErrorCode;
 
 use crate::engine::state::to_bytes;
 use crate::error::StorageError;
@@ -52,10 +52,7 @@ pub fn duplicate(index: &IndexSpec, key: &[u8], document: Option<&Document>) -> 
     DocumentError::new(ErrorCode::DuplicateKey, message).with_details(to_bytes(&told).unwrap_or_default())
 }
 
-
 /// The error of a transaction that has lost, because of `why`.
 pub fn write_conflict(why: &str) -> DocumentError {
-    DocumentError::new(ErrorCode::WriteConflict,
-        format!("Write conflict: {why}. Run the transaction again"),
-    )
+    DocumentError::new(ErrorCode::WriteConflict, format!("Write conflict: {why}. Run the transaction again"))
 }

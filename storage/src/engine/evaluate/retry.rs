@@ -6,11 +6,11 @@
 //! ([`Sessions::newest_log_time`](crate::Sessions::newest_log_time)) and never runs faster than real time, so that sessions
 //! last at least half an hour.
 
+use coffer_document::ErrorCode;
 use coffer_document::{Direction, DocumentError};
 use coffer_keyring::planted;
 use coffer_proto::internal::v1::{Command, CommandResult, RetryId, RetryRecord, command::Action};
 use prost::Message;
-use coffer_document::ErrorCode;
 
 use super::{
     Effect, Evaluation,
@@ -24,7 +24,6 @@ const FORGET_AT_ONCE: usize = 4;
 
 /// Number of results from which they are deleted by a range deletion, which costs later reads a little.
 const MANY_PARTS: u32 = 100;
-
 
 /// Evaluates a command by `run`, unless an earlier try has. An error of the request becomes its result.
 ///

@@ -1,9 +1,9 @@
 //! Commands on the replica set's own records in the admin database: compare the revision, store the bytes.
 
 use coffer_document::DocumentError;
+use coffer_document::ErrorCode;
 use coffer_proto::internal::v1::{CommandResult, PutSystemRecord, SystemRecord};
 use prost::Message;
-use coffer_document::ErrorCode;
 
 use super::{Evaluation, refusal::refused};
 use crate::{
@@ -23,7 +23,6 @@ pub const MAX_ID_BYTES: usize = 256;
 /// Maximum number of system records; together with the value limit, this bounds their size.
 pub const MAX_RECORDS: usize = 4096;
 
-
 pub fn put_system_record(
     evaluation: &mut Evaluation<'_>,
     log_index: u64,
@@ -41,7 +40,10 @@ pub fn put_system_record(
             "the record has revision {revision} instead of {}: read it again",
             action.expected_revision
         );
-        let error = DocumentError { code_name: "RevisionConflict".into(), ..DocumentError::new(ErrorCode::WriteConflict, message) };
+        let error = DocumentError {
+            code_name: "RevisionConflict".into(),
+            ..DocumentError::new(ErrorCode::WriteConflict, message)
+        };
         return Ok(CommandResult { revision, ..refused(error) });
     }
     if action.remove {

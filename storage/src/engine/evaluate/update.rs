@@ -13,7 +13,7 @@ use coffer_proto::internal::v1::{CommandResult, ReturnDocument, UpdateDocuments}
 use super::{
     Evaluation,
     refusal::{command_error, separate},
-    selection::{Searched, Selection, WindowEnd},
+    selection::{Selection, WindowEnd, WriteTarget},
     time_series,
     writer::Writer,
 };
@@ -43,7 +43,7 @@ pub fn update(
         {
             time_series::check_update(series, action, &request)?;
         }
-        let searched = Searched::new(evaluation, &collection);
+        let searched = WriteTarget::new(evaluation, &collection);
         request.wanted.filter = searched.bound(&request.wanted.filter)?;
         let mut writer = Writer::new(evaluation, collection.clone(), action.bypass_validation);
         let may_change = |path: &str| request.update.may_change(path);

@@ -1,11 +1,11 @@
 //! Creates and changes views. A view is a collection record without documents, whose options have its definition.
 
 use bson::doc;
+use coffer_document::ErrorCode;
 use coffer_document::{DocumentError, Pipeline, Variables, Views};
 use coffer_proto::internal::v1::{
     CollectionKind, CollectionOptions, CollectionRecord, CommandResult, EventKind, ModifyCollection,
 };
-use coffer_document::ErrorCode;
 
 use super::Evaluation;
 use crate::{
@@ -62,7 +62,8 @@ fn define(
             .flat_map(|stage| stage.keys())
             .any(|name| matches!(name.as_str(), "$out" | "$merge" | "$changeStream"))
         {
-            return Err(DocumentError::new(ErrorCode::OptionNotSupportedOnView, 
+            return Err(DocumentError::new(
+                ErrorCode::OptionNotSupportedOnView,
                 "a view can't have $out, $merge or $changeStream",
             )
             .into());

@@ -24,7 +24,7 @@ const KEY_OVERHEAD_BYTES: usize = 32;
 /// The index entries that are read in the time of testing one document.
 const ENTRIES_PER_DOCUMENT: u64 = 2;
 
-/// See the module. The windows of one statement share it.
+/// The record keys of the documents that a write of many has yet to test. The windows of one statement share it.
 #[derive(Default)]
 pub struct Worklist {
     listing: Mutex<Option<Listing>>,

@@ -6,7 +6,7 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// See the module. Set by the code that fills a batch, read by the code that supplies it.
+/// How many rows the current batch still needs. Set by the code that fills a batch, read by the code that supplies it.
 #[derive(Debug, Default)]
 pub struct Demand {
     rows: AtomicUsize,

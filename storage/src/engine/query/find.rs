@@ -57,7 +57,7 @@ impl ParsedFind {
         let mut hint = query.hint.clone();
         let sort = match &query.sort {
             None => None,
-            Some(sort) => read_sort(sort, &variables, &mut hint)?,
+            Some(sort) => read_sort(sort, variables, &mut hint)?,
         };
         let needed = projection.as_ref().filter(|_| !query.return_key).and_then(Projection::fields);
         let limit = (query.limit > 0).then(|| query.limit.saturating_add(query.skip));

@@ -14,7 +14,7 @@ use crate::{
     instance::Index,
 };
 
-/// See the module.
+/// What a find returns of a document: its projection, `returnKey` and `showRecordId`.
 pub struct FindShape {
     fields: Fields,
     show_record_id: bool,

@@ -22,7 +22,7 @@ const CHUNK_BYTES: usize = 1 << 20;
 /// The minimum of bytes to read, even if the batch needs fewer.
 const MIN_CHUNK_BYTES: usize = 64 << 10;
 
-/// See the module.
+/// Documents for a pipeline, one at a time.
 pub enum HostRows {
     /// The matches of a search.
     Search(Box<SearchRows>),

@@ -19,7 +19,7 @@ use crate::{
     instance::DatabaseInstance,
 };
 
-/// See the module.
+/// A collection for a plan that continues: its scans start where they ended.
 pub struct ResumedReader<'a> {
     view: &'a CollectionReader<'a>,
     plan: &'a Plan,

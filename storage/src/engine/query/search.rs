@@ -5,12 +5,12 @@
 use std::{borrow::Cow, sync::Arc};
 
 use bson::Document;
+use coffer_document::ErrorCode;
 use coffer_document::{
     Direction, FieldReader, Filter, GroupEnds, Hint, IndexCandidate, IndexSpec, Match, Metadata, Nearest,
     Plan, PlanRequest, Scan, Sort, Source,
 };
 use coffer_proto::internal::v1::CollectionRecord;
-use coffer_document::ErrorCode;
 
 use super::{
     examined::Examined,
@@ -76,7 +76,7 @@ pub struct Reader {
     pub examined: Arc<Examined>,
 }
 
-/// See the module.
+/// Finds the matches of a filter by a plan, in parts.
 pub struct Search {
     database: State,
     collection: CollectionRecord,

@@ -3,10 +3,10 @@
 //! Sequence numbers are given in the order of the log, so no document can appear behind a cursor.
 
 use bytes::Bytes;
+use coffer_document::ErrorCode;
 use coffer_document::{Direction, DocumentError, split_record_key};
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::CollectionRecord;
-use coffer_document::ErrorCode;
 
 use super::{FindQuery, find::ParsedFind};
 use crate::{
@@ -19,7 +19,7 @@ use crate::{
     instance::{CollectionId, Key},
 };
 
-/// See the module.
+/// Tailable cursors, which follow a capped collection.
 pub struct TailableCursor {
     database: DatabaseId,
     collection: CollectionRecord,
@@ -143,7 +143,8 @@ impl Tail for TailableCursor {
 }
 
 fn gone() -> DocumentError {
-    DocumentError::new(ErrorCode::QueryPlanKilled,
+    DocumentError::new(
+        ErrorCode::QueryPlanKilled,
         "the collection of the tailable cursor was dropped or renamed",
     )
 }

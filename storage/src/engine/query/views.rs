@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use bson::{Bson, Document, doc};
-use coffer_document::{DistinctValues, DocumentError, Execution, Hint, Pipeline, Variables, Views};
 use coffer_document::ErrorCode;
+use coffer_document::{DistinctValues, DocumentError, Execution, Hint, Pipeline, Variables, Views};
 
 use super::{
     AggregateQuery, FindQuery, Queries,
@@ -97,7 +97,8 @@ impl FindQuery {
 }
 
 pub(super) fn unsupported_option() -> DocumentError {
-    DocumentError::new(ErrorCode::InvalidPipelineOperator, 
+    DocumentError::new(
+        ErrorCode::InvalidPipelineOperator,
         "a find on a view can't be tailable, or have returnKey, showRecordId, min or max",
     )
 }

@@ -14,6 +14,10 @@ use crate::{
     instance::{CollectionId, DatabaseInstance, parse_view},
 };
 
+/// Before the name of a time series: an unlisted collection with the buckets that a dump has brought, which the dump's
+/// oplog can change. No user can choose such a name.
+pub const RESTORED_BUCKETS_PREFIX: &str = "$buckets.";
+
 /// Prefix of the temporary collections of `$out`, as in MongoDB. New leaders delete those left by earlier ones.
 pub const TEMPORARY_PREFIX: &str = "tmp.agg_out.";
 
@@ -66,7 +70,7 @@ pub fn collections_of(state: &State) -> Result<Vec<CollectionSummary>, StorageEr
 
 /// Whether users see a collection, and its events.
 pub fn is_listed(name: &str) -> bool {
-    !name.starts_with(crate::RESTORED_BUCKETS_PREFIX)
+    !name.starts_with(RESTORED_BUCKETS_PREFIX)
 }
 
 /// Unless it was `restored`, it is derived from the two ids, which are never reused and the same on every member.

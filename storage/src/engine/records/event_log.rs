@@ -21,7 +21,7 @@ const RECORD_BYTES: usize = 64 << 10;
 /// The format of a record with [shared] documents, which programs without them must refuse.
 const SHARING_FORMAT: u32 = 2;
 
-/// See the module.
+/// The stored events of one database.
 pub struct EventLog<'a> {
     state: &'a State,
     head: EventLogRecord,

@@ -13,8 +13,9 @@ mod system_record;
 pub use self::{
     admin::{ADMIN, catalog_entry, dropped_session, last_drop, read_catalog, stored_membership},
     collections::{
-        CollectionSummary, TEMPORARY_PREFIX, action_name, collection_definition, collections_of, is_listed,
-        level_name, options_document, overfull_collections, summary, type_name, uuid,
+        CollectionSummary, RESTORED_BUCKETS_PREFIX, TEMPORARY_PREFIX, action_name, collection_definition,
+        collections_of, is_listed, level_name, options_document, overfull_collections, summary, type_name,
+        uuid,
     },
     commits::{commit_record, last_commit, last_commit_ms},
     event_log::{EventLog, Records},

@@ -14,14 +14,14 @@ pub enum SystemKind {
     Alert = 4,
     /// The heads of the members' audit logs: one record each.
     AuditHead = 5,
-    /// Users: one record each, and one for what they share. Requires feature version 5.
-    User = crate::raft_types::USER_RECORDS,
-    /// Backups: one record, and one while a restore is not accepted. Requires feature version 5.
-    Backup = crate::raft_types::BACKUP_RECORDS,
-    /// The parameters of the replica set: one record each. Requires feature version 8.
-    Parameter = crate::raft_types::PARAMETER_RECORDS,
-    /// Custom roles: one record each. Requires feature version 11.
-    Role = crate::raft_types::ROLE_RECORDS,
+    /// Users: one record each, and one for what they share.
+    User = 6,
+    /// Backups: one record, and one while a restore is not accepted.
+    Backup = 7,
+    /// The parameters of the replica set: one record each.
+    Parameter = 8,
+    /// Custom roles: one record each.
+    Role = 9,
 }
 
 impl SystemKind {

@@ -10,7 +10,7 @@ use parking_lot::{Mutex, MutexGuard};
 
 use crate::{engine::evaluate::Worklist, raft_types::Position};
 
-/// See the module. Clones share it. A statement can continue without it, as it does on another leader.
+/// What the leader remembers of an update or a deletion between its windows. Clones share it. A statement can continue without it, as it does on another leader.
 #[derive(Clone, Default)]
 pub struct Continuation(Arc<Remembered>);
 

@@ -16,16 +16,17 @@ use coffer_proto::{
 use prost::Message;
 
 use super::Grouping;
+use crate::Feature;
 use crate::{
     engine::{
-        apply::{MIN_DELTA_BYTES, kind_of, numbered, to_section},
+        apply::{MIN_DELTA_BYTES, kind_of, numbered, pieces, to_section},
         evaluate::Effect,
         state::{Changes, State},
         transaction::{Conflicts, Holder, Queued, Written},
     },
     error::StorageError,
     instance::Key,
-    raft_types::{EFFECTS_FEATURE, Link, STREAMS_FEATURE, wire},
+    raft_types::{Link, wire},
 };
 
 /// How long the commands of one entry hold up other writes: about the time of a few commits.
@@ -40,15 +41,17 @@ const HEADER_BYTES: usize = 256;
 /// What became of a command's effect.
 pub enum Added {
     Yes,
-    /// Nothing: no entry may have room for it, or its result is not known here.
-    LeftToMembers,
+    /// Nothing: the entry has no room for it.
+    TooLarge,
+    /// Nothing: it repeats a pending write, whose log index is not known yet.
+    Repeated,
     /// Nothing: its search continues at this position.
     Unfinished(Bytes),
     /// Nothing: a transaction has locked what it would change.
     Locked(Queued),
 }
 
-/// See the module.
+/// An entry of effects, while its commands are evaluated.
 pub struct Draft {
     begun: Instant,
     link: Link,
@@ -63,10 +66,12 @@ pub struct Draft {
     now_ms: i64,
     bytes: usize,
     is_barrier: bool,
+    may_span: bool,
 }
 
 impl Draft {
-    pub fn new() -> Self {
+    /// The effect of a single command `may_span` several entries.
+    pub fn new(may_span: bool) -> Self {
         Self {
             begun: Instant::now(),
             link: Link::new(),
@@ -78,6 +83,7 @@ impl Draft {
             now_ms: i64::MIN,
             bytes: HEADER_BYTES,
             is_barrier: false,
+            may_span,
         }
     }
 
@@ -110,8 +116,8 @@ impl Draft {
         // Their documents are among the changes, until a later command of the entry replaces one: those count twice.
         let further = |event: &Event| event.encoded_len() - event.document.len() + 2 * FRAME_BYTES;
         let bytes = bytes + events.iter().flatten().map(further).sum::<usize>();
-        if self.bytes + bytes > MAX_COMMAND_BYTES {
-            return Ok(Added::LeftToMembers);
+        if self.bytes + bytes > MAX_COMMAND_BYTES && !self.may_span {
+            return Ok(Added::TooLarge);
         }
         let changes = Arc::new(changes);
         let write = Written { database: state.instance.id(), changes: &changes, catalog: state.catalog() };
@@ -150,7 +156,7 @@ impl Draft {
         first: &Command,
     ) -> (Command, Link, Option<Arc<Changes>>, Vec<CommandResult>) {
         let changes = self.changes.unwrap_or_default();
-        let feature = if self.events.is_some() { STREAMS_FEATURE } else { EFFECTS_FEATURE };
+        let feature = if self.events.is_some() { Feature::Streams.since() } else { Feature::Effects.since() };
         let sections = vec![to_section(database, &changes, &self.replaced, self.events.map(numbered))];
         let names_collection =
             matches!(first.action, Some(Action::DropCollection(_) | Action::RenameCollection(_)));
@@ -184,4 +190,30 @@ pub fn note_replaced(
         }
     }
     Ok(())
+}
+
+/// The entries that must precede `entry`: the removal of the pieces that an interrupted write `has_left`, and its own pieces if it
+/// is too large, in which case it keeps only the last.
+pub fn preceding(entry: &mut Command, has_left: bool) -> Vec<Command> {
+    let is_too_large = entry.encoded_len() > MAX_COMMAND_BYTES;
+    let Some(Action::Effects(effects)) = &mut entry.action else { unreachable!("a draft has effects") };
+    let mut sections = Vec::from_iter(has_left.then(|| pieces::removal(&effects.sections[0])));
+    if is_too_large {
+        sections.extend(pieces::split(&effects.sections[0]));
+        effects.sections = Vec::from_iter(sections.pop());
+        entry.feature = Feature::SpanningEffects.since();
+    }
+    let Command { format, feature, now_ms, seed, .. } = *entry;
+    let entry_of = |section| {
+        let effects = Effects { sections: vec![section], kind: EntryKind::Internal.into(), cause: None };
+        Command {
+            format,
+            feature,
+            now_ms,
+            seed,
+            action: Some(Action::Effects(Box::new(effects))),
+            ..Command::default()
+        }
+    };
+    sections.into_iter().map(entry_of).collect()
 }

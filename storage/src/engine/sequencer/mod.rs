@@ -8,7 +8,7 @@
 //!   term has begun: the published state has all entries of earlier ones.
 //! - A proposal that follows a refused one doesn't reach the log: they form a chain.
 //! - Nothing is evaluated behind a pending barrier, whose effect no overlay can show: a change of the catalog, a range
-//!   deletion, a drop, or a command that members evaluate.
+//!   deletion, a drop, or a command that older members evaluate.
 
 mod commit;
 mod continuation;
@@ -22,7 +22,7 @@ use coffer_keyring::{DatabaseId, planted};
 use coffer_proto::internal::v1::{Command, CommandResult, command::Action};
 use prost::Message;
 
-use self::draft::{Added, Draft};
+use self::draft::{Added, Draft, preceding};
 pub use self::{
     commit::Commit,
     continuation::Continuation,
@@ -36,12 +36,15 @@ use super::{
     state::{Changes, State},
     transaction::{Holder, Queued, TransactionManager},
 };
+use crate::Feature;
+use crate::Features;
+use crate::instance::Key;
 use crate::meter::Meter;
 use crate::{
     contain_panic,
     engine::records::ADMIN,
     error::StorageError,
-    raft_types::{Chain, EFFECTS_FEATURE, Link, Position, Proposal},
+    raft_types::{Chain, Link, Position, Proposal},
 };
 
 /// What a call wants in the log.
@@ -80,6 +83,10 @@ pub enum Step {
     /// To be proposed, before the next request's proposal. The results are those of the commands in the entry, without
     /// their log index; there are none if members evaluate the command.
     Propose(Proposal, Vec<CommandResult>),
+    /// The same with several entries, which are proposed in this order. The last one has the effect.
+    Span(Vec<Proposal>, Vec<CommandResult>),
+    /// To be sequenced again, first of all, when the sequencer is no longer [blocked](Sequencer::is_blocked).
+    Again,
     /// A search, which holds up nobody, and then a new request.
     Search(Box<Search>),
     /// The first of the shared commands must be sent alone.
@@ -90,7 +97,7 @@ pub enum Step {
     TermEnded,
 }
 
-/// See the module.
+/// On the leader: evaluates the writes of one database in order, and turns their effects into proposals.
 pub struct Sequencer {
     database: DatabaseId,
     term: u64,
@@ -99,6 +106,8 @@ pub struct Sequencer {
     pending: VecDeque<Pending>,
     /// All their changes.
     overlay: Option<Arc<Changes>>,
+    /// Whether it has looked for the pieces of an interrupted write.
+    has_tidied: bool,
 }
 
 struct Pending {
@@ -155,14 +164,21 @@ impl Request {
 
     /// Whether all members know effects.
     pub fn is_evaluated(&self) -> bool {
-        self.commands.first().is_some_and(|command| command.feature >= EFFECTS_FEATURE)
+        self.commands.first().is_some_and(|command| Features::of(command.feature).has(Feature::Effects))
     }
 }
 
 impl Sequencer {
     /// For a database without pending proposals.
     pub fn new(database: DatabaseId) -> Self {
-        Self { database, term: 0, chain: Chain::default(), pending: VecDeque::new(), overlay: None }
+        Self {
+            database,
+            term: 0,
+            chain: Chain::default(),
+            pending: VecDeque::new(),
+            overlay: None,
+            has_tidied: false,
+        }
     }
 
     /// Whether `request` has to wait until a barrier is applied or refused.
@@ -221,7 +237,14 @@ impl Sequencer {
         state: &mut State,
         request: &Request,
     ) -> Result<Step, StorageError> {
-        let (mut draft, continuation) = (Draft::new(), &request.continuation);
+        assert!(
+            self.pending.back().is_none_or(|last| last.changes.is_some()),
+            "nothing is evaluated behind a barrier"
+        );
+        let is_single = !matches!(request.grouping, Grouping::Shared { .. });
+        let may_span = is_single && Features::of(request.commands[0].feature).has(Feature::SpanningEffects);
+        let has_left_pieces = may_span && !self.has_tidied && state.get(&Key::piece(0))?.is_some();
+        let (mut draft, continuation) = (Draft::new(may_span), &request.continuation);
         let (evaluator, leading) = match request.grouping {
             Grouping::Pipelined => (Evaluator::Leader, Leading::default()),
             Grouping::Alone | Grouping::Shared { .. } => {
@@ -234,10 +257,7 @@ impl Sequencer {
         for command in &request.commands {
             let added = evaluate_contained(state, command, evaluator, leading).and_then(|effect| {
                 match request.grouping {
-                    // The first try is pending: only the members will know the log index that it got.
-                    _ if effect.result.replayed && effect.result.applied_index == 0 => {
-                        Ok(Added::LeftToMembers)
-                    }
+                    _ if effect.result.replayed && effect.result.applied_index == 0 => Ok(Added::Repeated),
                     Grouping::Shared { .. } if !effect.result.resume_after.is_empty() => {
                         Ok(Added::Unfinished(effect.result.resume_after))
                     }
@@ -268,14 +288,32 @@ impl Sequencer {
                     self.note_basis(continuation);
                     return Ok(Step::Search(Box::new(Search::new(state.clone(), request, after))));
                 }
-                Ok(Added::Unfinished(_) | Added::LeftToMembers) => {
+                Ok(Added::Repeated) if is_single => {
+                    let last = self.pending.back().expect("apply gives every stored result its log index");
+                    self.pending.push_back(Pending { position: last.position.clone(), changes: None });
+                    return Ok(Step::Again);
+                }
+                Ok(Added::Unfinished(_) | Added::Repeated | Added::TooLarge) => {
                     return Ok(self.unevaluated(manager, request));
                 }
                 Err(error) => return Err(error),
             }
         }
-        let (entry, link, changes, results) = draft.finish(self.database, &request.commands[0]);
-        Ok(Step::Propose(self.propose(&entry, link, changes), results))
+        let (mut entry, link, changes, results) = draft.finish(self.database, &request.commands[0]);
+        assert!(
+            (1..=request.commands.len()).contains(&results.len()),
+            "each command of an entry has a result"
+        );
+        self.has_tidied |= may_span;
+        let earlier = if may_span { preceding(&mut entry, has_left_pieces) } else { Vec::new() };
+        let mut proposals: Vec<_> =
+            earlier.iter().map(|piece| self.propose(piece, Link::new(), None)).collect();
+        let proposal = self.propose(&entry, link, changes);
+        if proposals.is_empty() {
+            return Ok(Step::Propose(proposal, results));
+        }
+        proposals.push(proposal);
+        Ok(Step::Span(proposals, results))
     }
 
     /// Notes that a statement goes on, without an entry, from what it has seen of the pending proposals.
@@ -288,7 +326,7 @@ impl Sequencer {
         proposal.index().is_none() && !self.pending.iter().any(|pending| pending.position.is(proposal))
     }
 
-    /// Leaves the evaluation to the members.
+    /// Has a shared command sent alone. Proposes any other as it is: a drop, one for a missing database, or one for older members.
     fn unevaluated(&mut self, manager: &TransactionManager, request: &Request) -> Step {
         match request.grouping {
             Grouping::Shared { .. } => Step::Unshared,

@@ -16,7 +16,7 @@ use crate::engine::{
     state::State,
 };
 
-/// See the module.
+/// Passes the windows of a long search in which nothing matches, outside the sequencer and without log entries.
 pub struct Search {
     state: State,
     command: Command,
@@ -78,7 +78,7 @@ impl Search {
         let begun = Instant::now();
         while begun.elapsed() < time {
             let leading = Leading { worklist: Some(self.continuation.worklist()), current_ms: None };
-            let effect = evaluate_contained(&self.state, &self.command, Evaluator::Scout, leading);
+            let effect = evaluate_contained(&self.state, &self.command, Evaluator::Prescan, leading);
             match effect.map(|effect| effect.result) {
                 Ok(result) if found_nothing(&result) => self.move_to(result.resume_after),
                 Ok(result) if self.is_whole && ends_without_match(&result) => {

@@ -24,7 +24,7 @@ const KEYS_A_LOOK: u32 = 1024;
 /// The ranges of an index from which they share an iterator. Fewer are often long, and sharing slows each step.
 const MANY_RANGES: usize = if cfg!(test) { 2 } else { 8 };
 
-/// See the module.
+/// A snapshot of a collection and its indexes, for query plans.
 pub struct CollectionReader<'a> {
     pub(super) state: &'a State,
     collection: CollectionId,

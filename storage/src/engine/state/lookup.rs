@@ -19,7 +19,7 @@ const RUN: i64 = 3;
 /// Far ones in a row after which it is closed.
 const MAX_JUMPS: u32 = 8;
 
-/// See the module.
+/// Reads the documents that the entries of an index name, in a collection that stores them in insertion order.
 pub struct Lookup<'a> {
     state: &'a State,
     collection: CollectionId,

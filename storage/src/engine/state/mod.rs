@@ -24,11 +24,11 @@ use std::{ops::Range, sync::Arc};
 
 use bson::Document;
 use bytes::Bytes;
+use coffer_document::ErrorCode;
 use coffer_document::{Direction, DocumentError, View};
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::{CollectionKind, CollectionRecord, RetryRecord};
 use rocksdb::ErrorKind;
-use coffer_document::ErrorCode;
 
 use self::stored_keys::{SharedIterator, StoredKeys};
 pub use self::{
@@ -54,7 +54,7 @@ use crate::{
 /// Deleted keys that a quick search passes before it gives up.
 const MAX_SKIPPED: u64 = 1000;
 
-/// See the module. Cheap to clone.
+/// The one thing that reads and evaluations see of a database: an immutable version, and over it the changes that it doesn't contain yet. Cheap to clone.
 #[derive(Clone)]
 pub struct State {
     /// The instance, for its errors and statistics, and to check whether it is still open.
@@ -180,7 +180,7 @@ impl State {
     /// As [`State::get`], for a value that is not read again: it doesn't enter the cache.
     ///
     /// # Errors
-    /// The same.
+    /// Those of the function named above.
     pub fn get_once(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
         self.instance.check_open()?;
         self.cached(key).map_or_else(|| self.stored(key), Ok)
@@ -321,7 +321,8 @@ impl State {
 
 /// The error of a command that needs a collection.
 pub fn is_a_view() -> DocumentError {
-    DocumentError::new(ErrorCode::CommandNotSupportedOnView, 
+    DocumentError::new(
+        ErrorCode::CommandNotSupportedOnView,
         "the namespace is a view, not a collection: use the collection that it reads",
     )
 }

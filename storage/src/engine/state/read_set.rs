@@ -19,7 +19,7 @@ const PREFIX_BYTES: usize = 5;
 /// What a range or a name needs in memory besides its bytes.
 const ENTRY_BYTES: usize = 96;
 
-/// See the module. It may contain more than was read, never less.
+/// What a serializable transaction has read of a database. It may contain more than was read, never less.
 #[derive(Default)]
 pub struct ReadSet(Mutex<Reads>);
 

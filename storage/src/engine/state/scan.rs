@@ -11,7 +11,7 @@ use crate::{error::StorageError, instance::ChangedKeys};
 /// Steps from key to key that take as long as a seek.
 pub(super) const STEPS_IN_SEEK: u64 = 12;
 
-/// See the module.
+/// Iterates over the keys of a version and its overlay, as one sequence.
 ///
 /// # Invariant
 /// Between calls, the next change is a value if it is not behind the next stored key.

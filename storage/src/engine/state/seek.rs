@@ -19,7 +19,7 @@ const MANY: u64 = if cfg!(test) { 2 } else { 128 };
 /// The most deleted keys before a gap through which a scan still gets to it.
 const APPROACH: u64 = 2048;
 
-/// See the module.
+/// Opens an iterator at the first key of a range, without stepping over the deleted keys that are known to precede it.
 pub fn seek_first<'a>(
     instance: &DatabaseInstance,
     version: &'a Version,

@@ -17,7 +17,7 @@ const MAX_SKIPPED: u64 = if cfg!(test) { 3 } else { 64 };
 /// A key and its value.
 pub type Item<'a> = (&'a [u8], &'a [u8]);
 
-/// See the module.
+/// Iterates over a range of the keys of a version.
 pub struct StoredKeys<'a> {
     state: &'a State,
     pub direction: Direction,

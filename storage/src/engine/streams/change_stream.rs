@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use bson::{Bson, Document, RawDocumentBuf};
 use bytes::Bytes;
+use coffer_document::ErrorCode;
 use coffer_document::{DocumentError, EventPipeline, Variables, decode_stored};
 use coffer_keyring::planted;
 use coffer_proto::internal::v1::EventKind;
-use coffer_document::ErrorCode;
 
 use super::{
     Batch, Namespaces, Position, Shape, Start, Streams, Tail, Wanted, Watched, Watcher,
@@ -18,7 +18,8 @@ use super::{
     split::{MAX_SENT_BYTES, split, too_large},
     token::Tokens,
 };
-use crate::{cluster_time, engine::records::ADMIN, error::StorageError, raft_types::OWN_TOKENS_FEATURE};
+use crate::Feature;
+use crate::{cluster_time, engine::records::ADMIN, error::StorageError};
 
 /// What a client asks for.
 pub struct StreamRequest {
@@ -38,7 +39,7 @@ pub struct StreamRequest {
     pub cluster: [u8; 16],
 }
 
-/// See the module.
+/// A change stream: which events it has, and where it is.
 pub struct ChangeStream {
     watched: Watched,
     watcher: Watcher,
@@ -121,7 +122,7 @@ impl ChangeStream {
             return Ok(());
         };
         // Earlier versions have handed out such tokens for the end of a batch.
-        if streams.system.was_in_force(OWN_TOKENS_FEATURE, token.index)?
+        if streams.system.was_in_force(Feature::OwnTokens, token.index)?
             && Covered::new(&streams.databases, &self.watched, &|_| true, token.index..=token.index)?
                 .lacks(token)?
         {

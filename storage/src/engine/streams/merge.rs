@@ -50,7 +50,7 @@ struct Source<'a> {
     events: vec::IntoIter<Event>,
 }
 
-/// See the module.
+/// The events of the databases that a stream covers, in the order of their positions.
 pub struct Merge<'a> {
     watched: &'a Watched,
     from: Position,

@@ -51,8 +51,6 @@ use super::{databases::Databases, records::Position, system::SystemRecords};
 use crate::engine::state::Cancel;
 use crate::error::StorageError;
 
-
-
 /// What change streams and tailable cursors read, and what wakes them.
 pub struct Streams {
     databases: Arc<Databases>,

@@ -4,8 +4,8 @@
 use std::sync::Arc;
 
 use bson::{Bson, Document, RawDocument, doc};
-use coffer_document::{DocumentError, EventPipeline, Variables, decode_stored};
 use coffer_document::ErrorCode;
+use coffer_document::{DocumentError, EventPipeline, Variables, decode_stored};
 
 use super::{FullDocument, Image, Shape};
 

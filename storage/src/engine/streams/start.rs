@@ -7,7 +7,7 @@ use coffer_document::ErrorCode;
 use super::{Position, Streams, history_lost, merge::Covered, token::Tokens};
 use crate::{cluster_time, engine::records::EventLog, error::StorageError};
 
-/// See the module.
+/// Where a change stream begins.
 #[derive(Clone)]
 pub enum Start {
     /// After all published entries.

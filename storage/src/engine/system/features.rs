@@ -11,38 +11,40 @@ use super::{SystemCache, SystemRecords};
 use crate::{
     engine::records::SystemKind,
     error::StorageError,
-    raft_types::{FEATURE, Membership, feature_of_record},
+    raft_types::{Feature, Features, Membership},
 };
 
 /// The recorded versions, each with the log index of its record.
-pub type RecordedFeatures = SystemCache<Arc<[(u32, u64)]>>;
+pub type RecordedFeatures = SystemCache<Arc<[(Features, u64)]>>;
 
 impl SystemRecords {
     /// The highest version with a record. A member that can't read them is about to stop.
-    pub fn recorded_feature(&self) -> Option<u32> {
-        let highest = self.recorded_features().ok()?.iter().map(|(feature, _)| *feature).max();
+    pub fn recorded_features(&self) -> Option<Features> {
+        let highest = self.feature_records().ok()?.iter().map(|(features, _)| *features).max();
         // Planted: a leader that has never heard of one member takes it for the oldest.
-        highest.filter(|_| !planted!(VersionGuessedFromPeers)).map(|feature| feature.min(FEATURE))
+        highest.filter(|_| !planted!(VersionGuessedFromPeers)).map(|features| features.min(Features::OWN))
     }
 
     /// The version in force. Until the log has a record, it is what the member `own_id` has heard of its peers.
-    pub fn feature_in_force(&self, own_id: u64, membership: &Membership) -> u32 {
-        self.recorded_feature()
-            .unwrap_or_else(|| self.databases.log().peer_memory().shared_feature(own_id, membership))
+    pub fn features_in_force(&self, own_id: u64, membership: &Membership) -> Features {
+        self.recorded_features()
+            .unwrap_or_else(|| self.databases.log().peer_memory().shared_features(own_id, membership))
     }
 
     /// Whether all members knew `feature` before the entry `index`.
     ///
     /// # Errors
     /// As [`Self::record`].
-    pub(in crate::engine) fn was_in_force(&self, feature: u32, index: u64) -> Result<bool, StorageError> {
-        Ok(self.recorded_features()?.iter().any(|(recorded, since)| *recorded >= feature && *since < index))
+    pub(in crate::engine) fn was_in_force(&self, feature: Feature, index: u64) -> Result<bool, StorageError> {
+        Ok(self.feature_records()?.iter().any(|(recorded, since)| recorded.has(feature) && *since < index))
     }
 
-    fn recorded_features(&self) -> Result<Arc<[(u32, u64)]>, StorageError> {
+    fn feature_records(&self) -> Result<Arc<[(Features, u64)]>, StorageError> {
         self.features.get(&self.databases, || {
             let records = self.records(SystemKind::Parameter)?.into_iter();
-            Ok(records.filter_map(|(id, record)| Some((feature_of_record(&id)?, record.revision))).collect())
+            Ok(records
+                .filter_map(|(id, record)| Some((Features::of_record(&id)?, record.revision)))
+                .collect())
         })
     }
 }

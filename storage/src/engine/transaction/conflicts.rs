@@ -28,7 +28,7 @@ use crate::{engine::state::Changes, instance::Catalog, raft_types::Position};
 /// How often a wait for a write checks whether Raft has refused it.
 const REFUSAL_CHECK: Duration = Duration::from_millis(20);
 
-/// See the module.
+/// Decides who may write which keys: the first one.
 #[derive(Default)]
 pub struct Conflicts(Arc<Mutex<Table>>);
 

@@ -12,7 +12,7 @@ use tokio::sync::oneshot;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct HolderId(u64);
 
-/// See the module.
+/// Exclusive locks on keys, each with a queue.
 #[derive(Default)]
 pub struct Locks {
     by_key: HashMap<Bytes, Lock>,

@@ -18,31 +18,26 @@ use std::{
 
 use bytes::Bytes;
 use coffer_document::DocumentError;
+use coffer_document::ErrorCode;
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::{
     Command, CommandResult, DocumentFailure, Event, EventKind, Events, command::Action,
 };
 use prost::Message;
-use coffer_document::ErrorCode;
 
 pub use self::conflicts::{Conflict, Holder, Queued};
 pub(super) use self::{
     conflicts::{Conflicts, Written},
     keys::{in_database, unknown_writes},
 };
-pub use super::evaluate::{ write_conflict};
+pub use super::evaluate::write_conflict;
 use super::{
     apply::databases_of,
     databases::Databases,
     evaluate::{Effect, Evaluator, Leading, Worklist, check_unchanged, evaluate, refused},
     state::{Changes, ReadSet, ReadState, State},
 };
-use crate::{
-    contain_panic,
-    engine::databases::{ReadSnapshot,},
-    error::StorageError,
-    instance::Key,
-};
+use crate::{contain_panic, engine::databases::ReadSnapshot, error::StorageError, instance::Key};
 
 /// The most that a transaction can change, with its index entries: a log entry has room for 39 MiB.
 pub const MAX_BYTES: usize = 32 << 20;

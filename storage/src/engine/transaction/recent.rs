@@ -17,7 +17,7 @@ const MAX_BYTES: usize = 64 << 20;
 /// The memory of a key besides its bytes.
 const OVERHEAD_BYTES: usize = 128;
 
-/// See the module.
+/// The keys that were written lately, with their positions in the log.
 #[derive(Default)]
 pub struct RecentWrites {
     /// The last position of each key that is in the log, and the later ones that may get there.

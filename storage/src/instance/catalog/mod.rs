@@ -14,4 +14,4 @@ pub use catalog::Catalog;
 pub use collection::{CollectionCatalog, TIME_INDEX, parse_view};
 pub use index::Index;
 pub use index_usage::IndexUsage;
-pub use validator::{ Validator};
+pub use validator::Validator;

@@ -5,10 +5,9 @@
 use std::{borrow::Cow, sync::Arc};
 
 use bson::Document;
+use coffer_document::ErrorCode;
 use coffer_document::{Collation, DocumentError, Filter, Rules, Variables, decode_document};
 use coffer_proto::internal::v1::{CollectionOptions, ValidationAction, ValidationLevel};
-use coffer_document::ErrorCode;
-
 
 /// A filter that written documents must match.
 pub struct Validator {
@@ -81,7 +80,8 @@ impl Validator {
         if self.warn {
             return Ok(false);
         }
-        Err(DocumentError::new(ErrorCode::DocumentValidationFailure,
+        Err(DocumentError::new(
+            ErrorCode::DocumentValidationFailure,
             "Document failed validation: it does not match the validator of the collection",
         ))
     }

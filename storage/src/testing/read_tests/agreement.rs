@@ -9,8 +9,9 @@ use rand::{RngExt, seq::IndexedRandom};
 use rand_chacha::ChaCha8Rng;
 
 use super::Reads;
+use crate::Feature;
 use crate::{
-    FindQuery, INSERTION_ORDER_FEATURE,
+    FindQuery,
     snapshot::{PinnedDatabases, SnapshotSource},
     testing::{
         TestNode,
@@ -218,12 +219,12 @@ fn compare_pipelines(reads: &Reads, rng: &mut ChaCha8Rng) {
 
 #[test]
 fn reads_answer_the_same_with_and_without_indexes() {
-    agree(INSERTION_ORDER_FEATURE);
+    agree(Feature::InsertionOrder.since());
 }
 
 #[test]
 fn so_do_reads_of_collections_in_the_order_of_their_ids() {
-    agree(INSERTION_ORDER_FEATURE - 1);
+    agree(Feature::InsertionOrder.since() - 1);
 }
 
 fn agree(feature: u32) {

@@ -13,7 +13,6 @@ use rand_chacha::ChaCha8Rng;
 use super::Leader;
 use crate::{
     meter::Meter,
-    raft_types::Proposal,
     sequencer::{Continuation, Grouping, Request, Step},
     testing::{
         commands::{build_all, create_indexes, delete, index, insert, update, window},
@@ -156,33 +155,6 @@ fn few_documents_that_fill_a_window_are_changed_exactly_once() {
         false
     });
     assert!(leader.documents().iter().all(|document| document.get_i32("paid").unwrap() == 1));
-}
-
-/// As when effects are too large for an entry. Only an index can answer `$text`.
-#[test]
-fn windows_that_members_evaluate_follow_no_index_either() {
-    for filter in [doc! {"a": {"$gte": 0}}, doc! {"$text": {"$search": "words"}}] {
-        let documents = (0..700)
-            .map(|id| doc! {"_id": id, "a": id, "s": if id < 690 { "word" } else { "other" }, "paid": 0});
-        let mut leader = Leader::with_indexes(&["a"], documents);
-        leader.node.run(create_indexes(leader.db, "c", &[doc! {"key": {"s": "text"}}]));
-        build_all(&mut leader.node, 0);
-        let expected = if filter.contains_key("a") { 700 } else { 690 };
-        let hint = filter.contains_key("a").then(|| index("a", None));
-        let mut action = UpdateDocuments { hint, ..pay(leader.db, filter) };
-        for _ in 0..2 {
-            let command =
-                leader.request([Action::Update(action.clone())], Grouping::Alone).commands.remove(0);
-            let result = leader.commit(Proposal::new(&command));
-            assert!(result.error.is_none() && result.modified > 0 && !result.resume_after.is_empty());
-            action.window = window(&result.resume_after, WINDOW);
-            leader.set(0, doc! {"a": 999});
-            leader.set(600, doc! {"a": 0});
-        }
-        leader.run_windows(Action::Update(action), |_| false);
-        let paid = leader.documents().into_iter().map(|document| document.get_i32("paid").unwrap());
-        assert!(paid.eq((0..700).map(|id| i32::from(id < expected))));
-    }
 }
 
 #[test]

@@ -1,20 +1,20 @@
 //! What a stream covers: by the rights of its user, by its filter, and by its token.
 
 use bson::{Document, doc};
-use coffer_proto::internal::v1::command::Action;
 use coffer_document::ErrorCode;
+use coffer_proto::internal::v1::command::Action;
 
 use super::{Member, collection, from_the_start, request, token, told};
+use crate::Features;
 use crate::{
     SystemKind,
-    raft_types::{FEATURE, record_of_feature},
-    streams::{ Namespaces, Start, StreamRequest, Tail, Watched},
+    streams::{Namespaces, Start, StreamRequest, Tail, Watched},
     testing::commands::{create_database, drop_database, put_system},
 };
 
 impl Member {
     fn record_feature(&mut self) {
-        let id = record_of_feature(FEATURE).unwrap();
+        let id = Features::OWN.record_id().unwrap();
         self.node.run(Action::PutSystemRecord(put_system(SystemKind::Parameter, &id, 0, &[])));
     }
 }

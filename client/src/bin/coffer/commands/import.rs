@@ -6,8 +6,8 @@
 use std::path::Path;
 
 use coffer_client::{Collection, ErrorKind};
-use serde_json::json;
 use coffer_proto::ErrorCode;
+use serde_json::json;
 
 use super::Context;
 use super::documents::collection;
@@ -22,7 +22,6 @@ use crate::import::table;
 use crate::import::tally::Tally;
 use crate::input::read_argument;
 use crate::table::{documents, grouped};
-
 
 /// Runs it.
 pub async fn run(cx: &mut Context, args: Import) -> Result<(), Failure> {
@@ -181,7 +180,9 @@ async fn import(
                 return Err(not_dropped(&args.file, why));
             }
             _ => match collection.drop().await {
-                Err(error) if error.code() != Some(ErrorCode::NamespaceNotFound.number()) => return Err(error.into()),
+                Err(error) if error.code() != Some(ErrorCode::NamespaceNotFound.number()) => {
+                    return Err(error.into());
+                }
                 _ => {}
             },
         }

@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use bson::{Document, doc};
 use coffer_client::{ChangeStream, Error, ErrorKind, WatchOptions, WatchStart};
+use coffer_proto::ErrorCode;
 use futures::{FutureExt, TryStreamExt};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
-use coffer_proto::ErrorCode;
 
 use super::Context;
 use super::documents::{argument, collection};
@@ -18,7 +18,6 @@ use super::queries::stages;
 use crate::args::{Watch, Watched};
 use crate::ext_json::to_line;
 use crate::failure::Failure;
-
 
 const AFTER_LOST_HISTORY: &str = "\
 the events from this position are not stored. Watch again without --resume-after and --start-at, then read the data \
@@ -91,7 +90,9 @@ async fn print(printer: &Printer, events: &mut ChangeStream, args: &Watch) -> Re
 
 fn explain(error: Error) -> Failure {
     match error.code().and_then(ErrorCode::of) {
-        Some(ErrorCode::ChangeStreamHistoryLost) => Failure::Refused(format!("{error}\n{AFTER_LOST_HISTORY}")),
+        Some(ErrorCode::ChangeStreamHistoryLost) => {
+            Failure::Refused(format!("{error}\n{AFTER_LOST_HISTORY}"))
+        }
         _ => error.into(),
     }
 }

@@ -4,8 +4,8 @@ use std::collections::HashMap;
 
 use bson::{Bson, Document, doc};
 use coffer_client::{Collection, Error, FindOptions, InsertManyOptions, InsertManyResult, WriteError};
-use futures::TryStreamExt;
 use coffer_proto::ErrorCode;
+use futures::TryStreamExt;
 
 use super::tally::Tally;
 use crate::ext_json::to_line;
@@ -13,7 +13,13 @@ use crate::failure::Failure;
 
 /// MongoDB's error codes for a document that no collection accepts: nested too deep, invalid BSON, a name with a dollar
 /// sign, an `_id` of an invalid type, too large. Members of 0.1.0 reject the whole write because of it.
-const OWN_FAULTS: &[ErrorCode] = &[ErrorCode::Overflow, ErrorCode::InvalidBSON, ErrorCode::DollarPrefixedFieldName, ErrorCode::InvalidIdField, ErrorCode::BSONObjectTooLarge];
+const OWN_FAULTS: &[ErrorCode] = &[
+    ErrorCode::Overflow,
+    ErrorCode::InvalidBSON,
+    ErrorCode::DollarPrefixedFieldName,
+    ErrorCode::InvalidIdField,
+    ErrorCode::BSONObjectTooLarge,
+];
 
 /// Inserts a batch and counts the result of each document.
 pub async fn insert(

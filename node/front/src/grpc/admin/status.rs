@@ -7,12 +7,9 @@ use coffer_keys::alerts::to_public;
 use coffer_keys::cmk::{RegionStatus, since, until};
 use coffer_keys::rotation::Rotator;
 use coffer_proto::v1;
-use coffer_proto::v1::{MemberState, RaftRole};
+use coffer_proto::v1::MemberState;
 use coffer_replica::Serving;
 use coffer_replica::membership::members;
-use coffer_storage::raft::TypeConfig;
-use openraft::async_runtime::watch::WatchReceiver;
-use openraft::{RaftMetrics, ServerState};
 
 /// The status; answered in every state of the member.
 pub fn status(rotator: &Rotator, mut usage: v1::MemberUsage) -> v1::StatusResponse {
@@ -128,39 +125,23 @@ fn region(known: RegionStatus) -> v1::RegionStatus {
 }
 
 fn add_serving(status: &mut v1::StatusResponse, serving: &Serving) {
-    let metrics = serving.raft.metrics().borrow_watched().clone();
-    let membership = metrics.membership_config.membership();
-    status.role = role(&metrics).into();
-    status.term = metrics.current_term;
-    if let Some(leader) = metrics.current_leader {
-        status.leader_id = leader;
-        status.leader_address =
-            membership.get_node(&leader).map(|node| node.addr.clone()).unwrap_or_default();
-    }
-    status.last_log_index = metrics.last_log_index.unwrap_or(status.last_log_index);
-    status.committed_index = metrics.local_committed.map_or(status.committed_index, |id| id.index);
+    let raft = serving.view();
+    let leader = raft.leader();
+    status.role = raft.role().into();
+    status.term = raft.term();
+    status.leader_id = leader.id.unwrap_or_default();
+    status.leader_address = leader.address.unwrap_or_default();
+    status.last_log_index = raft.last_index().unwrap_or(status.last_log_index);
+    status.committed_index = raft.committed_index().unwrap_or(status.committed_index);
+    serving.reported_features().release().clone_into(&mut status.release_in_force);
     status.applied_index = serving.engine.databases().applied().map_or(0, |id| id.index);
     status.checkpoint_index = serving.engine.databases().checkpoint_index();
-    status.members = members(membership);
-    status.progress = metrics
-        .replication
-        .iter()
-        .flatten()
-        .map(|(id, matched)| v1::MemberProgress {
-            member_id: *id,
-            matched_index: matched.map_or(0, |id| id.index),
-        })
-        .collect();
+    status.members = members(raft.membership());
+    let progress = |(member_id, matched): (u64, Option<u64>)| v1::MemberProgress {
+        member_id,
+        matched_index: matched.unwrap_or(0),
+    };
+    status.progress = raft.progress().map(progress).collect();
     status.databases = u64::try_from(serving.engine.databases().count()).unwrap_or(u64::MAX);
     status.generation = serving.keyring.generation().0;
-}
-
-fn role(metrics: &RaftMetrics<TypeConfig>) -> RaftRole {
-    match metrics.state {
-        ServerState::Leader => RaftRole::Leader,
-        ServerState::Follower => RaftRole::Follower,
-        ServerState::Candidate => RaftRole::Candidate,
-        ServerState::Learner => RaftRole::Learner,
-        ServerState::Shutdown => RaftRole::Unspecified,
-    }
 }

@@ -6,7 +6,7 @@ use bson::{Bson, Document};
 
 use super::Lazy;
 use crate::{
-    DocumentError, Rules,
+    DocumentError,
     compare::type_name,
     expression::{
         Value,

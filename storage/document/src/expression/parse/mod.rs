@@ -17,11 +17,11 @@ use super::{
     node::{Node, Root},
     operators::{self, Arguments},
 };
+use crate::ErrorCode;
 use crate::{
-    DocumentError, Metadata, Rules, memory,
+    DocumentError, Metadata, memory,
     path::{check_expression_path, check_field_name},
 };
-use crate::ErrorCode;
 
 /// Parses an expression within the nesting limit. Also returns whether it reads the document.
 pub(super) fn parse(expression: &Bson, variables: &Variables) -> Result<(Node, bool), DocumentError> {
@@ -155,7 +155,9 @@ fn operator(
     if matches!(name, "$literal" | "$const") {
         return Ok(Node::Constant(Some(memory::copy(argument)?)));
     }
-    let unknown = || DocumentError::new(ErrorCode::InvalidPipelineOperator, format!("Unrecognized expression '{name}'"));
+    let unknown = || {
+        DocumentError::new(ErrorCode::InvalidPipelineOperator, format!("Unrecognized expression '{name}'"))
+    };
     match name {
         "$meta" | "$sigmoid" | "$toArray" | "$toObject" | "$toHashedIndexKey"
             if scope.variables().rules().lacks_conversions() =>
@@ -171,7 +173,8 @@ fn operator(
             return node(&bson!({"$divide": [1, {"$add": [1, power]}]}), scope);
         }
         "$function" => {
-            return Err(DocumentError::new(ErrorCode::InvalidPipelineOperator, 
+            return Err(DocumentError::new(
+                ErrorCode::InvalidPipelineOperator,
                 "$function is not supported: Coffer runs no JavaScript",
             ));
         }
@@ -201,7 +204,9 @@ fn operator(
     let lacks_weeks = matches!(name, "$dateDiff" | "$dateTrunc")
         && argument.as_document().is_some_and(|parts| parts.get("startOfWeek") == Some(&Bson::Null));
     Ok(match scope.fold(node) {
-        Node::Call(_) if lacks_weeks && !scope.variables().rules().ignores_null_start_of_week() => Node::Constant(Some(Bson::Null)),
+        Node::Call(_) if lacks_weeks && !scope.variables().rules().ignores_null_start_of_week() => {
+            Node::Constant(Some(Bson::Null))
+        }
         node => node,
     })
 }

@@ -1,5 +1,5 @@
 use super::*;
-use crate::error::code::{BSON_OBJECT_TOO_LARGE, EXCEEDED_MEMORY_LIMIT, MAX_TIME_MS_EXPIRED, OVERFLOW};
+use crate::ErrorCode;
 
 /// Without limits, each of these would run for hours or exhaust the memory.
 #[test]
@@ -15,36 +15,36 @@ fn what_grows_without_end_is_stopped() {
     let searched = bson!({"$let": {"vars": {"a": many.clone()}, "in":
         {"$filter": {"input": "$$a", "cond": {"$in": [-1, "$$a"]}}}}});
     check_errors([
-        (bson!({"$range": [0, i32::MAX]}), EXCEEDED_MEMORY_LIMIT),
-        (wide, EXCEEDED_MEMORY_LIMIT),
+        (bson!({"$range": [0, i32::MAX]}), ErrorCode::ExceededMemoryLimit.number()),
+        (wide, ErrorCode::ExceededMemoryLimit.number()),
         (
             bson!({"$let": {"vars": {"a": many.clone()}, "in": {"$concatArrays": repeat("$$a", 1000)}}}),
-            EXCEEDED_MEMORY_LIMIT,
+            ErrorCode::ExceededMemoryLimit.number(),
         ),
         (
             bson!({"$let": {"vars": {"a": many}, "in":
                 {"$zip": {"inputs": [repeat("$$a", 1000), "$$a"], "useLongestLength": true}}}}),
-            EXCEEDED_MEMORY_LIMIT,
+            ErrorCode::ExceededMemoryLimit.number(),
         ),
         (
             // A text of a million letters, each of which is replaced by that text.
             bson!({"$let": {"vars": {"a": {"$reduce": {"input": {"$range": [0, 20]}, "initialValue": "x", "in":
                 {"$concat": ["$$value", "$$value"]}}}}, "in":
                 {"$strLenBytes": {"$replaceAll": {"input": "$$a", "find": "x", "replacement": "$$a"}}}}}),
-            BSON_OBJECT_TOO_LARGE,
+            ErrorCode::BSONObjectTooLarge.number(),
         ),
-        (deep, OVERFLOW),
-        (deep_object, OVERFLOW),
-        (nested, MAX_TIME_MS_EXPIRED),
+        (deep, ErrorCode::Overflow.number()),
+        (deep_object, ErrorCode::Overflow.number()),
+        (nested, ErrorCode::MaxTimeMSExpired.number()),
         // No single search takes too many steps, but each letter starts a search of the rest.
         (
             bson!({"$regexFindAll": {"input": "a".repeat(60_000), "regex": r"(a)(?!(?:\1)*b)"}}),
-            MAX_TIME_MS_EXPIRED,
+            ErrorCode::MaxTimeMSExpired.number(),
         ),
-        (searched, MAX_TIME_MS_EXPIRED),
+        (searched, ErrorCode::MaxTimeMSExpired.number()),
         (
             bson!({"$map": {"input": {"$range": [0, 1_000_000]}, "in": {"$sin": {"$add": ["$$this", dec("9E+6000")]}}}}),
-            MAX_TIME_MS_EXPIRED,
+            ErrorCode::MaxTimeMSExpired.number(),
         ),
     ]);
 }

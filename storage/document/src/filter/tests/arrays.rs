@@ -3,8 +3,8 @@
 use bson::{Bson, Document, doc};
 
 use super::{check, error_code};
-use crate::{Filter, MAX_NESTING, MAX_PATH_INDEXES,};
 use crate::ErrorCode;
+use crate::{Filter, MAX_NESTING, MAX_PATH_INDEXES};
 
 #[test]
 fn all() {
@@ -36,7 +36,11 @@ fn all() {
         vec![Bson::from(5), doc! {"$elemMatch": {"x": 1}}.into()].into(),
         vec![Bson::Undefined].into(),
     ] {
-        assert_eq!(error_code(&doc! {"a": {"$all": argument.clone()}}), Some(ErrorCode::BadValue.number()), "{argument}");
+        assert_eq!(
+            error_code(&doc! {"a": {"$all": argument.clone()}}),
+            Some(ErrorCode::BadValue.number()),
+            "{argument}"
+        );
     }
 }
 
@@ -133,7 +137,11 @@ fn size() {
         (1i64 << 31).into(),
         Bson::Null,
     ] {
-        assert_eq!(error_code(&doc! {"a": {"$size": argument.clone()}}), Some(ErrorCode::BadValue.number()), "{argument}");
+        assert_eq!(
+            error_code(&doc! {"a": {"$size": argument.clone()}}),
+            Some(ErrorCode::BadValue.number()),
+            "{argument}"
+        );
     }
 }
 

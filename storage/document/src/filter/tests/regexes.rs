@@ -3,8 +3,8 @@
 use bson::{Bson, Document, Regex, doc};
 
 use super::{check, error_code, regex, symbol};
-use crate::{Filter, MAX_FILTER_PATTERNS, encode_key,};
 use crate::ErrorCode;
+use crate::{Filter, MAX_FILTER_PATTERNS, encode_key};
 
 fn with_options(pattern: &str, options: &str) -> Bson {
     Bson::RegularExpression(Regex {

@@ -3,8 +3,8 @@
 use bson::{Bson, Document, bson, doc};
 
 use super::{check, decimal, error_code, symbol};
-use crate::{Filter, MAX_EXPLANATION_BYTES, decode::measure,};
 use crate::ErrorCode;
+use crate::{Filter, MAX_EXPLANATION_BYTES, decode::measure};
 
 /// Checks a schema of the field `a` with valid and invalid values.
 fn accepts(schema: Document, accepted: &[Bson], refused: &[Bson]) {

@@ -87,7 +87,11 @@ fn remainders() {
         bson!([4, (f64::INFINITY)]),
         bson!([1e300, 1]),
     ] {
-        assert_eq!(error_code(&doc! {"a": {"$mod": argument.clone()}}), Some(ErrorCode::BadValue.number()), "{argument}");
+        assert_eq!(
+            error_code(&doc! {"a": {"$mod": argument.clone()}}),
+            Some(ErrorCode::BadValue.number()),
+            "{argument}"
+        );
     }
 }
 

@@ -2,11 +2,8 @@ use bson::{Bson, Document, bson, doc};
 use coffer_testkit::seeded;
 use rand::{RngExt, seq::IndexedRandom};
 
-use crate::{
-    IndexSpec, MAX_INDEX_KEYS, Sort, encode_key, key_encoding::KeyReader,
-    testing::random_document,
-};
 use crate::ErrorCode;
+use crate::{IndexSpec, MAX_INDEX_KEYS, Sort, encode_key, key_encoding::KeyReader, testing::random_document};
 
 fn spec(key: Document) -> IndexSpec {
     IndexSpec::parse(&doc! {"key": key}).unwrap()
@@ -96,14 +93,22 @@ fn documents_that_are_refused() {
     for (key, document, expected) in [
         (doc! {"a": 1, "b": 1}, doc! {"a": [1], "b": [2]}, ErrorCode::CannotIndexParallelArrays.number()),
         (doc! {"a": 1, "b": 1}, doc! {"a": [], "b": []}, ErrorCode::CannotIndexParallelArrays.number()),
-        (doc! {"a.b": 1, "a.c": 1}, doc! {"a": [{"b": [1], "c": [1]}]}, ErrorCode::CannotIndexParallelArrays.number()),
+        (
+            doc! {"a.b": 1, "a.c": 1},
+            doc! {"a": [{"b": [1], "c": [1]}]},
+            ErrorCode::CannotIndexParallelArrays.number(),
+        ),
         (doc! {"a": "hashed"}, doc! {"a": [1]}, 16766),
         (doc! {"a.b": "hashed"}, doc! {"a": []}, 16766),
         (doc! {"a.0": 1}, doc! {"a": [{"0": 1}]}, 16746),
         (doc! {"a": 1}, doc! {"a": "x".repeat(2_000_000)}, ErrorCode::KeyTooLong.number()),
         (doc! {"a": 1, "b": 1}, doc! {"a": long.clone(), "b": long.clone()}, ErrorCode::KeyTooLong.number()),
         (doc! {"a": 1}, doc! {"a": many(MAX_INDEX_KEYS + 1)}, ErrorCode::CannotBuildIndexKeys.number()),
-        (doc! {"a": 1, "b": 1}, doc! {"a": many(100), "b": long.clone()}, ErrorCode::CannotBuildIndexKeys.number()),
+        (
+            doc! {"a": 1, "b": 1},
+            doc! {"a": many(100), "b": long.clone()},
+            ErrorCode::CannotBuildIndexKeys.number(),
+        ),
         (doc! {"a": 1}, doc! {"a": many(100), "_id": long}, ErrorCode::CannotBuildIndexKeys.number()),
     ] {
         let error = spec(key.clone()).entries(&document).unwrap_err();

@@ -3,12 +3,12 @@ use coffer_testkit::seeded;
 
 use rand::{RngExt, seq::IndexedRandom};
 
+use crate::ErrorCode;
 use crate::{
     Filter, IndexSpec, MAX_INDEX_FIELDS, MAX_INDEXES,
     compare::identical,
     testing::{random_document, random_value},
 };
-use crate::ErrorCode;
 
 fn parse(spec: Document) -> IndexSpec {
     IndexSpec::parse(&spec).unwrap_or_else(|error| panic!("{spec}: {error}"))
@@ -97,14 +97,23 @@ fn what_cannot_be_read() {
         (with(doc! {"partialFilterExpression": 1}), ErrorCode::TypeMismatch.number()),
         (with(doc! {"partialFilterExpression": {"a": {"$foo": 1}}}), ErrorCode::BadValue.number()),
         (with(doc! {"partialFilterExpression": {"a": {"$ne": 1}}}), ErrorCode::CannotCreateIndex.number()),
-        (with(doc! {"partialFilterExpression": {"a": {"$exists": false}}}), ErrorCode::CannotCreateIndex.number()),
-        (with(doc! {"partialFilterExpression": {"$and": [{"$nor": [{"a": 1}]}]}}), ErrorCode::CannotCreateIndex.number()),
+        (
+            with(doc! {"partialFilterExpression": {"a": {"$exists": false}}}),
+            ErrorCode::CannotCreateIndex.number(),
+        ),
+        (
+            with(doc! {"partialFilterExpression": {"$and": [{"$nor": [{"a": 1}]}]}}),
+            ErrorCode::CannotCreateIndex.number(),
+        ),
         (with(doc! {"partialFilterExpression": {"$expr": true}}), ErrorCode::CannotCreateIndex.number()),
         (
             with(doc! {"partialFilterExpression": {"$and": vec![doc! {"a": 1}; 100]}}),
             ErrorCode::CannotCreateIndex.number(),
         ),
-        (with(doc! {"partialFilterExpression": {"a": 1}, "sparse": true}), ErrorCode::CannotCreateIndex.number()),
+        (
+            with(doc! {"partialFilterExpression": {"a": 1}, "sparse": true}),
+            ErrorCode::CannotCreateIndex.number(),
+        ),
     ] {
         let error = IndexSpec::parse(&spec).map(|_| ()).unwrap_err();
         assert_eq!(error.code, expected, "{spec}: {error}");
@@ -195,7 +204,10 @@ fn options_can_be_changed() {
     ] {
         assert_eq!(spec.with_options(&options).unwrap_err().code, expected, "{options}");
     }
-    assert_eq!(IndexSpec::id_index().with_options(&doc! {"hidden": true}).unwrap_err().code, ErrorCode::BadValue);
+    assert_eq!(
+        IndexSpec::id_index().with_options(&doc! {"hidden": true}).unwrap_err().code,
+        ErrorCode::BadValue
+    );
 }
 
 #[test]

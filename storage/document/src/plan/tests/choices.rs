@@ -5,8 +5,8 @@ use std::sync::Arc;
 use bson::{Bson, Document, bson, doc};
 
 use super::store::Store;
-use crate::{Direction, Filter, Hint, Plan, PlanRequest, Sort, Variables, plan};
 use crate::ErrorCode;
+use crate::{Direction, Filter, Hint, Plan, PlanRequest, Sort, Variables, plan};
 
 /// A stage with its input stages: `FETCH(a_1 a: [5, 5])`. An index scan is its name and bounds, after a `<` if it is
 /// read backward.

@@ -162,7 +162,12 @@ fn pull() {
         (bson!([{"$ref": "c", "$id": 1}, 1]), "$pull", bson!({"$id": 1}), Ok(bson!([1]))),
         (bson!([{"x": 1}, 1]), "$pull", bson!({"$alwaysTrue": 1}), Ok(bson!([1]))),
         (bson!([{"x": 1}]), "$pull", bson!({"$expr": true}), Err(ErrorCode::QueryFeatureNotAllowed.number())),
-        (bson!([{"x": 1}]), "$pull", bson!({"$jsonSchema": {}}), Err(ErrorCode::QueryFeatureNotAllowed.number())),
+        (
+            bson!([{"x": 1}]),
+            "$pull",
+            bson!({"$jsonSchema": {}}),
+            Err(ErrorCode::QueryFeatureNotAllowed.number()),
+        ),
         (bson!([1]), "$pull", bson!({"$foo": 1}), Err(ErrorCode::BadValue.number())),
         (bson!(1), "$pull", bson!(1), Err(ErrorCode::BadValue.number())),
         (

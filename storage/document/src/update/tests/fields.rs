@@ -234,9 +234,21 @@ fn rename() {
         (document(), rename("a", "b.$[]"), Err(ErrorCode::BadValue.number())),
         (document(), rename("a", ""), Err(ErrorCode::EmptyFieldName.number())),
         (document(), doc! {"$rename": {"a": 1}}, Err(ErrorCode::BadValue.number())),
-        (document(), doc! {"$rename": {"a": "x"}, "$set": {"a": 2}}, Err(ErrorCode::ConflictingUpdateOperators.number())),
-        (document(), doc! {"$rename": {"a": "x", "b": "x"}}, Err(ErrorCode::ConflictingUpdateOperators.number())),
-        (document(), doc! {"$rename": {"a": "x", "b": "a"}}, Err(ErrorCode::ConflictingUpdateOperators.number())),
+        (
+            document(),
+            doc! {"$rename": {"a": "x"}, "$set": {"a": 2}},
+            Err(ErrorCode::ConflictingUpdateOperators.number()),
+        ),
+        (
+            document(),
+            doc! {"$rename": {"a": "x", "b": "x"}},
+            Err(ErrorCode::ConflictingUpdateOperators.number()),
+        ),
+        (
+            document(),
+            doc! {"$rename": {"a": "x", "b": "a"}},
+            Err(ErrorCode::ConflictingUpdateOperators.number()),
+        ),
     ]);
 }
 

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use bson::{Bson, Document, bson, doc, oid::ObjectId};
 
 use super::{Outcome, Update, apply, check};
-use crate::{Filter, Rules, Variables,};
 use crate::ErrorCode;
+use crate::{Filter, Rules, Variables};
 
 const CHANGED: Outcome = Err(ErrorCode::ImmutableField.number());
 

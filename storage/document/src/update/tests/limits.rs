@@ -3,8 +3,8 @@
 use bson::{Bson, Document, doc, oid::ObjectId};
 
 use super::{Update, Updated, apply, check_all};
-use crate::{Filter, MAX_ARRAY_PADDING, MAX_DOCUMENT_BYTES, MAX_FILTER_PATTERNS, MAX_NESTING,};
 use crate::ErrorCode;
+use crate::{Filter, MAX_ARRAY_PADDING, MAX_DOCUMENT_BYTES, MAX_FILTER_PATTERNS, MAX_NESTING};
 
 #[test]
 fn padding() {
@@ -13,7 +13,11 @@ fn padding() {
     let half = (MAX_ARRAY_PADDING / 2 + 1).to_string();
     check_all([
         (document.clone(), doc! {"$set": {format!("a.{past}"): 1}}, Err(34)),
-        (document.clone(), doc! {"$set": {"a.99999999999999999999": 1}}, Err(ErrorCode::PathNotViable.number())),
+        (
+            document.clone(),
+            doc! {"$set": {"a.99999999999999999999": 1}},
+            Err(ErrorCode::PathNotViable.number()),
+        ),
         // The limit applies to the whole update.
         (
             document.clone(),
@@ -43,7 +47,11 @@ fn results() {
     let deep = doc! {"_id": 1, "a": nest(MAX_NESTING - 1)};
     let path = "a.".repeat(MAX_NESTING - 1);
     check_all([
-        (doc! {"a": large.clone()}, doc! {"$set": {"b": large.clone()}}, Err(ErrorCode::UpdatedTooLarge.number())),
+        (
+            doc! {"a": large.clone()},
+            doc! {"$set": {"b": large.clone()}},
+            Err(ErrorCode::UpdatedTooLarge.number()),
+        ),
         (deep.clone(), doc! {"$set": {format!("{path}b"): {}}}, Err(ErrorCode::Overflow.number())),
     ]);
     let upsert = Update::parse(&doc! {"$set": {"b": large.clone()}}).unwrap();
@@ -69,7 +77,11 @@ fn work_within_arrays() {
             doc! {"$push": {"a.$[]": {"$each": [text], "$slice": 0}}},
             Err(ErrorCode::UpdatedTooLarge.number()),
         ),
-        (long.clone(), doc! {"$addToSet": {"a.$[]": {"$each": lacking}}}, Err(ErrorCode::UpdatedTooLarge.number())),
+        (
+            long.clone(),
+            doc! {"$addToSet": {"a.$[]": {"$each": lacking}}},
+            Err(ErrorCode::UpdatedTooLarge.number()),
+        ),
         (long, doc! {"$unset": fields}, Err(ErrorCode::BadValue.number())),
     ]);
 }

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use bson::{Document, doc};
 
 use super::{Update, check, variables};
-use crate::{Filter, MAX_PIPELINE_STAGES, Rules,};
 use crate::ErrorCode;
+use crate::{Filter, MAX_PIPELINE_STAGES, Rules};
 
 #[test]
 fn stages() {

@@ -139,7 +139,12 @@ fn chosen_elements() {
         (doc! {"a": 1}, doc! {"$set": {"a.b.$[]": 1}}, vec![], BAD),
         (doc! {"a": 1}, doc! {"$unset": {"a.b.$[].c": 1}}, vec![], BAD),
         (doc! {"a": [1]}, doc! {"$set": {"a.$[x": 1}}, vec![], Err(ErrorCode::PathNotViable.number())),
-        (doc! {"a": [1]}, doc! {"$set": {"a": 1}}, vec![doc! {"x": 1}], Err(ErrorCode::FailedToParse.number())),
+        (
+            doc! {"a": [1]},
+            doc! {"$set": {"a": 1}},
+            vec![doc! {"x": 1}],
+            Err(ErrorCode::FailedToParse.number()),
+        ),
         (doc! {"a": [1]}, doc! {"a": 1}, vec![doc! {"x": 1}], Err(ErrorCode::FailedToParse.number())),
         (
             doc! {"a": [1]},

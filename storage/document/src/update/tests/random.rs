@@ -5,11 +5,11 @@ use coffer_testkit::seeded;
 use rand::{RngExt, seq::IndexedRandom};
 
 use super::{Updated, apply};
+use crate::ErrorCode;
 use crate::{
     compare::identical_documents,
     testing::{random_document, random_value},
 };
-use crate::ErrorCode;
 
 /// Operators with an argument that each accepts; None for any value.
 pub(super) fn random_operation(random: &mut impl RngExt) -> (&'static str, Bson) {

@@ -3,8 +3,8 @@
 use bson::{Document, doc};
 
 use super::{Update, variables};
-use crate::{MAX_NESTING,};
 use crate::ErrorCode;
+use crate::MAX_NESTING;
 
 #[test]
 fn what_cannot_be_parsed() {

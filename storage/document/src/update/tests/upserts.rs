@@ -3,8 +3,8 @@
 use bson::{Document, doc, oid::ObjectId};
 
 use super::{Update, variables};
-use crate::{Filter, compare::identical_documents,};
 use crate::ErrorCode;
+use crate::{Filter, compare::identical_documents};
 
 const GENERATED: ObjectId = ObjectId::from_bytes([9; 12]);
 

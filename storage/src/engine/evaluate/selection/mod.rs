@@ -9,24 +9,26 @@
 mod record_order;
 
 use bson::Document;
+use coffer_document::ErrorCode;
 use coffer_document::{
     Direction, DocumentError, Filter, Hint, Match, Metadata, Plan, PlanRequest, ReadCollection as _, Sort,
     SortKey,
 };
 use coffer_keyring::planted;
 use coffer_proto::internal::v1::{CollectionRecord, IndexReference, ScanPosition, ScanWindow};
-use coffer_document::ErrorCode;
 
 use super::{
-    Evaluation, Evaluator, Worklist, position, scouting,
+    Evaluation, Evaluator, Worklist, position, prescan,
     window::{Pause, Window, max_documents},
     worklist::has_entries,
 };
+use crate::Feature;
+use crate::Features;
 use crate::{
     engine::state::{Cancel, CollectionReader, Effort, State, read_sort},
     error::StorageError,
     instance::{CollectionCatalog, CollectionId, Index},
-    raft_types::{EFFECTS_FEATURE, RECORD_ORDER_FEATURE, TRIALS_FEATURE, wire::WireError},
+    raft_types::wire::WireError,
 };
 
 /// How many candidates a sort over several windows keeps, in case the first ones are deleted before the end. If all
@@ -93,7 +95,7 @@ fn parse_hint(hint: &IndexReference) -> Result<Option<Hint>, DocumentError> {
 
 /// How the search of a command is explained.
 pub struct DryRun<'a> {
-    /// The paths that it changes: see [`Searched::take`].
+    /// The paths that it changes: see [`WriteTarget::take`].
     pub changes: Option<&'a dyn Fn(&str) -> bool>,
     /// Whether it is executed.
     pub runs: bool,
@@ -102,11 +104,11 @@ pub struct DryRun<'a> {
 }
 
 /// The collection in which a command searches.
-pub struct Searched<'a> {
+pub struct WriteTarget<'a> {
     state: &'a State,
     record: &'a CollectionRecord,
-    /// The command's feature version.
-    feature: u32,
+    /// Those of the command.
+    features: Features,
     /// Whether plans are chosen by trial.
     tries: bool,
     evaluator: Evaluator,
@@ -121,16 +123,16 @@ pub enum WindowEnd {
     Restart(Vec<u8>),
 }
 
-impl<'a> Searched<'a> {
+impl<'a> WriteTarget<'a> {
     pub fn new(evaluation: &Evaluation<'a>, record: &'a CollectionRecord) -> Self {
-        let Evaluation { state, feature, evaluator, worklist, .. } = *evaluation;
+        let Evaluation { state, features, evaluator, worklist, .. } = *evaluation;
         Self {
             state,
             record,
-            feature,
+            features,
             evaluator,
             worklist,
-            tries: evaluator != Evaluator::Members && feature >= TRIALS_FEATURE,
+            tries: evaluator != Evaluator::Members && features.has(Feature::Trials),
         }
     }
 
@@ -175,13 +177,7 @@ impl<'a> Searched<'a> {
         let id = CollectionId(self.record.id);
         let catalog = self.state.catalog().collection(id);
         let mut begun = position::decode(&wanted.window.after)?;
-        // An effect that is too large for an entry leaves one window to the members.
-        let members_scan =
-            self.evaluator == Evaluator::Members && self.feature >= RECORD_ORDER_FEATURE && wanted.multi;
         match &begun {
-            Some(position) if position.in_record_order && members_scan => {
-                return self.scan_records(wanted, position.scans.first(), &mut take);
-            }
             Some(position) if position.in_record_order && self.tries && wanted.multi => {
                 return self.take_in_record_order(wanted, &catalog, position.scans.first(), None, &mut take);
             }
@@ -206,9 +202,6 @@ impl<'a> Searched<'a> {
         let in_record_order = begun.as_ref().is_some_and(|begun| begun.in_record_order);
         let plan = self.plan(wanted, hint.as_ref(), begun.as_ref(), &view, changes.is_some())?;
         let begins_in_index = wanted.multi && begun.is_none() && plan.collection_scan().is_none();
-        if members_scan && begins_in_index {
-            return self.scan_records(wanted, None, &mut take);
-        }
         // Planted: other writes move a document's keys past the position of the scan.
         let must_end_at_once = self.evaluator == Evaluator::Sequencer
             && self.tries
@@ -262,9 +255,9 @@ impl<'a> Searched<'a> {
                 places.clear();
             }
         }
-        if let (Evaluator::Scout, None, Some(scan), [from]) =
+        if let (Evaluator::Prescan, None, Some(scan), [from]) =
             (self.evaluator, sort, plan.collection_scan(), &places[..])
-            && let Some(place) = scouting::next_place(self.state, self.record, scan, &wanted.filter, from)?
+            && let Some(place) = prescan::next_place(self.state, self.record, scan, &wanted.filter, from)?
         {
             return Ok(position::encode(&ScanPosition {
                 scans: vec![place],
@@ -274,7 +267,7 @@ impl<'a> Searched<'a> {
         }
         let mut window = Window::new(view, plan, &places, &wanted.window, wanted.filter.conditions());
         // Matches are then tested twice, which would move the ends of windows in older logs.
-        if self.feature >= EFFECTS_FEATURE && plan.collection_scan().is_some() && plan.needs_filter() {
+        if self.features.has(Feature::Effects) && plan.collection_scan().is_some() && plan.needs_filter() {
             window.test_in_place(&wanted.filter);
         }
         let candidates = view.candidates();
@@ -284,8 +277,8 @@ impl<'a> Searched<'a> {
                     Some(sort) => first.offer(wanted.sort_key(sort, &found.document), found.id),
                     None => {
                         window.spend(take(found)?);
-                        // One match is all that a scout looks for.
-                        if !wanted.multi || self.evaluator == Evaluator::Scout {
+                        // One match is all that a prescan looks for.
+                        if !wanted.multi || self.evaluator == Evaluator::Prescan {
                             return Ok(Vec::new());
                         }
                     }
@@ -315,7 +308,7 @@ impl<'a> Searched<'a> {
     /// go to `seen`, and the numbers of examined index entries and documents are returned.
     ///
     /// # Errors
-    /// As [`Searched::take`]; the call was cancelled.
+    /// As [`WriteTarget::take`]; the call was cancelled.
     pub fn explain(
         &self,
         wanted: &Selection,
@@ -489,7 +482,8 @@ fn checksum(plan: &Plan) -> u32 {
 }
 
 fn other_way() -> DocumentError {
-    DocumentError::new(ErrorCode::QueryPlanKilled,
+    DocumentError::new(
+        ErrorCode::QueryPlanKilled,
         "an index used by the command was dropped while it ran, or another one would be better now: earlier changes \
          remain; send the command again for the rest",
     )

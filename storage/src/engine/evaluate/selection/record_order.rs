@@ -3,7 +3,7 @@
 use coffer_document::{Match, Plan, Source};
 use coffer_proto::internal::v1::{ScanPlace, ScanPosition};
 
-use super::{Searched, Selection, WindowEnd, has_only, usable_indexes};
+use super::{Selection, WindowEnd, WriteTarget, has_only, usable_indexes};
 use crate::{
     engine::{
         evaluate::{Evaluator, Worklist, position, window::max_documents, worklist::Portion},
@@ -16,8 +16,8 @@ use crate::{
 /// The index entries that one evaluation reads for a worklist, in some milliseconds.
 const LISTED_AT_ONCE: u64 = if cfg!(test) { 100 } else { 32 << 10 };
 
-impl Searched<'_> {
-    /// As [`Searched::take`], for many documents from `place` on, or from the first. `by_index` is a plan over all indexes.
+impl WriteTarget<'_> {
+    /// As [`WriteTarget::take`], for many documents from `place` on, or from the first. `by_index` is a plan over all indexes.
     pub(super) fn take_in_record_order(
         &self,
         wanted: &Selection,
@@ -62,18 +62,6 @@ impl Searched<'_> {
         let Portion { plan, next } = listing.portion(&view, &from, max_documents(&wanted.window) as usize);
         let within = self.take_window(wanted, &view, &plan, at(place), take)?;
         Ok(WindowEnd::Next(next.filter(|_| within.is_empty()).map_or(within, position::at_record)))
-    }
-
-    /// As [`Searched::take`], for many documents from `place` on, without any index: all members read the same.
-    pub(super) fn scan_records(
-        &self,
-        wanted: &Selection,
-        place: Option<&ScanPlace>,
-        take: &mut dyn FnMut(Match) -> Result<usize, StorageError>,
-    ) -> Result<WindowEnd, StorageError> {
-        let view = CollectionReader::new(self.state, self.record, Vec::new());
-        self.take_window(wanted, &view, &Plan::of_records(vec![view.records()]), at(place), take)
-            .map(WindowEnd::Next)
     }
 
     /// The best plan of an update of many documents, if it can't follow that even for one window: it has several scans, or an

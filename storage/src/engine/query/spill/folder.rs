@@ -19,7 +19,6 @@ use crate::{
     instance::opener::{create_dirs, remove_tree},
 };
 
-
 /// Disk space that stays free: a member whose log can't grow accepts no writes.
 const KEPT_FREE: u64 = 512 << 20;
 

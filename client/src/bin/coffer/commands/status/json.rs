@@ -21,6 +21,7 @@ pub fn to_json(report: &MemberReport, committed: Option<u64>) -> Value {
         "member_id": status.member_id,
         "cluster_id": status.cluster_id,
         "version": status.version,
+        "release_in_force": status.release_in_force,
         "state": state_name(status.state()),
         "reason": status.state_reason,
         "role": role_name(status.role()),

@@ -55,6 +55,11 @@ fn render(reports: &[MemberReport], committed: Option<u64>) -> String {
         let _ = writeln!(text, "cluster {cluster}, no leader");
     }
     let _ = writeln!(text, "{}", member_rows::table(reports, members, committed));
+    if let Some(in_force) =
+        leader.map(|status| &status.release_in_force).filter(|release| !release.is_empty())
+    {
+        let _ = writeln!(text, "{}", releases(reports, in_force));
+    }
     if let Some(rows) = key_rows::table(reports) {
         let _ = writeln!(text, "{rows}");
     }
@@ -65,6 +70,17 @@ fn render(reports: &[MemberReport], committed: Option<u64>) -> String {
         let _ = writeln!(text, "! {note}");
     }
     text
+}
+
+/// The release in force, and the members that run another one.
+fn releases(reports: &[MemberReport], in_force: &str) -> String {
+    let others = answers(reports).filter(|status| status.version != in_force);
+    let others: Vec<_> =
+        others.map(|status| format!("member {} runs {}", status.member_id, status.version)).collect();
+    match others.is_empty() {
+        true => format!("release {in_force}"),
+        false => format!("release {in_force} is in force; {}", others.join(", ")),
+    }
 }
 
 /// The name of a state.
@@ -236,6 +252,20 @@ mod tests {
         });
         assert!(text.contains("(override)") && text.contains("clear-override"), "{text}");
         assert!(text.contains("denied ×1") && text.contains("KMS denied access to the key once"), "{text}");
+    }
+
+    #[test]
+    fn members_that_run_another_release_than_the_one_in_force_are_named() {
+        let text = |versions: [&str; 2]| {
+            let mut reports = [serving(1, 1500), serving(2, 1500)];
+            for (report, version) in reports.iter_mut().zip(versions) {
+                let status = report.status.as_mut().unwrap();
+                (status.version, status.release_in_force) = (version.into(), "0.1.0".into());
+            }
+            render(&reports, Some(1500))
+        };
+        assert!(text(["0.1.0", "0.1.0"]).contains("\nrelease 0.1.0\n"));
+        assert!(text(["0.1.0", "0.2.0"]).contains("\nrelease 0.1.0 is in force; member 2 runs 0.2.0\n"));
     }
 
     #[test]

@@ -15,6 +15,7 @@ mod vector;
 use bson::{Bson, DateTime, oid::ObjectId};
 
 use super::{Arguments, Operator, Value, argument, date::date_of, is_null};
+use crate::ErrorCode;
 use crate::{
     DocumentError, Rules,
     calendar::{self, Zone},
@@ -22,7 +23,6 @@ use crate::{
     expression::form::Form,
     truth::is_true,
 };
-use crate::ErrorCode;
 use binary::Format;
 use target::Target;
 pub(super) use text::number_text;

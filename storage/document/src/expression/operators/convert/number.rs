@@ -5,7 +5,7 @@ use dashu_int::UBig;
 
 use super::{Conversion, failure, is_null};
 use crate::{
-    DocumentError, Rules,
+    DocumentError,
     number::{Decimal, Number, Rounding},
 };
 

@@ -3,7 +3,7 @@
 use bson::Bson;
 
 use super::{Arguments, Operator, argument, is_null};
-use crate::{DocumentError, compare::type_name,};
+use crate::{DocumentError, compare::type_name};
 
 /// The operators of this family.
 pub(in super::super) const OPERATORS: &[Operator] = &[

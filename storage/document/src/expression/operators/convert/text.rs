@@ -4,7 +4,7 @@ use bson::{Bson, spec::BinarySubtype};
 
 use super::{Conversion, binary, failure};
 use crate::{
-    DocumentError, Rules,
+    DocumentError,
     calendar::{ISO, Zone, format},
     number::Number,
 };
@@ -20,7 +20,9 @@ impl Conversion {
                 let is_uuid = value.subtype == BinarySubtype::Uuid;
                 binary::write(&value.bytes, is_uuid, binary::required(self.format)?)
             }
-            _ if self.rules.lacks_conversions() && Number::of(value).is_none() => Err(self.unsupported(value)),
+            _ if self.rules.lacks_conversions() && Number::of(value).is_none() => {
+                Err(self.unsupported(value))
+            }
             Bson::Document(_) | Bson::Array(_) => {
                 let mut json = String::new();
                 self.write_json(value, &mut json).map(|()| json)

@@ -3,6 +3,8 @@
 use bson::{Bson, DateTime};
 
 use super::{Arguments, Operator, Value, argument, date_of, is_given_null, zone};
+use crate::ErrorCode;
+use crate::Rules;
 use crate::{
     DocumentError,
     calendar::{Unit, parse_weekday},
@@ -10,8 +12,6 @@ use crate::{
     expression::form::Form,
     number::Number,
 };
-use crate::Rules;
-use crate::ErrorCode;
 
 const ADD: Form = Form {
     names: &["startDate", "unit", "amount", "timezone"],
@@ -97,13 +97,15 @@ fn add(values: &[Value<'_>], name: &str, sign: i64, rules: Rules) -> Result<Opti
     if !unit.may_lie_between_dates(amount) {
         return Err(refuse(5_976_500));
     }
-    unit.add(start, amount, &zone, rules).map(|date| Some(DateTime::from_millis(date).into())).ok_or_else(|| {
-        let message = format!("{name} overflowed: the result is out of range");
-        match unit {
-            Unit::Millisecond => DocumentError::new(ErrorCode::DurationOverflow, message),
-            _ => DocumentError::location(5_166_406, message),
-        }
-    })
+    unit.add(start, amount, &zone, rules).map(|date| Some(DateTime::from_millis(date).into())).ok_or_else(
+        || {
+            let message = format!("{name} overflowed: the result is out of range");
+            match unit {
+                Unit::Millisecond => DocumentError::new(ErrorCode::DurationOverflow, message),
+                _ => DocumentError::location(5_166_406, message),
+            }
+        },
+    )
 }
 
 /// The parts of error messages about a unit.

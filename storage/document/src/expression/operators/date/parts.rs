@@ -3,8 +3,8 @@
 use bson::{Bson, doc};
 
 use super::{Arguments, Operator, Value, argument, date, is_given_null, zone};
-use crate::{DocumentError, calendar::Civil, compare::type_name, expression::form::Form, number::Number};
 use crate::ErrorCode;
+use crate::{DocumentError, calendar::Civil, compare::type_name, expression::form::Form, number::Number};
 
 /// A date, or a date with a time zone.
 const PART: Form = Form {
@@ -169,7 +169,7 @@ fn from_parts(values: &[Value<'_>]) -> Result<Option<Bson>, DocumentError> {
         .and_then(|millis| zone.date(Civil::new(day.days, millis)))
         .map(|date| Some(bson::DateTime::from_millis(date).into()))
         .ok_or_else(|| {
-            DocumentError::new(ErrorCode::DurationOverflow, 
+            DocumentError::new(ErrorCode::DurationOverflow,
                 "$dateFromParts: Overflow casting from a lower-precision duration to a higher-precision duration",
             )
         })

@@ -3,13 +3,13 @@
 use bson::{Bson, DateTime};
 
 use super::{Arguments, Operator, Value, argument, date, is_given_null, is_null, zone};
+use crate::ErrorCode;
 use crate::{
     DocumentError,
     calendar::{self, ISO, ISO_LOCAL, Zone},
     compare::type_name,
     expression::form::Form,
 };
-use crate::ErrorCode;
 
 const TO_STRING: Form = Form {
     names: &["date", "format", "timezone"],
@@ -84,10 +84,13 @@ fn from_string(values: &[Value<'_>]) -> Result<Option<Bson>, DocumentError> {
         value if is_null(value) => return Ok(None),
         Bson::String(text) => text,
         other => {
-            return Err(DocumentError::new(ErrorCode::ConversionFailure, format!(
-                "$dateFromString requires that 'dateString' be a string, found: {}",
-                type_name(other)
-            )));
+            return Err(DocumentError::new(
+                ErrorCode::ConversionFailure,
+                format!(
+                    "$dateFromString requires that 'dateString' be a string, found: {}",
+                    type_name(other)
+                ),
+            ));
         }
     };
     if settings.is_null {

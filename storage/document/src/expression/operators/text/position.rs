@@ -5,7 +5,7 @@ use std::ops::Range;
 use bson::Bson;
 
 use super::{Arguments, Operator, Value, argument, coerce, is_null};
-use crate::{DocumentError, Rules, compare::type_name, number::Number};
+use crate::{DocumentError, compare::type_name, number::Number};
 
 /// The operators of this family.
 pub(in super::super) const OPERATORS: &[Operator] = &[

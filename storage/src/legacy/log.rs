@@ -22,7 +22,7 @@ use coffer_proto::internal::v1::{
 use prost::Message;
 use rocksdb::{DB, Direction, IteratorMode};
 
-use super::{
+use crate::log::{
     copy::write_log,
     directory::{LogDirectory, is_number},
     reader::lacks,
@@ -37,10 +37,10 @@ use crate::{
 };
 
 /// The file by which RocksDB finds an instance.
-pub(super) const CURRENT: &str = "CURRENT";
+pub(crate) const CURRENT: &str = "CURRENT";
 
 /// Migrates the log in `dir` if it has the first format. With `is_first`, its creation may have been interrupted.
-pub(super) fn migrate(
+pub(crate) fn migrate(
     options: &StorageOptions,
     dir: &LogDirectory,
     is_first: bool,
@@ -62,7 +62,7 @@ pub(super) fn migrate(
 }
 
 /// Deletes RocksDB's files, once the segments beside them were opened.
-pub(super) fn remove_instance(dir: &LogDirectory) -> Result<(), StorageError> {
+pub(crate) fn remove_instance(dir: &LogDirectory) -> Result<(), StorageError> {
     let is_rocksdbs = |name: &String| {
         matches!(name.as_str(), "LOCK" | "IDENTITY")
             || name.starts_with("MANIFEST-")

@@ -6,23 +6,20 @@ use coffer_document::{Filter, IndexSpec, decode_document};
 use coffer_replica::ServiceError;
 use coffer_storage::{AggregateQuery, FindQuery};
 
+use super::admin_collections;
 use crate::arguments::Arguments;
 use crate::call::Call;
-use crate::dumps::admin;
 use crate::first_batch::First;
 use crate::handlers::{aggregate, count, distinct, find, profile};
+use crate::internal_collections::{ADMIN_USERS, is_made_on_request};
 use crate::monitor::profiler;
 use crate::read::NOT_YET_KNOWN;
 use crate::reply::{self, Reply, encode, long};
 
-pub fn is_one(database: &str, collection: &str) -> bool {
-    collection == profiler::COLLECTION || (database == "admin" && admin::COLLECTIONS.contains(&collection))
-}
-
 /// Lets a pipeline begin with the documents, if it reads one of these collections.
 pub async fn expand(call: &Call, query: &mut AggregateQuery) -> Result<(), ServiceError> {
     if let Some(collection) =
-        query.collection.take_if(|name| call.right == Right::Find && is_one(&call.database, name))
+        query.collection.take_if(|name| call.right == Right::Find && is_made_on_request(&call.database, name))
     {
         query.hint = None;
         query.pipeline.insert(0, source(documents(call, &collection).await?));
@@ -32,7 +29,7 @@ pub async fn expand(call: &Call, query: &mut AggregateQuery) -> Result<(), Servi
 
 /// `find`, `count`, `distinct` and `listIndexes`.
 pub async fn run(call: &Call, collection: &str, arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
-    match call.name {
+    match call.spec.name {
         "find" => {
             let (query, first) = find::read(call, arguments)?;
             reply(call, query, Vec::new(), first).await
@@ -115,11 +112,11 @@ async fn documents(call: &Call, collection: &str) -> Result<Vec<Document>, Servi
     if collection == profiler::COLLECTION {
         return profile::documents(call);
     }
-    let mut documents = admin::documents(call, collection)?;
+    let mut documents = admin_collections::documents(call, collection)?;
     // Reads of keys are logged, and counts are not.
-    if call.name == "count" {
+    if call.spec.name == "count" {
         documents.iter_mut().for_each(|user| drop(user.remove("credentials")));
-    } else if collection == admin::USERS && !documents.is_empty() {
+    } else if collection == ADMIN_USERS && !documents.is_empty() {
         manage::note_dump(&call.context.access, &call.caller.identity);
     }
     Ok(documents)

@@ -13,27 +13,26 @@ use std::time::Duration;
 
 use coffer_access::Access;
 use coffer_backup::Backups;
+use coffer_commands::Context;
 use coffer_commands::monitor::{self, MonitorOptions};
-use coffer_commands::{Context, maintenance};
 use coffer_front::server;
 use coffer_keys::alerts::AlertKind;
 use coffer_keys::cmk::{KeyAccess, Unsealing};
 use coffer_keys::rotation::Rotator;
 use coffer_keys::{Keys, audit, cmk, inventory, rotation, settings};
 use coffer_replica::help::hint;
-use coffer_replica::{HandOverError, Member, MemberIdentity, MemberState, Unfit, hand_over};
-use futures::FutureExt;
-use openraft::async_runtime::watch::WatchReceiver;
+use coffer_replica::raft_failed;
+use coffer_replica::{HandOverError, Ineligible, Member, MemberIdentity, MemberState, hand_over};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout_at};
 
 use crate::announce::{tell_leadership, tell_stopping};
-use crate::attend::attend;
 use crate::boot::{BootError, DataDir, IdentityFile, Opened, Origin, Ports, Running};
+use crate::concerns::monitor_set;
 use crate::config::{Config, MemoryPlan};
 use crate::exit::Exit;
 use crate::process::{self, Signals, hangups, possible_connections};
-use crate::{boot, compare, machine_memory, metrics};
+use crate::{boot, leader, machine_memory, metrics};
 
 type Server = JoinHandle<Result<(), tonic::transport::Error>>;
 
@@ -46,9 +45,6 @@ const FAILED_DRAIN: Duration = Duration::from_millis(200);
 
 /// How long the last lines of the audit log may take.
 const AUDIT_CLOSE: Duration = Duration::from_millis(500);
-
-/// How often a member that serves looks whether its Raft still runs.
-const RAFT_LOOK: Duration = Duration::from_millis(100);
 
 /// How a life ended.
 pub(crate) struct Ended {
@@ -68,7 +64,7 @@ impl Ended {
 }
 
 /// Lives; returns why the process ends.
-pub(crate) async fn life(config: &Config) -> Ended {
+pub(crate) async fn run(config: &Config) -> Ended {
     let mut signals = match Signals::catch() {
         Ok(signals) => signals,
         Err(error) => {
@@ -237,12 +233,11 @@ async fn serve(
     audit::serve(member, &keys.audit);
     tokio::spawn(settings::follow(keys.clone(), config.key_settings()));
     let end = tokio::select! {
-        never = attend(member, &raft, &config.cluster) => match never {},
+        never = monitor_set(member, &raft, &config.cluster) => match never {},
         never = tell_leadership(&raft) => match never {},
         never = rotation::coordinate(rotator) => match never {},
-        never = compare::compare(keys, config.storage.compare_interval.0) => match never {},
-        never = maintenance::work(&backups.commands, config.storage.expiry_interval.0) => match never {},
-        never = monitor::work(&backups.commands) => match never {},
+        never = leader::lead(backups, &config.storage) => match never {},
+        never = monitor::work(&backups.commands.monitor) => match never {},
         never = coffer_backup::work(backups) => match never {},
         () = stopped(stop) => End::Asked,
         () = rotator.restart_asked() => End::Restart,
@@ -289,7 +284,7 @@ async fn serve(
     // Others may be shutting down too: they get no leadership, and don't start elections.
     raft.runtime_config().elect(false);
     tell_stopping(member, &log).await;
-    match hand_over(&raft, None, &Unfit::known(&engine, &log), handover).await {
+    match hand_over(&raft, None, &Ineligible::known(&engine, &log), handover).await {
         Ok(leader) => tracing::info!(leader, "transferred leadership"),
         Err(HandOverError::NotLeader(_)) => {}
         Err(HandOverError::AllStopping) => {
@@ -381,20 +376,6 @@ async fn log_failed(mut failed: tokio::sync::watch::Receiver<Option<String>>) ->
         Err(_) => None,
     };
     reason.unwrap_or_else(|| "its writer is gone".to_owned())
-}
-
-/// Looks now and then: to be woken by what Raft says of itself is to be woken by every write.
-async fn raft_failed(raft: &coffer_storage::raft::Raft) -> String {
-    let mut metrics = raft.metrics();
-    loop {
-        if let Err(error) = &metrics.borrow_watched().running_state {
-            return error.to_string();
-        }
-        if metrics.changed().now_or_never().is_some_and(|changed| changed.is_err()) {
-            return "its task is gone".to_owned();
-        }
-        tokio::time::sleep(RAFT_LOOK).await;
-    }
 }
 
 #[cfg(test)]

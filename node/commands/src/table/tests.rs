@@ -5,7 +5,9 @@ use bson::spec::{BinarySubtype, ElementType};
 use bson::{Binary, Bson, DateTime, DbPointer, Document, JavaScriptCodeWithScope, Regex, Timestamp, doc};
 use bytes::Bytes;
 
-use super::{super::arguments::Arguments, *};
+use super::*;
+use crate::fields::{PARTS, SHARED};
+use crate::kinds::Kind::{self, Change, Collection, CountLimit, Hint};
 
 /// A value of every type that BSON has.
 fn every_type() -> Vec<Bson> {
@@ -60,6 +62,14 @@ fn code_of(kind: Kind) -> i32 {
 }
 
 #[test]
+fn every_command_is_found_by_its_names() {
+    for spec in commands() {
+        assert_eq!(spec_of(spec.name).unwrap().name, spec.name);
+        assert!(spec.alias.is_none_or(|alias| spec_of(alias).unwrap().name == spec.name));
+    }
+}
+
+#[test]
 fn every_type_that_an_argument_does_not_take_is_refused() {
     let mut cases = 0;
     let mut check = |name: &str, field: &str, kind: Kind, value: &Bson, found: Result<(), i32>| {
@@ -68,9 +78,9 @@ fn every_type_that_an_argument_does_not_take_is_refused() {
         cases += 1;
     };
     for value in every_type() {
-        for (name, first, fields) in COMMANDS {
+        for Spec { name, first, fields, .. } in commands() {
             let run = |command: Document| {
-                Arguments::read_command(&bytes(command)).map(drop).map_err(|refusal| refusal.code)
+                read(&bytes(command), Vec::new()).map(drop).map_err(|refusal| refusal.code)
             };
             check(name, name, *first, &value, run(doc! { *name: value.clone() }));
             for (field, kind) in fields.iter().chain(SHARED) {
@@ -98,8 +108,7 @@ fn types_are_those_of_mongodb() {
         document.insert(field, value);
         document
     };
-    let message =
-        |command: Document| Arguments::read_command(&bytes(command)).err().map(|error| error.message);
+    let message = |command: Document| read(&bytes(command), Vec::new()).err().map(|error| error.message);
     for (command, expected) in [
         (
             doc! { "insert": "c", "ordered": 1 },

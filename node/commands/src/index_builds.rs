@@ -26,22 +26,22 @@ impl Default for IndexBuilds {
 
 impl IndexBuilds {
     /// Says that there is something to build.
-    pub(super) fn want(&self) {
+    pub(crate) fn want(&self) {
         self.wanted.notify_one();
     }
 
     /// Waits for a notification.
-    pub(super) async fn wanted(&self) {
+    pub(crate) async fn wanted(&self) {
         self.wanted.notified().await;
     }
 
     /// Changes with each stretch that was applied.
-    pub(super) fn steps(&self) -> watch::Receiver<u64> {
+    pub(crate) fn steps(&self) -> watch::Receiver<u64> {
         self.steps.subscribe()
     }
 
     /// Notes what a stretch gave.
-    pub(super) fn note(&self, result: CommandResult) {
+    pub(crate) fn note(&self, result: CommandResult) {
         if let (Some(error), Some(indexes)) = (result.error, result.indexes) {
             let mut failed = self.failed.lock();
             if failed.len() == MAX_FAILED {
@@ -53,7 +53,7 @@ impl IndexBuilds {
     }
 
     /// Why a build has failed, where this member has seen it.
-    pub(super) fn failure(&self, database: u64, build: u64) -> Option<CommandError> {
+    pub(crate) fn failure(&self, database: u64, build: u64) -> Option<CommandError> {
         let failed = self.failed.lock();
         failed.iter().find(|(id, _)| *id == (database, build)).map(|(_, error)| error.clone())
     }

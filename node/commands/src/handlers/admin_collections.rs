@@ -4,13 +4,9 @@ use bson::{Document, doc};
 use coffer_access::{Resource, Right, manage};
 use coffer_replica::ServiceError;
 
-use super::SCHEMA_VERSION;
 use crate::call::Call;
+use crate::internal_collections::{ADMIN_COLLECTIONS, ADMIN_ROLES, ADMIN_USERS, SCHEMA_VERSION};
 use crate::user_documents::{dump_role, dump_user};
-
-pub const USERS: &str = "system.users";
-pub const ROLES: &str = "system.roles";
-pub const COLLECTIONS: [&str; 3] = [ROLES, USERS, "system.version"];
 
 /// Whether listings show the database. Only MongoDB's tools look there.
 pub fn is_listed(call: &Call) -> Result<bool, ServiceError> {
@@ -25,14 +21,18 @@ pub fn is_listed(call: &Call) -> Result<bool, ServiceError> {
 pub fn listing(call: &Call) -> Result<Vec<Document>, ServiceError> {
     let entry =
         |name| doc! { "name": name, "type": "collection", "options": {}, "info": { "readOnly": true } };
-    Ok(if call.database == "admin" && is_listed(call)? { COLLECTIONS.map(entry).into() } else { Vec::new() })
+    Ok(if call.database == "admin" && is_listed(call)? {
+        ADMIN_COLLECTIONS.map(entry).into()
+    } else {
+        Vec::new()
+    })
 }
 
-/// The documents of one of [`COLLECTIONS`].
+/// The documents of one of [`ADMIN_COLLECTIONS`].
 pub fn documents(call: &Call, collection: &str) -> Result<Vec<Document>, ServiceError> {
     let access = &call.context.access;
     Ok(match collection {
-        USERS => manage::dumped_users(access, &call.caller.identity)?
+        ADMIN_USERS => manage::dumped_users(access, &call.caller.identity)?
             .iter()
             // Asked again, so that the cursor ends with the right.
             .filter(|user| {
@@ -41,7 +41,7 @@ pub fn documents(call: &Call, collection: &str) -> Result<Vec<Document>, Service
             })
             .map(|user| dump_user(user))
             .collect::<Result<_, _>>()?,
-        ROLES => manage::custom_roles(access)?
+        ADMIN_ROLES => manage::custom_roles(access)?
             .iter()
             .filter(|role| call.may(Right::ViewRole, Resource::database(&role.database)))
             .map(dump_role)

@@ -1,0 +1,32 @@
+//! What reads, writes and transactions need of their member.
+
+use std::sync::Arc;
+
+use coffer_access::Access;
+use coffer_replica::{Gate, Member, NotServing, Serving};
+use tokio::sync::Mutex;
+
+/// The member, its rights and its gates.
+#[derive(Clone)]
+pub struct Services {
+    /// The member.
+    pub member: Arc<Member>,
+    /// Who may do what.
+    pub access: Arc<Access>,
+    /// The way in for writes.
+    pub writes: Gate,
+    /// The way in for reads; for a cursor, for each of its batches.
+    pub reads: Gate,
+    /// Held while a new database is entered: its name depends on those that there are.
+    pub new_databases: Arc<Mutex<()>>,
+}
+
+impl Services {
+    /// What the member serves with.
+    ///
+    /// # Errors
+    /// It does not serve.
+    pub fn serving(&self) -> Result<Arc<Serving>, NotServing> {
+        self.member.serving()
+    }
+}

@@ -1,0 +1,25 @@
+//! The work of a leader, which starts with its term and is cancelled with it.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+
+use coffer_backup::Backups;
+use coffer_commands::maintenance;
+use coffer_replica::each_term;
+
+use crate::compare::compare;
+use crate::config::StorageSection;
+
+/// Runs until it is dropped.
+pub(crate) async fn lead(backups: &Arc<Backups>, options: &StorageSection) -> Infallible {
+    let (keys, commands) = (&backups.keys, &backups.commands);
+    let Ok(serving) = &commands.serving() else { return std::future::pending().await };
+    let work = |term| async move {
+        tokio::select! {
+            never = maintenance::work(commands, serving, term, options.expiry_interval.0) => never,
+            never = coffer_backup::lead(backups, serving, term) => never,
+            never = compare(keys, serving, options.compare_interval.0) => never,
+        }
+    };
+    each_term(&serving.raft, work).await
+}
