@@ -5,7 +5,9 @@ use std::path::PathBuf;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use coffer_tls::{ClientTls, Dial, Stream};
+use tokio::io::DuplexStream;
 use tokio::net::TcpStream;
+use tokio::sync::mpsc::UnboundedSender;
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::service::Interceptor;
 use tonic::service::interceptor::InterceptedService;
@@ -29,6 +31,7 @@ pub(crate) type Channel = InterceptedService<tonic::transport::Channel, Password
 pub struct Credentials {
     tls: Option<ClientTls>,
     password: Password,
+    in_memory: Option<UnboundedSender<DuplexStream>>,
 }
 
 impl Credentials {
@@ -62,15 +65,23 @@ impl Credentials {
         self
     }
 
+    /// For this crate's tests of deadlines: a paused clock runs ahead of sockets, but not of memory.
+    #[doc(hidden)]
+    pub fn in_memory(mut self, server: UnboundedSender<DuplexStream>) -> Self {
+        self.in_memory = Some(server);
+        self
+    }
+
     pub(crate) fn check(&self) -> Result<()> {
         self.tls.iter().try_for_each(ClientTls::check).map_err(|error| Error::Invalid(error.to_string()))
     }
 
     pub(crate) fn channel(&self, endpoint: &Endpoint) -> Channel {
-        let channel = match (&self.tls, &self.password.0) {
-            (Some(tls), _) => coffer_tls::channel(endpoint, tls.clone()),
-            (None, Some(_)) => coffer_tls::channel(endpoint, LoopbackOnly),
-            (None, None) => endpoint.connect_lazy(),
+        let channel = match (&self.in_memory, &self.tls, &self.password.0) {
+            (Some(server), ..) => coffer_tls::channel_in_memory(endpoint, server.clone()),
+            (None, Some(tls), _) => coffer_tls::channel(endpoint, tls.clone()),
+            (None, None, Some(_)) => coffer_tls::channel(endpoint, LoopbackOnly),
+            (None, None, None) => endpoint.connect_lazy(),
         };
         InterceptedService::new(channel, self.password.clone())
     }

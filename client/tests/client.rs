@@ -4,6 +4,7 @@ mod cli;
 mod cli_files;
 mod cli_keys;
 mod cli_watch;
+mod deadlines;
 mod driver;
 mod support;
 mod watch;

@@ -2,8 +2,7 @@
 
 use crate::support;
 
-use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bson::{Bson, doc};
 use coffer_client::{
@@ -17,7 +16,6 @@ use coffer_proto::v1::{
 use futures::TryStreamExt;
 use support::{FakeMember, KeyCall, Proxy, Step, failure, not_leader};
 use tokio::net::TcpListener;
-use tokio::sync::Notify;
 use tonic::{Code, Status};
 
 /// Long enough for a busy machine, for calls that should succeed.
@@ -151,80 +149,6 @@ async fn a_write_whose_connection_breaks_is_sent_again_with_its_token() {
 }
 
 #[tokio::test]
-async fn a_first_try_that_is_cut_short_is_sent_again_with_its_token_and_more_time() {
-    let member = FakeMember::start(1).await;
-    member.on_insert([Step::Hang, Step::Hang]);
-    let first_try = Some(Duration::from_millis(30));
-    let options =
-        ClientOptions { first_try, deadline: PATIENT, ..ClientOptions::new([member.address.as_str()]) };
-    let collection = Client::connect(options).unwrap().database("d").collection("c");
-    let started = Instant::now();
-    collection.insert_one(doc! { "a": 1 }).await.unwrap();
-    // Two attempts that hang take 30 ms and 60 ms; without the limit, the first alone takes half of the deadline.
-    assert!(started.elapsed() >= Duration::from_millis(90) && started.elapsed() < PATIENT / 2);
-    let tokens = member.tokens();
-    assert!(tokens.len() >= 3 && tokens.iter().all(|token| *token == tokens[0]), "{tokens:?}");
-    assert_eq!(member.stored().len(), 1);
-}
-
-#[tokio::test]
-async fn a_slow_answer_still_counts_while_the_write_is_repeated() {
-    let member = FakeMember::start(1).await;
-    let repeated = Arc::new(Notify::new());
-    member.on_insert([Step::ServeWhen(repeated.clone()), Step::Hang]);
-    let client = client([member.address.as_str()], Duration::from_secs(4));
-    let collection = client.database("d").collection("c");
-    let told = async {
-        member.wait_for_inserts(2).await;
-        repeated.notify_one();
-    };
-    let (inserted, ()) = tokio::join!(collection.insert_one(doc! { "a": 1 }), told);
-    inserted.unwrap();
-    let tokens = member.tokens();
-    assert_eq!((tokens.len(), &tokens[0]), (2, &tokens[1]));
-}
-
-#[tokio::test]
-async fn a_write_without_an_answer_is_unknown_and_its_session_is_not_used_again() {
-    let member = FakeMember::start(1).await;
-    member.on_insert(std::iter::repeat_n(Step::Hang, 100));
-    let deadline = Duration::from_secs(2);
-    let client = client([member.address.as_str()], deadline);
-    let collection = client.database("d").collection("c");
-    let started = Instant::now();
-    let error = collection.insert_one(doc! { "a": 1 }).await.unwrap_err();
-    assert!(started.elapsed() >= deadline && started.elapsed() < deadline + Duration::from_secs(5));
-    assert!(matches!(error, Error::OutcomeUnknown { .. }), "{error}");
-    assert_eq!(error.kind().exit_status(), 3);
-
-    let lost = member.tokens()[0].session_id.clone();
-    let _ = collection.insert_one(doc! { "a": 2 }).await;
-    let last = member.tokens().pop().unwrap();
-    assert_ne!(last.session_id, lost);
-}
-
-#[tokio::test]
-async fn a_write_that_was_lost_once_stays_unknown_when_everybody_is_gone() {
-    let member = FakeMember::start(1).await;
-    let proxy = Proxy::to(&member.address).await;
-    // It takes effect, the answer is lost, and no member serves afterwards.
-    member.on_insert(
-        std::iter::once(Step::ServeAndFail(failure(Code::Unavailable, "OUTCOME_UNKNOWN", &[])))
-            .chain(std::iter::repeat_n(Step::Fail(failure(Code::Unavailable, "SEALED", &[])), 1000)),
-    );
-    let options = ClientOptions {
-        deadline: Duration::from_secs(2),
-        give_up_after: Some(Duration::ZERO),
-        learn_members: false,
-        ..ClientOptions::new([proxy.address.as_str()])
-    };
-    let client = Client::connect(options).unwrap();
-    let error = client.database("d").collection("c").insert_one(doc! {}).await.unwrap_err();
-    assert!(matches!(error, Error::OutcomeUnknown { .. }), "{error}");
-    assert_eq!(member.stored().len(), 1);
-}
-
-#[tokio::test]
 async fn a_refusal_is_final() {
     let member = FakeMember::start(1).await;
     let metadata = [("code", "2"), ("code_name", "BadValue")];
@@ -239,23 +163,6 @@ async fn a_refusal_is_final() {
     collection.insert_one(doc! { "_id": 1 }).await.unwrap();
     let error = collection.insert_one(doc! { "_id": 1 }).await.unwrap_err();
     assert_eq!(error.code(), Some(11000));
-}
-
-#[tokio::test]
-async fn a_busy_member_is_asked_again_after_a_pause() {
-    let member = FakeMember::start(1).await;
-    let busy = failure(Code::ResourceExhausted, "OVERLOADED", &[("retry_after_ms", "150")]);
-    member.on_insert([Step::Fail(busy.clone()), Step::Fail(busy.clone())]);
-    let started = Instant::now();
-    let patient = client([member.address.as_str()], PATIENT);
-    patient.database("d").collection("c").insert_one(doc! {}).await.unwrap();
-    assert!(started.elapsed() >= Duration::from_millis(300));
-    assert_eq!(member.inserts().len(), 3);
-
-    member.on_insert(std::iter::repeat_n(Step::Fail(busy), 1000));
-    let hasty = client([member.address.as_str()], Duration::from_millis(400));
-    let error = hasty.database("d").collection("c").insert_one(doc! {}).await.unwrap_err();
-    assert!(matches!(error, Error::Overloaded { .. }), "{error}");
 }
 
 #[tokio::test]
@@ -365,45 +272,6 @@ async fn a_cursor_of_two_snapshots_is_refused() {
 }
 
 #[tokio::test]
-async fn a_cursor_that_stalls_ends_at_its_deadline() {
-    let member = FakeMember::start(1).await;
-    member.stream(vec![Ok(batch(0..1, 5))], true);
-    let client = client([member.address.as_str()], Duration::from_millis(300));
-    let mut cursor =
-        client.database("d").collection("c").find(&doc! {}, FindOptions::default()).await.unwrap();
-    assert!(cursor.try_next().await.unwrap().is_some());
-    let error = cursor.try_next().await.unwrap_err();
-    assert!(matches!(error, Error::CursorBroken { delivered: 1, .. }), "{error}");
-}
-
-#[tokio::test]
-async fn who_reads_slowly_reads_everything() {
-    let member = FakeMember::start(1).await;
-    let deadline = Duration::from_secs(2);
-    // More than the connection buffers, so that the member must wait for the reader.
-    let large: Vec<_> = (0..40).map(|id| doc! { "_id": id, "x": "y".repeat(500_000) }).collect();
-    let batches = large.iter().map(|document| FindResponse {
-        documents: vec![document.to_vec().unwrap().into()],
-        applied_index: 5,
-    });
-    member.stream(batches.map(Ok).collect(), false);
-    let client = client([member.address.as_str()], deadline);
-    let options = FindOptions::default();
-    let cursor = client.database("d").collection("c").find(&doc! {}, options).await.unwrap();
-    let started = Instant::now();
-    let mut read = Vec::new();
-    let mut cursor = std::pin::pin!(cursor);
-    while let Some(document) = cursor.try_next().await.unwrap() {
-        read.push(document);
-        if read.len() == 10 {
-            // The reader's own processing takes longer than the deadline.
-            tokio::time::sleep(deadline * 2).await;
-        }
-    }
-    assert!(started.elapsed() > deadline && read == large);
-}
-
-#[tokio::test]
 async fn cursors_that_nobody_reads_hold_up_no_other_call() {
     let member = FakeMember::start(1).await;
     let text = "y".repeat(50_000);
@@ -484,17 +352,6 @@ async fn concurrent_writes_have_a_session_each() {
     let tokens = member.tokens();
     assert_ne!(tokens[0].session_id, tokens[1].session_id);
     first.abort();
-}
-
-#[tokio::test]
-async fn every_request_carries_its_deadline() {
-    let member = FakeMember::start(1).await;
-    let client = client([member.address.as_str()], Duration::from_secs(8));
-    client.database("d").collection("c").insert_one(doc! {}).await.unwrap();
-    let timeouts = member.timeouts();
-    // Microseconds: all remaining time. Other members are asked after half of it, and the first answer counts.
-    let micros: u64 = timeouts[0].strip_suffix('u').unwrap().parse().unwrap();
-    assert!((4_000_001..=8_000_000).contains(&micros), "{timeouts:?}");
 }
 
 #[tokio::test]

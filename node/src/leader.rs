@@ -4,21 +4,27 @@ use std::convert::Infallible;
 use std::sync::Arc;
 
 use coffer_backup::Backups;
-use coffer_commands::maintenance;
+use coffer_commands::{Context, maintenance};
+use coffer_keys::rotation::{Rotator, coordinate};
 use coffer_replica::each_term;
 
 use crate::compare::compare;
 use crate::config::StorageSection;
 
 /// Runs until it is dropped.
-pub(crate) async fn lead(backups: &Arc<Backups>, options: &StorageSection) -> Infallible {
-    let (keys, commands) = (&backups.keys, &backups.commands);
+pub(crate) async fn lead(
+    commands: &Context,
+    rotator: &Arc<Rotator>,
+    backups: &Arc<Backups>,
+    options: &StorageSection,
+) -> Infallible {
     let Ok(serving) = &commands.serving() else { return std::future::pending().await };
     let work = |term| async move {
         tokio::select! {
+            never = coordinate(rotator, serving) => never,
             never = maintenance::work(commands, serving, term, options.expiry_interval.0) => never,
             never = coffer_backup::lead(backups, serving, term) => never,
-            never = compare(keys, serving, options.compare_interval.0) => never,
+            never = compare(&rotator.keys, serving, options.compare_interval.0) => never,
         }
     };
     each_term(&serving.raft, work).await

@@ -229,15 +229,16 @@ async fn serve(
 ) -> Ended {
     let Running { raft, engine, log, checkpointer } = running;
     let keys = &rotator.keys;
-    let member = &keys.member;
+    let member = &rotator.member;
+    let commands = &backups.commands;
     audit::serve(member, &keys.audit);
     tokio::spawn(settings::follow(keys.clone(), config.key_settings()));
     let end = tokio::select! {
         never = monitor_set(member, &raft, &config.cluster) => match never {},
         never = tell_leadership(&raft) => match never {},
-        never = rotation::coordinate(rotator) => match never {},
-        never = leader::lead(backups, &config.storage) => match never {},
-        never = monitor::work(&backups.commands.monitor) => match never {},
+        never = rotation::complete_rotations(rotator) => match never {},
+        never = leader::lead(commands, rotator, backups, &config.storage) => match never {},
+        never = monitor::work(&commands.monitor) => match never {},
         never = coffer_backup::work(backups) => match never {},
         () = stopped(stop) => End::Asked,
         () = rotator.restart_asked() => End::Restart,
@@ -259,8 +260,7 @@ async fn serve(
         }
     };
     let restart = matches!(end, End::Restart);
-    // A member that hangs instead of restarting must be started by its supervisor.
-    process::end_after(config.stop.longest(), if restart { Exit::Storage } else { exit });
+    process::end_after(config.stop.longest(), exit, restart);
     let reason = match end {
         End::Failed(reason) => {
             // Nothing is transferred, flushed or waited for: the next start continues with the content of the disk.

@@ -80,10 +80,7 @@ fn run(args: &RunArgs) -> Exit {
         }
     };
     let lifecycle::Ended { exit, by, restart } = runtime.block_on(lifecycle::run(&config));
-    process::end_after(
-        by.saturating_duration_since(Instant::now()),
-        if restart { Exit::Storage } else { exit },
-    );
+    process::end_after(by.saturating_duration_since(Instant::now()), exit, restart);
     match exit {
         Exit::Killed => runtime.shutdown_timeout(KILLED_GRACE),
         // Lets blocking operations finish before the process ends, with a time limit: a disk that hangs must not keep a

@@ -3,8 +3,10 @@
 use std::io;
 
 use hyper_util::rt::TokioIo;
+use tokio::io::DuplexStream;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
+use tokio::sync::mpsc::UnboundedSender;
 use tonic::transport::{Channel, Endpoint, Uri};
 
 /// A connection, with or without TLS.
@@ -32,5 +34,14 @@ pub fn channel(endpoint: &Endpoint, dial: impl Dial) -> Channel {
             stream.set_nodelay(true)?;
             dial.secure(host, stream).await.map(TokioIo::new)
         }
+    }))
+}
+
+/// A channel whose connections stay in memory: the other end of each is sent to `server`.
+pub fn channel_in_memory(endpoint: &Endpoint, server: UnboundedSender<DuplexStream>) -> Channel {
+    endpoint.connect_with_connector_lazy(tower::service_fn(move |_: Uri| {
+        let (near, far) = tokio::io::duplex(1 << 16);
+        let sent = server.send(far).map_err(|_| io::Error::from(io::ErrorKind::ConnectionRefused));
+        std::future::ready(sent.map(|()| TokioIo::new(near)))
     }))
 }

@@ -28,7 +28,7 @@ use std::sync::Arc;
 pub use authority::{Authority, CA_FILE, CONSOLE, CRL_FILE, Holder, OPERATOR};
 pub use certificate::Certificate;
 pub use client::ClientTls;
-pub use connect::{Dial, Stream, channel};
+pub use connect::{Dial, Stream, channel, channel_in_memory};
 pub use member::{MemberFiles, MemberTls, Presented};
 pub use proof::{PublicKey, Signer, signers};
 pub use to_peer::ToPeer;

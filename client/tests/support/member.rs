@@ -2,22 +2,26 @@
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
 
 use bson::{Bson, Document, doc};
 use bytes::Bytes;
+use coffer_client::Credentials;
 use coffer_proto::v1::admin_server::{Admin, AdminServer};
 use coffer_proto::v1::change_streams_server::ChangeStreamsServer;
 use coffer_proto::v1::documents_server::{Documents, DocumentsServer};
 use coffer_proto::v1::key_admin_server::KeyAdminServer;
 use coffer_proto::v1::*;
 use coffer_proto::wire::MAX_CLIENT_MESSAGE_BYTES;
-use futures::Stream;
+use futures::{Stream, StreamExt};
 use parking_lot::Mutex;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpListener;
-use tokio::sync::watch;
-use tokio_stream::wrappers::TcpListenerStream;
+use tokio::sync::{mpsc, watch};
+use tokio_stream::wrappers::{TcpListenerStream, UnboundedReceiverStream};
+use tonic::transport::server::Connected;
 use tonic::{Request, Response, Status};
 
 use super::changes::FakeChanges;
@@ -64,6 +68,24 @@ impl FakeMember {
     pub async fn start(id: u64) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
+        Self::serve(id, address, TcpListenerStream::new(listener))
+    }
+
+    /// Starts a member without a socket, which a client reaches with the returned credentials.
+    pub fn in_memory() -> (Self, Credentials) {
+        let (connect, connections) = mpsc::unbounded_channel();
+        let member = Self::serve(1, "memory:1".into(), UnboundedReceiverStream::new(connections).map(Ok));
+        (member, Credentials::default().in_memory(connect))
+    }
+
+    fn serve<C>(
+        id: u64,
+        address: String,
+        connections: impl Stream<Item = io::Result<C>> + Send + 'static,
+    ) -> Self
+    where
+        C: AsyncRead + AsyncWrite + Connected + Unpin + Send + 'static,
+    {
         let member = Self {
             address: address.clone(),
             watches: FakeChanges::default(),
@@ -92,7 +114,7 @@ impl FakeMember {
             .add_service(ChangeStreamsServer::new(member.watches.clone()))
             .add_service(AdminServer::new(member.clone()))
             .add_service(KeyAdminServer::new(member.clone()))
-            .serve_with_incoming(TcpListenerStream::new(listener));
+            .serve_with_incoming(connections);
         tokio::spawn(server);
         member
     }

@@ -12,7 +12,7 @@ use std::time::Duration;
 use coffer_keyring::audit::{AuditAction, AuditEvent};
 use coffer_keys::Keys;
 use coffer_proto::internal::v1::GrantedRole;
-use coffer_replica::{Deadline, MemberState, ServiceError, Serving, now_ms, term_that_has_begun};
+use coffer_replica::{Deadline, Member, MemberState, ServiceError, Serving, now_ms, term_that_has_begun};
 use coffer_storage::streams::Namespaces;
 use coffer_tls::Presented;
 use parking_lot::Mutex;
@@ -37,7 +37,9 @@ pub(crate) const PASSWORD_QUEUES: usize = 256;
 
 /// The access control of a member.
 pub struct Access {
-    /// The member, with its alerts and its audit log.
+    /// The member.
+    pub member: Arc<Member>,
+    /// Its alerts and its audit log.
     pub keys: Arc<Keys>,
     /// Its settings.
     pub settings: AccessSettings,
@@ -63,6 +65,7 @@ impl Access {
         }
         Arc::new(Self {
             journal: Journal::new(keys.audit.clone()),
+            member: keys.member.clone(),
             keys,
             settings,
             remotes: Remotes::default(),
@@ -284,7 +287,7 @@ impl Access {
     /// A connection stays admitted when its member replaces its key, until `watch` closes it.
     fn admits_to_data(&self, remote: &Remote, shown: &Presented, right: Right) -> Result<(), &'static str> {
         if right == Right::UnsealedPeer && !remote.has_data.load(Ordering::Acquire) {
-            let trust = self.keys.member.trust();
+            let trust = self.member.trust();
             // Read first: a sealed member can't tell, and must ask again when it has data.
             let is_unsealed = trust.own().is_some();
             trust.admits(shown)?;
@@ -305,14 +308,14 @@ impl Access {
         if matches!(database, "admin" | EXTERNAL) {
             return name.to_owned();
         }
-        match self.keys.member.serving().ok().and_then(|serving| serving.engine.databases().id(database)) {
+        match self.member.serving().ok().and_then(|serving| serving.engine.databases().id(database)) {
             Some(id) => format!("{name}@#{}", id.0),
             None => format!("{name}@#new"),
         }
     }
 
     pub(crate) fn users(&self) -> Result<Arc<Users>, ServiceError> {
-        self.users.current(&self.keys.member.serving()?.engine)
+        self.users.current(&self.member.serving()?.engine)
     }
 
     /// The role that this member's file gives a name.
@@ -358,7 +361,7 @@ impl Access {
 
     fn holds(&self, who: &Identity, right: Right, on: Resource<'_>) -> Result<bool, ServiceError> {
         let Some(login) = &who.login else { return Ok(false) };
-        let rescues = right == Right::Override && self.keys.member.state() == MemberState::Sealed;
+        let rescues = right == Right::Override && self.member.state() == MemberState::Sealed;
         if let Some(role) = self.operator_role(&login.name)
             && (right == Right::Login || rescues || gives(role, right, on.database))
         {
@@ -377,8 +380,8 @@ impl Access {
 
     /// Waits until this member's users are current enough to decide on `right`.
     async fn await_current(&self, right: Right, needs_leader: bool) -> Result<(), ServiceError> {
-        let Ok(serving) = self.keys.member.serving() else { return Ok(()) };
-        let deadline = Deadline::after(self.keys.member.limits().default_deadline);
+        let Ok(serving) = self.member.serving() else { return Ok(()) };
+        let deadline = Deadline::after(self.member.limits().default_deadline);
         let leads = serving.is_leader();
         // The status must be available when nothing else is.
         if needs_leader || (leads && (right.is_of_database() || OPERATE.contains(&right))) {
@@ -406,7 +409,7 @@ impl Access {
         let as_leader = serving.with_view(|view| view.majority_silence());
         as_leader.unwrap_or_else(|| {
             let current_at =
-                self.keys.member.freshness().current_at_ms(serving.engine.databases().published_index());
+                self.member.freshness().current_at_ms(serving.engine.databases().published_index());
             Duration::from_millis(now_ms().abs_diff(current_at))
         })
     }
@@ -414,7 +417,7 @@ impl Access {
     /// Whether `id` is certainly no member. A member that may lag can tell that only of removed ones: it must accept a
     /// leader that joined meanwhile.
     fn is_outsider(&self, id: u64) -> bool {
-        let member = &self.keys.member;
+        let member = &self.member;
         let was_removed = || member.log().is_some_and(|log| member.trust().was_removed(id, log));
         let Ok(serving) = member.serving() else { return was_removed() };
         !serving.knows_member(id) && (self.staleness(&serving) < IN_TOUCH || was_removed())

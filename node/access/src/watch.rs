@@ -26,7 +26,7 @@ const OWNER_DAYS: u32 = 7;
 
 /// Works until the member drains. Each item of `reloads` has the files read at once.
 pub async fn watch(access: Arc<Access>, mut reloads: impl Stream<Item = ()> + Unpin) {
-    let member = &access.keys.member;
+    let member = &access.member;
     warn_if_unprotected(&access);
     let (mut ticks, mut condition, mut records) = (tokio::time::interval(INTERVAL), member.watch(), None);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -55,7 +55,7 @@ fn warn_if_unprotected(access: &Access) {
         _ => "neither TLS nor a login is",
     };
     let text = format!("{missing} required: anyone who reaches the port can read and change everything");
-    access.keys.member.warn(format!("{text} (see {})", AlertKind::Unprotected.help().hint()));
+    access.member.warn(format!("{text} (see {})", AlertKind::Unprotected.help().hint()));
     access.keys.alerts.raise(AlertKind::Unprotected, "", text);
 }
 
@@ -84,8 +84,7 @@ fn close_refused(access: &Access, tls: &MemberTls) {
         if !*verdicts.entry(shown).or_insert_with(|| tls.still_accepts(shown)) {
             access.handshake_failed(remote, &format_args!("`{}` has expired or was revoked", shown.subject));
             remote.dismiss();
-        } else if remote.has_data.load(Ordering::Acquire) && access.keys.member.trust().admits(shown).is_err()
-        {
+        } else if remote.has_data.load(Ordering::Acquire) && access.member.trust().admits(shown).is_err() {
             tracing::info!(
                 subject = shown.subject,
                 "closing a peer's connection, which lacks its current key"

@@ -13,6 +13,7 @@ use coffer_keyring::kms::aws::AwsKmsConfig;
 use coffer_keys::Keys;
 use coffer_proto::internal::v1::{BackupRecord, ChainRecord, ReportBackupResponse};
 use coffer_proto::v1::BackupStore;
+use coffer_replica::Member;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
@@ -40,7 +41,9 @@ impl Default for BackupLimits {
 
 /// What a member has for backups: shared by its tasks and its services.
 pub struct Backups {
-    /// The member, with its keys.
+    /// The member.
+    pub member: Arc<Member>,
+    /// Its keys.
     pub keys: Arc<Keys>,
     /// The way in for the writes of a restore.
     pub commands: Context,
@@ -64,6 +67,7 @@ impl Backups {
     /// For the member of `commands`. Needs a runtime.
     pub fn new(commands: Context, limits: BackupLimits, origin: String) -> Arc<Self> {
         Arc::new(Self {
+            member: commands.member.clone(),
             keys: commands.access.keys.clone(),
             commands,
             limits,
@@ -80,9 +84,9 @@ impl Backups {
     /// Sets up a store. Its calls fail once the member stops.
     pub(crate) fn new_store(&self, location: &BackupStore) -> Result<Store> {
         let access = &self.keys.access;
-        let config = access.config().aws(self.keys.member.identity().member_id);
+        let config = access.config().aws(self.member.identity().member_id);
         let config = AwsKmsConfig { require_private_network: access.private_network_active(), ..config };
-        Ok(store::open(location, config, &self.runtime)?.until(self.keys.member.draining().clone()))
+        Ok(store::open(location, config, &self.runtime)?.until(self.member.draining().clone()))
     }
 
     /// A store of the record.
@@ -104,7 +108,7 @@ impl Backups {
     }
 
     pub(crate) fn place(&self, record: &BackupRecord, chain: &ChainRecord) -> Result<ChainPlace> {
-        let cluster = self.keys.member.identity().cluster_id.clone();
+        let cluster = self.member.identity().cluster_id.clone();
         Ok(ChainPlace { store: self.store(record, chain.store)?, cluster, id: chain.id })
     }
 
@@ -149,7 +153,7 @@ impl Backups {
     /// what is being deleted. Blocks.
     pub(crate) fn catalog(&self, record: &BackupRecord) -> Result<Catalog> {
         let mut catalog = Catalog::default();
-        let cluster = &self.keys.member.identity().cluster_id;
+        let cluster = &self.member.identity().cluster_id;
         let going: Vec<_> = pending_deletions(record).filter(|one| one.whole).map(|one| one.chain).collect();
         for store in record.stores.iter().rev() {
             let read = Catalog::read_except(&self.store(record, store.id)?, cluster, &going);

@@ -44,7 +44,7 @@ pub use worker::hold_log;
 
 /// Does this member's part of the backups, until it is dropped. The member must be serving.
 pub async fn work(backups: &Arc<Backups>) -> Infallible {
-    let Ok(serving) = backups.keys.member.serving() else { return std::future::pending().await };
+    let Ok(serving) = backups.member.serving() else { return std::future::pending().await };
     tokio::select! {
         never = worker::follow(backups, &serving) => never,
         never = worker::keep_keys(backups, &serving) => never,

@@ -40,9 +40,9 @@ impl BackupPeers for BackupPeersService {
         &self,
         request: Request<pb::TryStoreRequest>,
     ) -> Result<Response<TryStoreResponse>, Status> {
-        admit(&self.0.keys.member, &request)?;
+        admit(&self.0.member, &request)?;
         // A sealed member can't tell its peers from a holder of their certificates.
-        self.0.keys.member.serving().map_err(unavailable)?;
+        self.0.member.serving().map_err(unavailable)?;
         Ok(Response::new(try_here(self.0.clone(), request.into_inner()).await))
     }
 
@@ -50,7 +50,7 @@ impl BackupPeers for BackupPeersService {
         &self,
         request: Request<pb::ReportBackupRequest>,
     ) -> Result<Response<ReportBackupResponse>, Status> {
-        admit(&self.0.keys.member, &request)?;
+        admit(&self.0.member, &request)?;
         report_here(&self.0, request.get_ref().shipped_index).map(Response::new).map_err(unavailable)
     }
 
@@ -58,9 +58,9 @@ impl BackupPeers for BackupPeersService {
         &self,
         request: Request<pb::ReadLogRequest>,
     ) -> Result<Response<pb::ReadLogResponse>, Status> {
-        admit(&self.0.keys.member, &request)?;
+        admit(&self.0.member, &request)?;
         let (engine, from) =
-            (self.0.keys.member.serving().map_err(unavailable)?.engine.clone(), request.get_ref().from_index);
+            (self.0.member.serving().map_err(unavailable)?.engine.clone(), request.get_ref().from_index);
         let entries = blocking(move || Ok(engine.log_archive().entries(from, SEGMENT_BYTES)?))
             .await
             .map_err(unavailable)?;
@@ -71,7 +71,7 @@ impl BackupPeers for BackupPeersService {
         &self,
         request: Request<pb::NameOriginRequest>,
     ) -> Result<Response<pb::NameOriginResponse>, Status> {
-        admit(&self.0.keys.member, &request)?;
+        admit(&self.0.member, &request)?;
         Ok(Response::new(pb::NameOriginResponse { origin: self.0.origin.clone() }))
     }
 }
@@ -85,7 +85,7 @@ fn client(channel: Channel) -> BackupPeersClient<Channel> {
 }
 
 fn is_own(backups: &Backups, member: u64) -> bool {
-    backups.keys.member.identity().member_id.0 == member
+    backups.member.identity().member_id.0 == member
 }
 
 /// What a peer's directory was restored from; empty if it was not.
@@ -103,14 +103,14 @@ pub(crate) async fn report(backups: &Backups, to: u64, shipped_index: u64) -> Op
         return report_here(backups, shipped_index).ok();
     }
     let send = |channel, request| async move { client(channel).report_backup(request).await };
-    call_peer(&backups.keys.member, to, QUICK, pb::ReportBackupRequest { shipped_index }, send).await.ok()
+    call_peer(&backups.member, to, QUICK, pb::ReportBackupRequest { shipped_index }, send).await.ok()
 }
 
 fn report_here(
     backups: &Backups,
     shipped_index: u64,
 ) -> Result<ReportBackupResponse, coffer_replica::NotServing> {
-    let applied_index = backups.keys.member.serving()?.engine.databases().published_index();
+    let applied_index = backups.member.serving()?.engine.databases().published_index();
     backups
         .shipped_index
         .send_if_modified(|known| std::mem::replace(known, shipped_index.max(*known)) < shipped_index);
@@ -139,13 +139,13 @@ pub(crate) async fn try_store(
         return Ok(try_here(backups.clone(), request).await);
     }
     let send = |channel, request| async move { client(channel).try_store(request).await };
-    call_peer(&backups.keys.member, to, SLOW, request, send).await
+    call_peer(&backups.member, to, SLOW, request, send).await
 }
 
 async fn try_here(backups: Arc<Backups>, request: pb::TryStoreRequest) -> TryStoreResponse {
     let tried = blocking(move || {
         let store = backups.new_store(&request.store.unwrap_or_default())?;
-        let identity = backups.keys.member.identity();
+        let identity = backups.member.identity();
         let folder = format!("{}/probes/", identity.cluster_id);
         if !request.probe.bytes().all(|c| c.is_ascii_hexdigit())
             || store.get(&format!("{folder}{}", request.probe))?.is_none()

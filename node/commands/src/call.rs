@@ -386,7 +386,7 @@ impl Call {
     /// See [`manage::change`].
     ///
     /// # Errors
-    /// Those of the function named above.
+    /// As [`manage::change`].
     pub async fn change_users(&self, change: Change) -> Result<usize, ServiceError> {
         manage::change(&self.context.access, &self.caller.identity, self.spec.name, change, self.deadline)
             .await

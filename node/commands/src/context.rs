@@ -64,7 +64,7 @@ impl Observer for MemberObserver {
 impl Context {
     /// The context for commands to the member of `access`. Idle cursors are closed until the member drains.
     pub fn new(access: Arc<Access>, names: SetNames) -> Self {
-        let member = access.keys.member.clone();
+        let member = access.member.clone();
         let Limits {
             max_concurrent_writes, max_queued_writes, max_concurrent_reads, max_queued_reads, ..
         } = *member.limits();

@@ -81,7 +81,7 @@ impl First {
     /// As [`First::of_read`], after [`Call::begin_read`].
     ///
     /// # Errors
-    /// Those of the function named above.
+    /// As [`First::of_read`].
     pub async fn of_begun_read(
         self,
         call: &Call,
@@ -109,7 +109,7 @@ impl First {
     /// `open` may find that there is nothing to follow.
     ///
     /// # Errors
-    /// Those of the function named above.
+    /// As [`First::of_read`].
     pub async fn of_tail(
         self,
         call: &Call,
@@ -161,7 +161,7 @@ impl First {
     /// As [`First::of_list`], for any rows that need no disk.
     ///
     /// # Errors
-    /// Those of the function named above.
+    /// As [`First::of_list`].
     pub fn of_ready(
         self,
         call: &Call,

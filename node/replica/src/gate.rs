@@ -95,7 +95,7 @@ impl Gate {
     /// As [`Gate::enter`], outside of a request.
     ///
     /// # Errors
-    /// Those of the function named above.
+    /// As [`Gate::enter`].
     pub async fn enter_for(
         &self,
         consumer: Consumer,

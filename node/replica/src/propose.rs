@@ -118,7 +118,7 @@ impl Proposer {
     /// See [`Permit::release_while`].
     ///
     /// # Errors
-    /// Those of the function named above.
+    /// As [`Permit::release_while`].
     pub async fn release_while<T>(&mut self, wait: impl Future<Output = T>) -> Result<T, ServiceError> {
         self.permit.release_while(wait).await
     }

@@ -112,7 +112,7 @@ pub(crate) async fn carry_out(
         None => {
             // There is no key left to lose.
             rotator.turned_off();
-            rotator.keys.member.concern(Concern::Key, None);
+            rotator.member.concern(Concern::Key, None);
         }
     }
     super::show_form(&rotator.keys, &keyring);
@@ -171,7 +171,7 @@ async fn ask(
     cmk: &KeyArn,
     regions: &[Region],
 ) -> Result<Result<(FormChange, Unsealing), String>, BootError> {
-    let identity = rotator.keys.member.identity();
+    let identity = rotator.member.identity();
     let mut first = None;
     for region in regions {
         let asked = Instant::now();

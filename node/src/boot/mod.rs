@@ -85,7 +85,7 @@ pub(crate) async fn bring_up(
 ) -> Result<Running, BootError> {
     let keys = &rotator.keys;
     let ids = keys.member.identity();
-    let memory = rotator.keys.member.requests().memory().clone();
+    let memory = rotator.member.requests().memory().clone();
     let options = StorageOptions { memory, ..storage_options(config, data_dir) };
     let keyring = match ordered {
         Some(ordered) => {

@@ -368,7 +368,11 @@ impl TestMember {
 
     fn coordinate(&self) {
         let rotator = self.rotator.clone();
-        let work = tokio::spawn(async move { rotation::coordinate(&rotator).await });
+        let work = tokio::spawn(async move {
+            let Ok(serving) = rotator.member.serving() else { return };
+            let lead = coffer_replica::each_term(&serving.raft, |_| rotation::coordinate(&rotator, &serving));
+            tokio::join!(lead, rotation::complete_rotations(&rotator));
+        });
         // It ends with the member, as in the daemon.
         let stop = self.member.draining().clone();
         tokio::spawn(async move {

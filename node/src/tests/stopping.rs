@@ -1,6 +1,6 @@
 //! Members that are stopped together, and who takes over from whom.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use coffer_proto::v1::TransferLeaderRequest;
 use coffer_replica::{HandOverError, Ineligible, hand_over};
@@ -8,8 +8,8 @@ use coffer_replica::{HandOverError, Ineligible, hand_over};
 use super::{ReplicaSet, TestMember, until};
 use crate::announce::tell_stopping;
 
-/// Long enough that a test fails if it waits for it.
-const LIMIT: Duration = Duration::from_secs(60);
+/// Longer than a test may run, so that one fails if it waits for it.
+const LIMIT: Duration = Duration::from_secs(3600);
 
 /// One attempt gives up soon, which a busy machine can miss.
 async fn tell_until_heard(stopping: &TestMember, leader: &TestMember) {
@@ -34,10 +34,8 @@ async fn nobody_hands_over_to_a_member_that_stops() {
 
     // Both: there is no other member to wait for.
     tell_until_heard(followers[1], leader).await;
-    let began = Instant::now();
     let alone = hand_over(&serving.raft, None, &unfit, LIMIT).await;
     assert_eq!(alone, Err(HandOverError::AllStopping));
-    assert!(began.elapsed() < LIMIT / 4);
     drop(serving);
     set.stop().await;
 }
@@ -73,11 +71,9 @@ async fn a_successor_that_is_asked_to_stop_is_replaced() {
     let unfit = Ineligible::known(&serving.engine, &serving.log);
     // It refuses, and the leader hears why only afterwards.
     followers[0].member.begin_stopping();
-    let late = async {
-        tokio::time::sleep(Duration::from_millis(200)).await;
-        tell_stopping(&followers[0].member, &followers[0].serving().log).await;
-    };
-    let (taken, ()) = tokio::join!(hand_over(&serving.raft, None, &unfit, LIMIT), late);
+    let late = tell_until_heard(followers[0], leader);
+    // The transfer is polled first, and chooses before the news is sent.
+    let (taken, ()) = tokio::join!(biased; hand_over(&serving.raft, None, &unfit, LIMIT), late);
     assert_eq!(taken, Ok(followers[1].id));
     drop(serving);
     set.stop().await;

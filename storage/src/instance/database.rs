@@ -321,7 +321,7 @@ impl DatabaseInstance {
     /// Writes a part of the next [`DatabaseInstance::write`] that changes no answer, under a new key that no `KeyScan` reads.
     ///
     /// # Errors
-    /// Those of the function named above.
+    /// As [`DatabaseInstance::write`].
     pub fn write_ahead(&self, key: &[u8], value: &[u8]) -> Result<(), StorageError> {
         self.check_open()?;
         let mut batch = WriteBatch::default();

@@ -62,7 +62,7 @@ pub async fn change(
     let is_own = matches!(&change, Change::User(name, change) if change.is_self_service(access, who, name));
     let edit = Edit {
         access: access.clone(),
-        serving: access.keys.member.serving()?,
+        serving: access.member.serving()?,
         who: who.clone(),
         call,
         is_own,

@@ -44,7 +44,7 @@ impl Access {
     /// # Errors
     /// Why it would never get data. After an outage of KMS it will, so that is no error.
     pub async fn verify_new_member(&self, id: u64, address: &str) -> Result<(), String> {
-        let trust = self.keys.member.trust();
+        let trust = self.member.trust();
         if !trust.calls_with_tls() || !trust.watch().borrow().is_required() {
             return Ok(());
         }
@@ -66,14 +66,14 @@ impl Access {
 
     /// Makes this member and `peer` at `address` know each other's keys, or says why one of them still doesn't.
     pub(super) async fn meet(&self, peer: u64, address: &str) -> Result<(), Failure> {
-        let call = async |sent| match introduce(&self.keys.member, peer, address, LIMIT, sent).await {
+        let call = async |sent| match introduce(&self.member, peer, address, LIMIT, sent).await {
             Ok(heard) => Ok((self.hear(peer, &heard)?, heard)),
             Err(error) => Err(Failure::new(Cause::Silence, error)),
         };
         let (mut accepts, mut heard) = call(self.introduction()?).await?;
         if !(accepts && heard.accepts) {
             let reply = self.reply(peer, &heard, accepts).await?;
-            let own_failure = failure_in(&reply, self.keys.member.identity().member_id.0);
+            let own_failure = failure_in(&reply, self.member.identity().member_id.0);
             if reply.challenge.is_some() || !reply.answer.is_empty() {
                 (accepts, heard) = call(reply).await?;
             }
@@ -89,7 +89,7 @@ impl Access {
 
     /// Takes in what `peer` says. Returns whether this member accepts its key now.
     fn hear(&self, peer: u64, heard: &Introduction) -> Result<bool, Failure> {
-        let (member, trust) = (&self.keys.member, self.keys.member.trust());
+        let (member, trust) = (&self.member, self.member.trust());
         let claim =
             trust.read(peer, heard).ok_or_else(|| Failure::refusal("the introduction is not signed"))?;
         let members: BTreeSet<u64> = member.peers().into_keys().collect();
@@ -105,7 +105,7 @@ impl Access {
     }
 
     async fn reply(&self, peer: u64, heard: &Introduction, accepts: bool) -> Result<Introduction, Failure> {
-        let trust = self.keys.member.trust();
+        let trust = self.member.trust();
         let (mut reply, own) =
             (Introduction { accepts, ..self.introduction()? }, trust.own().unwrap_or_default());
         let mut failure = None;

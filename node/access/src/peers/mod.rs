@@ -34,12 +34,12 @@ const PATIENCE: Duration = Duration::from_secs(10);
 
 /// Keeps this member and its peers acquainted, until it drains.
 pub async fn verify_peers(access: Arc<Access>) {
-    let member = access.keys.member.clone();
+    let member = access.member.clone();
     member.draining().run_until_cancelled(follow(access)).await;
 }
 
 async fn follow(access: Arc<Access>) {
-    let (member, trust) = (&access.keys.member, access.keys.member.trust());
+    let (member, trust) = (&access.member, access.member.trust());
     // The sender lives as long as the member.
     drop(member.watch().wait_for(|condition| condition.state == MemberState::Serving).await);
     let (mut known, mut wraps) = (trust.watch(), access.keys.access.changes());
@@ -107,7 +107,7 @@ async fn store(member: &Member, known: &KnownKeys) {
 
 /// Tells one peer what this member knows, whenever that changes.
 async fn attend(access: Arc<Access>, (peer, address): (u64, String), mut known: watch::Receiver<KnownKeys>) {
-    let mut warning = Warning { member: access.keys.member.clone(), text: None };
+    let mut warning = Warning { member: access.member.clone(), text: None };
     loop {
         let (since, mut pause) = (Instant::now(), FIRST_PAUSE);
         known.mark_unchanged();

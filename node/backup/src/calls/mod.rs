@@ -23,7 +23,7 @@ use crate::backups::Backups;
 use crate::error::Result;
 
 fn leading(backups: &Backups) -> Result<Arc<Serving>> {
-    let serving = backups.keys.member.serving().map_err(ServiceError::from)?;
+    let serving = backups.member.serving().map_err(ServiceError::from)?;
     refuse_unless_leader(&serving.raft)?;
     Ok(serving)
 }

@@ -88,7 +88,7 @@ pub async fn start_restore(backups: &Arc<Backups>, mut request: StartRestoreRequ
     let (record, job) = edit(&serving, change).await?;
     let restore =
         Restore { backups: backups.clone(), serving, term, request, job: job.clone(), filled: Vec::new() };
-    tokio::spawn(backups.keys.member.draining().clone().run_until_cancelled_owned(restore.run(record)));
+    tokio::spawn(backups.member.draining().clone().run_until_cancelled_owned(restore.run(record)));
     Ok(job)
 }
 

@@ -156,7 +156,7 @@ fn complete(backups: &Backups, serving: &Serving, mut store: BackupStore) -> Res
 
 /// Has every member read what this one has written to the store, and write to it. Returns warnings.
 async fn try_everywhere(backups: &Arc<Backups>, location: &BackupStore, expire: bool) -> Result<Vec<String>> {
-    let (member, store) = (&backups.keys.member, backups.new_store(location)?);
+    let (member, store) = (&backups.member, backups.new_store(location)?);
     let probe = format!("{:016x}", rand::random::<u64>());
     let folder = format!("{}/probes/", member.identity().cluster_id);
     let (marked, name) = (store.clone(), format!("{folder}{probe}"));

@@ -110,7 +110,7 @@ impl Coordinator<'_> {
     }
 
     async fn ask_members(&self) -> BTreeMap<u64, ReportBackupResponse> {
-        let (member, shipped) = (&self.backups.keys.member, self.backups.leading.shipped.borrow().index);
+        let (member, shipped) = (&self.backups.member, self.backups.leading.shipped.borrow().index);
         let ids = member.peers().into_keys().chain([member.identity().member_id.0]);
         let asked = ids.map(|id| async move { Some((id, peers::report(self.backups, id, shipped).await?)) });
         join_all(asked).await.into_iter().flatten().collect()
@@ -197,7 +197,7 @@ impl Coordinator<'_> {
         job: &JobRecord,
         reports: &BTreeMap<u64, ReportBackupResponse>,
     ) -> Result<()> {
-        let own = self.backups.keys.member.identity().member_id.0;
+        let own = self.backups.member.identity().member_id.0;
         let best = reports
             .iter()
             .max_by_key(|(id, report)| (**id != self.failed, **id != own, report.applied_index));

@@ -97,7 +97,7 @@ async fn step(
 
 /// Returns why the store refuses, if it does before any backup is lost. Blocks.
 fn carry_out(backups: &Backups, record: &BackupRecord, ordered: DeletionRecord) -> Result<Option<String>> {
-    let cluster = backups.keys.member.identity().cluster_id.clone();
+    let cluster = backups.member.identity().cluster_id.clone();
     let place = ChainPlace { store: backups.store(record, ordered.store)?, cluster, id: ordered.chain };
     let deletion = Deletion { backups: ordered.backups, whole: ordered.whole, unshared: ordered.unshared };
     match deletion.run(&place) {

@@ -134,7 +134,7 @@ impl Shipper<'_> {
         let entries =
             match blocking(move || Ok(engine.log_archive().entries(position.next, SEGMENT_BYTES)?)).await? {
                 Some(entries) => Some(entries),
-                None => peers::read_log(&self.backups.keys.member, position.next).await,
+                None => peers::read_log(&self.backups.member, position.next).await,
             };
         let Some(entries) = entries else {
             if cursor.lacks.get_or_insert_with(Instant::now).elapsed()

@@ -37,7 +37,7 @@ fn hold(record: &BackupRecord, shipped_index: u64, limits: &BackupLimits) -> Opt
 
 /// Holds the log, and runs the job that the record gives to this member.
 pub(crate) async fn follow(backups: &Arc<Backups>, serving: &Arc<Serving>) -> Infallible {
-    let own = backups.keys.member.identity().member_id.0;
+    let own = backups.member.identity().member_id.0;
     let (mut changes, mut shipped) = (serving.engine.system().changes(), backups.shipped_index.subscribe());
     let mut running: Option<((u64, u32), DropGuard)> = None;
     loop {
@@ -60,7 +60,7 @@ pub(crate) async fn follow(backups: &Arc<Backups>, serving: &Arc<Serving>) -> In
 
 /// Runs a job until the guard is dropped. Its outcome waits in the report for any leader to ask.
 fn start(backups: &Arc<Backups>, serving: &Arc<Serving>, record: BackupRecord, job: JobRecord) -> DropGuard {
-    let cancel = backups.keys.member.draining().child_token();
+    let cancel = backups.member.draining().child_token();
     *lock(&backups.report) = ReportBackupResponse { job: job.id, attempt: job.attempt, ..Default::default() };
     let pace = Pace::new(backups.clone(), serving.clone(), cancel.clone());
     let (backups, stopped) = (backups.clone(), cancel.clone());

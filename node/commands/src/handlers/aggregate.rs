@@ -21,7 +21,7 @@ use crate::cursors::Batches;
 use crate::first_batch::First;
 use crate::output::{OutputRows, write_rows};
 use crate::query::read_collation;
-use crate::read::{NOT_YET_KNOWN, hint as read_hint, refuse_oplog, validate_names, variables};
+use crate::read::{NOT_YET_KNOWN, Query, hint as read_hint, refuse_oplog, validate_names, variables};
 use crate::reply::{Page, Reply};
 use crate::transactions::check_pipeline;
 
@@ -122,9 +122,7 @@ pub async fn run(call: &Call, arguments: Arguments<'_>) -> Result<Reply, Service
     let given_up = GivenUp::default();
     let (cancel, of) = (given_up.flag(), database.clone());
     let cursor = call.read("the pipeline was opened", move |serving| {
-        scope.query(serving, &of, "run a pipeline", |database, state| {
-            serving.engine.queries().aggregate(AggregateQuery { database, state, cancel, ..query })
-        })
+        scope.open(serving, &of, Query::Aggregate(query.into()), cancel)
     });
     let cursor = cursor.await?;
     let (output, variables) =
@@ -161,9 +159,7 @@ pub async fn reply(
     let (database, scope) = (call.database.clone(), call.scope());
     first
         .of_read(call, namespace, move |serving, cancel| {
-            let cursor = scope.query(serving, &database, "run a pipeline", |database, state| {
-                serving.engine.queries().aggregate(AggregateQuery { database, state, cancel, ..query })
-            })?;
+            let cursor = scope.open(serving, &database, Query::Aggregate(query.into()), cancel)?;
             let applied_index = cursor.applied_index();
             Ok((Batches::new(cursor), applied_index))
         })

@@ -7,7 +7,6 @@ use coffer_storage::FindQuery;
 use crate::arguments::Arguments;
 use crate::call::Call;
 use crate::query::read_query;
-use crate::read::in_database;
 use crate::reply::{Reply, count};
 
 /// The parsed arguments of a count.
@@ -24,13 +23,11 @@ pub fn read(call: &Call, mut arguments: Arguments<'_>) -> Result<FindQuery, Serv
 /// Counts the documents that match a filter.
 pub async fn run(call: &Call, arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
     let query = read(call, arguments)?;
-    let database = call.database.clone();
+    let (database, scope) = (call.database.clone(), call.scope());
     let given_up = GivenUp::default();
     let cancel = given_up.flag();
     let counted = call.read("the documents were counted", move |serving| {
-        in_database(serving, &database, "count documents", |database| {
-            serving.engine.queries().count(FindQuery { database, cancel, ..query })
-        })
+        scope.count(serving, &database, FindQuery { cancel, ..query })
     });
     let (counted, applied_index) = counted.await?;
     Reply::new(doc! { "n": count(counted) }, applied_index)

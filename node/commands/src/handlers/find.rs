@@ -13,7 +13,7 @@ use crate::call::Call;
 use crate::cursors::Batches;
 use crate::first_batch::First;
 use crate::query::read_query;
-use crate::read::{Scope, in_database};
+use crate::read::{Query, in_database};
 use crate::reply::Reply;
 
 /// The parsed arguments of a find, and the size of its first batch.
@@ -78,20 +78,14 @@ pub async fn run(call: &Call, arguments: Arguments<'_>) -> Result<Reply, Service
         return first.of_tail(call, namespace, awaits, open).await;
     }
     let (serving, place) = call.begin_read().await?;
-    // The way to another thread and back takes longer than a look into memory.
-    if matches!(scope, Scope::Newest)
-        && let Some(cursor) = in_database(&serving, &database, "find a document", |id| {
-            serving.engine.queries().find_in_memory(id, &query)
-        })?
-    {
+    let query = Query::Find(query.into());
+    if let Some(cursor) = scope.open_in_memory(&serving, &database, &query)? {
         let applied_index = cursor.applied_index();
         return first.of_ready(call, namespace, Batches::new(cursor), applied_index, Document::new());
     }
     first
         .of_begun_read(call, (serving, place), namespace, move |serving, cancel| {
-            let cursor = scope.query(serving, &database, "open a cursor", |database, state| {
-                serving.engine.queries().find(FindQuery { database, state, cancel, ..query })
-            })?;
+            let cursor = scope.open(serving, &database, query, cancel)?;
             let applied_index = cursor.applied_index();
             Ok((Batches::new(cursor), applied_index))
         })

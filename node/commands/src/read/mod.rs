@@ -14,8 +14,8 @@ use coffer_storage::DatabaseSummary;
 
 use crate::services::Services;
 
-pub use query::{NOT_YET_KNOWN, hint, in_database, optional, variables};
-pub use scope::Scope;
+pub use query::{NOT_YET_KNOWN, hint, in_database, optional, read_error, variables};
+pub use scope::{Query, Scope};
 pub use snapshots::KeptSnapshots;
 
 /// Runs a read with this consistency where it may block. `what` describes it for a timeout error.

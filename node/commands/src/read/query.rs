@@ -25,12 +25,17 @@ pub fn in_database<T>(
     what: &'static str,
     read: impl FnOnce(DatabaseId) -> Result<T, StorageError>,
 ) -> Result<T, ServiceError> {
-    read(serving.engine.databases().id(name).unwrap_or(ADMIN)).map_err(|error| match error {
+    read(serving.engine.databases().id(name).unwrap_or(ADMIN)).map_err(|error| read_error(what, error))
+}
+
+/// What the caller of a read is told of `error`, which came when this member was to do `what`.
+pub fn read_error(what: &'static str, error: StorageError) -> ServiceError {
+    match error {
         StorageError::DatabaseNotFound(_) => ServiceError::ReadNotConfirmed(
             "the database was dropped, or this member is stopping; retry the query",
         ),
         error => ServiceError::from_storage(what, &error),
-    })
+    }
 }
 
 /// The times and the random seed of a read, and the variables that its caller defines; no bytes define none.

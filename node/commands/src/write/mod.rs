@@ -150,7 +150,7 @@ where
 /// As [`begin`], or as a statement of a `transaction` whose turn the caller has.
 ///
 /// # Errors
-/// Those of the function named above.
+/// As [`begin`].
 pub async fn begin_in<T, F>(
     context: &Context,
     deadline: Deadline,

@@ -26,7 +26,7 @@ impl BackupsService {
         F: Future<Output = Result<T, BackupError>> + Send + 'static,
     {
         observed(method, async {
-            let deadline = deadline(request.metadata(), self.0.keys.member.limits())?;
+            let deadline = deadline(request.metadata(), self.0.member.limits())?;
             let call = call(self.0.clone(), request.into_inner(), deadline);
             detached(async { Ok(call.await?) }).await
         })

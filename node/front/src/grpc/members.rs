@@ -31,7 +31,7 @@ const MAX_CHECKS: usize = 2;
 impl MembersService {
     /// The service of a member.
     pub fn new(rotator: Arc<Rotator>, context: Context) -> Self {
-        Self { member: rotator.keys.member.clone(), rotator, context, checks: Semaphore::new(MAX_CHECKS) }
+        Self { member: rotator.member.clone(), rotator, context, checks: Semaphore::new(MAX_CHECKS) }
     }
 }
 

@@ -4,20 +4,20 @@ use coffer_access::Identity;
 use coffer_commands::Context;
 use coffer_commands::cursors::Client;
 use coffer_commands::read::{
-    NOT_YET_KNOWN, Scope, all_databases, applied_index, begin, hint, in_database, optional, run, variables,
+    NOT_YET_KNOWN, Query, Scope, all_databases, applied_index, begin, hint, in_database, optional,
+    read_error, run, variables,
 };
 use coffer_commands::transactions::check_pipeline;
 use coffer_document::{
     DocumentError, decode_argument, validate_collection_name, validate_database_name, validate_namespace,
 };
-use coffer_keyring::DatabaseId;
 use coffer_proto::v1::{
     AggregateRequest, CollectionInfo, CountRequest, CountResponse, DatabaseInfo, FindRequest, FindResponse,
     ListCollectionsRequest, ListCollectionsResponse, ListDatabasesRequest, ListDatabasesResponse,
 };
 use coffer_replica::{GivenUp, Refusal, ServiceError, blocking};
 use coffer_storage::transaction::not_supported;
-use coffer_storage::{AggregateQuery, Cancel, Cursor, Engine, FindQuery, ReadState, StorageError};
+use coffer_storage::{AggregateQuery, Cursor, FindQuery};
 use tonic::metadata::MetadataMap;
 
 use super::call::{concern, deadline};
@@ -114,38 +114,6 @@ pub async fn aggregate(
     .await
 }
 
-/// The requested operation.
-enum Query {
-    Find(Box<FindQuery>),
-    Aggregate(Box<AggregateQuery>),
-}
-
-impl Query {
-    /// Answers immediately if the data is in memory.
-    fn open_in_memory(&self, engine: &Engine, database: DatabaseId) -> Result<Option<Cursor>, StorageError> {
-        match self {
-            Self::Find(query) => engine.queries().find_in_memory(database, query),
-            Self::Aggregate(_) => Ok(None),
-        }
-    }
-
-    /// Blocks.
-    fn open(
-        self,
-        engine: &Engine,
-        database: DatabaseId,
-        state: Option<ReadState>,
-        cancel: Cancel,
-    ) -> Result<Cursor, StorageError> {
-        match self {
-            Self::Find(query) => engine.queries().find(FindQuery { database, state, cancel, ..*query }),
-            Self::Aggregate(query) => {
-                engine.queries().aggregate(AggregateQuery { database, state, cancel, ..*query })
-            }
-        }
-    }
-}
-
 /// Streams the results of `query`. A client's deadline applies to the whole stream; without one, it can take as long as
 /// the client keeps reading.
 async fn stream(
@@ -166,23 +134,14 @@ async fn stream(
     };
     let bytes = batch_bytes(context.open_cursors.streams());
     let (serving, place) = begin(context, &deadline, scope.concern(concern(read_concern)?)).await?;
-    // The way to another thread and back takes longer than to look into memory, and most finds are of one document.
-    let in_memory = |database| {
-        let cursor = query.open_in_memory(&serving.engine, database)?;
-        cursor.map(|mut cursor| first_batch(&mut cursor, batch_documents, bytes)).transpose()
-    };
-    if matches!(scope, Scope::Newest)
-        && let Some(first) = in_database(&serving, &database, "find a document", in_memory)?
-    {
-        return Ok(FindStream::whole(first));
+    if let Some(mut cursor) = scope.open_in_memory(&serving, &database, &query)? {
+        return Ok(FindStream::whole(first_batch(&mut cursor, batch_documents, bytes)?));
     }
     // Opened and begun in one go: most answers are one batch.
     let opened = blocking("the first documents were found", place, &deadline, move || {
-        scope.query(&serving, &database, "open a cursor", |database, state| {
-            let mut cursor = query.open(&serving.engine, database, state, cancel)?;
-            let first = first_batch(&mut cursor, batch_documents, bytes)?;
-            Ok((cursor, first))
-        })
+        let mut cursor = scope.open(&serving, &database, query, cancel)?;
+        let first = first_batch(&mut cursor, batch_documents, bytes)?;
+        Ok((cursor, first))
     });
     let (cursor, first) = opened.await?;
     if cursor.is_done() {
@@ -201,12 +160,13 @@ async fn stream(
     Ok(task.start(first, given_up))
 }
 
-fn first_batch(cursor: &mut Cursor, documents: usize, bytes: usize) -> Result<FindResponse, StorageError> {
-    let documents = cursor.next_batch(documents, bytes)?;
+fn first_batch(cursor: &mut Cursor, documents: usize, bytes: usize) -> Result<FindResponse, ServiceError> {
+    let documents =
+        cursor.next_batch(documents, bytes).map_err(|error| read_error("read a cursor", error))?;
     Ok(FindResponse { documents, applied_index: cursor.applied_index() })
 }
 
-/// Runs the call.
+/// Counts the documents that match a filter.
 pub async fn count(
     context: &Context,
     metadata: &MetadataMap,
@@ -228,10 +188,7 @@ pub async fn count(
     let deadline = deadline(metadata, context.member.limits())?;
     let concern = scope.concern(concern(read_concern)?);
     run(context, &deadline, concern, "the documents were counted", move |serving| {
-        let (count, applied_index) =
-            scope.query(serving, &database, "count documents", |database, state| {
-                serving.engine.queries().count(FindQuery { database, state, ..query })
-            })?;
+        let (count, applied_index) = scope.count(serving, &database, query)?;
         Ok(CountResponse { count, applied_index })
     })
     .await

@@ -12,25 +12,25 @@ use std::time::{Duration, Instant};
 
 use coffer_proto::internal::v1 as pb;
 use coffer_replica::system_records::{Expect, PutError, put, remove};
-use coffer_replica::{Ineligible, LeadershipWatch, PeerCall, PeerCallError, Serving, hand_over};
+use coffer_replica::{Ineligible, PeerCall, PeerCallError, Serving, hand_over};
 use coffer_storage::SystemKind;
 use coffer_storage::raft::Raft;
 use prost::Message;
 
 use super::Rotator;
-use super::do_work::{do_key_work, follow};
+use super::do_work::do_key_work;
 use super::observe::{ONLY, Observation, observe};
 use super::plan::{Decision, Work, decide, notices};
-use super::raise::{forget, raise};
+use super::raise::raise;
 use super::report::kept;
 use crate::{alerts, audit};
 
 /// How often the leader looks while something is to be done, and while nothing is.
 const BUSY_PERIOD: Duration = Duration::from_secs(1);
-const IDLE_PERIOD: Duration = Duration::from_secs(10);
+pub(super) const IDLE_PERIOD: Duration = Duration::from_secs(10);
 
 /// The shortest time from one look to the next, whatever changes.
-const MIN_PERIOD: Duration = Duration::from_millis(50);
+pub(super) const MIN_PERIOD: Duration = Duration::from_millis(50);
 
 /// How long a record may take to be written.
 const WRITE_LIMIT: Duration = Duration::from_secs(5);
@@ -44,33 +44,25 @@ const HAND_OVER_LIMIT: Duration = Duration::from_secs(5);
 /// An unchanged report is stored again after this time, so that its age is meaningful.
 const REPORT_AGE_MS: i64 = 3600 * 1000;
 
-/// Looks and orders while this member leads, and in any case brings to its end what work on its own keys has left, until it is dropped.
-pub async fn coordinate(rotator: &Arc<Rotator>) -> Infallible {
+/// Looks and orders for one term of this leader, until it is dropped.
+pub async fn coordinate(rotator: &Arc<Rotator>, serving: &Arc<Serving>) -> Infallible {
+    let _term = Leading(rotator);
+    let mut changes = serving.engine.system().changes();
     loop {
-        let Ok(serving) = rotator.keys.member.serving() else {
-            tokio::time::sleep(BUSY_PERIOD).await;
-            continue;
-        };
-        let mut changes = serving.engine.system().changes();
         changes.mark_unchanged();
-        follow(rotator, &serving).await;
-        let mut leadership = LeadershipWatch::new(&serving.raft);
-        let pause = match leadership.current() {
-            Some(_) => look_and_act(rotator, &serving).await,
-            None => {
-                rotator.show(Vec::new());
-                forget(rotator);
-                IDLE_PERIOD
-            }
-        };
+        let pause = look_and_act(rotator, serving).await;
         tokio::time::sleep(MIN_PERIOD).await;
-        // Whoever holds it keeps the databases open.
-        drop(serving);
-        tokio::select! {
-            () = tokio::time::sleep(pause) => {}
-            _ = changes.changed() => {}
-            _ = leadership.changed() => {}
-        }
+        drop(tokio::time::timeout(pause, changes.changed()).await);
+    }
+}
+
+/// What a leader has shown and raised is the next leader's when its term ends.
+struct Leading<'a>(&'a Rotator);
+
+impl Drop for Leading<'_> {
+    fn drop(&mut self) {
+        self.0.show(Vec::new());
+        self.0.keys.alerts.forget_set();
     }
 }
 
@@ -101,13 +93,9 @@ async fn look_and_act(rotator: &Arc<Rotator>, serving: &Arc<Serving>) -> Duratio
         }
         Decision::HandOver => {
             let unfit = Ineligible::known(&serving.engine, &serving.log);
-            match hand_over(&serving.raft, None, &unfit, HAND_OVER_LIMIT).await {
-                Ok(leader) => {
-                    tracing::info!(leader, "transferring leadership, so that this member can restart")
-                }
-                Err(error) => {
-                    tracing::warn!(%error, "can't transfer leadership, although this member must restart")
-                }
+            tracing::info!("transferring leadership, so that this member can restart");
+            if let Err(error) = hand_over(&serving.raft, None, &unfit, HAND_OVER_LIMIT).await {
+                tracing::warn!(%error, "can't transfer leadership, although this member must restart");
             }
         }
         Decision::Order { member: id, work } => {
@@ -223,7 +211,7 @@ async fn tell(
     id: u64,
     order: pb::KeyWorkOrder,
 ) -> Result<pb::KeyWorkResult, PeerCallError> {
-    PeerCall::new(&rotator.keys.member, id, ORDER_LIMIT)?.do_key_work(order).await
+    PeerCall::new(&rotator.member, id, ORDER_LIMIT)?.do_key_work(order).await
 }
 
 fn message(work: Work) -> pb::key_work_order::Work {

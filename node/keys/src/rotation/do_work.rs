@@ -1,5 +1,6 @@
 //! Does one piece of work on this member's keys, as its leader ordered.
 
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,9 +15,12 @@ use coffer_replica::Serving;
 use tokio::time::{Instant, timeout_at};
 
 use super::Rotator;
+use super::coordinator::{IDLE_PERIOD, MIN_PERIOD};
 use super::report::{may_turn_off, report};
 use super::room::room_for_a_copy;
 use super::worker::{NotNow, Turn};
+use crate::Keys;
+use crate::cmk::KeyAccess;
 
 /// The timeout of an operation. The leader waits twice as long for an unreachable member before it instructs another
 /// one (see `plan`).
@@ -81,13 +85,13 @@ pub async fn do_key_work(
 }
 
 async fn work(rotator: &Arc<Rotator>, serving: &Serving, order: KeyWorkOrder) -> Result<(), WorkRefused> {
-    let worker = &rotator.worker;
+    let Rotator { worker, keys, .. } = &**rotator;
     // What Raft heard counts too.
     worker.note_term(serving.term());
     let turn = worker.begin(order.term)?;
     let (settings, deadline) = (order.settings.unwrap_or_default(), Instant::now() + WORK_LIMIT);
-    wait_for_settings(rotator, settings.version, deadline).await?;
-    if rotator.keys.access.denial_pending() {
+    wait_for_settings(keys, settings.version, deadline).await?;
+    if keys.access.denial_pending() {
         return Err(WorkRefused::new(
             HelpCode::DenialPending,
             "access to the customer key was denied on this member, and has not been granted again",
@@ -96,9 +100,9 @@ async fn work(rotator: &Arc<Rotator>, serving: &Serving, order: KeyWorkOrder) ->
     let limited = async {
         match order.work {
             Some(Work::Master(work)) => master(rotator, serving, &settings, work).await,
-            Some(Work::Rewrap(_)) => rewrap(rotator, serving).await,
+            Some(Work::Rewrap(_)) => rewrap(keys, serving).await,
             Some(Work::Database(work)) => database(serving, work.database_id, work.round).await,
-            Some(Work::Encryption(work)) => encryption(rotator, serving, &settings, work, &turn).await,
+            Some(Work::Encryption(work)) => encryption(keys, serving, &settings, work, &turn).await,
             None => Err(WorkRefused::new(
                 HelpCode::KeyWorkRefused,
                 "this version does not support the operation: upgrade cofferd",
@@ -125,19 +129,19 @@ enum Ending {
 }
 
 /// The key in the settings, and its Region: the one that this member uses now, if the settings allow it.
-fn key_of(rotator: &Rotator, settings: &SettingsRecord) -> Result<(KeyArn, Region), WorkRefused> {
+fn key_of(access: &KeyAccess, settings: &SettingsRecord) -> Result<(KeyArn, Region), WorkRefused> {
     let malformed = |text: String| WorkRefused::new(HelpCode::NotAnArn, text);
     let cmk = KeyArn::parse(&settings.cmk_arn).map_err(|error| malformed(error.to_string()))?;
     let regions: Vec<_> = settings.regions.iter().filter_map(|name| Region::parse(name).ok()).collect();
-    let active = rotator.keys.access.active_region().filter(|active| regions.contains(active));
+    let active = access.active_region().filter(|active| regions.contains(active));
     let region = active.or_else(|| regions.into_iter().next()).unwrap_or_else(|| cmk.region().clone());
     Ok((cmk, region))
 }
 
 /// An order can overtake the log entry of its settings. Probes, and the next start, would then ask for the new key with
 /// the old role, and take the denial for a revocation. Settings reach the keystore after they are in force.
-async fn wait_for_settings(rotator: &Rotator, version: u64, deadline: Instant) -> Result<(), WorkRefused> {
-    let mut stored = rotator.keys.stored_settings.subscribe();
+async fn wait_for_settings(keys: &Keys, version: u64, deadline: Instant) -> Result<(), WorkRefused> {
+    let mut stored = keys.stored_settings.subscribe();
     timeout_at(deadline, stored.wait_for(|stored| *stored >= version)).await.map(drop).map_err(|_| {
         let text =
             format!("version {version} of the key settings has not arrived: check this member's replication");
@@ -151,10 +155,9 @@ async fn master(
     settings: &SettingsRecord,
     work: MasterWork,
 ) -> Result<Ending, WorkRefused> {
-    let (cmk, region) = key_of(rotator, settings)?;
-    let kms = rotator
-        .keys
-        .access
+    let access = &rotator.keys.access;
+    let (cmk, region) = key_of(access, settings)?;
+    let kms = access
         .provider_for(settings)
         .map_err(|error| WorkRefused::new(HelpCode::KeyWorkRefused, error.to_string()))?;
     let rotation = serving.keyring.rotate_master(kms.as_ref(), &cmk, &region, work.round).await?;
@@ -166,21 +169,21 @@ async fn master(
         round = work.round,
         "rotating the master key"
     );
-    rotator.keys.access.rewrapped(rotation.wrap);
+    access.rewrapped(rotation.wrap);
     log_key(rotator, serving, rotation.version).await;
     Ok(Ending::Done)
 }
 
-async fn rewrap(rotator: &Rotator, serving: &Serving) -> Result<Ending, WorkRefused> {
-    let region = rotator.keys.access.active_region().ok_or_else(|| {
+async fn rewrap(keys: &Keys, serving: &Serving) -> Result<Ending, WorkRefused> {
+    let region = keys.access.active_region().ok_or_else(|| {
         WorkRefused::new(HelpCode::KeyWorkRefused, "this member knows no Region of the customer key")
     })?;
-    serving.keyring.rewrap_master(rotator.keys.access.kms().as_ref(), &region).await?;
+    serving.keyring.rewrap_master(keys.access.kms().as_ref(), &region).await?;
     if let Some(wrap) = serving.keyring.wrap_info() {
-        rotator.keys.access.rewrapped(wrap);
+        keys.access.rewrapped(wrap);
     }
     // Until the next look at the key says otherwise.
-    rotator.keys.set_kms_status(|status| status.stale_wrap = Some(false));
+    keys.set_kms_status(|status| status.stale_wrap = Some(false));
     tracing::info!(%region, "wrapping the master key with the current key material of the customer key");
     Ok(Ending::Done)
 }
@@ -198,10 +201,21 @@ async fn log_key(rotator: &Rotator, serving: &Serving, master: KeyVersion) {
     tracing::warn!(error, "rotating the log's key failed and will be retried");
 }
 
-/// Completes a rotation of the master key that was interrupted by an error, a timeout or the end of the process: the
-/// monitored key is the one that now wraps the master key, and the log's key is no older than the master key. Call it
-/// repeatedly.
-pub(super) async fn follow(rotator: &Rotator, serving: &Serving) {
+/// Completes this member's rotations that were interrupted by an error, a timeout or the end of the process, until it is
+/// dropped.
+pub async fn complete_rotations(rotator: &Rotator) -> Infallible {
+    let Ok(serving) = rotator.member.serving() else { return std::future::pending().await };
+    let mut changes = serving.engine.system().changes();
+    loop {
+        changes.mark_unchanged();
+        complete_rotation(rotator, &serving).await;
+        tokio::time::sleep(MIN_PERIOD).await;
+        drop(tokio::time::timeout(IDLE_PERIOD, changes.changed()).await);
+    }
+}
+
+/// Monitors the key that now wraps the master key, and makes the log's key no older than the master key.
+async fn complete_rotation(rotator: &Rotator, serving: &Serving) {
     if rotator.worker.percent().is_some() {
         // It is in the middle of it.
         return;
@@ -232,7 +246,7 @@ async fn database(serving: &Serving, database_id: u64, round: u64) -> Result<End
 }
 
 async fn encryption(
-    rotator: &Rotator,
+    keys: &Keys,
     serving: &Serving,
     settings: &SettingsRecord,
     work: EncryptionWork,
@@ -240,7 +254,7 @@ async fn encryption(
 ) -> Result<Ending, WorkRefused> {
     let EncryptionWork { enabled, round } = work;
     turn.progress(0);
-    if !enabled && !may_turn_off(rotator.keys.access.config()) {
+    if !enabled && !may_turn_off(keys.access.config()) {
         return Err(WorkRefused::new(
             HelpCode::EncryptionOffRefused,
             "the member's configuration doesn't allow disabling encryption: set encryption.allow_off = \
@@ -249,7 +263,7 @@ async fn encryption(
     }
     if enabled {
         // A member that restarted first would wait for its key in the dark.
-        prove(rotator, settings).await?;
+        prove(keys, settings).await?;
     }
     let keyring = serving.keyring.clone();
     let already = keyring.encryption_enabled() == enabled;
@@ -273,17 +287,16 @@ async fn encryption(
 }
 
 /// Shows that the settings' key can be used from here.
-async fn prove(rotator: &Rotator, settings: &SettingsRecord) -> Result<(), WorkRefused> {
-    let (cmk, region) = key_of(rotator, settings)?;
-    let kms = rotator
-        .keys
+async fn prove(keys: &Keys, settings: &SettingsRecord) -> Result<(), WorkRefused> {
+    let (cmk, region) = key_of(&keys.access, settings)?;
+    let kms = keys
         .access
         .provider_for(settings)
         .map_err(|error| WorkRefused::new(HelpCode::KeyWorkRefused, error.to_string()))?;
-    let identity = rotator.keys.member.identity();
+    let identity = keys.member.identity();
     let context = EncryptionContext::node_master_key(&identity.cluster_id, identity.member_id);
     let findings = validate(kms.as_ref(), &cmk, &[region], &context).await;
-    match findings.into_iter().find(|finding| !finding.warning && rotator.keys.access.minds(finding)) {
+    match findings.into_iter().find(|finding| !finding.warning && keys.access.minds(finding)) {
         None => Ok(()),
         Some(finding) => {
             let code = coffer_proto::help::find(finding.help_code).unwrap_or(HelpCode::KeyWorkRefused);

@@ -160,7 +160,7 @@ async fn ask(
 ) -> BTreeMap<u64, MemberKeysRecord> {
     let others = membership.nodes().map(|(id, _)| *id).filter(|id| *id != leader);
     let calls = others.map(|id| async move {
-        let answer = match PeerCall::new(&rotator.keys.member, id, REPORT_LIMIT) {
+        let answer = match PeerCall::new(&rotator.member, id, REPORT_LIMIT) {
             Ok(mut call) => call.report_keys(request.clone()).await,
             Err(error) => Err(error),
         };

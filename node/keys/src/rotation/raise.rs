@@ -35,11 +35,6 @@ pub(super) fn raise(rotator: &Rotator, situation: &Situation) {
     set(rotator, AlertKind::CmkAge, old.as_slice());
 }
 
-/// This member does not lead: what it raised as leader is the next leader's.
-pub(super) fn forget(rotator: &Rotator) {
-    rotator.keys.alerts.forget_set();
-}
-
 fn set(rotator: &Rotator, kind: AlertKind, found: &[(String, String)]) {
     for (subject, text) in found {
         rotator.keys.alerts.raise_of_set(kind, subject, text);

@@ -22,7 +22,7 @@ pub async fn report_keys(
     rotator: &Rotator,
     request: &ReportKeysRequest,
 ) -> Result<MemberKeysRecord, NotServing> {
-    let refusal = match rotator.keys.member.serving() {
+    let refusal = match rotator.member.serving() {
         Ok(serving) => return Ok(report(rotator, &serving, request).await),
         Err(refusal) => refusal,
     };
@@ -131,7 +131,7 @@ pub(super) fn of_keyring(rotator: &Rotator, keyring: &Keyring) -> MemberKeysReco
     let audit = rotator.keys.audit.head();
     MemberKeysRecord {
         format: FORMAT,
-        member_id: rotator.keys.member.identity().member_id.0,
+        member_id: rotator.member.identity().member_id.0,
         reported_ms: now_ms(),
         cmk_arn: wrap.as_ref().map(|wrap| wrap.cmk.to_string()).unwrap_or_default(),
         active_region: key.active_region().map(|region| region.to_string()).unwrap_or_default(),

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use coffer_keyring::Keyring;
 use coffer_proto::internal::v1::ShredState;
+use coffer_replica::Member;
 use parking_lot::{Mutex, MutexGuard, RwLock};
 use tokio::sync::watch;
 
@@ -15,7 +16,9 @@ use crate::Keys;
 
 /// What a member has for key work.
 pub struct Rotator {
-    /// The member, with its keys.
+    /// The member.
+    pub member: Arc<Member>,
+    /// Its keys.
     pub keys: Arc<Keys>,
     pub(super) worker: Worker,
     memory: Mutex<Memory>,
@@ -35,6 +38,7 @@ impl Rotator {
     /// Of a member with these keys.
     pub fn new(keys: Arc<Keys>) -> Arc<Self> {
         Arc::new(Self {
+            member: keys.member.clone(),
             keys,
             worker: Worker::default(),
             memory: Mutex::default(),
@@ -115,7 +119,7 @@ impl Rotator {
 #[cfg(test)]
 mod tests {
     use coffer_keyring::{ClusterId, MemberId};
-    use coffer_replica::{Limits, Member, MemberIdentity};
+    use coffer_replica::{Limits, MemberIdentity};
 
     use crate::cmk::KeyAccess;
 

@@ -180,7 +180,7 @@ impl State {
     /// As [`State::get`], for a value that is not read again: it doesn't enter the cache.
     ///
     /// # Errors
-    /// Those of the function named above.
+    /// As [`State::get`].
     pub fn get_once(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
         self.instance.check_open()?;
         self.cached(key).map_or_else(|| self.stored(key), Ok)

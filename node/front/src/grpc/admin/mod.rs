@@ -39,7 +39,7 @@ impl AdminService {
     /// The service of a member.
     pub fn new(rotator: Arc<Rotator>, context: &Context) -> Self {
         Self {
-            member: rotator.keys.member.clone(),
+            member: rotator.member.clone(),
             rotator,
             access: context.access.clone(),
             monitor: context.monitor.clone(),

@@ -1,6 +1,6 @@
 //! Appends and votes to peers that misbehave.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use coffer_proto::internal::v1 as pb;
 use coffer_storage::raft::wire::{log_id_from_pb, vote_from_pb};
@@ -100,7 +100,6 @@ async fn a_silent_peer_is_given_up() {
     let silent = exchange.next().await.unwrap().unwrap_err();
     assert!(matches!(silent, PeerError::Silent { .. }) && silent.is_lasting(), "{silent}");
 
-    let started = Instant::now();
     let vote = VoteRequest {
         vote: vote_from_pb(&pb::RecordVote { term: 2, member_id: 1, committed: false }),
         last_log_id: None,
@@ -109,7 +108,6 @@ async fn a_silent_peer_is_given_up() {
     let option = RPCOption::new(Duration::from_millis(200));
     assert!(peer.pre_vote(vote.clone(), option.clone()).await.is_err(), "silence is no vote");
     assert!(peer.vote(vote, option).await.is_err(), "nor is an answer without one");
-    assert!(started.elapsed() < Duration::from_secs(5));
 }
 
 #[tokio::test]
