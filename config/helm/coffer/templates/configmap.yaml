@@ -1,4 +1,3 @@
-{{- if ne (len (uniq .Values.memberIds)) (len .Values.memberIds) }}{{ fail "memberIds must all differ" }}{{ end -}}
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -23,9 +22,13 @@ data:
 
     [tls]
     mode = "require"
-    certificate = "/etc/coffer/member.pem"
     ca = "/etc/coffer/trust/ca.pem"
+    {{- if $.Values.certManager.enabled }}
+    certificate = "/etc/coffer/trust/member-{{ $pod }}.pem"
+    {{- else }}
+    certificate = "/etc/coffer/member.pem"
     crl = "/etc/coffer/trust/crl.pem"
+    {{- end }}
 
     [identity]
     mode = "require"

@@ -19,17 +19,8 @@ spec:
       annotations: {{- toYaml .Values.podAnnotations | nindent 8 }}
     spec:
       serviceAccountName: {{ .Release.Name }}
-      # The variables of a service called coffer-… would be read as options.
-      enableServiceLinks: false
+      {{- include "coffer.pod" . | nindent 6 }}
       terminationGracePeriodSeconds: 30
-      imagePullSecrets: {{- toYaml .Values.imagePullSecrets | nindent 8 }}
-      nodeSelector: {{- toYaml .Values.nodeSelector | nindent 8 }}
-      tolerations: {{- toYaml .Values.tolerations | nindent 8 }}
-      securityContext:
-        runAsNonRoot: true
-        fsGroup: 10001
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: {type: RuntimeDefault}
       {{- if .Values.onePerNode }}
       affinity:
         podAntiAffinity:
@@ -46,7 +37,7 @@ spec:
             matchLabels: {{- include "coffer.labels" . | nindent 14 }}
       containers:
         - name: cofferd
-          image: {{ required "set image" .Values.image | quote }}
+          {{- include "coffer.container" . | nindent 10 }}
           args:
             - --config=/etc/coffer/config/$(POD).toml
             {{- range $name, $value := .Values.options }}
@@ -56,6 +47,10 @@ spec:
             - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: COFFER_ENDPOINTS, value: "$(POD).{{ include "coffer.domain" . }}:27101"}
             - {name: COFFER_CA_FILE, value: /etc/coffer/trust/ca.pem}
+            {{- with .Values.env }}{{ toYaml . | nindent 12 }}{{ end }}
+          {{- with .Values.envFrom }}
+          envFrom: {{- toYaml . | nindent 12 }}
+          {{- end }}
           ports:
             - {name: coffer, containerPort: 27101}
             - {name: metrics, containerPort: 9464}
@@ -71,25 +66,33 @@ spec:
             periodSeconds: 5
             timeoutSeconds: 4
           resources: {{- toYaml .Values.resources | nindent 12 }}
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: data, mountPath: /var/lib/coffer}
             - {name: config, mountPath: /etc/coffer/config, readOnly: true}
             - {name: trust, mountPath: /etc/coffer/trust, readOnly: true}
+            {{- if not .Values.certManager.enabled }}
             # Only its own key.
             - {name: certificates, mountPath: /etc/coffer/member.pem, subPathExpr: $(POD).pem, readOnly: true}
+            {{- end }}
+            {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
       volumes:
         - name: config
           configMap: {name: {{ .Release.Name }}}
+        {{- if .Values.certManager.enabled }}
+        # The files of all members: one that is mounted alone is not updated when cert-manager renews it.
+        - name: trust
+          {{- $arguments := list . }}
+          {{- range $pod, $id := .Values.memberIds }}{{ $arguments = append $arguments (printf "member-%d" $pod) }}{{ end }}
+          {{- include "coffer.certificates" $arguments | nindent 10 }}
+        {{- else }}
         - name: trust
           secret:
             secretName: {{ .Values.certificatesSecret }}
             items: [{key: ca.pem, path: ca.pem}, {key: crl.pem, path: crl.pem}]
         - name: certificates
           secret: {secretName: {{ .Values.certificatesSecret }}, defaultMode: 288}
+        {{- end }}
+        {{- with .Values.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
   volumeClaimTemplates:
     - metadata: {name: data}
       spec:

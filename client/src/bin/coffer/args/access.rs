@@ -141,6 +141,14 @@ pub enum CertsCommand {
         #[command(flatten)]
         validity: Validity,
     },
+    /// Create the certificate that browsers see of the console, as website.pem.
+    CreateWebsite {
+        /// The DNS names and IP addresses in the console's URL.
+        #[arg(required = true)]
+        hosts: Vec<String>,
+        #[command(flatten)]
+        validity: Validity,
+    },
     /// Show subjects, hosts and dates.
     Show {
         /// PEM files [default: all in the directory].

@@ -39,6 +39,9 @@ pub fn run(Certs { dir, command }: Certs, output: &mut Output) -> Result<(), Fai
         CertsCommand::CreateClient { name, validity } => {
             vec![Authority::open(&dir)?.issue(&Holder::Client(name), until(validity))?]
         }
+        CertsCommand::CreateWebsite { hosts, validity } => {
+            vec![Authority::open(&dir)?.issue(&Holder::Website(hosts), until(validity))?]
+        }
         CertsCommand::Renew { file, validity } => {
             Authority::open(&dir)?.renew(&file, until(validity))?;
             vec![file]
