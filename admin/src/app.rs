@@ -14,6 +14,7 @@ use crate::login::{Buckets, Passwords};
 use crate::model::{Cluster, Id, Project, ProjectKey};
 use crate::notices::Mailer;
 use crate::records::{Database, PendingKeys, Records, RecordsKey, StateDir, UsedCodes};
+use crate::siem::Siem;
 use crate::sync::lock;
 
 pub struct App {
@@ -26,6 +27,7 @@ pub struct App {
     pub activity: Arc<Activity>,
     pub used_codes: UsedCodes,
     pub mailer: Option<Mailer>,
+    pub siems: Vec<Siem>,
     pub passwords: Passwords,
     /// By cluster. A verification reads whole logs, and every reader of a report can cause one.
     pub verifications: Buckets,
@@ -39,7 +41,9 @@ impl App {
         let local = Arc::new(StateDir::open(&config.state_dir, key.clone())?);
         let database =
             Database::connect(&config, key.clone()).map_err(|problem| format!("[records]: {problem}"))?;
-        let activity = Arc::new(Activity::new(&config.state_dir, key.clone()));
+        let siems = Siem::all(&config)?;
+        let names = siems.iter().map(|siem| siem.name.clone()).collect();
+        let activity = Arc::new(Activity::new(&config.state_dir, key.clone(), names));
         let follower = activity.clone();
         Ok(Arc::new(Self {
             records: Records::new(database, Some(local.clone()))?
@@ -50,6 +54,7 @@ impl App {
             pending: PendingKeys::load(local.clone())?,
             books: Books::load(local)?,
             mailer: config.smtp.as_ref().map(|smtp| Mailer::new(smtp, config.host())).transpose()?,
+            siems,
             passwords: Passwords::default(),
             verifications: Buckets::new(10, Duration::from_secs(60)),
             turns: Mutex::default(),

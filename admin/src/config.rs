@@ -39,6 +39,20 @@ pub struct Config {
     pub notices: NoticesSection,
     pub smtp: Option<SmtpSection>,
     pub oidc: Option<OidcSection>,
+    #[serde(default)]
+    pub siem: Vec<SiemSection>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct SiemSection {
+    pub name: String,
+    pub url: Parsed<Url>,
+    pub ca_file: Option<PathBuf>,
+    pub certificate_file: Option<PathBuf>,
+    pub authorization_file: Option<PathBuf>,
+    #[serde(default = "max_lag")]
+    pub max_lag: Parsed<humantime::Duration>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -105,6 +119,10 @@ fn requests_per_minute() -> std::num::NonZeroU32 {
     600.try_into().expect("not zero")
 }
 
+fn max_lag() -> Parsed<humantime::Duration> {
+    Parsed(std::time::Duration::from_secs(300).into())
+}
+
 impl Default for NoticesSection {
     fn default() -> Self {
         Self { patience: Parsed(std::time::Duration::from_secs(30).into()), webhook_networks: Vec::new() }
@@ -137,9 +155,14 @@ impl Config {
             .oidc
             .iter_mut()
             .flat_map(|oidc| oidc.ca_file.iter_mut().chain([&mut oidc.client_secret_file]));
+        let of_siems = config
+            .siem
+            .iter_mut()
+            .flat_map(|siem| [&mut siem.ca_file, &mut siem.certificate_file, &mut siem.authorization_file]);
         for path in paths
             .into_iter()
             .chain(of_oidc)
+            .chain(of_siems.flatten())
             .chain(config.smtp.as_mut().and_then(|smtp| smtp.password_file.as_mut()))
         {
             *path = directory.join(&*path);
@@ -232,6 +255,7 @@ mod tests {
             TEMPLATE.lines().filter(|line| !line.starts_with("# ")).map(|line| line.trim_start_matches('#'));
         let all = Config::parse(&all.collect::<Vec<_>>().join("\n"), Path::new("")).unwrap();
         assert!(all.smtp.is_some() && all.aws_principal.is_some());
+        assert_eq!(all.siem[0].max_lag.0, max_lag().0);
     }
 
     #[test]

@@ -20,6 +20,7 @@ mod records;
 mod recover;
 mod server;
 mod setup;
+mod siem;
 mod sync;
 mod web;
 

@@ -7,13 +7,16 @@ use coffer_client::status::MemberState;
 use coffer_proto::check::{Check, Outcome};
 
 use crate::actions::Scope;
+use crate::model::Moment;
 
 /// All are gauges. `docs/monitoring.md` lists them.
-const METRICS: [(&str, &str); 10] = [
+const METRICS: [(&str, &str); 12] = [
     ("build_info", "Always 1; the version is a label"),
     ("records_available", "1 if changes can be stored"),
     ("activity_writable", "1 if the activity can be written to the local disk"),
     ("notices_waiting", "Notices that are not delivered yet"),
+    ("siem_waiting", "Events that a SIEM has not confirmed"),
+    ("siem_lag_seconds", "How long the oldest of them has waited"),
     ("alerts", "Open alerts"),
     ("members", "Members of a cluster"),
     ("members_serving", "Members that serve"),
@@ -52,6 +55,11 @@ pub fn page(scope: &Scope) -> String {
     samples.add("build_info", &[("version", env!("CARGO_PKG_VERSION"))], 1);
     samples.add("records_available", &[], app.records.available().is_ok().into());
     samples.add("activity_writable", &[], (!app.activity.is_failing()).into());
+    for siem in &app.siems {
+        let (progress, labels) = (siem.progress.lock().clone(), [("siem", siem.name.as_str())]);
+        samples.add("siem_waiting", &labels, progress.waiting.try_into().unwrap_or(usize::MAX));
+        samples.add("siem_lag_seconds", &labels, progress.lag_seconds(Moment::now()).try_into().unwrap_or(0));
+    }
     for project in scope.visible_projects() {
         let own = ("project", project.name.as_str());
         app.books.with(project.id, |book| {

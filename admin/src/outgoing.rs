@@ -46,6 +46,7 @@ pub async fn send(
     Ok(response)
 }
 
-fn host(url: &Url) -> &str {
+/// Without the brackets of an IPv6 address.
+pub fn host(url: &Url) -> &str {
     url.host_str().unwrap_or_default().trim_matches(['[', ']'])
 }

@@ -269,6 +269,12 @@ groups:
         annotations:
           summary: Notices are not delivered
           runbook_url: "{{ $externalLabels.coffer_console }}/help/CK0095"
+      - alert: CofferAdminSiemLagging
+        expr: coffer_admin_alerts{kind="siem_lagging"} > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Audit events don't reach the SIEM
+          runbook_url: "{{ $externalLabels.coffer_console }}/help/CK0095"
       - alert: CofferAdminDenialPending
         expr: coffer_admin_alerts{kind="denial_pending"} > 0
         labels: {severity: critical}

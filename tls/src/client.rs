@@ -31,7 +31,7 @@ impl ClientTls {
         self.config().map(drop)
     }
 
-    /// Makes the handshake with `host`, for a `protocol` as ALPN names it.
+    /// Makes the handshake with `host`, for a `protocol` as ALPN names it; empty for one without such a name.
     ///
     /// # Errors
     /// Why it failed.
@@ -44,7 +44,7 @@ impl ClientTls {
         let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
         let files = self.clone();
         let mut config = tokio::task::spawn_blocking(move || files.config()).await??;
-        config.alpn_protocols = vec![protocol.into()];
+        config.alpn_protocols.extend((!protocol.is_empty()).then(|| protocol.into()));
         Ok(Box::new(TlsConnector::from(Arc::new(config)).connect(name, stream).await?))
     }
 

@@ -8,6 +8,9 @@ use crate::model::{Author, Event, Fact, Id, Source, Topic, listed};
 /// A member's longest line has 128 KiB.
 const MAX_TEXT_BYTES: usize = 2000;
 
+/// With its line, an event stays within the 8 KiB that syslog servers take by default.
+const MAX_EXPORTED_LINE_BYTES: usize = 3000;
+
 /// `None` for a damaged line, which a verification reports. `key` says which Regions the member depends on.
 pub fn to_event(line: &str, project: Id, source: Source, key: Option<&EncryptionStatus>) -> Option<Event> {
     let parsed: Value = serde_json::from_str(line).ok()?;
@@ -62,6 +65,7 @@ pub fn to_event(line: &str, project: Id, source: Source, key: Option<&Encryption
         .try_into()
         .ok()?);
     event.created = parsed["time"].as_str()?.parse().ok()?;
+    event.audit_line = (line.len() <= MAX_EXPORTED_LINE_BYTES).then(|| line.to_owned());
     Some(event.on(source, fact))
 }
 

@@ -7,6 +7,8 @@
 //! unsent   position               what the records don't have yet
 //! marks    name                   sealed: how far something was read, or the last holdings
 //! ```
+//!
+//! Each SIEM has one more table, its [`Backlog`].
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -15,6 +17,7 @@ use std::time::Instant;
 use parking_lot::Mutex;
 use redb::{Database, ReadableDatabase, ReadableTable, Table, TableDefinition, WriteTransaction};
 
+use super::backlog::{self, Backlog, Queued, Waiting};
 use super::{Filter, Found, Position, key_states};
 use crate::model::{Author, Event, Fact, Held, Holdings, Id, Moment, Topic};
 use crate::records::RecordsKey;
@@ -38,6 +41,9 @@ const SEARCHED_PER_RESULT: usize = 5;
 const MICROS_PER_RESULT: u128 = 1500;
 const CACHE_BYTES: usize = 32 << 20;
 
+/// The mark with the number of the last event that was queued for SIEMs.
+const SEQUENCE: &str = "sequence";
+
 #[derive(Clone)]
 pub enum Entry {
     /// An event of an organization.
@@ -53,17 +59,30 @@ pub enum Entry {
     },
     /// The records have this event now.
     Sent(Position),
+    /// This SIEM has all events through this number.
+    Exported(String, u64),
 }
 
 pub struct Journal {
     path: PathBuf,
     key: RecordsKey,
+    siems: Vec<String>,
     database: Mutex<Option<Arc<Database>>>,
 }
 
 impl Journal {
     pub fn new(state_dir: &Path, key: RecordsKey) -> Self {
-        Self { path: state_dir.join("activity.redb"), key, database: Mutex::default() }
+        Self { path: state_dir.join("activity.redb"), key, siems: Vec::new(), database: Mutex::default() }
+    }
+
+    /// Keeps a backlog of new events for each of these names.
+    pub fn exported_to(self, siems: Vec<String>) -> Self {
+        Self { siems, ..self }
+    }
+
+    /// The oldest events that a SIEM has not confirmed.
+    pub fn backlog(&self, siem: &str, limit: usize) -> Result<Waiting> {
+        backlog::read(&self.open()?.begin_read()?, &self.key, siem, limit)
     }
 
     /// After an error of the disk, redb works only when it is opened again.
@@ -75,7 +94,7 @@ impl Journal {
     pub fn write(&self, entries: &[Entry]) -> Result<()> {
         let database = self.open()?;
         let transaction = database.begin_write()?;
-        let mut writer = Writer::new(&transaction, &self.key)?;
+        let mut writer = Writer::new(&transaction, &self.key, &self.siems)?;
         entries.iter().try_for_each(|entry| writer.write(entry))?;
         drop(writer);
         Ok(transaction.commit()?)
@@ -133,7 +152,7 @@ impl Journal {
         }
         let database = Database::builder().set_cache_size(CACHE_BYTES).create(&self.path)?;
         let transaction = database.begin_write()?;
-        Writer::new(&transaction, &self.key)?;
+        Writer::new(&transaction, &self.key, &self.siems)?;
         transaction.commit()?;
         Ok(open.insert(Arc::new(database)).clone())
     }
@@ -183,14 +202,24 @@ struct Writer<'a> {
     sizes: Table<'a, Bytes, Bytes>,
     unsent: Table<'a, Bytes, Bytes>,
     marks: Table<'a, Bytes, Bytes>,
+    backlogs: Vec<Backlog<'a>>,
 }
 
 impl<'a> Writer<'a> {
     /// Creates the tables.
-    fn new(transaction: &'a WriteTransaction, key: &'a RecordsKey) -> Result<Self> {
+    fn new(transaction: &'a WriteTransaction, key: &'a RecordsKey, siems: &'a [String]) -> Result<Self> {
+        let backlogs = siems.iter().map(|siem| Backlog::open(transaction, siem)).collect::<Result<_>>()?;
         let [events, index, sizes, unsent, marks] =
             [EVENTS, INDEX, SIZES, UNSENT, MARKS].map(|table| transaction.open_table(table));
-        Ok(Self { key, events: events?, index: index?, sizes: sizes?, unsent: unsent?, marks: marks? })
+        Ok(Self {
+            key,
+            events: events?,
+            index: index?,
+            sizes: sizes?,
+            unsent: unsent?,
+            marks: marks?,
+            backlogs,
+        })
     }
 
     fn write(&mut self, entry: &Entry) -> Result<()> {
@@ -199,6 +228,10 @@ impl<'a> Writer<'a> {
             Entry::Stored(organization, event) => self.put(*organization, event, false),
             Entry::Mark(name, value) => self.set_mark(name, value),
             Entry::Sent(position) => Ok(self.unsent.remove(&position.0[..]).map(drop)?),
+            Entry::Exported(siem, through) => {
+                let mut named = self.backlogs.iter_mut().filter(|backlog| backlog.siem == siem);
+                named.try_for_each(|backlog| backlog.remove_through(*through))
+            }
             Entry::Holdings { organization, project, of, current } => {
                 self.hold(*organization, *project, *of, current)
             }
@@ -250,7 +283,20 @@ impl<'a> Writer<'a> {
         if is_new {
             self.unsent.insert(&position.0[..], &[][..])?;
         }
+        // Holdings are the reports' own bookkeeping: each change of a role is an event too.
+        if topic != Topic::Holdings && !self.backlogs.is_empty() {
+            self.queue(organization, event)?;
+        }
         self.make_room(owners, topic)
+    }
+
+    fn queue(&mut self, organization: Id, event: &Event) -> Result<()> {
+        let sequence: u64 = 1 + read_mark(&self.marks, self.key, SEQUENCE)?.unwrap_or(0_u64);
+        let audit_line = event.audit_line.clone();
+        let queued =
+            Queued { sequence, recorded: Moment::now(), organization, event: event.clone(), audit_line };
+        self.backlogs.iter_mut().try_for_each(|backlog| backlog.push(self.key, &queued))?;
+        self.set_mark(SEQUENCE, &sequence)
     }
 
     /// Counts a new event, and removes the oldest of its list while they are too many or too old.
@@ -336,5 +382,28 @@ mod tests {
             .write(&Vec::from_iter((0..150).map(|_| event(Some(SHOP), Topic::Refusals, "flood"))))
             .unwrap();
         assert_eq!(["search=kept", "search=flood"].map(|query| texts(&journal, ORG, query).len()), [2, 100]);
+    }
+
+    #[test]
+    fn each_siem_has_its_own_sealed_backlog_which_outlasts_the_journal_and_has_a_limit() {
+        let folder = tempfile::tempdir().unwrap();
+        let names = vec!["quick".to_owned(), "slow".to_owned()];
+        let journal = Journal::new(folder.path(), RecordsKey::new(&[0; 32])).exported_to(names);
+        let waiting = |siem| {
+            let oldest = journal.backlog(siem, usize::MAX).unwrap().oldest;
+            Vec::from_iter(oldest.iter().map(|queued| queued.sequence))
+        };
+        let flood = |count| Vec::from_iter((0..count).map(|_| event(Some(SHOP), Topic::Refusals, "flood")));
+        let first = flood(110);
+        // A repeated write queues nothing again.
+        for _ in 0..2 {
+            journal.write(&first).unwrap();
+            journal.close();
+        }
+        assert_eq!((texts(&journal, ORG, "").len(), waiting("slow")), (100, Vec::from_iter(1..=110)));
+        journal.write(&[Entry::Exported("quick".to_owned(), 110)]).unwrap();
+        journal.write(&flood(20)).unwrap();
+        assert_eq!([waiting("quick"), waiting("slow")], [111..=130, 11..=130].map(Vec::from_iter));
+        assert!(!String::from_utf8_lossy(&std::fs::read(&journal.path).unwrap()).contains("flood"));
     }
 }

@@ -6,6 +6,7 @@
 //! - It has no names of databases or collections: those stay under the key of their cluster.
 
 pub mod audit_line;
+mod backlog;
 mod database_names;
 mod filter;
 mod journal;
@@ -19,6 +20,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+pub use backlog::Queued;
 pub use database_names::DatabaseNames;
 pub use filter::{Filter, Found, Position};
 pub use journal::{Entry, Journal};
@@ -47,9 +49,9 @@ pub struct Activity {
 
 impl Activity {
     /// Opens nothing yet: the console must start without its activity too.
-    pub fn new(state_dir: &Path, key: RecordsKey) -> Self {
+    pub fn new(state_dir: &Path, key: RecordsKey, siems: Vec<String>) -> Self {
         Self {
-            journal: Arc::new(Journal::new(state_dir, key)),
+            journal: Arc::new(Journal::new(state_dir, key).exported_to(siems)),
             waiting: Mutex::default(),
             writing: tokio::sync::Mutex::default(),
             is_failing: AtomicBool::new(false),

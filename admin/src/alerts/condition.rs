@@ -64,6 +64,10 @@ impl Condition {
         }
     }
 
+    pub fn siem_lagging(name: &str, text: String) -> Self {
+        Self { subject: name.to_owned(), ..Condition::new("siem_lagging", SET, "CK0095", text) }
+    }
+
     pub fn alert_type(&self) -> AlertType {
         match self.kind.as_str() {
             "denial_pending" | "revoked" | "kms_misconfigured" => AlertType::KeyInvalid,
@@ -107,6 +111,7 @@ impl Condition {
             "settings_refused" => "The project's settings are not applied",
             "settings_differ" => "The key settings differ from the project's",
             "owners_changed" => "Control of the key has changed",
+            "siem_lagging" => "Audit events don't reach the SIEM",
             kind => help::find(&self.help_code).map_or(kind, |code| code.title()),
         };
         capitalized(title)
@@ -125,6 +130,7 @@ impl Condition {
             }
             Self::BACKUP_UNENCRYPTED => "delete the unencrypted backups on the cluster's page Backups",
             "owners_changed" => "check that this was intended. If not, correct it under Access",
+            "siem_lagging" => "tell the operators of the console. The events wait on its disk meanwhile",
             _ => help::find(&self.help_code).map_or("open the cluster in the console", |code| code.remedy()),
         };
         capitalized(advice) + "."

@@ -1,8 +1,9 @@
-//! What runs without a request: watching clusters, bringing settings to them, recording activity, and sending notices.
+//! What runs without a request: watching clusters, bringing settings to them, recording activity, and sending news.
 
 mod activity_copy;
 mod audit_logs;
 mod courier;
+mod export;
 mod follow;
 mod outage;
 mod role_holders;
@@ -62,8 +63,9 @@ pub async fn run(app: Arc<App>, stop: CancellationToken) {
             }
         }
     };
+    let export = futures::future::join_all(app.siems.iter().map(|siem| export::run(&app, siem)));
     tokio::join!(
-        stop.run_until_cancelled(futures::future::join3(refresh, record, copy)),
+        stop.run_until_cancelled(futures::future::join4(refresh, record, copy, export)),
         supervise(&app, &stop),
         courier::run(&app, &stop)
     );
@@ -112,7 +114,9 @@ fn raise_alerts(app: &App, organization: &Organization, project: &Project) {
         .clusters
         .values()
         .map(|cluster| Observation::of_cluster(project, cluster, &app.fleet.view(cluster), now));
-    let seen = clusters.chain([Observation::of_project(project, now)]).collect();
+    let mut own = Observation::of_project(project, now);
+    own.conditions.extend(app.siems.iter().filter_map(|siem| siem.lagging(now)));
+    let seen = clusters.chain([own]).collect();
     let recipients = |alert: &Alert| {
         let mut all = alert.recipients(organization, project);
         all.retain(|to| app.mailer.is_some() || !matches!(to, Recipient::Email(_)));

@@ -25,6 +25,9 @@ pub struct Event {
     pub source: Option<Source>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fact: Option<Fact>,
+    /// The line of a member's audit log that it was made from. Only the backlog of a SIEM stores it.
+    #[serde(skip)]
+    pub audit_line: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -161,6 +164,7 @@ impl Event {
             topic: None,
             source: None,
             fact: None,
+            audit_line: None,
         }
     }
 

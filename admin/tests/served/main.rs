@@ -15,6 +15,7 @@ mod protocol;
 mod recovery;
 mod revocation;
 mod scale;
+mod siem;
 mod sign_in;
 mod support;
 mod terraform;
