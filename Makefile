@@ -67,7 +67,7 @@ NEXTEST := $(shell command -v cargo-nextest 2>/dev/null)
 # Arguments for criterion in `make microbench`: --test, --quick, --save-baseline NAME, --baseline NAME, or a part of a name.
 ARGS ?=
 
-.PHONY: help build chaos clients compare containers soak upgrade demo demo-stop test verify fix clean env needs-build idle bench microbench release install package
+.PHONY: help build chaos clients compare containers soak upgrade demo demo-start demo-stop docs test verify fix clean env needs-build idle bench microbench release install package
 
 help: ## List the targets
 	@echo "Coffer: a replicated document database with encryption at rest."
@@ -108,8 +108,8 @@ chaos: needs-build ## Build the programs with fault injection into ./bin/chaos
 	$(CARGO) build $(TESTS) --bins --test released_data
 	@scripts/install-programs.sh "$(CARGO_TARGET_DIR)/debug" bin/chaos cofferd coffer coffer-admin coffer-chaos
 
-clients: ## Install MongoDB's drivers, API clients, Chromium and Prometheus for the tests
-	@scripts/need.sh rust python node openssl curl chromium prometheus
+clients: ## Install MongoDB's drivers, API clients, Chromium, Prometheus and rsyslog for the tests
+	@scripts/need.sh rust python node openssl curl chromium prometheus rsyslog iso-codes
 	@scripts/stock-clients.sh "$(COFFER_CLIENTS_DIR)"
 
 upgrade: chaos ## Build the last release, and upgrade a replica set of it member by member under load: RELEASED=commit
@@ -130,10 +130,11 @@ compare: build ## Send the same commands to MongoDB and Coffer, run real applica
 		--applications "$(COFFER_CLIENTS_DIR)/applications"
 	"$(COFFER_CLIENTS_DIR)/python/bin/python" $(COMPARE)/migration.py dumps live schedules --mongod "$(MONGOD)" --mongodump "$(MONGODUMP)" --orders "$(ORDERS)"
 
-containers: build ## Check the Helm chart, and start real members from it and from the Compose file; needs helm
-	@scripts/need.sh python
+containers: build ## Install the Helm chart into an API server, and start real members from it and from the Compose file
+	@scripts/need.sh python kubernetes
 	@scripts/venv.sh cluster-tests/clients/python/requirements.txt "$(COFFER_CLIENTS_DIR)/python/bin/python"
-	PATH="$(CURDIR)/bin:$$PATH" "$(COFFER_CLIENTS_DIR)/python/bin/python" cluster-tests/clients/python/containers.py
+	PATH="$(CURDIR)/bin:$$PATH" unshare --map-root-user --mount --net sh -c 'ip link set lo up && exec "$$@"' - \
+		"$(COFFER_CLIENTS_DIR)/python/bin/python" cluster-tests/clients/python/containers.py
 
 # Unless RocksDB is there already, the demo compiles its own without the optimiser.
 demo: ## Start three members, kill the leader, revoke the key, restore a backup (KEEP=1 leaves them running)
@@ -143,8 +144,15 @@ demo: ## Start three members, kill the leader, revoke the key, restore a backup 
 	@scripts/install-programs.sh "$(CARGO_TARGET_DIR)/demo" bin/demo cofferd coffer coffer-admin
 	@KEEP="$(KEEP)" PROGRAMS_DIR=bin/demo scripts/demo.sh
 
+demo-start: ## Start the members of `make demo KEEP=1` again, such as after a revocation
+	@scripts/demo.sh start
+
 demo-stop: ## Stop the members that `make demo KEEP=1` left running
 	@scripts/demo.sh stop
+
+docs: build ## Build the manual, with search and the reference of commands and options, into ./bin/book
+	@scripts/need.sh python mdbook
+	python3 scripts/book.py bin bin/book
 
 test: needs-build clients ## Run all tests, or ONLY='test(name)' REPEAT=1
 	@scripts/need.sh python
@@ -161,7 +169,7 @@ else
 endif
 
 # `--examples` gives dependencies the features that clippy has checked them with, so that `doc` doesn't check them again.
-verify: needs-build ## Check format, lints, documentation and licences, without changes
+verify: needs-build ## Check format, lints, documentation, links and licences, without changes
 	$(CARGO) fmt --all --check
 	$(CARGO) fmt --manifest-path cluster-tests/clients/rust/Cargo.toml --check
 	$(CARGO) clippy --locked --workspace --all-targets --features "$(BENCH_FEATURES)" --keep-going -- -D warnings

@@ -2,7 +2,8 @@
 # A demo of two minutes (`make demo`): starts a replica set, imports and queries data, kills the leader during a
 # transaction, revokes the key and restores it, and loses all members and restores them from a backup.
 # PROGRAMS_DIR is the folder of the programs, absolute or within the repository; the default is bin.
-# KEEP=1 leaves the members running; `demo.sh stop` (`make demo-stop`) stops them.
+# KEEP=1 leaves the members running; `demo.sh start` (`make demo-start`) starts those that have ended, and `demo.sh stop`
+# (`make demo-stop`) stops them.
 #
 # Everything is under ./.demo. Members listen on 127.0.0.1:27101 to 27103, and the console on 27100.
 set -euo pipefail
@@ -50,7 +51,7 @@ pid_of() { cat "$demo/$1.pid" 2>/dev/null || true; }
 runs() {
     local pid
     pid=$(pid_of "$1")
-    [ -n "$pid" ] && ps -p "$pid" -o args= 2>/dev/null | grep -q -e cofferd -e coffer-admin -e demo.sh
+    [ -n "$pid" ] && ps -p "$pid" -o stat= -o args= 2>/dev/null | grep -v '^ *Z' | grep -q -e cofferd -e coffer-admin -e demo.sh
 }
 
 stop_all() {
@@ -70,6 +71,46 @@ if [ "${1:-}" = stop ]; then
     stop_all
     rm -rf "$demo"
     echo "stopped, and removed $demo"
+    exit 0
+fi
+
+# --- members ----------------------------------------------------------------------------------------------------------
+
+# Starts member $1. It probes the key every 2 s instead of every 30, to shorten the demo.
+start() {
+    # In its own process group: Ctrl-C goes to the demo, which then stops its members.
+    set -m
+    cofferd --config "$demo/member-$1.toml" --set health.interval=2s --set health.confirm=2s \
+        --set health.retry_max=1s >>"$demo/member-$1.log" 2>&1 &
+    set +m
+    echo $! >"$demo/$1.pid"
+}
+
+# Waits until all given members are serving.
+serving() {
+    local member deadline=$((SECONDS + 30))
+    for member in "$@"; do
+        until coffer --only-endpoints --endpoint "127.0.0.1:2710$member" --timeout 2s --output json status 2>/dev/null |
+            tr -d ' \n' | grep -q '"state":"serving"'; do
+            runs "$member" || fail "member $member has exited"
+            [ $SECONDS -lt $deadline ] || fail "member $member is not serving after 30 s"
+            sleep 0.1
+        done
+    done
+    # This also waits for a leader.
+    coffer --timeout 20s db list >/dev/null
+}
+
+leader() { coffer status | sed -n 's/.*led by member \([0-9]*\) .*/\1/p'; }
+
+if [ "${1:-}" = start ]; then
+    [ -e "$demo/login" ] || fail "there is no demo in $demo; run \`make demo KEEP=1\`"
+    # It puts the programs that made the demo on PATH.
+    # shellcheck source=/dev/null
+    source "$demo/login"
+    for member in 1 2 3; do runs "$member" || start "$member"; done
+    serving 1 2 3
+    echo "members 1, 2 and 3 are serving"
     exit 0
 fi
 
@@ -115,35 +156,6 @@ trap 'exit 130' INT
 trap 'exit 143' TERM
 mkdir -p "$demo"
 : >"$mark"
-
-# --- members ----------------------------------------------------------------------------------------------------------
-
-# Starts member $1. It probes the key every 2 s instead of every 30, to shorten the demo.
-start() {
-    # In its own process group: Ctrl-C goes to the demo, which then stops its members.
-    set -m
-    cofferd --config "$demo/member-$1.toml" --set health.interval=2s --set health.confirm=2s \
-        --set health.retry_max=1s >>"$demo/member-$1.log" 2>&1 &
-    set +m
-    echo $! >"$demo/$1.pid"
-}
-
-# Waits until all given members are serving.
-serving() {
-    local member deadline=$((SECONDS + 30))
-    for member in "$@"; do
-        until coffer --only-endpoints --endpoint "127.0.0.1:2710$member" --timeout 2s --output json status 2>/dev/null |
-            tr -d ' \n' | grep -q '"state":"serving"'; do
-            runs "$member" || fail "member $member has exited"
-            [ $SECONDS -lt $deadline ] || fail "member $member is not serving after 30 s"
-            sleep 0.1
-        done
-    done
-    # This also waits for a leader.
-    coffer --timeout 20s db list >/dev/null
-}
-
-leader() { coffer status | sed -n 's/.*led by member \([0-9]*\) .*/\1/p'; }
 
 # --- transactions -----------------------------------------------------------------------------------------------------
 
@@ -315,16 +327,19 @@ if [ "${KEEP:-}" = 1 ]; then
     for member in 1 2 3 console; do disown "$(pid_of "$member")" 2>/dev/null || true; done
     uri="mongodb://ada:$(cat "$demo/password")@$endpoints/?tls=true&tlsCAFile=.demo/certs/ca.pem"
     (umask 077 && printf 'export %s=%q\n' COFFER_CA_FILE "$demo/certs/ca.pem" COFFER_USER ada \
+        COFFER_ENDPOINTS "$endpoints" CMK "$cmk" \
         COFFER_PASSWORD_FILE "$demo/password" MONGODB_URI "$uri" >"$demo/login")
     printf 'export PATH=%q:"$PATH"\n' "$programs" >>"$demo/login"
     say "The replica set is still running" \
         "console:        $console    (the browser warns unless it trusts .demo/certs/ca.pem)" \
         "its login:      ada@example.com, password $(cat "$demo/password")" \
-        "log in:         source .demo/login         (puts coffer on PATH; also sets MONGODB_URI)" \
+        "log in:         source .demo/login         (puts coffer on PATH; also sets MONGODB_URI and CMK)" \
         "status:         coffer status" \
         "MongoDB:        mongosh '$uri'" \
         "files:          .demo/                     (logs in .demo/member-N.log)" \
         "disable key:    coffer dev-kms --dir .demo/kms disable $cmk" \
+        "start again:    make demo-start            (after the key is enabled again)" \
+        "next:           docs/tutorial.md" \
         "stop:           make demo-stop"
 else
     say "Done" "The members are stopped and .demo is deleted. Use \`make demo KEEP=1\` to leave them running."

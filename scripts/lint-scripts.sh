@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Lints Python, JavaScript and shell files, and checks the types of Python that is not a test:
+# Lints Python, JavaScript and shell files, and checks the types of Python that is not a test and the links of pages:
 # lint-scripts.sh TOOLS_DIRECTORY
 #
 # Checks every file that git tracks or would add, except those in lint/exempt.txt. That is a list, so that a shallow
@@ -24,6 +24,7 @@ detect_language() {
     *.py | *.pyi) language=python ;;
     *.js | *.cjs | *.mjs | *.jsx) language=node ;;
     *.sh | *.bash) language=shell ;;
+    *.md) language=markdown ;;
     *)
         LC_ALL=C read -r -n 128 first <"$1" || true
         if [[ $first =~ $shebang ]]; then language=${BASH_REMATCH[1]/*sh/shell}; fi
@@ -63,10 +64,10 @@ check_types() {
     done
 }
 
-install_oxlint() {
+install_node_tools() {
     scripts/need.sh node
     if cmp -s $config/package-lock.json "$tools/node/made-from"; then return; fi
-    echo "installing the linter for JavaScript in $tools/node"
+    echo "installing the linters for JavaScript and Markdown in $tools/node"
     mkdir -p "$tools/node"
     rm -f "$tools/node/made-from"
     cp $config/package{,-lock}.json "$tools/node"
@@ -107,7 +108,7 @@ listing=$(mktemp)
 trap 'rm -f "$listing"' EXIT
 git ls-files -z --cached --others --exclude-standard >"$listing"
 
-python=() typed=() javascript=() shell=()
+python=() typed=() javascript=() shell=() pages=()
 while IFS= read -r -d '' file; do
     if [ ! -f "$file" ] || [ -L "$file" ] || [[ $exempt == *$'\n'"$file"$'\n'* ]]; then continue; fi
     detect_language "$file"
@@ -118,6 +119,7 @@ while IFS= read -r -d '' file; do
         ;;
     node) javascript+=("./$file") ;;
     shell) shell+=("./$file") ;;
+    markdown) pages+=("./$file") ;;
     esac
 done <"$listing"
 
@@ -132,11 +134,17 @@ if [ ${#typed[@]} != 0 ]; then check_types "${typed[@]}"; fi
 if [ ${#shell[@]} != 0 ]; then
     "$tools/python/bin/shellcheck" --norc --external-sources --source-path=SCRIPTDIR "${shell[@]}" || status=1
 fi
-if [ ${#javascript[@]} != 0 ]; then
-    install_oxlint
-    check_javascript "${javascript[@]}"
-fi
+install_node_tools
+if [ ${#javascript[@]} != 0 ]; then check_javascript "${javascript[@]}"; fi
+"$tools/node/node_modules/.bin/remark" --quiet --frail --no-stdout --no-config \
+    --use "$tools/node/node_modules/remark-validate-links/index.js=repository:false" "${pages[@]}" || status=1
+for page in docs/*.md; do
+    if [ "$page" != docs/SUMMARY.md ] && ! grep -qF "(${page#docs/})" docs/SUMMARY.md; then
+        echo "$page is missing in docs/SUMMARY.md" >&2
+        status=1
+    fi
+done
 
 if [ $status = 0 ]; then result=passed; else result=FAILED; fi
-echo "$result: ${#python[@]} Python (${#typed[@]} with types), ${#javascript[@]} JavaScript and ${#shell[@]} shell files"
+echo "$result: ${#python[@]} Python (${#typed[@]} with types), ${#javascript[@]} JavaScript, ${#shell[@]} shell and ${#pages[@]} Markdown files"
 exit $status

@@ -2,7 +2,8 @@
 # Checks and installs system dependencies: need.sh DEPENDENCY...
 #
 # As root on a machine with apt-get, installs missing Debian packages. Otherwise lists the packages and fails.
-# Dependencies: rust, cxx, libclang, python, node, openssl, curl, chromium, prometheus, iso-codes, prose, etcd, sql, cargo-deb.
+# Dependencies: rust, cxx, libclang, python, node, openssl, curl, chromium, prometheus, iso-codes, prose, etcd, sql, cargo-deb,
+# rsyslog, kubernetes, mdbook.
 set -eu
 
 can_install() { [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null; }
@@ -106,9 +107,33 @@ need_prometheus() {
     missing "Prometheus, for the test of the alert rules" prometheus golang-github-prometheus prometheus "brew install prometheus"
 }
 
+need_rsyslog() {
+    if compgen -G '/usr/lib*/rsyslog/lmnsd_gtls.so' >/dev/null || compgen -G '/usr/lib/*/rsyslog/lmnsd_gtls.so' >/dev/null; then return; fi
+    missing "rsyslog with TLS, for the test of the SIEM export" "rsyslog rsyslog-gnutls" "rsyslog rsyslog-gnutls" "rsyslog (from the AUR)" "brew install rsyslog"
+}
+
 need_etcd() {
     if command -v etcd >/dev/null; then return; fi
     missing "etcd for benchmarks" etcd-server etcd etcd "brew install etcd"
+}
+
+# from_conda PACKAGES PROGRAM...: Debian has no package of these.
+from_conda() {
+    local packages=$1 program
+    shift
+    for program in "$@"; do
+        if command -v "$program" >/dev/null; then continue; fi
+        echo "missing: $program. Put it on PATH; for example, \`micromamba create -p DIR -c conda-forge $packages\` installs it in DIR/bin." >&2
+        exit 1
+    done
+}
+
+need_kubernetes() {
+    from_conda "kubernetes-helm kubernetes-client kubernetes-server etcd" helm kubectl kube-apiserver etcd
+}
+
+need_mdbook() {
+    from_conda mdbook mdbook
 }
 
 need_sql() {

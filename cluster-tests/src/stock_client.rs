@@ -177,7 +177,10 @@ impl StockClient {
 }
 
 /// The directory in `COFFER_CLIENTS_DIR`, else `clients` in the target directory of the running test.
-fn installed() -> anyhow::Result<PathBuf> {
+///
+/// # Errors
+/// The path of the running program is unknown.
+pub fn installed() -> anyhow::Result<PathBuf> {
     if let Some(dir) = std::env::var_os("COFFER_CLIENTS_DIR") {
         return Ok(dir.into());
     }

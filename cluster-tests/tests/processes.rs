@@ -27,6 +27,7 @@ mod key_rotation;
 mod kill;
 mod leadership;
 mod lost_directory;
+mod manual;
 mod markers;
 mod memory;
 mod migration;
