@@ -67,7 +67,7 @@ NEXTEST := $(shell command -v cargo-nextest 2>/dev/null)
 # Arguments for criterion in `make microbench`: --test, --quick, --save-baseline NAME, --baseline NAME, or a part of a name.
 ARGS ?=
 
-.PHONY: help build chaos clients compare containers soak upgrade demo demo-start demo-stop docs test verify fix clean env needs-build idle bench microbench release install package
+.PHONY: help build chaos clients compare containers soak upgrade demo demo-start demo-stop docs test test-programs verify fix clean env needs-build idle bench microbench release install package
 
 help: ## List the targets
 	@echo "Coffer: a replicated document database with encryption at rest."
@@ -108,9 +108,10 @@ chaos: needs-build ## Build the programs with fault injection into ./bin/chaos
 	$(CARGO) build $(TESTS) --bins --test released_data
 	@scripts/install-programs.sh "$(CARGO_TARGET_DIR)/debug" bin/chaos cofferd coffer coffer-admin coffer-chaos
 
-clients: ## Install MongoDB's drivers, API clients, Chromium, Prometheus and rsyslog for the tests
+clients: ## Install MongoDB's drivers, API clients, the KMS emulator, Chromium, Prometheus and rsyslog for the tests
 	@scripts/need.sh rust python node openssl curl chromium prometheus rsyslog iso-codes
 	@scripts/stock-clients.sh "$(COFFER_CLIENTS_DIR)"
+	@scripts/venv.sh "$(EMULATOR_REQUIREMENTS)" "$(COFFER_EMULATOR_PYTHON)"
 
 upgrade: chaos ## Build the last release, and upgrade a replica set of it member by member under load: RELEASED=commit
 	scripts/released-programs.sh "$(RELEASED)" "$(CARGO_TARGET_DIR)/released/$(RELEASED)"
@@ -154,11 +155,11 @@ docs: build ## Build the manual, with search and the reference of commands and o
 	@scripts/need.sh python mdbook
 	python3 scripts/book.py bin bin/book
 
-test: needs-build clients ## Run all tests, or ONLY='test(name)' REPEAT=1
-	@scripts/need.sh python
-	@scripts/venv.sh "$(EMULATOR_REQUIREMENTS)" "$(COFFER_EMULATOR_PYTHON)"
+test-programs: needs-build
 	$(CARGO) build $(TESTS) --bins --tests
 	@scripts/install-programs.sh "$(CARGO_TARGET_DIR)/debug" bin/chaos cofferd coffer coffer-admin coffer-chaos
+
+test: clients test-programs ## Run all tests, or ONLY='test(name)' REPEAT=1
 ifneq ($(ONLY),)
 	$(CARGO) nextest run $(TESTS) --no-fail-fast -E '$(ONLY)' $(if $(REPEAT),--stress-count "$(REPEAT)")
 else ifneq ($(NEXTEST),)
