@@ -100,7 +100,11 @@ class Release:
         self.console.probe("readiness", 200, host=CONSOLE, verify=ca)
         form = {"email": "you@example.com", "password": PASSWORD}
         WEB.cookies.clear()
-        WEB.post(f"{url}/login", data=form, headers={"Origin": url}, verify=ca).raise_for_status()
+        deadline = time.monotonic() + 60
+        # The console reads a new owner from its records within a second.
+        while not (reply := WEB.post(f"{url}/login", data=form, headers={"Origin": url}, verify=ca)).ok:
+            assert time.monotonic() < deadline, reply.text
+            time.sleep(1)
         until(url, text="Sign out", verify=ca)
 
 

@@ -18,6 +18,7 @@ data:
     [records]
     endpoints = {{ include "coffer.endpoints" . | splitList "," | toJson }}
     credentials = "main"
+    database = "coffer_admin"
     key_file = "{{ if $console.recordsKeySecret }}/etc/coffer/records{{ else }}/var/lib/coffer{{ end }}/records.key"
 ---
 apiVersion: v1
