@@ -23,6 +23,7 @@ pub mod internal {
 pub mod check;
 pub mod help;
 pub mod inventory;
+pub mod latency;
 pub mod wire;
 
 pub use coffer_codes::ErrorCode;

@@ -58,8 +58,19 @@ pub struct Monitor {
     pub(crate) options: MonitorOptions,
     pub(crate) profiler: profiler::Profiler,
     shapes: shapes::Shapes,
-    usage: Mutex<MemberUsage>,
+    usage: Mutex<Usage>,
     logged: LoggedLines,
+}
+
+/// What a member has done since its start, for its status.
+#[derive(Clone, Default)]
+pub struct Usage {
+    /// Operations and the disk.
+    pub totals: MemberUsage,
+    /// A histogram, as [`coffer_proto::latency`] has it.
+    pub read_latencies: Vec<u64>,
+    /// A histogram of the same kind.
+    pub write_latencies: Vec<u64>,
 }
 
 /// When the present second began, and its lines.
@@ -74,8 +85,8 @@ impl Monitor {
     }
 
     /// Operations and the disk.
-    pub fn usage(&self) -> MemberUsage {
-        *lock(&self.usage)
+    pub fn usage(&self) -> Usage {
+        lock(&self.usage).clone()
     }
 
     pub(crate) fn forget_dropped(&self, engine: &Engine) {
@@ -104,7 +115,7 @@ pub async fn work(monitor: &Monitor) -> Infallible {
             let directory = serving.engine.databases().data_dir().to_owned();
             drop(serving);
             if let Ok(Ok(disk)) = tokio::task::spawn_blocking(move || rustix::fs::statvfs(directory)).await {
-                let mut usage = lock(&monitor.usage);
+                let usage = &mut lock(&monitor.usage).totals;
                 [usage.disk_bytes, usage.free_disk_bytes] =
                     [disk.f_blocks, disk.f_bavail].map(|blocks| blocks.saturating_mul(disk.f_frsize));
                 gauge!(DISK_BYTES).set(usage.disk_bytes as f64);

@@ -4,10 +4,12 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use coffer_access::Identity;
+use coffer_proto::latency;
 use coffer_replica::ServiceError;
 use coffer_storage::meter::{AccessPath, Meter, Reading};
 use metrics::counter;
 
+use super::Usage;
 use super::{Monitor, Query, SLOW_OPERATIONS, lock};
 use crate::reply::Reply;
 use crate::shape_id::ShapeId;
@@ -141,10 +143,14 @@ impl Drop for Observation<'_> {
         let (monitor, elapsed) = (self.monitor, self.started.elapsed());
         let mut cost = Cost { micros: elapsed.as_micros() as u64, read: self.meter.read(), returned };
         match (self.operation.command, &mut *lock(&monitor.usage)) {
-            (command, usage) if command.has(Trait::ReadsDocuments) => {
+            (command, Usage { totals: usage, read_latencies, .. }) if command.has(Trait::ReadsDocuments) => {
+                latency::count(read_latencies, cost.micros);
                 (usage.reads, usage.read_micros) = (usage.reads + 1, usage.read_micros + cost.micros);
             }
-            (command, usage) if command.has(Trait::WritesDocuments) => {
+            (command, Usage { totals: usage, write_latencies, .. })
+                if command.has(Trait::WritesDocuments) =>
+            {
+                latency::count(write_latencies, cost.micros);
                 (usage.writes, usage.write_micros) = (usage.writes + 1, usage.write_micros + cost.micros);
             }
             _ => {}

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use coffer_commands::monitor::Usage;
 use coffer_keys::Keys;
 use coffer_keys::alerts::to_public;
 use coffer_keys::cmk::{RegionStatus, since, until};
@@ -12,7 +13,8 @@ use coffer_replica::Serving;
 use coffer_replica::membership::members;
 
 /// The status; answered in every state of the member.
-pub fn status(rotator: &Rotator, mut usage: v1::MemberUsage) -> v1::StatusResponse {
+pub fn status(rotator: &Rotator, usage: Usage) -> v1::StatusResponse {
+    let Usage { totals: mut usage, read_latencies, write_latencies } = usage;
     let keys = &rotator.keys;
     let member = &keys.member;
     let condition = member.condition();
@@ -35,6 +37,8 @@ pub fn status(rotator: &Rotator, mut usage: v1::MemberUsage) -> v1::StatusRespon
         notices: rotator.notices(),
         key_inventory: keys.inventory.get(),
         usage: Some(usage),
+        read_latencies,
+        write_latencies,
         ..v1::StatusResponse::default()
     };
     if let Some(log) = member.log() {
