@@ -11,6 +11,8 @@ let sessionEnd = Date.now() + main.dataset.session * 1000;
 function update(shown, fresh) {
   // The time of a state's check is no news.
   if (shown.title && fresh.title) shown.title = fresh.title;
+  // What somebody has opened stays open.
+  if (shown.localName === "details" && fresh.localName === "details") fresh.open = shown.open;
   if (shown.isEqualNode(fresh)) return;
   if (!shown.cloneNode().isEqualNode(fresh.cloneNode())) return shown.replaceWith(fresh);
   const children = [...fresh.childNodes];
@@ -65,6 +67,12 @@ function addCopyButton(figure) {
   figure.querySelector("figcaption").append(button);
 }
 
+async function copyArn({ target }) {
+  if (!target.dataset?.arn) return;
+  await navigator.clipboard.writeText(target.dataset.arn);
+  target.textContent = "Copied";
+}
+
 /** A test can take seconds, and a second click would repeat the change. */
 function sendOnce(event) {
   if (event.target.ariaBusy) event.preventDefault();
@@ -77,5 +85,6 @@ byId("print")?.removeAttribute("hidden");
 byId("print")?.addEventListener("click", () => print());
 byId("stay").addEventListener("click", () => refresh({}).then(showSession));
 document.querySelectorAll("[data-copy]").forEach(addCopyButton);
+document.addEventListener("click", copyArn);
 document.addEventListener("submit", sendOnce);
 setTimeout(keepCurrent, main.dataset.refresh * 1000);

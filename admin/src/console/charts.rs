@@ -6,7 +6,7 @@ use askama::Template;
 use askama::filters::HtmlSafe;
 
 use super::widgets::number;
-use crate::fleet::Point;
+use crate::fleet::{Incident, Point};
 use crate::model::Moment;
 
 /// The size of the drawing, which is stretched to its place.
@@ -16,7 +16,7 @@ const SIZE: f32 = 1000.0;
 type Measure = (&'static str, fn(&Point) -> Option<f32>);
 
 /// A title, a unit, the lowest top of the scale, and the lines.
-const CHARTS: [(&str, &str, f32, &[Measure]); 5] = [
+const CHARTS: [(&str, &str, f32, &[Measure]); 6] = [
     (
         "Operations",
         "per second",
@@ -24,13 +24,16 @@ const CHARTS: [(&str, &str, f32, &[Measure]); 5] = [
         &[("Reads", |at| Some(at.reads / at.seconds)), ("Writes", |at| Some(at.writes / at.seconds))],
     ),
     (
-        "Latency",
-        "mean, in ms",
+        "Read latency",
+        "ms",
         1.0,
-        &[
-            ("Reads", |at| (at.reads > 0.0).then(|| at.read_millis / at.reads)),
-            ("Writes", |at| (at.writes > 0.0).then(|| at.write_millis / at.writes)),
-        ],
+        &[("p50", |at| Some(at.read_millis?.0)), ("p99", |at| Some(at.read_millis?.1))],
+    ),
+    (
+        "Write latency",
+        "ms",
+        1.0,
+        &[("p50", |at| Some(at.write_millis?.0)), ("p99", |at| Some(at.write_millis?.1))],
     ),
     ("Replication lag", "entries", 10.0, &[("Slowest member", |at| Some(at.lag))]),
     ("Disk", "% in use", 100.0, &[("Fullest disk", |at| (at.disk > 0.0).then_some(at.disk))]),
@@ -53,7 +56,19 @@ pub struct Chart {
     top: f32,
     /// The first and the last time.
     times: [String; 2],
+    /// Round times, after the percentage of the width at which each is.
+    ticks: Vec<(i32, String)>,
+    marks: Vec<Mark>,
     lines: Vec<Line>,
+}
+
+/// An incident, as a line through all charts.
+#[derive(Clone)]
+pub struct Mark {
+    x: i32,
+    pub class: &'static str,
+    pub name: &'static str,
+    pub time: String,
 }
 
 impl HtmlSafe for Chart {}
@@ -66,9 +81,19 @@ struct Line {
 }
 
 /// `points` are `step` seconds apart, but for gaps.
-pub fn charts(points: &[Point], step: i64, now: Moment) -> Vec<Chart> {
+pub fn charts(points: &[Point], incidents: &[(Moment, Incident)], step: i64, now: Moment) -> Vec<Chart> {
     let Some(first) = points.first().map(|point| point.start) else { return Vec::new() };
     let seconds = (now.0 - now.0 % step - first.0).max(step) as f32;
+    let mark = |&(at, incident): &(Moment, Incident)| {
+        let (class, name) = match incident {
+            Incident::Election => ("election", "Election"),
+            Incident::Rotation => ("rotation", "Rotation of master keys"),
+            Incident::Denial => ("denial", "Key denied"),
+        };
+        let x = (SIZE * (at.0 - first.0) as f32 / seconds).min(SIZE) as i32;
+        Mark { x, class, name, time: at.readable()[11..16].to_owned() }
+    };
+    let marks: Vec<_> = incidents.iter().filter(|(at, _)| *at >= first).map(mark).collect();
     let chart = |(title, unit, least, measures): (_, _, f32, &[Measure])| {
         let top = round_up(
             measures.iter().flat_map(|(_, value)| points.iter().filter_map(value)).fold(least, f32::max),
@@ -99,13 +124,28 @@ pub fn charts(points: &[Point], step: i64, now: Moment) -> Vec<Chart> {
             unit,
             top,
             times: [first, now].map(|time| time.readable()[11..16].to_owned()),
+            ticks: ticks(first, seconds as i64),
+            marks: marks.clone(),
             lines: measures.iter().map(line).collect(),
         }
     };
     CHARTS.map(chart).into()
 }
 
+/// At most four, so that their labels don't touch on a phone.
+fn ticks(first: Moment, seconds: i64) -> Vec<(i32, String)> {
+    let steps = [10, 30, 60, 120, 300, 600, 900, 1800, 3600, 7200, 10_800, 21_600];
+    let step = steps.into_iter().find(|step| seconds < 4 * step).unwrap_or(28_800);
+    let label = |time| Moment(time).readable()[11..if step < 60 { 19 } else { 16 }].to_owned();
+    let times = (first.0 + (-first.0).rem_euclid(step)..=first.0 + seconds).step_by(step as usize);
+    times.map(|time| ((100 * (time - first.0) / seconds) as i32, label(time))).collect()
+}
+
 impl Chart {
+    pub fn marks(&self) -> &[Mark] {
+        &self.marks
+    }
+
     fn scale(&self) -> [String; 3] {
         [1.0, 0.5, 0.0].map(|part| number(f64::from(self.top) * part))
     }
@@ -128,7 +168,13 @@ mod tests {
     #[test]
     fn a_line_is_broken_where_no_member_answered() {
         let point = |(start, reads)| Point { start: Moment(start), seconds: 10.0, reads, ..Point::default() };
-        let all = charts(&[(0, 100.0), (10, 300.0), (40, 200.0)].map(point), 10, Moment(45));
+        let all = charts(
+            &[(0, 100.0), (10, 300.0), (40, 200.0)].map(point),
+            &[(Moment(20), Incident::Denial)],
+            10,
+            Moment(45),
+        );
+        assert_eq!((all[0].marks[0].x, all[0].ticks[1].clone()), (500, (75, "00:00:30".to_owned())));
         assert_eq!(all[0].scale(), ["40", "20", "0"]);
         assert_eq!(all[0].lines[0].path, "M0 750h1L250 250M1000 500h1");
         assert_eq!(

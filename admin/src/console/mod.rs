@@ -3,9 +3,11 @@
 //! A form posts to its own page, with the field `action`. On success the browser is redirected, and on failure the page
 //! is shown again with the problem and what was typed.
 
+mod banners;
 mod charts;
 mod entrance;
 mod pages;
+mod prose;
 mod provider;
 mod revocation;
 mod routes;
@@ -135,6 +137,7 @@ impl Console {
             new_factor: session.new_factor.clone(),
             seconds_left,
             is_refresh: !request.header("x-refresh").is_empty(),
+            obstacles: Default::default(),
         };
         let response =
             if is_post { self.submit(&mut visit, &session).await } else { pages::show(&visit).await };

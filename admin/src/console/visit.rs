@@ -1,14 +1,15 @@
 //! One request of a signed-in person, and what every page shows around its own content.
 
 use std::borrow::Borrow;
+use std::collections::BTreeSet;
 
-use super::revocation::Revocation;
+use parking_lot::Mutex;
+
+use super::prose::Prose;
 use super::routes::Page;
-use super::widgets::{Field, Form, Message, Prose};
+use super::widgets::{Field, Form, Message};
 use crate::actions::Scope;
-use crate::alerts::Condition;
-use crate::fleet::is_same_key;
-use crate::model::{Cluster, Feature, Project, Right, Secret, listed};
+use crate::model::{Cluster, Feature, Right, Secret};
 use crate::problem::{Problem, Result};
 use crate::web::Fields;
 
@@ -27,6 +28,8 @@ pub struct Visit {
     pub seconds_left: u64,
     /// The page updates itself, and takes only its live parts from the answer.
     pub is_refresh: bool,
+    /// The reasons that forms on this page have given for being disabled.
+    pub obstacles: Mutex<BTreeSet<String>>,
 }
 
 /// The result of a form.
@@ -114,7 +117,14 @@ impl Visit {
     }
 
     fn form_with(&self, action: &'static str, obstacle: Option<Problem>) -> Form<'_> {
-        Form { target: &self.here, token: &self.token, sent: &self.form, action, obstacle }
+        Form {
+            target: &self.here,
+            token: &self.token,
+            sent: &self.form,
+            action,
+            obstacle,
+            said: &self.obstacles,
+        }
     }
 
     /// Checks the field in which people repeat the name of what they are about to give up.
@@ -176,77 +186,21 @@ impl Visit {
     }
 
     pub fn prose(&self, text: impl std::fmt::Display) -> Prose {
-        Prose::new(text)
+        Prose::with_short_keys(text)
     }
 
-    /// Those that banners are about: this project, or all that the person sees.
-    fn projects(&self) -> impl Iterator<Item = &Project> {
-        let is_admitted = crate::actions::sign_in::duty(&self.scope).is_none();
-        self.scope
-            .visible_projects()
-            .filter(move |_| is_admitted)
-            .filter(|project| self.scope.project_id.is_none_or(|id| id == project.id))
+    /// With the keys' ARNs, for what is printed or saved.
+    pub fn whole_prose(&self, text: impl std::fmt::Display) -> Prose {
+        Prose::whole(text)
     }
 
-    pub fn revocations(&self) -> Vec<Revocation> {
-        let clusters =
-            self.projects().flat_map(|project| project.clusters.values().map(move |one| (project, one)));
-        clusters.filter_map(|(project, cluster)| Revocation::of(&self.scope.app, project, cluster)).collect()
+    /// Whether one of these forms was sent and is shown again, or was kept from the previous session.
+    pub fn has_sent(&self, actions: &str) -> bool {
+        actions.split(' ').any(|action| self.form.get("action") == action)
     }
 
-    /// The projects whose new home Region is not in the records yet, with that Region.
-    pub fn pending_regions(&self) -> Vec<(&str, String)> {
-        let pending = |project| self.scope.app.pending.key_of(project).map(|key| key.home().to_owned());
-        self.projects().filter_map(|project| Some((project.name.as_str(), pending(project)?))).collect()
-    }
-
-    /// Who still needs a replaced key.
-    pub fn old_keys(&self) -> Vec<String> {
-        self.projects().flat_map(|project| self.old_keys_of(project)).collect()
-    }
-
-    /// The keys that don't open the backups that need them.
-    pub fn unusable_keys(&self) -> Vec<String> {
-        let mut lines = Vec::new();
-        for project in self.projects() {
-            self.scope.app.books.with(project.id, |book| {
-                let open = book.open().filter(|alert| alert.condition.kind == Condition::BACKUP_KEY_UNUSABLE);
-                lines.extend(open.map(|alert| {
-                    format!("{} / {}: {}", project.name, alert.cluster_name(), alert.condition.text)
-                }));
-            });
-        }
-        lines
-    }
-
-    fn old_keys_of(&self, project: &Project) -> Vec<String> {
-        let mut lines = Vec::new();
-        for (cluster, view) in self.scope.views(project) {
-            let (name, needed) =
-                (|| format!("{} / {}", project.name, cluster.name), view.old_keys(project, cluster));
-            let open = |kind: &str| -> Vec<Condition> {
-                let books = &self.scope.app.books;
-                books.with(project.id, |book| {
-                    book.open_of(cluster.id, kind).map(|one| one.condition.clone()).collect()
-                })
-            };
-            // For these, the warning comes too late: they have their own banner.
-            let mut named = needed.clone();
-            for unusable in open(Condition::BACKUP_KEY_UNUSABLE) {
-                named.entry(unusable.subject).or_default();
-            }
-            if view.details.is_none() && needed.is_empty() {
-                // No leader has answered since the start, so only the alerts remember.
-                let mut alerts = open("old_cmk_needed");
-                alerts.retain(|alert| !named.keys().any(|key| is_same_key(key, &alert.subject)));
-                lines.extend(alerts.iter().map(|alert| format!("{}: {}", name(), alert.text)));
-            }
-            lines.extend(view.old_key_notices(&named).map(|notice| format!("{}: {notice}", name())));
-            for (key, members) in needed {
-                let (noun, verb) = if members.len() == 1 { ("member", "needs") } else { ("members", "need") };
-                lines.push(format!("{}: {noun} {} {verb} {key}", name(), listed(members)));
-            }
-        }
-        lines
+    /// The row that the form `action` is about: a link in it has named it, and then the form's `field` does.
+    pub fn chosen(&self, action: &str, field: &str) -> &str {
+        if self.has_sent(action) { self.form.get(field) } else { self.query.get(action) }
     }
 }

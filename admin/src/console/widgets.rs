@@ -1,12 +1,15 @@
 //! The parts that pages are made of. Each is a template, so what it shows is escaped.
 
+use std::collections::BTreeSet;
 use std::fmt::Display;
 
 use askama::Template;
 use askama::filters::HtmlSafe;
 use coffer_proto::check::Check;
 use coffer_proto::help::{self, HelpCode};
+use parking_lot::Mutex;
 
+use super::prose::Prose;
 use crate::fleet::Health;
 use crate::model::Moment;
 use crate::problem::Problem;
@@ -70,28 +73,6 @@ impl State {
     }
 }
 
-/// A message that the command line shows too. What it has between backticks is set as code, and an ARN
-/// may break before its account.
-#[derive(Template)]
-#[template(
-    ext = "html",
-    source = "{% for part in parts %}{% if loop.index % 2 == 0 %}<code>{{ part }}</code>{% else %}\
-        {% for piece in part.split_inclusive(\"::\") %}{{ piece }}{% if !loop.last %}<wbr>{% endif %}{% endfor %}\
-        {% endif %}{% endfor %}"
-)]
-pub struct Prose {
-    parts: Vec<String>,
-}
-
-impl HtmlSafe for Prose {}
-
-impl Prose {
-    pub fn new(text: impl Display) -> Self {
-        let text = text.to_string();
-        Self { parts: text.splitn(text.matches('`').count() / 2 * 2 + 1, '`').map(str::to_owned).collect() }
-    }
-}
-
 /// The result of a form, at the top of the next page.
 #[derive(Clone, Template)]
 #[template(path = "widgets/message.html")]
@@ -136,6 +117,8 @@ pub struct Form<'a> {
     pub sent: &'a Fields,
     pub action: &'static str,
     pub obstacle: Option<Problem>,
+    /// The obstacles of earlier forms on the page.
+    pub said: &'a Mutex<BTreeSet<String>>,
 }
 
 #[derive(Template)]
@@ -159,6 +142,11 @@ pub struct Field {
 impl HtmlSafe for Field {}
 
 impl Form<'_> {
+    /// Whether an earlier form on the page has given this reason. Notes that this one does.
+    pub fn repeats(&self, why: &Problem) -> bool {
+        !self.said.lock().insert(why.to_string())
+    }
+
     pub fn field(&self, name: &'static str, label: impl Display) -> Field {
         let is_typed = self.sent.get("action") == self.action && !name.contains("password") && name != "code";
         Field {
@@ -241,11 +229,6 @@ pub fn number(value: f64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn prose_sets_commands_as_code_and_stays_text() {
-        assert_eq!(Prose::new("run `a <b>` or ` c").to_string(), "run <code>a &#60;b&#62;</code> or ` c");
-    }
 
     #[test]
     fn numbers_are_short() {

@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 pub use denial::{Denial, region_help};
 pub use findings::Findings;
-pub use history::Point;
+pub use history::{Incident, Point};
 pub use link::{Link, connect};
 #[cfg(test)]
 pub use view::examples;

@@ -181,7 +181,9 @@ async fn one_cluster_can_refuse_for_all_and_one_that_lags_is_named_until_it_foll
         let shown = person.get(page).await?.text;
         assert!(
             shown.contains("Do not disable or delete the old key yet")
-                && shown.contains(&format!("Shop / slow: members 1, 2, 3 need {KEY}"))
+                && shown.contains(&format!(
+                    "Shop / slow: members 1, 2, 3 need <span class=\"key-name\"><code title=\"{KEY}\">"
+                ))
         );
     }
     admin.owner.until(&format!("{group}/alerts"), |reply| reply.text.contains("settings_refused")).await?;

@@ -9,16 +9,24 @@ const hasScripts = scene.part !== "protectWithoutScripts";
 const errors = [];
 let page;
 
-const fill = (label, value) => page.getByLabel(label).fill(value);
+/** Opens what hides an element, by keyboard. */
+async function reveal(locator) {
+  await locator.waitFor({ state: "attached" });
+  const closed = locator.locator("xpath=ancestor::details[not(@open)]/summary");
+  while (await closed.count()) await closed.first().press("Enter");
+  return locator;
+}
+
+const fill = async (label, value) => (await reveal(page.getByLabel(label))).fill(value);
+const choose = async (label, option) =>
+  (await reveal(page.getByLabel(label, { exact: true }))).selectOption(option);
 const see = (text) => page.getByText(text).first().waitFor();
 const shown = (caption) => page.locator("figure", { hasText: caption }).locator("pre").textContent();
 
 /** By keyboard. */
 async function activate(role, name) {
-  await Promise.all([
-    page.waitForEvent("load"),
-    page.getByRole(role, { name, exact: true }).first().press("Enter"),
-  ]);
+  const target = await reveal(page.getByRole(role, { name, exact: true, includeHidden: true }).first());
+  await Promise.all([page.waitForEvent("load"), target.press("Enter")]);
 }
 const press = (name) => activate("button", name);
 const follow = (name) => activate("link", name);
@@ -42,9 +50,29 @@ function untidyWords() {
   return found;
 }
 
-/** Checks the page on a phone in dark mode and on a desktop. */
+/** On a phone and on a desktop, light and dark. */
+async function photograph(name, directory) {
+  for (const width of [375, 1440]) {
+    for (const colorScheme of ["light", "dark"]) {
+      await page.setViewportSize({ width, height: 600 });
+      await page.emulateMedia({ colorScheme });
+      const path = `${directory}/${name}-${width}-${colorScheme}.png`;
+      await page.screenshot({ path, fullPage: true, caret: "initial" });
+    }
+  }
+}
+
+/** Checks the page with all that opens on demand, on a phone in dark mode and on a desktop. */
 async function inspect(name) {
   if (!hasScripts) return;
+  if (process.env.COFFER_SCREENSHOTS) await photograph(name, process.env.COFFER_SCREENSHOTS);
+  const [banners, reasons] = await Promise.all(
+    ["#banners .notice", ".obstacle"].map((what) => page.locator(`${what}:visible`).allTextContents()),
+  );
+  if (banners.length > 1 || new Set(reasons).size < reasons.length) errors.push(`${name}: ${banners} ${reasons}`);
+  const opened = await page.evaluateHandle(() =>
+    [...document.querySelectorAll("details:not([open])")].map((one) => Object.assign(one, { open: true })),
+  );
   await page.evaluate(axe.source);
   for (const [width, colorScheme] of [
     [375, "dark"],
@@ -52,9 +80,6 @@ async function inspect(name) {
   ]) {
     await page.setViewportSize({ width, height: 600 });
     await page.emulateMedia({ colorScheme });
-    const directory = process.env.COFFER_SCREENSHOTS;
-    if (directory)
-      await page.screenshot({ path: `${directory}/${name}-${width}.png`, fullPage: true, caret: "initial" });
     const found = await page.evaluate(async () => {
       const { violations } = await axe.run({ preload: false, resultTypes: ["violations"] });
       return violations.map(({ id, nodes }) => `${id}: ${nodes[0].html} ${nodes[0].failureSummary}`);
@@ -63,6 +88,7 @@ async function inspect(name) {
     if ((await page.evaluate(() => document.documentElement.scrollWidth)) !== width) found.push("too wide");
     errors.push(...found.map((flaw) => `${name} at ${width}: ${flaw}`));
   }
+  await opened.evaluate((all) => all.forEach((one) => (one.open = false)));
 }
 
 async function signIn([email, password] = scene.person) {
@@ -107,4 +133,4 @@ async function browse(steps) {
   }
 }
 
-module.exports = { hasScripts, browse, fill, see, shown, press, follow, watch, inspect, signIn };
+module.exports = { hasScripts, browse, reveal, fill, choose, see, shown, press, follow, watch, inspect, signIn };

@@ -2,7 +2,7 @@
 const assert = require("node:assert/strict");
 const { readFile } = require("node:fs/promises");
 const { MongoClient } = require("mongodb");
-const { hasScripts, browse, fill, see, shown, press, follow, watch, inspect, signIn } = require("./browser");
+const { hasScripts, browse, reveal, fill, choose, see, shown, press, follow, watch, inspect, signIn } = require("./browser");
 const { scene, ROLE, createRole, permitRole, disableKey, until } = require("./owner");
 
 let page;
@@ -74,7 +74,7 @@ async function switchCluster() {
 async function lookAfterIt() {
   await follow("Access");
   await fill("Description", "Terraform");
-  await page.getByLabel("Role of the API key").selectOption("Project Owner");
+  await choose("Role of the API key", "Project Owner");
   await press("Create API key");
   assert.match(await shown("Private key"), /^[0-9a-f]{40}$/);
   await inspect("access");
@@ -90,7 +90,7 @@ async function lookAfterIt() {
   await inspect("alert");
 
   await follow("Keys");
-  await page.getByLabel("Day").selectOption("Sunday");
+  await choose("Day", "Sunday");
   await fill("Hour in UTC", "3");
   await press("Save window");
   await press("Rotate");
@@ -120,8 +120,20 @@ async function protect() {
 async function tune() {
   for (const link of ["Shop", "orders", "Database users"]) await follow(link);
   await fill("Name of the user", "<i>app");
-  await fill("Roles of the user", "readWrite@shop");
+  await choose("Role 1", "read");
   await press("Create user");
+  await see("Enter the database for the role read");
+  await fill("Database of role 1", "reports");
+  await press("Create user");
+  await follow("Change <i>app");
+  await inspect("change-user");
+  const form = page.locator("#chosen");
+  await form.getByLabel("Keep read@reports").uncheck();
+  await form.getByLabel("Role 1", { exact: true }).selectOption("readWrite");
+  await form.getByLabel("Database of role 1").fill("shop");
+  await form.getByLabel("Give it a new password").check();
+  await press("Change user");
+  await page.getByRole("row", { name: /^<i>app A password authSource=admin readWrite@ ?shop Change/ }).waitFor();
   const auth = { username: "<i>app", password: await shown("Password") };
   await inspect("users");
   const client = await MongoClient.connect(`mongodb://${scene.endpoint}/?tls=true`, { auth });
@@ -131,7 +143,7 @@ async function tune() {
     await orders.find({ customer: "secret-7" }).sort({ at: -1 }).toArray();
     await follow("Queries");
     await page.getByRole("row", { name: /find shop.<i>orders.*COLLSCAN.*Missing index.*5,000 10$/ }).waitFor();
-    assert.doesNotMatch(await page.content(), /secret-/);
+    assert.doesNotMatch(await page.content(), /secret-|coffer_admin/);
     const key = /createIndex\((.*)\)/.exec(await shown("For mongosh"))[1];
     assert.equal(key, '{"customer": 1, "at": -1}');
     await inspect("queries");
@@ -143,7 +155,9 @@ async function tune() {
   }
   await follow("Overview");
   await watch(page.getByRole("row", { name: /^shop 1 5,000/ }));
-  assert.equal(await page.locator("#load").getByRole("img").count(), 5);
+  assert.equal(await page.locator("#load").getByRole("img").count(), 6);
+  await watch(page.locator(".chart", { hasText: /Write latency.*p50 \d.*p99 \d/s }));
+  await watch(page.locator(".marks .election"));
   assert.equal(await page.getByRole("row", { name: /^Member \d/ }).count(), 3);
   await inspect("cluster");
   await follow("Keys");
@@ -161,7 +175,8 @@ async function audit() {
   await follow("Activity");
   await page.getByLabel("Topic").selectOption("Revocations");
   await press("Filter");
-  await see("Saw that the key was revoked");
+  await see("Denied the key: members 1, 2, 3. Stopped: members 1, 2, 3.");
+  await reveal(page.getByText("Saw that the key was revoked").first());
   await see("Found the key denied in us-east-1");
   await inspect("activity");
   assert.equal((await download("Download as CSV")).match(/MEMBER_STOPPED/g).length, 3);
@@ -197,6 +212,9 @@ async function revoked() {
   await watch(first.getByText("Members 1, 2, 3 have stopped"));
   await follow("Advanced");
   await inspect("revoked");
+  await page.context().grantPermissions(["clipboard-read", "clipboard-write"]);
+  await page.locator("#key-state").getByRole("button", { name: "Copy the ARN" }).press("Enter");
+  await until(async () => (await page.evaluate(() => navigator.clipboard.readText())) === scene.key);
   await follow("What each key opens");
   await watch(page.locator("#inventory").getByRole("row", { name: /eu-west-1.*(Yes|Assume so)/ }));
   await inspect("inventory");
@@ -264,7 +282,7 @@ async function allClear() {
   await see("Some backups can't be restored");
   assert.equal(await page.locator("#state .state").textContent(), "At risk");
   assert.equal(await page.getByText("Do not disable or delete").count(), 0);
-  assert.equal(await rows("Backups", new RegExp(`Can't be opened ${scene.key}`)), 1);
+  assert.equal(await rows("Backups", new RegExp(`Can't be opened us-east-1 …${scene.key.slice(-8)}`)), 1);
   await inspect("backups-at-risk");
   await page.locator("#delete-unencrypted-confirm").fill("orders");
   await press("Delete unencrypted backups");
@@ -275,6 +293,8 @@ async function allClear() {
   await fill("Description", "to be deleted");
   await press("Take backup");
   await until(async () => (await follow("Reload"), await rows("Backups", /to be deleted/)));
+  const ofRow = page.getByRole("row", { name: /to be deleted/ }).getByRole("link", { name: "Delete" });
+  await Promise.all([page.waitForEvent("load"), ofRow.press("Enter")]);
   await page.locator("#delete-confirm").fill("other");
   await press("Delete backup");
   await see("Type orders to confirm.");

@@ -2,7 +2,7 @@
 const assert = require("node:assert/strict");
 const { createHmac } = require("node:crypto");
 const { writeFileSync } = require("node:fs");
-const { browse, fill, see, shown, press, follow, inspect, signIn } = require("./browser");
+const { browse, fill, choose, see, shown, press, follow, inspect, signIn } = require("./browser");
 const { scene } = require("./owner");
 const { startProvider } = require("./provider");
 
@@ -42,7 +42,7 @@ async function byProvider(page, account, outcome) {
 async function openId(page, provider) {
   await follow("Access");
   await fill("Email address", BOB[0]);
-  await page.getByLabel("Role of the person").selectOption("Organization Owner");
+  await choose("Role of the person", "Organization Owner");
   await press("Create invitation");
   await byProvider(page, "Bob@example.com", "Set a password first");
   for (const label of ["New password", "Repeat it"]) await fill(label, BOB[1]);

@@ -3,9 +3,10 @@
 use askama::Template;
 use http::StatusCode;
 
+use super::activity_rows::{Row, rows};
 use super::members::cluster_choices;
 use crate::actions::audit;
-use crate::activity::{DatabaseNames, Filter, Found};
+use crate::activity::{DatabaseNames, Filter, Found, Position};
 use crate::console::html;
 use crate::console::visit::{Done, Next, Visit};
 use crate::model::{Event, Right, Topic};
@@ -21,7 +22,9 @@ const FILE: usize = 100_000;
 #[template(path = "activity.html")]
 struct ActivityPage<'a> {
     v: &'a Visit,
-    found: Found,
+    rows: Vec<Row>,
+    /// Where older events continue.
+    next: Option<Position>,
     /// The filter, for links.
     query: String,
     topics: Vec<(String, String)>,
@@ -50,7 +53,8 @@ pub async fn show(v: &Visit) -> Result<Response> {
     let topics = Topic::SHOWN.map(|(topic, label)| (topic.name(), label.to_owned())).into();
     html(&ActivityPage {
         v,
-        found,
+        rows: rows(found.events),
+        next: found.next,
         query: query.encode(),
         topics,
         clusters: v.scope.project().map(cluster_choices).unwrap_or_default(),

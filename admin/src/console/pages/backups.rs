@@ -34,6 +34,7 @@ struct BackupsPage<'a> {
     state: State,
     /// Encryption is on, and backups from before need no key.
     has_unencrypted: bool,
+    may_delete: bool,
     status: BackupStatus,
     store: BackupStore,
     policy: BackupPolicy,
@@ -70,13 +71,8 @@ impl BackupsPage<'_> {
         }
     }
 
-    /// The newest first.
-    fn backup_choices(&self) -> Vec<(String, String)> {
-        let label = |backup: &BackupInfo| {
-            let note = if backup.cmk_arn.is_empty() { ", not encrypted" } else { "" };
-            format!("{}, log index {}{note}", Self::time(&backup.time_ms), backup.log_index)
-        };
-        self.listed.backups.iter().rev().map(|backup| (backup.id.to_string(), label(backup))).collect()
+    fn chosen_backup(&self) -> Option<&BackupInfo> {
+        self.listed.backups.iter().find(|backup| backup.id.to_string() == self.v.chosen("delete", "backup"))
     }
 
     fn problems(&self) -> BTreeSet<&String> {
@@ -117,6 +113,7 @@ pub async fn show(v: &Visit) -> Result<Response> {
         cluster,
         state: row.backups_by(Some(&status), backups_check(&status, now).and(listing)),
         has_unencrypted: !status.unencrypted_chains.is_empty() && row.view.is_encrypted() == Some(true),
+        may_delete: v.scope.require(Right::OwnKey).is_ok(),
         status,
         store,
         policy,

@@ -62,12 +62,13 @@ pub async fn show_one(v: &Visit) -> Result<Response> {
     let (link, of_day, now) =
         (v.scope.app.fleet.link(v.cluster()?), v.query.get("period") == "day", Moment::now());
     let (points, step) = lock(&link.history).points(of_day, now);
+    let incidents = lock(&link.history).incidents();
     link.refresh_contents().await;
     html(&ClusterPage {
         v,
         row: ClusterRow::new(v, v.scope.project()?, v.cluster()?),
         of_day,
-        charts: charts(&points, step, now),
+        charts: charts(&points, &incidents, step, now),
     })
 }
 

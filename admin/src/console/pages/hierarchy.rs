@@ -7,6 +7,7 @@ use coffer_client::keys::MemberKeys;
 use coffer_proto::check::Check;
 
 use super::members::ClusterRow;
+use crate::console::prose::Prose;
 use crate::console::widgets::{State, span};
 use crate::fleet::{MemberView, is_same_key};
 use crate::model::Moment;
@@ -18,7 +19,9 @@ const CATALOG: &str = "0";
 #[template(path = "widgets/key.html")]
 pub struct Key {
     title: String,
-    /// An ARN, or the name of a database.
+    /// Of a customer key.
+    arn: String,
+    /// Of a database.
     name: String,
     note: String,
     /// Each with its Region, if it is that of a replica.
@@ -67,7 +70,8 @@ fn customer_key(row: &ClusterRow<'_>, key: &InventoryKey) -> Key {
     let created = reports.filter_map(|own| Moment::if_set(own.key_material_ms)).max();
     Key {
         title: if key.current { "Your key" } else { "A former key" }.to_owned(),
-        name: key.cmk_arn.clone(),
+        arn: key.cmk_arn.clone(),
+        name: String::new(),
         note: created.map(|at| format!("In KMS, {}", age(&at.to_string()))).unwrap_or_default(),
         states: key.replicas.iter().map(|one| replica(row, one)).collect(),
         below: row
@@ -123,7 +127,7 @@ fn master_key(row: &ClusterRow<'_>, member: &MemberView) -> Key {
             states: Vec::from_iter(
                 (!database.current).then(|| (String::new(), State::warning("Being replaced"))),
             ),
-            below: Vec::new(),
+            ..Key::default()
         }));
         key.below.extend(
             (databases.more > 0)

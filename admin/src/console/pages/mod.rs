@@ -2,6 +2,7 @@
 
 mod access;
 mod activity;
+mod activity_rows;
 mod advanced;
 mod alerts;
 mod backups;

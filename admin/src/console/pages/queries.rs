@@ -74,6 +74,8 @@ impl QueriesPage<'_> {
 
 pub async fn show(v: &Visit) -> Result<Response> {
     let cluster = v.cluster()?;
-    let (shapes, silent) = clusters::queries(&v.scope, &cluster.name).await?;
+    let (mut shapes, silent) = clusters::queries(&v.scope, &cluster.name).await?;
+    // The console asks for its records every second, which is nothing that an owner can tune.
+    shapes.retain(|shape| shape.database != v.scope.app.config.records.database);
     html(&QueriesPage { v, cluster, shapes, silent })
 }
