@@ -32,6 +32,9 @@ use crate::wait::{POLL, wait_for};
 /// The timeout of a request to a member. A member answers within milliseconds; a frozen one never.
 const CALL: Duration = Duration::from_secs(2);
 
+/// For a call that reads a whole database: each new try would start from its beginning. The caller's deadline ends it sooner.
+const WHOLE_DATABASE: Duration = Duration::from_secs(600);
+
 /// The timeout for a process to revert its own files and to kill itself.
 const POWER_LOSS: Duration = Duration::from_secs(10);
 
@@ -384,8 +387,12 @@ impl Member {
     }
 
     async fn channel(&self) -> anyhow::Result<Channel> {
+        self.channel_within(CALL).await
+    }
+
+    async fn channel_within(&self, limit: Duration) -> anyhow::Result<Channel> {
         let endpoint =
-            Endpoint::from_shared(format!("http://{}", self.address))?.connect_timeout(CALL).timeout(CALL);
+            Endpoint::from_shared(format!("http://{}", self.address))?.connect_timeout(CALL).timeout(limit);
         if self.tls.ca.is_some() {
             return Ok(coffer_tls::channel(&endpoint, self.tls.clone()));
         }
@@ -453,7 +460,12 @@ impl Member {
     pub async fn state_hash(&self, database: &str, at_least_index: u64) -> anyhow::Result<StateHashResponse> {
         let request =
             StateHashRequest { database: database.into(), collection: String::new(), at_least_index };
-        Ok(self.admin().await?.state_hash(request).await?.into_inner())
+        let mut request = tonic::Request::new(request);
+        request.set_timeout(WHOLE_DATABASE);
+        Ok(AdminClient::new(self.channel_within(WHOLE_DATABASE).await?)
+            .state_hash(request)
+            .await?
+            .into_inner())
     }
 
     /// The member's status in the standard gRPC health service.
