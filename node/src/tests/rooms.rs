@@ -50,9 +50,10 @@ const COMMANDS: &[&[&str]] = &[
 ];
 
 const CONSOLE: &[&[&str]] = &[
+    &["prose"],
     &["routes", "widgets", "revocation"],
     &["charts", "sessions", "visit"],
-    &["entrance"],
+    &["banners", "entrance"],
     &["pages", "provider"],
 ];
 
