@@ -17,6 +17,9 @@ const LENGTH: Duration = Duration::from_secs(45);
 
 const MIN_FAULTS: usize = 5;
 
+/// Shows that a workload was not stuck. How many more it gets is the machine's speed.
+const MIN_ACKNOWLEDGED: usize = 20;
+
 /// Executes one run and checks that all invariants hold, that clients made enough progress, and that faults were
 /// installed.
 async fn holds(seed: u64, members: u64, at_once: usize) -> anyhow::Result<()> {
@@ -48,10 +51,8 @@ async fn holds(seed: u64, members: u64, at_once: usize) -> anyhow::Result<()> {
     }
     for history in &done.histories {
         let acknowledged = history.count(EventKind::Ok);
-        // It makes a dozen calls for two acknowledgements.
-        let least = if history.workload == "txn-predicates" { 20 } else { 100 };
         ensure!(
-            acknowledged > least,
+            acknowledged > MIN_ACKNOWLEDGED,
             "{}: only {acknowledged} operations were acknowledged",
             history.workload
         );

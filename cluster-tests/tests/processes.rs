@@ -25,6 +25,7 @@ mod key_outage;
 mod key_revocation;
 mod key_rotation;
 mod kill;
+mod large_effects;
 mod leadership;
 mod lost_directory;
 mod manual;

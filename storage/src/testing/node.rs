@@ -102,7 +102,17 @@ impl TestNode {
             None => (Proposal::new(&command), Vec::new()),
             Some(database) => {
                 let request = Request::new(self.term, vec![command], Grouping::Pipelined);
-                proposed(self.sequence(&mut Sequencer::new(database), &request))
+                match self.sequence(&mut Sequencer::new(database), &request) {
+                    Step::Span(mut pieces, results) => {
+                        let last = pieces.pop().unwrap();
+                        for piece in pieces {
+                            let entry = self.append(EntryPayload::Normal(piece));
+                            self.engine.applier().apply(&entry).unwrap();
+                        }
+                        (last, results)
+                    }
+                    step => proposed(step),
+                }
             }
         };
         let entry = self.append(EntryPayload::Normal(proposal));
