@@ -396,8 +396,8 @@ mod tests {
         let flood = |count| Vec::from_iter((0..count).map(|_| event(Some(SHOP), Topic::Refusals, "flood")));
         let first = flood(110);
         // A repeated write queues nothing again.
-        for _ in 0..2 {
-            journal.write(&first).unwrap();
+        for entries in [&first[..], &first[50..]] {
+            journal.write(entries).unwrap();
             journal.close();
         }
         assert_eq!((texts(&journal, ORG, "").len(), waiting("slow")), (100, Vec::from_iter(1..=110)));

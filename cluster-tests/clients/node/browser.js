@@ -20,7 +20,7 @@ async function reveal(locator) {
 const fill = async (label, value) => (await reveal(page.getByLabel(label))).fill(value);
 const choose = async (label, option) =>
   (await reveal(page.getByLabel(label, { exact: true }))).selectOption(option);
-const see = (text) => page.getByText(text).first().waitFor();
+const see = (text) => page.getByText(text).filter({ visible: true }).first().waitFor();
 const shown = (caption) => page.locator("figure", { hasText: caption }).locator("pre").textContent();
 
 /** By keyboard. */
