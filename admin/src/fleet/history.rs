@@ -120,7 +120,8 @@ impl History {
         let is_elected = term.is_some_and(|term| self.term.replace(term).is_some_and(|before| before < term));
         let mut has_rotated = false;
         let reports = view.details.iter().flat_map(|details| &details.work.members);
-        for report in reports.filter(|report| !report.reported.is_empty()) {
+        // A member without encryption has version 0, and its first key is no rotation.
+        for report in reports.filter(|report| report.master_version > 0) {
             let version = report.master_version.into();
             has_rotated |=
                 self.master_versions.insert(report.member_id, version).is_some_and(|old| old < version);
