@@ -82,6 +82,7 @@ const TABLE: &[Planted] = &[
 const DIFFERS: &[&str] = &[
     "and should be",
     "found and expected",
+    "which went with its database",
     "two entries are committed",
     "whose log lacks the committed entry",
     "the members do not converge",
