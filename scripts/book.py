@@ -33,7 +33,7 @@ def command_sections(program: Path, words: list[str], inherited: set[str]) -> It
     """The help of a command, without the options that its parent has, and then that of its subcommands."""
     environment = {name: value for name, value in os.environ.items() if not name.startswith("COFFER_")}
     text = subprocess.check_output([program, *words, "--help"], env=environment, text=True)
-    parts = [part.rstrip() for part in re.split(r"\n(?=\S| {2,6}-)", text)]
+    parts = [part.rstrip() for part in re.split(r"\n(?=\S.*:\n| {2,6}-)", text)]
     options = {part for part in parts if part.lstrip().startswith("-")}
     own = "\n\n".join(part for part in parts if part not in inherited)
     # Headings whose options are all inherited.
