@@ -202,10 +202,12 @@ fn another_consumer_gets_its_share_at_once_and_the_next_turn_although_the_queue_
     let first = account(&budget);
     let kept = take(&first, 90).unwrap();
     let order = parking_lot::Mutex::new(Vec::new());
+    // All at once: in small steps both would leave the queue for the shared quarter, and then race for the turn.
     let in_turn = |database| {
-        let request = account_of(database, &budget);
-        let _kept = take(&request, 60).unwrap();
-        order.lock().push(database);
+        account_of(database, &budget).measure(Mode::Limit, || {
+            reserve(60 * MIB).unwrap();
+            order.lock().push(database);
+        });
     };
     thread::scope(|scope| {
         scope.spawn(|| in_turn("shop"));

@@ -3,7 +3,7 @@
 use bson::{Bson, Document, bson, doc};
 
 use super::{documents, variables};
-use crate::{EventPipeline, MAX_DOCUMENT_BYTES, MAX_NESTING, decode_stored};
+use crate::{EventPipeline, MAX_DOCUMENT_BYTES, MAX_NESTING, decode_document, decode_stored};
 
 fn run(stages: Bson, event: &Document) -> Result<Option<Document>, i32> {
     fn sent<T: Send>(value: T) -> T {
@@ -70,7 +70,7 @@ fn events_are_deeper_than_documents() {
     ]);
     assert_eq!(run(stages, &event).unwrap().unwrap().to_vec().unwrap(), bytes);
     assert_eq!(run(Bson::Array(vec![bson!({"$replaceWith": {"a": "$$ROOT"}}); 20]), &event), Err(15));
-    assert!(decode_stored(&bytes).is_err(), "the wider limit ends with the event");
+    assert!(decode_document(&bytes).is_err(), "a client's document may not be so deep");
 }
 
 #[test]
