@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds the programs of an earlier commit, once: released-programs.sh COMMIT DIRECTORY
+# Builds cofferd and coffer of an earlier commit, once: released-programs.sh COMMIT DIRECTORY
 set -eu -o pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -8,9 +8,14 @@ folder=${2:?the directory is missing}
 if [ -e "$folder/complete" ]; then exit 0; fi
 
 rm -rf "$folder/source"
-mkdir -p "$folder/source"
+mkdir -p "$folder/source/.cargo"
 git archive "$commit" | tar -x -C "$folder/source"
-make -C "$folder/source" chaos
-mv "$folder"/source/bin/chaos/* "$folder"
+# Its own crates are compiled without the optimiser, in a fraction of the time.
+git grep -h -m1 '^name = "coffer-' "$commit" -- '*/Cargo.toml' ':!fuzz/Cargo.toml' ':!cluster-tests/clients' |
+    sed -E 's/name = "(.*)"/[profile.dev.package.\1]\nopt-level = 0/' >>"$folder/source/.cargo/config.toml"
+# With the examples, dependencies have the features of `make test`, which has compiled them.
+(cd "$folder/source" && CARGO_INCREMENTAL=0 cargo build --locked --workspace --features coffer-cluster-tests/chaos \
+    --bin cofferd --bin coffer --examples)
+scripts/install-programs.sh "${CARGO_TARGET_DIR:?}/debug" "$folder" cofferd coffer
 rm -rf "$folder/source"
 touch "$folder/complete"
