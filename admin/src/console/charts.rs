@@ -91,7 +91,7 @@ pub fn charts(points: &[Point], incidents: &[(Moment, Incident)], step: i64, now
             Incident::Denial => ("denial", "Key denied"),
         };
         let x = (SIZE * (at.0 - first.0) as f32 / seconds).min(SIZE) as i32;
-        Mark { x, class, name, time: at.readable()[11..16].to_owned() }
+        Mark { x, class, name, time: at.time_of_day() }
     };
     let marks: Vec<_> = incidents.iter().filter(|(at, _)| *at >= first).map(mark).collect();
     let chart = |(title, unit, least, measures): (_, _, f32, &[Measure])| {
@@ -123,7 +123,7 @@ pub fn charts(points: &[Point], incidents: &[(Moment, Incident)], step: i64, now
             title,
             unit,
             top,
-            times: [first, now].map(|time| time.readable()[11..16].to_owned()),
+            times: [first, now].map(Moment::time_of_day),
             ticks: ticks(first, seconds as i64),
             marks: marks.clone(),
             lines: measures.iter().map(line).collect(),

@@ -117,6 +117,11 @@ impl Moment {
         self.to_string()[..10].to_owned()
     }
 
+    /// `08:00`, in UTC.
+    pub fn time_of_day(self) -> String {
+        self.to_string()[11..16].to_owned()
+    }
+
     /// For people: `2030-01-31 08:00:00 UTC`.
     pub fn readable(self) -> String {
         self.to_string().replace('T', " ").replace('Z', " UTC")

@@ -5,6 +5,7 @@ use coffer_client::monitoring::{AdvisedIndex, QueryShape};
 use serde_json::json;
 
 use crate::actions::clusters;
+use crate::config::RecordsSection;
 use crate::console::html;
 use crate::console::visit::Visit;
 use crate::console::widgets::number;
@@ -75,7 +76,32 @@ impl QueriesPage<'_> {
 pub async fn show(v: &Visit) -> Result<Response> {
     let cluster = v.cluster()?;
     let (mut shapes, silent) = clusters::queries(&v.scope, &cluster.name).await?;
-    // The console asks for its records every second, which is nothing that an owner can tune.
-    shapes.retain(|shape| shape.database != v.scope.app.config.records.database);
+    shapes.retain(|shape| !is_own_traffic(&v.scope.app.config.records, cluster, &shape.database));
     html(&QueriesPage { v, cluster, shapes, silent })
+}
+
+/// The console asks for its records every second, which is nothing that an owner can tune.
+fn is_own_traffic(records: &RecordsSection, cluster: &Cluster, database: &str) -> bool {
+    database == records.database && cluster.endpoints.values().any(|one| records.endpoints.contains(one))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_cluster_with_the_records_hides_their_database() {
+        let records = RecordsSection {
+            endpoints: vec!["a:1".to_owned()],
+            credentials: String::new(),
+            database: "console".to_owned(),
+            key_file: "key".into(),
+        };
+        let at = |endpoint: &str| {
+            Cluster::new(String::new(), String::new(), [(1, endpoint.to_owned())].into(), String::new())
+        };
+        assert!(is_own_traffic(&records, &at("a:1"), "console"));
+        assert!(!is_own_traffic(&records, &at("a:1"), "shop"));
+        assert!(!is_own_traffic(&records, &at("b:1"), "console"));
+    }
 }
