@@ -50,6 +50,7 @@ ORDERS ?= 1000000
 COMMANDS ?= 100000
 SEEDS ?= 1 2 3
 COMPARE := cluster-tests/compare
+KEY_SERVERS := keyring/services/tests/servers
 
 # `make test`: a filter of nextest, such as 'test(kill::)', and how often its tests run.
 ONLY ?=
@@ -67,7 +68,7 @@ NEXTEST := $(shell command -v cargo-nextest 2>/dev/null)
 # Arguments for criterion in `make microbench`: --test, --quick, --save-baseline NAME, --baseline NAME, or a part of a name.
 ARGS ?=
 
-.PHONY: help build chaos clients compare containers soak upgrade demo demo-start demo-stop docs test test-programs verify fix clean env needs-build idle bench microbench release install package
+.PHONY: help build chaos clients compare containers key-services soak upgrade demo demo-start demo-stop docs test test-programs verify fix clean env needs-build idle bench microbench release install package
 
 help: ## List the targets
 	@echo "Coffer: a replicated document database with encryption at rest."
@@ -124,12 +125,20 @@ soak: chaos upgrade ## Run the rolling upgrade, the simulations, a long chaos te
 	bin/chaos/coffer-chaos run --minutes "$(MINUTES)" --members "$(MEMBERS)" --out "$(OUT)" $(if $(SEED),--seed "$(SEED)")
 	COFFER_TEST_GREEDY_SECONDS=60 $(CARGO) test $(TESTS) --test processes -- --nocapture neighbours::a_greedy
 
-compare: build ## Send the same commands to MongoDB and Coffer, run real applications, and move data both ways: MONGOD=mongod MONGODUMP=mongodump COMMANDS=100000 SEEDS='1 2 3'
+compare: key-services build ## Send the same commands to MongoDB and Coffer, run real applications, and move data both ways: MONGOD=mongod MONGODUMP=mongodump COMMANDS=100000 SEEDS='1 2 3'
 	@scripts/need.sh python prose
 	@scripts/venv.sh cluster-tests/clients/python/requirements.txt "$(COFFER_CLIENTS_DIR)/python/bin/python"
 	"$(COFFER_CLIENTS_DIR)/python/bin/python" $(COMPARE)/compare.py --mongod "$(MONGOD)" --commands "$(COMMANDS)" --seeds $(SEEDS) \
 		--applications "$(COFFER_CLIENTS_DIR)/applications"
 	"$(COFFER_CLIENTS_DIR)/python/bin/python" $(COMPARE)/migration.py dumps live schedules --mongod "$(MONGOD)" --mongodump "$(MONGODUMP)" --orders "$(ORDERS)"
+
+key-services: chaos ## Run the tests with the real Vault, and check the recorded answers of Vault and the requests of Google's and Microsoft's SDKs
+	@scripts/need.sh python vault
+	@scripts/venv.sh "$(EMULATOR_REQUIREMENTS)" "$(COFFER_EMULATOR_PYTHON)"
+	@scripts/venv.sh $(KEY_SERVERS)/sdks.txt "$(COFFER_CLIENTS_DIR)/sdks/bin/python"
+	"$(COFFER_EMULATOR_PYTHON)" -B $(KEY_SERVERS)/vault_real.py | diff $(KEY_SERVERS)/vault_answers.json -
+	"$(COFFER_CLIENTS_DIR)/sdks/bin/python" -B $(KEY_SERVERS)/sdks.py | diff $(KEY_SERVERS)/sdk_requests.json -
+	COFFER_BIN_DIR="$(CURDIR)/bin/chaos" $(CARGO) test $(TESTS) --test services --test processes -- --ignored real_vault
 
 containers: build ## Install the Helm chart into an API server, and start real members from it and from the Compose file
 	@scripts/need.sh python kubernetes
@@ -200,5 +209,5 @@ microbench: needs-build ## Run the microbenchmarks: ARGS=--test runs each once, 
 clean: ## Remove ./bin, ./.demo, ./.venv and the workspace's build results (keeps RocksDB)
 	@scripts/demo.sh stop >/dev/null 2>&1 || true
 	rm -rf bin .demo .venv
-	@$(CARGO) clean --locked -p coffer-codes -p coffer-proto -p coffer-disk -p coffer-memory -p coffer-testkit -p coffer-keyring -p coffer-document -p coffer-storage -p coffer-archive -p coffer-backup -p coffer-wire -p coffer-tls -p coffer-access -p coffer-replica -p coffer-commands -p coffer-keys -p coffer-front -p coffer-node -p coffer-migrate -p coffer-client -p coffer-admin -p coffer-cluster-tests
+	@$(CARGO) clean --locked -p coffer-codes -p coffer-proto -p coffer-disk -p coffer-memory -p coffer-testkit -p coffer-keyring -p coffer-key-services -p coffer-document -p coffer-storage -p coffer-archive -p coffer-backup -p coffer-wire -p coffer-tls -p coffer-access -p coffer-replica -p coffer-commands -p coffer-keys -p coffer-front -p coffer-node -p coffer-migrate -p coffer-client -p coffer-admin -p coffer-cluster-tests
 	@echo "kept the compiled dependencies in $(CARGO_TARGET_DIR); delete that directory for a clean build"

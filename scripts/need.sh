@@ -3,7 +3,7 @@
 #
 # As root on a machine with apt-get, installs missing Debian packages. Otherwise lists the packages and fails.
 # Dependencies: rust, cxx, libclang, python, node, openssl, curl, chromium, prometheus, iso-codes, prose, etcd, sql, cargo-deb,
-# rsyslog, kubernetes, mdbook.
+# rsyslog, kubernetes, mdbook, vault.
 set -eu
 
 can_install() { [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null; }
@@ -130,6 +130,10 @@ from_conda() {
 
 need_kubernetes() {
     from_conda "kubernetes-helm kubernetes-client kubernetes-server etcd" helm kubectl kube-apiserver etcd
+}
+
+need_vault() {
+    from_conda vault vault
 }
 
 need_mdbook() {

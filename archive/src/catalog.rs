@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use coffer_keyring::ClusterId;
-use coffer_keyring::kms::{KeyArn, KmsErrorClass};
+use coffer_keyring::kms::{KeyName, KmsErrorClass};
 use coffer_proto::v1::BackupInfo;
 
 use crate::chain::{Chain, ChainHead, ChainPlace};
@@ -59,7 +59,7 @@ impl ListedChain {
     }
 
     /// The other customer keys that open it, through older versions of its head.
-    pub fn former_cmks(&self) -> Vec<&KeyArn> {
+    pub fn former_cmks(&self) -> Vec<&KeyName> {
         let mut cmks = Vec::new();
         for cmk in self.older_heads.iter().filter_map(ChainHead::cmk) {
             if !self.head.cmk().into_iter().chain(cmks.iter().copied()).any(|known| known.is_same_key(cmk)) {

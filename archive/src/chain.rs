@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use coffer_keyring::ClusterId;
-use coffer_keyring::kms::{EncryptionContext, IamArn, KeyArn};
+use coffer_keyring::kms::{EncryptionContext, IamArn, KeyName};
 use coffer_keyring::secret::{SecretArena, SecretKey};
 use coffer_proto::internal::v1::DroppedDatabase;
 use parking_lot::{Mutex, MutexGuard};
@@ -94,7 +94,7 @@ pub struct ChainHead {
 
 impl ChainHead {
     /// The customer key that opens the chain; `None` if it needs none.
-    pub fn cmk(&self) -> Option<&KeyArn> {
+    pub fn cmk(&self) -> Option<&KeyName> {
         self.wrap.as_ref().map(|wrap| &wrap.cmk)
     }
 
@@ -145,7 +145,7 @@ impl Chain {
     pub fn create(
         place: ChainPlace,
         cmks: &Cmks,
-        cmk: Option<&KeyArn>,
+        cmk: Option<&KeyName>,
         first_until_ms: i64,
         rest_until_ms: i64,
     ) -> Result<Self> {
@@ -201,7 +201,7 @@ impl Chain {
     ///
     /// # Errors
     /// KMS or the store fails.
-    pub fn rewrap(&self, cmks: &Cmks, cmk: &KeyArn) -> Result<ChainHead> {
+    pub fn rewrap(&self, cmks: &Cmks, cmk: &KeyName) -> Result<ChainHead> {
         let wrap = Some(cmks.wrap(cmk, self.key(), &self.head.context())?);
         let head = ChainHead { version: self.head.version + 1, wrap, ..self.head.clone() };
         self.place.store.put(

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use coffer_keyring::kms::{EncryptionContext, IamArn, KeyArn, Kms, KmsError, KmsErrorClass};
+use coffer_keyring::kms::{EncryptionContext, IamArn, KeyName, Kms, KmsError, KmsErrorClass};
 use coffer_keyring::secret::{KEY_LEN, SecretArena, SecretKey};
 use serde::{Deserialize, Serialize};
 use tokio::runtime::Handle;
@@ -15,7 +15,7 @@ use crate::in_flight::wait_on;
 /// A chain's key, encrypted by KMS.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Wrap {
-    pub(crate) cmk: KeyArn,
+    pub(crate) cmk: KeyName,
     /// The role that wrapped it, for people: any identity that may decrypt can open it.
     role_arn: String,
     #[serde(with = "base64_text")]
@@ -40,14 +40,14 @@ pub struct Cmks {
     /// The role of its calls; empty: none.
     pub role_arn: String,
     /// Replicas of one key are tried in this order.
-    pub accepted: Vec<KeyArn>,
+    pub accepted: Vec<KeyName>,
     /// Whether chains without encryption are accepted.
     pub accepts_plain: bool,
 }
 
 impl Cmks {
     /// Wraps `key`, and proves that by an unwrap.
-    pub(crate) fn wrap(&self, cmk: &KeyArn, key: &SecretKey, context: &EncryptionContext) -> Result<Wrap> {
+    pub(crate) fn wrap(&self, cmk: &KeyName, key: &SecretKey, context: &EncryptionContext) -> Result<Wrap> {
         let ciphertext = self.with_replica(cmk, |kms, replica| {
             let (key, context) = (Zeroizing::new(key.bytes().to_vec()), context.clone());
             async move {
@@ -101,7 +101,7 @@ impl Cmks {
     }
 
     /// Goes on to the next Region after an outage, but never after a denial.
-    fn with_replica<T, F>(&self, cmk: &KeyArn, call: impl Fn(Arc<dyn Kms>, KeyArn) -> F) -> Result<T>
+    fn with_replica<T, F>(&self, cmk: &KeyName, call: impl Fn(Arc<dyn Kms>, KeyName) -> F) -> Result<T>
     where
         T: Send + 'static,
         F: Future<Output = Result<T, KmsError>> + Send + 'static,

@@ -115,6 +115,8 @@ fn what_is_wrong_in_itself_is_refused_before_anybody_is_asked() {
         (&["kms", "trust", "--cmk", "alias/mine"], "CK0023"),
         (&["kms", "set-cmk", CMK, "--region", "EU"], "is not a Region"),
         (&["kms", "set-role", "coffer", "--external-id", "acme"], "is not the ARN of an IAM role"),
+        (&["kms", "policy", "--cmk", "kmip://hsm/1", "--role", ROLE], "takes no option but --cmk"),
+        (&["kms", "set-cmk", "projects/shop/keyRings/r"], "not the name of a key in Google Cloud KMS"),
         (&["kms", "policy", "--cmk", CMK, "--external-id", "acme"], "--role"),
         (&["kms", "policy", "--cmk", CMK, "--source-ip", "db-1.example.com"], "is not an IP address"),
         (&["kms", "policy", "--cmk", CMK, "--source-ip", "10.0.0.7"], "aws:SourceVpce"),

@@ -16,7 +16,7 @@ use crate::config_file::{self, KeySource};
 use crate::dev_kms::DevKms;
 use crate::folder::TestFolder;
 use crate::ground::Ground;
-use crate::kms::AwsKmsService;
+use crate::kms::{AwsKmsService, KeyServer};
 use crate::machine_lock::MachineLock;
 use crate::member::Member;
 use crate::network::Network;
@@ -32,6 +32,7 @@ pub struct Cluster {
     departed: Vec<Member>,
     kms: DevKms,
     aws: Option<AwsKmsService>,
+    key_server: Option<KeyServer>,
     network: Option<Network>,
     clocks: Option<Clocks>,
     binaries: Binaries,
@@ -52,7 +53,8 @@ impl Cluster {
         encryption: bool,
         settings: Settings,
     ) -> anyhow::Result<Self> {
-        let Ground { binaries, chaos, folder, kms, aws, network, clocks, lock, own_clocks } = ground;
+        let Ground { binaries, chaos, folder, kms, aws, key_server, network, clocks, lock, own_clocks } =
+            ground;
         let first: Vec<(u64, String)> =
             (1..).zip(ports.iter().map(|port| format!("127.0.0.1:{port}"))).collect();
         let mut cluster = Self {
@@ -60,6 +62,7 @@ impl Cluster {
             departed: Vec::new(),
             kms,
             aws,
+            key_server,
             network,
             clocks,
             binaries,
@@ -118,6 +121,10 @@ impl Cluster {
             aws.add_member(id);
             member.set_environment(aws.environment(id));
         }
+        if self.key_server.is_some() {
+            // Nothing should ask AWS; if something does, it must not find this machine's credentials.
+            member.environment("AWS_EC2_METADATA_DISABLED", "true");
+        }
         if let Some(clocks) = &self.clocks {
             for (name, value) in clocks.environment(&clock_file(self.folder.path(), id))? {
                 member.environment(&name, &value);
@@ -151,6 +158,11 @@ impl Cluster {
     /// If the replica set was created without [`ClusterBuilder::aws`](crate::ClusterBuilder::aws).
     pub fn aws_mut(&mut self) -> &mut AwsKmsService {
         self.aws.as_mut().expect("a replica set whose CMK is in AWS")
+    }
+
+    /// The service with the CMK, if it was given to [`ClusterBuilder::key_server`](crate::ClusterBuilder::key_server).
+    pub fn key_server(&self) -> Option<&KeyServer> {
+        self.key_server.as_ref()
     }
 
     /// Whether members run the chaos build, so that their disks can fail.

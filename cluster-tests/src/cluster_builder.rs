@@ -11,7 +11,7 @@ use crate::cluster::Cluster;
 use crate::dev_kms::DevKms;
 use crate::folder::TestFolder;
 use crate::ground::Ground;
-use crate::kms::{AwsKmsOptions, AwsKmsService};
+use crate::kms::{AwsKmsOptions, AwsKmsService, KeyServer, log_in_to};
 use crate::machine_lock::MachineLock;
 use crate::network::Network;
 use crate::settings::Settings;
@@ -27,6 +27,7 @@ pub struct ClusterBuilder {
     encryption: bool,
     settings: Settings,
     aws: Option<AwsKmsOptions>,
+    key_server: Option<KeyServer>,
     chaos: bool,
     network: Option<u64>,
     clocks: bool,
@@ -44,6 +45,7 @@ impl ClusterBuilder {
             encryption: true,
             settings: Settings::default(),
             aws: None,
+            key_server: None,
             chaos: false,
             network: None,
             clocks: false,
@@ -82,6 +84,18 @@ impl ClusterBuilder {
     /// Uses an emulator of AWS with the CMK, behind a proxy per Region, instead of a directory.
     pub fn aws(mut self, options: AwsKmsOptions) -> Self {
         self.aws = Some(options);
+        self
+    }
+
+    /// Uses the first key of another service, instead of a directory.
+    pub fn key_server(mut self, server: KeyServer) -> Self {
+        log_in_to(&mut self.settings, &server);
+        self.settings
+            .text("encryption.cmk_arn", &server.key)
+            .raw("encryption.regions", "[]")
+            .text("encryption.provider", "aws")
+            .text("encryption.local_dir", "");
+        self.key_server = Some(server);
         self
     }
 
@@ -152,6 +166,7 @@ impl ClusterBuilder {
             folder,
             kms,
             aws,
+            key_server: self.key_server,
             network,
             clocks,
             lock,

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use coffer_keyring::kms::local::LocalKmsAdmin;
-use coffer_keyring::kms::{KeyArn, Region};
+use coffer_keyring::kms::{KeyName, Region};
 
 /// The home Region of a test's CMK.
 pub const HOME_REGION: &str = "eu-central-1";
@@ -17,7 +17,7 @@ pub const OTHER_REGION: &str = "eu-west-1";
 pub struct DevKms {
     dir: PathBuf,
     admin: LocalKmsAdmin,
-    cmk: KeyArn,
+    cmk: KeyName,
 }
 
 impl DevKms {
@@ -39,7 +39,7 @@ impl DevKms {
     }
 
     /// The ARN of the CMK in its home Region.
-    pub fn cmk(&self) -> &KeyArn {
+    pub fn cmk(&self) -> &KeyName {
         &self.cmk
     }
 

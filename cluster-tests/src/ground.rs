@@ -4,7 +4,7 @@ use crate::binaries::Binaries;
 use crate::clocks::Clocks;
 use crate::dev_kms::DevKms;
 use crate::folder::TestFolder;
-use crate::kms::AwsKmsService;
+use crate::kms::{AwsKmsService, KeyServer};
 use crate::machine_lock::MachineLock;
 use crate::network::Network;
 
@@ -17,6 +17,7 @@ pub(crate) struct Ground {
     pub(crate) folder: TestFolder,
     pub(crate) kms: DevKms,
     pub(crate) aws: Option<AwsKmsService>,
+    pub(crate) key_server: Option<KeyServer>,
     pub(crate) network: Option<Network>,
     pub(crate) clocks: Option<Clocks>,
     /// `None` if the caller holds it.

@@ -7,7 +7,7 @@ use anyhow::{Context, bail};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use coffer_keyring::kms::local::LocalKms;
-use coffer_keyring::kms::{EncryptionContext, KeyArn, Kms};
+use coffer_keyring::kms::{EncryptionContext, KeyName, Kms};
 use coffer_keyring::{ClusterId, KeyOwner, KeyVersion, MemberId, SealedKeystore};
 use hkdf::Hkdf;
 use serde_json::Value;
@@ -48,7 +48,7 @@ impl LiveKeys {
         let mut cmk = None;
         for master in body["masters"].as_array().context("the keystore has no master keys")? {
             let wrap = &master["wrap"];
-            let arn = KeyArn::parse(text(&wrap["cmk"])?)?;
+            let arn = KeyName::parse(text(&wrap["cmk"])?)?;
             let ciphertext = STANDARD.decode(text(&wrap["ciphertext"])?)?;
             let context = EncryptionContext::node_master_key(&cluster, member);
             let unwrapped = kms.decrypt(arn.region(), &arn, &ciphertext, &context).await?;

@@ -8,7 +8,7 @@ use coffer_client::CountOptions;
 use coffer_cluster_tests::dev_kms::{HOME_REGION, OTHER_REGION};
 use coffer_cluster_tests::{Cluster, ClusterBuilder, own_kms, restart_revoked, wait_for};
 use coffer_keyring::kms::local::{LocalFault, LocalKmsAdmin};
-use coffer_keyring::kms::{KeyArn, Region};
+use coffer_keyring::kms::{KeyName, Region};
 use coffer_proto::v1::{EncryptionStatus, MemberState, RegionStatus};
 
 const SOON: Duration = Duration::from_secs(30);
@@ -144,7 +144,7 @@ async fn sealed(cluster: &Cluster, ids: &[u64]) -> anyhow::Result<()> {
 }
 
 /// A first denial, seen by all members before they could confirm it.
-async fn denied_once(cluster: &Cluster, admin: &LocalKmsAdmin, cmk: &KeyArn) -> anyhow::Result<()> {
+async fn denied_once(cluster: &Cluster, admin: &LocalKmsAdmin, cmk: &KeyName) -> anyhow::Result<()> {
     admin.disable(cmk)?;
     keys(cluster, &cluster.ids(), "a first denial", |key| Ok(key.denied_in_a_row >= 1)).await
 }

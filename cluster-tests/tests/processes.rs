@@ -24,6 +24,7 @@ mod key_denied;
 mod key_outage;
 mod key_revocation;
 mod key_rotation;
+mod key_services;
 mod kill;
 mod large_effects;
 mod leadership;

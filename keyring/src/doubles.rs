@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use coffer_disk::Disk;
 
 use crate::kms::local::{LocalKms, LocalKmsAdmin};
-use crate::kms::{EncryptionContext, KeyArn, KeyDescription, Kms, KmsError, Region, Unwrapped, Wrapped};
+use crate::kms::{EncryptionContext, KeyDescription, KeyName, Kms, KmsError, Region, Unwrapped, Wrapped};
 use crate::{ClusterId, Keyring, KeystoreParams, MemberId, SealedKeystore, UnsealError};
 
 /// A multi-Region key: primary in eu-central-1, replica in eu-west-1.
@@ -18,7 +18,7 @@ pub struct TestCmk {
     /// The KMS of the key.
     pub kms: LocalKms,
     /// The ARN of the primary.
-    pub arn: KeyArn,
+    pub arn: KeyName,
     /// The Region of the primary.
     pub home: Region,
     /// The Region of the replica.
@@ -126,7 +126,7 @@ impl<F: Fn(KmsCall, &Region) -> KmsTurn + Send + Sync> Kms for KmsDouble<F> {
     async fn encrypt(
         &self,
         region: &Region,
-        key: &KeyArn,
+        key: &KeyName,
         plaintext: &[u8],
         context: &EncryptionContext,
     ) -> Result<Wrapped, KmsError> {
@@ -137,7 +137,7 @@ impl<F: Fn(KmsCall, &Region) -> KmsTurn + Send + Sync> Kms for KmsDouble<F> {
     async fn decrypt(
         &self,
         region: &Region,
-        key: &KeyArn,
+        key: &KeyName,
         ciphertext: &[u8],
         context: &EncryptionContext,
     ) -> Result<Unwrapped, KmsError> {
@@ -147,7 +147,7 @@ impl<F: Fn(KmsCall, &Region) -> KmsTurn + Send + Sync> Kms for KmsDouble<F> {
         Ok(answer)
     }
 
-    async fn describe(&self, region: &Region, key: &KeyArn) -> Result<KeyDescription, KmsError> {
+    async fn describe(&self, region: &Region, key: &KeyName) -> Result<KeyDescription, KmsError> {
         self.take(KmsCall::DescribeKey, region).await?;
         let mut description = self.kms.describe(region, key).await?;
         (self.describe)(&mut description);

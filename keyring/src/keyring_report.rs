@@ -3,7 +3,7 @@
 use serde::Serialize;
 
 use crate::keystore::{KeyEntry, KeystoreBody};
-use crate::kms::{EncryptionContext, KeyArn, Region};
+use crate::kms::{EncryptionContext, KeyName, Region};
 use crate::timestamp::Timestamp;
 use crate::{
     ClusterId, DatabaseId, FormOrder, Generation, Incarnation, KeyVersion, MemberId, RaftGeneration,
@@ -52,7 +52,7 @@ pub struct MasterKeyReport {
     /// Its creation time.
     pub created: Timestamp,
     /// The CMK that wraps it, by its ARN in the Region that wrapped it.
-    pub cmk: KeyArn,
+    pub cmk: KeyName,
     /// The Region that wrapped.
     pub region: Region,
     /// The CMK's key material that wraps it, if known.

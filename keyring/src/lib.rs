@@ -12,7 +12,7 @@
 //! Invariants:
 //! - Keys are on disk only in wrapped form; in memory they are locked, and wiped when dropped.
 //! - No error, log line or Debug output of this crate contains a key.
-//! - Only this crate uses AWS.
+//! - Only this crate uses AWS's SDK.
 //!
 //! Not protected: the memory of a serving process contains its keys.
 

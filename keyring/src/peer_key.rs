@@ -8,7 +8,7 @@ use std::{fmt, io};
 use ring::signature::{Ed25519KeyPair, KeyPair};
 
 use crate::ClusterId;
-use crate::kms::{EncryptionContext, KeyArn, Kms, KmsError, Region};
+use crate::kms::{EncryptionContext, KeyName, Kms, KmsError, Region};
 use crate::secret::{KEY_LEN, MacKey, SecretArena, SecretKey, on_scrubbed_stack};
 
 /// An Ed25519 key in locked memory. It is never stored.
@@ -60,7 +60,7 @@ impl Challenge {
     pub async fn new(
         kms: &dyn Kms,
         region: &Region,
-        cmk: &KeyArn,
+        cmk: &KeyName,
         cluster: &ClusterId,
     ) -> Result<Self, KmsError> {
         let secret = SecretArena::new().generate().map_err(no_memory)?;
@@ -86,7 +86,7 @@ impl Challenge {
     pub async fn answer(
         kms: &dyn Kms,
         region: &Region,
-        cmk: &KeyArn,
+        cmk: &KeyName,
         cluster: &ClusterId,
         ciphertext: &[u8],
         claim: &[u8],

@@ -1,8 +1,8 @@
 //! Describes how a master key is wrapped.
 
-use crate::KeyVersion;
 use crate::keystore::{CmkWrap, MasterEntry};
-use crate::kms::{EncryptionContext, KeyArn, Region};
+use crate::kms::{EncryptionContext, KeyName, Region};
+use crate::{ClusterId, KeyVersion, MemberId};
 
 /// How a member's master key is wrapped: enough to probe the key.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -10,16 +10,30 @@ pub struct WrapInfo {
     /// The version of the master key.
     pub version: KeyVersion,
     /// The CMK, by its ARN in the Region that wrapped the key.
-    pub cmk: KeyArn,
+    pub cmk: KeyName,
     /// The Region that wrapped.
     pub region: Region,
     /// The encryption context of the wrap.
     pub context: EncryptionContext,
     /// The CMK's key material that wraps it, if known.
     pub key_material_id: Option<String>,
+    /// The stored wrap, which the next start must decrypt; `None` before there is one.
+    pub ciphertext: Option<Vec<u8>>,
 }
 
 impl WrapInfo {
+    /// How `cmk` will wrap the first master key of a member that has no keystore yet.
+    pub fn planned(cmk: &KeyName, region: &Region, cluster: &ClusterId, member: MemberId) -> Self {
+        Self {
+            version: KeyVersion::FIRST,
+            cmk: cmk.clone(),
+            region: region.clone(),
+            context: EncryptionContext::node_master_key(cluster, member),
+            key_material_id: None,
+            ciphertext: None,
+        }
+    }
+
     pub(crate) fn of(master: &MasterEntry) -> Self {
         Self::of_wrap(master.version, &master.wrap)
     }
@@ -32,6 +46,7 @@ impl WrapInfo {
             region: wrap.region.clone(),
             context: wrap.context.clone(),
             key_material_id: wrap.key_material_id.clone(),
+            ciphertext: Some(wrap.ciphertext.clone()),
         }
     }
 }

@@ -6,7 +6,7 @@ use coffer_keyring::health::{ProbeOutcome, Verdict, probe};
 use coffer_keyring::kms::aws::{AssumeRole, AwsKms, AwsKmsConfig};
 use coffer_keyring::kms::policy::{self, Policies, PolicyRequest, policies};
 use coffer_keyring::kms::{
-    EncryptionContext, Finding, IamArn, KeyArn, KeyState, Kms, KmsErrorClass, Region, validate,
+    EncryptionContext, Finding, IamArn, KeyName, KeyState, Kms, KmsErrorClass, Region, validate,
 };
 use coffer_keyring::{ClusterId, DatabaseId, KeyOwner, Keyring, KeystoreParams, MemberId, SealedKeystore};
 
@@ -40,7 +40,7 @@ async fn a_member_lives_under_a_key_in_kms() {
 
     // The owner creates a multi-Region key with a replica.
     let owner = emulator.owner(OWNER);
-    let cmk = KeyArn::parse(&owner.create_key("eu-central-1", true)).unwrap();
+    let cmk = KeyName::parse(&owner.create_key("eu-central-1", true)).unwrap();
     assert!(cmk.is_multi_region());
     let replica = owner.replicate_key(&cmk.to_string(), "eu-west-1");
     assert_eq!(replica, cmk.in_region(&away).unwrap().to_string());
@@ -98,7 +98,7 @@ async fn a_member_lives_under_a_key_in_kms() {
     assert_eq!(error.code, "InvalidCiphertextException");
 
     // Nor does another key work.
-    let single = KeyArn::parse(&owner.create_key("eu-central-1", false)).unwrap();
+    let single = KeyName::parse(&owner.create_key("eu-central-1", false)).unwrap();
     let error = kms.decrypt(&home, &single, &blob, &context).await.unwrap_err();
     assert_eq!(error.class, KmsErrorClass::Misconfigured, "{error}");
 
@@ -137,7 +137,7 @@ struct World {
     emulator: Emulator,
     owner: Owner,
     members: Owner,
-    cmk: KeyArn,
+    cmk: KeyName,
     regions: [Region; 2],
     access_key: AccessKey,
     policies: Policies,
@@ -152,7 +152,7 @@ impl World {
         let emulator = Emulator::start();
         let (owner, members) = (emulator.owner(OWNER), emulator.owner(account));
         let regions = [region("eu-central-1"), region("eu-west-1")];
-        let cmk = KeyArn::parse(&owner.create_key("eu-central-1", true)).unwrap();
+        let cmk = KeyName::parse(&owner.create_key("eu-central-1", true)).unwrap();
         owner.replicate_key(&cmk.to_string(), "eu-west-1");
         let identity = IamArn::parse(&members.create_user("member")).unwrap();
         let access_key = members.create_access_key("member");
@@ -383,7 +383,7 @@ async fn a_key_of_another_account_needs_a_statement_in_its_policy() {
 async fn a_signature_with_another_secret_is_a_denial() {
     let emulator = Emulator::start();
     let owner = emulator.owner(OWNER);
-    let cmk = KeyArn::parse(&owner.create_key("eu-central-1", false)).unwrap();
+    let cmk = KeyName::parse(&owner.create_key("eu-central-1", false)).unwrap();
     owner.create_user("member");
     let key = owner.create_access_key("member");
     let wrong = AccessKey { secret: "another".to_owned(), ..key };

@@ -382,7 +382,7 @@ async fn log_failed(mut failed: tokio::sync::watch::Receiver<Option<String>>) ->
 mod tests {
     use coffer_keyring::keystore::is_encrypted;
     use coffer_keyring::kms::local::LocalKmsAdmin;
-    use coffer_keyring::kms::{KeyArn, Region};
+    use coffer_keyring::kms::{KeyName, Region};
     use coffer_keyring::{ClusterId, Keyring};
     use coffer_keys::cmk::Provider;
     use coffer_replica::Span;
@@ -414,7 +414,7 @@ mod tests {
     /// ends the member.
     async fn ends_by_revocation(
         config: Config,
-        (admin, cmk): (LocalKmsAdmin, KeyArn),
+        (admin, cmk): (LocalKmsAdmin, KeyName),
         unsealed: impl Fn() -> bool,
     ) {
         let (_stop, stopped) = tokio::sync::watch::channel(false);

@@ -10,7 +10,7 @@ use super::{Scope, key};
 use crate::background::follow;
 use crate::fleet::{Findings, Link, connect};
 use crate::model::{
-    self, Cluster, Feature, IamRole, Project, ProjectKey, Right, Topic, listed, parse_region,
+    self, AzureDetails, Cluster, Feature, IamRole, Project, ProjectKey, Right, Topic, listed, parse_region,
 };
 use crate::problem::{Problem, Result, within};
 
@@ -113,6 +113,8 @@ fn take_over(project: &mut Project, access: KmsAccessSettings, age_days: Option<
         role_arn,
         external_id,
         require_private_network: private_network,
+        azure_tenant_id: tenant_id,
+        azure_client_id: client_id,
     } = access;
     let role = (!role_arn.is_empty()).then(|| IamRole::in_use(&role_arn, &external_id));
     project.set_key(
@@ -122,6 +124,7 @@ fn take_over(project: &mut Project, access: KmsAccessSettings, age_days: Option<
             regions,
             role: role.as_ref().map(|role| role.id),
             private_network,
+            azure: AzureDetails { tenant_id, client_id, ..AzureDetails::default() },
         },
         age_days,
     );

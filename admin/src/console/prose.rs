@@ -4,7 +4,7 @@ use std::fmt::Display;
 
 use askama::Template;
 use askama::filters::HtmlSafe;
-use coffer_keyring::kms::KeyArn;
+use coffer_keyring::kms::KeyName;
 
 /// How much of a key's id people compare.
 const SHOWN_CHARACTERS: usize = 8;
@@ -52,7 +52,7 @@ fn split_at_keys(text: &str, parts: &mut Vec<Part>) {
     for (start, _) in text.match_indices("arn:") {
         let is_part = |c: char| c.is_ascii_alphanumeric() || ":/-".contains(c);
         let arn = text[start..].split(|c| !is_part(c)).next().unwrap_or_default().trim_end_matches(':');
-        if let Some(key) = KeyArn::parse(arn).ok().filter(|_| start >= done) {
+        if let Some(key) = KeyName::parse(arn).ok().filter(|_| start >= done) {
             let name = format!("{} …{}", key.region(), &arn[arn.len() - SHOWN_CHARACTERS..]);
             parts.extend([Part::Text(text[done..start].to_owned()), Part::Key(name, arn.to_owned())]);
             done = start + arn.len();

@@ -1,7 +1,7 @@
 //! What a member says about a denial of its key.
 
 use coffer_client::status::{EncryptionStatus, RegionStatus};
-use coffer_keyring::kms::{KeyArn, KmsError, Region, help_codes};
+use coffer_keyring::kms::{KeyName, KmsError, Region, help_codes};
 
 /// Access was revoked, for a reason that the member doesn't name.
 const REVOKED: &str = "CK0031";
@@ -20,7 +20,7 @@ impl Denial {
             let text = format!("KMS has denied access to {}, and has not granted it since", key.cmk_arn);
             return Self { text, help_code: REVOKED.to_owned() };
         };
-        let there = KeyArn::parse(&key.cmk_arn).ok().zip(Region::parse(&region.region).ok());
+        let there = KeyName::parse(&key.cmk_arn).ok().zip(Region::parse(&region.region).ok());
         let arn = there.and_then(|(arn, region)| arn.in_region(&region).ok());
         let mut text =
             format!("KMS denies access to {}", arn.map_or(key.cmk_arn.clone(), |arn| arn.to_string()));

@@ -70,7 +70,7 @@ fn classify(finding: &KmsFinding) -> (StatusCode, &'static str) {
     let code = match finding.help_code.as_str() {
         "CK0006" | "CK0024" => return (StatusCode::NOT_FOUND, "AWS_CUSTOMER_MASTER_KEY_NOT_FOUND"),
         "CK0044" => return (StatusCode::CONFLICT, "CONCURRENT_MODIFICATION"),
-        "CK0010" | "CK0012" | "CK0013" | "CK0015" | "CK0043" => {
+        "CK0010" | "CK0012" | "CK0013" | "CK0015" | "CK0016" | "CK0043" => {
             return (StatusCode::SERVICE_UNAVAILABLE, "SERVICE_UNAVAILABLE");
         }
         "CK0001" => "AWS_KMS_CUSTOMER_MASTER_KEY_NOT_ENABLED",
@@ -78,7 +78,7 @@ fn classify(finding: &KmsFinding) -> (StatusCode, &'static str) {
             "AWS_KMS_CUSTOMER_MASTER_KEY_PENDING_IMPORT"
         }
         "CK0002" => "AWS_KMS_CUSTOMER_MASTER_KEY_PENDING_DELETION",
-        "CK0003" => "NO_PERMISSION_TO_ENCRYPT_DECRYPT",
+        "CK0003" | "CK0007" => "NO_PERMISSION_TO_ENCRYPT_DECRYPT",
         "CK0004" => "CANNOT_ASSUME_ROLE",
         "CK0005" | "CK0011" => "INVALID_AWS_CREDENTIALS",
         "CK0034" => "ENCRYPTION_AT_REST_SETTINGS_INVALID",

@@ -7,7 +7,7 @@ use coffer_client::backups::BackupStatus;
 use coffer_client::inventory::KeyInventory;
 use coffer_client::keys::{Alert, KeyTask, KeyWorkResponse, KmsAccessSettings, KmsSettings};
 use coffer_client::status::{EncryptionStatus, MemberState, RaftRole, RegionStatus, StatusResponse};
-use coffer_keyring::kms::KeyArn;
+use coffer_keyring::kms::KeyName;
 
 use super::contents::Contents;
 use crate::model::{Cluster, Moment, Project};
@@ -272,7 +272,8 @@ impl View {
 
 pub fn is_same_key(one: &str, other: &str) -> bool {
     one == other
-        || KeyArn::parse(one).is_ok_and(|one| KeyArn::parse(other).is_ok_and(|other| one.is_same_key(&other)))
+        || KeyName::parse(one)
+            .is_ok_and(|one| KeyName::parse(other).is_ok_and(|other| one.is_same_key(&other)))
 }
 
 #[cfg(test)]

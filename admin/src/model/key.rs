@@ -1,6 +1,6 @@
 //! A project's customer key and its IAM roles.
 
-use coffer_keyring::kms::{IamArn, KeyArn, Region, parse_names};
+use coffer_keyring::kms::{IamArn, KeyName, Region, Service, parse_names};
 use serde::{Deserialize, Serialize};
 
 use super::{Id, Moment, Project, Secret};
@@ -13,12 +13,49 @@ const MAX_REGIONS: usize = 16;
 pub struct ProjectKey {
     /// The id or ARN that was sent. Terraform fails if it reads back anything else.
     pub typed: String,
+    /// Its name, in any service.
     pub arn: String,
     /// The home Region first.
     pub regions: Vec<String>,
     /// `None`: the members' own credentials.
     pub role: Option<Id>,
     pub private_network: bool,
+    /// It stays after a move to another service, as the role does: backups may still need the former key.
+    #[serde(default, skip_serializing_if = "AzureDetails::is_empty")]
+    pub azure: AzureDetails,
+}
+
+/// What Atlas's API says about a key in Azure, besides its name. Empty: not given.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct AzureDetails {
+    pub tenant_id: String,
+    pub client_id: String,
+    /// This and the following are only stored.
+    pub subscription_id: String,
+    pub resource_group_name: String,
+    pub key_vault_name: String,
+}
+
+impl AzureDetails {
+    fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+
+    fn check(&self) -> Result<()> {
+        let is_made_of = |text: &str, marks: &str| {
+            text.len() <= 253 && text.chars().all(|c| c.is_alphanumeric() || marks.contains(c))
+        };
+        let is_id = |text: &&String| text.is_ascii() && is_made_of(text, ".-");
+        let names = [&self.resource_group_name, &self.key_vault_name];
+        match [&self.tenant_id, &self.client_id, &self.subscription_id].iter().all(is_id)
+            && names.iter().all(|name| is_made_of(name, "._-()"))
+        {
+            true => Ok(()),
+            false => Err(Problem::invalid(
+                "Azure's IDs and names have up to 253 letters, digits, dots and hyphens.",
+            )),
+        }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -37,6 +74,9 @@ pub struct IamRole {
 /// What is left out stays.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct KeyChange {
+    /// Where the key must be.
+    pub service: Option<Service>,
+    pub azure: Option<AzureDetails>,
     pub key: Option<String>,
     pub region: Option<String>,
     pub fallback_regions: Option<Vec<String>>,
@@ -64,6 +104,15 @@ impl IamRole {
 }
 
 impl ProjectKey {
+    pub fn service(&self) -> Service {
+        Service::of_name(&self.arn)
+    }
+
+    /// The home Region of a key in AWS.
+    pub fn aws_home(&self) -> Option<&str> {
+        Some(self.home()).filter(|_| self.service() == Service::Aws)
+    }
+
     pub fn home(&self) -> &str {
         self.regions.first().map_or("", String::as_str)
     }
@@ -73,17 +122,18 @@ impl ProjectKey {
     }
 
     pub fn is_multi_region(&self) -> bool {
-        KeyArn::parse(&self.arn).is_ok_and(|arn| arn.is_multi_region())
+        KeyName::parse(&self.arn).is_ok_and(|arn| arn.is_multi_region())
     }
 
     /// Whether `other` is this multi-Region key or a replica, with the same role and network.
     pub fn differs_only_in_regions(&self, other: &Self) -> bool {
-        let (Ok(own), Ok(theirs)) = (KeyArn::parse(&self.arn), KeyArn::parse(&other.arn)) else {
+        let (Ok(own), Ok(theirs)) = (KeyName::parse(&self.arn), KeyName::parse(&other.arn)) else {
             return false;
         };
         own.is_multi_region()
             && own.is_same_key(&theirs)
-            && (self.role, self.private_network) == (other.role, other.private_network)
+            && (self.role, self.private_network, &self.azure)
+                == (other.role, other.private_network, &other.azure)
     }
 }
 
@@ -100,26 +150,40 @@ impl KeyChange {
         let role = self.role.clone().or(old.role.map(|id| id.to_string()));
         let role = role.map(|id| authorized(project, &id)).transpose()?;
         let region = self.region.as_deref().map(parse_region).transpose()?;
-        let typed = self.key.as_deref().unwrap_or(&old.typed).trim().to_owned();
+        let service = self.service.unwrap_or(old.service());
+        let kept = if service == old.service() { old.typed.as_str() } else { "" };
+        let typed = self.key.as_deref().unwrap_or(kept).trim().to_owned();
         let arn = match typed.as_str() {
-            "" => return Err(Problem::missing("the customer key (customerMasterKeyID)")),
-            same if same == old.typed => old.arn.clone(),
-            other => {
-                to_arn(other, role.as_ref().map(|(_, arn)| arn), region.as_deref().unwrap_or(old.home()))?
+            "" if service == Service::Aws => {
+                return Err(Problem::missing("the customer key (customerMasterKeyID)"));
             }
+            "" => return Err(Problem::missing("the name of the key")),
+            other if Service::of_name(other) != service => {
+                let (title, example) = (service.title(), service.example());
+                return Err(Problem::invalid(format!("A key in {title} is named like {example}. (CK0023)")));
+            }
+            same if same == old.typed => old.arn.clone(),
+            other if service == Service::Aws => {
+                let home = region.as_deref().or(old.aws_home()).unwrap_or_default();
+                to_arn(other, role.as_ref().map(|(_, arn)| arn), home)?
+            }
+            other => other.to_owned(),
         };
-        let arn = KeyArn::parse(&arn).map_err(|error| Problem::invalid(format!("{error} (CK0023)")))?;
+        let azure = self.azure.clone().unwrap_or_else(|| old.azure.clone());
+        azure.check()?;
+        let arn = KeyName::parse(&arn).map_err(|error| Problem::invalid(format!("{error} (CK0023)")))?;
         Ok(ProjectKey {
             typed,
             regions: self.regions(&old, &arn, region)?,
             arn: arn.to_string(),
             role: role.map(|(id, _)| id),
             private_network: self.private_network.unwrap_or(old.private_network),
+            azure,
         })
     }
 
-    fn regions(&self, old: &ProjectKey, arn: &KeyArn, home: Option<String>) -> Result<Vec<String>> {
-        let is_same = KeyArn::parse(&old.arn).is_ok_and(|old| old.is_same_key(arn));
+    fn regions(&self, old: &ProjectKey, arn: &KeyName, home: Option<String>) -> Result<Vec<String>> {
+        let is_same = KeyName::parse(&old.arn).is_ok_and(|old| old.is_same_key(arn));
         let home =
             home.unwrap_or_else(|| if is_same { old.home().to_owned() } else { arn.region().to_string() });
         let named = self

@@ -16,7 +16,7 @@ mod values;
 pub use account::{Account, AccountKind, HashedSecret, Login, SecondFactor};
 pub use alert_config::{AlertConfig, AlertType, DEFAULT_KEY_AGE_DAYS, Notifier, Target};
 pub use event::{Author, Event, Fact, Held, Holdings, Source, Topic};
-pub use key::{IamRole, KeyChange, ProjectKey, parse_region};
+pub use key::{AzureDetails, IamRole, KeyChange, ProjectKey, parse_region};
 pub use organization::Organization;
 pub use project::{Cluster, Feature, MAX_CLUSTERS, Project, Revisions, Window};
 pub use roles::{OrgRole, ProjectRole, Right, Role};

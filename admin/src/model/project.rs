@@ -198,11 +198,14 @@ impl Project {
     /// For the activity, after a change of the key.
     pub fn key_text(&self) -> String {
         let Some(access) = self.access() else { return "Removed the key".to_owned() };
+        let network = if access.require_private_network { ", over private networks only" } else { "" };
+        if self.key.as_ref().is_some_and(|key| key.aws_home().is_none()) {
+            return format!("Set the key {}{network}", access.cmk_arn);
+        }
         let role = match access.role_arn.as_str() {
             "" => "the members' own credentials".to_owned(),
             arn => format!("the role {arn}"),
         };
-        let network = if access.require_private_network { ", over private networks only" } else { "" };
         format!("Set the key {} in {}, with {role}{network}", access.cmk_arn, listed(&access.regions))
     }
 
@@ -216,6 +219,8 @@ impl Project {
             role_arn: role.and_then(|role| role.arn.clone()).unwrap_or_default(),
             external_id: role.map(|role| role.external_id.0.clone()).unwrap_or_default(),
             require_private_network: key.private_network,
+            azure_tenant_id: key.azure.tenant_id.clone(),
+            azure_client_id: key.azure.client_id.clone(),
         })
     }
 

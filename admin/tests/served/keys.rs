@@ -127,7 +127,7 @@ async fn refusals_have_the_codes_of_atlas_and_change_nothing() -> Result<()> {
         (
             "PATCH",
             "/encryptionAtRest",
-            json!({ "azureKeyVault": { "enabled": true } }),
+            json!({ "azureKeyVault": { "enabled": true }, "awsKms": { "enabled": true } }),
             "400 INVALID_ENCRYPTION_AT_REST_PROVIDER",
         ),
         ("PATCH", "/clusters/orders", json!({ "encryptionAtRestProvider": "NONE" }), "409 CLUSTER_REFUSED"),

@@ -7,6 +7,7 @@ mod backups;
 mod browser;
 mod clients;
 mod database_users;
+mod key_services;
 mod keys;
 mod monitoring;
 mod notices;

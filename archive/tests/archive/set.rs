@@ -11,7 +11,7 @@ use coffer_archive::{
 };
 use coffer_keyring::ClusterId;
 use coffer_keyring::kms::local::{LocalKms, LocalKmsAdmin};
-use coffer_keyring::kms::{KeyArn, Region};
+use coffer_keyring::kms::{KeyName, Region};
 use coffer_proto::internal::v1::ArchivedEntry;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -95,11 +95,11 @@ impl Set {
         set
     }
 
-    pub fn cmk(&self) -> KeyArn {
+    pub fn cmk(&self) -> KeyName {
         self.cmks.accepted[0].clone()
     }
 
-    pub fn new_chain(&mut self, cmk: Option<&KeyArn>) {
+    pub fn new_chain(&mut self, cmk: Option<&KeyName>) {
         self.now_ms += 1;
         let place = ChainPlace { id: self.now_ms.unsigned_abs(), ..self.chain.place().clone() };
         self.chain =

@@ -29,6 +29,12 @@ async function createProject() {
 
 async function setKey() {
   await follow("Advanced");
+  await follow("Vault");
+  await fill("Key to set up", "vault://vault.example.com/transit/orders");
+  await press("Show the commands");
+  await see('path "transit/decrypt/orders"');
+  await inspect("vault");
+  await follow("AWS KMS");
   await press("Authorize an IAM role");
   await createRole(await shown("Trust policy"));
   await fill("Role ARN", ROLE);

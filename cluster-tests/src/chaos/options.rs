@@ -36,6 +36,8 @@ pub struct RunOptions {
     pub planted: Option<String>,
     /// Whether the data is encrypted. If not, markers are not searched.
     pub encryption: bool,
+    /// A [`KeyServer`](crate::kms::KeyServer) of Vault for the customer key, instead of a directory.
+    pub key_server: Option<String>,
     /// Whether to keep the members' directory even without violations.
     pub keep: bool,
 }
@@ -58,6 +60,7 @@ impl RunOptions {
             chaos_build: false,
             planted: None,
             encryption: true,
+            key_server: None,
             keep: false,
         }
     }
@@ -83,6 +86,9 @@ impl RunOptions {
         }
         if !self.encryption {
             command.push_str(" --plaintext");
+        }
+        if let Some(server) = &self.key_server {
+            command.push_str(&format!(" --key-server {server}"));
         }
         if let Some(bug) = &self.planted {
             command.push_str(&format!(" --planted {bug}"));

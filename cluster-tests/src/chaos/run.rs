@@ -18,6 +18,7 @@ use crate::ClusterBuilder;
 use crate::cluster::Cluster;
 use crate::faults::{self, Battlefield, Fault};
 use crate::history::History;
+use crate::kms::KeyServer;
 use crate::report::RunReport;
 use crate::workloads::{self, Clients, ClientsOptions, Members, Workload};
 
@@ -98,6 +99,9 @@ async fn start_cluster(options: &RunOptions) -> anyhow::Result<Cluster> {
         .settings(faults::run_settings)
         .network(options.seed)
         .clocks();
+    if let Some(server) = &options.key_server {
+        builder = builder.key_server(KeyServer::start(server));
+    }
     if !options.encryption {
         builder = builder.plaintext();
     }

@@ -158,6 +158,9 @@ impl Battlefield {
         let admin = self.cluster.kms().admin();
         // An unencrypted replica set needs no KMS.
         let (Ok(keys), Ok(faults)) = (admin.list(), admin.faults()) else { return true };
+        if self.cluster.key_server().is_some() && !faults.is_empty() {
+            return false;
+        }
         // Operations denied or throttled in one Region are not sent to another.
         let denied = keys.iter().any(|key| key.state != KeyState::Enabled);
         let silent = |fault: &LocalFault| {

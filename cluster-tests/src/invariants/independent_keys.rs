@@ -51,7 +51,7 @@ fn collect(value: &Value, place: String, into: &mut Vec<(String, String)>) {
             }
         }
         Value::String(text) => {
-            let public = text.starts_with("arn:") || place.contains("material") || place == "/body/settings";
+            let public = place.ends_with("/cmk") || place.contains("material") || place == "/body/settings";
             if text.len() >= SHORTEST_KEY && !public {
                 into.push((place, text.clone()));
             }

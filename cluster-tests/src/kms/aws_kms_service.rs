@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use anyhow::Context;
 use coffer_keyring::kms::policy::{Policies, PolicyRequest, policies};
-use coffer_keyring::kms::{IamArn, KeyArn, Region};
+use coffer_keyring::kms::{IamArn, KeyName, Region};
 use coffer_testkit::ports::reserve_ports;
 use tokio::runtime::Runtime;
 
@@ -55,7 +55,7 @@ pub struct AwsKmsService {
     sts: FaultProxy,
     emulator: Emulator,
     owner: Owner,
-    cmk: KeyArn,
+    cmk: KeyName,
     regions: Vec<Region>,
     options: AwsKmsOptions,
     users: BTreeMap<u64, AccessKey>,
@@ -113,7 +113,7 @@ impl AwsKmsService {
     }
 
     /// The ARN of the CMK in its home Region.
-    pub fn cmk(&self) -> &KeyArn {
+    pub fn cmk(&self) -> &KeyName {
         &self.cmk
     }
 
@@ -170,7 +170,7 @@ impl AwsKmsService {
     ///
     /// # Errors
     /// If its policies can't be created.
-    pub fn create_cmk(&mut self) -> anyhow::Result<KeyArn> {
+    pub fn create_cmk(&mut self) -> anyhow::Result<KeyName> {
         let cmk = make_key(&self.owner, &self.regions, &self.options)?;
         self.let_use(&cmk)?;
         Ok(cmk)
@@ -183,7 +183,7 @@ impl AwsKmsService {
         Ok(Some(IamArn::parse(&format!("arn:aws:iam::{ACCOUNT}:role/{ROLE}"))?))
     }
 
-    fn let_use(&mut self, cmk: &KeyArn) -> anyhow::Result<()> {
+    fn let_use(&mut self, cmk: &KeyName) -> anyhow::Result<()> {
         let root = IamArn::parse(&format!("arn:aws:iam::{ACCOUNT}:root"))?;
         let made = policies(&PolicyRequest {
             cmk,
@@ -326,7 +326,7 @@ fn user(member: u64) -> String {
     format!("member-{member}")
 }
 
-fn make_key(owner: &Owner, regions: &[Region], options: &AwsKmsOptions) -> anyhow::Result<KeyArn> {
+fn make_key(owner: &Owner, regions: &[Region], options: &AwsKmsOptions) -> anyhow::Result<KeyName> {
     let (home, others) = regions.split_first().context("a key needs a Region")?;
     let arn = owner.create_key(home.as_str(), options.multi_region);
     let with_replica = others
@@ -335,5 +335,5 @@ fn make_key(owner: &Owner, regions: &[Region], options: &AwsKmsOptions) -> anyho
     for region in with_replica {
         owner.replicate_key(&arn, region.as_str());
     }
-    Ok(KeyArn::parse(&arn)?)
+    Ok(KeyName::parse(&arn)?)
 }

@@ -7,6 +7,8 @@
 //!         ─▶ FaultProxy STS          ─┘
 //! ```
 //!
+//! A [`KeyServer`] is one of the other key services.
+//!
 //! Invariant: the proxy forwards requests unchanged, so that their signatures stay valid.
 
 mod aws_kms_service;
@@ -15,7 +17,22 @@ pub mod emulator;
 mod fault;
 mod fault_proxy;
 mod http;
+#[path = "../../../keyring/services/tests/servers/key_server.rs"]
+mod key_server;
 
 pub use aws_kms_service::{AwsKmsOptions, AwsKmsService};
 pub use fault::{Service, ServiceFault};
 pub use fault_proxy::FaultProxy;
+pub use key_server::KeyServer;
+
+use crate::settings::Settings;
+
+/// Adds the options with which members log in to `server`.
+pub fn log_in_to(settings: &mut Settings, server: &KeyServer) {
+    for (service, options) in server.options.as_object().into_iter().flatten() {
+        for (name, value) in options.as_object().into_iter().flatten() {
+            // Texts and lists of them are the same in JSON and TOML.
+            settings.raw(&format!("encryption.{service}.{name}"), value);
+        }
+    }
+}

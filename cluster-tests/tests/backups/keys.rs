@@ -7,7 +7,7 @@ use coffer_client::backups::{BackupCheck, CheckOutcome};
 use coffer_cluster_tests::dev_kms::{HOME_REGION, OTHER_REGION};
 use coffer_cluster_tests::{Cluster, wait_for};
 use coffer_keyring::kms::local::LocalKmsAdmin;
-use coffer_keyring::kms::{KeyArn, Region};
+use coffer_keyring::kms::{KeyName, Region};
 
 use super::{SOON, alert, back_up, builder, finish, idle, mount, newer, run};
 
@@ -42,7 +42,7 @@ async fn no_tool_opens_a_backup_while_its_key_is_disabled() -> anyhow::Result<()
 async fn assert_listed_keys_are_needed(
     cluster: &Cluster,
     store: &str,
-    cmks: &[KeyArn],
+    cmks: &[KeyName],
 ) -> anyhow::Result<usize> {
     let backups = cluster.client()?.backups();
     let (listed, all) = (backups.keys().await?.keys, backups.list(None).await?.backups);
@@ -94,7 +94,7 @@ async fn old_keys_are_named_until_their_backups_are_rewrapped() -> anyhow::Resul
 }
 
 /// Switches to a new single-Region key, and waits for the first backup under it.
-async fn replace_key(cluster: &Cluster, last_backup: u64) -> anyhow::Result<KeyArn> {
+async fn replace_key(cluster: &Cluster, last_backup: u64) -> anyhow::Result<KeyName> {
     let cmk = cluster.kms().admin().create(&Region::parse(HOME_REGION)?, false)?;
     run(cluster, &["kms", "set-cmk", &cmk.to_string()]).await?;
     cluster.wait_keys("the new key", SOON, |key| key.cmk_arn == cmk.to_string()).await?;

@@ -21,12 +21,19 @@ certManager:
   issuerRef: {}
 
 key:
+  # The name of the key in any service: an ARN, vault://…, projects/…, https://….vault.azure.net/… or kmip://….
   arn: ""
   # The home Region first; empty: that of the ARN.
   regions: []
   # The owner's role, if the members assume one.
   roleArn: ""
   externalId: ""
+  # The sections of config/cofferd.toml for other services than AWS: {vault: {role: coffer}}. May be empty.
+  login: {}
+  # Puts a token of the pod for this audience at /var/run/secrets/coffer/token. Empty: none.
+  tokenAudience: ""
+  # A Secret with the service's CA or a client certificate, mounted at /etc/coffer/key-service. Empty: none.
+  filesSecret: ""
 
 serviceAccount:
   # The members' own IAM role; empty with EKS Pod Identity, or the role of the node.

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use coffer_keyring::{ClusterId, Keyring, MemberId, SealedKeystore, kms::KeyArn};
+use coffer_keyring::{ClusterId, Keyring, MemberId, SealedKeystore, kms::KeyName};
 use coffer_testkit::SimDisk;
 
 /// The identity in the golden keystores, so that some of the corpus gets past it.
@@ -17,7 +17,7 @@ pub fn keystore(data: &[u8]) {
     disk.write_file(path, data.to_vec());
     let cluster = ClusterId::parse(CLUSTER).expect("it is an id");
     if let Ok(Some(sealed)) = SealedKeystore::open_on(path, &cluster, MEMBER, disk.clone()) {
-        let cmk = KeyArn::parse(CMK).expect("it is an ARN");
+        let cmk = KeyName::parse(CMK).expect("it is an ARN");
         drop((sealed.wrap_info(), sealed.settings().map(<[u8]>::len), sealed.vouch(&[cmk])));
     }
     if let Ok(Some(plain)) = Keyring::open_plain_on(path, &cluster, MEMBER, disk) {

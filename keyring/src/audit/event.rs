@@ -3,7 +3,7 @@
 use serde::Serialize;
 
 use super::{AuditAction, MAX_TEXT};
-use crate::kms::{KeyArn, Region};
+use crate::kms::{KeyName, Region};
 
 /// An event for the log, which adds the line number, the time and the hash chain.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -34,7 +34,7 @@ pub enum AuditOutcome {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct KmsTrace {
     /// The CMK.
-    pub cmk: KeyArn,
+    pub cmk: KeyName,
     /// The Region of the requests.
     pub region: Region,
     /// The ids of the requests, if AWS returned them.

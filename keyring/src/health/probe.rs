@@ -1,14 +1,15 @@
 //! Probes whether the key is usable.
 //!
 //! DescribeKey alone doesn't suffice: it succeeds on a disabled key, and only Decrypt shows a missing kms:Decrypt
-//! permission.
+//! permission. Neither does a new ciphertext: a key that was made again, or whose old versions were retired, decrypts
+//! that, but not the stored wrap.
 
 use tokio::time::Instant;
 use zeroize::Zeroizing;
 
 use super::{ProbeOutcome, Verdict};
 use crate::WrapInfo;
-use crate::kms::{KeyArn, KeyDescription, KeyState, Kms, KmsError, KmsErrorClass, Region};
+use crate::kms::{KeyDescription, KeyName, KeyState, Kms, KmsError, KmsErrorClass, Region};
 use crate::kms::{PROBE_LIMIT, fresh_credentials, within};
 
 /// The KMS error if the key's state forbids a call.
@@ -17,11 +18,12 @@ const INVALID_STATE: &str = "KMSInvalidStateException";
 /// Length of the canary in bytes.
 const CANARY_LEN: usize = 32;
 
-/// Fetches fresh credentials, encrypts and decrypts a random value with the key and the context of `wrap`, and reads
-/// the key's state. The limit of [`PROBE_LIMIT`] starts when credentials are available.
+/// Fetches fresh credentials, encrypts and decrypts a random value with the key and the context of `wrap`, decrypts
+/// the stored wrap, and reads the key's state. The limit of [`PROBE_LIMIT`] starts when credentials are available.
 pub async fn probe(kms: &dyn Kms, wrap: &WrapInfo, region: &Region) -> ProbeOutcome {
     let outcome = ask(kms, wrap, region).await;
-    ProbeOutcome { clock_skew: kms.clock_skew(), ..outcome }
+    // Only AWS signs requests with the time.
+    ProbeOutcome { clock_skew: wrap.cmk.as_arn().and_then(|_| kms.clock_skew()), ..outcome }
 }
 
 async fn ask(kms: &dyn Kms, wrap: &WrapInfo, region: &Region) -> ProbeOutcome {
@@ -32,26 +34,32 @@ async fn ask(kms: &dyn Kms, wrap: &WrapInfo, region: &Region) -> ProbeOutcome {
                 class: KmsErrorClass::Misconfigured,
                 ..KmsError::from_code("SingleRegionKey", error.to_string())
             };
-            return judge(wrap, region, [Err(error), Ok(())], None);
+            return judge(wrap, region, [Err(error)], None);
         }
     };
     if let Err(error) = kms.ready(region).await {
-        return judge(wrap, region, [Err(error), Ok(())], None);
+        return judge(wrap, region, [Err(error)], None);
     }
     let deadline = Instant::now() + PROBE_LIMIT;
     let fresh = fresh_credentials(kms, region).await;
     if fresh.as_ref().is_err_and(|error| error.class == KmsErrorClass::Denied) {
-        return judge(wrap, region, [fresh, Ok(())], None);
+        return judge(wrap, region, [fresh], None);
     }
     // Credentials that could not be renewed may still be valid and reveal a denial.
-    let (canary, description) = tokio::join!(
+    let (stored, canary, description) = tokio::join!(
+        within(deadline, stored_wrap(kms, wrap, region, &key)),
         within(deadline, canary(kms, wrap, region, &key)),
         within(deadline, kms.describe(region, &key)),
     );
-    judge(wrap, region, [fresh, canary], Some(description))
+    judge(wrap, region, [fresh, canary, stored], Some(description))
 }
 
-async fn canary(kms: &dyn Kms, wrap: &WrapInfo, region: &Region, key: &KeyArn) -> Result<(), KmsError> {
+async fn stored_wrap(kms: &dyn Kms, wrap: &WrapInfo, region: &Region, key: &KeyName) -> Result<(), KmsError> {
+    let Some(ciphertext) = &wrap.ciphertext else { return Ok(()) };
+    kms.decrypt(region, key, ciphertext, &wrap.context).await.map(drop)
+}
+
+async fn canary(kms: &dyn Kms, wrap: &WrapInfo, region: &Region, key: &KeyName) -> Result<(), KmsError> {
     let mut canary = Zeroizing::new([0; CANARY_LEN]);
     getrandom::fill(canary.as_mut_slice())
         .map_err(|error| KmsError::from_code("NoRandomness", error.to_string()))?;
@@ -70,7 +78,7 @@ async fn canary(kms: &dyn Kms, wrap: &WrapInfo, region: &Region, key: &KeyArn) -
 fn judge(
     wrap: &WrapInfo,
     region: &Region,
-    calls: [Result<(), KmsError>; 2],
+    calls: impl IntoIterator<Item = Result<(), KmsError>>,
     description: Option<Result<KeyDescription, KmsError>>,
 ) -> ProbeOutcome {
     let mut outcome = ProbeOutcome::accessible(region);
@@ -128,7 +136,7 @@ mod tests {
 
     fn judged(canary: &str, describe: &str) -> ProbeOutcome {
         let arn = "arn:aws:kms:eu-central-1:111122223333:key/1234abcd-12ab-34cd-56ef-1234567890ab";
-        let cmk = KeyArn::parse(arn).unwrap();
+        let cmk = KeyName::parse(arn).unwrap();
         let region = cmk.region().clone();
         let wrap = WrapInfo {
             version: KeyVersion::FIRST,
@@ -136,6 +144,7 @@ mod tests {
             region: region.clone(),
             context: EncryptionContext::default(),
             key_material_id: None,
+            ciphertext: None,
         };
         let failed = |code: &str| KmsError::from_code(code, "");
         judge(&wrap, &region, [Ok(()), Err(failed(canary))], Some(Err(failed(describe))))

@@ -4,7 +4,7 @@ use super::forge::KmsRequests;
 use crate::DataKey;
 use crate::audit::{AuditAction, AuditEvent, AuditedKey, KmsTrace};
 use crate::keystore::{CmkWrap, KeystoreBody, UnsealError};
-use crate::kms::{KeyArn, Region};
+use crate::kms::{KeyName, Region};
 use crate::{KeyOwner, KeyVersion};
 
 pub(super) fn named(key: &DataKey) -> AuditedKey {
@@ -49,7 +49,12 @@ pub(super) fn wrapped(action: AuditAction, wrap: &CmkWrap, requests: &KmsRequest
 }
 
 /// KMS failed to wrap a master key, or the wrap could not be verified.
-pub(super) fn refused(version: KeyVersion, cmk: &KeyArn, region: &Region, error: &UnsealError) -> AuditEvent {
+pub(super) fn refused(
+    version: KeyVersion,
+    cmk: &KeyName,
+    region: &Region,
+    error: &UnsealError,
+) -> AuditEvent {
     let request_ids = match error {
         UnsealError::Kms(error) => error.request_id.iter().cloned().collect(),
         _ => Vec::new(),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::{Keys, MasterKey};
 use crate::audit::AuditKey;
 use crate::keystore::{CmkWrap, KeyEntry, KeystoreBody, KeystoreError, UnsealError};
-use crate::kms::{EncryptionContext, KeyArn, Kms, Region};
+use crate::kms::{EncryptionContext, KeyName, Kms, Region};
 use crate::secret::{KeyKind, SecretArena, SecretKey, WrapError, WrapPlace, WrappedKey, wrap_proven};
 use crate::timestamp::Timestamp;
 use crate::{ClusterId, DataKey, KeyOwner, KeyVersion, MemberId};
@@ -36,7 +36,7 @@ impl Forge<'_> {
         &self,
         secret: &SecretKey,
         kms: &dyn Kms,
-        cmk: &KeyArn,
+        cmk: &KeyName,
         region: &Region,
     ) -> Result<(CmkWrap, KmsRequests), UnsealError> {
         let context = EncryptionContext::node_master_key(self.cluster, self.member);

@@ -13,7 +13,7 @@ use super::forge::KmsRequests;
 use super::{Keyring, Master, MasterKey};
 use crate::audit::{AuditAction, AuditEvent, AuditedKey};
 use crate::keystore::{CmkWrap, KeystoreError, MasterEntry, UnsealError};
-use crate::kms::{KeyArn, Kms, Region};
+use crate::kms::{KeyName, Kms, Region};
 use crate::secret::{MacKey, SecretKey, derive_key};
 use crate::timestamp::Timestamp;
 use crate::{KeyVersion, PeerKey, WrapInfo};
@@ -48,7 +48,7 @@ impl Keyring {
     pub async fn rotate_master(
         &self,
         kms: &dyn Kms,
-        cmk: &KeyArn,
+        cmk: &KeyName,
         region: &Region,
         round: u64,
     ) -> Result<MasterRotation, UnsealError> {
@@ -153,7 +153,7 @@ impl Keyring {
     }
 
     /// Records that KMS failed to wrap the next master key, or to rewrap the current one.
-    fn tell_refused(&self, cmk: &KeyArn, region: &Region, error: &UnsealError) {
+    fn tell_refused(&self, cmk: &KeyName, region: &Region, error: &UnsealError) {
         let version = self.body().next_master_version().unwrap_or_default();
         self.inner.audience.tell(vec![refused(version, cmk, region, error)]);
     }

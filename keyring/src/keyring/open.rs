@@ -12,7 +12,7 @@ use super::forge::{Forge, kind_of};
 use super::{Inner, Keyring, Keys, Master, MasterKey, View, Writer, encode, insert};
 use crate::audit::{AuditAction, AuditEvent, AuditKey};
 use crate::keystore::{KeyEntry, KeystoreBody, KeystoreError, KeystoreFile, MasterEntry, UnsealError};
-use crate::kms::{KeyArn, Kms, Region};
+use crate::kms::{KeyName, Kms, Region};
 use crate::secret::{KeyKind, MacKey, SecretArena, WrapError};
 use crate::timestamp::Timestamp;
 use crate::{ClusterId, DataKey, Generation, Incarnation, KeyOwner, KeyVersion, MemberId, RaftGeneration};
@@ -226,7 +226,7 @@ pub struct KeystoreParams {
     /// The member.
     pub member: MemberId,
     /// The configured CMK.
-    pub cmk: KeyArn,
+    pub cmk: KeyName,
     /// The Region that wraps the master key: the home Region, or another one of a multi-Region key.
     pub region: Region,
 }

@@ -11,7 +11,7 @@ use coffer_disk::{Disk, machine_disk};
 use super::{Keyring, MasterKey};
 use crate::audit::{AuditAction, AuditEvent, KmsTrace};
 use crate::keystore::{Envelope, KeystoreError, KeystoreFile, MasterEntry, UnsealError};
-use crate::kms::{KeyArn, Kms, KmsError, Region};
+use crate::kms::{KeyName, Kms, KmsError, Region};
 use crate::secret::{KEY_LEN, MacKey, SecretArena};
 use crate::wrap_info::WrapInfo;
 use crate::{ClusterId, FormOrder, Generation, MemberId, RaftGeneration};
@@ -77,8 +77,8 @@ impl SealedKeystore {
     ///
     /// # Errors
     /// [`KeystoreError::ForeignCmk`] when it is another key.
-    pub fn vouch(&self, acceptable: &[KeyArn]) -> Result<(), KeystoreError> {
-        let known = |cmk: &KeyArn| acceptable.iter().any(|key| key.is_same_key(cmk));
+    pub fn vouch(&self, acceptable: &[KeyName]) -> Result<(), KeystoreError> {
+        let known = |cmk: &KeyName| acceptable.iter().any(|key| key.is_same_key(cmk));
         let masters = &self.envelope.body.masters;
         if let Some(foreign) = masters.iter().find(|master| !known(&master.wrap.cmk)) {
             return Err(KeystoreError::ForeignCmk {

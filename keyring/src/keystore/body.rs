@@ -6,7 +6,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::KeystoreError;
-use crate::kms::{EncryptionContext, KeyArn, Region};
+use crate::kms::{EncryptionContext, KeyName, Region};
 use crate::secret::WrappedKey;
 use crate::timestamp::Timestamp;
 use crate::{
@@ -59,7 +59,7 @@ pub(crate) struct MasterEntry {
 #[serde(deny_unknown_fields)]
 pub(crate) struct CmkWrap {
     /// The CMK's ARN in the Region that wrapped the key.
-    pub(crate) cmk: KeyArn,
+    pub(crate) cmk: KeyName,
     pub(crate) region: Region,
     pub(crate) key_material_id: Option<String>,
     pub(crate) context: EncryptionContext,

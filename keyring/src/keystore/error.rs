@@ -3,16 +3,16 @@
 use std::io;
 use std::path::PathBuf;
 
-use crate::kms::KeyArn;
+use crate::kms::KeyName;
 use crate::{ClusterId, DatabaseId, Generation, KeyOwner, KeyVersion, MemberId};
 
 /// The accepted keys, for display.
-fn named(acceptable: &[KeyArn]) -> String {
+fn named(acceptable: &[KeyName]) -> String {
     match acceptable {
         [] => "no key is configured".to_owned(),
         [one] => format!("the configured key is {one}"),
         [one, others @ ..] => {
-            let others: Vec<_> = others.iter().map(KeyArn::to_string).collect();
+            let others: Vec<_> = others.iter().map(KeyName::to_string).collect();
             format!("the configured key is {one}, and the peers report {}", others.join(", "))
         }
     }
@@ -121,9 +121,9 @@ pub enum KeystoreError {
         /// The file.
         path: PathBuf,
         /// The key in the file.
-        found: Box<KeyArn>,
+        found: Box<KeyName>,
         /// The accepted keys: the configured one and those reported by peers.
-        acceptable: Vec<KeyArn>,
+        acceptable: Vec<KeyName>,
     },
     /// Encryption is on in the file and off in the configuration.
     #[error(

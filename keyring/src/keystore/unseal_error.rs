@@ -1,7 +1,7 @@
 //! Errors of unsealing and creating a keystore.
 
 use crate::keystore::KeystoreError;
-use crate::kms::{KeyArnError, KmsError, KmsErrorClass};
+use crate::kms::{KeyNameError, KmsError, KmsErrorClass};
 
 /// Why a keystore could not be unsealed or created: distinguishes the verdict of KMS from problems of the file.
 #[derive(Debug, thiserror::Error)]
@@ -14,7 +14,7 @@ pub enum UnsealError {
     Keystore(#[from] KeystoreError),
     /// The key is not available in that Region.
     #[error(transparent)]
-    Region(#[from] KeyArnError),
+    Region(#[from] KeyNameError),
     /// KMS returned another key than the wrapped one.
     #[error("KMS did not return the key that it had encrypted: {0}")]
     NotProven(&'static str),

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use super::KeyState;
+use super::{Cause, KeyState};
 
 /// AWS rejects signatures if the clock differs by more than this (AWS General Reference, "Signature Version 4":
 /// requests must reach AWS within five minutes of their time stamp).
@@ -48,6 +48,9 @@ pub struct ErrorFacts<'a> {
 /// here; in a Region that never had a confirmed replica, the caller treats it as "no replica here".
 pub fn classify(facts: &ErrorFacts<'_>) -> KmsErrorClass {
     use KmsErrorClass::{Denied, Misconfigured, NoVerdict, Unreachable};
+    if let Some(cause) = Cause::of_code(facts.code) {
+        return cause.class();
+    }
     let clock_is_off = facts.clock_skew.is_some_and(|skew| skew > CLOCK_SKEW_LIMIT);
     match facts.code {
         "DisabledException" | "NotFoundException" => Denied,

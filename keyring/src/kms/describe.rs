@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{KeyArn, Region};
+use super::{KeyName, Region};
 use crate::timestamp::Timestamp;
 
 /// The state of a key, per Region.
@@ -52,8 +52,8 @@ pub struct MultiRegion {
 /// The answer of DescribeKey.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyDescription {
-    /// The key's full ARN in this Region.
-    pub arn: KeyArn,
+    /// The key's name in this Region.
+    pub arn: KeyName,
     /// Its state in this Region.
     pub state: KeyState,
     /// Replicas, for a multi-Region key.
@@ -68,4 +68,20 @@ pub struct KeyDescription {
     pub created: Option<Timestamp>,
     /// The request id, for the audit trail of KMS.
     pub request_id: Option<String>,
+}
+
+impl KeyDescription {
+    /// A key that can wrap, in a service without Regions.
+    pub fn new(name: &KeyName, state: KeyState) -> Self {
+        Self {
+            arn: name.clone(),
+            state,
+            multi_region: None,
+            symmetric: true,
+            current_key_material_id: None,
+            custom_key_store: false,
+            created: None,
+            request_id: None,
+        }
+    }
 }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::{ErrorFacts, KeyState, KmsErrorClass, classify};
+use super::{Cause, ErrorFacts, KeyState, KmsErrorClass, classify};
 
 /// Longest stored length of a service's message.
 const MAX_MESSAGE: usize = 600;
@@ -53,6 +53,16 @@ impl KmsError {
         Self { of_credentials: true, ..self }
     }
 
+    /// The cause, unless the error is AWS's.
+    pub fn cause(&self) -> Option<Cause> {
+        Cause::of_code(&self.code)
+    }
+
+    /// Whether the service says that the key doesn't exist.
+    pub fn is_not_found(&self) -> bool {
+        self.code == "NotFoundException" || self.cause() == Some(Cause::KeyNotFound)
+    }
+
     /// Whether the meaning of this error depends on the key's state.
     pub(crate) fn is_told_by_state(&self) -> bool {
         matches!(self.code.as_str(), "KMSInvalidStateException" | "DisabledException")
@@ -70,7 +80,7 @@ impl KmsError {
     /// permissions.
     pub fn is_fact_of_key(&self) -> bool {
         self.class == KmsErrorClass::Denied
-            && matches!(self.code.as_str(), "DisabledException" | "KMSInvalidStateException")
+            && (self.is_told_by_state() || self.cause() == Some(Cause::KeyDisabled))
     }
 
     /// Whether the key is being deleted, or waits for its material. AWS returns `DisabledException` for such keys too;

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::{KeyArnError, KmsError, Region, help_codes};
+use super::{KeyNameError, KmsError, Region, help_codes};
 
 /// One problem found while testing a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,11 +41,14 @@ impl Finding {
     }
 }
 
-impl From<&KeyArnError> for Finding {
-    fn from(error: &KeyArnError) -> Self {
+impl From<&KeyNameError> for Finding {
+    fn from(error: &KeyNameError) -> Self {
         let (region, help_code) = match error {
-            KeyArnError::Malformed { .. } => (None, help_codes::MALFORMED_ARN),
-            KeyArnError::SingleRegion { wanted, .. } => (Some(wanted), help_codes::SINGLE_REGION),
+            KeyNameError::Malformed { .. } | KeyNameError::Invalid { .. } => {
+                (None, help_codes::MALFORMED_ARN)
+            }
+            KeyNameError::SingleRegion { wanted, .. } => (Some(wanted), help_codes::SINGLE_REGION),
+            KeyNameError::NoRegions { wanted, .. } => (Some(wanted), help_codes::BAD_SETTING),
         };
         Self::new(region, help_code, error.to_string())
     }

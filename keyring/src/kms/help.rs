@@ -16,6 +16,10 @@ pub mod codes {
     pub const CREDENTIALS_REVOKED: &str = "CK0005";
     /// There is no such key.
     pub const KEY_NOT_FOUND: &str = "CK0006";
+    /// Vault, Google, Azure or a KMIP server denies access.
+    pub const SERVICE_DENIES: &str = "CK0007";
+    /// The key no longer opens the stored wrap.
+    pub const WRAP_RETIRED: &str = "CK0008";
     /// The service doesn't answer, or is unavailable.
     pub const UNREACHABLE: &str = "CK0010";
     /// No credentials are available.
@@ -28,6 +32,8 @@ pub mod codes {
     pub const CUSTOM_KEY_STORE: &str = "CK0014";
     /// An unknown error.
     pub const UNKNOWN_ERROR: &str = "CK0015";
+    /// Vault, Google, Azure or a KMIP server can't be reached, or nobody can log in.
+    pub const SERVICE_UNAVAILABLE: &str = "CK0016";
     /// A wrapped key that can't be decrypted.
     pub const BAD_WRAP: &str = "CK0020";
     /// An asymmetric or HMAC key.
@@ -44,6 +50,8 @@ pub mod codes {
     pub const PUBLIC_ENDPOINT: &str = "CK0026";
     /// An invalid value of a setting.
     pub const BAD_SETTING: &str = "CK0027";
+    /// A key of Vault, Google, Azure or a KMIP server can't be used as configured.
+    pub const SERVICE_MISCONFIGURED: &str = "CK0028";
 }
 
 /// Whether `code` means, in a Region other than home, that the key is not available there at all: there is no replica,
@@ -61,6 +69,9 @@ pub(crate) fn says_no_replica(code: &str, known: bool) -> bool {
 impl KmsError {
     /// The code of the help page that explains this error.
     pub fn help_code(&self) -> &'static str {
+        if let Some(cause) = self.cause() {
+            return cause.help_code();
+        }
         match self.code.as_str() {
             _ if self.is_told_by_state() && self.is_of_pending_key() => codes::KEY_PENDING,
             "DisabledException" => codes::KEY_DISABLED,

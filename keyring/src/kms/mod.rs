@@ -1,13 +1,13 @@
-//! The interface to a key management service, with two implementations.
+//! The interface to a key management service, with AWS KMS and a local stand-in. `coffer-key-services` has the others.
 //!
 //! Invariants:
 //! - Only Encrypt, Decrypt and DescribeKey on one key are needed, and its policy need allow nothing else.
 //! - Decrypt always specifies the key, so that a ciphertext of another key is never accepted.
 //! - Errors are identified by their code, never by a library's error type; only [`classify`] interprets codes.
 
-mod arn;
 #[cfg(feature = "aws")]
 pub mod aws;
+mod cause;
 mod class;
 mod context;
 mod describe;
@@ -17,11 +17,14 @@ mod help;
 mod iam_arn;
 mod judge;
 pub mod local;
+mod name;
 mod patience;
 pub mod policy;
 mod private_network;
 mod region;
 mod region_trial;
+mod service;
+pub mod setup;
 mod validate;
 
 use std::time::Duration;
@@ -29,7 +32,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use zeroize::Zeroizing;
 
-pub use self::arn::{KeyArn, KeyArnError};
+pub use self::cause::Cause;
 pub use self::class::{CLOCK_SKEW_LIMIT, ErrorFacts, KmsErrorClass, classify};
 pub use self::context::EncryptionContext;
 pub use self::describe::{KeyDescription, KeyState, MultiRegion};
@@ -38,10 +41,14 @@ pub use self::finding::Finding;
 pub use self::help::codes as help_codes;
 pub(crate) use self::help::says_no_replica;
 pub use self::iam_arn::{IamArn, IamArnError};
+pub use self::name::{
+    AzureCloud, AzureKey, GoogleKey, KeyArn, KeyName, KeyNameError, KmipKey, Server, VaultKey,
+};
 pub use self::patience::PROBE_LIMIT;
 pub(crate) use self::patience::{fresh_credentials, within};
 pub use self::private_network::is_private;
 pub use self::region::{Region, RegionError};
+pub use self::service::Service;
 pub use self::validate::{parse_names, validate};
 
 /// What Encrypt answers.
@@ -49,7 +56,7 @@ pub use self::validate::{parse_names, validate};
 pub struct Wrapped {
     /// The ciphertext, at most 6,144 bytes.
     pub ciphertext: Vec<u8>,
-    /// The ARN of the key that was used, as KMS returned it.
+    /// The name of the key that was used, as KMS returned it.
     pub key_id: String,
     /// The key material that was used, if KMS returned it (AWS does so only for Decrypt).
     pub key_material_id: Option<String>,
@@ -80,17 +87,17 @@ impl std::fmt::Debug for Unwrapped {
 /// A key management service, called in one Region at a time.
 ///
 /// Every call specifies the Region and the key's ARN there; a multi-Region key has an ARN in each Region
-/// ([`KeyArn::in_region`]). The provider limits the time of calls, which can be made concurrently.
+/// ([`KeyName::in_region`]). The provider limits the time of calls, which can be made concurrently.
 #[async_trait]
 pub trait Kms: Send + Sync {
-    /// Encrypts `plaintext` (1 to 4,096 bytes) under `key` with `context`.
+    /// Encrypts `plaintext` (1 to 64 bytes, which fit an RSA key too) under `key` with `context`.
     ///
     /// # Errors
     /// Every error has a class; see [`KmsErrorClass`].
     async fn encrypt(
         &self,
         region: &Region,
-        key: &KeyArn,
+        key: &KeyName,
         plaintext: &[u8],
         context: &EncryptionContext,
     ) -> Result<Wrapped, KmsError>;
@@ -103,7 +110,7 @@ pub trait Kms: Send + Sync {
     async fn decrypt(
         &self,
         region: &Region,
-        key: &KeyArn,
+        key: &KeyName,
         ciphertext: &[u8],
         context: &EncryptionContext,
     ) -> Result<Unwrapped, KmsError>;
@@ -112,7 +119,7 @@ pub trait Kms: Send + Sync {
     ///
     /// # Errors
     /// Every error has a class; see [`KmsErrorClass`].
-    async fn describe(&self, region: &Region, key: &KeyArn) -> Result<KeyDescription, KmsError>;
+    async fn describe(&self, region: &Region, key: &KeyName) -> Result<KeyDescription, KmsError>;
 
     /// Waits for credentials, however long that takes: minutes, if a program must run. The time limit of a probe starts
     /// after it, since a probe without credentials says nothing about the key.

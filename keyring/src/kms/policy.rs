@@ -9,7 +9,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use serde::Serialize;
 
-use super::{IamArn, KeyArn, KeyArnError, Region, is_private};
+use super::{IamArn, KeyName, KeyNameError, Region, is_private};
 
 /// The only actions that Coffer uses on the key.
 pub const ACTIONS: [&str; 3] = ["kms:Encrypt", "kms:Decrypt", "kms:DescribeKey"];
@@ -26,7 +26,7 @@ const VERSION: &str = "2012-10-17";
 #[derive(Clone, Debug)]
 pub struct PolicyRequest<'a> {
     /// The customer's key.
-    pub cmk: &'a KeyArn,
+    pub cmk: &'a KeyName,
     /// The Regions in which it is used; empty: its own.
     pub regions: &'a [Region],
     /// The members' identity before they assume a role: a user, or the role of their machines.
@@ -59,7 +59,10 @@ pub struct Policies {
 pub enum PolicyError {
     /// A Region where the key can't exist.
     #[error(transparent)]
-    Region(#[from] KeyArnError),
+    Region(#[from] KeyNameError),
+    /// The key is in another service.
+    #[error("IAM policies are for keys in AWS KMS")]
+    NotAws,
     /// The identity to assume isn't a role.
     #[error("{0} is not a role")]
     NoRole(Box<IamArn>),
@@ -142,6 +145,7 @@ fn text(value: &impl Serialize) -> String {
 /// # Errors
 /// If the request contradicts itself.
 pub fn policies(request: &PolicyRequest<'_>) -> Result<Policies, PolicyError> {
+    let account = request.cmk.as_arn().ok_or(PolicyError::NotAws)?.account();
     if let Some(role) = request.role.filter(|role| !role.is_role()) {
         return Err(PolicyError::NoRole(Box::new(role.clone())));
     }
@@ -175,7 +179,7 @@ pub fn policies(request: &PolicyRequest<'_>) -> Result<Policies, PolicyError> {
         .role
         .map(|role| from(Statement::allow("CofferAssumesTheRole", &ASSUME, vec![role.to_string()])).policy());
     let trust = request.role.map(|_| from(trusting(request.external_id).to(request.identity)).policy());
-    let foreign = user.account() != request.cmk.account();
+    let foreign = user.account() != account;
     let key_statement = foreign.then(|| {
         // In a key policy, `*` means that key.
         let statement = Statement::allow("CofferUsesThisKey", &ACTIONS, vec!["*".to_owned()]);
@@ -183,9 +187,8 @@ pub fn policies(request: &PolicyRequest<'_>) -> Result<Policies, PolicyError> {
     });
     if foreign {
         notes.push(format!(
-            "the key is in the account {} and its user in {}: add the statement to the key policy in every \
+            "the key is in the account {account} and its user in {}: add the statement to the key policy in every \
              Region ({}), and allow kms:DescribeKey on any other replica",
-            request.cmk.account(),
             user.account(),
             keys.join(", "),
         ));
@@ -262,7 +265,7 @@ mod tests {
     fn the_policies_of_a_role_of_another_account_are_as_they_were() {
         let regions = ["eu-central-1", "eu-west-1"].map(|name| Region::parse(name).unwrap());
         let made = policies(&PolicyRequest {
-            cmk: &KeyArn::parse(KEY).unwrap(),
+            cmk: &KeyName::parse(KEY).unwrap(),
             regions: &regions,
             identity: &arn("arn:aws:iam::444455556666:role/machines"),
             role: Some(&arn("arn:aws:iam::444455556666:role/coffer")),
@@ -285,7 +288,7 @@ mod tests {
 
     #[test]
     fn a_user_of_the_keys_account_needs_one_policy() {
-        let cmk = KeyArn::parse(KEY).unwrap();
+        let cmk = KeyName::parse(KEY).unwrap();
         let made = policies(&PolicyRequest {
             cmk: &cmk,
             regions: &[],
@@ -301,7 +304,7 @@ mod tests {
 
     #[test]
     fn what_contradicts_itself_is_refused() {
-        let (cmk, user) = (KeyArn::parse(KEY).unwrap(), arn("arn:aws:iam::111122223333:user/coffer"));
+        let (cmk, user) = (KeyName::parse(KEY).unwrap(), arn("arn:aws:iam::111122223333:user/coffer"));
         let request = PolicyRequest {
             cmk: &cmk,
             regions: &[],
@@ -336,7 +339,7 @@ mod tests {
         }
         let single =
             KEY.replace("mrk-0123456789abcdef0123456789abcdef", "1234abcd-12ab-34cd-56ef-1234567890ab");
-        let single = KeyArn::parse(&single).unwrap();
+        let single = KeyName::parse(&single).unwrap();
         let elsewhere = [Region::parse("eu-west-1").unwrap()];
         let refused = policies(&PolicyRequest { cmk: &single, regions: &elsewhere, ..request });
         assert!(matches!(refused, Err(PolicyError::Region(_))));

@@ -3,7 +3,7 @@
 use tokio::time::Instant;
 
 use super::patience::{PROBE_LIMIT, fresh_credentials, within};
-use super::{EncryptionContext, KeyArn, KeyDescription, Kms, KmsError, MultiRegion, Region};
+use super::{EncryptionContext, KeyDescription, KeyName, Kms, KmsError, MultiRegion, Region};
 
 /// What is tried.
 #[derive(Clone, Copy)]
@@ -17,7 +17,7 @@ pub(super) struct Trial<'a> {
 pub(super) struct RegionTrial {
     pub(super) region: Region,
     /// The key's ARN there.
-    pub(super) key: KeyArn,
+    pub(super) key: KeyName,
     pub(super) credentials: Result<(), KmsError>,
     pub(super) description: Result<KeyDescription, KmsError>,
     pub(super) encrypt: Result<Vec<u8>, KmsError>,
@@ -28,7 +28,7 @@ pub(super) struct RegionTrial {
 impl Trial<'_> {
     /// Tests `key`, which is its ARN in `region`. `other` is a ciphertext from another Region, which must be
     /// decryptable here too.
-    pub(super) async fn run(self, region: &Region, key: &KeyArn, other: Option<&[u8]>) -> RegionTrial {
+    pub(super) async fn run(self, region: &Region, key: &KeyName, other: Option<&[u8]>) -> RegionTrial {
         let ready = self.kms.ready(region).await;
         let deadline = Instant::now() + PROBE_LIMIT;
         let credentials = match ready {
@@ -56,7 +56,7 @@ impl Trial<'_> {
         self,
         deadline: Instant,
         region: &Region,
-        key: &KeyArn,
+        key: &KeyName,
         ciphertext: &[u8],
     ) -> Result<(), KmsError> {
         let opened = within(deadline, self.kms.decrypt(region, key, ciphertext, self.context)).await?;

@@ -15,7 +15,7 @@ use zeroize::Zeroizing;
 
 use super::judge::judge;
 use super::region_trial::{RegionTrial, Trial};
-use super::{EncryptionContext, Finding, KeyArn, Kms, Region, help_codes};
+use super::{EncryptionContext, Finding, KeyName, Kms, Region, help_codes};
 
 /// Length of the canary in bytes.
 const CANARY_LEN: usize = 32;
@@ -28,9 +28,9 @@ const MAX_REGIONS: usize = 40;
 /// # Errors
 /// All problems: a key id or an alias instead of the full ARN, invalid and duplicate Regions, and Regions that a
 /// single-Region key can't be in.
-pub fn parse_names(cmk: &str, regions: &[String]) -> Result<(KeyArn, Vec<Region>), Vec<Finding>> {
+pub fn parse_names(cmk: &str, regions: &[String]) -> Result<(KeyName, Vec<Region>), Vec<Finding>> {
     let mut findings = Vec::new();
-    let cmk = KeyArn::parse(cmk).map_err(|error| findings.push(Finding::from(&error))).ok();
+    let cmk = KeyName::parse(cmk).map_err(|error| findings.push(Finding::from(&error))).ok();
     let mut list = Vec::new();
     for name in regions {
         match Region::parse(name) {
@@ -61,7 +61,7 @@ pub fn parse_names(cmk: &str, regions: &[String]) -> Result<(KeyArn, Vec<Region>
 /// under `context`, with fresh credentials. Returns all problems.
 pub async fn validate(
     kms: &dyn Kms,
-    cmk: &KeyArn,
+    cmk: &KeyName,
     regions: &[Region],
     context: &EncryptionContext,
 ) -> Vec<Finding> {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::{Observation, WatchedKey};
 use crate::health::Verdict;
-use crate::kms::{KeyArn, KeyState, Region};
+use crate::kms::{KeyName, KeyState, Region};
 
 pub(in crate::verdict) const MULTI: &str =
     "arn:aws:kms:eu-central-1:111122223333:key/mrk-0123456789abcdef0123456789abcdef";
@@ -25,7 +25,7 @@ pub(in crate::verdict) fn secs(n: u64) -> Duration {
 }
 
 pub(in crate::verdict) fn key(arn: &str, regions: &[Region]) -> WatchedKey {
-    WatchedKey { cmk: KeyArn::parse(arn).unwrap(), regions: regions.to_vec(), settings_version: 1 }
+    WatchedKey { cmk: KeyName::parse(arn).unwrap(), regions: regions.to_vec(), settings_version: 1 }
 }
 
 /// How a Region answers.

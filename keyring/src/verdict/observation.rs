@@ -45,12 +45,13 @@ impl Observation {
             KeyStoreRule::Unreachable if unavailable => Verdict::Unreachable,
             _ => outcome.verdict,
         };
+        let help = if unavailable { help_codes::CUSTOM_KEY_STORE } else { outcome_help(outcome) };
         Self {
             region: outcome.region.clone(),
             asked,
             verdict,
             // A public address, although a private network is required: the service was not called.
-            cut: verdict == Verdict::Unreachable || code.as_deref() == Some("PublicEndpoint"),
+            cut: verdict == Verdict::Unreachable || help == help_codes::PUBLIC_ENDPOINT,
             fact: outcome.is_fact_of_key(),
             // A key that is only denied by its state has no error.
             code: code.unwrap_or_else(|| match (outcome.verdict, state) {
@@ -58,7 +59,7 @@ impl Observation {
                 (Verdict::Denied, _) => "KMSInvalidStateException".to_owned(),
                 _ => String::new(),
             }),
-            help: if unavailable { help_codes::CUSTOM_KEY_STORE } else { outcome_help(outcome) },
+            help,
             key_state: state.cloned(),
             describe_denied: outcome.verdict == Verdict::Accessible
                 && outcome.describe_error.as_ref().is_some_and(|error| error.class == KmsErrorClass::Denied),

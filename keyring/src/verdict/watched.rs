@@ -1,12 +1,12 @@
 //! The monitored key and its Regions.
 
-use crate::kms::{KeyArn, Region};
+use crate::kms::{KeyName, KeyNameError, Region};
 
 /// The key that wraps this member's master key, and its Regions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WatchedKey {
     /// The key, by its ARN in any Region.
-    pub cmk: KeyArn,
+    pub cmk: KeyName,
     /// Home first; never empty.
     pub regions: Vec<Region>,
     /// The version of the settings that list the Regions.
@@ -33,10 +33,13 @@ pub enum ChangeRefused {
     )]
     SingleRegion {
         /// The key.
-        cmk: Box<KeyArn>,
+        cmk: Box<KeyName>,
         /// The requested Region.
         wanted: Region,
     },
+    /// The key's service has no Regions.
+    #[error(transparent)]
+    NoRegions(KeyNameError),
 }
 
 impl ChangeRefused {
@@ -45,6 +48,7 @@ impl ChangeRefused {
         match self {
             Self::DenialPending { .. } => "CK0034",
             Self::SingleRegion { .. } => "CK0022",
+            Self::NoRegions(_) => "CK0027",
         }
     }
 }
@@ -58,10 +62,11 @@ impl WatchedKey {
     /// Whether the key can be used in `region` at all.
     ///
     /// # Errors
-    /// [`ChangeRefused::SingleRegion`].
+    /// The key is not there.
     pub fn check_region(&self, region: &Region) -> Result<(), ChangeRefused> {
         match self.cmk.in_region(region) {
             Ok(_) => Ok(()),
+            Err(error @ KeyNameError::NoRegions { .. }) => Err(ChangeRefused::NoRegions(error)),
             Err(_) => {
                 Err(ChangeRefused::SingleRegion { cmk: Box::new(self.cmk.clone()), wanted: region.clone() })
             }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use aws_credential_types::Credentials;
 use coffer_keyring::kms::aws::{AwsKms, AwsKmsConfig, AwsTimeouts};
-use coffer_keyring::kms::{EncryptionContext, KeyArn, Region};
+use coffer_keyring::kms::{EncryptionContext, KeyName, Region};
 use coffer_keyring::{KeyVersion, WrapInfo};
 
 use crate::server::Server;
@@ -13,9 +13,9 @@ pub fn home() -> Region {
     Region::parse("eu-central-1").unwrap()
 }
 
-pub fn key() -> KeyArn {
+pub fn key() -> KeyName {
     let text = "arn:aws:kms:eu-central-1:111122223333:key/mrk-0123456789abcdef0123456789abcdef";
-    KeyArn::parse(text).unwrap()
+    KeyName::parse(text).unwrap()
 }
 
 /// How a member's master key is wrapped.
@@ -26,6 +26,7 @@ pub fn wrap() -> WrapInfo {
         region: home(),
         context: context(),
         key_material_id: None,
+        ciphertext: None,
     }
 }
 

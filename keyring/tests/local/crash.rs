@@ -185,7 +185,7 @@ async fn the_upgrade_of_an_old_format_is_all_or_nothing() {
     world.member = coffer_keyring::MemberId(3);
     let expected = std::fs::read_to_string(golden.join("expected-1.json")).unwrap();
     let expected: serde_json::Value = serde_json::from_str(&expected).unwrap();
-    world.cmk = coffer_keyring::kms::KeyArn::parse(expected["cmk"].as_str().unwrap()).unwrap();
+    world.cmk = coffer_keyring::kms::KeyName::parse(expected["cmk"].as_str().unwrap()).unwrap();
     let files = Files::from([(world.path(), std::fs::read(golden.join("keystore-1.json")).unwrap())]);
     all_or_nothing(&world, &files, "incarnation", |keyring, _| text(keyring.next_incarnation())).await;
     let files = Files::from([(world.path(), std::fs::read(golden.join("plain-1.json")).unwrap())]);

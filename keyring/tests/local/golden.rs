@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use coffer_keyring::audit::verify;
 use coffer_keyring::kms::local::LocalKms;
-use coffer_keyring::kms::{KeyArn, Region};
+use coffer_keyring::kms::{KeyName, Region};
 use coffer_keyring::{
     ClusterId, DatabaseId, FormOrder, Generation, Incarnation, KeyOwner, KeyVersion, Keyring, MemberId,
     RaftGeneration, SealedKeystore,
@@ -30,7 +30,7 @@ async fn a_keystore_of_format_1_opens() {
     let path = copy_of("keystore-1.json", dir.path());
     let expected: serde_json::Value =
         serde_json::from_slice(&std::fs::read(golden("expected-1.json")).unwrap()).unwrap();
-    let cmk = KeyArn::parse(expected["cmk"].as_str().unwrap()).unwrap();
+    let cmk = KeyName::parse(expected["cmk"].as_str().unwrap()).unwrap();
     let cluster = ClusterId::parse(CLUSTER).unwrap();
     let kms = LocalKms::open(&golden("kms-1")).unwrap();
     let sealed = SealedKeystore::open(&path, &cluster, MemberId(3)).unwrap().unwrap();
@@ -78,7 +78,7 @@ async fn a_keystore_of_format_2_opens() {
     let path = copy_of("keystore-2.json", dir.path());
     let expected: serde_json::Value =
         serde_json::from_slice(&std::fs::read(golden("expected-2.json")).unwrap()).unwrap();
-    let cmk = KeyArn::parse(expected["cmk"].as_str().unwrap()).unwrap();
+    let cmk = KeyName::parse(expected["cmk"].as_str().unwrap()).unwrap();
     let cluster = ClusterId::parse(CLUSTER).unwrap();
     let kms = LocalKms::open(&golden("kms-2")).unwrap();
     let sealed = SealedKeystore::open(&path, &cluster, MemberId(3)).unwrap().unwrap();

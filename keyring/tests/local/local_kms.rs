@@ -1,7 +1,7 @@
 //! The local KMS behaves like AWS's.
 
 use coffer_keyring::kms::local::{LocalFault, LocalKms, LocalKmsAdmin, LocalKmsError};
-use coffer_keyring::kms::{EncryptionContext, KeyArn, KeyState, Kms, KmsError, KmsErrorClass, Region};
+use coffer_keyring::kms::{EncryptionContext, KeyName, KeyState, Kms, KmsError, KmsErrorClass, Region};
 
 use crate::world::World;
 
@@ -35,7 +35,7 @@ async fn what_does_not_fit_is_refused_with_awss_codes() {
     let world = World::new();
     let World { kms, home, away, cmk, .. } = &world;
     let blob = kms.encrypt(home, cmk, b"secret", &context()).await.unwrap().ciphertext;
-    let decrypt = |arn: &KeyArn, blob: &[u8], context: EncryptionContext| {
+    let decrypt = |arn: &KeyName, blob: &[u8], context: EncryptionContext| {
         let (arn, blob) = (arn.clone(), blob.to_vec());
         async move { kms.decrypt(home, &arn, &blob, &context).await }
     };

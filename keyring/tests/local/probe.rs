@@ -46,6 +46,15 @@ async fn a_probe_sees_what_the_owner_does() {
 }
 
 #[tokio::test]
+async fn a_probe_fails_if_the_next_start_would() {
+    let world = World::new();
+    let mut wrap = world.create().await.wrap_info().unwrap();
+    *wrap.ciphertext.as_mut().unwrap().last_mut().unwrap() ^= 1;
+    let outcome = probe(&world.kms, &wrap, &world.home).await;
+    assert_eq!((outcome.verdict, outcome.error.unwrap().help_code()), (Verdict::Misconfigured, "CK0020"));
+}
+
+#[tokio::test]
 async fn a_revocation_is_confirmed_and_an_outage_is_not_one() {
     let world = World::new();
     let wrap = world.create().await.wrap_info().unwrap();

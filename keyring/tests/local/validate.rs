@@ -1,7 +1,7 @@
 //! Validates a key, and lists all problems.
 
 use coffer_keyring::doubles::{KmsCall, KmsDouble, KmsTurn};
-use coffer_keyring::kms::{EncryptionContext, Finding, KeyArn, Region, parse_names, validate};
+use coffer_keyring::kms::{EncryptionContext, Finding, KeyName, Region, parse_names, validate};
 
 use crate::world::World;
 
@@ -19,7 +19,7 @@ fn context() -> EncryptionContext {
     EncryptionContext::default().with("coffer:purpose", "validation")
 }
 
-async fn try_key(world: &World, cmk: &KeyArn, regions: &[&Region]) -> Vec<Finding> {
+async fn try_key(world: &World, cmk: &KeyName, regions: &[&Region]) -> Vec<Finding> {
     let regions: Vec<_> = regions.iter().map(|region| (*region).clone()).collect();
     validate(&world.kms, cmk, &regions, &context()).await
 }
@@ -89,7 +89,7 @@ async fn a_single_region_key_and_a_missing_one_are_told() {
     assert_eq!(short(&findings), [("eu-west-1", "CK0022", "", false)]);
 
     let none =
-        KeyArn::parse(&single.to_string().replace(single.id(), "1234abcd-12ab-34cd-56ef-1234567890ab"));
+        KeyName::parse(&single.to_string().replace(single.id(), "1234abcd-12ab-34cd-56ef-1234567890ab"));
     let findings = try_key(&world, &none.unwrap(), &[&world.home]).await;
     assert_eq!(short(&findings), [("eu-central-1", "CK0006", "NotFoundException", false)]);
 

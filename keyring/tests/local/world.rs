@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use coffer_keyring::doubles::TestCmk;
 use coffer_keyring::kms::local::{LocalKms, LocalKmsAdmin};
-use coffer_keyring::kms::{KeyArn, Region};
+use coffer_keyring::kms::{KeyName, Region};
 use coffer_keyring::{ClusterId, Keyring, KeystoreParams, MemberId, SealedKeystore, UnsealError};
 use tempfile::TempDir;
 
@@ -12,7 +12,7 @@ pub struct World {
     pub dir: TempDir,
     pub admin: LocalKmsAdmin,
     pub kms: LocalKms,
-    pub cmk: KeyArn,
+    pub cmk: KeyName,
     pub home: Region,
     pub away: Region,
     pub cluster: ClusterId,

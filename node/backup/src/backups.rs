@@ -8,7 +8,7 @@ use coffer_archive::store::{self, Store};
 use coffer_archive::{ArchiveError, Catalog, Chain, ChainHead, ChainPlace, Cmks};
 use coffer_commands::Context;
 use coffer_keyring::audit::{AuditAction, AuditEvent};
-use coffer_keyring::kms::KeyArn;
+use coffer_keyring::kms::KeyName;
 use coffer_keyring::kms::aws::AwsKmsConfig;
 use coffer_keys::Keys;
 use coffer_proto::internal::v1::{BackupRecord, ChainRecord, ReportBackupResponse};
@@ -116,11 +116,12 @@ impl Backups {
     pub(crate) fn cmks(&self, record: &BackupRecord) -> Cmks {
         let access = &self.keys.access;
         let regions: Vec<_> = access.active_region().into_iter().chain(access.regions()).collect();
-        let replicas =
-            |cmk: &KeyArn| regions.iter().filter_map(|region| cmk.in_region(region).ok()).collect::<Vec<_>>();
+        let replicas = |cmk: &KeyName| {
+            regions.iter().filter_map(|region| cmk.in_region(region).ok()).collect::<Vec<_>>()
+        };
         let mut accepted = access.cmk().as_ref().map(replicas).unwrap_or_default();
         let named = record.chains.iter().flat_map(|chain| [&chain.cmk_arn, &chain.rewrap_cmk_arn]);
-        for cmk in named.filter_map(|arn| KeyArn::parse(arn).ok()) {
+        for cmk in named.filter_map(|arn| KeyName::parse(arn).ok()) {
             accepted.push(cmk.clone());
             accepted.extend(replicas(&cmk));
         }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use async_trait::async_trait;
 use coffer_archive::ArchiveError;
 use coffer_keyring::kms::{
-    EncryptionContext, KeyArn, KeyDescription, Kms, KmsError, Region, Unwrapped, Wrapped,
+    EncryptionContext, KeyDescription, KeyName, Kms, KmsError, Region, Unwrapped, Wrapped,
 };
 use coffer_keyring::{ClusterId, Keyring, KeystoreParams, MemberId};
 use coffer_storage::{Restoration, StorageError, StorageOptions};
@@ -49,7 +49,7 @@ impl Scratch {
         let path = parent.join(format!("restore-{:016x}", rand::random::<u64>()));
         let created = DirBuilder::new().recursive(true).mode(0o700).create(&path);
         created.map_err(|error| StorageError::io(format!("create {}", path.display()), error))?;
-        let (folder, cmk) = (Folder(path), KeyArn::parse(NO_KEY).expect("the constant is an ARN"));
+        let (folder, cmk) = (Folder(path), KeyName::parse(NO_KEY).expect("the constant is an ARN"));
         let params = KeystoreParams {
             cluster: ClusterId::generate(),
             member: MemberId(1),
@@ -92,7 +92,7 @@ impl Kms for Forgetful {
     async fn encrypt(
         &self,
         _: &Region,
-        key: &KeyArn,
+        key: &KeyName,
         plaintext: &[u8],
         _: &EncryptionContext,
     ) -> Result<Wrapped, KmsError> {
@@ -103,7 +103,7 @@ impl Kms for Forgetful {
     async fn decrypt(
         &self,
         _: &Region,
-        _: &KeyArn,
+        _: &KeyName,
         _: &[u8],
         _: &EncryptionContext,
     ) -> Result<Unwrapped, KmsError> {
@@ -114,7 +114,7 @@ impl Kms for Forgetful {
         })
     }
 
-    async fn describe(&self, _: &Region, _: &KeyArn) -> Result<KeyDescription, KmsError> {
+    async fn describe(&self, _: &Region, _: &KeyName) -> Result<KeyDescription, KmsError> {
         Err(KmsError::from_code("NotFoundException", "a temporary restore has no customer key"))
     }
 }

@@ -96,7 +96,7 @@ pub struct InitConfigArgs {
     /// Where the members' data directories shall be; by default next to their files.
     #[arg(long, value_name = "DIR")]
     pub data_dir: Option<PathBuf>,
-    /// The ARN of the customer's key; without it encryption.cmk_arn is left to be filled in.
+    /// The name of the customer's key: an ARN, or that of a key in another service. Without it encryption.cmk_arn is left to be filled in.
     #[arg(long, value_name = "ARN")]
     pub cmk: Option<String>,
     /// The directory of the local provider, for development; without it the key is one in AWS KMS.

@@ -12,7 +12,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use coffer_keyring::kms::{KeyArn, KmsErrorClass, Region, help_codes};
+use coffer_keyring::kms::{KeyName, KmsErrorClass, Region, help_codes};
 use coffer_keyring::verdict::Policy;
 use coffer_keyring::{FormChange, FormOrder, Keyring, KeystoreError, KeystoreParams, UnsealError};
 use coffer_keys::cmk::Unsealing;
@@ -147,13 +147,13 @@ async fn seal(
     }
 }
 
-fn key(rotator: &Rotator) -> Result<(KeyArn, Vec<Region>), BootError> {
+fn key(rotator: &Rotator) -> Result<(KeyName, Vec<Region>), BootError> {
     let key = &rotator.keys.access;
     let cmk = key.cmk().ok_or(BootError::NoKey("the replica set's settings contain no key"))?;
     Ok((cmk, key.regions()))
 }
 
-async fn vouched(rotator: &Arc<Rotator>, policy: &Policy, cmk: &KeyArn) -> bool {
+async fn vouched(rotator: &Arc<Rotator>, policy: &Policy, cmk: &KeyName) -> bool {
     let key = &rotator.keys.access;
     if key.config().cmk().into_iter().chain(key.trusted()).any(|own| own.is_same_key(cmk)) {
         return true;
@@ -168,7 +168,7 @@ async fn ask(
     rotator: &Rotator,
     keyring: &Keyring,
     order: FormOrder,
-    cmk: &KeyArn,
+    cmk: &KeyName,
     regions: &[Region],
 ) -> Result<Result<(FormChange, Unsealing), String>, BootError> {
     let identity = rotator.member.identity();

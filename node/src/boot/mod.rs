@@ -240,7 +240,7 @@ fn remove_readable(path: &Path, ids: &MemberIdentity, options: &StorageOptions) 
 
 /// Makes the warnings those of encrypted data, or of unencrypted data.
 fn warn_of_form(keys: &Keys, is_encrypted: bool) {
-    let is_local = keys.access.config().provider == Provider::Local;
+    let is_local = keys.access.provider_name() == Provider::Local.name();
     for (warning, holds) in [(OFF, !is_encrypted), (LOCAL, is_encrypted && is_local)] {
         if holds { keys.member.warn(warning) } else { keys.member.withdraw_warning(warning) }
     }
@@ -249,7 +249,7 @@ fn warn_of_form(keys: &Keys, is_encrypted: bool) {
 /// Has the status say which form the data have.
 fn show_form(keys: &Keys, keyring: &Keyring) {
     warn_of_form(keys, keyring.encryption_enabled());
-    let provider = keys.access.config().provider.name();
+    let provider = keys.access.provider_name();
     let wrap = keyring.wrap_info();
     keys.set_kms_status(|status| {
         status.enabled = wrap.is_some();

@@ -13,11 +13,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use coffer_keyring::health::{ProbeOutcome, Verdict, probe};
-use coffer_keyring::kms::{EncryptionContext, KmsError, KmsErrorClass, Region, help_codes};
+use coffer_keyring::kms::{KmsError, KmsErrorClass, Region, help_codes};
 use coffer_keyring::verdict::{KeyStoreRule, Observation, Policy, Rounds, Step, WatchedKey, sealed_help};
-use coffer_keyring::{
-    ClusterId, KeyVersion, Keyring, KeystoreParams, MemberId, SealedKeystore, UnsealError, WrapInfo,
-};
+use coffer_keyring::{ClusterId, Keyring, KeystoreParams, MemberId, SealedKeystore, UnsealError, WrapInfo};
 use coffer_keys::Keys;
 use coffer_keys::cmk::{KeyEvent, Teller, Unsealing, show_alerts, show_sealed, verdict_name};
 use coffer_proto::internal::v1::SettingsRecord;
@@ -182,18 +180,13 @@ impl Unseal {
         Ok((Observation::new(&outcome, self.policy.key_store, asked), Err(text)))
     }
 
-    /// What wraps the master key, or will.
+    /// What wraps the master key, or will. The stored wrap is left to the unsealing that follows the probe.
     fn wrap(&self, sealed: Option<&SealedKeystore>, watched: &WatchedKey, region: &Region) -> WrapInfo {
-        sealed.map(SealedKeystore::wrap_info).unwrap_or_else(|| {
-            let (cluster, member) = self.ids();
-            WrapInfo {
-                version: KeyVersion::FIRST,
-                cmk: watched.cmk.clone(),
-                region: region.clone(),
-                context: EncryptionContext::node_master_key(&cluster, member),
-                key_material_id: None,
-            }
-        })
+        let (cluster, member) = self.ids();
+        match sealed {
+            Some(sealed) => WrapInfo { ciphertext: None, ..sealed.wrap_info() },
+            None => WrapInfo::planned(&watched.cmk, region, &cluster, member),
+        }
     }
 
     async fn create(&self, watched: &WatchedKey, region: &Region) -> Result<Keyring, UnsealError> {

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use coffer_keyring::SealedKeystore;
-use coffer_keyring::kms::{KeyArn, help_codes};
+use coffer_keyring::kms::{KeyName, help_codes};
 use coffer_keys::Keys;
 use coffer_replica::{MemberState, PeerCall};
 use futures::future::join_all;
@@ -61,7 +61,7 @@ impl Vouch<'_> {
     }
 
     /// The keys that a majority of the known members names, this member's own keystore counted for whichever it is.
-    pub(super) async fn named_by_peers(&self) -> Vec<KeyArn> {
+    pub(super) async fn named_by_peers(&self) -> Vec<KeyName> {
         let peers: Vec<u64> = self.keys.member.peers().into_keys().collect();
         let answers = join_all(peers.iter().map(|peer| async move {
             let answer = match PeerCall::new(&self.keys.member, *peer, LIMIT) {
@@ -76,12 +76,12 @@ impl Vouch<'_> {
 }
 
 /// The keys that enough of `peers` peers name, each of which named those of one entry.
-fn agreed(named: Vec<Vec<String>>, peers: usize) -> Vec<KeyArn> {
-    let mut voices: BTreeMap<String, (KeyArn, usize)> = BTreeMap::new();
+fn agreed(named: Vec<Vec<String>>, peers: usize) -> Vec<KeyName> {
+    let mut voices: BTreeMap<String, (KeyName, usize)> = BTreeMap::new();
     for arns in named {
         // One member has one voice for a key, however many of its Regions it names.
-        let mut keys: Vec<KeyArn> = Vec::new();
-        for arn in arns.iter().filter_map(|arn| KeyArn::parse(arn).ok()) {
+        let mut keys: Vec<KeyName> = Vec::new();
+        for arn in arns.iter().filter_map(|arn| KeyName::parse(arn).ok()) {
             if !keys.iter().any(|known| known.is_same_key(&arn)) {
                 keys.push(arn);
             }

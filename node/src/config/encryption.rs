@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use coffer_keyring::MemberId;
-use coffer_keyring::kms::{KeyArn, Region};
+use coffer_keyring::kms::{KeyName, Region};
 use coffer_keys::cmk::{EncryptionSection, Provider};
 use coffer_keys::settings::{MAX_REGIONS, Role};
 use coffer_replica::Span;
@@ -20,6 +20,9 @@ pub(super) fn check(section: &EncryptionSection, problems: &mut Problems) {
     match section.provider {
         Provider::Local => check_local(section, problems),
         Provider::Aws => check_aws(section, problems),
+    }
+    for (option, problem) in section.services().problems() {
+        problems.add(&format!("encryption.{option}"), problem);
     }
     for (key, span) in [
         ("encryption.connect_timeout", section.connect_timeout),
@@ -46,7 +49,7 @@ fn check_key(section: &EncryptionSection, problems: &mut Problems) {
         );
         return;
     }
-    let cmk = match KeyArn::parse(&section.cmk_arn) {
+    let cmk = match KeyName::parse(&section.cmk_arn) {
         Ok(cmk) => cmk,
         Err(error) => return problems.add(KEY, error),
     };
@@ -105,7 +108,8 @@ fn check_aws(section: &EncryptionSection, problems: &mut Problems) {
     let regions = section.region_list();
     for region in section.endpoints.keys() {
         problems.unless(
-            regions.iter().any(|known| known.as_str() == region),
+            // After a move to another service, backups may still need AWS.
+            section.aws_home().is_none() || regions.iter().any(|known| known.as_str() == region),
             "encryption.endpoints",
             format_args!("{region} is not among the Regions of this key"),
         );

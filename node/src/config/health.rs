@@ -100,7 +100,7 @@ impl HealthSection {
 #[cfg(test)]
 mod tests {
     use coffer_keyring::health::{PROBE_LIMIT, Verdict};
-    use coffer_keyring::kms::KeyArn;
+    use coffer_keyring::kms::KeyName;
     use coffer_keyring::verdict::{Event, Machine, Observation, Stance, WatchedKey};
 
     use crate::config::StopSection;
@@ -111,7 +111,7 @@ mod tests {
     /// when the member decides to stop.
     fn decided(lasts: Duration) -> Duration {
         let arn = "arn:aws:kms:eu-central-1:111122223333:key/1234abcd-12ab-34cd-56ef-1234567890ab";
-        let cmk = KeyArn::parse(arn).unwrap();
+        let cmk = KeyName::parse(arn).unwrap();
         let home = cmk.region().clone();
         let key = WatchedKey { cmk, regions: vec![home.clone()], settings_version: 0 };
         let policy = HealthSection::default().policy();

@@ -16,14 +16,23 @@ const MAX_FILE: u64 = 1 << 20;
 const PREFIX: &str = "COFFER_";
 
 /// The options that are paths.
-const PATHS: [(&str, &str); 7] = [
-    ("tls", "certificate"),
-    ("tls", "member_certificate"),
-    ("tls", "ca"),
-    ("tls", "client_ca"),
-    ("tls", "crl"),
-    ("storage", "data_dir"),
-    ("encryption", "local_dir"),
+const PATHS: [&str; 16] = [
+    "tls.certificate",
+    "tls.member_certificate",
+    "tls.ca",
+    "tls.client_ca",
+    "tls.crl",
+    "storage.data_dir",
+    "encryption.local_dir",
+    "encryption.vault.ca",
+    "encryption.vault.token_file",
+    "encryption.vault.certificate",
+    "encryption.google.ca",
+    "encryption.google.token_file",
+    "encryption.azure.ca",
+    "encryption.azure.token_file",
+    "encryption.kmip.ca",
+    "encryption.kmip.certificate",
 ];
 
 /// Reads the file and rejects unknown options. Relative paths are relative to its directory: otherwise a member started
@@ -50,11 +59,10 @@ pub(super) fn parse(path: &Path, text: &str) -> Result<Table, ConfigError> {
 }
 
 fn resolve_paths(table: &mut Table, file: &Path) -> Result<(), String> {
-    for (section, key) in PATHS {
-        let Some(Value::String(path)) = table.get_mut(section).and_then(|section| section.get_mut(key))
-        else {
-            continue;
-        };
+    for option in PATHS {
+        let Some((section, keys)) = option.split_once('.') else { continue };
+        let value = keys.split('.').fold(table.get_mut(section), |value, key| value?.get_mut(key));
+        let Some(Value::String(path)) = value else { continue };
         if path.is_empty() || Path::new(path).is_absolute() {
             continue;
         }
@@ -62,9 +70,7 @@ fn resolve_paths(table: &mut Table, file: &Path) -> Result<(), String> {
             .ok()
             .and_then(|file| file.parent()?.join(&*path).into_os_string().into_string().ok())
             .ok_or_else(|| {
-                format!(
-                    "`{section}.{key}`: the directory of this file is not valid UTF-8: use an absolute path"
-                )
+                format!("`{option}`: the directory of this file is not valid UTF-8: use an absolute path")
             })?;
         *path = resolved;
     }

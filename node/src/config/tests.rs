@@ -166,6 +166,21 @@ fn wrong_types_are_refused_with_their_line() {
 }
 
 #[test]
+fn logins_to_key_services_come_from_every_layer() {
+    let text = "[cluster]\nid = \"0b9d1c1e-6a52-4c0f-9d55-0c6d3a3f8a11\"\nmember_id = 1\n\
+                members = [{ id = 1, address = \"127.0.0.1:27101\" }]\n[storage]\ndata_dir = \"data\"\n\
+                [encryption]\ncmk_arn = \"vault://vault/transit/k\"\n[encryption.vault]\nca = \"ca.pem\"";
+    assert!(error(text).contains("encryption.vault.role: required"), "{}", error(text));
+    let (role, servers) =
+        (("COFFER_ENCRYPTION__VAULT__ROLE", "coffer"), ("encryption.vault.servers", "[\"https://old:1\"]"));
+    let vault = load_with(text, &[role], &[servers]).unwrap().encryption.services().vault;
+    assert_eq!(vault.servers, ["https://old:1", "https://vault:8200"]);
+    assert!(vault.role == "coffer" && vault.ca.is_absolute());
+    let misspelled = load_with(text, &[], &[("encryption.vault.rolle", "r")]).unwrap_err().to_string();
+    assert!(misspelled.contains("did you mean `encryption.vault.role`"), "{misspelled}");
+}
+
+#[test]
 fn variables_win_over_the_file_and_flags_over_variables() {
     let env = [
         ("COFFER_LOG__LEVEL", "debug"),

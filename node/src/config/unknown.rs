@@ -47,7 +47,10 @@ pub(super) fn default_of(key: &str) -> Result<&'static Value, String> {
     let (option, rest) = option.split_once('.').map_or((option, None), |(option, rest)| (option, Some(rest)));
     match (options.get(option), rest) {
         (None, _) => Err(no_option(section, option)),
-        (Some(Value::Table(_)), Some(_)) => Ok(text()),
+        (Some(Value::Table(map)), Some(_)) if map.is_empty() => Ok(text()),
+        (Some(Value::Table(options)), Some(rest)) => {
+            options.get(rest).ok_or_else(|| no_option(&format!("{section}.{option}"), rest))
+        }
         (Some(_), Some(_)) => Err(format!("`{section}.{option}` has no nested keys")),
         (Some(value), None) => Ok(value),
     }
@@ -59,6 +62,10 @@ fn text() -> &'static Value {
 }
 
 fn no_option(section: &str, key: &str) -> String {
+    let own = section
+        .split('.')
+        .skip(1)
+        .fold(known().get(section.split('.').next().unwrap_or_default()), |value, key| value?.get(key));
     // The right name in another section is as likely a slip as a wrong letter.
     let elsewhere = known()
         .iter()
@@ -66,7 +73,7 @@ fn no_option(section: &str, key: &str) -> String {
     if let Some((other, _)) = elsewhere {
         return format!("unknown option `{section}.{key}`; did you mean `{other}.{key}`?");
     }
-    let options = known().get(section).and_then(Value::as_table).into_iter().flat_map(Table::keys);
+    let options = own.and_then(Value::as_table).into_iter().flat_map(Table::keys);
     match nearest(key, options) {
         Some(near) => format!("unknown option `{section}.{key}`; did you mean `{section}.{near}`?"),
         None => format!("unknown option `{section}.{key}`; config/cofferd.toml lists all options"),

@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use std::sync::Arc;
 
 use coffer_archive::{Catalog, Cmks, store};
-use coffer_keyring::kms::{KeyArn, Kms};
+use coffer_keyring::kms::{KeyName, Kms};
 use coffer_keyring::{ClusterId, MemberId};
 use coffer_keys::cmk::{EncryptionSection, KeyAccess};
 use coffer_proto::v1::BackupStore;
@@ -75,7 +75,7 @@ fn open_store(
     encryption: &EncryptionSection,
 ) -> Result<store::Store, RestoreError> {
     let is_bucket = url.trim().get(..5).is_some_and(|scheme| scheme.eq_ignore_ascii_case("s3://"));
-    let home = || encryption.region_list().first().map(ToString::to_string).filter(|_| is_bucket);
+    let home = || encryption.aws_home().map(String::from).filter(|_| is_bucket);
     let location = BackupStore {
         // This program runs where its user is, so a relative path has a meaning.
         url: match url.contains("://") {
@@ -108,7 +108,7 @@ pub(super) fn kms(encryption: &EncryptionSection) -> Result<Arc<dyn Kms>, Restor
 }
 
 /// The configured key in its Regions.
-pub(super) fn replicas(encryption: &EncryptionSection) -> Vec<KeyArn> {
+pub(super) fn replicas(encryption: &EncryptionSection) -> Vec<KeyName> {
     let regions = encryption.region_list();
     encryption
         .cmk()
@@ -119,10 +119,9 @@ pub(super) fn replicas(encryption: &EncryptionSection) -> Vec<KeyArn> {
 
 /// The keys in the arguments, then the configured one.
 pub(super) fn cmks(args: &SourceArgs, encryption: &EncryptionSection) -> Result<Cmks, RestoreError> {
-    let named = args
-        .cmk
-        .iter()
-        .map(|arn| KeyArn::parse(arn.trim()).map_err(|error| RestoreError::Usage(format!("--cmk: {error}"))));
+    let named = args.cmk.iter().map(|arn| {
+        KeyName::parse(arn.trim()).map_err(|error| RestoreError::Usage(format!("--cmk: {error}")))
+    });
     Ok(Cmks {
         kms: kms(encryption)?,
         runtime: Handle::current(),

@@ -12,7 +12,7 @@ const FLOORS: [&[&str]; 12] = [
     &["proto", "wire", "tls", "disk"],
     &["storage/document", "testkit"],
     &["keyring", "migrate"],
-    &["storage", "archive", "client"],
+    &["storage", "archive", "client", "keyring/services"],
     &["node/replica", "admin"],
     &["node/keys"],
     &["node/access"],

@@ -11,7 +11,7 @@ use coffer_backup::{BackupLimits, Backups};
 use coffer_commands::{Context, SetNames, maintenance};
 use coffer_front::server;
 use coffer_keyring::kms::local::{LocalKms, LocalKmsAdmin};
-use coffer_keyring::kms::{KeyArn, Region};
+use coffer_keyring::kms::{KeyName, Region};
 use coffer_keyring::{ClusterId, Keyring, KeystoreParams, MemberId, SealedKeystore};
 use coffer_keys::cmk::{EncryptionSection, KeyAccess, Provider};
 use coffer_keys::rotation::Rotator;
@@ -57,7 +57,7 @@ pub struct ReplicaSet {
     pub members: Vec<TestMember>,
     folder: TempDir,
     /// The customer's key that members are started with.
-    pub cmk: KeyArn,
+    pub cmk: KeyName,
     limits: Limits,
     max_log_bytes: u64,
     /// What the wall clocks of all members show, milliseconds since 1970.
@@ -179,7 +179,7 @@ impl ReplicaSet {
     }
 
     /// The customer's key.
-    pub fn cmk(&self) -> &KeyArn {
+    pub fn cmk(&self) -> &KeyName {
         &self.cmk
     }
 

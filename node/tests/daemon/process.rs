@@ -8,7 +8,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use coffer_keyring::kms::local::LocalKmsAdmin;
-use coffer_keyring::kms::{KeyArn, Region};
+use coffer_keyring::kms::{KeyName, Region};
 use coffer_testkit::ports::reserve_address;
 
 /// Long enough for a busy machine; a test that works never waits for it.
@@ -18,7 +18,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 pub struct Member {
     pub dir: tempfile::TempDir,
     pub kms: LocalKmsAdmin,
-    pub cmk: KeyArn,
+    pub cmk: KeyName,
     pub settings: Vec<(String, String)>,
     metrics: u16,
     pub port: u16,

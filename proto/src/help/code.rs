@@ -56,6 +56,10 @@ table! {
         "configure valid credentials or a role for this member";
     KeyNotFound "CK0006" "key-not-found" "the customer key does not exist"
         "check the ARN, its account and its Region; a deleted key can't be restored";
+    ServiceDenies "CK0007" "service-denies" "the key service denies access to the customer key"
+        "restore the key, the permission or the login that the message names; `coffer kms policy` prints what members need";
+    WrapRetired "CK0008" "wrap-retired" "the customer key no longer opens what it wrapped"
+        "make the key's earlier version usable again, or restore the key that was replaced";
     // Outages: running members continue.
     KmsUnreachable "CK0010" "kms-unreachable" "KMS is unreachable"
         "check the network between this member and KMS; running members are not affected";
@@ -69,6 +73,8 @@ table! {
         "reconnect the custom key store, and check its CloudHSM cluster or proxy";
     UnknownKmsError "CK0015" "unknown-kms-error" "KMS returned an unknown error"
         "look up the error code; Coffer treats it as an outage";
+    ServiceUnavailable "CK0016" "service-unavailable" "the key service, or the login to it, is unavailable"
+        "check the network, the CA, the service and this member's credentials; running members are not affected";
     // Misconfigurations.
     WrapRefused "CK0020" "wrap-refused" "KMS can't decrypt the master key: wrong encryption context, wrong key, or corrupted"
         "restore this member's own keystore, or replace the member under a new id";
@@ -86,6 +92,8 @@ table! {
         "create an interface endpoint for KMS (and STS) in this network, or set encryption.require_private_network = false";
     BadSetting "CK0027" "bad-setting" "a setting has an invalid value"
         "correct the value; the message lists the allowed ones";
+    ServiceMisconfigured "CK0028" "service-misconfigured" "the key service can't be used as configured"
+        "correct the option, the kind of key or the network rule that the message names";
     // Reactions of members.
     Sealed "CK0030" "sealed" "this member is sealed: it waits for the customer key"
         "check the verdict in `coffer status`, and its help page";

@@ -139,7 +139,8 @@ impl InventoryKey {
     /// The replica `arn`, which is added if it is new.
     pub fn replica_mut(&mut self, arn: &str) -> &mut KeyReplica {
         let at = self.replicas.binary_search_by(|one| one.arn.as_str().cmp(arn)).unwrap_or_else(|at| {
-            let region = parts(arn).nth(3).unwrap_or_default().to_owned();
+            // Only ARNs have one.
+            let region = parts(arn).nth(3).filter(|_| arn.starts_with("arn:")).unwrap_or_default().to_owned();
             self.replicas.insert(
                 at,
                 KeyReplica { arn: arn.to_owned(), region, can_open: true, ..KeyReplica::default() },

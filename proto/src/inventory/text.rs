@@ -52,7 +52,8 @@ pub fn lines(inventory: &KeyInventory) -> Vec<String> {
         for replica in &key.replicas {
             let unused =
                 if has_configured && !replica.configured { " (not a configured Region)" } else { "" };
-            lines.push(format!("  in {}{unused}: {}", replica.region, state(replica)));
+            let place = if replica.region.is_empty() { "its service" } else { &replica.region };
+            lines.push(format!("  in {place}{unused}: {}", state(replica)));
         }
         if key.is_multi_region() && key.replicas_listed_ms == 0 {
             lines.push("  KMS has not listed its replicas, so there may be more".to_owned());

@@ -47,6 +47,8 @@ pub enum Feature {
     BackupDeletion,
     /// An effect that is too large for one entry spans several.
     SpanningEffects,
+    /// Customer keys in other services than AWS.
+    KeyServices,
 }
 
 impl Feature {
@@ -59,7 +61,7 @@ impl Feature {
             Self::Streams | Self::Trials | Self::SnapshotCrc => 9,
             Self::Kinds => 10,
             Self::Dumps | Self::PackedSnapshots => 11,
-            Self::OwnTokens | Self::BackupDeletion | Self::SpanningEffects => 12,
+            Self::OwnTokens | Self::BackupDeletion | Self::SpanningEffects | Self::KeyServices => 12,
         }
     }
 }

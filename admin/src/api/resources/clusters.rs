@@ -1,5 +1,6 @@
 //! Clusters, in the shapes of Atlas's three versions, and Coffer's own calls about them.
 
+use coffer_keyring::kms::Service;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
@@ -11,7 +12,7 @@ use crate::api::call::{Call, Page};
 use crate::api::operation::{Operation, operation, unsupported};
 use crate::api::version::{FIRST, Prefix};
 use crate::fleet::{Health, MemberView};
-use crate::model::{CheckView, Cluster, Id, Moment, Right};
+use crate::model::{CheckView, Cluster, Id, Moment, ProjectKey, Right};
 use crate::problem::{Problem, Result};
 
 const VERSIONS: &[&str] = &[FIRST, "2023-02-01", SHARDS_LISTED];
@@ -58,8 +59,27 @@ pub fn operations() -> Vec<Operation> {
 #[serde(rename_all = "UPPERCASE")]
 enum EncryptionProvider {
     Aws,
+    Azure,
+    Gcp,
+    /// Coffer's addition.
+    Vault,
+    /// Coffer's addition.
+    Kmip,
     /// Unencrypted files.
     None,
+}
+
+impl EncryptionProvider {
+    /// That of the project's key.
+    fn of(key: Option<&ProjectKey>) -> Self {
+        match key.map_or(Service::Aws, ProjectKey::service) {
+            Service::Aws => Self::Aws,
+            Service::Azure => Self::Azure,
+            Service::Google => Self::Gcp,
+            Service::Vault => Self::Vault,
+            Service::Kmip => Self::Kmip,
+        }
+    }
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -151,8 +171,10 @@ fn named(call: &Call) -> Result<&Cluster> {
 
 fn view(call: &Call, cluster: &Cluster) -> Result<ClusterView> {
     let (project, view) = (call.scope.project()?, call.scope.app.fleet.view(cluster));
-    let (region, nodes) =
-        (region_name(project.key.as_ref().map_or(REGION_WITHOUT_KEY, |key| key.home())), view.members.len());
+    let (region, nodes) = (
+        region_name(project.key.as_ref().and_then(ProjectKey::aws_home).unwrap_or(REGION_WITHOUT_KEY)),
+        view.members.len(),
+    );
     let mut specification = json!({ "id": cluster.id.derive("zone"), "zoneName": "Zone 1" });
     if call.version == FIRST {
         specification["regionsConfig"][&region] =
@@ -176,9 +198,9 @@ fn view(call: &Call, cluster: &Cluster) -> Result<ClusterView> {
             Some(_) => "IDLE",
             None => "REPAIRING",
         },
-        encryption_at_rest_provider: view
-            .is_encrypted()
-            .map(|is| if is { EncryptionProvider::Aws } else { EncryptionProvider::None }),
+        encryption_at_rest_provider: view.is_encrypted().map(|is| {
+            if is { EncryptionProvider::of(project.key.as_ref()) } else { EncryptionProvider::None }
+        }),
         connection_strings: ConnectionStrings { standard: cluster.connection_string() },
         backup_enabled: view.has_backups(),
         pit_enabled: view.has_backups(),
@@ -219,8 +241,12 @@ async fn switch(mut call: Call, change: ClusterChange) -> Result<ClusterView> {
         ));
     }
     if let Some(provider) = change.encryption_at_rest_provider {
-        clusters::switch(&mut call.scope, call.path.get("clusterName"), provider == EncryptionProvider::Aws)
-            .await?;
+        let (enabled, key) = (provider != EncryptionProvider::None, call.scope.project()?.key.as_ref());
+        if enabled && key.is_some() && provider != EncryptionProvider::of(key) {
+            let detail = format!("The project's key is in {}.", json!(EncryptionProvider::of(key)));
+            return Err(Problem::bad("INVALID_ENCRYPTION_AT_REST_PROVIDER", detail));
+        }
+        clusters::switch(&mut call.scope, call.path.get("clusterName"), enabled).await?;
     }
     get(call, ()).await
 }

@@ -8,6 +8,7 @@ mod database_users;
 mod encryption;
 mod events;
 mod iam_roles;
+mod key_objects;
 mod project_settings;
 mod projects;
 mod service_accounts;

@@ -1,8 +1,9 @@
-//! The project's key with its state on every member, and the steps that authorize an IAM role.
+//! The project's key with its state on every member, and the steps that let members use a key.
 
 use askama::Template;
 use coffer_keyring::kms::policy::{Policies, PolicyRequest, policies, trust_policy};
-use coffer_keyring::kms::{IamArn, KeyArn, parse_names};
+use coffer_keyring::kms::setup::{self, Step};
+use coffer_keyring::kms::{IamArn, KeyName, Service, parse_names};
 use coffer_proto::check::Check;
 
 use super::members::{ClusterRow, cluster_rows};
@@ -10,7 +11,7 @@ use crate::actions::{clusters, iam_roles, key};
 use crate::console::html;
 use crate::console::visit::{Done, Next, Visit};
 use crate::console::widgets::{Form, State};
-use crate::model::{IamRole, KeyChange, Project, ProjectKey, Right};
+use crate::model::{AzureDetails, IamRole, KeyChange, Project, ProjectKey, Right};
 use crate::problem::{Problem, Result};
 use crate::web::Response;
 
@@ -21,12 +22,37 @@ struct AdvancedPage<'a> {
     project: &'a Project,
     state: State,
     form: Form<'a>,
-    /// What the form starts with.
+    /// The key in use; empty if there is none.
     key: ProjectKey,
+    /// Whose form is shown.
+    service: Service,
+    /// The commands for the key that was asked about, or else for the one in use.
+    steps: Result<Vec<Step>>,
     role: String,
     roles: Vec<(String, String)>,
     members: Vec<(String, String)>,
     rows: Vec<ClusterRow<'a>>,
+}
+
+impl AdvancedPage<'_> {
+    fn services(&self) -> [(Service, bool); 5] {
+        Service::ALL.map(|service| (service, service == self.service))
+    }
+
+    /// What a field starts with: `value`, if the key in use is in this service.
+    fn own(&self, value: &str) -> String {
+        if self.key.service() == self.service { value.to_owned() } else { String::new() }
+    }
+
+    fn is(&self, name: &str) -> bool {
+        self.service.name() == name
+    }
+}
+
+/// The service that the form or the link names, or else that of the key.
+fn chosen_service(v: &Visit, key: &ProjectKey) -> Service {
+    let name = v.form.find("service").or(v.query.find("service")).or(v.query.find("role").and(Some("aws")));
+    Service::ALL.into_iter().find(|service| Some(service.name()) == name).unwrap_or(key.service())
 }
 
 #[derive(Template)]
@@ -77,7 +103,28 @@ pub fn show(v: &Visit) -> Result<Response> {
             )
         })
     });
-    html(&AdvancedPage { v, project, state, form, key, role, roles, members: members.collect(), rows })
+    let service = chosen_service(v, &key);
+    let in_use = Some(key.arn.as_str()).filter(|_| key.service() == service);
+    let steps = match v.query.find("setup").or(in_use).map(str::trim).unwrap_or_default() {
+        "" => Ok(Vec::new()),
+        name if Service::of_name(name) != service => {
+            Err(Problem::invalid(format!("Name the key like {}.", service.example())))
+        }
+        name => KeyName::parse(name).map(|key| setup::steps(&key)).map_err(Problem::invalid),
+    };
+    html(&AdvancedPage {
+        v,
+        project,
+        state,
+        form,
+        key,
+        service,
+        steps,
+        role,
+        roles,
+        members: members.collect(),
+        rows,
+    })
 }
 
 pub fn show_role(v: &Visit) -> Result<Response> {
@@ -86,11 +133,15 @@ pub fn show_role(v: &Visit) -> Result<Response> {
     let project = v.scope.project()?;
     let role = project.iam_role(v.path.get("role"))?;
     let principals: Vec<_> = role.principals.iter().filter_map(|arn| IamArn::parse(arn).ok()).collect();
-    let in_use = project.key.as_ref().map(|key| (key.arn.clone(), key.regions.clone()));
+    let in_use = project
+        .key
+        .as_ref()
+        .filter(|key| key.service() == Service::Aws)
+        .map(|key| (key.arn.clone(), key.regions.clone()));
     let asked = Some(v.query.get("key").trim()).filter(|key| !key.is_empty()).map(|key| {
         (
             key.to_owned(),
-            KeyArn::parse(key)
+            KeyName::parse(key)
                 .iter()
                 .map(|key| key.region().to_string())
                 .chain(v.query.words("regions"))
@@ -181,7 +232,15 @@ async fn change_key(v: &mut Visit) -> Result<Done> {
         (v.scope.app.key_of(v.scope.project()?).unwrap_or_default(), v.form.words("fallbacks"));
     // As in the API, the old home Region stays as a fallback unless those were changed too.
     let is_untouched = v.form.get("key").trim() == old.typed && fallbacks == old.fallbacks();
+    let service = chosen_service(v, &old);
+    let id = |name| v.form.get(name).trim().to_owned();
     let change = KeyChange {
+        service: Some(service),
+        azure: (service == Service::Azure).then(|| AzureDetails {
+            tenant_id: id("tenant"),
+            client_id: id("client"),
+            ..old.azure.clone()
+        }),
         key: Some(v.form.get("key").to_owned()),
         region: given("region"),
         fallback_regions: (!is_untouched).then_some(fallbacks),

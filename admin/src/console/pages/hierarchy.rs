@@ -93,11 +93,12 @@ fn replica(row: &ClusterRow<'_>, replica: &KeyReplica) -> (String, State) {
         "" => State::UNKNOWN,
         "Disabled" => State::bad("Disabled"),
         DELETED => State::neutral("Not in KMS"),
+        "PartlyDisabled" | "Deactivated" | "Compromised" => State::warning("May still decrypt"),
         _ if replica.can_open && is_watched => State::good("Enabled", Check::good(replica.state_ms)),
         _ if replica.can_open => State::UNKNOWN,
         _ => State::bad("Unusable"),
     };
-    (replica.arn.split(':').nth(3).unwrap_or_default().to_owned(), state)
+    (replica.region.clone(), state)
 }
 
 fn master_key(row: &ClusterRow<'_>, member: &MemberView) -> Key {

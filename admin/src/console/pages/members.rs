@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use coffer_client::backups::BackupStatus;
 use coffer_client::status::{EncryptionStatus, MemberState, RaftRole, RegionStatus};
+use coffer_keyring::kms::Service;
 use coffer_proto::check::{Check, Outcome};
 
 use crate::alerts::{Condition, Inventory};
@@ -233,6 +234,7 @@ impl<'a> MemberRow<'a> {
             name: &region.region,
             usage: match (region.home, region.active) {
                 _ if key.override_region == region.region => "chosen by hand",
+                _ if Service::of_name(&key.cmk_arn) != Service::Aws => "",
                 (true, true) => "home, in use",
                 (true, false) => "home",
                 (false, true) => "fallback, in use",

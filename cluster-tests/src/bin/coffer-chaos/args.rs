@@ -71,6 +71,9 @@ pub struct Run {
     /// Disable encryption
     #[arg(long)]
     pub plaintext: bool,
+    /// Keep the customer key in the real Vault from PATH, or in one that has its recorded answers
+    #[arg(long, value_parser = ["real-vault", "vault"], conflicts_with = "plaintext")]
+    pub key_server: Option<String>,
     /// Activate a planted bug, to check that it is found (chaos build only)
     #[arg(long, hide = true)]
     pub planted: Option<String>,

@@ -5,12 +5,14 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
 use async_trait::async_trait;
-use coffer_keyring::kms::local::{LocalFault, LocalKmsAdmin};
-use coffer_keyring::kms::{KeyArn, KeyState, Region};
+use coffer_keyring::kms::local::LocalFault;
+use coffer_keyring::kms::{KeyName, KeyState, Region};
 use coffer_proto::v1::MemberState;
 use rand_chacha::ChaCha8Rng;
 
 use super::super::{Battlefield, Fault, Injection};
+use super::mirror::mirror;
+use crate::cluster::Cluster;
 use crate::supervisor::REVOKED;
 
 /// The duration of a denial that must stop no member: a run sets `health.confirm` to 3 s, and a denial is confirmed
@@ -44,7 +46,7 @@ pub struct Denial {
     way: Way,
     long: bool,
     /// Keys that it disabled.
-    disabled: Vec<KeyArn>,
+    disabled: Vec<KeyName>,
     denied: Vec<Region>,
 }
 
@@ -56,7 +58,8 @@ impl Denial {
             .into()
     }
 
-    fn take(&mut self, admin: &LocalKmsAdmin) -> anyhow::Result<()> {
+    fn take(&mut self, cluster: &Cluster) -> anyhow::Result<()> {
+        let admin = cluster.kms().admin();
         for key in admin.list()? {
             match self.way {
                 // The old keys too: a member may not have switched to the new one yet.
@@ -71,27 +74,27 @@ impl Denial {
                 Way::Disabled | Way::Denied => {}
             }
         }
-        Ok(())
+        mirror(cluster)
     }
 
-    fn give_back(&mut self, admin: &LocalKmsAdmin) -> anyhow::Result<()> {
+    fn give_back(&mut self, cluster: &Cluster) -> anyhow::Result<()> {
+        let admin = cluster.kms().admin();
         for arn in self.disabled.drain(..) {
             admin.enable(&arn)?;
         }
         for region in self.denied.drain(..) {
             admin.restore(&region)?;
         }
-        Ok(())
+        mirror(cluster)
     }
 
     /// Revokes access, and restores it before that can be confirmed.
     async fn a_moment(&mut self, field: &mut Battlefield) -> anyhow::Result<Injection> {
-        let admin = field.cluster.kms().admin().clone();
         let running = field.free();
         let since = Instant::now();
-        self.take(&admin)?;
+        self.take(&field.cluster)?;
         tokio::time::sleep(MOMENT.saturating_sub(since.elapsed())).await;
-        self.give_back(&admin)?;
+        self.give_back(&field.cluster)?;
         let lasted = since.elapsed();
         if lasted < CONFIRMED {
             return Ok(Injection::Installed(format!("{:?} for {lasted:.1?}", self.way)));
@@ -113,7 +116,6 @@ impl Denial {
 
     /// Revokes access until all members have stopped; their supervisor restarts each, which is then sealed.
     async fn for_good(&mut self, field: &mut Battlefield) -> anyhow::Result<Injection> {
-        let admin = field.cluster.kms().admin().clone();
         if !field.hold_everybody(self.name()) {
             return Ok(Injection::Skipped("a fault is using members".into()));
         }
@@ -122,7 +124,7 @@ impl Denial {
             return Ok(Injection::Skipped(format!("member {id} is not serving")));
         }
         let since = Instant::now();
-        self.take(&admin)?;
+        self.take(&field.cluster)?;
         let mut left = field.cluster.ids();
         while !left.is_empty() {
             for id in left.clone() {
@@ -206,15 +208,13 @@ impl Fault for Denial {
         }
         let done = if self.long { self.for_good(field).await } else { self.a_moment(field).await };
         if done.is_err() {
-            let admin = field.cluster.kms().admin().clone();
-            self.give_back(&admin)?;
+            self.give_back(&field.cluster)?;
         }
         done
     }
 
     async fn lift(&mut self, field: &mut Battlefield) -> anyhow::Result<()> {
-        let admin = field.cluster.kms().admin().clone();
-        self.give_back(&admin)?;
+        self.give_back(&field.cluster)?;
         field.release(self.name());
         Ok(())
     }

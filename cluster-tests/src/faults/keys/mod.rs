@@ -2,6 +2,7 @@
 
 mod denial;
 mod encryption;
+mod mirror;
 mod region;
 mod rotation;
 mod settings;

@@ -10,6 +10,7 @@ use coffer_keyring::kms::local::LocalFault;
 use rand_chacha::ChaCha8Rng;
 
 use super::super::{Battlefield, Fault, Injection};
+use super::mirror::mirror;
 use super::settings::settings;
 
 /// Which Regions fail.
@@ -67,6 +68,7 @@ impl RegionFault {
         regions.sort();
         regions.dedup();
         let known = settings(field).await?.and_then(|settings| settings.regions.into_iter().next());
+        let known = known.filter(|_| field.cluster.key_server().is_none());
         let home = known.unwrap_or_else(|| field.cluster.kms().cmk().region().clone());
         regions.retain(|region| match self.which {
             Which::Home => *region == home,
@@ -96,6 +98,10 @@ impl Fault for RegionFault {
         if field.holds_everybody() {
             return Ok(Injection::Skipped("a fault is using all members".into()));
         }
+        let needs_local = self.which == Which::Others || matches!(self.fault, LocalFault::Slow(_));
+        if needs_local && field.cluster.key_server().is_some() {
+            return Ok(Injection::Skipped("the key server has no such fault".into()));
+        }
         let regions = self.regions(field).await?;
         let admin = field.cluster.kms().admin().clone();
         let faults = admin.faults()?;
@@ -113,6 +119,7 @@ impl Fault for RegionFault {
                 "a member is down and could not be started during this fault".into(),
             ));
         }
+        mirror(&field.cluster)?;
         self.running = field.free();
         let names: Vec<&str> = regions.iter().map(Region::as_str).collect();
         let installed = Injection::Installed(format!("{}: {:?}", names.join(", "), self.fault));
@@ -124,6 +131,7 @@ impl Fault for RegionFault {
         for region in self.regions.drain(..) {
             field.cluster.kms().admin().restore(&region)?;
         }
+        mirror(&field.cluster)?;
         let stopped: Vec<u64> = self.running.drain(..).filter(|id| field.has_stopped(*id)).collect();
         ensure!(stopped.is_empty(), "during {} members {stopped:?} stopped", self.name);
         Ok(())

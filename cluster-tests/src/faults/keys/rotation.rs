@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use coffer_client::keys::{Change, KmsChangeRequest, KmsChangeResponse, SetCmk, SetRegions};
-use coffer_keyring::kms::{KeyArn, Region};
+use coffer_keyring::kms::{KeyName, Region};
 use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 
@@ -98,13 +98,21 @@ impl Fault for Rotation {
             }
             KeyChange::Material => {
                 let Some(now) = settings(field).await? else { return Ok(nobody_says()) };
-                field.cluster.kms().admin().rotate(&now.cmk)?;
+                match field.cluster.key_server() {
+                    Some(_) if !field.may_start() => return Ok(server_fails()),
+                    Some(server) => drop(server.ask("rotate", now.cmk.id())),
+                    None => field.cluster.kms().admin().rotate(&now.cmk)?,
+                }
                 Injection::Installed(format!("the key material of {} was rotated", now.cmk.id()))
             }
             KeyChange::Cmk => {
                 let Some(now) = settings(field).await? else { return Ok(nobody_says()) };
                 let regions = now.regions;
-                let cmk = new_key(field, &regions)?;
+                let cmk = match field.cluster.key_server() {
+                    Some(_) if !field.may_start() => return Ok(server_fails()),
+                    Some(server) => server.new_key("").parse()?,
+                    None => new_key(field, &regions)?,
+                };
                 let what = format!("key {}", cmk.id());
                 let change = SetCmk { cmk_arn: cmk.to_string(), regions: names(&regions) };
                 accepted(keys.kms_change(request(Change::SetCmk(change))).await, &what)
@@ -132,12 +140,16 @@ fn nobody_says() -> Injection {
     Injection::Skipped("no member returned the key settings".into())
 }
 
+fn server_fails() -> Injection {
+    Injection::Skipped("the key server is failing".into())
+}
+
 fn names(regions: &[Region]) -> Vec<String> {
     regions.iter().map(|region| region.as_str().to_owned()).collect()
 }
 
 /// A new key with a replica in each of these Regions, home Region first.
-fn new_key(field: &Battlefield, regions: &[Region]) -> anyhow::Result<KeyArn> {
+fn new_key(field: &Battlefield, regions: &[Region]) -> anyhow::Result<KeyName> {
     let admin = field.cluster.kms().admin();
     let cmk = admin.create(&regions[0], true)?;
     for region in &regions[1..] {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use coffer_client::ClientOptions;
-use coffer_keyring::kms::{KeyArn, Region};
+use coffer_keyring::kms::{KeyName, Region};
 
 use super::super::Battlefield;
 
@@ -14,7 +14,7 @@ const CALL: Duration = Duration::from_secs(2);
 /// The settings of the key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Settings {
-    pub(super) cmk: KeyArn,
+    pub(super) cmk: KeyName,
     /// Home first.
     pub(super) regions: Vec<Region>,
 }
@@ -32,7 +32,7 @@ pub(super) async fn settings(field: &Battlefield) -> anyhow::Result<Option<Setti
         if newest.as_ref().is_some_and(|(version, _)| *version >= said.version) {
             continue;
         }
-        let cmk = KeyArn::parse(&said.cmk_arn).context("the key in the settings")?;
+        let cmk = KeyName::parse(&said.cmk_arn).context("the key in the settings")?;
         let mut regions = Vec::new();
         for region in &said.regions {
             regions.push(Region::parse(region).context("a Region in the settings")?);

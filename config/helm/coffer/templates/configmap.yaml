@@ -43,6 +43,13 @@ data:
     regions = {{ toJson $.Values.key.regions }}
     role_arn = {{ toJson $.Values.key.roleArn }}
     external_id = {{ toString $.Values.key.externalId | toJson }}
+    {{- range $service, $options := $.Values.key.login }}
+
+    [encryption.{{ $service }}]
+    {{- range $name, $value := $options }}
+    {{ toJson $name }} = {{ toJson $value }}
+    {{- end }}
+    {{- end }}
 
     [log]
     format = "json"

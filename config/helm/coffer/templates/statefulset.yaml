@@ -74,6 +74,12 @@ spec:
             # Only its own key.
             - {name: certificates, mountPath: /etc/coffer/member.pem, subPathExpr: $(POD).pem, readOnly: true}
             {{- end }}
+            {{- if .Values.key.tokenAudience }}
+            - {name: key-token, mountPath: /var/run/secrets/coffer, readOnly: true}
+            {{- end }}
+            {{- if .Values.key.filesSecret }}
+            - {name: key-service, mountPath: /etc/coffer/key-service, readOnly: true}
+            {{- end }}
             {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
       volumes:
         - name: config
@@ -91,6 +97,15 @@ spec:
             items: [{key: ca.pem, path: ca.pem}, {key: crl.pem, path: crl.pem}]
         - name: certificates
           secret: {secretName: {{ .Values.certificatesSecret }}, defaultMode: 288}
+        {{- end }}
+        {{- with .Values.key.tokenAudience }}
+        - name: key-token
+          projected:
+            sources: [{serviceAccountToken: {audience: {{ quote . }}, expirationSeconds: 3600, path: token}}]
+        {{- end }}
+        {{- with .Values.key.filesSecret }}
+        - name: key-service
+          secret: {secretName: {{ quote . }}, defaultMode: 288}
         {{- end }}
         {{- with .Values.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
   volumeClaimTemplates:

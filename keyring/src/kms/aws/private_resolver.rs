@@ -69,7 +69,7 @@ mod tests {
     use super::super::own_credentials::Base;
     use super::super::{AssumeRole, AwsKms, AwsKmsConfig};
     use super::*;
-    use crate::kms::{KeyArn, Kms, KmsErrorClass};
+    use crate::kms::{KeyName, Kms, KmsErrorClass};
 
     #[test]
     fn of_a_name_only_the_private_addresses_are_connected_to() {
@@ -96,7 +96,7 @@ mod tests {
     #[tokio::test]
     async fn an_endpoint_whose_name_leads_to_a_public_address_is_not_connected_to() {
         let key = "arn:aws:kms:eu-central-1:111122223333:key/mrk-0123456789abcdef0123456789abcdef";
-        let key = KeyArn::parse(key).unwrap();
+        let key = KeyName::parse(key).unwrap();
         let private = AwsKmsConfig { require_private_network: true, ..AwsKmsConfig::default() };
         let error = kms(private.clone()).describe(key.region(), &key).await.unwrap_err();
         assert_eq!((error.code.as_str(), error.class), ("PublicEndpoint", KmsErrorClass::Misconfigured));
@@ -135,7 +135,7 @@ mod tests {
             return;
         }
         let key = "arn:aws-us-gov:kms:us-gov-west-1:111122223333:key/mrk-0123456789abcdef0123456789abcdef";
-        let key = KeyArn::parse(key).unwrap();
+        let key = KeyName::parse(key).unwrap();
         let private = AwsKmsConfig { require_private_network: true, ..AwsKmsConfig::default() };
         let error = kms(private).describe(key.region(), &key).await.unwrap_err();
         assert!(error.to_string().contains("kms-fips.us-gov-west-1.amazonaws.com resolves"), "{error}");

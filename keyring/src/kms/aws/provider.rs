@@ -18,7 +18,7 @@ use super::translate::{description_of, error_of};
 use super::transport::Transport;
 use super::{AssumeRole, AwsKmsConfig, AwsKmsConfigError};
 use crate::kms::{
-    EncryptionContext, IamArn, KeyArn, KeyDescription, Kms, KmsError, Region, Unwrapped, Wrapped,
+    EncryptionContext, IamArn, KeyDescription, KeyName, Kms, KmsError, Region, Unwrapped, Wrapped,
 };
 
 /// AWS KMS in any of its Regions.
@@ -95,7 +95,7 @@ impl AwsKms {
 
     /// Reads the key's state if the error depends on it. AWS returns `DisabledException` for keys that are being
     /// deleted too ("Key states of AWS KMS keys" in the Developer Guide).
-    async fn explain(&self, region: &Region, key: &KeyArn, error: KmsError) -> KmsError {
+    async fn explain(&self, region: &Region, key: &KeyName, error: KmsError) -> KmsError {
         if !error.is_told_by_state() {
             return error;
         }
@@ -108,7 +108,7 @@ impl AwsKms {
 
 async fn encrypt(
     client: Client,
-    key: &KeyArn,
+    key: &KeyName,
     plaintext: &[u8],
     context: &EncryptionContext,
 ) -> Result<Wrapped, KmsError> {
@@ -128,7 +128,7 @@ async fn encrypt(
 
 async fn decrypt(
     client: Client,
-    key: &KeyArn,
+    key: &KeyName,
     ciphertext: &[u8],
     context: &EncryptionContext,
 ) -> Result<Unwrapped, KmsError> {
@@ -144,13 +144,13 @@ async fn decrypt(
     let plaintext = Zeroizing::new(answer.plaintext.take().map(Blob::into_inner).unwrap_or_default());
     // KMS returns the key that it used; another one is an error.
     let used = answer.key_id().unwrap_or_default();
-    if !KeyArn::parse(used).is_ok_and(|used| used == *key) {
+    if !KeyName::parse(used).is_ok_and(|used| used == *key) {
         return Err(KmsError::from_code("IncorrectKeyException", "Decrypt used another key"));
     }
     Ok(Unwrapped { plaintext, key_material_id, request_id })
 }
 
-async fn describe(client: Client, key: &KeyArn) -> Result<KeyDescription, KmsError> {
+async fn describe(client: Client, key: &KeyName) -> Result<KeyDescription, KmsError> {
     let answer = client.describe_key().key_id(key.to_string()).send().await;
     let answer = answer.map_err(|error| error_of(&error))?;
     description_of(&answer, answer.request_id().map(ToOwned::to_owned))
@@ -161,7 +161,7 @@ impl Kms for AwsKms {
     async fn encrypt(
         &self,
         region: &Region,
-        key: &KeyArn,
+        key: &KeyName,
         plaintext: &[u8],
         context: &EncryptionContext,
     ) -> Result<Wrapped, KmsError> {
@@ -174,7 +174,7 @@ impl Kms for AwsKms {
     async fn decrypt(
         &self,
         region: &Region,
-        key: &KeyArn,
+        key: &KeyName,
         ciphertext: &[u8],
         context: &EncryptionContext,
     ) -> Result<Unwrapped, KmsError> {
@@ -184,7 +184,7 @@ impl Kms for AwsKms {
         }
     }
 
-    async fn describe(&self, region: &Region, key: &KeyArn) -> Result<KeyDescription, KmsError> {
+    async fn describe(&self, region: &Region, key: &KeyName) -> Result<KeyDescription, KmsError> {
         self.call(region, |client| describe(client, key)).await
     }
 

@@ -1,14 +1,14 @@
 //! Tests that a role can use the key before it replaces credentials, because it can't be removed.
 
 use super::AwsKms;
-use crate::kms::{EncryptionContext, Finding, KeyArn, Kms, Region, help_codes, validate};
+use crate::kms::{EncryptionContext, Finding, KeyName, Kms, Region, help_codes, validate};
 
 impl AwsKms {
     /// Tests that this provider's role can use `key` in `region`: assumes the role again with its external ID, and
     /// calls Encrypt, Decrypt and DescribeKey. Returns nothing if everything works. The key can be in another account.
     pub async fn check_role_reaches(
         &self,
-        key: &KeyArn,
+        key: &KeyName,
         region: &Region,
         context: &EncryptionContext,
     ) -> Vec<Finding> {

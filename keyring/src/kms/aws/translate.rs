@@ -16,7 +16,7 @@ use aws_smithy_types::error::metadata::ProvideErrorMetadata;
 
 use super::private_resolver::PublicAddress;
 use crate::Timestamp;
-use crate::kms::{ErrorFacts, KeyArn, KeyDescription, KeyState, KmsError, MultiRegion, Region};
+use crate::kms::{ErrorFacts, KeyDescription, KeyName, KeyState, KmsError, MultiRegion, Region};
 
 /// Converts an SDK error, by its code, never by its type.
 pub(super) fn error_of<E>(error: &SdkError<E, HttpResponse>) -> KmsError
@@ -122,7 +122,7 @@ pub(super) fn description_of(
     let unreadable =
         |what: &str| KmsError::from_code("ResponseError", format!("DescribeKey returned {what}"));
     let key = output.key_metadata().ok_or_else(|| unreadable("no key"))?;
-    let arn = KeyArn::parse(key.arn().unwrap_or_default());
+    let arn = KeyName::parse(key.arn().unwrap_or_default());
     let multi_region = key.multi_region_configuration().and_then(|found| {
         let region = |key: &aws_sdk_kms::types::MultiRegionKey| {
             key.region().and_then(|region| Region::parse(region).ok())

@@ -8,7 +8,7 @@ use serde::Serialize;
 use super::model::arn_of;
 use super::store::Store;
 use super::{LocalFault, LocalKmsError};
-use crate::kms::{KeyArn, KeyState, Region};
+use crate::kms::{KeyName, KeyState, Region};
 use crate::timestamp::Timestamp;
 
 /// The administrator of a local KMS. Each call changes the directory atomically, also while members use it.
@@ -21,7 +21,7 @@ pub struct LocalKmsAdmin {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct LocalKeyInfo {
     /// Its ARN there.
-    pub arn: KeyArn,
+    pub arn: KeyName,
     /// Its state there.
     pub state: KeyState,
     /// The deletion date, if scheduled.
@@ -50,7 +50,7 @@ impl LocalKmsAdmin {
     ///
     /// # Errors
     /// If the directory can't be changed.
-    pub fn create(&self, region: &Region, multi_region: bool) -> Result<KeyArn, LocalKmsError> {
+    pub fn create(&self, region: &Region, multi_region: bool) -> Result<KeyName, LocalKmsError> {
         self.store.change(|model| model.create(region, multi_region))
     }
 
@@ -58,7 +58,7 @@ impl LocalKmsAdmin {
     ///
     /// # Errors
     /// If the key doesn't exist, is a single-Region key, or already has a replica there.
-    pub fn replicate(&self, arn: &KeyArn, region: &Region) -> Result<KeyArn, LocalKmsError> {
+    pub fn replicate(&self, arn: &KeyName, region: &Region) -> Result<KeyName, LocalKmsError> {
         self.store.change(|model| model.replicate(arn, region))
     }
 
@@ -66,7 +66,7 @@ impl LocalKmsAdmin {
     ///
     /// # Errors
     /// If the key doesn't exist.
-    pub fn rotate(&self, arn: &KeyArn) -> Result<(), LocalKmsError> {
+    pub fn rotate(&self, arn: &KeyName) -> Result<(), LocalKmsError> {
         self.store.change(|model| model.rotate(arn))
     }
 
@@ -74,7 +74,7 @@ impl LocalKmsAdmin {
     ///
     /// # Errors
     /// If the key doesn't exist or its deletion is scheduled.
-    pub fn disable(&self, arn: &KeyArn) -> Result<(), LocalKmsError> {
+    pub fn disable(&self, arn: &KeyName) -> Result<(), LocalKmsError> {
         self.store.change(|model| model.disable(arn))
     }
 
@@ -82,7 +82,7 @@ impl LocalKmsAdmin {
     ///
     /// # Errors
     /// If the key doesn't exist or its deletion is scheduled.
-    pub fn enable(&self, arn: &KeyArn) -> Result<(), LocalKmsError> {
+    pub fn enable(&self, arn: &KeyName) -> Result<(), LocalKmsError> {
         self.store.change(|model| model.enable(arn))
     }
 
@@ -91,7 +91,7 @@ impl LocalKmsAdmin {
     ///
     /// # Errors
     /// When the key does not exist, its deletion is already pending, or the days are out of range.
-    pub fn schedule_deletion(&self, arn: &KeyArn, days: u32) -> Result<Timestamp, LocalKmsError> {
+    pub fn schedule_deletion(&self, arn: &KeyName, days: u32) -> Result<Timestamp, LocalKmsError> {
         self.store.change(|model| model.schedule_deletion(arn, days))
     }
 
@@ -99,7 +99,7 @@ impl LocalKmsAdmin {
     ///
     /// # Errors
     /// If the key doesn't exist or no deletion is scheduled.
-    pub fn cancel_deletion(&self, arn: &KeyArn) -> Result<(), LocalKmsError> {
+    pub fn cancel_deletion(&self, arn: &KeyName) -> Result<(), LocalKmsError> {
         self.store.change(|model| model.cancel_deletion(arn))
     }
 

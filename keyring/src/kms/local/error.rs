@@ -3,7 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 
-use crate::kms::{KeyArn, KeyArnError, KeyState, Region};
+use crate::kms::{KeyName, KeyNameError, KeyState, Region};
 
 /// Why the local KMS can't be opened or changed.
 #[derive(Debug, thiserror::Error)]
@@ -37,18 +37,18 @@ pub enum LocalKmsError {
     },
     /// The key doesn't exist in this Region.
     #[error("key {0} does not exist")]
-    NoKey(Box<KeyArn>),
+    NoKey(Box<KeyName>),
     /// The Region already has a replica.
     #[error("the key already has a replica in {0}")]
     ReplicaExists(Region),
     /// The key cannot be there.
     #[error(transparent)]
-    SingleRegion(#[from] KeyArnError),
+    SingleRegion(#[from] KeyNameError),
     /// The key's state doesn't allow it.
     #[error("{arn} is {state:?}: {help}")]
     State {
         /// The key.
-        arn: Box<KeyArn>,
+        arn: Box<KeyName>,
         /// Its state.
         state: KeyState,
         /// What to do.

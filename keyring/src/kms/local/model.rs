@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use zeroize::{Zeroize, Zeroizing};
 
 use super::{ACCOUNT, LocalFault, LocalKmsError};
-use crate::kms::{KeyArn, KeyState, Region};
+use crate::kms::{KeyName, KeyState, Region};
 use crate::timestamp::Timestamp;
 
 /// The version of the file.
@@ -113,9 +113,13 @@ impl Replica {
     }
 }
 
+fn is_own(key: &KeyName) -> bool {
+    key.as_arn().is_some_and(|arn| arn.account() == ACCOUNT)
+}
+
 /// The ARN of a local key.
-pub(super) fn arn_of(id: &str, region: &Region) -> Result<KeyArn, LocalKmsError> {
-    Ok(KeyArn::parse(&format!("arn:aws:kms:{region}:{ACCOUNT}:key/{id}"))?)
+pub(super) fn arn_of(id: &str, region: &Region) -> Result<KeyName, LocalKmsError> {
+    Ok(KeyName::parse(&format!("arn:aws:kms:{region}:{ACCOUNT}:key/{id}"))?)
 }
 
 impl Model {
@@ -146,11 +150,11 @@ impl Model {
     }
 
     /// The key of an ARN, in any of its Regions.
-    pub(super) fn key(&self, arn: &KeyArn) -> Option<&LocalKey> {
-        self.keys.get(arn.id()).filter(|_| arn.account() == ACCOUNT)
+    pub(super) fn key(&self, arn: &KeyName) -> Option<&LocalKey> {
+        self.keys.get(arn.id()).filter(|_| is_own(arn))
     }
 
-    pub(super) fn create(&mut self, region: &Region, multi_region: bool) -> Result<KeyArn, LocalKmsError> {
+    pub(super) fn create(&mut self, region: &Region, multi_region: bool) -> Result<KeyName, LocalKmsError> {
         if self.keys.len() >= MAX_KEYS {
             return Err(LocalKmsError::TooMany(MAX_KEYS));
         }
@@ -170,7 +174,7 @@ impl Model {
         Ok(arn)
     }
 
-    pub(super) fn replicate(&mut self, arn: &KeyArn, region: &Region) -> Result<KeyArn, LocalKmsError> {
+    pub(super) fn replicate(&mut self, arn: &KeyName, region: &Region) -> Result<KeyName, LocalKmsError> {
         let replica_arn = arn.in_region(region)?;
         let key = self.key_mut(arn)?;
         if key.replica(arn.region()).is_none() {
@@ -183,25 +187,25 @@ impl Model {
         Ok(replica_arn)
     }
 
-    pub(super) fn rotate(&mut self, arn: &KeyArn) -> Result<(), LocalKmsError> {
+    pub(super) fn rotate(&mut self, arn: &KeyName) -> Result<(), LocalKmsError> {
         let material = Material::generate()?;
         self.key_mut(arn)?.material.push(material);
         Ok(())
     }
 
-    pub(super) fn disable(&mut self, arn: &KeyArn) -> Result<(), LocalKmsError> {
+    pub(super) fn disable(&mut self, arn: &KeyName) -> Result<(), LocalKmsError> {
         let replica = self.usable_replica_mut(arn)?;
         replica.state = KeyState::Disabled;
         Ok(())
     }
 
-    pub(super) fn enable(&mut self, arn: &KeyArn) -> Result<(), LocalKmsError> {
+    pub(super) fn enable(&mut self, arn: &KeyName) -> Result<(), LocalKmsError> {
         let replica = self.usable_replica_mut(arn)?;
         replica.state = KeyState::Enabled;
         Ok(())
     }
 
-    pub(super) fn schedule_deletion(&mut self, arn: &KeyArn, days: u32) -> Result<Timestamp, LocalKmsError> {
+    pub(super) fn schedule_deletion(&mut self, arn: &KeyName, days: u32) -> Result<Timestamp, LocalKmsError> {
         if !(7..=30).contains(&days) {
             return Err(LocalKmsError::Days(days));
         }
@@ -212,7 +216,7 @@ impl Model {
         Ok(date)
     }
 
-    pub(super) fn cancel_deletion(&mut self, arn: &KeyArn) -> Result<(), LocalKmsError> {
+    pub(super) fn cancel_deletion(&mut self, arn: &KeyName) -> Result<(), LocalKmsError> {
         let replica = self.replica_mut(arn)?;
         if replica.state != KeyState::PendingDeletion {
             return Err(LocalKmsError::State {
@@ -225,12 +229,12 @@ impl Model {
         Ok(())
     }
 
-    fn key_mut(&mut self, arn: &KeyArn) -> Result<&mut LocalKey, LocalKmsError> {
-        let key = self.keys.get_mut(arn.id()).filter(|_| arn.account() == ACCOUNT);
+    fn key_mut(&mut self, arn: &KeyName) -> Result<&mut LocalKey, LocalKmsError> {
+        let key = self.keys.get_mut(arn.id()).filter(|_| is_own(arn));
         key.ok_or_else(|| LocalKmsError::NoKey(Box::new(arn.clone())))
     }
 
-    fn replica_mut(&mut self, arn: &KeyArn) -> Result<&mut Replica, LocalKmsError> {
+    fn replica_mut(&mut self, arn: &KeyName) -> Result<&mut Replica, LocalKmsError> {
         let replica = self.key_mut(arn)?.replicas.get_mut(arn.region());
         replica
             .filter(|replica| !replica.is_deleted(Timestamp::now()))
@@ -238,7 +242,7 @@ impl Model {
     }
 
     /// A replica that isn't scheduled for deletion.
-    fn usable_replica_mut(&mut self, arn: &KeyArn) -> Result<&mut Replica, LocalKmsError> {
+    fn usable_replica_mut(&mut self, arn: &KeyName) -> Result<&mut Replica, LocalKmsError> {
         let replica = self.replica_mut(arn)?;
         if replica.state == KeyState::PendingDeletion {
             return Err(LocalKmsError::State {

@@ -9,7 +9,7 @@ use super::blob::{self, Blob};
 use super::model::{LocalKey, Model, arn_of};
 use super::store::Store;
 use crate::kms::{
-    EncryptionContext, ErrorFacts, KeyArn, KeyDescription, KeyState, Kms, KmsError, MultiRegion, Region,
+    EncryptionContext, ErrorFacts, KeyDescription, KeyName, KeyState, Kms, KmsError, MultiRegion, Region,
     Unwrapped, Wrapped,
 };
 
@@ -64,7 +64,7 @@ impl LocalKms {
 fn find<'a>(
     model: &'a Model,
     region: &Region,
-    arn: &KeyArn,
+    arn: &KeyName,
 ) -> Result<(&'a LocalKey, &'a KeyState), KmsError> {
     let key = model.key(arn).filter(|_| arn.region() == region);
     let found = key.and_then(|key| Some((key, &key.replica(region)?.state)));
@@ -74,7 +74,7 @@ fn find<'a>(
 }
 
 /// The key, if it is usable.
-fn usable<'a>(model: &'a Model, region: &Region, arn: &KeyArn) -> Result<&'a LocalKey, KmsError> {
+fn usable<'a>(model: &'a Model, region: &Region, arn: &KeyName) -> Result<&'a LocalKey, KmsError> {
     let (key, state) = find(model, region, arn)?;
     match state {
         KeyState::Enabled => Ok(key),
@@ -100,7 +100,7 @@ impl Kms for LocalKms {
     async fn encrypt(
         &self,
         region: &Region,
-        key: &KeyArn,
+        key: &KeyName,
         plaintext: &[u8],
         context: &EncryptionContext,
     ) -> Result<Wrapped, KmsError> {
@@ -121,7 +121,7 @@ impl Kms for LocalKms {
     async fn decrypt(
         &self,
         region: &Region,
-        key: &KeyArn,
+        key: &KeyName,
         ciphertext: &[u8],
         context: &EncryptionContext,
     ) -> Result<Unwrapped, KmsError> {
@@ -145,7 +145,7 @@ impl Kms for LocalKms {
         Ok(Unwrapped { plaintext, key_material_id: Some(blob.material_id), request_id: Some(request_id()) })
     }
 
-    async fn describe(&self, region: &Region, key: &KeyArn) -> Result<KeyDescription, KmsError> {
+    async fn describe(&self, region: &Region, key: &KeyName) -> Result<KeyDescription, KmsError> {
         let model = self.reach(region).await?;
         let (found, state) = find(&model, region, key)?;
         let multi_region = key.is_multi_region().then(|| MultiRegion {

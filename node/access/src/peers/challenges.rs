@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use coffer_keyring::Challenge;
-use coffer_keyring::kms::{KeyArn, KmsError, KmsErrorClass, Region};
+use coffer_keyring::kms::{KeyName, KmsError, KmsErrorClass, Region};
 use coffer_keys::Keys;
 use coffer_proto::internal::v1::{KeyChallenge, PeerKeyRecord, SettingsRecord};
 use prost::Message;
@@ -134,9 +134,9 @@ async fn pace(next: &mut Option<Instant>) {
 async fn in_some_region<T, F: Future<Output = Result<T, KmsError>>>(
     keys: &Keys,
     settings: &SettingsRecord,
-    call: impl Fn(Region, KeyArn) -> F,
+    call: impl Fn(Region, KeyName) -> F,
 ) -> Result<T, Failure> {
-    let cmk = KeyArn::parse(&settings.cmk_arn).map_err(Failure::refusal)?;
+    let cmk = KeyName::parse(&settings.cmk_arn).map_err(Failure::refusal)?;
     let named = settings.regions.iter().take(MAX_REGIONS).filter_map(|name| Region::parse(name).ok());
     let mut regions: Vec<Region> = named.collect();
     if regions.is_empty() {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use coffer_archive::{ArchiveError, Catalog, Chain, ListedChain, Manifest, time_text};
 use coffer_keyring::DatabaseId;
-use coffer_keyring::kms::{KeyArn, KmsErrorClass};
+use coffer_keyring::kms::{KeyName, KmsErrorClass};
 use coffer_keys::rotation::plan::{backup_cmks, is_same_key};
 use coffer_proto::internal::v1::{BackupRecord, ChainRecord};
 use coffer_proto::v1::{
@@ -86,7 +86,7 @@ pub async fn rewrap(
     deadline: &Deadline,
 ) -> Result<RewrapBackupsResponse> {
     let serving = leading(backups)?;
-    let parse = |arn: &str| KeyArn::parse(arn.trim()).map_err(|error| invalid(error.to_string()));
+    let parse = |arn: &str| KeyName::parse(arn.trim()).map_err(|error| invalid(error.to_string()));
     let from = parse(&request.from_cmk_arn)?.to_string();
     let to = match request.to_cmk_arn.as_str() {
         "" => backups
@@ -96,7 +96,8 @@ pub async fn rewrap(
             .ok_or_else(|| invalid("the replica set has no customer key: use --to ARN"))?,
         arn => parse(arn)?,
     };
-    if is_same_key(&from, &to.to_string()) {
+    // Other services can retire a key's old versions, and a rewrap moves to the newest.
+    if to.as_arn().is_some() && is_same_key(&from, &to.to_string()) {
         return Err(invalid("both ARNs are of the same key"));
     }
     let _turn = take_turn(backups, deadline).await?;
@@ -112,7 +113,7 @@ pub async fn rewrap(
                 answer.chains += 1;
             }
             Some(_) => answer.warnings.push(format!(
-                "chain {} still needs the key, because it is being written: repeat this after `coffer kms set-cmk` and the next backup",
+                "chain {} still needs the key, because it is being written: repeat this after `coffer kms set-cmk` or `coffer backup now --full`, when that backup is done",
                 chain.id
             )),
             None => answer.warnings.push(format!("chain {} still needs the key, because it can't be listed", chain.id)),
@@ -128,7 +129,7 @@ async fn rewrap_chain(
     backups: &Arc<Backups>,
     serving: &Serving,
     listed: ListedChain,
-    to: KeyArn,
+    to: KeyName,
 ) -> Result<Option<String>> {
     let (id, arn) = (listed.head.id, to.to_string());
     let change = async |change: &(dyn Fn(&mut ChainRecord) + Sync)| {

@@ -141,7 +141,10 @@ fn complete(backups: &Backups, serving: &Serving, mut store: BackupStore) -> Res
     store.url = location.to_string();
     match location {
         Location::Bucket(..) if store.region.is_empty() => {
-            store.region = backups.keys.access.regions().first().map(ToString::to_string).unwrap_or_default();
+            let access = &backups.keys.access;
+            let home =
+                access.cmk().filter(|key| key.as_arn().is_some()).and(access.regions().into_iter().next());
+            store.region = home.map(String::from).unwrap_or_default();
         }
         Location::Directory(path)
             if std::path::absolute(serving.engine.databases().data_dir())

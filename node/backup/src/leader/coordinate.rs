@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use coffer_archive::{ArchiveError, Chain};
 use coffer_keyring::audit::{AuditAction, AuditEvent};
-use coffer_keyring::kms::KeyArn;
+use coffer_keyring::kms::KeyName;
 use coffer_proto::internal::v1::report_backup_response::Outcome;
 use coffer_proto::internal::v1::{BackupRecord, ChainRecord, JobRecord, OpenChain, ReportBackupResponse};
 use coffer_replica::{Serving, now_ms};
@@ -128,7 +128,7 @@ impl Coordinator<'_> {
         &mut self,
         mut record: BackupRecord,
         job: &JobRecord,
-        cmk: Option<KeyArn>,
+        cmk: Option<KeyName>,
         arn: &str,
     ) -> Result<()> {
         let (now_ms, backups) = (now_ms(), self.backups.clone());

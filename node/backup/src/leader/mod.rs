@@ -14,7 +14,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use coffer_keyring::kms::KeyArn;
+use coffer_keyring::kms::KeyName;
 use coffer_keys::rotation::ordered_encryption;
 use coffer_proto::v1::BackupCheck;
 use coffer_replica::{Boxed, Deadline, ServiceError, Serving, now_ms};
@@ -115,7 +115,7 @@ pub(crate) fn is_encrypted(serving: &Serving) -> Result<bool> {
 }
 
 /// The customer key of new backups; `None` with encryption off.
-pub(crate) fn wanted_cmk(backups: &Backups, serving: &Serving) -> Result<Option<KeyArn>> {
+pub(crate) fn wanted_cmk(backups: &Backups, serving: &Serving) -> Result<Option<KeyName>> {
     if !is_encrypted(serving)? {
         return Ok(None);
     }

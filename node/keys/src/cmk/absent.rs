@@ -1,7 +1,7 @@
 //! The service of a member that has none.
 
 use coffer_keyring::kms::{
-    EncryptionContext, KeyArn, KeyDescription, Kms, KmsError, KmsErrorClass, Region, Unwrapped, Wrapped,
+    EncryptionContext, KeyDescription, KeyName, Kms, KmsError, KmsErrorClass, Region, Unwrapped, Wrapped,
 };
 
 /// Answers every call with why there is no service.
@@ -21,7 +21,7 @@ impl Kms for AbsentKms {
     async fn encrypt(
         &self,
         _region: &Region,
-        _key: &KeyArn,
+        _key: &KeyName,
         _plaintext: &[u8],
         _context: &EncryptionContext,
     ) -> Result<Wrapped, KmsError> {
@@ -31,14 +31,14 @@ impl Kms for AbsentKms {
     async fn decrypt(
         &self,
         _region: &Region,
-        _key: &KeyArn,
+        _key: &KeyName,
         _ciphertext: &[u8],
         _context: &EncryptionContext,
     ) -> Result<Unwrapped, KmsError> {
         self.refuse()
     }
 
-    async fn describe(&self, _region: &Region, _key: &KeyArn) -> Result<KeyDescription, KmsError> {
+    async fn describe(&self, _region: &Region, _key: &KeyName) -> Result<KeyDescription, KmsError> {
         self.refuse()
     }
 }

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use coffer_keyring::kms::{Finding, KeyArn, Kms, MultiRegion, Region, help_codes};
+use coffer_keyring::kms::{Finding, KeyName, Kms, MultiRegion, Region, Service, help_codes};
 use coffer_keyring::verdict::{Alert, ChangeRefused, KeyStoreRule, WatchedKey};
 use coffer_keyring::{MemberId, WrapInfo};
 use coffer_proto::internal::v1::SettingsRecord;
@@ -52,12 +52,12 @@ struct InForce {
     /// What wraps this member's master key, if known.
     wrap: Option<WrapInfo>,
     /// The key of the settings before, with its Regions: what wraps may still be that one.
-    older: Option<(KeyArn, Vec<Region>)>,
+    older: Option<(KeyName, Vec<Region>)>,
     active: Option<Region>,
     pending: Option<Region>,
     choice: Option<RegionChoice>,
     /// A key that an operator said is the right one for the keystore; in memory only.
-    trusted: Option<KeyArn>,
+    trusted: Option<KeyName>,
     replicas: Option<MultiRegion>,
     alerts: BTreeSet<Alert>,
 }
@@ -136,6 +136,21 @@ impl KeyAccess {
         &self.config
     }
 
+    /// Who holds the key that wraps this member's master key, or will.
+    pub fn provider_name(&self) -> &'static str {
+        match self.watched().map_or(Service::Aws, |key| key.cmk.service()) {
+            Service::Aws => self.config.provider.name(),
+            other => other.name(),
+        }
+    }
+
+    /// The Region for calls to AWS that are not about the key: the active one, unless the key is in another service.
+    pub fn aws_region(&self) -> Option<Region> {
+        self.active_region()
+            .filter(|region| Service::of_place(region) == Service::Aws)
+            .or_else(|| self.config.aws_home())
+    }
+
     /// Whether public addresses of KMS and STS are refused now.
     pub fn private_network_active(&self) -> bool {
         let required =
@@ -166,7 +181,7 @@ impl KeyAccess {
     }
 
     /// The key that the settings name; `None` with encryption off, where none needs to be named.
-    pub fn cmk(&self) -> Option<KeyArn> {
+    pub fn cmk(&self) -> Option<KeyName> {
         settings_key(&self.state.read().settings)
     }
 
@@ -365,14 +380,14 @@ impl KeyAccess {
     }
 
     /// An operator confirms `cmk` as the right key for this member's keystore.
-    pub fn trust(&self, cmk: KeyArn, by: &str) {
+    pub fn trust(&self, cmk: KeyName, by: &str) {
         self.event(&KeyEvent::Trusted { cmk: cmk.to_string(), by: by.to_owned() });
         self.state.write().trusted = Some(cmk);
         self.changed();
     }
 
     /// The key that an operator said is the right one.
-    pub fn trusted(&self) -> Option<KeyArn> {
+    pub fn trusted(&self) -> Option<KeyName> {
         self.state.read().trusted.clone()
     }
 
@@ -455,8 +470,8 @@ impl KeyAccess {
     }
 }
 
-fn settings_key(settings: &SettingsRecord) -> Option<KeyArn> {
-    KeyArn::parse(&settings.cmk_arn).ok()
+fn settings_key(settings: &SettingsRecord) -> Option<KeyName> {
+    KeyName::parse(&settings.cmk_arn).ok()
 }
 
 fn settings_regions(settings: &SettingsRecord) -> Vec<Region> {
@@ -468,6 +483,7 @@ pub(crate) fn same_provider(one: &SettingsRecord, other: &SettingsRecord) -> boo
     one.role_arn == other.role_arn
         && one.external_id == other.external_id
         && one.require_private_network == other.require_private_network
+        && (&one.azure_tenant_id, &one.azure_client_id) == (&other.azure_tenant_id, &other.azure_client_id)
 }
 
 #[cfg(test)]
@@ -576,7 +592,7 @@ mod tests {
     async fn with_encryption_off_every_call_is_refused_with_the_reason() {
         let key = KeyAccess::off();
         assert_eq!((key.cmk(), key.home()), (None, None));
-        let arn = KeyArn::parse(ARN).unwrap();
+        let arn = KeyName::parse(ARN).unwrap();
         let error = key.kms().describe(arn.region(), &arn).await.unwrap_err();
         assert!(error.message.contains("encryption is off"), "{error}");
     }

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
+use coffer_keyring::WrapInfo;
 use coffer_keyring::health::{ProbeOutcome, Verdict, probe};
-use coffer_keyring::kms::{EncryptionContext, Finding, KeyArn, Region, help_codes};
+use coffer_keyring::kms::{Finding, KeyName, Region, help_codes};
 use coffer_keyring::verdict::{ChangeRefused, KeyStoreRule, WatchedKey, outcome_help};
-use coffer_keyring::{KeyVersion, WrapInfo};
 use coffer_proto::internal::v1 as internal;
 use coffer_proto::v1;
 use coffer_replica::MemberState;
@@ -30,7 +30,7 @@ pub fn tell_denied(
 ) -> Result<internal::DeniedFactResponse, Status> {
     let invalid = |error: String| Status::invalid_argument(error);
     let region = Region::parse(&fact.region).map_err(|error| invalid(error.to_string()))?;
-    let cmk = KeyArn::parse(&fact.cmk_arn).map_err(|error| invalid(error.to_string()))?;
+    let cmk = KeyName::parse(&fact.cmk_arn).map_err(|error| invalid(error.to_string()))?;
     let key = &keys.access;
     let Some(watched) = key.watched() else { return Ok(internal::DeniedFactResponse {}) };
     if watched.cmk.in_region(&region).is_ok_and(|own| own == cmk) {
@@ -112,7 +112,7 @@ pub async fn kms_override(
     let by = if person.is_empty() { caller.to_owned() } else { format!("{caller} for {person}") };
     let mut findings = Vec::new();
     if !request.trust_cmk_arn.is_empty() {
-        match KeyArn::parse(&request.trust_cmk_arn) {
+        match KeyName::parse(&request.trust_cmk_arn) {
             Ok(cmk) => key.trust(cmk, &by),
             Err(error) => findings.push(Finding::from(&error)),
         }
@@ -164,14 +164,9 @@ fn refusal(refused: &ChangeRefused, region: &Region) -> Finding {
 async fn try_region(keys: &Keys, watched: &WatchedKey, region: &Region) -> ProbeOutcome {
     let key = &keys.access;
     let identity = keys.member.identity();
-    let wrap = key.wrap().unwrap_or_else(|| WrapInfo {
-        // A member that has no keystore yet will make one like this.
-        version: KeyVersion::FIRST,
-        cmk: watched.cmk.clone(),
-        region: region.clone(),
-        context: EncryptionContext::node_master_key(&identity.cluster_id, identity.member_id),
-        key_material_id: None,
-    });
+    let wrap = key
+        .wrap()
+        .unwrap_or_else(|| WrapInfo::planned(&watched.cmk, region, &identity.cluster_id, identity.member_id));
     probe(key.kms().as_ref(), &wrap, region).await
 }
 

@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use coffer_keyring::Timestamp;
-use coffer_keyring::kms::{KeyArn, Region};
+use coffer_keyring::kms::{KeyName, Region};
 use serde::{Deserialize, Serialize};
 
 use super::small_file::SmallFile;
@@ -59,13 +59,13 @@ impl DeniedFile {
     }
 
     /// The Regions in which `key` was denied.
-    pub(super) fn of(&self, key: &KeyArn) -> BTreeSet<Region> {
+    pub(super) fn of(&self, key: &KeyName) -> BTreeSet<Region> {
         self.entries.iter().filter(|entry| entry.key == key.id()).map(|entry| entry.region.clone()).collect()
     }
 
     /// Stores exactly the denials `regions` of `key`. Writes only changes, and only if there is a keystore: a member
     /// without keys has nothing to protect.
-    pub(super) fn set(&mut self, key: &KeyArn, regions: &BTreeSet<Region>) {
+    pub(super) fn set(&mut self, key: &KeyName, regions: &BTreeSet<Region>) {
         if (self.of(key) == *regions && !self.behind) || !self.file.has_place() {
             return;
         }
@@ -100,9 +100,9 @@ impl DeniedFile {
 mod tests {
     use super::*;
 
-    fn key(digit: char) -> KeyArn {
+    fn key(digit: char) -> KeyName {
         let id = "0123456789abcdef0123456789abcdef".replacen('0', &digit.to_string(), 1);
-        KeyArn::parse(&format!("arn:aws:kms:eu-central-1:111122223333:key/mrk-{id}")).unwrap()
+        KeyName::parse(&format!("arn:aws:kms:eu-central-1:111122223333:key/mrk-{id}")).unwrap()
     }
 
     #[test]

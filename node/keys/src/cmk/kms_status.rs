@@ -11,7 +11,7 @@ use super::KeyAccess;
 pub struct KmsStatus {
     /// Whether files are sealed at all.
     pub enabled: bool,
-    /// `aws` or `local`; `none` with encryption off.
+    /// The service of the key, or `local`; `none` with encryption off.
     pub provider: &'static str,
     /// The ARN of the key that wraps this member's master key; empty with encryption off.
     pub cmk_arn: String,
@@ -75,7 +75,7 @@ impl KmsStatus {
         let home = enabled.then(home).flatten().unwrap_or_default();
         Self {
             enabled,
-            provider: if enabled { key.config().provider.name() } else { "none" },
+            provider: if enabled { key.provider_name() } else { "none" },
             cmk_arn: if enabled { key.settings().cmk_arn.clone() } else { String::new() },
             region: home.clone(),
             home_region: home,

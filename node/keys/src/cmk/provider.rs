@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use coffer_key_services::{Network, Services};
 use coffer_keyring::MemberId;
 use coffer_keyring::kms::Kms;
 use coffer_keyring::kms::aws::AwsKms;
@@ -15,24 +16,37 @@ use super::section::{EncryptionSection, Provider};
 #[error("can't set up the KMS provider: {0}")]
 pub struct ProviderError(pub(super) String);
 
-/// Sets up the provider: endpoints, timeouts and directory from this member's configuration, the role from the
-/// settings. Sends no requests.
+/// Sets up every service: endpoints, logins and timeouts from this member's configuration, the role and Azure's
+/// identity from the settings. Sends no requests.
 pub(super) fn build(
     config: &EncryptionSection,
     member: MemberId,
     settings: &SettingsRecord,
 ) -> Result<Arc<dyn Kms>, ProviderError> {
     let failed = |error: &dyn std::error::Error| ProviderError(error.to_string());
-    Ok(match config.provider {
+    let is_private = config.require_private_network || settings.require_private_network;
+    let aws: Arc<dyn Kms> = match config.provider {
         Provider::Local => Arc::new(LocalKms::open(&config.local_dir).map_err(|error| failed(&error))?),
         Provider::Aws => {
             let role = EncryptionSection {
                 role_arn: settings.role_arn.clone(),
                 external_id: settings.external_id.clone(),
-                require_private_network: config.require_private_network || settings.require_private_network,
+                require_private_network: is_private,
                 ..config.clone()
             };
             Arc::new(AwsKms::new(role.aws(member)).map_err(|error| failed(&error))?)
         }
-    })
+    };
+    let mut options = config.services().with_environment(|name| std::env::var(name).ok());
+    let azure = &mut options.azure;
+    for (option, set) in
+        [(&mut azure.tenant_id, &settings.azure_tenant_id), (&mut azure.client_id, &settings.azure_client_id)]
+    {
+        if !set.is_empty() {
+            option.clone_from(set);
+        }
+    }
+    let network =
+        Network { connect_timeout: config.connect_timeout.0, timeout: config.total_timeout.0, is_private };
+    Ok(Arc::new(Services::new(aws, options, network)))
 }

@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+use coffer_key_services::{AzureOptions, GoogleOptions, KmipOptions, Options, VaultOptions};
 use coffer_keyring::MemberId;
 use coffer_keyring::kms::aws::{AssumeRole, AwsKmsConfig, AwsTimeouts};
-use coffer_keyring::kms::{KeyArn, Region};
+use coffer_keyring::kms::{KeyName, Region, Service};
 use coffer_replica::Span;
 use serde::{Deserialize, Serialize};
 
-/// Who holds the customer's key.
+/// Who holds the keys that are named by ARNs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Provider {
@@ -39,7 +40,7 @@ pub struct EncryptionSection {
     pub allow_off: bool,
     /// `aws`, or `local`: a directory that behaves like KMS and protects nothing, for development and tests.
     pub provider: Provider,
-    /// The full ARN of the customer's symmetric key; an alias is refused, it can be pointed at another key.
+    /// The name of the customer's key, in any service. An alias is refused: it can be pointed at another key.
     pub cmk_arn: String,
     /// The Regions of the key, home Region first; empty: the ARN's Region. More than one requires an `mrk-` key.
     pub regions: Vec<String>,
@@ -61,6 +62,14 @@ pub struct EncryptionSection {
     pub endpoints: BTreeMap<String, String>,
     /// Whether public addresses of KMS and STS are refused.
     pub require_private_network: bool,
+    /// The login to Vault or OpenBao.
+    pub vault: VaultOptions,
+    /// The login to Google Cloud KMS.
+    pub google: GoogleOptions,
+    /// The login to Azure Key Vault.
+    pub azure: AzureOptions,
+    /// The login to KMIP servers.
+    pub kmip: KmipOptions,
 }
 
 impl Default for EncryptionSection {
@@ -80,14 +89,18 @@ impl Default for EncryptionSection {
             total_timeout: Span::millis(3500),
             endpoints: BTreeMap::new(),
             require_private_network: false,
+            vault: VaultOptions::default(),
+            google: GoogleOptions::default(),
+            azure: AzureOptions::default(),
+            kmip: KmipOptions::default(),
         }
     }
 }
 
 impl EncryptionSection {
     /// The customer's key; `None` before the section was checked, or with encryption off.
-    pub fn cmk(&self) -> Option<KeyArn> {
-        KeyArn::parse(&self.cmk_arn).ok()
+    pub fn cmk(&self) -> Option<KeyName> {
+        KeyName::parse(&self.cmk_arn).ok()
     }
 
     /// The Regions to use, home Region first.
@@ -97,6 +110,17 @@ impl EncryptionSection {
             Some(cmk) if named.is_empty() => vec![cmk.region().clone()],
             _ => named,
         }
+    }
+
+    /// The home Region, if the key is in AWS.
+    pub fn aws_home(&self) -> Option<Region> {
+        self.region_list().into_iter().find(|region| Service::of_place(region) == Service::Aws)
+    }
+
+    /// The logins to the other services.
+    pub fn services(&self) -> Options {
+        let Self { vault, google, azure, kmip, .. } = self.clone();
+        Options { vault, google, azure, kmip }.with_server_of(self.cmk().as_ref())
     }
 
     /// The AWS KMS client's settings; the session of an assumed role is named after the member, to identify it in the
@@ -123,7 +147,7 @@ impl EncryptionSection {
             endpoints,
             sts_endpoint: given(&self.sts_endpoint),
             // An endpoint whose name does not say its Region is in the members' own network, near home.
-            sts_region: self.region_list().into_iter().next(),
+            sts_region: self.aws_home(),
             assume_role,
             timeouts,
             require_private_network: self.require_private_network,

@@ -35,7 +35,9 @@ pub(super) fn seed(config: &EncryptionSection) -> SettingsRecord {
         max_deferral_days: MAX_DEFERRAL_DAYS,
         cmk_age_alert: true,
         cmk_age_days: CMK_AGE_DAYS,
-        // The configuration's option holds for this member alone.
+        // These options of the configuration hold for this member alone.
         require_private_network: false,
+        azure_tenant_id: String::new(),
+        azure_client_id: String::new(),
     }
 }

@@ -74,6 +74,7 @@ pub fn sealed(keys: &Keys, rounds: &Rounds, origin: Instant) {
 /// What does not come from answers.
 fn place(status: &mut KmsStatus, key: &KeyAccess) {
     if let Some(watched) = key.watched() {
+        status.provider = key.provider_name();
         status.home_region = watched.home().to_string();
         // The wrap contains the key's ARN in the Region that created it; show that of the home Region.
         let cmk = watched.cmk.in_region(watched.home()).unwrap_or_else(|_| watched.cmk.clone());

@@ -11,7 +11,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use coffer_keyring::Timestamp;
-use coffer_keyring::kms::{KeyArn, Region};
+use coffer_keyring::kms::{KeyName, Region};
 use serde::{Deserialize, Serialize};
 
 use super::small_file::SmallFile;
@@ -48,7 +48,7 @@ impl SilentFile {
     }
 
     /// For how long `home` has been silent for `key`.
-    pub(super) fn lasts(&self, key: &KeyArn, home: &Region) -> Duration {
+    pub(super) fn lasts(&self, key: &KeyName, home: &Region) -> Duration {
         let since =
             self.content.as_ref().filter(|content| content.key == key.id() && content.region == *home);
         let seconds = since.map_or(0, |content| Timestamp::now().unix().saturating_sub(content.since.unix()));
@@ -56,7 +56,7 @@ impl SilentFile {
     }
 
     /// Notes that `home` has been silent for `lasts`, or, with none, that it has answered. What is noted already stays.
-    pub(super) fn set(&mut self, key: &KeyArn, home: &Region, lasts: Option<Duration>) {
+    pub(super) fn set(&mut self, key: &KeyName, home: &Region, lasts: Option<Duration>) {
         let known = self.content.as_ref().filter(|known| known.key == key.id() && known.region == *home);
         let content = lasts.and_then(|lasts| {
             let since =
@@ -91,7 +91,7 @@ mod tests {
     fn silence_is_kept_from_its_beginning_until_an_answer() {
         let dir = tempfile::tempdir().unwrap();
         let arn = "arn:aws:kms:eu-central-1:111122223333:key/mrk-0123456789abcdef0123456789abcdef";
-        let key = KeyArn::parse(arn).unwrap();
+        let key = KeyName::parse(arn).unwrap();
         let (home, away) = (key.region().clone(), Region::parse("eu-west-1").unwrap());
         let secs = Duration::from_secs;
         let mut file = SilentFile::open(dir.path());

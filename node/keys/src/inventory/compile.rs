@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use coffer_keyring::kms::{KeyArn, Region};
+use coffer_keyring::kms::{KeyName, Region};
 use coffer_proto::internal::v1::{BackupRecord, MemberKeysRecord};
 use coffer_proto::inventory::{KeyInventory, KeyUse};
 use coffer_replica::{Serving, now_ms};
@@ -31,7 +31,7 @@ pub(super) fn compile(keys: &Keys, serving: &Serving) -> Result<KeyInventory, St
 
 /// `members`: the key of each; empty for one without encryption.
 fn of_records(
-    current: Option<&KeyArn>,
+    current: Option<&KeyName>,
     members: &BTreeMap<u64, String>,
     backups: &BackupRecord,
 ) -> KeyInventory {
@@ -66,7 +66,7 @@ fn of_records(
 }
 
 /// Marks the Regions of `cmk` that members use. Until KMS has listed the replicas, each is taken to have one.
-pub(super) fn mark_configured(list: &mut KeyInventory, cmk: &KeyArn, regions: &[Region]) {
+pub(super) fn mark_configured(list: &mut KeyInventory, cmk: &KeyName, regions: &[Region]) {
     let Some(key) = list.keys.iter_mut().find(|key| key.has(&cmk.to_string())) else { return };
     for arn in regions.iter().filter_map(|region| cmk.in_region(region).ok()).map(|arn| arn.to_string()) {
         if key.replicas_listed_ms == 0 || key.replicas.iter().any(|replica| replica.arn == arn) {
@@ -110,7 +110,7 @@ mod tests {
             ..BackupRecord::default()
         };
         let members = [(1, arn('2')), (2, arn('1')), (3, arn('2').replace("eu-central", "eu-west"))].into();
-        let list = of_records(Some(&KeyArn::parse(&arn('2')).unwrap()), &members, &backups);
+        let list = of_records(Some(&KeyName::parse(&arn('2')).unwrap()), &members, &backups);
         let found: Vec<_> = list.keys.iter().map(|key| (key.cmk_arn.clone(), key.opens.clone())).collect();
         let (old, new) = (KeyUse::backups("/old", true, 1, 6), KeyUse::backups("/new", false, 2, 8));
         assert_eq!(

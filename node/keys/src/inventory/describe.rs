@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use coffer_keyring::kms::{KeyArn, KeyDescription, KeyState, KmsError, PROBE_LIMIT};
+use coffer_keyring::kms::{KeyDescription, KeyName, KeyState, KmsError, PROBE_LIMIT};
 use coffer_proto::inventory::{DELETED, KeyInventory, KeyReplica};
 use coffer_replica::now_ms;
 use futures::future::join_all;
@@ -15,10 +15,11 @@ pub(super) type Answer = Result<KeyDescription, KmsError>;
 /// Describes one replica in its own Region.
 pub(super) async fn describe(access: &KeyAccess, arn: &str) -> Answer {
     let arn =
-        KeyArn::parse(arn).map_err(|error| KmsError::from_code("InvalidArnException", error.to_string()))?;
+        KeyName::parse(arn).map_err(|error| KmsError::from_code("InvalidArnException", error.to_string()))?;
     let (config, region) = (access.config(), arn.region());
     // Who names the endpoints doesn't expect calls to others.
-    let is_elsewhere = config.provider == Provider::Aws
+    let is_elsewhere = arn.as_arn().is_some()
+        && config.provider == Provider::Aws
         && !config.endpoints.is_empty()
         && !config.endpoints.contains_key(region.as_str())
         && !access.regions().contains(region)
@@ -39,7 +40,7 @@ pub(super) fn enter(list: &mut KeyInventory, arn: &str, answer: &Answer, asked_m
         // A probe has answered meanwhile.
         _ if asked_ms < replica.state_ms => {}
         Ok(description) => set_state(replica, &description.state, asked_ms),
-        Err(error) if error.code == "NotFoundException" => {
+        Err(error) if error.is_not_found() => {
             set_state(replica, &KeyState::Other(DELETED.to_owned()), asked_ms);
         }
         Err(error) => replica.error_code.clone_from(&error.code),

@@ -4,7 +4,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use coffer_keyring::kms::{EncryptionContext, KeyArn, Region, validate};
+use coffer_keyring::kms::{EncryptionContext, KeyName, Region, validate};
 use coffer_keyring::{DatabaseId, KeyVersion, UnsealError};
 use coffer_proto::help::HelpCode;
 use coffer_proto::internal::v1::key_work_order::Work;
@@ -129,9 +129,9 @@ enum Ending {
 }
 
 /// The key in the settings, and its Region: the one that this member uses now, if the settings allow it.
-fn key_of(access: &KeyAccess, settings: &SettingsRecord) -> Result<(KeyArn, Region), WorkRefused> {
+fn key_of(access: &KeyAccess, settings: &SettingsRecord) -> Result<(KeyName, Region), WorkRefused> {
     let malformed = |text: String| WorkRefused::new(HelpCode::NotAnArn, text);
-    let cmk = KeyArn::parse(&settings.cmk_arn).map_err(|error| malformed(error.to_string()))?;
+    let cmk = KeyName::parse(&settings.cmk_arn).map_err(|error| malformed(error.to_string()))?;
     let regions: Vec<_> = settings.regions.iter().filter_map(|name| Region::parse(name).ok()).collect();
     let active = access.active_region().filter(|active| regions.contains(active));
     let region = active.or_else(|| regions.into_iter().next()).unwrap_or_else(|| cmk.region().clone());

@@ -9,7 +9,7 @@
 //! - A replaced customer key stays in the list until no member depends on it.
 //! - The size of the record is limited: see the limits.
 
-use coffer_keyring::kms::KeyArn;
+use coffer_keyring::kms::KeyName;
 use coffer_proto::internal::v1::{DatabaseRound, KeyTargetsRecord, MemberRound};
 use coffer_storage::raft::wire;
 use coffer_storage::raft::wire::{FORMAT, WireError};
@@ -122,8 +122,8 @@ impl KeyTargets {
     /// Members depend on too many old keys.
     pub fn request_cmk_round(
         &mut self,
-        old: &KeyArn,
-        new: &KeyArn,
+        old: &KeyName,
+        new: &KeyName,
         now_ms: i64,
     ) -> Result<u64, TargetsError> {
         let mut olds = self.0.old_cmk_arns.clone();
@@ -222,16 +222,16 @@ impl KeyTargets {
 }
 
 /// Whether an ARN of the record names `key`, in whatever Region.
-fn names(arn: &str, key: &KeyArn) -> bool {
-    KeyArn::parse(arn).is_ok_and(|arn| arn.is_same_key(key))
+fn names(arn: &str, key: &KeyName) -> bool {
+    KeyName::parse(arn).is_ok_and(|arn| arn.is_same_key(key))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn cmk(number: usize) -> KeyArn {
-        KeyArn::parse(&format!("arn:aws:kms:eu-central-1:111122223333:key/mrk-{number:032x}")).unwrap()
+    fn cmk(number: usize) -> KeyName {
+        KeyName::parse(&format!("arn:aws:kms:eu-central-1:111122223333:key/mrk-{number:032x}")).unwrap()
     }
 
     #[test]

@@ -54,7 +54,7 @@ pub fn apply(current: &SettingsRecord, change: &Change, now_ms: i64) -> Result<K
             next.alerts = alerts.or(next.alerts);
         }
     }
-    successor(current, &next, current.require_private_network, findings, now_ms)
+    successor(current, &next, &access_of(current), findings, now_ms)
 }
 
 /// As [`apply`], for key, Regions, role and network together.
@@ -66,25 +66,29 @@ pub fn replace_access(
     access: &v1::KmsAccessSettings,
     now_ms: i64,
 ) -> Result<KeySettings, Vec<Finding>> {
-    let v1::KmsAccessSettings { cmk_arn, regions, role_arn, external_id, require_private_network } =
-        access.clone();
+    let v1::KmsAccessSettings { cmk_arn, regions, role_arn, external_id, .. } = access.clone();
     let mut findings = Vec::new();
+    let is_id =
+        |id: &str| id.len() <= 253 && id.bytes().all(|c| c.is_ascii_alphanumeric() || b".-".contains(&c));
+    if !is_id(&access.azure_tenant_id) || !is_id(&access.azure_client_id) {
+        findings
+            .push(Finding::error(codes::BAD_VALUE, "Azure's tenant and client must be given by their IDs"));
+    }
     if role_arn.is_empty() && !current.role_arn.is_empty() {
         findings.push(Finding::error(codes::ROLE_STAYS, no_role(current)));
     }
     let next = v1::KmsSettings { cmk_arn, regions, role_arn, external_id, ..public(current) };
-    successor(current, &next, require_private_network, findings, now_ms)
+    successor(current, &next, access, findings, now_ms)
 }
 
 fn successor(
     current: &SettingsRecord,
     next: &v1::KmsSettings,
-    private_network: bool,
+    access: &v1::KmsAccessSettings,
     mut findings: Vec<Finding>,
     now_ms: i64,
 ) -> Result<KeySettings, Vec<Finding>> {
-    match KeySettings::parse(next, current.changed_ms).map(|next| next.with_private_network(private_network))
-    {
+    match KeySettings::parse(next, current.changed_ms).map(|next| next.with_access(access)) {
         // Settings that were never stored always count as a change.
         Ok(settings) if findings.is_empty() && current.version > 0 && settings.to_record() == *current => {
             Ok(settings)
@@ -105,9 +109,16 @@ pub fn concerns_kms(current: &SettingsRecord, next: &SettingsRecord) -> bool {
 
 /// The part of the settings that says how the key is reached.
 pub fn access_of(record: &SettingsRecord) -> v1::KmsAccessSettings {
-    let SettingsRecord { cmk_arn, regions, role_arn, external_id, require_private_network, .. } =
-        record.clone();
-    v1::KmsAccessSettings { cmk_arn, regions, role_arn, external_id, require_private_network }
+    let record = record.clone();
+    v1::KmsAccessSettings {
+        cmk_arn: record.cmk_arn,
+        regions: record.regions,
+        role_arn: record.role_arn,
+        external_id: record.external_id,
+        require_private_network: record.require_private_network,
+        azure_tenant_id: record.azure_tenant_id,
+        azure_client_id: record.azure_client_id,
+    }
 }
 
 fn no_role(current: &SettingsRecord) -> &'static str {
@@ -181,6 +192,8 @@ mod tests {
             role_arn: ROLE.replace("coffer", "other"),
             external_id: "theirs".to_owned(),
             require_private_network: true,
+            azure_tenant_id: "example.com".to_owned(),
+            azure_client_id: "0a-1b".to_owned(),
         };
         let after = KeySettings::decode(&replace_access(&before, &access, 9000).unwrap().encode()).unwrap();
         assert_eq!((after.version(), access_of(&after.to_record())), (4, access.clone()));

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use coffer_keyring::health::{Verdict, probe};
-use coffer_keyring::kms::{EncryptionContext, KeyArn, Kms, Region, help_codes, validate};
+use coffer_keyring::kms::{EncryptionContext, KeyName, Kms, Region, help_codes, validate};
 use coffer_proto::internal::v1::{CheckKmsRequest, SettingsRecord};
 use futures::future::{join, join_all};
 use tokio::time::timeout;
@@ -51,6 +51,7 @@ async fn ask(keys: &Keys, record: &SettingsRecord, current: Option<&SettingsReco
     };
     let key = &keys.access;
     if key.config().provider == Provider::Local
+        && settings.cmk().as_arn().is_some()
         && (settings.role().is_some() || record.require_private_network)
     {
         let problem = "this member uses the provider local, which doesn't support roles or private networks";
@@ -109,7 +110,7 @@ fn refuse_new(finding: Finding, settings: &KeySettings, current: Option<&Setting
 
 /// A key, and the Regions to test.
 struct Try {
-    key: KeyArn,
+    key: KeyName,
     regions: Vec<Region>,
     /// Whether it is the one that is in use now, and not the one that is to be.
     now: bool,
@@ -142,7 +143,7 @@ impl Try {
 fn keys_to_try(
     settings: &KeySettings,
     current: Option<&SettingsRecord>,
-    wrap: Option<(KeyArn, Region)>,
+    wrap: Option<(KeyName, Region)>,
 ) -> Vec<Try> {
     let mut tries = vec![Try::of(settings, false)];
     let next = settings.to_record();
@@ -169,11 +170,11 @@ mod tests {
         Region::parse(name).unwrap()
     }
 
-    fn other(digit: char) -> KeyArn {
-        KeyArn::parse(&MULTI.replace("mrk-0", &format!("mrk-{digit}"))).unwrap()
+    fn other(digit: char) -> KeyName {
+        KeyName::parse(&MULTI.replace("mrk-0", &format!("mrk-{digit}"))).unwrap()
     }
 
-    fn tried(current: &SettingsRecord, wrap: &KeyArn) -> Vec<(String, bool)> {
+    fn tried(current: &SettingsRecord, wrap: &KeyName) -> Vec<(String, bool)> {
         let wrap = Some((wrap.clone(), region("eu-west-1")));
         let tries = keys_to_try(&parsed(), Some(current), wrap);
         tries.iter().map(|each| (each.key.to_string(), each.now)).collect()

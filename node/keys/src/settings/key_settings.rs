@@ -1,11 +1,12 @@
 //! What the owner of the data sets about their key.
 
 use coffer_keyring::Timestamp;
-use coffer_keyring::kms::{KeyArn, KeyArnError, Region};
+use coffer_keyring::kms::{KeyName, KeyNameError, Region};
 use coffer_proto::internal::v1 as internal;
 use coffer_proto::v1;
 use prost::Message;
 
+use super::change::access_of;
 use super::{AlertPolicy, Finding, Role, RotationPolicy, codes};
 
 /// Format version of [`internal::SettingsRecord`].
@@ -19,10 +20,12 @@ pub const MAX_REGIONS: usize = 16;
 pub struct KeySettings {
     version: u64,
     changed_ms: i64,
-    cmk: KeyArn,
+    cmk: KeyName,
     regions: Vec<Region>,
     role: Option<Role>,
     private_network: bool,
+    azure_tenant_id: String,
+    azure_client_id: String,
     rotation: RotationPolicy,
     alerts: AlertPolicy,
 }
@@ -52,7 +55,7 @@ impl KeySettings {
     /// Everything that is wrong.
     pub fn parse(settings: &v1::KmsSettings, changed_ms: i64) -> Result<Self, Vec<Finding>> {
         let mut findings = Vec::new();
-        let cmk = match KeyArn::parse(&settings.cmk_arn) {
+        let cmk = match KeyName::parse(&settings.cmk_arn) {
             Ok(cmk) => Some(cmk),
             Err(error) => {
                 findings.push(Finding::error(codes::MALFORMED, error.to_string()));
@@ -71,6 +74,8 @@ impl KeySettings {
                 regions,
                 role,
                 private_network: false,
+                azure_tenant_id: String::new(),
+                azure_client_id: String::new(),
                 rotation,
                 alerts,
             }),
@@ -87,7 +92,7 @@ impl KeySettings {
             return Err(SettingsError::Format(record.format));
         }
         let settings = Self::parse(&public(record), record.changed_ms).map_err(SettingsError::Invalid)?;
-        Ok(settings.with_private_network(record.require_private_network))
+        Ok(settings.with_access(&access_of(record)))
     }
 
     /// Reads the bytes of a record, as the admin database and the keystore hold them.
@@ -123,6 +128,8 @@ impl KeySettings {
             cmk_age_alert: self.alerts.cmk_age,
             cmk_age_days: self.alerts.cmk_age_days,
             require_private_network: self.private_network,
+            azure_tenant_id: self.azure_tenant_id.clone(),
+            azure_client_id: self.azure_client_id.clone(),
         }
     }
 
@@ -143,10 +150,15 @@ impl KeySettings {
         self
     }
 
-    /// The same, with public addresses of KMS and STS refused or allowed.
+    /// The same with what only `access` has: the network, and Azure's identity.
     #[must_use]
-    pub fn with_private_network(self, private_network: bool) -> Self {
-        Self { private_network, ..self }
+    pub fn with_access(self, access: &v1::KmsAccessSettings) -> Self {
+        Self {
+            private_network: access.require_private_network,
+            azure_tenant_id: access.azure_tenant_id.clone(),
+            azure_client_id: access.azure_client_id.clone(),
+            ..self
+        }
     }
 
     /// Grows by one with each change; 0: from a configuration file.
@@ -160,7 +172,7 @@ impl KeySettings {
     }
 
     /// The customer's key, by the ARN that was given for it: that of another Region than home where Regions were given too.
-    pub fn cmk(&self) -> &KeyArn {
+    pub fn cmk(&self) -> &KeyName {
         &self.cmk
     }
 
@@ -217,7 +229,7 @@ pub fn public(record: &internal::SettingsRecord) -> v1::KmsSettings {
     }
 }
 
-fn parse_regions(names: &[String], cmk: Option<&KeyArn>, findings: &mut Vec<Finding>) -> Vec<Region> {
+fn parse_regions(names: &[String], cmk: Option<&KeyName>, findings: &mut Vec<Finding>) -> Vec<Region> {
     if names.len() > MAX_REGIONS {
         let problem = format!("too many Regions: {}; the limit is {MAX_REGIONS}", names.len());
         findings.push(Finding::error(codes::BAD_VALUE, problem));
@@ -249,13 +261,13 @@ fn parse_regions(names: &[String], cmk: Option<&KeyArn>, findings: &mut Vec<Find
     regions
 }
 
-fn elsewhere(error: &KeyArnError) -> Finding {
+fn elsewhere(error: &KeyNameError) -> Finding {
     let problem = match error {
-        KeyArnError::SingleRegion { .. } => format!(
+        KeyNameError::SingleRegion { .. } => format!(
             "{error}. A single-Region key can't be converted: create a multi-Region key in KMS, replicate \
              it, and switch to it (`coffer kms set-cmk`)"
         ),
-        KeyArnError::Malformed { .. } => error.to_string(),
+        _ => return Finding::error(codes::BAD_VALUE, error.to_string()),
     };
     Finding::error(codes::SINGLE_REGION, problem)
 }

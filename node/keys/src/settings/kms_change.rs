@@ -20,7 +20,7 @@ use coffer_replica::{
 use coffer_storage::Feature;
 use futures::future::join_all;
 
-use super::change::{apply, concerns_kms, replace_access};
+use super::change::{access_of, apply, concerns_kms, replace_access};
 use super::key_settings::public;
 use super::store::Stored;
 use super::{CHECK_LIMIT, Finding, KeySettings, ReadError, all_warnings, check_kms, codes, store};
@@ -94,11 +94,22 @@ pub async fn change(
         }
     };
     let record = next.to_record();
-    if record.require_private_network
-        && !current.require_private_network
-        && !serving.features().has(Feature::PrivateNetworks)
+    let needs = [
+        (
+            Feature::PrivateNetworks,
+            record.require_private_network && !current.require_private_network,
+            "would ignore require_private_network",
+        ),
+        (
+            Feature::KeyServices,
+            next.cmk().as_arn().is_none() && record.cmk_arn != current.cmk_arn,
+            "knows only keys in AWS",
+        ),
+    ];
+    if let Some((.., flaw)) =
+        needs.iter().find(|(feature, is_needed, _)| *is_needed && !serving.features().has(*feature))
     {
-        let problem = "a member runs an older version that would ignore require_private_network: upgrade all members first";
+        let problem = format!("a member runs an older version that {flaw}: upgrade all members first");
         answer.findings = into_public(vec![Finding::error(codes::BAD_VALUE, problem)]);
         return Ok(answer);
     }
@@ -156,7 +167,7 @@ fn consider(request: &ChangeRequest, current: &SettingsRecord) -> Result<KeySett
         Some(Edit::Part(change)) => apply(current, change, now_ms()),
         Some(Edit::Access(access)) => replace_access(current, access, now_ms()),
         None => KeySettings::parse(&public(current), current.changed_ms)
-            .map(|same| same.with_private_network(current.require_private_network)),
+            .map(|same| same.with_access(&access_of(current))),
     };
     match next {
         Ok(next) if findings.is_empty() => Ok(next),

@@ -13,7 +13,7 @@ pub fn show(keys: &Keys) -> v1::KmsShowResponse {
         member_id: keys.member.identity().member_id.0,
         settings: Some(public(&key.settings())),
         active_region: key.active_region().map(|region| region.to_string()).unwrap_or_default(),
-        provider: key.config().provider.name().to_owned(),
+        provider: key.provider_name().to_owned(),
         r#override: key.choice().as_ref().map(v1::KmsOverrideInfo::from),
         warnings: crate::cmk::warnings(key),
         replica_regions: crate::cmk::replica_regions(key).iter().map(ToString::to_string).collect(),

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use coffer_keyring::kms::KeyArn;
+use coffer_keyring::kms::KeyName;
 use coffer_proto::internal::v1::{MemberKeysRecord, SettingsRecord};
 use coffer_replica::system_records::{Expect, PutError, put};
 use coffer_storage::raft::Raft;
@@ -71,8 +71,8 @@ pub async fn write(raft: &Raft, settings: &KeySettings, revision: u64) -> Result
 pub async fn request_masters(
     engine: &Arc<Engine>,
     raft: &Raft,
-    old: &KeyArn,
-    new: &KeyArn,
+    old: &KeyName,
+    new: &KeyName,
     now_ms: i64,
 ) -> Result<(), RequestError> {
     for _ in 0..TRIES {

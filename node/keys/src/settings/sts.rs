@@ -13,7 +13,7 @@ use crate::cmk::{KeyAccess, Provider};
 /// Clients of the REST API wait 5 s for a role.
 const LIMIT: Duration = Duration::from_secs(3);
 
-/// Where a member without a key asks: the Region of STS's global endpoint.
+/// Where a member without a key in AWS asks: the Region of STS's global endpoint.
 const DEFAULT_REGION: &str = "us-east-1";
 
 /// The principal that a role's trust policy must name.
@@ -53,7 +53,7 @@ where
         let problem = "this member uses the provider local, which doesn't support roles";
         return Err(Finding::error(codes::BAD_VALUE, problem));
     }
-    let region = key.active_region().unwrap_or_else(|| Region::parse(DEFAULT_REGION).expect("a valid name"));
+    let region = key.aws_region().unwrap_or_else(|| Region::parse(DEFAULT_REGION).expect("a valid name"));
     match timeout(LIMIT, call(region.clone())).await {
         Ok(answer) => answer.map_err(|error| kms::Finding::of_error(&region, &error).into()),
         Err(_) => Err(Finding::error(help_codes::UNREACHABLE, format!("STS timed out after {LIMIT:?}"))),

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use coffer_keyring::doubles::{KmsCall, KmsDouble, KmsTurn, TestCmk};
 use coffer_keyring::kms::local::LocalKmsAdmin;
-use coffer_keyring::kms::{KeyArn, Kms};
+use coffer_keyring::kms::{KeyName, Kms};
 use coffer_keys::cmk::{EncryptionSection, KeyAccess, kms_override};
 use coffer_proto::v1::KmsOverrideRequest;
 use coffer_replica::{Limits, Member, MemberIdentity};
@@ -28,14 +28,14 @@ struct Scene {
     admin: LocalKmsAdmin,
     kms: Arc<dyn Kms>,
     calls: Arc<Calls>,
-    cmk: KeyArn,
+    cmk: KeyName,
     home: Region,
     away: Region,
     unseal: Arc<Unseal>,
 }
 
 /// The unsealing of member 1 of a fixed cluster.
-fn unseal(dir: &Path, kms: &Arc<dyn Kms>, cmk: &KeyArn, regions: &[&Region]) -> Arc<Unseal> {
+fn unseal(dir: &Path, kms: &Arc<dyn Kms>, cmk: &KeyName, regions: &[&Region]) -> Arc<Unseal> {
     let encryption = EncryptionSection {
         cmk_arn: cmk.to_string(),
         regions: regions.iter().map(ToString::to_string).collect(),
@@ -84,7 +84,7 @@ impl Scene {
     }
 
     /// The same, configured otherwise.
-    fn with(&self, cmk: &KeyArn, regions: &[&Region]) -> Arc<Unseal> {
+    fn with(&self, cmk: &KeyName, regions: &[&Region]) -> Arc<Unseal> {
         unseal(self.dir.path(), &self.kms, cmk, regions)
     }
 

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Args as ClapArgs, Subcommand, ValueEnum};
-use coffer_keyring::kms::{KeyArn, Region};
+use coffer_keyring::kms::{KeyName, Region};
 
 /// `coffer dev-kms`.
 #[derive(Debug, ClapArgs)]
@@ -31,7 +31,7 @@ pub enum DevKmsCommand {
     /// Replicate a multi-Region key to another Region and print the replica's ARN.
     Replicate {
         /// The key.
-        arn: KeyArn,
+        arn: KeyName,
         /// The Region of the replica.
         #[arg(long, value_name = "REGION")]
         region: Region,
@@ -39,17 +39,17 @@ pub enum DevKmsCommand {
     /// Disable a key. Members that need it shut down.
     Disable {
         /// The key.
-        arn: KeyArn,
+        arn: KeyName,
     },
     /// Enable a key.
     Enable {
         /// The key.
-        arn: KeyArn,
+        arn: KeyName,
     },
     /// Schedule the deletion of a key. The key is unusable immediately.
     ScheduleDeletion {
         /// The key.
-        arn: KeyArn,
+        arn: KeyName,
         /// Waiting period in days, 7 to 30.
         #[arg(long, default_value_t = 30)]
         days: u32,
@@ -57,12 +57,12 @@ pub enum DevKmsCommand {
     /// Cancel the deletion of a key. The key stays disabled until you enable it.
     CancelDeletion {
         /// The key.
-        arn: KeyArn,
+        arn: KeyName,
     },
     /// Rotate the key material, as the automatic rotation of KMS does.
     Rotate {
         /// The key.
-        arn: KeyArn,
+        arn: KeyName,
     },
     /// Simulate an outage of a Region: connections are refused.
     Outage {

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Args as ClapArgs, Subcommand};
-use coffer_keyring::kms::{IamArn, KeyArn, Region};
+use coffer_keyring::kms::{IamArn, KeyName, Region, Service};
 
 use super::members::Members;
 use super::policy::Policy;
@@ -37,9 +37,9 @@ pub enum Kms {
     ///
     /// Keep the old key enabled until `coffer status` no longer lists members that depend on it.
     SetCmk {
-        /// The full ARN of the key.
+        /// The full ARN of the key, or its name in Vault, Google Cloud KMS, Azure Key Vault or a KMIP server.
         #[arg(value_parser = cmk)]
-        arn: KeyArn,
+        arn: KeyName,
         /// The Regions to use, home Region first [default: the Region of the ARN]. Repeat the option or separate
         /// Regions by commas.
         #[arg(long = "region", alias = "regions", value_name = "REGION", value_delimiter = ',')]
@@ -63,9 +63,9 @@ pub enum Kms {
     ///
     /// Without --member or --all, the first endpoint that answers is changed.
     Trust {
-        /// The full ARN of the keystore's key.
+        /// The name of the keystore's key.
         #[arg(long = "cmk", value_name = "ARN", value_parser = cmk)]
-        arn: KeyArn,
+        arn: KeyName,
         /// Which members are changed.
         #[command(flatten)]
         members: Members,
@@ -93,7 +93,7 @@ pub enum Kms {
         #[command(flatten)]
         change: Change,
     },
-    /// Print the IAM and key policies that members need, with least privilege.
+    /// Print the policies and commands that let members use a key, with least privilege.
     ///
     /// With --cmk, no member is contacted, so you can create the policies before the replica set exists.
     Policy(Policy),
@@ -126,7 +126,7 @@ pub struct SetRegion {
     pub only: bool,
     /// Override the Region on a sealed member, and confirm that this is its keystore's key.
     #[arg(long, value_name = "ARN", value_parser = cmk)]
-    pub trust_cmk: Option<KeyArn>,
+    pub trust_cmk: Option<KeyName>,
     /// Which members are changed, if it is an override.
     #[command(flatten)]
     pub members: Members,
@@ -161,16 +161,16 @@ pub struct SetPolicy {
     pub change: Change,
 }
 
-/// Parses the full ARN of a key, and explains what is wrong with key ids and aliases.
-pub(super) fn cmk(text: &str) -> Result<KeyArn, String> {
-    KeyArn::parse(text).map_err(|error| {
+/// Parses the name of a key, and explains what is wrong with key ids and aliases.
+pub(super) fn cmk(text: &str) -> Result<KeyName, String> {
+    KeyName::parse(text).map_err(|error| {
         let why = if text.starts_with("alias/") {
             format!(
                 "`{text}` is an alias, which can be reassigned to another key; give the full ARN of the \
                  key itself, like \
                  arn:aws:kms:eu-central-1:111122223333:key/mrk-0123456789abcdef0123456789abcdef"
             )
-        } else if !text.contains(':') && !text.is_empty() {
+        } else if Service::of_name(text) == Service::Aws && !text.contains(':') && !text.is_empty() {
             format!(
                 "`{text}` is a bare key id, which is ambiguous: it depends on the caller's account and \
                  Region; give the full ARN, like arn:aws:kms:eu-central-1:111122223333:key/{text}"

@@ -1,16 +1,16 @@
 //! `coffer kms policy`.
 
 use clap::Args as ClapArgs;
-use coffer_keyring::kms::{IamArn, KeyArn, Region};
+use coffer_keyring::kms::{IamArn, KeyName, Region};
 
 use super::kms::{cmk, external_id, role};
 
 /// `coffer kms policy`.
 #[derive(Debug, ClapArgs)]
 pub struct Policy {
-    /// The full ARN of the key [default: the key in the replica set's settings].
+    /// The name of the key, in any service [default: the key in the replica set's settings].
     #[arg(long, value_name = "ARN", value_parser = cmk)]
-    pub cmk: Option<KeyArn>,
+    pub cmk: Option<KeyName>,
     /// The Regions in which the key is used, home Region first. Repeat the option or separate Regions by commas.
     #[arg(long = "region", alias = "regions", value_name = "REGION", value_delimiter = ',')]
     pub regions: Vec<Region>,

@@ -24,6 +24,7 @@ pub fn run(args: &Run) -> anyhow::Result<Found> {
     options.encryption = !args.plaintext;
     // As for a simulation: otherwise the bug would have no effect.
     options.planted = args.planted.clone().or_else(planted);
+    options.key_server.clone_from(&args.key_server);
     options.keep = args.keep;
     // Without a chaos build, disk faults are skipped with a reason.
     options.chaos_build = Binaries::find()?.is_chaos_build();

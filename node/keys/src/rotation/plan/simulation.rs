@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use coffer_keyring::kms::KeyArn;
+use coffer_keyring::kms::KeyName;
 use coffer_proto::internal::v1::{DatabaseKeyState, MemberKeysRecord, SettingsRecord};
 use coffer_testkit::Dice;
 use coffer_testkit::simulation::{Failure, Stats};
@@ -52,8 +52,8 @@ struct World {
     orders: u64,
 }
 
-fn cmk(number: u64) -> KeyArn {
-    KeyArn::parse(&format!("arn:aws:kms:eu-central-1:111122223333:key/mrk-{number:032x}")).unwrap()
+fn cmk(number: u64) -> KeyName {
+    KeyName::parse(&format!("arn:aws:kms:eu-central-1:111122223333:key/mrk-{number:032x}")).unwrap()
 }
 
 impl World {
@@ -160,7 +160,7 @@ impl World {
                 self.targets.request_master_round(Some(id), now).unwrap();
             }
             2 => {
-                let old = KeyArn::parse(&self.settings.cmk_arn).unwrap();
+                let old = KeyName::parse(&self.settings.cmk_arn).unwrap();
                 let new = cmk(self.dice.below(4));
                 if old != new {
                     self.targets.request_cmk_round(&old, &new, now).unwrap();

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use coffer_keyring::Timestamp;
-use coffer_keyring::kms::KeyArn;
+use coffer_keyring::kms::KeyName;
 use coffer_proto::internal::v1::{BackupRecord, MemberKeysRecord, SettingsRecord};
 
 use crate::rotation::KeyTargets;
@@ -102,7 +102,7 @@ impl MemberView {
 
 /// Whether two ARNs name one key, in whatever Regions.
 pub fn is_same_key(one: &str, other: &str) -> bool {
-    match (KeyArn::parse(one), KeyArn::parse(other)) {
+    match (KeyName::parse(one), KeyName::parse(other)) {
         (Ok(one), Ok(other)) => one.is_same_key(&other),
         _ => one == other,
     }

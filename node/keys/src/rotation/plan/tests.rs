@@ -142,7 +142,7 @@ fn a_member_under_another_customer_key_rotates_whatever_its_round() {
 #[test]
 fn an_old_customer_key_is_needed_until_every_member_has_said_that_it_is_not() {
     let mut situation = situation(3);
-    let key = |arn| coffer_keyring::kms::KeyArn::parse(arn).unwrap();
+    let key = |arn| coffer_keyring::kms::KeyName::parse(arn).unwrap();
     let round = situation.targets.request_cmk_round(&key(OLD), &key(NEW), 5).unwrap();
     for id in [1, 2, 3] {
         situation.report(id).cmk_arn = OLD.to_owned();
@@ -171,7 +171,7 @@ fn an_old_customer_key_is_needed_until_every_member_has_said_that_it_is_not() {
 #[test]
 fn a_key_that_a_silent_member_may_have_come_under_is_not_forgotten() {
     let mut situation = situation(3);
-    let key = |arn| coffer_keyring::kms::KeyArn::parse(arn).unwrap();
+    let key = |arn| coffer_keyring::kms::KeyName::parse(arn).unwrap();
     situation.settings.cmk_arn = OLD.to_owned();
     for id in [1, 2, 3] {
         situation.report(id).cmk_arn = OLD.to_owned();

@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use coffer_client::keys::KmsOverrideResponse;
-use coffer_keyring::kms::KeyArn;
+use coffer_keyring::kms::KeyName;
 use serde_json::{Value, json};
 
 use super::super::Context;
@@ -37,7 +37,7 @@ pub async fn clear(cx: &mut Context, members: Members) -> Result<(), Failure> {
 }
 
 /// Confirms the keystore's key to these members.
-pub async fn trust(cx: &mut Context, arn: &KeyArn, members: Members) -> Result<(), Failure> {
+pub async fn trust(cx: &mut Context, arn: &KeyName, members: Members) -> Result<(), Failure> {
     let endpoints = chosen(cx, members, Otherwise::First).await?;
     send(cx, &endpoints, "", &arn.to_string(), &format!("trusts {arn}"), "").await
 }

@@ -7,7 +7,7 @@ use std::fmt::Write;
 
 use coffer_client::keys::KmsSettings;
 use coffer_keyring::kms::policy::{Policies, PolicyError, PolicyRequest, policies};
-use coffer_keyring::kms::{IamArn, KeyArn, Region};
+use coffer_keyring::kms::{IamArn, KeyName, Region, setup};
 use serde_json::{Value, json};
 
 use super::super::Context;
@@ -20,8 +20,9 @@ pub async fn run(cx: &mut Context, args: Policy) -> Result<(), Failure> {
     let settings = if args.cmk.is_some() { KmsSettings::default() } else { settings(cx).await? };
     let cmk = match &args.cmk {
         Some(cmk) => cmk.clone(),
-        None => KeyArn::parse(&settings.cmk_arn).map_err(|error| unusable("key", &error))?,
+        None => KeyName::parse(&settings.cmk_arn).map_err(|error| unusable("key", &error))?,
     };
+    let Some(arn) = cmk.as_arn() else { return other_service(cx, &cmk, &args) };
     let regions = if args.regions.is_empty() {
         let parsed: Result<Vec<Region>, _> =
             settings.regions.iter().map(|region| Region::parse(region)).collect();
@@ -44,7 +45,7 @@ pub async fn run(cx: &mut Context, args: Policy) -> Result<(), Failure> {
         None => {
             let account = args
                 .account
-                .unwrap_or_else(|| role.as_ref().map_or(cmk.account(), IamArn::account).to_owned());
+                .unwrap_or_else(|| role.as_ref().map_or(arn.account(), IamArn::account).to_owned());
             whole_account(&cmk, &account)?
         }
     };
@@ -66,6 +67,20 @@ pub async fn run(cx: &mut Context, args: Policy) -> Result<(), Failure> {
     Ok(())
 }
 
+fn other_service(cx: &mut Context, key: &KeyName, args: &Policy) -> Result<(), Failure> {
+    let Policy { cmk: _, regions, role, external_id: _, identity, account, source_ip } = args;
+    if !regions.is_empty() || role.is_some() || identity.is_some() || account.is_some() || source_ip.is_some()
+    {
+        return Err(Failure::Usage(format!("a key in {} takes no option but --cmk", key.service().title())));
+    }
+    let steps = setup::steps(key);
+    let text =
+        steps.iter().map(|step| format!("# {}\n{}\n", step.title, step.text)).collect::<Vec<_>>().join("\n");
+    let steps: Vec<_> = steps.iter().map(|step| json!({ "title": step.title, "text": step.text })).collect();
+    cx.output.print(text, &json!({ "service": key.service().name(), "steps": steps }))?;
+    Ok(())
+}
+
 fn refused(error: PolicyError) -> Failure {
     Failure::Usage(error.to_string())
 }
@@ -75,7 +90,7 @@ fn unusable(what: &str, error: &dyn std::error::Error) -> Failure {
 }
 
 /// The root principal of `account`, in the key's partition.
-fn whole_account(cmk: &KeyArn, account: &str) -> Result<IamArn, Failure> {
+fn whole_account(cmk: &KeyName, account: &str) -> Result<IamArn, Failure> {
     let arn = cmk.to_string();
     let partition = arn.split(':').nth(1).unwrap_or("aws");
     IamArn::parse(&format!("arn:{partition}:iam::{account}:root"))

@@ -3,6 +3,7 @@
 use std::fmt::Write;
 
 use coffer_client::keys::{Change, KmsSettings, MaintenanceWindow, SetPolicy as PolicyChange};
+use coffer_keyring::kms::Service;
 use serde_json::{Value, json};
 
 use super::super::Context;
@@ -25,8 +26,13 @@ pub fn describe(settings: &KmsSettings) -> String {
     };
     line("settings", &version);
     line("CMK", or_none(&settings.cmk_arn));
-    line("Regions", &regions(&settings.regions));
-    line("role", or_none(&settings.role_arn));
+    let is_aws = Service::of_name(&settings.cmk_arn) == Service::Aws;
+    if is_aws {
+        line("Regions", &regions(&settings.regions));
+    }
+    if is_aws || !settings.role_arn.is_empty() {
+        line("role", or_none(&settings.role_arn));
+    }
     if !settings.external_id.is_empty() {
         line("ExternalId", &settings.external_id);
     }

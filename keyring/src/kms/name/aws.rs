@@ -3,15 +3,12 @@
 //! Invariant: a [`KeyArn`] is never the ARN of an alias, which can be reassigned to another key.
 
 use std::fmt;
-use std::str::FromStr;
 
-use serde::{Deserialize, Serialize};
-
-use super::Region;
+use super::KeyNameError;
+use crate::kms::Region;
 
 /// The ARN of a KMS key: `arn:PARTITION:kms:REGION:ACCOUNT:key/ID`.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(try_from = "String", into = "String")]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct KeyArn {
     partition: String,
     region: Region,
@@ -19,40 +16,13 @@ pub struct KeyArn {
     id: String,
 }
 
-/// Why a text is not a key's ARN, or why a key has no ARN in another Region.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum KeyArnError {
-    /// The text doesn't have the format of a key's ARN.
-    #[error(
-        "`{text}` is not the ARN of a KMS key ({why}); use the full ARN, like \
-         arn:aws:kms:eu-central-1:111122223333:key/mrk-0123456789abcdef0123456789abcdef"
-    )]
-    Malformed {
-        /// The text, truncated.
-        text: String,
-        /// What is wrong with it.
-        why: &'static str,
-    },
-    /// The key exists only in its own Region.
-    #[error(
-        "{arn} is a single-Region key: it exists only in {}, not in {wanted}; use a multi-Region key (its \
-         id starts with mrk-)", arn.region()
-    )]
-    SingleRegion {
-        /// The key.
-        arn: Box<KeyArn>,
-        /// The requested Region.
-        wanted: Region,
-    },
-}
-
 impl KeyArn {
     /// Parses and validates the ARN of a key.
     ///
     /// # Errors
-    /// [`KeyArnError::Malformed`] with the invalid part.
-    pub fn parse(text: &str) -> Result<Self, KeyArnError> {
-        let refuse = |why| KeyArnError::Malformed { text: text.chars().take(160).collect(), why };
+    /// [`KeyNameError::Malformed`] with the invalid part.
+    pub fn parse(text: &str) -> Result<Self, KeyNameError> {
+        let refuse = |why| KeyNameError::Malformed { text: text.chars().take(160).collect(), why };
         let mut parts = text.splitn(6, ':');
         let mut next = || parts.next().unwrap_or_default();
         if next() != "arn" {
@@ -108,13 +78,13 @@ impl KeyArn {
     /// The ARN of the same key in `region`: only the Region differs.
     ///
     /// # Errors
-    /// [`KeyArnError::SingleRegion`] for a single-Region key of another Region.
-    pub fn in_region(&self, region: &Region) -> Result<Self, KeyArnError> {
+    /// [`KeyNameError::SingleRegion`] for a single-Region key of another Region.
+    pub fn in_region(&self, region: &Region) -> Result<Self, KeyNameError> {
         if self.region == *region {
             return Ok(self.clone());
         }
         if !self.is_multi_region() {
-            return Err(KeyArnError::SingleRegion { arn: Box::new(self.clone()), wanted: region.clone() });
+            return Err(KeyNameError::SingleRegion { arn: Box::new(self.clone()), wanted: region.clone() });
         }
         Ok(Self { region: region.clone(), ..self.clone() })
     }
@@ -149,28 +119,6 @@ impl fmt::Display for KeyArn {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { partition, region, account, id } = self;
         write!(f, "arn:{partition}:kms:{region}:{account}:key/{id}")
-    }
-}
-
-impl FromStr for KeyArn {
-    type Err = KeyArnError;
-
-    fn from_str(text: &str) -> Result<Self, Self::Err> {
-        Self::parse(text)
-    }
-}
-
-impl TryFrom<String> for KeyArn {
-    type Error = KeyArnError;
-
-    fn try_from(text: String) -> Result<Self, Self::Error> {
-        Self::parse(&text)
-    }
-}
-
-impl From<KeyArn> for String {
-    fn from(arn: KeyArn) -> Self {
-        arn.to_string()
     }
 }
 

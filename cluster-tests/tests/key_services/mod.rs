@@ -1,0 +1,36 @@
+//! What holds for a customer key in every service, and moves between them. `make compare` runs the tests with the real
+//! Vault; the others have its recorded answers.
+
+mod conformance;
+mod moving;
+
+use std::time::Duration;
+
+use coffer_cluster_tests::{Cluster, wait_for};
+
+const SOON: Duration = Duration::from_secs(60);
+
+/// Runs `coffer`, which must succeed, and returns its output.
+async fn run(cluster: &Cluster, arguments: &[&str]) -> anyhow::Result<String> {
+    Ok(cluster.coffer(arguments).await?.succeeded()?.stdout)
+}
+
+/// Sets up backups to a new directory, and returns its path when the first is complete.
+async fn back_up(cluster: &Cluster) -> anyhow::Result<String> {
+    let store = cluster.folder().join("store").display().to_string();
+    std::fs::create_dir(&store)?;
+    run(cluster, &["backup", "set", "--to", &store]).await?;
+    backed_up(cluster, 0).await?;
+    Ok(store)
+}
+
+/// Waits for a backup after the one with the id `known`, and returns its id when no job runs.
+async fn backed_up(cluster: &Cluster, known: u64) -> anyhow::Result<u64> {
+    let backups = cluster.client()?.backups();
+    wait_for("a backup, and no job", SOON, async || {
+        let status = backups.show().await.map_err(|error| error.to_string())?;
+        let newest = status.newest.as_ref().filter(|backup| backup.id > known && status.job.is_none());
+        newest.map(|backup| backup.id).ok_or_else(|| format!("{status:?}"))
+    })
+    .await
+}

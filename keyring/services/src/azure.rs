@@ -1,0 +1,236 @@
+//! Azure Key Vault and Managed HSM, with a managed or a workload identity.
+//!
+//! RSA-OAEP has no context, and whoever has the public half of the key can make a ciphertext. So the key also signs
+//! the ciphertext with its context. A wrap is `VERSION.CIPHERTEXT.SIGNATURE`, the last two in base64url.
+
+use async_trait::async_trait;
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use coffer_keyring::Timestamp;
+use coffer_keyring::kms::{
+    AzureKey, Cause, KeyDescription, KeyName, KeyState, KmsError, Service, Unwrapped, Wrapped,
+};
+use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
+use zeroize::Zeroizing;
+
+use crate::http::{Answer, Request, form};
+use crate::network::Endpoint;
+use crate::options::{AzureOptions, given, is_plain, tls};
+use crate::session::{Login, Token, read_token};
+use crate::{Key, PARTLY_DISABLED, Services};
+
+const API_VERSION: &str = "7.4";
+const WRAPPING: &str = "RSA-OAEP-256";
+const SIGNING: &str = "PS256";
+const OPERATIONS: [&str; 4] = ["wrapKey", "unwrapKey", "sign", "verify"];
+
+/// Entra's codes for an application that is disabled (7000112), unknown in the directory (700016, 7000229), or that
+/// doesn't trust this member's subject, issuer or audience (70021, 700211 to 700213, 70025).
+const LOGIN_REFUSALS: [u64; 8] = [7_000_112, 700_016, 7_000_229, 70_021, 700_211, 700_212, 700_213, 70_025];
+
+pub(crate) struct KeyVault<'a> {
+    services: &'a Services,
+    options: &'a AzureOptions,
+    name: &'a KeyName,
+    key: &'a AzureKey,
+    endpoint: Endpoint,
+}
+
+impl<'a> KeyVault<'a> {
+    pub(crate) fn new(
+        services: &'a Services,
+        name: &'a KeyName,
+        key: &'a AzureKey,
+    ) -> Result<Self, KmsError> {
+        let (options, own) =
+            (&services.options.azure, format!("https://{}.{}", key.vault(), key.cloud().domain));
+        let endpoint = Endpoint::configured(&options.endpoint, &own, tls(&options.ca, None))?;
+        Ok(Self { services, options, name, key, endpoint })
+    }
+
+    fn path(&self, rest: &str) -> String {
+        format!("/keys/{}/{rest}?api-version={API_VERSION}", self.key.key())
+    }
+
+    async fn get(&self, rest: &str) -> Result<Answer, KmsError> {
+        self.call(Request::get(&self.endpoint, self.path(rest))).await
+    }
+
+    async fn post(&self, version: &str, operation: &str, body: Value) -> Result<Answer, KmsError> {
+        let request = Request::post(&self.endpoint, self.path(&format!("{version}/{operation}")), &body);
+        self.call(request.secret(body["value"].as_str().unwrap_or_default())).await
+    }
+
+    async fn call(&self, request: Request) -> Result<Answer, KmsError> {
+        let answer = self.services.sessions.send(self, self.services.network, request).await?;
+        let (code, inner) = (answer.text("/error/code"), answer.text("/error/innererror/code"));
+        let (cause, advice) = match (answer.status, code, inner) {
+            (200, ..) => return Ok(answer),
+            (_, "", _) => (Cause::ServiceFailed, ""),
+            (403, _, "KeyDisabled") => (Cause::KeyDisabled, "enable that version of the key"),
+            (403, _, "ForbiddenByRbac" | "ForbiddenByPolicy" | "AccessDenied") | (403, "AccessDenied", _) => {
+                (Cause::PermissionDenied, "this member's identity needs the role Key Vault Crypto User")
+            }
+            (404, "KeyNotFound", _) => {
+                (Cause::KeyNotFound, "a deleted key can be recovered until it is purged")
+            }
+            (403, _, "ForbiddenByFirewall" | "ForbiddenByConnection") => {
+                (Cause::RequestRefused, "allow this member's network in the vault's firewall")
+            }
+            (400 | 403, ..) => (Cause::RequestRefused, ""),
+            (401, ..) => (Cause::LoginFailed, "the identity must be in the vault's directory"),
+            _ => (Cause::ServiceFailed, ""),
+        };
+        let words =
+            format!("{} {}", if inner.is_empty() { code } else { inner }, answer.text("/error/message"));
+        Err(answer.error(cause, &words, advice))
+    }
+
+    /// The newest version, and when it was made.
+    async fn newest(&self) -> Result<(String, Option<Timestamp>), KmsError> {
+        let answer = self.get("").await?;
+        let version = answer.text("/key/kid").rsplit('/').next().filter(|version| is_version(version));
+        let version = version.ok_or_else(|| answer.lacks("/key/kid"))?;
+        if answer.body["attributes"]["enabled"] == false {
+            return Err(Cause::KeyDisabled.error(format!("version {version} of the key is disabled")));
+        }
+        let allowed = answer.body["key"]["key_ops"].as_array().map_or(&[][..], Vec::as_slice);
+        let allows_all = OPERATIONS.iter().all(|needed| allowed.iter().any(|one| one == needed));
+        if !answer.text("/key/kty").starts_with("RSA") || !allows_all {
+            return Err(
+                Cause::WrongKeyKind.error(format!("use an RSA key that permits {}", OPERATIONS.join(", ")))
+            );
+        }
+        Ok((version.to_owned(), answer.body["attributes"]["created"].as_i64().and_then(Timestamp::from_unix)))
+    }
+}
+
+fn is_version(text: &str) -> bool {
+    (1..=64).contains(&text.len()) && text.bytes().all(|c| c.is_ascii_alphanumeric())
+}
+
+/// What is signed. Only the last part can contain a dot, so the parts can't be shifted.
+fn digest(version: &str, ciphertext: &str, context: &[u8]) -> String {
+    let start = format!("coffer azure wrap v1.{version}.{ciphertext}.");
+    URL_SAFE_NO_PAD.encode(Sha256::new().chain_update(start).chain_update(context).finalize())
+}
+
+#[async_trait]
+impl Login for KeyVault<'_> {
+    fn scope(&self) -> (Service, String) {
+        (Service::Azure, self.key.cloud().domain.to_owned())
+    }
+
+    async fn log_in(&self) -> Result<Token, KmsError> {
+        let (options, cloud) = (self.options, self.key.cloud());
+        let AzureOptions { tenant_id, client_id, .. } = options;
+        let resource = format!("https://{}", cloud.domain);
+        let request = match given(&options.token_file) {
+            Some(_) if tenant_id.is_empty() || client_id.is_empty() || !is_plain(tenant_id) => {
+                let advice = "a workload identity needs encryption.azure.tenant_id and client_id";
+                return Err(Cause::LoginMisconfigured.error(advice));
+            }
+            Some(file) => {
+                let (jwt, own) = (read_token(file).await?, format!("https://{}", cloud.authority));
+                let entra = Endpoint::configured(&options.login_endpoint, &own, tls(&options.ca, None))?;
+                let fields = [
+                    ("grant_type", "client_credentials"),
+                    ("client_id", client_id),
+                    ("scope", &format!("{resource}/.default")),
+                    ("client_assertion_type", "urn:ietf:params:oauth:client-assertion-type:jwt-bearer"),
+                    ("client_assertion", &jwt),
+                ];
+                Request::post_form(&entra, format!("/{tenant_id}/oauth2/v2.0/token"), &fields).secret(&jwt)
+            }
+            None => {
+                let metadata =
+                    Endpoint::configured_metadata(&options.metadata_endpoint, "http://169.254.169.254")?;
+                let fields =
+                    [("api-version", "2018-02-01"), ("resource", &resource), ("client_id", client_id)];
+                let query = form(&fields[..if client_id.is_empty() { 2 } else { 3 }]);
+                Request::get(&metadata, format!("/metadata/identity/oauth2/token?{query}"))
+                    .header("metadata", "true")
+            }
+        };
+        let answer = request.send(self.services.network.public()).await?;
+        if answer.status == 200 {
+            return Token::of(&answer, "/access_token", &answer.body["expires_in"]);
+        }
+        let is_refused =
+            answer.body["error_codes"][0].as_u64().is_some_and(|code| LOGIN_REFUSALS.contains(&code));
+        let cause = if is_refused { Cause::LoginRefused } else { Cause::LoginFailed };
+        Err(answer.error(
+            cause,
+            answer.text("/error_description"),
+            "check this member's identity in [encryption.azure]",
+        ))
+    }
+}
+
+#[async_trait]
+impl Key for KeyVault<'_> {
+    async fn wrap(&self, plaintext: &[u8], context: &[u8]) -> Result<Wrapped, KmsError> {
+        let (version, _) = self.newest().await?;
+        let plaintext = Zeroizing::new(URL_SAFE_NO_PAD.encode(plaintext));
+        let wrapped =
+            self.post(&version, "wrapkey", json!({ "alg": WRAPPING, "value": plaintext.as_str() })).await?;
+        let ciphertext = URL_SAFE_NO_PAD.encode(wrapped.bytes("/value", &URL_SAFE_NO_PAD)?);
+        let body = json!({ "alg": SIGNING, "value": digest(&version, &ciphertext, context) });
+        let signature = URL_SAFE_NO_PAD
+            .encode(self.post(&version, "sign", body).await?.bytes("/value", &URL_SAFE_NO_PAD)?);
+        Ok(Wrapped {
+            ciphertext: format!("{version}.{ciphertext}.{signature}").into_bytes(),
+            key_id: self.name.to_string(),
+            key_material_id: Some(version),
+            request_id: wrapped.request_id,
+        })
+    }
+
+    async fn unwrap(&self, wrap: &[u8], context: &[u8]) -> Result<Unwrapped, KmsError> {
+        let invalid =
+            || Cause::WrapInvalid.error("the wrap was not signed by this key for this member and purpose");
+        let wrap = String::from_utf8_lossy(wrap);
+        let parts: Vec<_> = wrap.split('.').collect();
+        let [version, ciphertext, signature] = parts[..] else { return Err(invalid()) };
+        if !is_version(version) {
+            return Err(invalid());
+        }
+        // Other members' wraps may be of another version.
+        let retired = |error: KmsError| match error.cause() {
+            Some(Cause::KeyDisabled | Cause::KeyNotFound) => Cause::WrapRetired.error(error.message),
+            _ => error,
+        };
+        let signed =
+            json!({ "alg": SIGNING, "digest": digest(version, ciphertext, context), "value": signature });
+        let verified = self.post(version, "verify", signed).await.map_err(retired)?;
+        if !verified.body["value"].as_bool().ok_or_else(|| verified.lacks("/value"))? {
+            return Err(invalid());
+        }
+        let body = json!({ "alg": WRAPPING, "value": ciphertext });
+        let answer = self.post(version, "unwrapkey", body).await.map_err(retired)?;
+        let plaintext = answer.bytes("/value", &URL_SAFE_NO_PAD)?;
+        Ok(Unwrapped { plaintext, key_material_id: Some(version.to_owned()), request_id: answer.request_id })
+    }
+
+    async fn describe(&self) -> Result<KeyDescription, KmsError> {
+        match self.newest().await {
+            Ok((version, created)) => Ok(KeyDescription {
+                current_key_material_id: Some(version),
+                created,
+                ..KeyDescription::new(self.name, KeyState::Enabled)
+            }),
+            Err(error) if error.cause() == Some(Cause::KeyDisabled) => {
+                let page = self.get("versions").await?;
+                let versions = page.body["value"].as_array().ok_or_else(|| page.lacks("/value"))?;
+                let are_disabled = versions.iter().all(|version| version["attributes"]["enabled"] == false);
+                let state = match are_disabled && page.text("/nextLink").is_empty() {
+                    true => KeyState::Disabled,
+                    false => KeyState::Other(PARTLY_DISABLED.to_owned()),
+                };
+                Ok(KeyDescription::new(self.name, state))
+            }
+            Err(error) => Err(error),
+        }
+    }
+}

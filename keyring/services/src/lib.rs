@@ -1,0 +1,135 @@
+//! Customer keys in Vault or OpenBao, Google Cloud KMS, Azure Key Vault, and KMIP servers.
+//!
+//! Invariants:
+//! - How a member logs in, and to which servers, is in its own configuration. The name of a key can come from a peer,
+//!   a keystore or a backup store, so it never redirects a login.
+//! - An answer is a denial only if it has the service's own form and a known meaning. All else is an outage.
+//! - Answers are limited in size and time, redirects are not followed, and errors contain no token or key.
+
+mod azure;
+mod google;
+mod http;
+mod kmip;
+mod network;
+mod options;
+mod session;
+mod vault;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use coffer_keyring::kms::{
+    EncryptionContext, IamArn, KeyDescription, KeyName, Kms, KmsError, Region, Service, Unwrapped, Wrapped,
+};
+
+pub use self::network::Network;
+pub use self::options::{AzureOptions, GoogleOptions, KmipOptions, Options, VaultLogin, VaultOptions};
+use self::session::Sessions;
+
+/// Every key service: the name of a key selects one.
+pub struct Services {
+    aws: Arc<dyn Kms>,
+    options: Options,
+    network: Network,
+    sessions: Sessions,
+}
+
+/// One key in its service.
+#[async_trait]
+trait Key: Send + Sync {
+    /// The ciphertext, and the version of the key that made it.
+    async fn wrap(&self, plaintext: &[u8], context: &[u8]) -> Result<Wrapped, KmsError>;
+
+    /// The plaintext, if `context` is that of [`Key::wrap`].
+    async fn unwrap(&self, ciphertext: &[u8], context: &[u8]) -> Result<Unwrapped, KmsError>;
+
+    /// The state of the key. It is a revoked one only if no version of the key can decrypt.
+    async fn describe(&self) -> Result<KeyDescription, KmsError>;
+}
+
+/// The state of a key whose newest version is unusable, while an older one may still decrypt.
+const PARTLY_DISABLED: &str = "PartlyDisabled";
+
+impl Services {
+    /// Calls for keys in AWS go to `aws`. Nothing is read or sent yet.
+    pub fn new(aws: Arc<dyn Kms>, options: Options, network: Network) -> Self {
+        Self { aws, options, network, sessions: Sessions::default() }
+    }
+
+    /// `None` for a key in AWS.
+    fn key<'a>(&'a self, name: &'a KeyName) -> Result<Option<Box<dyn Key + 'a>>, KmsError> {
+        Ok(Some(match name {
+            KeyName::Aws(_) => return Ok(None),
+            KeyName::Vault(key) => Box::new(vault::Transit::new(self, name, key)?),
+            KeyName::Google(key) => Box::new(google::CloudKms::new(self, name, key)?),
+            KeyName::Azure(key) => Box::new(azure::KeyVault::new(self, name, key)?),
+            KeyName::Kmip(key) => Box::new(kmip::Kmip::new(self, name, key)?),
+        }))
+    }
+}
+
+/// The context as the services authenticate it: JSON, sorted by name. Stored wraps depend on these bytes.
+fn additional_data(context: &EncryptionContext) -> Vec<u8> {
+    serde_json::to_vec(context).expect("a context is a map of texts")
+}
+
+#[async_trait]
+impl Kms for Services {
+    async fn encrypt(
+        &self,
+        region: &Region,
+        name: &KeyName,
+        plaintext: &[u8],
+        context: &EncryptionContext,
+    ) -> Result<Wrapped, KmsError> {
+        match self.key(name)? {
+            Some(key) => key.wrap(plaintext, &additional_data(context)).await,
+            None => self.aws.encrypt(region, name, plaintext, context).await,
+        }
+    }
+
+    async fn decrypt(
+        &self,
+        region: &Region,
+        name: &KeyName,
+        ciphertext: &[u8],
+        context: &EncryptionContext,
+    ) -> Result<Unwrapped, KmsError> {
+        match self.key(name)? {
+            Some(key) => key.unwrap(ciphertext, &additional_data(context)).await,
+            None => self.aws.decrypt(region, name, ciphertext, context).await,
+        }
+    }
+
+    async fn describe(&self, region: &Region, name: &KeyName) -> Result<KeyDescription, KmsError> {
+        match self.key(name)? {
+            Some(key) => key.describe().await,
+            None => self.aws.describe(region, name).await,
+        }
+    }
+
+    async fn ready(&self, region: &Region) -> Result<(), KmsError> {
+        match Service::of_place(region) {
+            Service::Aws => self.aws.ready(region).await,
+            _ => Ok(()),
+        }
+    }
+
+    async fn principal(&self, region: &Region) -> Result<Option<IamArn>, KmsError> {
+        self.aws.principal(region).await
+    }
+
+    fn clock_skew(&self) -> Option<Duration> {
+        self.aws.clock_skew()
+    }
+
+    async fn refresh_credentials(&self, region: &Region) -> Result<(), KmsError> {
+        match Service::of_place(region) {
+            Service::Aws => return self.aws.refresh_credentials(region).await,
+            // The next call logs in, since only it knows the server.
+            service => self.sessions.outdate(service),
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,259 @@
+//! How a member logs in to each service. `config/cofferd.toml` explains every option.
+
+use std::path::{Path, PathBuf};
+
+use coffer_keyring::kms::{KeyName, KmipKey, Server};
+use coffer_tls::ClientTls;
+use serde::{Deserialize, Serialize};
+
+use crate::network::Endpoint;
+
+/// The options of all services.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(default)]
+pub struct Options {
+    /// `[encryption.vault]`.
+    pub vault: VaultOptions,
+    /// `[encryption.google]`.
+    pub google: GoogleOptions,
+    /// `[encryption.azure]`.
+    pub azure: AzureOptions,
+    /// `[encryption.kmip]`.
+    pub kmip: KmipOptions,
+}
+
+/// Vault's auth methods that need no stored password.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum VaultLogin {
+    /// The token of the pod's service account.
+    #[default]
+    Kubernetes,
+    /// Another JWT of the platform.
+    Jwt,
+    /// A client certificate.
+    Cert,
+    /// The token that a Vault agent keeps in a file.
+    Agent,
+}
+
+/// Vault and OpenBao.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct VaultOptions {
+    /// The URLs of the servers that this member logs in to.
+    pub servers: Vec<String>,
+    /// Their CAs; empty: those of the system.
+    pub ca: PathBuf,
+    /// The auth method.
+    pub login: VaultLogin,
+    /// Its path; empty: its name.
+    pub login_mount: String,
+    /// The role to log in as.
+    pub role: String,
+    /// The JWT, or the agent's token.
+    pub token_file: PathBuf,
+    /// The client certificate with its key.
+    pub certificate: PathBuf,
+}
+
+/// Google Cloud KMS.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct GoogleOptions {
+    /// The provider of a workload identity pool; empty: the machine's service account.
+    pub identity_provider: String,
+    /// The JWT for that provider.
+    pub token_file: PathBuf,
+    /// A service account to impersonate.
+    pub service_account: String,
+    /// Other addresses than Google's, for KMS.
+    pub endpoint: String,
+    /// For the exchange of the JWT.
+    pub sts_endpoint: String,
+    /// For impersonation.
+    pub iam_endpoint: String,
+    /// For the machine's service account.
+    pub metadata_endpoint: String,
+    /// The CAs of these; empty: those of the system.
+    pub ca: PathBuf,
+}
+
+/// Azure Key Vault.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct AzureOptions {
+    /// The directory of a workload identity.
+    pub tenant_id: String,
+    /// The application, or one of the machine's managed identities.
+    pub client_id: String,
+    /// The JWT of a workload identity; empty: a managed identity.
+    pub token_file: PathBuf,
+    /// Other addresses than Azure's, for all vaults.
+    pub endpoint: String,
+    /// For Microsoft Entra.
+    pub login_endpoint: String,
+    /// For managed identities.
+    pub metadata_endpoint: String,
+    /// The CAs of these; empty: those of the system.
+    pub ca: PathBuf,
+}
+
+/// KMIP servers.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct KmipOptions {
+    /// `HOST:PORT` of the servers that this member connects to.
+    pub servers: Vec<String>,
+    /// Their CAs; empty: those of the system.
+    pub ca: PathBuf,
+    /// The client certificate with its key.
+    pub certificate: PathBuf,
+}
+
+impl Options {
+    /// Allows the server of a key that the member's own configuration names.
+    #[must_use]
+    pub fn with_server_of(mut self, key: Option<&KeyName>) -> Self {
+        match key {
+            Some(KeyName::Vault(key)) => self.vault.servers.push(format!("https://{}", key.server())),
+            Some(KeyName::Kmip(key)) => self.kmip.servers.push(key.server().to_string()),
+            _ => {}
+        }
+        self
+    }
+
+    /// Takes what Azure's webhook for Kubernetes puts into a pod's environment, where no option is set.
+    #[must_use]
+    pub fn with_environment(mut self, variable: impl Fn(&str) -> Option<String>) -> Self {
+        let azure = &mut self.azure;
+        for (option, name) in
+            [(&mut azure.tenant_id, "AZURE_TENANT_ID"), (&mut azure.client_id, "AZURE_CLIENT_ID")]
+        {
+            if option.is_empty() {
+                *option = variable(name).unwrap_or_default();
+            }
+        }
+        if given(&azure.token_file).is_none() {
+            azure.token_file = variable("AZURE_FEDERATED_TOKEN_FILE").unwrap_or_default().into();
+        }
+        self
+    }
+
+    /// The options that are wrong, each by its name below `encryption`, and why.
+    pub fn problems(&self) -> Vec<(&'static str, &'static str)> {
+        let Self { vault, google, azure, kmip } = self;
+        let mut problems = Vec::new();
+        let urls = [
+            ("google.endpoint", &google.endpoint),
+            ("google.sts_endpoint", &google.sts_endpoint),
+            ("google.iam_endpoint", &google.iam_endpoint),
+            ("azure.endpoint", &azure.endpoint),
+            ("azure.login_endpoint", &azure.login_endpoint),
+        ];
+        for (option, url) in vault.servers.iter().map(|url| ("vault.servers", url)).chain(urls) {
+            problems.extend(Endpoint::parse(url).err().filter(|_| !url.is_empty()).map(|why| (option, why)));
+        }
+        for (option, url) in [
+            ("google.metadata_endpoint", &google.metadata_endpoint),
+            ("azure.metadata_endpoint", &azure.metadata_endpoint),
+        ] {
+            problems
+                .extend(Endpoint::metadata(url).err().filter(|_| !url.is_empty()).map(|why| (option, why)));
+        }
+        for server in &kmip.servers {
+            problems.extend(
+                Server::parse(server, KmipKey::PORT).err().map(|_| ("kmip.servers", "use HOST:PORT")),
+            );
+        }
+        for (option, text) in [
+            ("vault.login_mount", &vault.login_mount),
+            ("google.service_account", &google.service_account),
+            ("azure.tenant_id", &azure.tenant_id),
+            ("azure.client_id", &azure.client_id),
+        ] {
+            problems.extend((!is_plain(text)).then_some((option, "may have letters, digits and ._-@/")));
+        }
+        let mut require =
+            |option, is_missing: bool, why| problems.extend(is_missing.then_some((option, why)));
+        if !vault.servers.is_empty() {
+            let has_role = matches!(vault.login, VaultLogin::Kubernetes | VaultLogin::Jwt);
+            let has_file = matches!(vault.login, VaultLogin::Jwt | VaultLogin::Agent);
+            require(
+                "vault.role",
+                has_role && vault.role.is_empty(),
+                "required: the role to log in to Vault with",
+            );
+            require(
+                "vault.token_file",
+                has_file && given(&vault.token_file).is_none(),
+                "required by this login",
+            );
+            let lacks_certificate = vault.login == VaultLogin::Cert && given(&vault.certificate).is_none();
+            require("vault.certificate", lacks_certificate, "required by this login");
+        }
+        require(
+            "google.token_file",
+            google.identity_provider.is_empty() == given(&google.token_file).is_some(),
+            "a federated identity needs both identity_provider and token_file",
+        );
+        require(
+            "kmip.certificate",
+            !kmip.servers.is_empty() && given(&kmip.certificate).is_none(),
+            "required: the client certificate for the KMIP server, with its key",
+        );
+        problems
+    }
+}
+
+/// Whether a text can be part of a URL's path as it is.
+pub(crate) fn is_plain(text: &str) -> bool {
+    !text.contains("..") && text.bytes().all(|c| c.is_ascii_alphanumeric() || b"._-@/".contains(&c))
+}
+
+/// `None` for an option that is not set.
+pub(crate) fn given(path: &Path) -> Option<&Path> {
+    Some(path).filter(|path| !path.as_os_str().is_empty())
+}
+
+/// TLS with these files, which are read for each connection.
+pub(crate) fn tls(ca: &Path, certificate: Option<&Path>) -> ClientTls {
+    ClientTls {
+        ca: given(ca).map(Path::to_owned),
+        certificate: certificate.and_then(given).map(Path::to_owned),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn wrong_options_are_named() {
+        assert_eq!(Options::default().problems(), []);
+        for (options, option) in [
+            (json!({ "vault": { "servers": ["https://vault:8200"] } }), "vault.role"),
+            (json!({ "vault": { "servers": ["http://vault:8200"], "role": "r" } }), "vault.servers"),
+            (json!({ "vault": { "servers": ["https://vault"], "login": "agent" } }), "vault.token_file"),
+            (json!({ "vault": { "servers": ["https://vault"], "login": "cert" } }), "vault.certificate"),
+            (json!({ "vault": { "login_mount": "../sys" } }), "vault.login_mount"),
+            (json!({ "google": { "token_file": "/token" } }), "google.token_file"),
+            (json!({ "azure": { "endpoint": "https://host/keys" } }), "azure.endpoint"),
+            (json!({ "kmip": { "servers": ["hsm:5696"] } }), "kmip.certificate"),
+        ] {
+            let problems = serde_json::from_value::<Options>(options).unwrap().problems();
+            assert_eq!(problems.iter().map(|(name, _)| *name).collect::<Vec<_>>(), [option]);
+        }
+    }
+
+    #[test]
+    fn options_win_over_the_environment() {
+        let mut options = Options::default();
+        options.azure.client_id = "own".to_owned();
+        let azure = options.with_environment(|name| Some(name.to_lowercase())).azure;
+        assert_eq!((azure.client_id.as_str(), azure.tenant_id.as_str()), ("own", "azure_tenant_id"));
+        assert_eq!(azure.token_file, Path::new("azure_federated_token_file"));
+    }
+}
