@@ -78,9 +78,15 @@ async fn start_all(
     Ok(running)
 }
 
-/// How many ordinary steps one of `clients` counts as: a round of `txn-predicates` has a dozen calls.
+/// How many ordinary steps one of `clients` counts as.
 fn weight(clients: &Clients) -> u64 {
-    if clients.workload().name() == "txn-predicates" { 5 } else { 1 }
+    match clients.workload().name() {
+        // A round has a dozen calls.
+        "txn-predicates" => 5,
+        // Its calls are cut short, and are repeated the more often the busier the machine is.
+        "retries" => 2,
+        _ => 1,
+    }
 }
 
 /// Waits until every workload has made this many further steps.
