@@ -94,6 +94,14 @@ impl Change {
             Self::Restore(restored) => (&restored.database, restored.rights()),
         }
     }
+
+    /// What it needs on every database that its users and roles reach. One that replaces also takes away.
+    fn reaches(&self) -> Vec<Right> {
+        let takes = |right: &Right| matches!(right, Right::DropUser | Right::DropRole | Right::RevokeRole);
+        let rights = self.rights().1;
+        let gives = !rights.iter().all(takes);
+        gives.then_some(Right::GrantRole).into_iter().chain(rights.into_iter().filter(takes)).collect()
+    }
 }
 
 impl Edit {
@@ -115,16 +123,15 @@ impl Edit {
         }
         // An earlier change in the queue may have taken the caller's rights.
         self.authorize(&change).await?;
-        let reach = match change.rights().1[..] {
-            [takes @ (Right::DropUser | Right::DropRole | Right::RevokeRole)] => takes,
-            _ => Right::GrantRole,
-        };
+        let reaches = change.reaches();
         let before = self.access.users()?;
         let mut after = Users::clone(&before);
         match change {
             Change::User(name, change) => {
                 // Also if nothing would change.
-                self.check_user_reach(&before, &before, &name, reach)?;
+                reaches
+                    .iter()
+                    .try_for_each(|reach| self.check_user_reach(&before, &before, &name, *reach))?;
                 change.apply(&self, &mut after, name).await?;
             }
             Change::Role(name, change) => change.apply(&mut after.roles, &name)?,
@@ -132,7 +139,7 @@ impl Edit {
             Change::DropRoles(database) => after.roles.edit().retain(|name, _| name.database != database),
             Change::Restore(restored) => restored.apply(&mut after, &self.who)?,
         }
-        self.check(&before, &mut after, reach)?;
+        reaches.iter().try_for_each(|reach| self.check(&before, &mut after, *reach))?;
         roles::revoke_dropped(&before.roles, &mut after);
         self.store(&before, &after).await?;
         let count = |users: &Users| users.by_name.len() + users.roles.0.len();

@@ -68,6 +68,29 @@ async fn each_command_needs_the_action_of_its_row() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_update_takes_away_only_what_its_caller_may_revoke() {
+    let secured = Secured::start(1).await;
+    let of = |database: &str, actions: &[&str]| doc! { "resource": { "db": database, "collection": "" }, "actions": actions };
+    let both = ["grantRole", "revokeRole"];
+    let (mut root, mut ada) = with_clerk(&secured, &[of("admin", &both), of("shop", &both[..1])]).await;
+    let reader = doc! { "role": "read", "db": "shop" };
+    root.ok(doc! { "createUser": "bob", "pwd": "secret", "roles": [&reader], "$db": "admin" }).await;
+    root.ok(doc! { "createRole": "viewer", "privileges": [], "roles": [&reader], "$db": "admin" }).await;
+    let updates = [
+        doc! { "updateUser": "bob", "roles": [], "$db": "admin" },
+        doc! { "updateRole": "viewer", "roles": [], "$db": "admin" },
+    ];
+    for update in updates.clone() {
+        assert_eq!(ada.code(update).await, 13);
+    }
+    root.ok(set_privileges(&[of("admin", &both), of("shop", &both)])).await;
+    for update in updates {
+        ada.ok(update).await;
+    }
+    secured.set.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_privilege_on_one_collection_opens_no_other() {
     let secured = Secured::start(1).await;
     let define = on("", &["collMod", "createCollection", "dropCollection", "renameCollectionSameDB"]);
