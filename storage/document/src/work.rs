@@ -60,11 +60,18 @@ pub(crate) fn for_document<T>(
 /// Evaluates something with a limit of steps, or with the remaining ones of the enclosing evaluation if those are
 /// fewer.
 pub(crate) fn within<T>(steps: u64, evaluate: impl FnOnce() -> T) -> T {
-    let outer = END.get();
-    END.set(outer.min(DONE.get().saturating_add(steps)));
-    let result = evaluate();
-    END.set(outer);
-    result
+    let outer = Outer(END.get());
+    END.set(outer.0.min(DONE.get().saturating_add(steps)));
+    evaluate()
+}
+
+/// The limit of the enclosing evaluation. It returns after a panic too: the thread goes on to other requests.
+struct Outer(u64);
+
+impl Drop for Outer {
+    fn drop(&mut self) {
+        END.set(self.0);
+    }
 }
 
 #[cfg(test)]
@@ -80,5 +87,11 @@ mod tests {
             assert!(for_document(|| spend(half)).is_ok());
         }
         assert!(spend(2 * half).is_ok(), "what is for no document has no limit here");
+    }
+
+    #[test]
+    fn a_limit_ends_with_an_evaluation_that_panics() {
+        assert!(std::panic::catch_unwind(|| within(1, || panic!("a fault"))).is_err());
+        assert!(for_document(|| spend(2)).is_ok());
     }
 }
