@@ -6,7 +6,7 @@
 //! consumers have requests.
 //!
 //! Invariants:
-//! - Small requests never wait, and are never refused.
+//! - Small requests never wait, and are never refused. What is small shrinks while requests exceed their part.
 //! - Larger ones share a quarter of the budget. Beyond that, one at a time has the *turn*, and may take the rest. It never
 //!   waits for those that wait for it, so they can't deadlock: these give up if it needs their memory.
 //! - While the [`Process`] is close to its limit, a request grows beyond that quarter only if little else is booked.

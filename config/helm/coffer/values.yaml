@@ -1,4 +1,4 @@
-# See docs/containers.md. Empty values are required, unless their comment says otherwise.
+# See docs/kubernetes.md. Empty values are required, unless their comment says otherwise.
 
 # Built from config/Dockerfile, with its tag.
 image: ""

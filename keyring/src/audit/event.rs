@@ -53,7 +53,7 @@ impl AuditEvent {
         Self { who: who.into(), ..self }
     }
 
-    /// Adds the KMS requests.
+    /// Marks it as failed, with the reason.
     #[must_use]
     pub fn failed(self, why: &dyn std::fmt::Display) -> Self {
         Self { outcome: AuditOutcome::Failed(why.to_string()), ..self }

@@ -99,7 +99,7 @@ pub struct InitConfigArgs {
     /// The name of the customer's key: an ARN, or that of a key in another service. Without it encryption.cmk_arn is left to be filled in.
     #[arg(long, value_name = "ARN")]
     pub cmk: Option<String>,
-    /// The directory of the local provider, for development; without it the key is one in AWS KMS.
+    /// The directory of the local provider, for development; without it an ARN names a key in AWS KMS.
     #[arg(long, value_name = "DIR")]
     pub kms_dir: Option<PathBuf>,
     /// The Regions of the key, home Region first.

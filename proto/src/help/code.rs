@@ -87,7 +87,7 @@ table! {
     NoReplica "CK0024" "no-replica" "a configured Region has no usable replica of the customer key"
         "create the replica and its key policy in that Region, or remove the Region from the settings";
     KeystoreUnderOtherKey "CK0025" "keystore-under-other-key" "the keystore is encrypted under another key than the configured one"
-        "set encryption.cmk_arn to the cluster's key; if the keystore's key is correct, confirm it with `coffer kms trust --cmk ARN`";
+        "set encryption.cmk_arn to the cluster's key; if the keystore's key is correct, confirm it with `coffer kms trust --cmk ARN --member ID`";
     PublicEndpoint "CK0026" "public-endpoint" "KMS resolves to a public address, but a private network is required"
         "create an interface endpoint for KMS (and STS) in this network, or set encryption.require_private_network = false";
     BadSetting "CK0027" "bad-setting" "a setting has an invalid value"

@@ -64,8 +64,7 @@ pub const MAX_PATH_INDEXES: usize = 10;
 /// paths would multiply.
 pub const MAX_PATH_BYTES: usize = 16 * 1024;
 
-/// Conditions in a filter; an `$in` counts as one. Every scanned document is tested against all of them, for a write on
-/// every member.
+/// Conditions in a filter; an `$in` counts as one. Every scanned document is tested against all of them.
 pub const MAX_FILTER_CONDITIONS: usize = 1000;
 
 /// Bytes that one stage of a pipeline, a projection or an update can add to a document. More than a document's limit,

@@ -6,7 +6,7 @@
 //! 'c' name                              CollectionRecord
 //! 'd' collection id (4, BE) key         a document; key is its record key: see `coffer_document::split_record_key`
 //! 'e' log index (8, BE) number (4, BE)   EventsRecord: the entry's events up to this number
-//! 'h' collection id (4, BE)             SharingRecord: see `streams::shared`
+//! 'h' collection id (4, BE)             SharingRecord: see `records::shared`
 //! 'i' index id (4, BE) keys key         an index entry; its value is usually empty, or has additional data for
 //!                                       covered queries
 //! 'k' collection id (4, BE) _id         the start of the document's record key, if that has a sequence number

@@ -1,4 +1,4 @@
-//! An encrypted RocksDB instance of this member: the Raft log, or a database.
+//! An encrypted RocksDB instance of this member, which holds one database.
 
 mod caches;
 mod catalog;

@@ -103,7 +103,7 @@ pub struct SetBackups {
     /// The endpoint of another S3 service than AWS.
     #[arg(long, value_name = "URL", requires = "to")]
     pub s3_endpoint: Option<String>,
-    /// The bucket's Region [default: the home Region of the customer key].
+    /// The bucket's Region [default: the home Region of a customer key in AWS, else us-east-1].
     #[arg(long, requires = "to")]
     pub region: Option<String>,
     /// The profile in the members' AWS configuration with the credentials for the bucket.
