@@ -138,33 +138,30 @@ impl Session {
     async fn current(&self, login: &dyn Login) -> Result<Arc<Token>, KmsError> {
         let mut token = self.token.lock().await;
         let is_outdated = self.is_outdated.swap(false, Ordering::Relaxed);
-        let Some(valid) = token.clone().filter(|token| token.expires > Instant::now()) else {
-            return Ok(token.insert(Arc::new(login.log_in().await?)).clone());
-        };
-        if !is_outdated {
-            return Ok(valid);
-        }
-        match timeout(RENEWAL_LIMIT, login.log_in()).await {
-            Ok(Ok(new)) => Ok(token.insert(Arc::new(new)).clone()),
-            Ok(Err(error)) if error.class == KmsErrorClass::Denied => {
-                *token = None;
-                Err(error)
-            }
-            Ok(Err(_)) | Err(_) => Ok(valid),
+        match token.clone().filter(|token| token.expires > Instant::now()) {
+            None => renew(&mut token, login).await,
+            Some(valid) if !is_outdated => Ok(valid),
+            Some(valid) => match timeout(RENEWAL_LIMIT, renew(&mut token, login)).await {
+                Ok(Err(error)) if error.class == KmsErrorClass::Denied => Err(error),
+                Ok(Ok(new)) => Ok(new),
+                Ok(Err(_)) | Err(_) => Ok(valid),
+            },
         }
     }
 
     async fn replace(&self, login: &dyn Login, rejected: &Arc<Token>) -> Result<Arc<Token>, KmsError> {
         let mut token = self.token.lock().await;
-        if let Some(newer) = token.clone().filter(|token| !Arc::ptr_eq(token, rejected)) {
-            return Ok(newer);
-        }
-        match login.log_in().await {
-            Ok(new) => Ok(token.insert(Arc::new(new)).clone()),
-            Err(error) => {
-                token.take_if(|_| error.class == KmsErrorClass::Denied);
-                Err(error)
-            }
+        match token.clone().filter(|token| !Arc::ptr_eq(token, rejected)) {
+            Some(newer) => Ok(newer),
+            None => renew(&mut token, login).await,
         }
     }
+}
+
+/// Logs in. The old token outlives a failure, but not a denial.
+async fn renew(token: &mut Option<Arc<Token>>, login: &dyn Login) -> Result<Arc<Token>, KmsError> {
+    let new = login.log_in().await.inspect_err(|error| {
+        token.take_if(|_| error.class == KmsErrorClass::Denied);
+    })?;
+    Ok(token.insert(Arc::new(new)).clone())
 }
