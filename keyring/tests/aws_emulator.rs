@@ -236,7 +236,6 @@ async fn exactly_the_policies_that_are_printed_suffice() {
     let kms = world.kms();
     assert_eq!(world.validate(&kms).await, []);
     let home = &world.regions[0];
-    assert_eq!(kms.check_role_reaches(&world.cmk, home, &world.context()).await, []);
     let wrap = world.create(&kms, "first").await.unwrap().wrap_info().unwrap();
     for region in &world.regions {
         world.sealed().unseal(&kms, region).await.unwrap();
@@ -334,9 +333,8 @@ async fn each_way_to_take_access_away_is_seen_and_so_is_its_return() {
     world.members.set_trust("coffer", &trust.replace("set-7", "set-8"));
     kms.encrypt(&home, &world.cmk, b"x", &wrap.context).await.expect("the session goes on");
     denied(ask().await, "AccessDenied", false);
-    let findings = kms.check_role_reaches(&world.cmk, &home, &world.context()).await;
+    let findings = validate(&kms, &world.cmk, &world.regions[..1], &world.context()).await;
     assert_eq!(short(&findings), [("eu-central-1", "CK0004", "AccessDenied")]);
-    assert!(findings[0].problem.contains("role/coffer can't be assumed"), "{}", findings[0]);
     world.members.set_trust("coffer", trust);
     accessible("the ExternalId is back").await;
 
@@ -362,12 +360,11 @@ async fn each_way_to_take_access_away_is_seen_and_so_is_its_return() {
 async fn a_key_of_another_account_needs_a_statement_in_its_policy() {
     let world = World::new(STRANGER);
     let kms = world.kms();
-    let home = &world.regions[0];
-    let findings = kms.check_role_reaches(&world.cmk, home, &world.context()).await;
+    let findings = validate(&kms, &world.cmk, &world.regions[..1], &world.context()).await;
     assert_eq!(short(&findings), [("eu-central-1", "CK0003", "AccessDeniedException")]);
     let statement = world.policies.key_statement.as_ref().unwrap();
     world.owner.add_key_statement(&world.cmk.to_string(), statement);
-    assert_eq!(kms.check_role_reaches(&world.cmk, home, &world.context()).await, []);
+    assert_eq!(validate(&kms, &world.cmk, &world.regions[..1], &world.context()).await, []);
     // A key policy applies to its own Region.
     assert_eq!(short(&world.validate(&kms).await), [("eu-west-1", "CK0003", "AccessDeniedException")]);
     let replica = world.cmk.in_region(&world.regions[1]).unwrap();

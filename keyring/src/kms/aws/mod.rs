@@ -16,7 +16,6 @@ mod own_credentials;
 mod private_resolver;
 mod provider;
 mod proxy;
-mod role;
 mod s3;
 mod translate;
 mod transport;

@@ -16,7 +16,7 @@ use super::own_credentials::Base;
 use super::private_resolver::PrivateResolver;
 use super::translate::{description_of, error_of};
 use super::transport::Transport;
-use super::{AssumeRole, AwsKmsConfig, AwsKmsConfigError};
+use super::{AwsKmsConfig, AwsKmsConfigError};
 use crate::kms::{
     EncryptionContext, IamArn, KeyDescription, KeyName, Kms, KmsError, Region, Unwrapped, Wrapped,
 };
@@ -63,11 +63,6 @@ impl AwsKms {
         let role = config.assume_role.clone();
         let transport = Arc::new(Transport::new(config, resolver));
         Ok(Self { transport, credentials: CredentialStore::new(base, role) })
-    }
-
-    /// The assumed role, if any.
-    pub fn role(&self) -> Option<&AssumeRole> {
-        self.transport.config().assume_role.as_ref()
     }
 
     /// Whether public addresses are rejected.

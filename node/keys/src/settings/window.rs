@@ -55,20 +55,6 @@ impl MaintenanceWindow {
             || (self.has_day(day - 1) && (begins..ends).contains(&(minute + DAY_MINUTES)))
     }
 
-    /// The first time from `at_ms` at which the window is open: `at_ms` itself if it is open then.
-    pub fn next_start(&self, at_ms: i64) -> i64 {
-        if self.contains(at_ms) {
-            return at_ms;
-        }
-        let (begins, _) = self.span();
-        let today = at_ms.div_euclid(DAY_MINUTES * MINUTE_MS);
-        (today..=today + 7)
-            .filter(|day| self.has_day(*day))
-            .map(|day| (day * DAY_MINUTES + begins) * MINUTE_MS)
-            .find(|start| *start > at_ms)
-            .unwrap_or(at_ms)
-    }
-
     /// Start and end in minutes after midnight; the end can be on the next day.
     fn span(&self) -> (i64, i64) {
         match self.duration_minutes {
@@ -114,16 +100,11 @@ mod tests {
         Timestamp::try_from(text.to_owned()).unwrap().unix() * 1000
     }
 
-    fn written(at_ms: i64) -> String {
-        Timestamp::from_unix(at_ms / 1000).unwrap().to_string()
-    }
-
     #[test]
     fn a_window_without_bounds_is_always_open() {
         let always = window(&[], 0, 0);
         for moment in ["2026-11-24T00:00:00Z", "2026-11-24T23:59:59Z", "1969-12-31T12:00:00Z"] {
             assert!(always.contains(at(moment)));
-            assert_eq!(always.next_start(at(moment)), at(moment));
         }
     }
 
@@ -135,7 +116,6 @@ mod tests {
         assert!(weekend.contains(at("2026-11-28T00:00:00Z")), "the minute does not count without a duration");
         assert!(weekend.contains(at("2026-11-29T23:59:59Z")));
         assert!(!weekend.contains(at("2026-11-30T00:00:00Z")));
-        assert_eq!(written(weekend.next_start(at("2026-11-30T00:00:00Z"))), "2026-12-05T00:00:00Z");
     }
 
     #[test]
@@ -149,9 +129,6 @@ mod tests {
         ] {
             assert_eq!(nightly.contains(at(moment)), open, "{moment}");
         }
-        assert_eq!(written(nightly.next_start(at("2026-11-24T01:00:00Z"))), "2026-11-24T02:00:00Z");
-        assert_eq!(written(nightly.next_start(at("2026-11-24T02:10:00Z"))), "2026-11-24T02:10:00Z");
-        assert_eq!(written(nightly.next_start(at("2026-11-24T03:30:00Z"))), "2026-11-25T02:00:00Z");
     }
 
     #[test]
@@ -167,25 +144,6 @@ mod tests {
             ("2026-11-28T00:30:00Z", false),
         ] {
             assert_eq!(late.contains(at(moment)), open, "{moment}");
-        }
-        assert_eq!(written(late.next_start(at("2026-11-29T01:00:00Z"))), "2026-12-05T23:00:00Z");
-        assert_eq!(written(late.next_start(at("2026-11-29T00:30:00Z"))), "2026-11-29T00:30:00Z");
-    }
-
-    #[test]
-    fn the_next_start_is_the_first_open_moment() {
-        // Over all minutes of two weeks, by looking at each.
-        let from = at("2026-11-23T00:00:00Z");
-        for window in [window(&[1, 3], 23 * 60 + 30, 1440), window(&[2], 0, 1), window(&[], 1439, 2)] {
-            let open: Vec<_> = (0..14 * DAY_MINUTES)
-                .map(|minute| from + minute * MINUTE_MS)
-                .filter(|moment| window.contains(*moment))
-                .collect();
-            for minute in 0..6 * DAY_MINUTES {
-                let moment = from + minute * MINUTE_MS;
-                let next = open[open.partition_point(|open| *open < moment)];
-                assert_eq!(window.next_start(moment), next, "{window:?} from {}", written(moment));
-            }
         }
     }
 
