@@ -58,11 +58,12 @@ impl ListedChain {
         })
     }
 
-    /// The other customer keys that open it, through older versions of its head.
+    /// The other customer keys and standby keys that open it, through older versions of its head.
     pub fn former_cmks(&self) -> Vec<&KeyName> {
         let mut cmks = Vec::new();
-        for cmk in self.older_heads.iter().filter_map(ChainHead::cmk) {
-            if !self.head.cmk().into_iter().chain(cmks.iter().copied()).any(|known| known.is_same_key(cmk)) {
+        for cmk in self.older_heads.iter().flat_map(|head| head.cmk().into_iter().chain(head.standby())) {
+            let own = self.head.cmk().into_iter().chain(self.head.standby());
+            if !own.chain(cmks.iter().copied()).any(|known| known.is_same_key(cmk)) {
                 cmks.push(cmk);
             }
         }

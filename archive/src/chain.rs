@@ -58,6 +58,33 @@ impl ChainPlace {
         if is_own { Ok(head) } else { Err(ArchiveError::changed(&name)) }
     }
 
+    /// `head` as its `version`, with `standby` as its standby key, or with none. It is not stored yet.
+    ///
+    /// # Errors
+    /// KMS fails. It is not asked for a head without a standby key.
+    pub fn with_standby(
+        &self,
+        head: &ChainHead,
+        version: u32,
+        cmks: &Cmks,
+        standby: Option<&KeyName>,
+    ) -> Result<ChainHead> {
+        let wrap = |standby| {
+            let chain = Chain::open(self.clone(), head.clone(), cmks)?;
+            cmks.only(standby).wrap(standby, chain.key(), &head.context())
+        };
+        Ok(ChainHead { version, standby: standby.map(wrap).transpose()?, ..head.clone() })
+    }
+
+    /// Stores a new version of its head, and returns it.
+    ///
+    /// # Errors
+    /// The store fails, or has that version.
+    pub fn put_head(&self, head: ChainHead) -> Result<ChainHead> {
+        self.store.put(&self.head_name(head.version), head.encode(), Some(head.first_until_ms))?;
+        Ok(head)
+    }
+
     /// The numbers in a folder that are followed by `suffix`, ascending.
     pub(crate) fn numbers(&self, folder: &str, suffix: &str) -> Result<Vec<u64>> {
         let listed = self.store.list(&self.name(folder))?;
@@ -83,19 +110,27 @@ pub struct ChainHead {
     pub cluster: ClusterId,
     /// The chain.
     pub id: u64,
-    /// It grows with each rewrap.
+    /// It grows with each rewrap, and with each change of the standby key.
     pub version: u32,
     /// How long its keys and its first backup are needed.
     pub first_until_ms: i64,
     /// How long its log and its increments can be needed. Both dates are known early, so locks are never extended.
     pub rest_until_ms: i64,
     wrap: Option<Wrap>,
+    /// Earlier versions ignore it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    standby: Option<Wrap>,
 }
 
 impl ChainHead {
     /// The customer key that opens the chain; `None` if it needs none.
     pub fn cmk(&self) -> Option<&KeyName> {
         self.wrap.as_ref().map(|wrap| &wrap.cmk)
+    }
+
+    /// The standby key that opens the chain too.
+    pub fn standby(&self) -> Option<&KeyName> {
+        self.standby.as_ref().map(|wrap| &wrap.cmk)
     }
 
     /// The IAM role with which its key was wrapped, if any.
@@ -150,14 +185,21 @@ impl Chain {
         rest_until_ms: i64,
     ) -> Result<Self> {
         let (cluster, first_until_ms) = (place.cluster.clone(), first_until_ms.max(rest_until_ms));
-        let mut head =
-            ChainHead { cluster, id: place.id, version: 1, first_until_ms, rest_until_ms, wrap: None };
+        let mut head = ChainHead {
+            cluster,
+            id: place.id,
+            version: 1,
+            first_until_ms,
+            rest_until_ms,
+            wrap: None,
+            standby: None,
+        };
         let key = match cmk {
             Some(_) => SecretArena::new().generate().map_err(ArchiveError::system)?,
             None => cmks.unwrap(None, &head.context())?,
         };
         head.wrap = cmk.map(|cmk| cmks.wrap(cmk, &key, &head.context())).transpose()?;
-        place.store.put(&place.head_name(1), head.encode(), Some(first_until_ms))?;
+        let head = place.put_head(head)?;
         Ok(Self::new(place, head, key))
     }
 
@@ -166,7 +208,7 @@ impl Chain {
     /// # Errors
     /// Its customer key is not accepted, or KMS fails or denies.
     pub fn open(place: ChainPlace, head: ChainHead, cmks: &Cmks) -> Result<Self> {
-        let key = cmks.unwrap(head.wrap.as_ref(), &head.context())?;
+        let key = cmks.unwrap_either(head.wrap.as_ref(), head.standby.as_ref(), &head.context())?;
         Ok(Self::new(place, head, key))
     }
 
@@ -203,13 +245,7 @@ impl Chain {
     /// KMS or the store fails.
     pub fn rewrap(&self, cmks: &Cmks, cmk: &KeyName) -> Result<ChainHead> {
         let wrap = Some(cmks.wrap(cmk, self.key(), &self.head.context())?);
-        let head = ChainHead { version: self.head.version + 1, wrap, ..self.head.clone() };
-        self.place.store.put(
-            &self.place.head_name(head.version),
-            head.encode(),
-            Some(head.first_until_ms),
-        )?;
-        Ok(head)
+        self.place.put_head(ChainHead { version: self.head.version + 1, wrap, ..self.head.clone() })
     }
 
     /// Records the name of a dropped database, so that it can be shredded by that name.

@@ -41,6 +41,8 @@ pub struct Cmks {
     pub role_arn: String,
     /// Replicas of one key are tried in this order.
     pub accepted: Vec<KeyName>,
+    /// The keys that may open a chain as its standby key.
+    pub standbys: Vec<KeyName>,
     /// Whether chains without encryption are accepted.
     pub accepts_plain: bool,
 }
@@ -83,6 +85,43 @@ impl Cmks {
         let bytes =
             bytes.as_mut_slice().try_into().map_err(|_| ArchiveError::system("KMS returned no key"))?;
         SecretArena::new().adopt(bytes).map_err(ArchiveError::system)
+    }
+
+    /// As [`Cmks::unwrap`], but `standby` is used if the customer key is unreachable, or if the caller does not name it.
+    /// A denial stands.
+    pub(crate) fn unwrap_either(
+        &self,
+        wrap: Option<&Wrap>,
+        standby: Option<&Wrap>,
+        context: &EncryptionContext,
+    ) -> Result<SecretKey> {
+        let (mut error, standby) = match (self.unwrap(wrap, context), standby) {
+            (Err(error), Some(standby)) => (error, standby),
+            (unwrapped, _) => return unwrapped,
+        };
+        let is_named = self.standbys.iter().any(|key| key.is_same_key(&standby.cmk));
+        let unwrap = || self.only(&standby.cmk).unwrap(Some(standby), context);
+        match &mut error {
+            ArchiveError::Unaccepted(Some(_)) if is_named => unwrap(),
+            // The outage is what counts if both fail: a denial of the standby key says nothing about the customer key.
+            ArchiveError::Kms { source, .. } if is_named && source.class == KmsErrorClass::Unreachable => {
+                unwrap().or(Err(error))
+            }
+            ArchiveError::Kms { source, .. } if source.class == KmsErrorClass::Denied => {
+                source.message += &format!(
+                    "; if it is lost and {} is your standby key, restore a new replica set with that as its \
+                     encryption.cmk_arn",
+                    standby.cmk
+                );
+                Err(error)
+            }
+            _ => Err(error),
+        }
+    }
+
+    /// The same, accepting `key` alone.
+    pub(crate) fn only(&self, key: &KeyName) -> Self {
+        Self { accepted: vec![key.clone()], ..self.clone() }
     }
 
     /// A refusal of the caller may only mean that it lacks the role that the members had.

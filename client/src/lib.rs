@@ -106,7 +106,8 @@ pub mod keys {
         Alert, AlertPolicy, AlertSeverity, AlertsResponse, AwsIdentityResponse, ChangeAccessRequest, KeyTask,
         KeyWorkResponse, KmsAccessSettings, KmsChangeRequest, KmsChangeResponse, KmsFinding, KmsOverrideInfo,
         KmsOverrideResponse, KmsSettings, KmsShowResponse, MaintenanceWindow, MemberFindings, MemberKeys,
-        RotationPolicy, SetCmk, SetPolicy, SetRegions, SetRole, ShowAccessResponse, VerifyAuditResponse,
+        RotationPolicy, SetCmk, SetPolicy, SetRegions, SetRole, SetStandby, ShowAccessResponse,
+        VerifyAuditResponse,
     };
 }
 

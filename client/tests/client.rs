@@ -2,6 +2,7 @@
 
 mod cli;
 mod cli_files;
+mod cli_key_work;
 mod cli_keys;
 mod cli_watch;
 mod deadlines;

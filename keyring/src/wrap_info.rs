@@ -19,6 +19,8 @@ pub struct WrapInfo {
     pub key_material_id: Option<String>,
     /// The stored wrap, which the next start must decrypt; `None` before there is one.
     pub ciphertext: Option<Vec<u8>>,
+    /// The second wrap of the same master key, by a standby key.
+    pub standby: Option<Box<WrapInfo>>,
 }
 
 impl WrapInfo {
@@ -31,11 +33,18 @@ impl WrapInfo {
             context: EncryptionContext::node_master_key(cluster, member),
             key_material_id: None,
             ciphertext: None,
+            standby: None,
         }
     }
 
+    /// The standby key that wraps it too.
+    pub fn standby_key(&self) -> Option<&KeyName> {
+        self.standby.as_ref().map(|wrap| &wrap.cmk)
+    }
+
     pub(crate) fn of(master: &MasterEntry) -> Self {
-        Self::of_wrap(master.version, &master.wrap)
+        let standby = master.standby.as_ref().map(|wrap| Box::new(Self::of_wrap(master.version, wrap)));
+        Self { standby, ..Self::of_wrap(master.version, &master.wrap) }
     }
 
     /// The details of `wrap` for version `version`.
@@ -47,6 +56,7 @@ impl WrapInfo {
             context: wrap.context.clone(),
             key_material_id: wrap.key_material_id.clone(),
             ciphertext: Some(wrap.ciphertext.clone()),
+            standby: None,
         }
     }
 }

@@ -2,15 +2,17 @@
 
 use std::collections::BTreeMap;
 
-use coffer_client::keys::KmsAccessSettings;
+use coffer_client::keys::{Change, KmsAccessSettings, KmsChangeRequest, SetStandby};
 use coffer_client::monitoring::{QueriesRequest, QueryShape, merge};
+use coffer_keyring::kms::KeyName;
 use futures::future::join_all;
 
 use super::{Scope, key};
 use crate::background::follow;
 use crate::fleet::{Findings, Link, connect};
 use crate::model::{
-    self, AzureDetails, Cluster, Feature, IamRole, Project, ProjectKey, Right, Topic, listed, parse_region,
+    self, AzureDetails, Cluster, Event, Feature, IamRole, Project, ProjectKey, Right, Topic, listed,
+    parse_region,
 };
 use crate::problem::{Problem, Result, within};
 
@@ -201,6 +203,37 @@ pub async fn rotate(scope: &mut Scope, name: &str, database: Option<&str>) -> Re
         if database.is_some() { "a database key" } else { "the master keys" }
     );
     scope.order(Right::OwnKey, ("ENCRYPTION_AT_REST_KEY_ROTATION_STARTED", text), send).await
+}
+
+/// Sets a cluster's standby key after every member has tested it; an empty name removes it. Returns warnings.
+pub async fn set_standby(scope: &mut Scope, name: &str, key: &str) -> Result<Vec<String>> {
+    let _turn = scope.take_turn().await?;
+    let link = scope.app.fleet.link(scope.project()?.cluster(name)?);
+    let (key, text) = match key {
+        "" => (String::new(), format!("remove the standby key of the cluster {name}")),
+        key => {
+            let key = KeyName::parse(key).map_err(Problem::invalid)?;
+            (key.to_string(), format!("set the standby key of the cluster {name} to {key}"))
+        }
+    };
+    let send = async {
+        let change = Some(Change::SetStandby(SetStandby { key: key.clone() }));
+        let answer =
+            link.leader().await?.0.kms_change(KmsChangeRequest { change, ..Default::default() }).await?;
+        let is_set = answer.settings.as_ref().is_some_and(|settings| settings.standby_key == key);
+        let mut findings = Findings::default();
+        findings.add_change(name, Ok(answer));
+        let warnings = findings.verdict()?;
+        if !is_set {
+            return Err(Problem::unsupported(
+                "This cluster knows no standby keys. Upgrade its members first.",
+            ));
+        }
+        // It is set, and shows with the next details if these fail.
+        drop(link.read_details().await);
+        Ok(warnings)
+    };
+    scope.order(Right::OwnKey, (Event::KEY_UPDATED, text), send).await
 }
 
 /// Makes one member use another Region; an empty one ends that. It needs no records: it is how they get unsealed.

@@ -102,6 +102,7 @@ impl Condition {
             "denial_pending" => "The key is denied, and members will stop",
             "revoked" => "The key was revoked, and members have stopped",
             "home_silent" => "KMS stays unreachable, and members will stop",
+            "failed_over" if self.subject == "standby" => "Members use the standby key",
             "failed_over" => "Members use a fallback Region",
             "member_sealed" => "Members are sealed and wait for the key",
             "member_hidden" => "Members don't show their state to the console",

@@ -97,6 +97,8 @@ pub struct InventoryView {
 struct KeyView {
     key_arn: String,
     current: bool,
+    /// Whether members use it while the current key is unreachable.
+    standby: bool,
     opens: Vec<UseView>,
     /// With the primary. Each alone opens all that the key opens.
     replicas: Vec<ReplicaView>,
@@ -147,6 +149,7 @@ impl From<&InventoryKey> for KeyView {
         Self {
             key_arn: key.cmk_arn.clone(),
             current: key.current,
+            standby: key.standby,
             opens: key.opens.iter().map(UseView::from).collect(),
             replicas: key.replicas.iter().map(ReplicaView::from).collect(),
             replicas_listed: Moment::if_set(key.replicas_listed_ms),

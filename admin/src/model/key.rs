@@ -1,6 +1,6 @@
 //! A project's customer key and its IAM roles.
 
-use coffer_keyring::kms::{IamArn, KeyName, Region, Service, parse_names};
+use coffer_keyring::kms::{AzureKey, IamArn, KeyName, Region, Service, parse_names};
 use serde::{Deserialize, Serialize};
 
 use super::{Id, Moment, Project, Secret};
@@ -42,13 +42,12 @@ impl AzureDetails {
     }
 
     fn check(&self) -> Result<()> {
-        let is_made_of = |text: &str, marks: &str| {
-            text.len() <= 253 && text.chars().all(|c| c.is_alphanumeric() || marks.contains(c))
+        let is_name = |text: &str| {
+            text.len() <= 253 && text.chars().all(|c| c.is_alphanumeric() || "._-()".contains(c))
         };
-        let is_id = |text: &&String| text.is_ascii() && is_made_of(text, ".-");
-        let names = [&self.resource_group_name, &self.key_vault_name];
-        match [&self.tenant_id, &self.client_id, &self.subscription_id].iter().all(is_id)
-            && names.iter().all(|name| is_made_of(name, "._-()"))
+        match [&self.tenant_id, &self.client_id, &self.subscription_id].iter().all(|id| AzureKey::is_id(id))
+            && is_name(&self.resource_group_name)
+            && is_name(&self.key_vault_name)
         {
             true => Ok(()),
             false => Err(Problem::invalid(

@@ -39,6 +39,20 @@ async fn atlas_s_fields_move_a_cluster_to_azure_and_on_to_google() -> Result<()>
     assert_eq!(admin.owner.get(&orders).await?.json()["encryptionAtRestProvider"], "GCP");
     let wrong = admin.owner.send("PATCH", &orders, json!({ "encryptionAtRestProvider": "AWS" })).await?;
     assert_eq!(wrong.outcome(), "400 INVALID_ENCRYPTION_AT_REST_PROVIDER");
+
+    let (ada, page) = (admin.anonymous.as_person(OWNER).await?, format!("{}/advanced", page_of(&group)));
+    ada.submit(&format!("{}/access", page_of(&group)), &[("action", "own")]).await?;
+    ada.until(&page, |page| page.text.contains("orders: none")).await?;
+    let standby = |key| [("action", "standby"), ("cluster", "orders"), ("standby", key)];
+    let refused = ada.submit(&page, &standby(&google.key)).await?;
+    assert!(refused.text.contains("is the customer key itself"), "{}", refused.text);
+    let saved = ada.submit(&page, &standby(&azure.key)).await?;
+    assert!(saved.text.contains("Remove a standby key"), "{}", saved.text);
+    cluster
+        .wait_keys("a standby key", PATIENCE, |key| key.regions.iter().any(|one| one.region == "standby"))
+        .await?;
+    let removed = ada.submit(&page, &[("action", "remove-standby"), ("cluster", "orders")]).await?;
+    assert!(removed.text.contains("orders: none"), "{}", removed.text);
     admin.stop().await?;
     cluster.finish()
 }

@@ -28,6 +28,25 @@ fn a_replica_helps_in_an_outage_but_not_after_a_denial() {
 }
 
 #[test]
+fn a_standby_key_helps_in_an_outage_or_alone_but_not_after_a_denial() {
+    let mut set = Set::with_backups(seeds::seed());
+    let (cmk, standby) = (set.cmk(), set.kms.create(&Region::parse("eu-west-1").unwrap(), false).unwrap());
+    let place = set.chain.place().clone();
+    place.put_head(place.with_standby(set.chain.head(), 2, &set.cmks, Some(&standby)).unwrap()).unwrap();
+    set.kms.outage(cmk.region()).unwrap();
+    assert!(matches!(set.restore(Target::Latest), Err(ArchiveError::Kms { .. })), "the caller must name it");
+    set.cmks.standbys.push(standby.clone());
+    set.assert_restores(Target::Latest, set.index());
+
+    set.kms.restore(cmk.region()).unwrap();
+    set.kms.disable(&cmk).unwrap();
+    let refused = set.restore(Target::Latest).err().unwrap();
+    assert!(refused.to_string().contains(&format!("{standby} is your standby key")), "{refused}");
+    set.cmks.accepted.clear();
+    set.assert_restores(Target::Latest, set.index());
+}
+
+#[test]
 fn a_rewrapped_chain_does_not_need_its_old_key() {
     let mut set = Set::with_backups(seeds::seed());
     let new = set.kms.create(set.cmk().region(), false).unwrap();

@@ -57,6 +57,7 @@ impl Set {
             runtime: runtime.handle().clone(),
             role_arn: String::new(),
             accepted: vec![cmk.clone()],
+            standbys: Vec::new(),
             accepts_plain: false,
         };
         let (memory, now_ms) = (Arc::new(Memory::new(seed)), 20_000 * DAY_MS);

@@ -216,7 +216,8 @@ fn serve_for_ten_minutes(key: &KeyName, code: &str) -> anyhow::Result<()> {
     let (policy, place, error) = (Policy::default(), key.region(), KmsError::from_code(code, ""));
     let outcome =
         ProbeOutcome { verdict: error.class.into(), error: Some(error), ..ProbeOutcome::accessible(place) };
-    let watched = WatchedKey { cmk: key.clone(), regions: vec![place.clone()], settings_version: 0 };
+    let watched =
+        WatchedKey { standby: None, cmk: key.clone(), regions: vec![place.clone()], settings_version: 0 };
     let (mut machine, mut probes) = (Machine::new(policy, watched, place.clone(), Duration::ZERO, None), 0);
     for now in (0..=600).map(Duration::from_secs) {
         if !machine.on(now, Event::Tick).probe.is_empty() {

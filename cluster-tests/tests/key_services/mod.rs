@@ -3,6 +3,7 @@
 
 mod conformance;
 mod moving;
+mod standby;
 
 use std::time::Duration;
 

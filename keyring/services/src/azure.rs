@@ -16,7 +16,7 @@ use zeroize::Zeroizing;
 
 use crate::http::{Answer, Request, form};
 use crate::network::Endpoint;
-use crate::options::{AzureOptions, given, is_plain, tls};
+use crate::options::{AzureOptions, given, tls};
 use crate::session::{Login, Token, read_token};
 use crate::{Key, PARTLY_DISABLED, Services};
 
@@ -127,7 +127,7 @@ impl Login for KeyVault<'_> {
         let AzureOptions { tenant_id, client_id, .. } = options;
         let resource = format!("https://{}", cloud.domain);
         let request = match given(&options.token_file) {
-            Some(_) if tenant_id.is_empty() || client_id.is_empty() || !is_plain(tenant_id) => {
+            Some(_) if tenant_id.is_empty() || client_id.is_empty() || !AzureKey::is_id(tenant_id) => {
                 let advice = "a workload identity needs encryption.azure.tenant_id and client_id";
                 return Err(Cause::LoginMisconfigured.error(advice));
             }

@@ -207,7 +207,7 @@ impl Options {
 }
 
 /// Whether a text can be part of a URL's path as it is.
-pub(crate) fn is_plain(text: &str) -> bool {
+fn is_plain(text: &str) -> bool {
     !text.contains("..") && text.bytes().all(|c| c.is_ascii_alphanumeric() || b"._-@/".contains(&c))
 }
 

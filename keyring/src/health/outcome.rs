@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use crate::Timestamp;
 use crate::kms::{KeyState, KmsError, KmsErrorClass, MultiRegion, Region};
+use crate::{Timestamp, UnsealError};
 
 /// The result of a probe, ordered by precedence: the greatest of several findings counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
@@ -75,6 +75,27 @@ impl ProbeOutcome {
             custom_key_store: None,
             multi_region: None,
             clock_skew: None,
+        }
+    }
+
+    /// A wrap or an unwrap has failed outside a probe: what a probe would have found.
+    pub fn failed(region: &Region, error: UnsealError) -> Self {
+        let plain = |code: &str, text: String| KmsError {
+            class: KmsErrorClass::Misconfigured,
+            ..KmsError::from_code(code, text)
+        };
+        let error = match error {
+            UnsealError::Kms(error) => error,
+            UnsealError::Region(error) => plain("SingleRegionKey", error.to_string()),
+            UnsealError::NotProven(_) => plain("InvalidCiphertextException", error.to_string()),
+            UnsealError::Keystore(_) => plain("KeystoreFailed", error.to_string()),
+            UnsealError::NotVouched => plain("NotVouched", error.to_string()),
+        };
+        Self {
+            verdict: Verdict::from(error.class),
+            key_state: error.key_state.clone(),
+            error: Some(error),
+            ..Self::accessible(region)
         }
     }
 

@@ -20,21 +20,38 @@ const CANARY_LEN: usize = 32;
 
 /// Fetches fresh credentials, encrypts and decrypts a random value with the key and the context of `wrap`, decrypts
 /// the stored wrap, and reads the key's state. The limit of [`PROBE_LIMIT`] starts when credentials are available.
+///
+/// For [`Region::standby`], the same is done with the standby key and its wrap.
 pub async fn probe(kms: &dyn Kms, wrap: &WrapInfo, region: &Region) -> ProbeOutcome {
-    let outcome = ask(kms, wrap, region).await;
-    // Only AWS signs requests with the time.
-    ProbeOutcome { clock_skew: wrap.cmk.as_arn().and_then(|_| kms.clock_skew()), ..outcome }
+    let (wrap, asked) = match wrap.standby.as_deref() {
+        _ if !region.is_standby() => (wrap, region),
+        Some(standby) => (standby, standby.cmk.region()),
+        None => {
+            let error =
+                misconfigured("NoStandbyWrap", "the standby key does not wrap this member's master key");
+            return judge(wrap, region, [Err(error)], None);
+        }
+    };
+    let outcome = ask(kms, wrap, asked).await;
+    ProbeOutcome {
+        region: region.clone(),
+        // Only AWS signs requests with the time.
+        clock_skew: wrap.cmk.as_arn().and_then(|_| kms.clock_skew()),
+        // A standby key is used in the Region of its name alone.
+        multi_region: outcome.multi_region.filter(|_| !region.is_standby()),
+        ..outcome
+    }
+}
+
+fn misconfigured(code: &str, message: impl Into<String>) -> KmsError {
+    KmsError { class: KmsErrorClass::Misconfigured, ..KmsError::from_code(code, message.into()) }
 }
 
 async fn ask(kms: &dyn Kms, wrap: &WrapInfo, region: &Region) -> ProbeOutcome {
     let key = match wrap.cmk.in_region(region) {
         Ok(key) => key,
         Err(error) => {
-            let error = KmsError {
-                class: KmsErrorClass::Misconfigured,
-                ..KmsError::from_code("SingleRegionKey", error.to_string())
-            };
-            return judge(wrap, region, [Err(error)], None);
+            return judge(wrap, region, [Err(misconfigured("SingleRegionKey", error.to_string()))], None);
         }
     };
     if let Err(error) = kms.ready(region).await {
@@ -68,10 +85,7 @@ async fn canary(kms: &dyn Kms, wrap: &WrapInfo, region: &Region, key: &KeyName) 
     if back.plaintext.as_slice() == canary.as_slice() {
         return Ok(());
     }
-    Err(KmsError {
-        class: KmsErrorClass::Misconfigured,
-        ..KmsError::from_code("CanaryChanged", "the service returned different data")
-    })
+    Err(misconfigured("CanaryChanged", "the service returned different data"))
 }
 
 /// Combines the findings: the most severe counts.
@@ -139,6 +153,7 @@ mod tests {
         let cmk = KeyName::parse(arn).unwrap();
         let region = cmk.region().clone();
         let wrap = WrapInfo {
+            standby: None,
             version: KeyVersion::FIRST,
             cmk,
             region: region.clone(),

@@ -15,7 +15,6 @@ use super::{Keyring, Keys, Master, MasterKey, insert};
 use crate::audit::{AuditAction, AuditEvent, AuditKey};
 use crate::keystore::{CmkWrap, KeystoreBody, KeystoreError, MasterEntry, UnsealError};
 use crate::kms::Kms;
-use crate::timestamp::Timestamp;
 use crate::{DataKey, DatabaseId, FormOrder, Generation, KeyOwner, KeystoreParams, RaftGeneration, WrapInfo};
 
 /// A prepared change of a member's encryption: its data is rebuilt with [`FormChange::key`] in new directories, and
@@ -200,7 +199,7 @@ fn seal_body(
     keys: &Keys,
 ) -> Result<(), KeystoreError> {
     let forge = keyring.forge();
-    body.masters = vec![MasterEntry { version: master.key.version, created: Timestamp::now(), wrap }];
+    body.masters = vec![MasterEntry::new(master.key.version, wrap)];
     body.audit = Some(forge.wrap_audit_key(&master.key, audit)?);
     let wrap = |owner| {
         let versions = keys.get(&owner).into_iter().flat_map(|versions| versions.values());

@@ -5,6 +5,7 @@
 //! - The new master key wraps every key in the keystore at the time of the switch, including those created during the
 //!   calls to KMS.
 //! - After the switch, the old master key is neither in the keystore nor in memory.
+//! - A standby key is given up only together with the master key that it wraps, since copies of the keystore keep that wrap.
 
 use std::sync::Arc;
 
@@ -15,7 +16,6 @@ use crate::audit::{AuditAction, AuditEvent, AuditedKey};
 use crate::keystore::{CmkWrap, KeystoreError, MasterEntry, UnsealError};
 use crate::kms::{KeyName, Kms, Region};
 use crate::secret::{MacKey, SecretKey, derive_key};
-use crate::timestamp::Timestamp;
 use crate::{KeyVersion, PeerKey, WrapInfo};
 
 /// The result of a master key rotation.
@@ -77,6 +77,19 @@ impl Keyring {
         Ok(())
     }
 
+    /// Has `standby` wrap the current master key too, verifies the wrap and replaces the keystore. Does nothing if the
+    /// master key was rotated in the meantime, or if another standby key wraps it.
+    ///
+    /// # Errors
+    /// As [`Keyring::rotate_master`].
+    pub async fn wrap_for_standby(&self, kms: &dyn Kms, standby: &KeyName) -> Result<(), UnsealError> {
+        let master = self.writer().master.clone().ok_or(KeystoreError::NoKeys)?;
+        let (wrap, requests) =
+            self.forge().wrap_master(&master.key.secret, kms, standby, standby.region()).await?;
+        let keyring = self.clone();
+        Ok(blocking(move || keyring.switch_standby(&master, wrap, &requests)).await?)
+    }
+
     /// The key that this member shows its peers, and the version of the master key that it is derived from. With
     /// encryption off, each call gives a new one. Blocks during a change of the keystore.
     ///
@@ -126,7 +139,7 @@ impl Keyring {
             rewrapped,
         }));
         events.extend(destruction(&[AuditedKey::master(replaced)]));
-        let entry = MasterEntry { version, created: Timestamp::now(), wrap };
+        let entry = MasterEntry::new(version, wrap);
         let wrap = WrapInfo::of(&entry);
         body.masters = vec![entry];
         body.master_round = body.master_round.max(round);
@@ -149,6 +162,25 @@ impl Keyring {
         };
         let events = vec![wrapped(AuditAction::MasterRewrapped { version }, &wrap, requests)];
         entry.wrap = wrap;
+        self.commit(&mut writer, body, events, |_| ())
+    }
+
+    fn switch_standby(
+        &self,
+        master: &Master,
+        wrap: CmkWrap,
+        requests: &KmsRequests,
+    ) -> Result<(), KeystoreError> {
+        let mut writer = self.writer();
+        let mut body = self.body();
+        let version = master.key.version;
+        let is_free = |entry: &MasterEntry| entry.standby.iter().all(|old| old.cmk.is_same_key(&wrap.cmk));
+        let Some(entry) = body.masters.iter_mut().find(|entry| entry.version == version && is_free(entry))
+        else {
+            return Ok(());
+        };
+        let events = vec![wrapped(AuditAction::MasterWrapped { version }, &wrap, requests)];
+        entry.standby = Some(wrap);
         self.commit(&mut writer, body, events, |_| ())
     }
 

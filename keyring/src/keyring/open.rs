@@ -14,7 +14,6 @@ use crate::audit::{AuditAction, AuditEvent, AuditKey};
 use crate::keystore::{KeyEntry, KeystoreBody, KeystoreError, KeystoreFile, MasterEntry, UnsealError};
 use crate::kms::{KeyName, Kms, Region};
 use crate::secret::{KeyKind, MacKey, SecretArena, WrapError};
-use crate::timestamp::Timestamp;
 use crate::{ClusterId, DataKey, Generation, Incarnation, KeyOwner, KeyVersion, MemberId, RaftGeneration};
 
 impl Keyring {
@@ -51,7 +50,7 @@ impl Keyring {
         let mut body = empty_body(cluster.clone(), member);
         let action = AuditAction::MasterWrapped { version: key.version };
         let mut events = vec![wrapped(action, &wrap, &requests)];
-        body.masters.push(MasterEntry { version: key.version, created: Timestamp::now(), wrap });
+        body.masters.push(MasterEntry::new(key.version, wrap));
         let audit = forge.new_audit_key(KeyVersion::FIRST)?;
         body.audit = Some(forge.wrap_audit_key(&key, &audit)?);
         let raft = forge.new_key(KeyOwner::Raft, KeyVersion::FIRST)?;

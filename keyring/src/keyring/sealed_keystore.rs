@@ -1,6 +1,6 @@
 //! A keystore that has been read but not unwrapped.
 //!
-//! Invariant: it is unwrapped only after its CMK was accepted.
+//! Invariant: it is unwrapped only by a key that was accepted: its CMK, or its standby key.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use coffer_disk::{Disk, machine_disk};
 
 use super::{Keyring, MasterKey};
 use crate::audit::{AuditAction, AuditEvent, KmsTrace};
-use crate::keystore::{Envelope, KeystoreError, KeystoreFile, MasterEntry, UnsealError};
+use crate::keystore::{CmkWrap, Envelope, KeystoreError, KeystoreFile, MasterEntry, UnsealError};
 use crate::kms::{KeyName, Kms, KmsError, Region};
 use crate::secret::{KEY_LEN, MacKey, SecretArena};
 use crate::wrap_info::WrapInfo;
@@ -21,6 +21,7 @@ pub struct SealedKeystore {
     file: KeystoreFile,
     envelope: Envelope,
     vouched: AtomicBool,
+    standby_vouched: AtomicBool,
 }
 
 impl SealedKeystore {
@@ -52,7 +53,12 @@ impl SealedKeystore {
         if newest(&envelope).is_none() {
             return Err(file.damaged("it has no master key").into());
         }
-        Ok(Some(Self { file, envelope, vouched: AtomicBool::new(false) }))
+        Ok(Some(Self {
+            file,
+            envelope,
+            vouched: AtomicBool::new(false),
+            standby_vouched: AtomicBool::new(false),
+        }))
     }
 
     /// The key and the context that wrap the newest master key. Unverified before [`SealedKeystore::vouch`].
@@ -78,26 +84,45 @@ impl SealedKeystore {
     /// # Errors
     /// [`KeystoreError::ForeignCmk`] when it is another key.
     pub fn vouch(&self, acceptable: &[KeyName]) -> Result<(), KeystoreError> {
-        let known = |cmk: &KeyName| acceptable.iter().any(|key| key.is_same_key(cmk));
-        let masters = &self.envelope.body.masters;
-        if let Some(foreign) = masters.iter().find(|master| !known(&master.wrap.cmk)) {
-            return Err(KeystoreError::ForeignCmk {
-                path: self.file.path().to_owned(),
-                found: Box::new(foreign.wrap.cmk.clone()),
-                acceptable: acceptable.to_vec(),
-            });
-        }
+        self.compare(self.envelope.body.masters.iter().map(|master| &master.wrap), acceptable)?;
         self.vouched.store(true, Ordering::Release);
         Ok(())
     }
 
+    /// As [`SealedKeystore::vouch`], for the standby key: whoever can write the file could add a wrap of their own, and
+    /// cut the network to the CMK.
+    ///
+    /// # Errors
+    /// [`KeystoreError::ForeignCmk`] when it is another key.
+    pub fn vouch_standby(&self, acceptable: &[KeyName]) -> Result<(), KeystoreError> {
+        self.compare(self.envelope.body.masters.iter().flat_map(|master| &master.standby), acceptable)?;
+        self.standby_vouched.store(true, Ordering::Release);
+        Ok(())
+    }
+
+    fn compare<'a>(
+        &self,
+        mut wraps: impl Iterator<Item = &'a CmkWrap>,
+        acceptable: &[KeyName],
+    ) -> Result<(), KeystoreError> {
+        match wraps.find(|wrap| !acceptable.iter().any(|key| key.is_same_key(&wrap.cmk))) {
+            None => Ok(()),
+            Some(foreign) => Err(KeystoreError::ForeignCmk {
+                path: self.file.path().to_owned(),
+                found: Box::new(foreign.cmk.clone()),
+                acceptable: acceptable.to_vec(),
+            }),
+        }
+    }
+
     /// Has KMS in `region` unwrap the master key, verifies the MAC and unwraps the other keys. The sealed keystore can
-    /// be reused to try another Region.
+    /// be reused to try another Region, or [`Region::standby`].
     ///
     /// # Errors
     /// [`UnsealError`] distinguishes the verdict of KMS from a corrupted keystore.
     pub async fn unseal(&self, kms: &dyn Kms, region: &Region) -> Result<Keyring, UnsealError> {
-        if !self.vouched.load(Ordering::Acquire) {
+        let vouched = if region.is_standby() { &self.standby_vouched } else { &self.vouched };
+        if !vouched.load(Ordering::Acquire) {
             return Err(UnsealError::NotVouched);
         }
         let body = &self.envelope.body;
@@ -149,8 +174,12 @@ async fn unwrap_master(
     kms: &dyn Kms,
     region: &Region,
 ) -> Result<(MasterKey, AuditEvent), UnsealError> {
-    let key = entry.wrap.cmk.in_region(region)?;
-    let mut unwrapped = kms.decrypt(region, &key, &entry.wrap.ciphertext, &entry.wrap.context).await?;
+    let (wrap, region) = match &entry.standby {
+        Some(standby) if region.is_standby() => (standby, standby.cmk.region()),
+        _ => (&entry.wrap, region),
+    };
+    let key = wrap.cmk.in_region(region)?;
+    let mut unwrapped = kms.decrypt(region, &key, &wrap.ciphertext, &wrap.context).await?;
     // Moved in place: a copy on the stack would not be wiped.
     let bytes: &mut [u8; KEY_LEN] = unwrapped
         .plaintext

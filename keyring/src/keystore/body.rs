@@ -52,6 +52,16 @@ pub(crate) struct MasterEntry {
     pub(crate) version: KeyVersion,
     pub(crate) created: Timestamp,
     pub(crate) wrap: CmkWrap,
+    /// Left out if there is none, so that such a keystore has the bytes and the seal of earlier versions.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) standby: Option<CmkWrap>,
+}
+
+impl MasterEntry {
+    /// A master key that was created just now.
+    pub(crate) fn new(version: KeyVersion, wrap: CmkWrap) -> Self {
+        Self { version, created: Timestamp::now(), wrap, standby: None }
+    }
 }
 
 /// A master key wrapped by the customer key.
@@ -123,7 +133,8 @@ impl KeystoreBody {
             }
         }
         let context = EncryptionContext::node_master_key(&self.cluster, self.member);
-        match self.masters.iter().find(|master| master.wrap.context != context) {
+        let is_foreign = |wrap: &CmkWrap| wrap.context != context;
+        match self.masters.iter().find(|master| master.standby.iter().chain([&master.wrap]).any(is_foreign)) {
             Some(master) => Err(format!(
                 "the encryption context of master key {} names another member or purpose",
                 master.version

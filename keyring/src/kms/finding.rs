@@ -49,6 +49,7 @@ impl From<&KeyNameError> for Finding {
             }
             KeyNameError::SingleRegion { wanted, .. } => (Some(wanted), help_codes::SINGLE_REGION),
             KeyNameError::NoRegions { wanted, .. } => (Some(wanted), help_codes::BAD_SETTING),
+            KeyNameError::Standby => (None, help_codes::BAD_SETTING),
         };
         Self::new(region, help_code, error.to_string())
     }

@@ -5,8 +5,12 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
+use super::Service;
+
 /// Longest Region name; AWS's longest is `us-isob-east-1`, 14 characters.
 const MAX_LEN: usize = 32;
+
+const STANDBY: &str = "standby";
 
 /// A Region of KMS, such as `eu-central-1`: lower-case letters, digits and hyphens, starting with a letter.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -34,6 +38,21 @@ impl Region {
         } else {
             Err(RegionError(text.chars().take(2 * MAX_LEN).collect()))
         }
+    }
+
+    /// The place of the standby key among the Regions of a customer key. No key is in it.
+    pub fn standby() -> Self {
+        Self(STANDBY.to_owned())
+    }
+
+    /// Whether this is [`Region::standby`].
+    pub fn is_standby(&self) -> bool {
+        self.0 == STANDBY
+    }
+
+    /// Whether it is a Region of AWS, and not the place of another service or of the standby key.
+    pub fn is_of_aws(&self) -> bool {
+        !self.is_standby() && Service::of_place(self) == Service::Aws
     }
 
     /// The name.

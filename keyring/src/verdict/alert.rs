@@ -92,35 +92,36 @@ pub struct Alert {
 impl fmt::Display for Alert {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { region, code, .. } = self;
+        let is_standby = region.is_standby();
+        let key =
+            if is_standby { "the standby key".to_owned() } else { format!("the customer key in {region}") };
         match self.kind {
-            AlertKind::Revoked => write!(f, "access to the customer key in {region} was revoked")?,
+            AlertKind::Revoked => write!(f, "access to {key} was revoked"),
             AlertKind::DenialPending => {
-                write!(
-                    f,
-                    "access to the customer key in {region} is denied; the denial is not confirmed yet"
-                )?;
+                write!(f, "access to {key} is denied; the denial is not confirmed yet")
             }
-            AlertKind::KmsUnreachable => write!(f, "the customer key in {region} is unreachable")?,
-            AlertKind::KmsMisconfigured => {
-                write!(f, "the customer key in {region} can't be used as configured")?;
-            }
-            AlertKind::KmsThrottled => write!(f, "KMS in {region} is throttling requests")?,
+            AlertKind::KmsUnreachable => write!(f, "{key} is unreachable"),
+            AlertKind::KmsMisconfigured => write!(f, "{key} can't be used as configured"),
+            AlertKind::KmsThrottled if is_standby => write!(f, "the service of {key} is throttling requests"),
+            AlertKind::KmsThrottled => write!(f, "KMS in {region} is throttling requests"),
             AlertKind::Clock => {
-                write!(f, "this machine's clock is wrong, compared with that of KMS in {region}")?
+                write!(f, "this machine's clock is wrong, compared with that of KMS in {region}")
+            }
+            AlertKind::FailedOver if is_standby => {
+                write!(f, "{key} is used, because the customer key is unreachable")
             }
             AlertKind::FailedOver => {
-                write!(f, "the customer key is used in {region} instead of its home Region")?;
+                write!(f, "the customer key is used in {region} instead of its home Region")
             }
+            AlertKind::ReplicaUnusable if is_standby => write!(f, "{key} can't be used"),
             AlertKind::ReplicaUnusable => {
-                write!(f, "failover to {region} is not possible: the key can't be used there")?;
+                write!(f, "failover to {region} is not possible: the key can't be used there")
             }
             AlertKind::Override => {
-                write!(f, "an operator has overridden the Region on this member with {region}")?
+                write!(f, "an operator has overridden the Region on this member with {region}")
             }
-            AlertKind::DescribeDenied => {
-                write!(f, "the customer key in {region} works, but its state can't be read")?;
-            }
-        }
+            AlertKind::DescribeDenied => write!(f, "{key} works, but its state can't be read"),
+        }?;
         if code.is_empty() { Ok(()) } else { write!(f, " ({code})") }
     }
 }

@@ -208,21 +208,22 @@ impl Machine {
         let same_key = key.cmk.is_same_key(&self.key.cmk);
         let new_home = key.home() != self.key.home();
         let newer = key.settings_version > self.key.settings_version;
+        let new_standby = key.standby != self.key.standby;
         self.key = key;
         if newer {
             self.chosen = None;
             self.not_yet_used = false;
         }
-        if !same_key {
-            // The previous state belongs to another key, on which nothing depends.
-            for state in self.regions.values_mut() {
+        // The previous state belongs to another key or wrap, on which nothing depends.
+        for (region, state) in &mut self.regions {
+            if !same_key || (new_standby && region.is_standby() && !state.pending) {
                 *state = state.of_another_key(now);
             }
         }
         if new_home || !same_key {
             self.silent_before = Duration::ZERO;
         }
-        if new_home || !same_key || !self.key.regions.contains(&self.active) {
+        if new_home || !same_key || !self.key.places().contains(&self.active) {
             // Every member has just tested it, before the settings were accepted.
             self.active = self.chosen.clone().unwrap_or_else(|| self.key.home().clone());
         }
@@ -257,7 +258,7 @@ impl Machine {
     }
 
     fn enter_regions(&mut self, now: Duration) {
-        let mut wanted = self.key.regions.clone();
+        let mut wanted = self.key.places();
         wanted.push(self.key.home().clone());
         wanted.push(self.active.clone());
         wanted.extend(self.chosen.clone());
@@ -269,7 +270,7 @@ impl Machine {
     /// Removes Regions that are no longer configured, except those with a pending denial; a running probe must end
     /// first, or there could be two.
     fn leave_regions(&mut self) {
-        let mut named = self.key.regions.clone();
+        let mut named = self.key.places();
         named.extend([self.key.home().clone(), self.active.clone()]);
         named.extend(self.chosen.clone());
         self.regions.retain(|region, state| named.contains(region) || state.pending || state.in_flight);
@@ -338,6 +339,12 @@ impl Machine {
     }
 
     fn failback(&self) -> Option<Region> {
+        if self.active.is_standby() {
+            let works = |region: &Region| {
+                self.regions.get(region).is_some_and(|state| state.gave_access(Duration::ZERO))
+            };
+            return self.candidates().into_iter().find(works);
+        }
         let wanted = self.wanted();
         let state = self.regions.get(wanted).filter(|_| *wanted != self.active)?;
         let last = state.last.as_ref().filter(|seen| seen.verdict == Verdict::Accessible)?;
@@ -365,12 +372,13 @@ impl Machine {
     /// Whether to leave the active Region: the start of the last probe that didn't reach it.
     fn lost(&self) -> Option<Duration> {
         let seen = self.regions.get(&self.active)?.definite.as_ref()?;
-        let moves = self.key.cmk.is_multi_region() && self.pending().next().is_none();
+        let has_fallback = self.key.cmk.is_multi_region() || self.key.standby.is_some();
+        let moves = has_fallback && self.pending().next().is_none();
         (moves && seen.verdict == Verdict::Unreachable).then_some(seen.asked)
     }
 
     /// The candidates after the active Region: first the preferred one, then those after the active one in the order of
-    /// the settings.
+    /// the settings, then the standby key.
     fn candidates(&self) -> Vec<Region> {
         let all = &self.key.regions;
         let at = all.iter().position(|region| *region == self.active).map_or(0, |at| at + 1);
@@ -380,6 +388,7 @@ impl Machine {
                 order.push(region.clone());
             }
         }
+        order.extend(self.key.standby.as_ref().map(|_| Region::standby()));
         order.retain(|region| *region != self.active);
         order
     }
@@ -482,11 +491,15 @@ impl Machine {
                 Verdict::Unreachable if *region == self.active => {
                     add(AlertKind::KmsUnreachable, region, &seen.code, seen.help);
                 }
+                // A member that can't reach it may also lack its wrap.
+                Verdict::Unreachable if region.is_standby() => {
+                    add(AlertKind::ReplicaUnusable, region, &seen.code, seen.help);
+                }
                 Verdict::Misconfigured if counts => {
                     add(AlertKind::KmsMisconfigured, region, &seen.code, seen.help);
                 }
                 Verdict::Denied | Verdict::Misconfigured if !counts => {
-                    let none = says_no_replica(&seen.code, known);
+                    let none = !region.is_standby() && says_no_replica(&seen.code, known);
                     let page = if none { help_codes::NO_REPLICA } else { seen.help };
                     add(AlertKind::ReplicaUnusable, region, &seen.code, page);
                 }

@@ -25,7 +25,12 @@ pub(in crate::verdict) fn secs(n: u64) -> Duration {
 }
 
 pub(in crate::verdict) fn key(arn: &str, regions: &[Region]) -> WatchedKey {
-    WatchedKey { cmk: KeyName::parse(arn).unwrap(), regions: regions.to_vec(), settings_version: 1 }
+    WatchedKey {
+        cmk: KeyName::parse(arn).unwrap(),
+        regions: regions.to_vec(),
+        settings_version: 1,
+        standby: None,
+    }
 }
 
 /// How a Region answers.

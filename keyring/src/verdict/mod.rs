@@ -16,6 +16,7 @@
 //! - A confirmed denial is final: [`Stance::ShutDown`] never changes.
 //! - The active Region changes only if it is unreachable, or back to the wanted one, and only to a Region that has just
 //!   granted access.
+//! - A standby key is the last fallback, and is left as soon as a Region of the customer key grants access.
 //! - At most one probe per Region runs at a time, and each is started by a [`Decision`].
 
 mod alert;

@@ -146,9 +146,9 @@ impl Rounds {
         let mut order: VecDeque<Region> = VecDeque::new();
         // A Region with a stored denial is tried even if it is no longer configured: nothing else clears the denial
         // while the home Region is unavailable.
-        for region in self.chosen.iter().chain(&self.key.regions).chain(&self.denied) {
+        for region in self.chosen.iter().chain(&self.key.places()).chain(&self.denied) {
             let open = self.denied.is_empty() || self.denied.contains(region);
-            if open && region != home && !order.contains(region) && self.key.check_region(region).is_ok() {
+            if open && region != home && !order.contains(region) && self.key.key_in(region).is_some() {
                 order.push_back(region.clone());
             }
         }

@@ -7,7 +7,7 @@ use super::region_state::RegionState;
 
 /// Fallback Regions are probed this many times less often: nothing depends on them, but a customer should learn of a
 /// lost one within minutes.
-const STANDBY: u32 = 4;
+const FALLBACK: u32 = 4;
 
 /// The largest factor for the interval under throttling. Longer pauses would hide a revocation for too long.
 const MOST_BACK_OFF: u32 = 4;
@@ -29,7 +29,7 @@ fn pause(policy: &Policy, state: &RegionState, counts: bool) -> Duration {
     } else if counts {
         policy.interval.mul_f64(1.0 - state.jitter.clamp(0.0, 1.0))
     } else {
-        policy.interval * STANDBY
+        policy.interval * FALLBACK
     };
     if state.no_verdicts == 0 {
         return plain;

@@ -1,5 +1,6 @@
 //! The monitored key and its Regions.
 
+use crate::KeyVersion;
 use crate::kms::{KeyName, KeyNameError, Region};
 
 /// The key that wraps this member's master key, and its Regions.
@@ -11,6 +12,8 @@ pub struct WatchedKey {
     pub regions: Vec<Region>,
     /// The version of the settings that list the Regions.
     pub settings_version: u64,
+    /// The standby key, and the version of the master key that it wraps or is to wrap.
+    pub standby: Option<(KeyName, KeyVersion)>,
 }
 
 /// Why a Region can't be selected, or settings can't be changed.
@@ -59,14 +62,29 @@ impl WatchedKey {
         self.regions.first().unwrap_or_else(|| self.cmk.region())
     }
 
-    /// Whether the key can be used in `region` at all.
+    /// Where the master key can be unwrapped: the Regions, then [`Region::standby`] if there is a standby key.
+    pub fn places(&self) -> Vec<Region> {
+        self.regions.iter().cloned().chain(self.standby.as_ref().map(|_| Region::standby())).collect()
+    }
+
+    /// The name of the key that is used in `place`; `None` if there can be none.
+    pub fn key_in(&self, place: &Region) -> Option<KeyName> {
+        match &self.standby {
+            Some((standby, _)) if place.is_standby() => Some(standby.clone()),
+            _ => self.cmk.in_region(place).ok(),
+        }
+    }
+
+    /// Whether an operator can choose `region` at all.
     ///
     /// # Errors
     /// The key is not there.
     pub fn check_region(&self, region: &Region) -> Result<(), ChangeRefused> {
         match self.cmk.in_region(region) {
             Ok(_) => Ok(()),
-            Err(error @ KeyNameError::NoRegions { .. }) => Err(ChangeRefused::NoRegions(error)),
+            Err(error @ (KeyNameError::NoRegions { .. } | KeyNameError::Standby)) => {
+                Err(ChangeRefused::NoRegions(error))
+            }
             Err(_) => {
                 Err(ChangeRefused::SingleRegion { cmk: Box::new(self.cmk.clone()), wanted: region.clone() })
             }

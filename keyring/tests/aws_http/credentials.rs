@@ -263,22 +263,6 @@ async fn a_signature_that_sts_refuses_is_judged_by_the_clock() {
 }
 
 #[tokio::test]
-async fn a_role_has_to_prove_that_it_reaches_the_key() {
-    let server = Server::start(|before, request| match request.operation.as_str() {
-        "AssumeRole" => session(before, LATER),
-        _ => Answer::error(400, "AccessDeniedException"),
-    });
-    let server = server.await;
-    let findings = kms(with_role(&server)).check_role_reaches(&key(), &home(), &context()).await;
-    assert_eq!(findings.len(), 1, "{findings:?}");
-    assert_eq!((findings[0].help_code, findings[0].warning), ("CK0003", false));
-    assert!(findings[0].problem.starts_with("arn:aws:iam::111122223333:role/coffer can't use arn:aws:kms:"));
-
-    let findings = kms(config(&server)).check_role_reaches(&key(), &home(), &context()).await;
-    assert_eq!(findings.len(), 1, "without a role there is nothing to prove: {findings:?}");
-}
-
-#[tokio::test]
 async fn a_region_is_failed_over_to_with_one_endpoint_of_sts() {
     let away = Region::parse("eu-west-1").unwrap();
     // STS in the home Region, which rejects signatures for other Regions.
@@ -304,7 +288,7 @@ async fn a_region_is_failed_over_to_with_one_endpoint_of_sts() {
     let kms = kms(config.clone());
     let policy = Policy::default();
     let regions = vec![home(), away.clone()];
-    let watched = WatchedKey { cmk: key(), regions, settings_version: 1 };
+    let watched = WatchedKey { cmk: key(), regions, settings_version: 1, standby: None };
     let mut machine = Machine::new(policy, watched, home(), Duration::ZERO, None);
     let now = policy.interval;
     let mut decision = machine.on(now, Event::Tick);

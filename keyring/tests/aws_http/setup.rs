@@ -21,6 +21,7 @@ pub fn key() -> KeyName {
 /// How a member's master key is wrapped.
 pub fn wrap() -> WrapInfo {
     WrapInfo {
+        standby: None,
         version: KeyVersion::FIRST,
         cmk: key(),
         region: home(),

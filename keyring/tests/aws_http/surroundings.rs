@@ -65,7 +65,7 @@ async fn a_clock_that_is_off_is_an_alert_though_everything_works() {
         let outcome = probe(&kms(config(&server)), &wrap(), &home()).await;
         assert_eq!(outcome.verdict, Verdict::Accessible);
         let policy = Policy::default();
-        let watched = WatchedKey { cmk: key(), regions: vec![home()], settings_version: 1 };
+        let watched = WatchedKey { cmk: key(), regions: vec![home()], settings_version: 1, standby: None };
         let mut machine = Machine::new(policy, watched, home(), Duration::ZERO, None);
         let seen = Observation::new(&outcome, policy.key_store, policy.interval);
         let decision = machine.on(policy.interval, Event::Probed { seen, jitter: 0.0 });

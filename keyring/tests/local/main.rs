@@ -15,5 +15,6 @@ mod model;
 mod plain;
 mod probe;
 mod rotation;
+mod standby;
 mod validate;
 mod world;

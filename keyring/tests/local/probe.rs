@@ -59,7 +59,12 @@ async fn a_revocation_is_confirmed_and_an_outage_is_not_one() {
     let world = World::new();
     let wrap = world.create().await.wrap_info().unwrap();
     let (policy, start) = (Policy::default(), Duration::ZERO);
-    let key = WatchedKey { cmk: wrap.cmk.clone(), regions: vec![world.home.clone()], settings_version: 0 };
+    let key = WatchedKey {
+        cmk: wrap.cmk.clone(),
+        regions: vec![world.home.clone()],
+        settings_version: 0,
+        standby: None,
+    };
     let mut machine = Machine::new(policy, key, world.home.clone(), start, None);
     let mut now = start;
     let mut round = async || {

@@ -20,7 +20,7 @@ use tokio::sync::watch;
 
 use crate::error::{Result, refuse};
 use crate::leader::Leading;
-use crate::record::pending_deletions;
+use crate::record::{pending_deletions, standby_of};
 
 /// This member's own settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -127,13 +127,20 @@ impl Backups {
         }
         let mut seen = std::collections::BTreeSet::new();
         accepted.retain(|cmk| seen.insert(cmk.clone()));
+        let standbys = record.standbys.iter().filter_map(|standby| KeyName::parse(&standby.key).ok());
         Cmks {
             kms: access.kms(),
             runtime: self.runtime.clone(),
             role_arn: access.settings().role_arn.clone(),
             accepted,
+            standbys: standbys.filter(|_| !access.denial_pending()).collect(),
             accepts_plain: record.chains.iter().any(|chain| chain.cmk_arn.is_empty()),
         }
+    }
+
+    /// As [`Backups::cmks`], to test the customer keys themselves.
+    pub(crate) fn cmks_without_standby(&self, record: &BackupRecord) -> Cmks {
+        Cmks { standbys: Vec::new(), ..self.cmks(record) }
     }
 
     /// An open chain. Blocks if KMS must unwrap its key.
@@ -146,7 +153,12 @@ impl Backups {
             return Ok(known.through(place.store));
         }
         let head = ChainHead::decode(&place.head_name(chain.version), &open.head)?;
-        let chain = Chain::open(place, head, &self.cmks(record))?;
+        let cmks = self.cmks(record);
+        let chain = Chain::open(place.clone(), head, &cmks).or_else(|error| {
+            // The record has the first head, and only a later one has the standby key.
+            let later = standby_of(record, id).and_then(|_| place.head(chain.version).ok());
+            Chain::open(place, later.filter(|head| head.cmk().is_some()).ok_or(error)?, &cmks)
+        })?;
         Ok(lock(&self.chains).entry(id).or_insert(chain).clone())
     }
 

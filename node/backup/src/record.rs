@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use coffer_keys::rotation::read_backups;
-use coffer_proto::internal::v1::{BackupRecord, ChainRecord, DeletionRecord, OpenChain};
+use coffer_proto::internal::v1::{BackupRecord, ChainRecord, DeletionRecord, OpenChain, StandbyChains};
 use coffer_replica::system_records::{PutError, put};
 use coffer_replica::{Deadline, LeaderHint, ServiceError, Serving, Uncertainty, linearize};
 use coffer_storage::raft::wire::FORMAT;
@@ -80,6 +80,11 @@ pub(crate) fn open_chains(
 /// The chains whose backups and log need no key.
 pub(crate) fn plain_chains(record: &BackupRecord) -> impl Iterator<Item = &ChainRecord> {
     record.chains.iter().filter(|chain| chain.cmk_arn.is_empty())
+}
+
+/// The standby key that opens a chain.
+pub(crate) fn standby_of(record: &BackupRecord, chain: u64) -> Option<&StandbyChains> {
+    record.standbys.iter().find(|standby| standby.chains.contains(&chain))
 }
 
 /// The deletions that have not ended.

@@ -44,7 +44,7 @@ use std::sync::Arc;
 use coffer_keyring::keystore::is_encrypted;
 use coffer_keyring::{Keyring, KeystoreError, SealedKeystore};
 use coffer_keys::Keys;
-use coffer_keys::cmk::{KmsStatus, Provider, Unsealing};
+use coffer_keys::cmk::{KmsStatus, Unsealing, warn_of_local};
 use coffer_keys::rotation::{Rotator, may_turn_off};
 use coffer_replica::{Concern, MemberIdentity, MemberState, has_cluster};
 use coffer_storage::raft::Raft;
@@ -153,10 +153,6 @@ pub(crate) async fn bring_up(
 /// What a member with encryption off says at its start and in its status.
 const OFF: &str = "encryption is off: all data is written unencrypted";
 
-/// What a member under a local key says in its status.
-const LOCAL: &str =
-    "the customer key is stored in a file (encryption.provider = \"local\"), which provides no protection";
-
 /// Other members can't reach a member that moved until the replica set knows its new address.
 fn check_address(keys: &Keys, log: &LogStore) {
     let identity = keys.member.identity();
@@ -240,10 +236,12 @@ fn remove_readable(path: &Path, ids: &MemberIdentity, options: &StorageOptions) 
 
 /// Makes the warnings those of encrypted data, or of unencrypted data.
 fn warn_of_form(keys: &Keys, is_encrypted: bool) {
-    let is_local = keys.access.provider_name() == Provider::Local.name();
-    for (warning, holds) in [(OFF, !is_encrypted), (LOCAL, is_encrypted && is_local)] {
-        if holds { keys.member.warn(warning) } else { keys.member.withdraw_warning(warning) }
+    if is_encrypted {
+        keys.member.withdraw_warning(OFF)
+    } else {
+        keys.member.warn(OFF)
     }
+    warn_of_local(keys, is_encrypted);
 }
 
 /// Has the status say which form the data have.

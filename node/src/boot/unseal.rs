@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use coffer_keyring::health::{ProbeOutcome, Verdict, probe};
-use coffer_keyring::kms::{KmsError, KmsErrorClass, Region, help_codes};
+use coffer_keyring::kms::{KmsError, Region, help_codes};
 use coffer_keyring::verdict::{KeyStoreRule, Observation, Policy, Rounds, Step, WatchedKey, sealed_help};
 use coffer_keyring::{ClusterId, Keyring, KeystoreParams, MemberId, SealedKeystore, UnsealError, WrapInfo};
 use coffer_keys::Keys;
@@ -66,9 +66,7 @@ impl Unseal {
         }
         self.keys.enter(MemberState::Sealed, "requesting the customer key");
         if let Some(sealed) = &sealed {
-            Vouch { keys: &self.keys, pause_min: self.policy.retry_min, pause_max: self.policy.retry_max }
-                .until_vouched(sealed)
-                .await;
+            self.vouch().until_vouched(sealed).await;
         }
         let watched = key.watched().ok_or(BootError::NoKey("no key is configured"))?;
         let choice = key.choice().map(|choice| choice.region);
@@ -130,6 +128,10 @@ impl Unseal {
         }
     }
 
+    fn vouch(&self) -> Vouch<'_> {
+        Vouch { keys: &self.keys, pause_min: self.policy.retry_min, pause_max: self.policy.retry_max }
+    }
+
     fn ids(&self) -> (ClusterId, MemberId) {
         let identity = self.keys.member.identity();
         (identity.cluster_id.clone(), identity.member_id)
@@ -144,6 +146,16 @@ impl Unseal {
         region: &Region,
         asked: Duration,
     ) -> Result<Attempt, BootError> {
+        if let Some(sealed) = sealed.filter(|_| region.is_standby())
+            && let Err(reason) = self.vouch().standby(sealed).await
+        {
+            let seen = Observation {
+                code: "NotVouched".to_owned(),
+                help: help_codes::OTHER_KEY,
+                ..Observation::bare(region, Verdict::Misconfigured, asked)
+            };
+            return Ok((seen, Err(reason)));
+        }
         let kms = self.keys.access.kms();
         let outcome = probe(kms.as_ref(), &self.wrap(sealed, watched, region), region).await;
         if let Some(replicas) = &outcome.multi_region {
@@ -176,7 +188,7 @@ impl Unseal {
             Err(_) => KmsError::from_code("TimeoutError", "unwrapping the keys timed out").into(),
         };
         let text = error.to_string();
-        let outcome = outcome_of(region, error);
+        let outcome = ProbeOutcome::failed(region, error);
         Ok((Observation::new(&outcome, self.policy.key_store, asked), Err(text)))
     }
 
@@ -252,26 +264,6 @@ fn said(outcome: &ProbeOutcome) -> String {
         (Some(error), _) => error.to_string(),
         (None, Some(state)) => format!("the key is {state:?}"),
         (None, None) => "no error was returned".to_owned(),
-    }
-}
-
-/// An unwrapping that failed, as a probe would have found it.
-fn outcome_of(region: &Region, error: UnsealError) -> ProbeOutcome {
-    let plain = |code: &str, text: String| KmsError {
-        class: KmsErrorClass::Misconfigured,
-        ..KmsError::from_code(code, text)
-    };
-    let error = match error {
-        UnsealError::Kms(error) => error,
-        UnsealError::Region(error) => plain("SingleRegionKey", error.to_string()),
-        UnsealError::NotProven(_) => plain("InvalidCiphertextException", error.to_string()),
-        UnsealError::Keystore(_) | UnsealError::NotVouched => plain("NotVouched", error.to_string()),
-    };
-    ProbeOutcome {
-        verdict: Verdict::from(error.class),
-        key_state: error.key_state.clone(),
-        error: Some(error),
-        ..ProbeOutcome::accessible(region)
     }
 }
 

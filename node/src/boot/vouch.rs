@@ -60,6 +60,21 @@ impl Vouch<'_> {
         }
     }
 
+    /// Vouches for the keystore's standby key by the same rules, without waiting: the customer key may answer again first.
+    pub(super) async fn standby(&self, sealed: &SealedKeystore) -> Result<(), String> {
+        let key = &self.keys.access;
+        let own: Vec<_> = key.config().standby().into_iter().chain(key.trusted()).collect();
+        if sealed.vouch_standby(&own).is_ok() || sealed.vouch_standby(&self.named_by_peers().await).is_ok() {
+            return Ok(());
+        }
+        let name = sealed.wrap_info().standby_key().map(ToString::to_string).unwrap_or_default();
+        Err(format!(
+            "the keystore's standby key is not in encryption.standby_key, and too few members confirm it. If it \
+             is the right key, confirm it: `coffer kms trust --cmk {name} --member {}`",
+            self.keys.member.identity().member_id
+        ))
+    }
+
     /// The keys that a majority of the known members names, this member's own keystore counted for whichever it is.
     pub(super) async fn named_by_peers(&self) -> Vec<KeyName> {
         let peers: Vec<u64> = self.keys.member.peers().into_keys().collect();

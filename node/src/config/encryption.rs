@@ -5,7 +5,7 @@ use std::path::Path;
 use coffer_keyring::MemberId;
 use coffer_keyring::kms::{KeyName, Region};
 use coffer_keys::cmk::{EncryptionSection, Provider};
-use coffer_keys::settings::{MAX_REGIONS, Role};
+use coffer_keys::settings::{MAX_REGIONS, Role, parse_standby};
 use coffer_replica::Span;
 
 use super::Problems;
@@ -53,6 +53,9 @@ fn check_key(section: &EncryptionSection, problems: &mut Problems) {
         Ok(cmk) => cmk,
         Err(error) => return problems.add(KEY, error),
     };
+    let mut findings = Vec::new();
+    parse_standby(&section.standby_key, Some(&cmk), &mut findings);
+    note(problems, "encryption.standby_key", findings);
     for name in &section.regions {
         match Region::parse(name) {
             Err(error) => problems.add("encryption.regions", error),
@@ -105,7 +108,8 @@ fn check_aws(section: &EncryptionSection, problems: &mut Problems) {
         Role::parse(&section.role_arn, &section.external_id, &mut findings);
     }
     note(problems, "encryption.role_arn", findings);
-    let regions = section.region_list();
+    let mut regions = section.region_list();
+    regions.extend(section.standby().map(|standby| standby.region().clone()));
     for region in section.endpoints.keys() {
         problems.unless(
             // After a move to another service, backups may still need AWS.

@@ -113,7 +113,7 @@ mod tests {
         let arn = "arn:aws:kms:eu-central-1:111122223333:key/1234abcd-12ab-34cd-56ef-1234567890ab";
         let cmk = KeyName::parse(arn).unwrap();
         let home = cmk.region().clone();
-        let key = WatchedKey { cmk, regions: vec![home.clone()], settings_version: 0 };
+        let key = WatchedKey { cmk, regions: vec![home.clone()], settings_version: 0, standby: None };
         let policy = HealthSection::default().policy();
         let mut machine = Machine::new(policy, key, home.clone(), Duration::ZERO, None);
         let mut now = lasts;

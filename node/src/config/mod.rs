@@ -171,6 +171,7 @@ impl Config {
             version: 0,
             cmk_arn: encryption.cmk_arn.clone(),
             regions: encryption.regions.clone(),
+            standby_key: encryption.standby_key.clone(),
             role_arn: encryption.role_arn.clone(),
             external_id: encryption.external_id.clone(),
             rotation: self.rotation.policy().ok(),

@@ -45,5 +45,6 @@ pub(super) fn print(
 
 fn keys_of(chain: &ListedChain) -> impl Iterator<Item = (String, bool)> {
     let own = (chain.head.cmk().map(ToString::to_string).unwrap_or_default(), false);
-    [own].into_iter().chain(chain.former_cmks().into_iter().map(|cmk| (cmk.to_string(), true)))
+    let standby = chain.head.standby().map(|standby| (standby.to_string(), false));
+    [own].into_iter().chain(standby).chain(chain.former_cmks().into_iter().map(|cmk| (cmk.to_string(), true)))
 }

@@ -122,11 +122,13 @@ pub(super) fn cmks(args: &SourceArgs, encryption: &EncryptionSection) -> Result<
     let named = args.cmk.iter().map(|arn| {
         KeyName::parse(arn.trim()).map_err(|error| RestoreError::Usage(format!("--cmk: {error}")))
     });
+    let accepted: Vec<_> = named.chain(replicas(encryption).into_iter().map(Ok)).collect::<Result<_, _>>()?;
     Ok(Cmks {
         kms: kms(encryption)?,
         runtime: Handle::current(),
         role_arn: encryption.role_arn.clone(),
-        accepted: named.chain(replicas(encryption).into_iter().map(Ok)).collect::<Result<_, _>>()?,
+        standbys: accepted.iter().cloned().chain(encryption.standby()).collect(),
+        accepted,
         accepts_plain: args.accept_unencrypted || !encryption.enabled,
     })
 }

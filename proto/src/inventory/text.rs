@@ -46,7 +46,12 @@ pub fn lines(inventory: &KeyInventory) -> Vec<String> {
     let mut lines =
         vec![format!("Keys that open data of this replica set, as of {}:", time(inventory.updated_ms))];
     for key in &inventory.keys {
-        lines.push(format!("{}{}", key.cmk_arn, if key.current { " (current)" } else { "" }));
+        let role = match key {
+            key if key.current => " (current)",
+            key if key.standby => " (standby)",
+            _ => "",
+        };
+        lines.push(format!("{}{role}", key.cmk_arn));
         lines.extend(key.opens.iter().map(|one| format!("  opens {}", one.text)));
         let has_configured = key.replicas.iter().any(|replica| replica.configured);
         for replica in &key.replicas {

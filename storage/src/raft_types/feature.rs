@@ -47,7 +47,7 @@ pub enum Feature {
     BackupDeletion,
     /// An effect that is too large for one entry spans several.
     SpanningEffects,
-    /// Customer keys in other services than AWS.
+    /// Customer keys in other services than AWS, and standby keys.
     KeyServices,
 }
 

@@ -44,6 +44,22 @@ impl AdvancedPage<'_> {
         if self.key.service() == self.service { value.to_owned() } else { String::new() }
     }
 
+    /// The clusters that can have a standby key, each with the one that it has.
+    fn standbys(&self) -> Vec<(&str, &str)> {
+        let encrypted = self.rows.iter().filter(|row| row.view.is_encrypted() == Some(true));
+        encrypted
+            .filter_map(|row| {
+                Some((row.cluster.name.as_str(), row.view.details.as_ref()?.settings.standby_key.as_str()))
+            })
+            .collect()
+    }
+
+    fn standby_options(&self, must_have_one: bool) -> Vec<(String, String)> {
+        let clusters =
+            self.standbys().into_iter().filter(|(_, standby)| !(must_have_one && standby.is_empty()));
+        clusters.map(|(name, _)| (name.to_owned(), name.to_owned())).collect()
+    }
+
     fn is(&self, name: &str) -> bool {
         self.service.name() == name
     }
@@ -197,6 +213,20 @@ pub async fn act(v: &mut Visit) -> Result<Done> {
             let (member, cluster) = v.form.get("member").split_once('/').unwrap_or_default();
             clusters::choose_region(&mut v.scope, cluster, member, v.form.get("region").trim()).await?;
             Ok(Done::new(format!("Member {member} of {cluster} has changed its Region.")))
+        }
+        "standby" | "remove-standby" => {
+            let (cluster, key) = (v.form.get("cluster"), v.form.get("standby").trim());
+            if key.is_empty() && v.form.get("action") == "standby" {
+                return Err(Problem::invalid("Name the standby key."));
+            }
+            let warnings = clusters::set_standby(&mut v.scope, cluster, key).await?;
+            let done = match key {
+                "" => format!(
+                    "The standby key of {cluster} was removed. Its members now replace their master keys."
+                ),
+                _ => format!("The standby key of {cluster} was saved. Every member can use it."),
+            };
+            Ok(Done::new(done).with_lines(warnings))
         }
         "add-role" => {
             let id = iam_roles::create(&mut v.scope).await?;

@@ -52,24 +52,37 @@ fn customer_key(row: &ClusterRow<'_>, key: &InventoryKey) -> Key {
         Some(own) => is_same_key(&own.cmk_arn, &key.cmk_arn),
         None => {
             member.status.is_none()
+                && !key.standby
                 && key
                     .opens
                     .iter()
                     .any(|opened| opened.kind == "members" && opened.member_ids.contains(&member.id))
         }
     };
-    let others = key.opens.iter().filter(|opened| opened.kind != "members").map(|opened| Key {
-        title: if opened.kind == "backups" { "Backups" } else { "Copies of disks" }.to_owned(),
-        note: opened.text.clone(),
-        states: Vec::from_iter(
-            (opened.kind == "backups" && key.current).then(|| (String::new(), row.backups())),
-        ),
-        ..Key::default()
-    });
+    // The master keys are drawn once, below the key that members normally use.
+    let others =
+        key.opens.iter().filter(|opened| key.standby || opened.kind != "members").map(|opened| Key {
+            title: match opened.kind.as_str() {
+                "members" => "Master keys",
+                "backups" => "Backups",
+                _ => "Copies of disks",
+            }
+            .to_owned(),
+            note: opened.text.clone(),
+            states: Vec::from_iter(
+                (opened.kind == "backups" && key.current).then(|| (String::new(), row.backups())),
+            ),
+            ..Key::default()
+        });
+    let title = match key {
+        key if key.current => "Your key",
+        key if key.standby => "The standby key",
+        _ => "A former key",
+    };
     let reports = row.view.members.iter().filter(wraps).filter_map(MemberView::encryption);
     let created = reports.filter_map(|own| Moment::if_set(own.key_material_ms)).max();
     Key {
-        title: if key.current { "Your key" } else { "A former key" }.to_owned(),
+        title: title.to_owned(),
         arn: key.cmk_arn.clone(),
         name: String::new(),
         note: created.map(|at| format!("In KMS, {}", age(&at.to_string()))).unwrap_or_default(),

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use coffer_client::backups::BackupStatus;
 use coffer_client::status::{EncryptionStatus, MemberState, RaftRole, RegionStatus};
-use coffer_keyring::kms::Service;
+use coffer_keyring::kms::{Region, Service};
 use coffer_proto::check::{Check, Outcome};
 
 use crate::alerts::{Condition, Inventory};
@@ -234,6 +234,8 @@ impl<'a> MemberRow<'a> {
             name: &region.region,
             usage: match (region.home, region.active) {
                 _ if key.override_region == region.region => "chosen by hand",
+                (_, true) if region.region == Region::standby().as_str() => "key, in use",
+                _ if region.region == Region::standby().as_str() => "key",
                 _ if Service::of_name(&key.cmk_arn) != Service::Aws => "",
                 (true, true) => "home, in use",
                 (true, false) => "home",

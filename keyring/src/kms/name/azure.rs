@@ -37,6 +37,13 @@ pub struct AzureKey {
 }
 
 impl AzureKey {
+    /// Whether `text` can be the ID of a directory, an application or a subscription, and so part of a URL's path.
+    pub fn is_id(text: &str) -> bool {
+        text.len() <= 253
+            && !text.contains("..")
+            && text.bytes().all(|c| c.is_ascii_alphanumeric() || b".-".contains(&c))
+    }
+
     pub(super) fn parse(text: &str) -> Result<Self, &'static str> {
         let text = strip_scheme(text, "https://").ok_or("it must begin with https://")?.to_ascii_lowercase();
         let parts: Vec<_> = text.trim_end_matches('/').split('/').collect();

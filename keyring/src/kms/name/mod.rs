@@ -83,6 +83,12 @@ pub enum KeyNameError {
         /// The requested Region.
         wanted: Region,
     },
+    /// Nobody chooses the standby key.
+    #[error(
+        "`standby` is no Region: members use the standby key by themselves while the customer key is \
+         unreachable (`coffer kms set-standby`)"
+    )]
+    Standby,
 }
 
 impl KeyName {
@@ -149,6 +155,7 @@ impl KeyName {
     /// The key can't be there.
     pub fn in_region(&self, region: &Region) -> Result<Self, KeyNameError> {
         match self {
+            _ if region.is_standby() => Err(KeyNameError::Standby),
             Self::Aws(arn) => arn.in_region(region).map(Self::Aws),
             _ if region == self.region() => Ok(self.clone()),
             _ => Err(KeyNameError::NoRegions { service: self.service(), wanted: region.clone() }),

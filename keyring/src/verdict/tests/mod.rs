@@ -1,6 +1,8 @@
 //! Drives machines through simulated time, with a scripted service.
 
 mod errors;
+mod failover;
 mod rounds;
 mod rules;
 mod scene;
+mod standby;

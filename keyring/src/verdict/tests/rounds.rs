@@ -208,3 +208,14 @@ fn a_denial_in_a_region_that_the_settings_left_is_asked_about() {
     assert_eq!(sealed.round(out_at_home), [home(), away()], "only access there clears it while home is out");
     assert!(sealed.rounds.denied().is_empty());
 }
+
+#[test]
+fn a_standby_key_is_asked_last_and_never_after_a_denial() {
+    let watched = super::standby::with_standby(key(MULTI, &[home(), away()]));
+    let rounds = Rounds::new(Policy::default(), watched, BTreeSet::new(), None);
+    let mut sealed = Sealed { rounds, now: Duration::ZERO };
+    assert_eq!(sealed.round(|_| Answer::Out), [home(), away(), Region::standby()]);
+    for answer in [Answer::Throttled, Answer::Wrong, Answer::Disabled, Answer::Out] {
+        assert_eq!(sealed.round(|_| answer), [home()], "{answer:?}");
+    }
+}

@@ -29,7 +29,7 @@ impl Scene {
     }
 
     pub(super) fn unsealed_in(policy: Policy, key: WatchedKey, active: &Region) -> Self {
-        let answers = key.regions.iter().map(|region| (region.clone(), Answer::Works)).collect();
+        let answers = key.places().into_iter().map(|region| (region, Answer::Works)).collect();
         let mut machine = Machine::new(policy, key, active.clone(), Duration::ZERO, None);
         let last = machine.on(Duration::ZERO, Event::Tick);
         let mut scene = Self {

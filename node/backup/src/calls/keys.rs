@@ -59,7 +59,7 @@ pub async fn list_keys(backups: &Arc<Backups>, deadline: &Deadline) -> Result<Li
 
 /// Has KMS unwrap the key of every chain with backups under `cmk`; `None` if there is nothing to unwrap. Blocks.
 fn check_key(backups: &Backups, record: &BackupRecord, catalog: &Catalog, cmk: &str) -> Option<BackupCheck> {
-    let (cmks, mut check) = (backups.cmks(record), None);
+    let (cmks, mut check) = (backups.cmks_without_standby(record), None);
     let needed = needed(record).into_iter().filter(|(arn, _)| is_same_key(arn, cmk));
     for chain in needed.flat_map(|(_, chains)| chains) {
         let listed = catalog.chains.iter().find(|listed| listed.head.id == chain.id);

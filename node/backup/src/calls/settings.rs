@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use coffer_archive::store::Location;
+use coffer_keyring::kms::Region;
 use coffer_proto::internal::v1::{BackupRecord, JobRecord, StoreRecord, TryStoreRequest};
 use coffer_proto::v1::{
     BackupJob, BackupStatus, BackupStore, ObjectLock, SetBackupsRequest, SetBackupsResponse,
@@ -141,9 +142,7 @@ fn complete(backups: &Backups, serving: &Serving, mut store: BackupStore) -> Res
     store.url = location.to_string();
     match location {
         Location::Bucket(..) if store.region.is_empty() => {
-            let access = &backups.keys.access;
-            let home =
-                access.cmk().filter(|key| key.as_arn().is_some()).and(access.regions().into_iter().next());
+            let home = backups.keys.access.regions().into_iter().find(Region::is_of_aws);
             store.region = home.map(String::from).unwrap_or_default();
         }
         Location::Directory(path)

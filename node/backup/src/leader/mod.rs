@@ -7,6 +7,7 @@ mod hidden;
 pub(crate) mod needed_keys;
 pub(crate) mod schedule;
 mod ship;
+mod standby;
 pub(crate) mod survey;
 
 use std::collections::BTreeMap;
@@ -78,6 +79,7 @@ pub(crate) enum Task {
     Chain,
     Survey,
     Deletion,
+    Standby,
 }
 
 impl Leading {
@@ -132,6 +134,7 @@ pub fn lead<'a>(backups: &'a Arc<Backups>, serving: &'a Arc<Serving>, term: u64)
             never = survey::run(backups, serving) => never,
             never = hidden::run(backups, serving) => never,
             never = needed_keys::run(backups, serving) => never,
+            never = standby::run(backups, serving) => never,
             never = deletions::run(backups, serving) => never,
         }
     })

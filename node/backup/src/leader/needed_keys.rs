@@ -124,7 +124,7 @@ impl Tries {
         let (place, which) = (backups.place(record, chain)?, (chain.id, chain.version));
         let head = self.heads.get(&which).cloned().map_or_else(|| place.head(chain.version), Ok)?;
         self.heads.insert(which, head.clone());
-        Ok(Chain::open(place, head, &backups.cmks(record)).map(drop)?)
+        Ok(Chain::open(place, head, &backups.cmks_without_standby(record)).map(drop)?)
     }
 
     fn raise(&self, backups: &Backups, record: &BackupRecord) {

@@ -33,7 +33,7 @@ pub fn tell_denied(
     let cmk = KeyName::parse(&fact.cmk_arn).map_err(|error| invalid(error.to_string()))?;
     let key = &keys.access;
     let Some(watched) = key.watched() else { return Ok(internal::DeniedFactResponse {}) };
-    if watched.cmk.in_region(&region).is_ok_and(|own| own == cmk) {
+    if watched.key_in(&region) == Some(cmk) {
         let confirmed = fact.confirmed;
         if key.inbox().put(Told { by: from, region: region.clone(), confirmed }) {
             let state: String = fact.key_state.chars().take(64).collect();
@@ -56,11 +56,14 @@ pub fn name_key(keys: &Keys) -> internal::NameKeyResponse {
     let key = &keys.access;
     let settings = key.settings();
     let unsealed = matches!(keys.member.state(), MemberState::Recovering | MemberState::Serving);
-    let wraps = key.wrap().map(|wrap| wrap.cmk.to_string());
+    let wrap = key.wrap();
+    let wraps = wrap.iter().flat_map(|wrap| wrap.standby_key().into_iter().chain([&wrap.cmk]));
     // The key in a keystore that hasn't been unsealed is as unverified as the one that the caller checks: both together
     // count as one vote.
     let set = unsealed.then(|| settings.cmk_arn.clone()).filter(|arn| !arn.is_empty());
     let old = if unsealed { old_keys(keys) } else { Vec::new() };
+    let standby = key.standby().filter(|_| unsealed);
+    let wraps = wraps.chain(&standby).map(ToString::to_string);
     let mut cmk_arns: Vec<_> = set.into_iter().chain(wraps).chain(old).collect();
     cmk_arns.sort();
     cmk_arns.dedup();

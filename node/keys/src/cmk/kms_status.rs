@@ -3,6 +3,7 @@
 use std::time::Instant;
 
 use coffer_keyring::health::Verdict;
+use coffer_keyring::kms::KeyName;
 
 use super::KeyAccess;
 
@@ -126,6 +127,11 @@ impl KeyBirth {
     /// Milliseconds since 1970; 0: not known.
     pub fn at_ms(&self) -> i64 {
         self.at_ms
+    }
+
+    /// The same if it is about `key`: after a change of the key, it is about the old one until the next probe.
+    pub fn at_ms_of(&self, key: &KeyName) -> i64 {
+        if KeyName::parse(&self.key).is_ok_and(|own| own.is_same_key(key)) { self.at_ms } else { 0 }
     }
 
     /// `key` was created or rotated at `at_ms`; 0 if unknown.

@@ -22,6 +22,7 @@ mod seed;
 mod show;
 mod silent_file;
 mod small_file;
+mod standby;
 mod tell;
 
 pub use access::KeyAccess;
@@ -33,7 +34,7 @@ pub use provider::ProviderError;
 pub use region_choice::RegionChoice;
 pub use report::alerts as show_alerts;
 pub use section::{EncryptionSection, Provider};
-pub use show::sealed as show_sealed;
+pub use show::{sealed as show_sealed, warn_of_local};
 pub use tell::Teller;
 
 /// Probes of the customer's key; label `verdict`.

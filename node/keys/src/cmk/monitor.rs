@@ -35,6 +35,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::inbox::Told;
 use super::observer::KeyEvent;
+use super::standby::probe_standby;
 use super::tell::Teller;
 use super::{KeyAccess, report, show};
 use crate::Keys;
@@ -125,6 +126,8 @@ impl Watch {
     /// Settings first: they may have ended an operator's choice.
     fn changed(&mut self, key: &KeyAccess) -> Vec<Event> {
         self.ask_owed();
+        // The key may have moved to or from another service.
+        show::warn_of_local(&self.keys, true);
         let mut events: Vec<_> = key.watched().map(Event::Watch).into_iter().collect();
         let choice = key.choice().map(|choice| choice.region);
         if choice != self.choice {
@@ -137,6 +140,13 @@ impl Watch {
     fn probed(&mut self, outcome: &ProbeOutcome, asked: Duration) -> Event {
         let seen = Observation::new(outcome, self.policy.key_store, asked);
         report::probed(&self.keys, outcome, &seen);
+        if !outcome.region.is_standby() {
+            self.note_description(outcome);
+        }
+        Event::Probed { seen, jitter: jitter() }
+    }
+
+    fn note_description(&self, outcome: &ProbeOutcome) {
         if let Some(replicas) = &outcome.multi_region {
             self.keys.access.found_replicas(replicas);
         }
@@ -147,7 +157,6 @@ impl Watch {
         // New material is as good as a new key; DescribeKey does not say when it came.
         let born = if outcome.stale_wrap == Some(true) { now_ms() } else { created };
         self.keys.set_kms_status(|status| status.birth.note(&status.cmk_arn, born));
-        Event::Probed { seen, jitter: jitter() }
     }
 
     fn carry_out(&mut self, decision: &Decision) {
@@ -177,16 +186,19 @@ impl Watch {
     /// Sends the requested probes. The state machine waits for every answer, so none may be lost: it would never
     /// request another one.
     fn ask_owed(&mut self) {
-        let key = &self.keys.access;
-        let Some(wrap) = key.wrap() else { return };
-        let asked = self.owed.drain(..).map(|region| ask(key.clone(), wrap.clone(), region, self.origin));
+        let keys = &self.keys;
+        let Some(wrap) = keys.access.wrap() else { return };
+        let asked = self.owed.drain(..).map(|region| ask(keys.clone(), wrap.clone(), region, self.origin));
         self.probes.extend(asked);
     }
 }
 
-fn ask(key: Arc<KeyAccess>, wrap: WrapInfo, region: Region, origin: Instant) -> Probe {
+fn ask(keys: Arc<Keys>, wrap: WrapInfo, region: Region, origin: Instant) -> Probe {
     let asked = origin.elapsed();
-    Box::pin(async move { (probe(key.kms().as_ref(), &wrap, &region).await, asked) })
+    if region.is_standby() {
+        return Box::pin(async move { (probe_standby(keys, wrap).await, asked) });
+    }
+    Box::pin(async move { (probe(keys.access.kms().as_ref(), &wrap, &region).await, asked) })
 }
 
 async fn sleep(origin: Instant, wake: Option<Duration>) {

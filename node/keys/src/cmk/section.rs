@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use coffer_key_services::{AzureOptions, GoogleOptions, KmipOptions, Options, VaultOptions};
 use coffer_keyring::MemberId;
 use coffer_keyring::kms::aws::{AssumeRole, AwsKmsConfig, AwsTimeouts};
-use coffer_keyring::kms::{KeyName, Region, Service};
+use coffer_keyring::kms::{KeyName, Region};
 use coffer_replica::Span;
 use serde::{Deserialize, Serialize};
 
@@ -44,6 +44,8 @@ pub struct EncryptionSection {
     pub cmk_arn: String,
     /// The Regions of the key, home Region first; empty: the ARN's Region. More than one requires an `mrk-` key.
     pub regions: Vec<String>,
+    /// The name of a second key, for outages of the first; empty: none.
+    pub standby_key: String,
     /// The directory of the `local` provider, created by `coffer dev-kms`.
     pub local_dir: PathBuf,
     /// A role to assume for KMS; empty: use the machine's credentials.
@@ -80,6 +82,7 @@ impl Default for EncryptionSection {
             provider: Provider::Aws,
             cmk_arn: String::new(),
             regions: Vec::new(),
+            standby_key: String::new(),
             local_dir: PathBuf::new(),
             role_arn: String::new(),
             external_id: String::new(),
@@ -103,6 +106,11 @@ impl EncryptionSection {
         KeyName::parse(&self.cmk_arn).ok()
     }
 
+    /// The standby key, if one is configured.
+    pub fn standby(&self) -> Option<KeyName> {
+        KeyName::parse(&self.standby_key).ok()
+    }
+
     /// The Regions to use, home Region first.
     pub fn region_list(&self) -> Vec<Region> {
         let named: Vec<_> = self.regions.iter().filter_map(|region| Region::parse(region).ok()).collect();
@@ -114,13 +122,15 @@ impl EncryptionSection {
 
     /// The home Region, if the key is in AWS.
     pub fn aws_home(&self) -> Option<Region> {
-        self.region_list().into_iter().find(|region| Service::of_place(region) == Service::Aws)
+        self.region_list().into_iter().find(Region::is_of_aws)
     }
 
     /// The logins to the other services.
     pub fn services(&self) -> Options {
         let Self { vault, google, azure, kmip, .. } = self.clone();
-        Options { vault, google, azure, kmip }.with_server_of(self.cmk().as_ref())
+        Options { vault, google, azure, kmip }
+            .with_server_of(self.cmk().as_ref())
+            .with_server_of(self.standby().as_ref())
     }
 
     /// The AWS KMS client's settings; the session of an assumed role is named after the member, to identify it in the

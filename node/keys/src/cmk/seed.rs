@@ -24,6 +24,7 @@ pub(super) fn seed(config: &EncryptionSection) -> SettingsRecord {
         version: 0,
         changed_ms: 0,
         cmk_arn: config.cmk_arn.clone(),
+        standby_key: config.standby_key.clone(),
         regions: config.region_list().iter().map(ToString::to_string).collect(),
         role_arn: config.role_arn.clone(),
         external_id: config.external_id.clone(),

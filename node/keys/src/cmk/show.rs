@@ -6,9 +6,20 @@ use coffer_keyring::health::Verdict;
 use coffer_keyring::verdict::{Machine, Observation, RegionView, Rounds};
 use tokio::time::Instant;
 
-use super::KeyAccess;
 use super::kms_status::{KmsStatus, RegionStatus, verdict_name};
+use super::{KeyAccess, Provider};
 use crate::Keys;
+
+const LOCAL: &str =
+    "the customer key is stored in a file (encryption.provider = \"local\"), which provides no protection";
+
+/// Has the member's status warn while the local provider holds the key of its data.
+pub fn warn_of_local(keys: &Keys, is_encrypted: bool) {
+    match is_encrypted && keys.access.provider_name() == Provider::Local.name() {
+        true => keys.member.warn(LOCAL),
+        false => keys.member.withdraw_warning(LOCAL),
+    }
+}
 
 /// What a running member knows; its times are since `origin`.
 pub(super) fn running(keys: &Keys, machine: &Machine, origin: Instant) {

@@ -47,7 +47,7 @@ impl Teller {
         self.last = Some((Instant::now(), facts.to_vec()));
         let Some(key) = self.keys.access.watched() else { return };
         for fact in facts {
-            let Ok(cmk) = key.cmk.in_region(&fact.region) else { continue };
+            let Some(cmk) = key.key_in(&fact.region) else { continue };
             let message = pb::DeniedFact {
                 member_id: self.keys.member.identity().member_id.0,
                 region: fact.region.to_string(),

@@ -1,7 +1,8 @@
 //! Which key opens what, from the replica set's records.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use coffer_keyring::WrapInfo;
 use coffer_keyring::kms::{KeyName, Region};
 use coffer_proto::internal::v1::{BackupRecord, MemberKeysRecord};
 use coffer_proto::inventory::{KeyInventory, KeyUse};
@@ -16,16 +17,24 @@ use crate::rotation::read_backups;
 /// The list, without what KMS and earlier lists know. Blocks.
 pub(super) fn compile(keys: &Keys, serving: &Serving) -> Result<KeyInventory, StorageError> {
     let log_index = serving.engine.databases().published_index();
-    let own = serving.keyring.wrap_info().map(|wrap| wrap.cmk.to_string()).unwrap_or_default();
+    let wrap = serving.keyring.wrap_info();
+    let name = |key: Option<&KeyName>| key.map(ToString::to_string).unwrap_or_default();
+    let own =
+        (name(wrap.as_ref().map(|wrap| &wrap.cmk)), name(wrap.as_ref().and_then(WrapInfo::standby_key)));
     // A member that has not reported yet has just joined, and is set up like this one.
     let mut members: BTreeMap<_, _> = keys.member.peers().into_keys().map(|id| (id, own.clone())).collect();
     for (_, stored) in serving.engine.system().records(SystemKind::MemberKeys)? {
         if let Ok(report) = MemberKeysRecord::decode(stored.value) {
-            members.entry(report.member_id).and_modify(|arn| *arn = report.cmk_arn);
+            members.entry(report.member_id).and_modify(|keys| *keys = (report.cmk_arn, report.standby_key));
         }
     }
     members.insert(keys.member.identity().member_id.0, own);
-    let list = of_records(keys.access.cmk().as_ref(), &members, &read_backups(&serving.engine)?.0);
+    let encrypted = members.iter().filter(|(_, (cmk, _))| !cmk.is_empty());
+    let standbys = encrypted.map(|(id, (_, standby))| (*id, standby.clone())).collect();
+    let members = members.into_iter().map(|(id, (cmk, _))| (id, cmk)).collect();
+    let backups = read_backups(&serving.engine)?.0;
+    let mut list = of_records(keys.access.cmk().as_ref(), &members, &backups);
+    add_standbys(&mut list, keys.access.standby().as_ref(), &standbys, &backups);
     Ok(KeyInventory { log_index, updated_ms: now_ms(), ..list })
 }
 
@@ -63,6 +72,37 @@ fn of_records(
         }
     }
     list
+}
+
+/// Adds what standby keys open. `members`: the standby key that each encrypted one has reported; empty: none.
+fn add_standbys(
+    list: &mut KeyInventory,
+    current: Option<&KeyName>,
+    members: &BTreeMap<u64, String>,
+    backups: &BackupRecord,
+) {
+    let current = current.map(ToString::to_string);
+    let chains = backups.standbys.iter().map(|standby| &standby.key);
+    let named: BTreeSet<_> =
+        members.values().chain(chains).chain(&current).filter(|key| !key.is_empty()).collect();
+    for name in named {
+        let key = list.key_mut(name);
+        key.standby |= current.as_ref() == Some(name);
+        // A member wraps its master key with the current one before it reports that.
+        let ids: Vec<_> =
+            members.iter().filter(|(_, own)| key.standby || *own == name).map(|(id, _)| *id).collect();
+        key.opens.extend((!ids.is_empty()).then(|| KeyUse::members(ids)));
+        let ids = backups.standbys.iter().find(|one| one.key == *name).map_or(&[][..], |one| &one.chains);
+        for (age, store) in backups.stores.iter().rev().enumerate() {
+            let url = store.location.as_ref().map_or("", |location| &location.url);
+            let opened =
+                || backups.chains.iter().filter(|chain| chain.store == store.id && ids.contains(&chain.id));
+            let until_ms = opened().map(|chain| chain.kept_until_ms).max();
+            key.opens.extend(
+                until_ms.map(|until_ms| KeyUse::backups(url, age > 0, opened().count() as u64, until_ms)),
+            );
+        }
+    }
 }
 
 /// Marks the Regions of `cmk` that members use. Until KMS has listed the replicas, each is taken to have one.

@@ -175,7 +175,7 @@ async fn master(
 }
 
 async fn rewrap(keys: &Keys, serving: &Serving) -> Result<Ending, WorkRefused> {
-    let region = keys.access.active_region().ok_or_else(|| {
+    let region = keys.access.cmk_region().ok_or_else(|| {
         WorkRefused::new(HelpCode::KeyWorkRefused, "this member knows no Region of the customer key")
     })?;
     serving.keyring.rewrap_master(keys.access.kms().as_ref(), &region).await?;

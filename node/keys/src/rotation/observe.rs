@@ -12,7 +12,7 @@ use coffer_storage::raft::{Membership, wire};
 use coffer_storage::{Engine, StorageError, SystemKind};
 use futures::future::join_all;
 
-use super::plan::{MemberView, Situation};
+use super::plan::{MemberView, Situation, is_same_key};
 use super::report::report;
 use super::{KeyTargets, Rotator};
 
@@ -88,7 +88,8 @@ pub(super) async fn observe(
         term,
     };
     let membership = raft.membership();
-    let answers = ask(rotator, serving, membership, leader, &request).await;
+    let mut answers = ask(rotator, serving, membership, leader, &request).await;
+    answers.values_mut().for_each(|answer| recall_rotation(answer, &stored));
     let now = Instant::now();
     let members = view(rotator, membership, &answers, &stored, now);
     let situation = Situation {
@@ -102,6 +103,15 @@ pub(super) async fn observe(
     };
     let reports = answers.into_values().filter(|report| !report.rebuilding).collect();
     Ok(Some(Observation { situation, term, targets: revision, reports, stored }))
+}
+
+/// A member forgets at a restart when it saw new key material, and KMS tells only when the key was created.
+fn recall_rotation(answer: &mut MemberKeysRecord, stored: &BTreeMap<u64, MemberKeysRecord>) {
+    if let Some(before) =
+        stored.get(&answer.member_id).filter(|before| is_same_key(&before.cmk_arn, &answer.cmk_arn))
+    {
+        answer.cmk_born_ms = answer.cmk_born_ms.max(before.cmk_born_ms);
+    }
 }
 
 fn read(engine: &Engine) -> Result<Records, ObserveError> {
@@ -213,4 +223,25 @@ fn view(
         }
     };
     ids.iter().copied().map(view).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_rotation_in_kms_is_remembered_until_the_key_changes() {
+        let report = |key: &str, cmk_born_ms| MemberKeysRecord {
+            member_id: 1,
+            cmk_arn: key.to_owned(),
+            cmk_born_ms,
+            ..Default::default()
+        };
+        let stored = BTreeMap::from([(1, report("kmip://hsm/1", 9))]);
+        for (key, expected) in [("kmip://hsm/1", 9), ("kmip://hsm/2", 5)] {
+            let mut answer = report(key, 5);
+            recall_rotation(&mut answer, &stored);
+            assert_eq!(answer.cmk_born_ms, expected);
+        }
+    }
 }

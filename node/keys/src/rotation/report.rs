@@ -1,7 +1,7 @@
 //! What a member says of its keys.
 
 use coffer_keyring::audit::{AuditAction, AuditEvent};
-use coffer_keyring::{DatabaseId, KeyOwner, Keyring};
+use coffer_keyring::{DatabaseId, KeyOwner, Keyring, WrapInfo};
 use coffer_proto::internal::v1::{DatabaseKeyState, MemberKeysRecord, ReportKeysRequest, ShredState};
 use coffer_replica::{NotServing, Serving, now_ms};
 use coffer_storage::Engine;
@@ -134,6 +134,11 @@ pub(super) fn of_keyring(rotator: &Rotator, keyring: &Keyring) -> MemberKeysReco
         member_id: rotator.member.identity().member_id.0,
         reported_ms: now_ms(),
         cmk_arn: wrap.as_ref().map(|wrap| wrap.cmk.to_string()).unwrap_or_default(),
+        standby_key: wrap
+            .as_ref()
+            .and_then(WrapInfo::standby_key)
+            .map(ToString::to_string)
+            .unwrap_or_default(),
         active_region: key.active_region().map(|region| region.to_string()).unwrap_or_default(),
         master_version: wrap.as_ref().map_or(0, |wrap| wrap.version.0),
         master_round: keyring.master_round(),
@@ -144,7 +149,7 @@ pub(super) fn of_keyring(rotator: &Rotator, keyring: &Keyring) -> MemberKeysReco
         encryption_round: keyring.encryption_round(),
         may_turn_encryption_off: may_turn_off(key.config()),
         denial_pending: key.denial_pending(),
-        cmk_born_ms: rotator.keys.kms_status().birth.at_ms(),
+        cmk_born_ms: wrap.as_ref().map_or(0, |wrap| rotator.keys.kms_status().birth.at_ms_of(&wrap.cmk)),
         stale_wrap: rotator.keys.kms_status().stale_wrap.unwrap_or(false),
         audit_lines: audit.lines,
         audit_head: audit.hash.to_vec().into(),

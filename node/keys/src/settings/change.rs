@@ -1,11 +1,13 @@
 //! Computes and validates a change of the settings: pure code, before any member is contacted.
 
+use coffer_keyring::kms::AzureKey;
 use coffer_proto::internal::v1::SettingsRecord;
 use coffer_proto::v1;
 use coffer_proto::v1::kms_change_request::Change;
 
 use super::key_settings::public;
 use super::{Finding, KeySettings, codes};
+use crate::rotation::plan::is_same_key;
 
 /// Applies `change` to `current`, with the next version; returns the same settings if nothing changes. A replica set
 /// without encryption can have settings without a key; setting one is its first change.
@@ -21,6 +23,7 @@ pub fn apply(current: &SettingsRecord, change: &Change, now_ms: i64) -> Result<K
     let mut findings = Vec::new();
     match change.clone() {
         Change::SetCmk(v1::SetCmk { cmk_arn, regions }) => {
+            next.standby_key = standby_beside(current, &cmk_arn);
             next.cmk_arn = cmk_arn;
             next.regions = regions;
         }
@@ -40,6 +43,7 @@ pub fn apply(current: &SettingsRecord, change: &Change, now_ms: i64) -> Result<K
             next.role_arn = role_arn;
             next.external_id = external_id;
         }
+        Change::SetStandby(v1::SetStandby { key }) => next.standby_key = key,
         Change::SetPolicy(v1::SetPolicy { rotation, alerts }) => {
             if rotation.is_none() && alerts.is_none() {
                 findings
@@ -68,17 +72,21 @@ pub fn replace_access(
 ) -> Result<KeySettings, Vec<Finding>> {
     let v1::KmsAccessSettings { cmk_arn, regions, role_arn, external_id, .. } = access.clone();
     let mut findings = Vec::new();
-    let is_id =
-        |id: &str| id.len() <= 253 && id.bytes().all(|c| c.is_ascii_alphanumeric() || b".-".contains(&c));
-    if !is_id(&access.azure_tenant_id) || !is_id(&access.azure_client_id) {
+    if !AzureKey::is_id(&access.azure_tenant_id) || !AzureKey::is_id(&access.azure_client_id) {
         findings
             .push(Finding::error(codes::BAD_VALUE, "Azure's tenant and client must be given by their IDs"));
     }
     if role_arn.is_empty() && !current.role_arn.is_empty() {
         findings.push(Finding::error(codes::ROLE_STAYS, no_role(current)));
     }
-    let next = v1::KmsSettings { cmk_arn, regions, role_arn, external_id, ..public(current) };
+    let standby_key = standby_beside(current, &cmk_arn);
+    let next = v1::KmsSettings { cmk_arn, regions, standby_key, role_arn, external_id, ..public(current) };
     successor(current, &next, access, findings, now_ms)
+}
+
+/// The standby key stays, unless it becomes the customer key.
+fn standby_beside(current: &SettingsRecord, cmk: &str) -> String {
+    if is_same_key(&current.standby_key, cmk) { String::new() } else { current.standby_key.clone() }
 }
 
 fn successor(
@@ -104,7 +112,7 @@ fn successor(
 
 /// Whether `next` must be tested with KMS before it replaces `current`: policies don't affect KMS.
 pub fn concerns_kms(current: &SettingsRecord, next: &SettingsRecord) -> bool {
-    access_of(current) != access_of(next)
+    access_of(current) != access_of(next) || current.standby_key != next.standby_key
 }
 
 /// The part of the settings that says how the key is reached.
@@ -153,6 +161,21 @@ mod tests {
 
     fn changed(before: &KeySettings, change: &Change) -> KeySettings {
         apply(&before.to_record(), change, 9000).unwrap()
+    }
+
+    #[test]
+    fn a_standby_key_stays_until_it_is_removed_or_becomes_the_customer_key() {
+        let standby = |key: &str| Change::SetStandby(v1::SetStandby { key: key.to_owned() });
+        let with = changed(&parsed(), &standby("kmip://hsm/1"));
+        let (name, record) = (with.standby().unwrap().to_string(), with.to_record());
+        assert!(concerns_kms(&parsed().to_record(), &record));
+        assert_eq!(changed(&with, &set_cmk(SINGLE, &[])).standby(), with.standby());
+        assert_eq!(replace_access(&record, &access_of(&record), 9000).unwrap(), with);
+        assert_eq!(changed(&with, &set_cmk(&name, &[])).standby(), None);
+        assert_eq!(changed(&with, &standby("")).standby(), None);
+        for wrong in [standby(MULTI), standby("coffer"), set_regions(&["standby"])] {
+            assert!(apply(&record, &wrong, 9000).is_err(), "{wrong:?}");
+        }
     }
 
     fn refused(before: &KeySettings, change: &Change) -> Vec<Finding> {

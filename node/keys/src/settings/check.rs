@@ -65,8 +65,33 @@ async fn ask(keys: &Keys, record: &SettingsRecord, current: Option<&SettingsReco
     let context = EncryptionContext::node_master_key(&identity.cluster_id, identity.member_id);
     let wrap = keys.member.serving().ok().and_then(|serving| serving.keyring.wrap_info());
     let tries = keys_to_try(&settings, current, wrap.map(|wrap| (wrap.cmk, wrap.region)));
-    let found = join_all(tries.iter().map(|each| each.run(key, kms.as_ref(), &context))).await;
-    found.into_iter().flatten().map(|finding| refuse_new(finding, &settings, current)).collect()
+    let found = join_all(tries.iter().map(|each| each.run(key, kms.as_ref(), &context)));
+    let (found, standby) = join(found, try_standby(key, kms.as_ref(), &context, &settings, current)).await;
+    found
+        .into_iter()
+        .flatten()
+        .map(|finding| refuse_new(finding, &settings, current))
+        .chain(standby)
+        .collect()
+}
+
+/// A new standby key must work. Trouble with the present one holds up no other change.
+async fn try_standby(
+    access: &KeyAccess,
+    kms: &dyn Kms,
+    context: &EncryptionContext,
+    settings: &KeySettings,
+    current: Option<&SettingsRecord>,
+) -> Vec<Finding> {
+    let Some(key) = settings.standby().cloned() else { return Vec::new() };
+    let is_known = current.is_some_and(|current| current.standby_key == key.to_string());
+    let found = Try { key, regions: Vec::new(), now: false }.run(access, kms, context).await;
+    let of_standby = |finding: Finding| Finding {
+        problem: format!("the standby key: {}", finding.problem),
+        warning: finding.warning || is_known,
+        ..finding.in_region(Region::standby())
+    };
+    found.into_iter().map(of_standby).collect()
 }
 
 /// Whether access to the key in use is currently denied, in the home Region or in the active one: a change between a

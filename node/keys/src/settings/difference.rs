@@ -12,6 +12,8 @@ pub(super) fn difference(before: &SettingsRecord, after: &SettingsRecord) -> Str
     };
     changed(before.cmk_arn != after.cmk_arn, format!("key {}", after.cmk_arn));
     changed(before.regions != after.regions, format!("Regions {}", after.regions.join(", ")));
+    let standby = if after.standby_key.is_empty() { "removed" } else { &after.standby_key };
+    changed(before.standby_key != after.standby_key, format!("standby key {standby}"));
     changed(before.role_arn != after.role_arn, format!("role {}", after.role_arn));
     changed(before.external_id != after.external_id, "ExternalId".to_owned());
     let private = after.require_private_network;

@@ -22,6 +22,7 @@ pub struct KeySettings {
     changed_ms: i64,
     cmk: KeyName,
     regions: Vec<Region>,
+    standby: Option<KeyName>,
     role: Option<Role>,
     private_network: bool,
     azure_tenant_id: String,
@@ -63,6 +64,7 @@ impl KeySettings {
             }
         };
         let regions = parse_regions(&settings.regions, cmk.as_ref(), &mut findings);
+        let standby = parse_standby(&settings.standby_key, cmk.as_ref(), &mut findings);
         let role = Role::parse(&settings.role_arn, &settings.external_id, &mut findings);
         let rotation = RotationPolicy::parse(&settings.rotation.clone().unwrap_or_default(), &mut findings);
         let alerts = AlertPolicy::parse(&settings.alerts.unwrap_or_default(), &mut findings);
@@ -72,6 +74,7 @@ impl KeySettings {
                 changed_ms,
                 cmk,
                 regions,
+                standby,
                 role,
                 private_network: false,
                 azure_tenant_id: String::new(),
@@ -112,6 +115,7 @@ impl KeySettings {
             changed_ms: self.changed_ms,
             cmk_arn: self.cmk.to_string(),
             regions: self.regions.iter().map(ToString::to_string).collect(),
+            standby_key: self.standby.as_ref().map(ToString::to_string).unwrap_or_default(),
             role_arn: self.role.as_ref().map(|role| role.arn().to_owned()).unwrap_or_default(),
             external_id: self
                 .role
@@ -186,6 +190,11 @@ impl KeySettings {
         self.regions.first().unwrap_or(self.cmk.region())
     }
 
+    /// The key for outages of the customer's key.
+    pub fn standby(&self) -> Option<&KeyName> {
+        self.standby.as_ref()
+    }
+
     /// The role that is assumed; `None`: the machine's credentials are used.
     pub fn role(&self) -> Option<&Role> {
         self.role.as_ref()
@@ -209,6 +218,7 @@ pub fn public(record: &internal::SettingsRecord) -> v1::KmsSettings {
         version: record.version,
         cmk_arn: record.cmk_arn.clone(),
         regions: record.regions.clone(),
+        standby_key: record.standby_key.clone(),
         role_arn: record.role_arn.clone(),
         external_id: record.external_id.clone(),
         rotation: Some(v1::RotationPolicy {
@@ -227,6 +237,20 @@ pub fn public(record: &internal::SettingsRecord) -> v1::KmsSettings {
             _ => changed.map(|moment| moment.to_string()).unwrap_or_default(),
         },
     }
+}
+
+/// Reads the name of a standby key for `cmk`; empty: none.
+pub fn parse_standby(name: &str, cmk: Option<&KeyName>, findings: &mut Vec<Finding>) -> Option<KeyName> {
+    match KeyName::parse(name) {
+        _ if name.is_empty() => {}
+        Ok(standby) if cmk.is_some_and(|cmk| cmk.is_same_key(&standby)) => {
+            let problem = "the standby key is the customer key itself: name a key in another service";
+            findings.push(Finding::error(codes::BAD_VALUE, problem));
+        }
+        Ok(standby) => return Some(standby),
+        Err(error) => findings.push(Finding::error(codes::MALFORMED, format!("the standby key: {error}"))),
+    }
+    None
 }
 
 fn parse_regions(names: &[String], cmk: Option<&KeyName>, findings: &mut Vec<Finding>) -> Vec<Region> {
@@ -283,6 +307,7 @@ pub mod tests {
     /// Valid settings, in which everything is set.
     pub fn full() -> v1::KmsSettings {
         v1::KmsSettings {
+            standby_key: String::new(),
             version: 3,
             cmk_arn: MULTI.to_owned(),
             regions: vec!["eu-west-1".to_owned(), "eu-central-1".to_owned()],

@@ -105,6 +105,7 @@ pub async fn change(
             next.cmk().as_arn().is_none() && record.cmk_arn != current.cmk_arn,
             "knows only keys in AWS",
         ),
+        (Feature::KeyServices, record.standby_key != current.standby_key, "knows no standby keys"),
     ];
     if let Some((.., flaw)) =
         needs.iter().find(|(feature, is_needed, _)| *is_needed && !serving.features().has(*feature))

@@ -34,7 +34,7 @@ pub use alert_policy::AlertPolicy;
 pub use check::{CHECK_LIMIT, check_kms};
 pub use finding::{Finding, all_warnings};
 pub use follow::follow;
-pub use key_settings::{KeySettings, SettingsError};
+pub use key_settings::{KeySettings, SettingsError, parse_standby};
 pub use key_settings::{MAX_REGIONS, public};
 pub use kms_change::{ChangeRequest, change};
 pub use role::Role;

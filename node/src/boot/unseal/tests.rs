@@ -283,3 +283,23 @@ async fn a_keystore_under_another_key_waits_for_somebody_to_vouch() {
     kms_override(keys, "ada", right).await.unwrap();
     timeout(PATIENCE, asking).await.unwrap().unwrap().unwrap();
 }
+
+#[tokio::test]
+async fn a_standby_key_from_the_disk_is_used_only_when_it_is_confirmed() {
+    let scene = Scene::new().await;
+    let standby = scene.admin.create(&scene.away, false).unwrap();
+    let keyring = scene.restarted().until_unsealed(true).await.unwrap().keyring;
+    keyring.wrap_for_standby(scene.kms.as_ref(), &standby).await.unwrap();
+    drop(keyring);
+    scene.admin.outage(scene.home()).unwrap();
+    let (restarted, before) = (scene.with_regions(&[scene.home()]), scene.calls.away.load(Ordering::SeqCst));
+    let asking = {
+        let unseal = restarted.clone();
+        tokio::spawn(async move { unseal.until_unsealed(true).await })
+    };
+    scene.home_asked(3).await;
+    assert_eq!(scene.calls.away.load(Ordering::SeqCst), before, "it was not asked");
+    restarted.keys.access.trust(standby, "ada");
+    let unsealed = timeout(PATIENCE, asking).await.unwrap().unwrap().unwrap();
+    assert!(unsealed.unsealing.region.is_standby());
+}

@@ -48,6 +48,20 @@ pub enum Kms {
         #[command(flatten)]
         change: Change,
     },
+    /// Set or replace the standby key: a second key, best in another service, which also wraps master keys and backups.
+    ///
+    /// Members use it only while the customer key is unreachable, and never against a denial. It also restores backups
+    /// whose customer key is lost. The data is then unreadable only when both keys are disabled.
+    SetStandby {
+        /// The name of the key, in any service.
+        #[arg(value_parser = cmk)]
+        key: KeyName,
+        /// Options of the change.
+        #[command(flatten)]
+        change: Change,
+    },
+    /// Give up the standby key. Each member creates a new master key, and backups start a new chain.
+    RemoveStandby(Change),
     /// Change the home Region. Without a leader, override it on single members.
     ///
     /// A single Region becomes the home Region and the others stay as fallbacks. Several Regions replace the whole

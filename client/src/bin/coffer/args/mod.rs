@@ -102,7 +102,7 @@ pub struct Global {
 pub enum Command {
     /// Show the state, role, replication lag and key status of every member, including sealed ones.
     Status,
-    /// Manage the customer key (CMK) in AWS KMS: settings, Regions, IAM role and policies.
+    /// Manage the customer key (CMK): settings, standby key, Regions, IAM role and policies.
     #[command(subcommand)]
     Kms(Kms),
     /// Show the key hierarchy of every member, without key material. Rotate keys.

@@ -44,14 +44,16 @@ impl Kind {
     pub(super) const IN_ORDER: [Self; 4] = [Self::Master, Self::Encryption, Self::Database, Self::Rewrap];
 }
 
-/// Whether a member has the required master key: of the right round, and under the settings' customer key. False for
-/// one that has never reported.
+/// Whether a member has the required master key: of the right round, under the settings' customer key, and under no
+/// former standby key. False for one that has never reported.
 pub(super) fn master_done(situation: &Situation, member: &MemberView) -> bool {
     let Some(report) = &member.report else { return false };
     // In the clear there is no master key; the one that it gets with encryption is new.
     !report.encryption_enabled
         || (report.master_round >= situation.targets.master_round(member.id)
-            && is_same_key(&report.cmk_arn, &situation.settings.cmk_arn))
+            && is_same_key(&report.cmk_arn, &situation.settings.cmk_arn)
+            && (report.standby_key.is_empty()
+                || is_same_key(&report.standby_key, &situation.settings.standby_key)))
 }
 
 /// Whether a member's data has the required form.

@@ -60,6 +60,18 @@ fn nothing_asked_for_is_nothing_to_do() {
 }
 
 #[test]
+fn a_former_standby_key_needs_a_new_master_key_and_a_missing_one_holds_up_nothing() {
+    let mut situation = situation(3);
+    situation.settings.standby_key = "kmip://hsm/1".to_owned();
+    situation.report(2).standby_key = "kmip://hsm/1".to_owned();
+    assert_eq!(decide(&situation), Decision::Finished);
+    for next in ["kmip://hsm/2", ""] {
+        situation.settings.standby_key = next.to_owned();
+        assert_eq!(decide(&situation), order(2, Work::Master { round: 0 }));
+    }
+}
+
+#[test]
 fn members_take_turns_and_the_leader_is_last() {
     let mut situation = situation(3);
     let round = situation.targets.request_all_masters(5);

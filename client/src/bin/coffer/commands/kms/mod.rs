@@ -31,6 +31,8 @@ pub async fn run(cx: &mut Context, args: Kms) -> Result<(), Failure> {
             let what = Change::SetCmk(SetCmk { cmk_arn: arn.to_string(), regions });
             change(cx, change::request(what, &how, None), Changed::Cmk).await
         }
+        Kms::SetStandby { key, change: how } => change::standby(cx, key.to_string(), &how).await,
+        Kms::RemoveStandby(how) => change::standby(cx, String::new(), &how).await,
         Kms::SetRegion(args) => region::run(cx, args).await,
         Kms::ClearOverride(members) => overrides::clear(cx, members).await,
         Kms::Policy(args) => policy::run(cx, args).await,

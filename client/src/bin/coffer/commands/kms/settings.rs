@@ -30,6 +30,9 @@ pub fn describe(settings: &KmsSettings) -> String {
     if is_aws {
         line("Regions", &regions(&settings.regions));
     }
+    if !settings.standby_key.is_empty() {
+        line("standby key", &settings.standby_key);
+    }
     if is_aws || !settings.role_arn.is_empty() {
         line("role", or_none(&settings.role_arn));
     }
@@ -74,6 +77,7 @@ pub fn settings_json(settings: &KmsSettings) -> Value {
         "version": settings.version,
         "cmk_arn": settings.cmk_arn,
         "regions": settings.regions,
+        "standby_key": settings.standby_key,
         "role_arn": settings.role_arn,
         "external_id": settings.external_id,
         "rotation": settings.rotation.as_ref().map(|policy| json!({

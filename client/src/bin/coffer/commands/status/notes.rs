@@ -2,6 +2,7 @@
 
 use coffer_client::MemberReport;
 use coffer_client::status::{EncryptionStatus, MemberState, RegionStatus};
+use coffer_keyring::kms::Region;
 
 use super::state_name;
 use crate::help::pointer;
@@ -76,7 +77,9 @@ fn of_key(encryption: &EncryptionStatus, explained: bool) -> Vec<String> {
             pointer("CK0034")
         ));
     }
-    if encryption.failed_over {
+    if encryption.failed_over && encryption.region == Region::standby().as_str() {
+        notes.push("uses the standby key, because the customer key is unreachable".to_owned());
+    } else if encryption.failed_over {
         notes.push(format!(
             "failed over to Region {} because the home Region {} does not answer",
             encryption.region, encryption.home_region

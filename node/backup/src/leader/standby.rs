@@ -1,0 +1,214 @@
+//! Gives every encrypted chain the standby key of the settings, and takes a former one away.
+//!
+//! Invariants:
+//! - No backup waits for this, so an outage of the standby key's service delays none.
+//! - The record names a standby key before the store does.
+//! - A chain that a former standby key opened gets no more backups, since copies of its head keep that wrap.
+//! - The head that the record names is in the store: older ones are deleted only after it names the next.
+
+use std::collections::BTreeSet;
+use std::convert::Infallible;
+use std::sync::Arc;
+
+use coffer_archive::ListedChain;
+use coffer_keyring::kms::KeyName;
+use coffer_proto::internal::v1::{BackupRecord, ChainRecord, StandbyChains};
+use coffer_replica::Serving;
+use tokio::sync::OwnedMutexGuard;
+use tokio::time::{sleep, timeout};
+
+use super::needed_keys::PERIOD;
+use super::{Task, schedule};
+use crate::backups::Backups;
+use crate::error::{BackupError, Result, blocking};
+use crate::record::{self, edit, pending_deletions, standby_of};
+
+struct Keeper<'a> {
+    backups: &'a Arc<Backups>,
+    serving: &'a Serving,
+    /// Chains that can't be read, such as archived ones. They are not looked for again in this term.
+    unlisted: BTreeSet<u64>,
+}
+
+/// It stays with a thread that changes the store, which outlives its future if the term ends.
+type Turn = Arc<OwnedMutexGuard<()>>;
+
+pub(super) async fn run(backups: &Arc<Backups>, serving: &Serving) -> Infallible {
+    let (mut records, mut settings) = (serving.engine.system().changes(), backups.keys.access.changes());
+    let mut keeper = Keeper { backups, serving, unlisted: BTreeSet::new() };
+    let pause = backups.limits.ship_interval * PERIOD;
+    loop {
+        records.mark_unchanged();
+        settings.mark_unchanged();
+        if let Err(error) = keeper.step().await {
+            let problem = format!("can't bring the standby key of all backups up to date: {error}");
+            backups.leading.note(Task::Standby, Some(problem));
+            sleep(pause).await;
+            continue;
+        }
+        backups.leading.note(Task::Standby, None);
+        // The end of a denial changes neither.
+        let _ = timeout(
+            pause,
+            futures::future::select(Box::pin(records.changed()), Box::pin(settings.changed())),
+        )
+        .await;
+    }
+}
+
+/// The standby key that the next head of a chain must have; `None` if it needs no other head. A former key goes first, in
+/// a step of its own, which needs no KMS.
+fn next<'a>(
+    record: &BackupRecord,
+    chain: &ChainRecord,
+    wanted: Option<&'a KeyName>,
+) -> Option<Option<&'a KeyName>> {
+    // A rewrap or a deletion that has begun ends first.
+    let is_busy =
+        !chain.rewrap_cmk_arn.is_empty() || pending_deletions(record).any(|one| one.chain == chain.id);
+    match standby_of(record, chain.id) {
+        _ if is_busy || chain.cmk_arn.is_empty() => None,
+        Some(own) if is_former(own, wanted) => Some(None),
+        Some(own) if !own.pending.contains(&chain.id) => None,
+        _ => wanted.map(Some),
+    }
+}
+
+fn is_former(standby: &StandbyChains, wanted: Option<&KeyName>) -> bool {
+    wanted.is_none_or(|wanted| wanted.to_string() != standby.key)
+}
+
+/// Enters the standby key of a chain, and forgets the chains that are gone.
+fn enter(record: &mut BackupRecord, chain: u64, key: Option<&KeyName>, is_pending: bool) {
+    let BackupRecord { chains, standbys, .. } = record;
+    for standby in standbys.iter_mut() {
+        let stays = |id: &u64| *id != chain && chains.iter().any(|known| known.id == *id);
+        standby.chains.retain(stays);
+        standby.pending.retain(stays);
+    }
+    if let Some(key) = key.map(ToString::to_string) {
+        let at = standbys.iter().position(|standby| standby.key == key).unwrap_or_else(|| {
+            standbys.push(StandbyChains { key, ..StandbyChains::default() });
+            standbys.len() - 1
+        });
+        standbys[at].chains.push(chain);
+        standbys[at].pending.extend(is_pending.then_some(chain));
+    }
+    standbys.retain(|standby| !standby.chains.is_empty());
+}
+
+impl Keeper<'_> {
+    async fn step(&mut self) -> Result<()> {
+        let access = &self.backups.keys.access;
+        let (has_settings, wanted) = (access.settings().version > 0, access.standby());
+        let (known, wanted) = (record::read(&self.serving.engine)?, wanted.as_ref());
+        let is_due =
+            |chain: &ChainRecord| !self.unlisted.contains(&chain.id) && next(&known, chain, wanted).is_some();
+        if !has_settings || access.denial_pending() || !known.chains.iter().any(is_due) {
+            return Ok(());
+        }
+        let turn = Arc::new(self.backups.leading.turn.clone().lock_owned().await);
+        let end_former = |record: &mut BackupRecord| {
+            let former = record.standbys.iter().filter(|standby| is_former(standby, wanted));
+            let ended =
+                |chain: &&mut ChainRecord| former.clone().any(|standby| standby.chains.contains(&chain.id));
+            record.chains.iter_mut().filter(ended).for_each(schedule::end_increments);
+            Ok(())
+        };
+        let record = Arc::new(edit(self.serving, end_former).await?.0);
+        let (backups, read) = (self.backups.clone(), record.clone());
+        let catalog = blocking(move || backups.catalog(&read)).await?;
+        let mut result = Ok(());
+        for chain in record.chains.iter().rev() {
+            let Some(key) = next(&record, chain, wanted) else { continue };
+            let listed = catalog.chains.iter().find(|listed| listed.head.id == chain.id);
+            match (listed, catalog.problems.first()) {
+                (Some(listed), _) => {
+                    result = result.and(self.replace(&record, chain, listed, key, &turn).await)
+                }
+                (None, Some(problem)) => result = result.and(Err(problem.clone().into())),
+                (None, None) if chain.open.is_none() => _ = self.unlisted.insert(chain.id),
+                // A listing can be late.
+                (None, None) => {}
+            }
+        }
+        // It lists the keys of heads that could not be deleted.
+        self.backups.leading.survey.notify_one();
+        result
+    }
+
+    /// Stores the head that the record names once more, with `key` as its standby key.
+    async fn replace(
+        &self,
+        record: &BackupRecord,
+        chain: &ChainRecord,
+        listed: &ListedChain,
+        key: Option<&KeyName>,
+        turn: &Turn,
+    ) -> Result<()> {
+        let (id, known, older) = (chain.id, chain.version, listed.versions.clone());
+        // Past what an earlier attempt, or anybody else, has left.
+        let version = older.iter().copied().fold(known, u32::max).saturating_add(1);
+        let (place, cmks, standby) = (listed.place.clone(), self.backups.cmks(record), key.cloned());
+        let head = blocking(move || {
+            Ok(place.with_standby(&place.head(known)?, version, &cmks, standby.as_ref())?)
+        });
+        let head = head.await?;
+        if key.is_some() {
+            self.edit(|record| enter(record, id, key, true)).await?;
+        }
+        let (place, held) = (listed.place.clone(), turn.clone());
+        blocking(move || Ok((place.put_head(head)?, held))).await?;
+        self.edit(|record| {
+            record.chains.iter_mut().filter(|chain| chain.id == id).for_each(|chain| chain.version = version);
+            enter(record, id, key, false);
+        })
+        .await?;
+        self.backups.audit(match key {
+            Some(key) => format!("wrapped the key of chain {id} with the standby key {key}"),
+            None => format!("removed the standby key from chain {id}"),
+        });
+        let (place, held) = (listed.place.clone(), turn.clone());
+        let delete = move || {
+            // A locked head stays.
+            older.iter().for_each(|old| drop(place.store.delete(&place.head_name(*old))));
+            Ok::<_, BackupError>(held)
+        };
+        blocking(delete).await.map(drop)
+    }
+
+    async fn edit(&self, change: impl Fn(&mut BackupRecord)) -> Result<()> {
+        let change = |record: &mut BackupRecord| {
+            change(record);
+            Ok(())
+        };
+        edit(self.serving, change).await.map(drop)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_chain_loses_a_former_key_before_it_gets_the_next_and_an_unfinished_step_is_repeated() {
+        let [first, second] = ["kmip://hsm/1", "kmip://hsm/2"].map(|name| KeyName::parse(name).unwrap());
+        let chain = ChainRecord { id: 7, cmk_arn: "kmip://hsm/0".to_owned(), ..ChainRecord::default() };
+        let mut record = BackupRecord { chains: vec![chain.clone()], ..BackupRecord::default() };
+        assert_eq!(next(&record, &chain, None), None);
+        assert_eq!(next(&record, &ChainRecord::default(), Some(&first)), None, "it is not encrypted");
+        let rewrapping = ChainRecord { rewrap_cmk_arn: second.to_string(), ..chain.clone() };
+        assert_eq!(next(&record, &rewrapping, Some(&first)), None);
+
+        for is_pending in [true, false] {
+            assert_eq!(next(&record, &chain, Some(&first)), Some(Some(&first)));
+            enter(&mut record, 7, Some(&first), is_pending);
+            assert_eq!(next(&record, &chain, Some(&second)), Some(None));
+            assert_eq!(next(&record, &chain, None), Some(None));
+        }
+        assert_eq!(next(&record, &chain, Some(&first)), None);
+        enter(&mut record, 7, None, false);
+        assert_eq!(record.standbys, []);
+        assert_eq!(next(&record, &chain, Some(&second)), Some(Some(&second)));
+    }
+}

@@ -1,0 +1,58 @@
+//! Keeps the master key wrapped by the standby key.
+//!
+//! The probe of the standby key does this, and no rotation does: so an outage of its service delays nothing, and is
+//! retried and reported like that of a fallback Region.
+
+use std::sync::Arc;
+
+use coffer_keyring::health::{ProbeOutcome, probe};
+use coffer_keyring::kms::{KeyName, Region};
+use coffer_keyring::{Keyring, UnsealError, WrapInfo};
+
+use crate::Keys;
+
+/// Probes the standby key, after it has wrapped the master key if `wrap` shows that it hasn't.
+pub(super) async fn probe_standby(keys: Arc<Keys>, mut wrap: WrapInfo) -> ProbeOutcome {
+    let (access, place) = (&keys.access, Region::standby());
+    let wanted =
+        access.standby().filter(|wanted| wrap.standby_key().is_none_or(|own| own.is_same_key(wanted)));
+    if let Some(standby) = wanted.as_ref().filter(|_| wrap.standby.is_none()) {
+        if let Err(error) = wrap_master(&keys, standby).await {
+            return ProbeOutcome::failed(&place, error);
+        }
+        wrap = access.wrap().unwrap_or(wrap);
+    }
+    let outcome = probe(access.kms().as_ref(), &wrap, &place).await;
+    // The stored wrap works until the owner retires the old version, so a failure only waits for the next probe.
+    if let Some(standby) = wanted.filter(|_| outcome.stale_wrap == Some(true) && outcome.error.is_none())
+        && let Err(error) = wrap_master(&keys, &standby).await
+    {
+        tracing::warn!(%error, "can't wrap the master key with the newest version of the standby key");
+    }
+    outcome
+}
+
+async fn wrap_master(keys: &Keys, standby: &KeyName) -> Result<(), UnsealError> {
+    let keyring = keyring(keys).await;
+    // Nothing new may open the data of a member whose key is being revoked.
+    if keys.access.denial_pending() {
+        return Ok(());
+    }
+    keyring.wrap_for_standby(keys.access.kms().as_ref(), standby).await?;
+    if let Some(wrap) = keyring.wrap_info() {
+        keys.access.rewrapped(wrap);
+    }
+    Ok(())
+}
+
+/// Waits until the member serves: before that, a change of encryption may still replace the keyring.
+async fn keyring(keys: &Keys) -> Keyring {
+    let mut condition = keys.member.watch();
+    loop {
+        if let Ok(serving) = keys.member.serving() {
+            return serving.keyring.clone();
+        }
+        // The sender lives as long as the member that is held here.
+        let _ = condition.changed().await;
+    }
+}
