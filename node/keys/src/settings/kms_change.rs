@@ -19,6 +19,7 @@ use coffer_replica::{
 };
 use coffer_storage::Feature;
 use futures::future::join_all;
+use tokio::time::timeout;
 
 use super::change::{access_of, apply, concerns_kms, replace_access};
 use super::key_settings::public;
@@ -151,6 +152,11 @@ pub async fn change(
     }
     tracing::info!(version = next.version(), "changing the customer key settings");
     request_masters(serving, &current, &next).await;
+    // So that the caller's next look at this member shows its change. It is stored in any case.
+    let mut changes = keys.access.changes();
+    let adopted =
+        async { while keys.access.settings().version < next.version() && changes.changed().await.is_ok() {} };
+    let _ = timeout(deadline.left().saturating_sub(WRITE_TIME), adopted).await;
     answer.settings = Some(next.to_public());
     Ok(answer)
 }
