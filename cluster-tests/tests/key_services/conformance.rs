@@ -3,8 +3,6 @@
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use bson::doc;
-use coffer_client::CountOptions;
 use coffer_cluster_tests::kms::{AwsKmsOptions, KeyServer, ServiceFault};
 use coffer_cluster_tests::{Cluster, ClusterBuilder, Member, wait_for};
 use coffer_keyring::health::ProbeOutcome;
@@ -110,11 +108,7 @@ impl Life {
 
     /// Adds a document, and finds all earlier ones.
     async fn write(&mut self) -> anyhow::Result<()> {
-        let orders = self.cluster.client()?.database("shop").collection("orders");
-        orders.insert_one(doc! {}).await?;
-        self.documents += 1;
-        ensure!(orders.count(&doc! {}, CountOptions::default()).await?.count == self.documents);
-        Ok(())
+        super::write(&self.cluster, &mut self.documents).await
     }
 
     async fn restart(&mut self) -> anyhow::Result<()> {

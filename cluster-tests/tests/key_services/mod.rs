@@ -7,6 +7,9 @@ mod standby;
 
 use std::time::Duration;
 
+use anyhow::ensure;
+use bson::doc;
+use coffer_client::CountOptions;
 use coffer_cluster_tests::{Cluster, wait_for};
 
 const SOON: Duration = Duration::from_secs(60);
@@ -14,6 +17,24 @@ const SOON: Duration = Duration::from_secs(60);
 /// Runs `coffer`, which must succeed, and returns its output.
 async fn run(cluster: &Cluster, arguments: &[&str]) -> anyhow::Result<String> {
     Ok(cluster.coffer(arguments).await?.succeeded()?.stdout)
+}
+
+/// Adds a document, and finds it with the `documents` that were added before.
+async fn write(cluster: &Cluster, documents: &mut u64) -> anyhow::Result<()> {
+    let orders = cluster.client()?.database("shop").collection("orders");
+    orders.insert_one(doc! {}).await?;
+    *documents += 1;
+    ensure!(orders.count(&doc! {}, CountOptions::default()).await?.count == *documents);
+    Ok(())
+}
+
+/// Waits until the inventory of keys contains `text`.
+async fn inventory_says(cluster: &Cluster, text: &str) -> anyhow::Result<()> {
+    wait_for(text, SOON, async || {
+        let list = run(cluster, &["kms", "inventory"]).await.map_err(|error| format!("{error:#}"))?;
+        if list.contains(text) { Ok(()) } else { Err(list) }
+    })
+    .await
 }
 
 /// Sets up backups to a new directory, and returns its path when the first is complete.

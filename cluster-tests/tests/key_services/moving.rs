@@ -8,7 +8,7 @@ use coffer_cluster_tests::write_load::{Load, LoadOptions};
 use coffer_cluster_tests::{Cluster, ClusterBuilder, invariants, wait_for};
 use coffer_testkit::seeded;
 
-use super::{SOON, back_up, backed_up, run};
+use super::{SOON, back_up, backed_up, inventory_says, run};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn from_aws_to_vault_to_kmip() -> anyhow::Result<()> {
@@ -66,11 +66,7 @@ async fn move_through(vault: KeyServer) -> anyhow::Result<()> {
     cluster.kill_all()?;
     cluster.start_all()?;
     invariants::settled(&mut cluster, &ledger, &options.database, &options.collection, SOON).await?;
-    wait_for("the inventory to name only the last key", SOON, async || {
-        let list = run(&cluster, &["kms", "inventory"]).await.map_err(|error| format!("{error:#}"))?;
-        if list.contains(&left) { Ok(()) } else { Err(list) }
-    })
-    .await?;
+    inventory_says(&cluster, &left).await?;
 
     for member in cluster.members_mut() {
         member.configure(|settings| {

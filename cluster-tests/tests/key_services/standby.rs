@@ -1,13 +1,11 @@
 //! A replica set with its key in Vault, and a standby key in a KMIP server.
 
 use anyhow::ensure;
-use bson::doc;
-use coffer_client::CountOptions;
 use coffer_cluster_tests::kms::{KeyServer, log_in_to};
 use coffer_cluster_tests::{Cluster, ClusterBuilder, wait_for};
 use coffer_proto::v1::MemberState;
 
-use super::{SOON, back_up, backed_up, run};
+use super::{SOON, back_up, backed_up, inventory_says, run};
 
 struct Scene {
     cluster: Cluster,
@@ -26,12 +24,7 @@ impl Scene {
         run(&cluster, &["kms", "set-standby", &kmip.key]).await?;
         let mut scene = Self { cluster, kmip, store, documents: 0 };
         scene.standby_is("accessible").await?;
-        scene
-            .inventory(&format!(
-                "{} (standby)\n  opens the data of members 1, 2, 3\n  opens 1 chain",
-                scene.kmip.key
-            ))
-            .await?;
+        scene.standby_opens("1 chain").await?;
         scene.write().await?;
         Ok(scene)
     }
@@ -42,11 +35,7 @@ impl Scene {
     }
 
     async fn write(&mut self) -> anyhow::Result<()> {
-        let orders = self.cluster.client()?.database("shop").collection("orders");
-        orders.insert_one(doc! {}).await?;
-        self.documents += 1;
-        ensure!(orders.count(&doc! {}, CountOptions::default()).await?.count == self.documents);
-        Ok(())
+        super::write(&self.cluster, &mut self.documents).await
     }
 
     async fn standby_is(&self, verdict: &str) -> anyhow::Result<()> {
@@ -57,13 +46,11 @@ impl Scene {
             .await
     }
 
-    async fn inventory(&self, text: &str) -> anyhow::Result<()> {
-        wait_for(text, SOON, async || {
-            let list =
-                run(&self.cluster, &["kms", "inventory"]).await.map_err(|error| format!("{error:#}"))?;
-            if list.contains(text) { Ok(()) } else { Err(list) }
-        })
-        .await
+    /// Waits until the inventory says that the standby key opens all members, and `chains`.
+    async fn standby_opens(&self, chains: &str) -> anyhow::Result<()> {
+        let text =
+            format!("{} (standby)\n  opens the data of members 1, 2, 3\n  opens {chains}", self.kmip.key);
+        inventory_says(&self.cluster, &text).await
     }
 
     /// What opens the store, as a machine without the replica set sees it.
@@ -109,7 +96,7 @@ async fn it_starts_members_in_an_outage_and_restores_a_lost_key_but_ends_no_revo
         member.wait_state(MemberState::Sealed, SOON).await?;
         ensure!(member.key().await.map_err(anyhow::Error::msg)?.regions.len() == 1, "only Vault is asked");
     }
-    scene.inventory(&scene.kmip.key).await?;
+    inventory_says(&scene.cluster, &scene.kmip.key).await?;
 
     for member in scene.cluster.members_mut() {
         member.configure(|settings| {
@@ -135,18 +122,14 @@ async fn its_outage_delays_nothing_and_its_removal_replaces_what_it_opened() -> 
 
     scene.kmip.ask("mend", &scene.kmip.key);
     scene.standby_is("accessible").await?;
-    scene
-        .inventory(&format!(
-            "{} (standby)\n  opens the data of members 1, 2, 3\n  opens 2 chains",
-            scene.kmip.key
-        ))
-        .await?;
+    scene.standby_opens("2 chains").await?;
 
     run(&scene.cluster, &["kms", "remove-standby"]).await?;
     scene.cluster.wait_keys("no standby key", SOON, |key| key.regions.len() == 1).await?;
     backed_up(&scene.cluster, known).await?;
     scene.store_names_standby(false).await?;
-    scene.inventory(&format!("{}\n  opens copies of disks or backups", scene.kmip.key)).await?;
+    inventory_says(&scene.cluster, &format!("{}\n  opens copies of disks or backups", scene.kmip.key))
+        .await?;
     scene.write().await?;
     scene.cluster.finish_expecting(&["standby", "CK00"])
 }
