@@ -16,7 +16,7 @@ use crate::quiet::UNSEEN_TRANSACTIONS;
 use crate::server::documents_in;
 use crate::target::state::{self, State};
 use crate::users::{self, Fate, TABLES, owns_key};
-use crate::{Error, Server};
+use crate::{Error, Pending, Server};
 
 /// Those of `create` that Coffer has.
 const OPTIONS: [&str; 13] = [
@@ -110,65 +110,71 @@ fn blocks(why: impl ToString) -> Remark {
 ///
 /// # Errors
 /// A side is unavailable, or refuses to list its collections.
-pub async fn check(
-    source: &Server,
-    target: Option<&Server>,
-    selection: &Selection,
-    options: &CheckOptions,
-) -> Result<Vec<Item>, Error> {
-    let mut items =
-        Vec::from_iter(obstacle("login", source, source.require_rights(selection.databases()).await)?);
-    let has_rights = items.is_empty();
-    for server in [source].into_iter().chain(target) {
-        items.extend(obstacle("change stream", server, check_stream(server, selection).await)?);
-    }
-    // What this login sees of the source would mislead.
-    if !has_rights {
-        return Ok(items);
-    }
-    if source.has_streams && source.open_writes(selection).await?.is_none() {
-        items.push(item("login", &source.set.name, Some((Verdict::Changes, UNSEEN_TRANSACTIONS.to_owned()))));
-    }
-    if unless(&[ErrorCode::Unauthorized], state::read(source).await)?.flatten().is_some() {
-        items.push(item(
-            "database",
-            state::DATABASE,
-            blocks("the source is the target of a migration: finish that first"),
-        ));
-    }
-    let catalog = source.catalog(&source.databases().await?, selection).await?;
-    for pattern in
-        selection.include.chunks(1).filter(|pattern| !catalog.keys().any(|name| name.matches(pattern)))
-    {
-        items.push(item("pattern", &pattern[0], blocks("no collection matches this --include")));
-    }
-    let mut plan = Plan { source, target, state: State::default(), is_in_progress: false };
-    if let Some(target) = target {
-        let databases = catalog.keys().map(|name| name.database.as_str()).collect();
-        items.extend(obstacle("login", target, target.require_rights(databases).await)?);
-        match state::read(target).await? {
-            Some(state) => (plan.state, plan.is_in_progress) = (state, true),
-            None => plan.state.finished = state::history(target).await?,
+pub fn check<'a>(
+    source: &'a Server,
+    target: Option<&'a Server>,
+    selection: &'a Selection,
+    options: &'a CheckOptions,
+) -> Pending<'a, Vec<Item>> {
+    Box::pin(async move {
+        let mut items =
+            Vec::from_iter(obstacle("login", source, source.require_rights(selection.databases()).await)?);
+        let has_rights = items.is_empty();
+        for server in [source].into_iter().chain(target) {
+            items.extend(obstacle("change stream", server, check_stream(server, selection).await)?);
         }
-    }
-    plan.state.replaces |= options.replaces;
-    items.extend(plan.handed_over(&catalog).await?);
-    for (name, definition) in &catalog {
-        items.extend(plan.collection(name, definition, options.reads_documents).await?);
-    }
-    if !selection.skips_users {
-        match plan.users().await {
-            Err(error) if !error.is_transient() => items.push(item(
-                "users",
-                "admin",
-                blocks(format!(
-                    "{error}; use the roles backup in the source and root in the target, or --skip-users"
+        // What this login sees of the source would mislead.
+        if !has_rights {
+            return Ok(items);
+        }
+        if source.has_streams && source.open_writes(selection).await?.is_none() {
+            items.push(item(
+                "login",
+                &source.set.name,
+                Some((Verdict::Changes, UNSEEN_TRANSACTIONS.to_owned())),
+            ));
+        }
+        if unless(&[ErrorCode::Unauthorized], state::read(source).await)?.flatten().is_some() {
+            items.push(item(
+                "database",
+                state::DATABASE,
+                blocks("the source is the target of a migration: finish that first"),
+            ));
+        }
+        let catalog = source.catalog(&source.databases().await?, selection).await?;
+        for pattern in
+            selection.include.chunks(1).filter(|pattern| !catalog.keys().any(|name| name.matches(pattern)))
+        {
+            items.push(item("pattern", &pattern[0], blocks("no collection matches this --include")));
+        }
+        let mut plan = Plan { source, target, state: State::default(), is_in_progress: false };
+        if let Some(target) = target {
+            let databases = catalog.keys().map(|name| name.database.as_str()).collect();
+            items.extend(obstacle("login", target, target.require_rights(databases).await)?);
+            match state::read(target).await? {
+                Some(state) => (plan.state, plan.is_in_progress) = (state, true),
+                None => plan.state.finished = state::history(target).await?,
+            }
+        }
+        plan.state.replaces |= options.replaces;
+        items.extend(plan.handed_over(&catalog).await?);
+        for (name, definition) in &catalog {
+            items.extend(plan.collection(name, definition, options.reads_documents).await?);
+        }
+        if !selection.skips_users {
+            match plan.users().await {
+                Err(error) if !error.is_transient() => items.push(item(
+                    "users",
+                    "admin",
+                    blocks(format!(
+                        "{error}; use the roles backup in the source and root in the target, or --skip-users"
+                    )),
                 )),
-            )),
-            users => items.extend(users?),
+                users => items.extend(users?),
+            }
         }
-    }
-    Ok(items)
+        Ok(items)
+    })
 }
 
 /// A lasting failure of a side is an item.

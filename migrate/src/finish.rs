@@ -7,7 +7,7 @@ use crate::follow::Follower;
 use crate::server::Time;
 use crate::target::Claim;
 use crate::target::state::State;
-use crate::{Error, Migration, Phase, Verification};
+use crate::{Error, Migration, Pending, Phase, Verification};
 
 /// Writers that show themselves within this time are found before `run` is interrupted.
 const QUIET: Duration = Duration::from_millis(500);
@@ -34,24 +34,27 @@ impl Migration {
     ///
     /// # Errors
     /// The source is still written, there is no migration, a login lacks a right, or a side stays unavailable.
-    pub async fn finish(&self, options: &FinishOptions) -> Result<Verification, Error> {
-        let stop = self
-            .retry(async || {
-                self.target.state().await?;
-                self.require_rights().await?;
-                let (since, stopped) = (self.source.now().await?, Instant::now());
-                tokio::time::sleep(QUIET).await;
-                self.require_rest(since, stopped).await.map(|()| (since, stopped))
-            })
-            .await?;
-        let work = async |position: &Cell<Time>| {
-            let (result, state) = self.retry(async || self.complete(position, stop, options).await).await?;
-            if result.differences == 0 {
-                self.target.hand_over(State { selection: self.selection.clone(), ..state }).await?;
-            }
-            Ok(result)
-        };
-        self.target.as_owner(Claim::Finish, work).await
+    pub fn finish<'a>(&'a self, options: &'a FinishOptions) -> Pending<'a, Verification> {
+        Box::pin(async move {
+            let stop = self
+                .retry(async || {
+                    self.target.state().await?;
+                    self.require_rights().await?;
+                    let (since, stopped) = (self.source.now().await?, Instant::now());
+                    tokio::time::sleep(QUIET).await;
+                    self.require_rest(since, stopped).await.map(|()| (since, stopped))
+                })
+                .await?;
+            let work = async |position: &Cell<Time>| {
+                let (result, state) =
+                    self.retry(async || self.complete(position, stop, options).await).await?;
+                if result.differences == 0 {
+                    self.target.hand_over(State { selection: self.selection.clone(), ..state }).await?;
+                }
+                Ok(result)
+            };
+            self.target.as_owner(Claim::Finish, work).await
+        })
     }
 
     async fn complete(

@@ -15,7 +15,7 @@ use crate::documents::Key;
 use crate::error::unless;
 use crate::server::Time;
 use crate::target::state::{self, State};
-use crate::{CheckOptions, Error, Migration, Phase, Verdict};
+use crate::{CheckOptions, Error, Migration, Pending, Phase, Verdict};
 
 /// What has no events is compared at most this often, and for a twentieth of the time.
 const POLL: Duration = Duration::from_secs(5);
@@ -42,23 +42,25 @@ impl Migration {
     ///
     /// # Errors
     /// Something can't move, the source's history has run out, or a side stays unavailable.
-    pub async fn run(&self, options: &RunOptions) -> Result<Infallible, Error> {
-        self.retry(async || self.begin(options.replaces).await).await?;
-        let (mut has_run, mut has_options) = (false, false);
-        while let Some(claim) = self.retry(async || self.target.await_turn(has_run).await).await? {
-            let work = async |position: &Cell<Time>| {
-                if !has_options {
-                    self.retry(async || self.take_options(options, position).await).await?;
-                    has_options = true;
+    pub fn run<'a>(&'a self, options: &'a RunOptions) -> Pending<'a, Infallible> {
+        Box::pin(async move {
+            self.retry(async || self.begin(options.replaces).await).await?;
+            let (mut has_run, mut has_options) = (false, false);
+            while let Some(claim) = self.retry(async || self.target.await_turn(has_run).await).await? {
+                let work = async |position: &Cell<Time>| {
+                    if !has_options {
+                        self.retry(async || self.take_options(options, position).await).await?;
+                        has_options = true;
+                    }
+                    self.retry(async || self.follow(position, options.parallel).await).await
+                };
+                match self.target.as_owner(claim, work).await {
+                    Err(Error::TakenOver) => has_run = true,
+                    ended => return ended,
                 }
-                self.retry(async || self.follow(position, options.parallel).await).await
-            };
-            match self.target.as_owner(claim, work).await {
-                Err(Error::TakenOver) => has_run = true,
-                ended => return ended,
             }
-        }
-        Err(Error::TakenOver)
+            Err(Error::TakenOver)
+        })
     }
 
     async fn follow(&self, position: &Cell<Time>, parallel: usize) -> Result<Infallible, Error> {

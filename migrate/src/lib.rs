@@ -54,6 +54,9 @@ pub use verify::{Finding, Verification};
 
 use crate::target::state::{self, State};
 
+/// What the public functions return. An `async fn` would compile MongoDB's driver into its caller, and be optimised with it.
+pub type Pending<'a, T> = futures::future::LocalBoxFuture<'a, Result<T, Error>>;
+
 /// Two replica sets, of which one is made a copy of the other.
 pub struct Migration {
     source: Server,
@@ -66,18 +69,20 @@ impl Migration {
     ///
     /// # Errors
     /// Both are the same set, or the target is in the middle of another migration.
-    pub async fn new(source: Server, target: Server, selection: Selection) -> Result<Self, Error> {
-        if source.set.is_same(&target.set) {
-            return Err(Error::Usage(
+    pub fn new(source: Server, target: Server, selection: Selection) -> Pending<'static, Self> {
+        Box::pin(async move {
+            if source.set.is_same(&target.set) {
+                return Err(Error::Usage(
                 "the source and the target are the same replica set: name the target with --to or --endpoint"
                     .into(),
             ));
-        }
-        let mut migration = Self { source, target: Target::new(target).await?, selection };
-        if let Some(state) = migration.retry(async || state::read(&migration.target).await).await? {
-            migration.selection = migration.selection_in(state)?;
-        }
-        Ok(migration)
+            }
+            let mut migration = Self { source, target: Target::new(target).await?, selection };
+            if let Some(state) = migration.retry(async || state::read(&migration.target).await).await? {
+                migration.selection = migration.selection_in(state)?;
+            }
+            Ok(migration)
+        })
     }
 
     /// For a display beside the running command.

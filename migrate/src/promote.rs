@@ -7,7 +7,7 @@ use crate::definition::{EXPIRY, NEVER, whole};
 use crate::error::unless;
 use crate::target::state::{Copy, Stage, State};
 use crate::target::{Claim, Target};
-use crate::{Error, Finding};
+use crate::{Error, Finding, Pending};
 
 /// What a target is like after [`Target::promote`].
 #[derive(Debug, Serialize)]
@@ -24,14 +24,16 @@ impl Target {
     ///
     /// # Errors
     /// There is no migration, an earlier process may still write, or the target stays unavailable.
-    pub async fn promote(&self, earlier_run_ended: bool) -> Result<Promotion, Error> {
-        self.as_owner(Claim::Finish, async |_| {
-            let (state, incomplete) =
-                self.progress.retry(async || self.limit_all(earlier_run_ended).await).await?;
-            let is_copied = state.is_copied;
-            self.hand_over(state).await.map(|()| Promotion { is_copied, incomplete })
+    pub fn promote(&self, earlier_run_ended: bool) -> Pending<'_, Promotion> {
+        Box::pin(async move {
+            self.as_owner(Claim::Finish, async |_| {
+                let (state, incomplete) =
+                    self.progress.retry(async || self.limit_all(earlier_run_ended).await).await?;
+                let is_copied = state.is_copied;
+                self.hand_over(state).await.map(|()| Promotion { is_copied, incomplete })
+            })
+            .await
         })
-        .await
     }
 
     async fn limit_all(&self, earlier_run_ended: bool) -> Result<(State, Vec<Finding>), Error> {

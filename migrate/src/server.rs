@@ -12,6 +12,7 @@ use mongodb::{Client, ClientSession};
 use serde::{Deserialize, Serialize};
 
 use crate::Error;
+use crate::Pending;
 use crate::target::state::DATABASE;
 
 /// That of MongoDB 6.0, whose change streams were the first to show indexes and options.
@@ -127,37 +128,40 @@ impl Server {
     ///
     /// # Errors
     /// It can't be reached, or refuses the login.
-    pub async fn connect(
+    pub fn connect(
         side: &'static str,
         endpoint: Endpoint,
         timeout: Option<Duration>,
-    ) -> Result<Self, Error> {
-        let failed = |error| Error::of_driver(side, &error);
-        let mut options = ClientOptions::parse(endpoint.0).await.map_err(failed)?;
-        options.app_name.get_or_insert_with(|| "coffer migrate".to_owned());
-        let limit = *options.server_selection_timeout.get_or_insert(timeout.unwrap_or(SELECTION_TIMEOUT));
-        let client = Client::with_options(options).map_err(failed)?;
-        let mut server = Self { client, side, set: SetName::default(), is_coffer: false, has_streams: false };
-        let ask = async |command: &str| server.run("admin", doc! { command: 1 }).await;
-        let (begun, greet) =
-            (Instant::now(), async || Ok::<_, Error>((ask("hello").await?, ask("buildInfo").await?)));
-        let (hello, build) = loop {
-            match greet().await {
-                Err(error)
-                    if error.is_transient()
-                        && !error.has_code(&[ErrorCode::AuthenticationFailed])
-                        && begun.elapsed() < limit =>
-                {
-                    tokio::time::sleep(AWAIT).await
+    ) -> Pending<'static, Self> {
+        Box::pin(async move {
+            let failed = |error| Error::of_driver(side, &error);
+            let mut options = ClientOptions::parse(endpoint.0).await.map_err(failed)?;
+            options.app_name.get_or_insert_with(|| "coffer migrate".to_owned());
+            let limit = *options.server_selection_timeout.get_or_insert(timeout.unwrap_or(SELECTION_TIMEOUT));
+            let client = Client::with_options(options).map_err(failed)?;
+            let mut server =
+                Self { client, side, set: SetName::default(), is_coffer: false, has_streams: false };
+            let ask = async |command: &str| server.run("admin", doc! { command: 1 }).await;
+            let (begun, greet) =
+                (Instant::now(), async || Ok::<_, Error>((ask("hello").await?, ask("buildInfo").await?)));
+            let (hello, build) = loop {
+                match greet().await {
+                    Err(error)
+                        if error.is_transient()
+                            && !error.has_code(&[ErrorCode::AuthenticationFailed])
+                            && begun.elapsed() < limit =>
+                    {
+                        tokio::time::sleep(AWAIT).await
+                    }
+                    replies => break replies?,
                 }
-                replies => break replies?,
-            }
-        };
-        server.has_streams =
-            hello.contains_key("setName") && hello.get_i32("maxWireVersion")? >= OLDEST_WIRE_VERSION;
-        server.set = bson::deserialize_from_document(hello).unwrap_or_default();
-        server.is_coffer = build.contains_key("cofferVersion");
-        Ok(server)
+            };
+            server.has_streams =
+                hello.contains_key("setName") && hello.get_i32("maxWireVersion")? >= OLDEST_WIRE_VERSION;
+            server.set = bson::deserialize_from_document(hello).unwrap_or_default();
+            server.is_coffer = build.contains_key("cofferVersion");
+            Ok(server)
+        })
     }
 
     pub(crate) fn require_streams(&self) -> Result<(), Error> {

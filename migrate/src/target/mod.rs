@@ -21,7 +21,7 @@ use std::rc::Rc;
 pub(crate) use self::fence::Write;
 pub(crate) use self::ownership::Claim;
 use crate::progress::Progress;
-use crate::{Error, Server, Status};
+use crate::{Pending, Server, Status};
 
 /// A replica set that a migration writes to.
 pub struct Target {
@@ -36,10 +36,12 @@ pub struct Target {
 impl Target {
     /// # Errors
     /// It stays unavailable, or refuses to show its migrations.
-    pub async fn new(server: Server) -> Result<Self, Error> {
-        let progress = Progress::default();
-        let finished = progress.retry(async || state::history(&server).await).await?.len();
-        Ok(Self { server, progress, finished, fence: RefCell::default() })
+    pub fn new(server: Server) -> Pending<'static, Self> {
+        Box::pin(async move {
+            let progress = Progress::default();
+            let finished = progress.retry(async || state::history(&server).await).await?.len();
+            Ok(Self { server, progress, finished, fence: RefCell::default() })
+        })
     }
 
     /// For a display beside the running command.

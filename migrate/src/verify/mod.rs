@@ -22,7 +22,7 @@ use crate::error::unless;
 use crate::server::Time;
 use crate::target::state::{self, State, Verified};
 use crate::users::{Account, TABLES};
-use crate::{Error, Migration, Phase};
+use crate::{Error, Migration, Pending, Phase};
 
 /// Keys in memory. With more changes, their collections are compared whole.
 const MAX_KEYS: usize = 200_000;
@@ -65,33 +65,38 @@ impl Migration {
     ///
     /// # Errors
     /// The first copy is not complete, or a side stays unavailable.
-    pub async fn verify(&self) -> Result<Verification, Error> {
-        self.source.require_streams().and(self.target.require_streams())?;
-        self.retry(async || self.require_rights().await).await?;
-        let (mut verified, mut documents, mut passes) = (None, None, 0);
-        loop {
-            passes += 1;
-            let begun = Instant::now();
-            let (mut result, is_migrating) = self
-                .retry(async || {
-                    let Some(state) = state::read(&self.target).await? else {
-                        return Ok((
-                            self.pass(None, self.source.now().await?, None, BTreeSet::new()).await?.0,
-                            false,
-                        ));
-                    };
-                    let (result, reached) =
-                        self.pass(Some(&state), state.position, verified, BTreeSet::new()).await?;
-                    verified = Some(reached).filter(|_| result.differences == 0);
-                    self.target.save_verified(&self.selection, verified).await.map(|()| (result, true))
-                })
-                .await?;
-            result.documents = *documents.get_or_insert(result.documents);
-            if !is_migrating || result.differences > 0 || passes == MAX_PASSES || begun.elapsed() < SHORT_PASS
-            {
-                return Ok(result);
+    pub fn verify(&self) -> Pending<'_, Verification> {
+        Box::pin(async move {
+            self.source.require_streams().and(self.target.require_streams())?;
+            self.retry(async || self.require_rights().await).await?;
+            let (mut verified, mut documents, mut passes) = (None, None, 0);
+            loop {
+                passes += 1;
+                let begun = Instant::now();
+                let (mut result, is_migrating) = self
+                    .retry(async || {
+                        let Some(state) = state::read(&self.target).await? else {
+                            return Ok((
+                                self.pass(None, self.source.now().await?, None, BTreeSet::new()).await?.0,
+                                false,
+                            ));
+                        };
+                        let (result, reached) =
+                            self.pass(Some(&state), state.position, verified, BTreeSet::new()).await?;
+                        verified = Some(reached).filter(|_| result.differences == 0);
+                        self.target.save_verified(&self.selection, verified).await.map(|()| (result, true))
+                    })
+                    .await?;
+                result.documents = *documents.get_or_insert(result.documents);
+                if !is_migrating
+                    || result.differences > 0
+                    || passes == MAX_PASSES
+                    || begun.elapsed() < SHORT_PASS
+                {
+                    return Ok(result);
+                }
             }
-        }
+        })
     }
 
     /// Compares what has changed since an `earlier` pass and the collections in `whole`, or everything.
