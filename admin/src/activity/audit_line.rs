@@ -86,6 +86,9 @@ fn wording(what: &str, fields: &Value) -> (Topic, &'static str) {
         "keys_unwrapped" => (Keys, "Unwrapped {count} keys with the master key"),
         "master_rewrapped" => (Rotations, "Wrapped the master key under new key material"),
         "master_rotated" => (Rotations, "Rotated the master key from version {from} to {to}"),
+        "settings_changed" if fields["detail"] == "nothing" => {
+            (Rotations, "Took the key settings, version {version}, which equal those that it had")
+        }
         "settings_changed" => (Rotations, "Took the key settings, version {version}: {detail}"),
         "encryption_turned_on" => (Rotations, "Turned encryption on"),
         "encryption_turned_off" => (Rotations, "Turned encryption off"),

@@ -9,7 +9,7 @@ use coffer_keyring::kms::KeyName;
 /// How much of a key's id people compare.
 const SHOWN_CHARACTERS: usize = 8;
 
-/// What it has between backticks is set as code, and other ARNs may break before their account.
+/// What it has between backticks is set as code.
 #[derive(Template)]
 #[template(path = "widgets/prose.html")]
 pub struct Prose {
@@ -47,6 +47,16 @@ impl Prose {
     }
 }
 
+/// A line may break between these: in an ARN before its account, and in a call's name after its service.
+fn unbroken(text: &str) -> Vec<&str> {
+    let is_break = |at: &usize| {
+        let (before, after) = text.split_at(*at);
+        before.ends_with("::") || before.ends_with('/') && after.starts_with(char::is_uppercase)
+    };
+    let breaks = text.char_indices().map(|(at, _)| at).filter(is_break).chain([text.len()]);
+    breaks.scan(0, |start, end| Some(&text[std::mem::replace(start, end)..end])).collect()
+}
+
 fn split_at_keys(text: &str, parts: &mut Vec<Part>) {
     let mut done = 0;
     for (start, _) in text.match_indices("arn:") {
@@ -68,6 +78,11 @@ mod tests {
     #[test]
     fn commands_are_code_and_text_stays_text() {
         assert_eq!(Prose::whole("run `a <b>` or ` c").to_string(), "run <code>a &#60;b&#62;</code> or ` c");
+    }
+
+    #[test]
+    fn a_call_may_break_after_its_service() {
+        assert_eq!(Prose::whole("é KeyAdmin/RotateKey a/b").to_string(), "é KeyAdmin/<wbr>RotateKey a/b");
     }
 
     #[test]
