@@ -27,8 +27,12 @@ async function refresh(headers = { "X-Refresh": "1" }) {
       headers,
       signal: AbortSignal.timeout(ANSWER_SECONDS * 1000),
     });
-    byId("offline").hidden = response.ok;
-    if (!response.ok) return;
+    // A page whose cluster is down has a status of failure, and current banners.
+    const isPage = response.ok || response.headers.has("X-Session-Seconds");
+    byId("offline").hidden = isPage;
+    if (!isPage) return;
+    if (response.ok && byId("unanswered")) return location.assign(location.pathname);
+    byId("outdated").hidden = response.ok || Boolean(byId("unanswered"));
     sessionEnd = Date.now() + response.headers.get("X-Session-Seconds") * 1000;
     const page = new DOMParser().parseFromString(await response.text(), "text/html");
     for (const fresh of page.querySelectorAll("[data-live]")) update(byId(fresh.id), fresh);

@@ -224,6 +224,13 @@ async function revoked() {
   await follow("What each key opens");
   await watch(page.locator("#inventory").getByRole("row", { name: /eu-west-1.*(Yes|Assume so)/ }));
   await inspect("inventory");
+  await follow("Backups");
+  await see("Its backups are shown when its leader answers");
+  // This refreshes the page at once.
+  await Promise.all([page.waitForResponse(page.url()), page.locator("#stay").dispatchEvent("click")]);
+  await inspect("backups-unknown");
+  await see("the key was revoked");
+  assert.equal(await page.locator("#offline:visible, #outdated:visible").count(), 0);
   await audit();
 }
 

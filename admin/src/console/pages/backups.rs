@@ -11,13 +11,14 @@ use coffer_client::backups::{
 };
 use coffer_keyring::moment::{self, parse_moment};
 use coffer_proto::check::{Check, Outcome};
+use http::StatusCode;
 
 use super::members::ClusterRow;
 use super::timeline::Timeline;
 use crate::actions::{Scope, backups};
-use crate::console::html;
 use crate::console::visit::{Done, Visit};
 use crate::console::widgets::{State, choices};
+use crate::console::{failed, html};
 use crate::fleet::checks::{backups_check, reported};
 use crate::model::{Cluster, DAY, Moment, Right};
 use crate::problem::{Problem, Result};
@@ -40,6 +41,15 @@ struct BackupsPage<'a> {
     policy: BackupPolicy,
     listed: ListBackupsResponse,
     timeline: Option<Timeline>,
+}
+
+/// Keeps the banners and the ways to other pages while the members are down.
+#[derive(Template)]
+#[template(path = "backups_unknown.html")]
+struct UnknownPage<'a> {
+    v: &'a Visit,
+    cluster: &'a Cluster,
+    problem: &'a Problem,
 }
 
 impl BackupsPage<'_> {
@@ -94,6 +104,15 @@ impl BackupsPage<'_> {
 
 pub async fn show(v: &Visit) -> Result<Response> {
     let cluster = v.cluster()?;
+    match show_known(v, cluster).await {
+        Err(problem) if problem.status == StatusCode::SERVICE_UNAVAILABLE => {
+            Ok(failed(html(&UnknownPage { v, cluster, problem: &problem })?, &problem))
+        }
+        shown => shown,
+    }
+}
+
+async fn show_known(v: &Visit, cluster: &Cluster) -> Result<Response> {
     let backups = backups::reader(&v.scope, &cluster.name).await?;
     let status = backups.show().await?;
     // The settings must stay reachable while the store hangs.
