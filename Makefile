@@ -60,6 +60,8 @@ TESTS := --locked --workspace --features $(CHAOS_FEATURES)
 # The programs that users run.
 PROGRAMS := -p coffer-node -p coffer-client -p coffer-admin --bins
 
+DEMO := $(CARGO_TARGET_DIR)/demo
+
 # The destination of `make install`.
 RELEASE := $(CARGO_TARGET_DIR)/release
 PREFIX ?= $(HOME)/.local
@@ -90,6 +92,7 @@ build: needs-build ## Build the programs into ./bin
 	@echo "built bin/cofferd, bin/coffer and bin/coffer-admin"
 
 release: needs-build ## Build optimized programs for `install` and `package`
+	@[ -e "$(RELEASE)/cofferd" ] || echo "compiling Coffer and its libraries with the optimiser: about an hour on two cores, once" >&2
 	$(CARGO) build --locked --release $(PROGRAMS)
 	@scripts/release-files.sh "$(RELEASE)" share coffer "cofferd coffer" coffer-node coffer-client
 	@scripts/release-files.sh "$(RELEASE)" admin/share coffer-admin coffer-admin coffer-admin
@@ -146,12 +149,15 @@ containers: build ## Install the Helm chart into an API server, and start real m
 	PATH="$(CURDIR)/bin:$$PATH" unshare --map-root-user --mount --net sh -c 'ip link set lo up && exec "$$@"' - \
 		"$(COFFER_CLIENTS_DIR)/python/bin/python" cluster-tests/clients/python/containers.py
 
-# Unless RocksDB is there already, the demo compiles its own without the optimiser.
+# Unless RocksDB is there already, the demo compiles its own without the optimiser. It keeps to that one, or all above it
+# would be compiled again.
 demo: ## Start three members, kill the leader, revoke the key, restore a backup (KEEP=1 leaves them running)
 	@scripts/need.sh rust cxx libclang iso-codes curl
-	if [ -e "$(ROCKSDB_LIB_DIR)/librocksdb.a" ]; then $(MAKE) -s needs-build; else unset ROCKSDB_LIB_DIR ROCKSDB_STATIC; fi; \
+	@[ -e "$(DEMO)/cofferd" ] || echo "compiling RocksDB, Coffer and its libraries: 12 to 30 minutes on two cores, once" >&2
+	@[ -e "$(ROCKSDB_LIB_DIR)/librocksdb.a" ] || { mkdir -p "$(DEMO)" && touch "$(DEMO)/own-rocksdb"; }
+	@if [ -e "$(DEMO)/own-rocksdb" ]; then unset ROCKSDB_LIB_DIR ROCKSDB_STATIC; else $(MAKE) -s needs-build; fi; \
 	$(CARGO) build --locked --profile demo $(PROGRAMS)
-	@scripts/install-programs.sh "$(CARGO_TARGET_DIR)/demo" bin/demo cofferd coffer coffer-admin
+	@scripts/install-programs.sh "$(DEMO)" bin/demo cofferd coffer coffer-admin
 	@KEEP="$(KEEP)" PROGRAMS_DIR=bin/demo scripts/demo.sh
 
 demo-start: ## Start the members of `make demo KEEP=1` again, such as after a revocation
