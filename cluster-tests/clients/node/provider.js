@@ -16,7 +16,8 @@ function resigned(token, claims, key) {
 /** Its accounts are `EMAIL`, `EMAIL another` and `EMAIL unverified`. Its pages ask for no real password. */
 async function startProvider({ url, issuer, certificate, secret }) {
   const { default: Provider } = await import(require.resolve("oidc-provider"));
-  const [key, pem] = [newKey(), readFileSync(certificate)];
+  // Making a key can take longer than the console waits for an answer.
+  const [key, foreignKey, pem] = [newKey(), newKey(), readFileSync(certificate)];
   const provider = new Provider(issuer, {
     clients: [{ client_id: "coffer", client_secret: secret, redirect_uris: [`${url}/login/callback`] }],
     jwks: { keys: [key.export({ format: "jwk" })] },
@@ -32,7 +33,7 @@ async function startProvider({ url, issuer, certificate, secret }) {
     await next();
     if (context.body?.id_token && control.forgery) {
       const { isForeignKey, ...claims } = control.forgery;
-      context.body.id_token = resigned(context.body.id_token, claims, isForeignKey ? newKey() : key);
+      context.body.id_token = resigned(context.body.id_token, claims, isForeignKey ? foreignKey : key);
     }
   });
   const server = https.createServer({ key: pem, cert: pem }, provider.callback());
