@@ -1,6 +1,6 @@
 //! Compiles the .proto files with protox, so that `protoc` need not be installed.
 
-use std::{env, error::Error, fs, path::PathBuf};
+use std::{env, error::Error, fmt::Write, fs, path::PathBuf};
 
 const FILES: [&str; 13] = [
     "coffer/v1/documents.proto",
@@ -17,6 +17,8 @@ const FILES: [&str; 13] = [
     "coffer/internal/v1/archive.proto",
     "coffer/internal/v1/backup.proto",
 ];
+
+const PACKAGES: [&str; 2] = ["coffer.v1", "coffer.internal.v1"];
 
 /// Messages that can't be printed by accident.
 const SECRETS: [&str; 3] =
@@ -39,5 +41,28 @@ fn main() -> Result<(), Box<dyn Error>> {
             .message_attribute(message, "#[derive(serde::Serialize, serde::Deserialize)] #[serde(default)]");
     }
     builder.compile_fds(descriptors)?;
+    for package in PACKAGES {
+        let path = out.join(format!("{package}.rs"));
+        fs::write(&path, without_async_trait(&fs::read_to_string(&path)?)?)?;
+    }
     Ok(())
+}
+
+/// Makes the servers' traits return `impl Future`, so that they are implemented with plain `async fn`.
+///
+/// `#[async_trait]` adds bounds on lifetimes, under which rustc caches no proof of `Send`: it walks all of a member's
+/// types again for each method, which took a minute in every build and every lint.
+fn without_async_trait(code: &str) -> Result<String, &'static str> {
+    const METHOD: &str = "\n        async fn ";
+    const CHANGED: &str = "tonic declares the methods of servers in another way: adapt `without_async_trait`";
+    let code = code.replace("    #[async_trait]\n", "");
+    let mut parts = code.split(METHOD);
+    let mut changed = parts.next().ok_or(CHANGED)?.to_owned();
+    for part in parts {
+        let (declaration, rest) = part.split_once(';').ok_or(CHANGED)?;
+        let (head, output) = declaration.split_once(") -> ").ok_or(CHANGED)?;
+        write!(changed, "\n        fn {head}) -> impl Future<Output = {output}> + Send;{rest}")
+            .map_err(|_| CHANGED)?;
+    }
+    Ok(changed)
 }

@@ -43,7 +43,6 @@ impl FakeChanges {
     }
 }
 
-#[tonic::async_trait]
 impl ChangeStreams for FakeChanges {
     type WatchStream = BoxStream<'static, Answer>;
 

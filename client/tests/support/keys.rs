@@ -64,7 +64,6 @@ impl FakeMember {
     }
 }
 
-#[tonic::async_trait]
 impl KeyAdmin for FakeMember {
     async fn kms_show(&self, _: Request<KmsShowRequest>) -> Result<Response<KmsShowResponse>, Status> {
         self.answer(KeyCall::Show, |keys| keys.show.clone())

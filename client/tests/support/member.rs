@@ -299,7 +299,6 @@ impl FakeMember {
 
 type Batches = Pin<Box<dyn Stream<Item = Result<FindResponse, Status>> + Send>>;
 
-#[tonic::async_trait]
 impl Documents for FakeMember {
     type FindStream = Batches;
 
@@ -410,7 +409,6 @@ impl Documents for FakeMember {
     }
 }
 
-#[tonic::async_trait]
 impl Admin for FakeMember {
     async fn status(&self, _: Request<StatusRequest>) -> Result<Response<StatusResponse>, Status> {
         Ok(Response::new(self.inner.status.lock().clone()))

@@ -34,7 +34,6 @@ pub fn server(backups: Arc<Backups>) -> BackupPeersServer<BackupPeersService> {
 /// Answers the other members.
 pub struct BackupPeersService(Arc<Backups>);
 
-#[tonic::async_trait]
 impl BackupPeers for BackupPeersService {
     async fn try_store(
         &self,

@@ -46,20 +46,6 @@ pub struct Context {
     observer: Arc<MemberObserver>,
 }
 
-coffer_replica::thread_safe!(Context {
-    services,
-    forwards,
-    open_cursors,
-    transactions,
-    snapshots,
-    index_builds,
-    topology,
-    activity,
-    monitor,
-    staged_users,
-    observer
-});
-
 struct MemberObserver {
     host: String,
     activity: Arc<Activity>,

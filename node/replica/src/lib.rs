@@ -37,7 +37,6 @@ mod span;
 pub mod state_hash;
 mod submission;
 pub mod system_records;
-mod thread_safe;
 mod time;
 mod transfer;
 pub mod transport;

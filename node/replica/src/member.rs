@@ -53,27 +53,6 @@ pub struct Member {
     trust: Arc<PeerTrust>,
 }
 
-crate::thread_safe!(Member {
-    identity,
-    limits,
-    requests,
-    started,
-    condition,
-    log,
-    incarnation,
-    serving,
-    warnings,
-    concerns,
-    stopping,
-    draining,
-    configured,
-    routes,
-    peer_channels,
-    freshness,
-    stream_ended,
-    trust
-});
-
 impl Member {
     /// A member that is Starting.
     pub fn new(identity: MemberIdentity, limits: Limits) -> Arc<Self> {
@@ -454,8 +433,6 @@ pub struct Serving {
     pub(crate) proposals: ProposalQueue,
     pub(crate) sequencers: Arc<Sequencers>,
 }
-
-crate::thread_safe!(Serving { raft, engine, log, keyring, log_clock, since, proposals, sequencers });
 
 impl Serving {
     /// For a Raft that starts now.

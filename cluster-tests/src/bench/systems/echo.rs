@@ -101,7 +101,6 @@ pub async fn serve(port: u16) -> anyhow::Result<()> {
 /// A driver asks for the leader before it writes.
 struct Leader;
 
-#[tonic::async_trait]
 impl Admin for Leader {
     async fn status(&self, _: Request<StatusRequest>) -> Answer<StatusResponse> {
         Ok(Response::new(StatusResponse {
@@ -149,7 +148,6 @@ fn not_here<T>() -> Answer<T> {
     Err(Status::unimplemented("the echo service does not support this call"))
 }
 
-#[async_trait]
 impl Documents for Answers {
     type FindStream = BoxStream<'static, Result<FindResponse, Status>>;
     type AggregateStream = Self::FindStream;

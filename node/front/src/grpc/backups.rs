@@ -36,7 +36,6 @@ impl BackupsService {
 
 type Answer<T> = Result<Response<T>, Status>;
 
-#[tonic::async_trait]
 impl backups_server::Backups for BackupsService {
     async fn show_backups(&self, request: Request<v1::ShowBackupsRequest>) -> Answer<v1::BackupStatus> {
         self.run("ShowBackups", request, |backups, _, _| async move { calls::show(&backups).await }).await

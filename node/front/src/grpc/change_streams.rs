@@ -47,7 +47,6 @@ impl ChangeStreamsService {
     }
 }
 
-#[tonic::async_trait]
 impl ChangeStreams for ChangeStreamsService {
     type WatchStream = Responses;
 

@@ -142,7 +142,6 @@ macro_rules! answer_write {
     };
 }
 
-#[tonic::async_trait]
 impl Documents for DocumentsService {
     type FindStream = FindStream;
 

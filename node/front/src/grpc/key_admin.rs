@@ -73,7 +73,6 @@ impl KeyAdminService {
     }
 }
 
-#[tonic::async_trait]
 impl KeyAdmin for KeyAdminService {
     async fn kms_show(
         &self,
@@ -189,7 +188,6 @@ impl KeyAdmin for KeyAdminService {
     }
 }
 
-#[tonic::async_trait]
 impl KmsAccess for KeyAdminService {
     async fn show_access(
         &self,

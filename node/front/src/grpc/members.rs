@@ -39,7 +39,6 @@ fn not_serving(refusal: NotServing) -> Status {
     Status::unavailable(refusal.to_string())
 }
 
-#[tonic::async_trait]
 impl Members for MembersService {
     async fn tell_denied(
         &self,

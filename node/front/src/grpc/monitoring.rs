@@ -14,7 +14,6 @@ use super::guard::caller;
 /// Answers operators and the console.
 pub struct MonitoringService(pub Context);
 
-#[tonic::async_trait]
 impl Monitoring for MonitoringService {
     async fn queries(
         &self,

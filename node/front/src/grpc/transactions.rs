@@ -101,7 +101,6 @@ impl TransactionsService {
     }
 }
 
-#[tonic::async_trait]
 impl Transactions for TransactionsService {
     async fn begin(&self, request: Request<v1::BeginRequest>) -> Result<Response<v1::BeginResponse>, Status> {
         self.answer("Begin", request, |context, who, deadline, message| {

@@ -78,7 +78,6 @@ fn refuse(error: &RouteError) -> Status {
     }
 }
 
-#[tonic::async_trait]
 impl RaftRpc for RaftService {
     type AppendStream = BoxStream<'static, Result<pb::AppendResponse, Status>>;
 

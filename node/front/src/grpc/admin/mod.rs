@@ -126,7 +126,6 @@ impl AdminService {
     }
 }
 
-#[tonic::async_trait]
 impl Admin for AdminService {
     async fn status(
         &self,

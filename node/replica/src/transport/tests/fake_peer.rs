@@ -67,7 +67,6 @@ fn member() -> Arc<Member> {
     Member::new(identity, limits)
 }
 
-#[tonic::async_trait]
 impl Raft for FakePeer {
     type AppendStream = BoxStream<'static, Result<pb::AppendResponse, Status>>;
 
