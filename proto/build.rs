@@ -2,13 +2,14 @@
 
 use std::{env, error::Error, fmt::Write, fs, path::PathBuf};
 
-const FILES: [&str; 13] = [
+const FILES: [&str; 15] = [
     "coffer/v1/documents.proto",
     "coffer/v1/admin.proto",
     "coffer/v1/key_admin.proto",
     "coffer/v1/kms_access.proto",
     "coffer/v1/backups.proto",
     "coffer/v1/monitoring.proto",
+    "coffer/v1/tenants.proto",
     "coffer/internal/v1/raft.proto",
     "coffer/internal/v1/members.proto",
     "coffer/internal/v1/record.proto",
@@ -16,13 +17,19 @@ const FILES: [&str; 13] = [
     "coffer/internal/v1/users.proto",
     "coffer/internal/v1/archive.proto",
     "coffer/internal/v1/backup.proto",
+    "coffer/internal/v1/tenant.proto",
 ];
 
 const PACKAGES: [&str; 2] = ["coffer.v1", "coffer.internal.v1"];
 
 /// Messages that can't be printed by accident.
-const SECRETS: [&str; 3] =
-    [".coffer.internal.v1.UserRecord", ".coffer.internal.v1.ScramKeys", ".coffer.internal.v1.AccessRecord"];
+const SECRETS: [&str; 5] = [
+    ".coffer.internal.v1.TenantRecord",
+    ".coffer.internal.v1.ImageHead",
+    ".coffer.internal.v1.UserRecord",
+    ".coffer.internal.v1.ScramKeys",
+    ".coffer.internal.v1.AccessRecord",
+];
 
 /// Messages that are also stored and printed as JSON.
 const JSON: [&str; 4] =
@@ -33,7 +40,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     let descriptors = protox::compile(FILES, ["proto"])?;
     let out = PathBuf::from(env::var("OUT_DIR")?);
     // Reflection serves the public contracts only.
-    let public = protox::compile(&FILES[..6], ["proto"])?;
+    let public = protox::compile(&FILES[..7], ["proto"])?;
     fs::write(out.join("public.bin"), prost::Message::encode_to_vec(&public))?;
     let mut builder = tonic_prost_build::configure().bytes(".").skip_debug(SECRETS);
     for message in JSON {

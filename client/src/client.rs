@@ -47,6 +47,11 @@ impl Client {
         BackupAdmin::new(self.caller.clone())
     }
 
+    /// Calls about tenants.
+    pub fn tenants(&self) -> crate::tenants::Tenants {
+        crate::tenants::Tenants(self.caller.clone())
+    }
+
     /// Operator calls.
     pub fn admin(&self) -> Admin {
         Admin::new(self.caller.clone())

@@ -56,6 +56,7 @@ pub mod monitoring;
 mod operation;
 mod options;
 mod session;
+pub mod tenants;
 mod topology;
 mod trail;
 mod transaction;

@@ -19,6 +19,9 @@ use crate::memory_scan::Needles;
 const MAGIC: &[u8] = b"COFFERSF";
 const HEADER: usize = 80;
 
+/// From this version in its header on, a file needs the key of a tenant too.
+const NEEDS_TENANT: u32 = 1 << 20;
+
 /// The keys of one member.
 #[derive(Default)]
 pub struct LiveKeys {
@@ -93,6 +96,9 @@ impl LiveKeys {
                 continue;
             };
             let version = u32::from_le_bytes(header[16..20].try_into()?);
+            if version >= NEEDS_TENANT {
+                continue;
+            }
             let key = key(KeyVersion(version))?;
             let mut file_key = vec![0; 32];
             let derived =

@@ -46,5 +46,6 @@ mod refusals;
 mod restoring_page;
 mod revocation;
 mod slow_followers;
+mod tenants;
 mod tls;
 mod wrong_directory;

@@ -238,6 +238,18 @@ groups:
         annotations:
           summary: Encryption is on, but the store has backups that need no key
           runbook_url: "{{ $externalLabels.coffer_console }}/help/CK0088"
+      - alert: CofferTenantLocked
+        expr: coffer_alerts{kind="tenant_locked"} > 0
+        labels: {severity: warning}
+        annotations:
+          summary: A member lacks the key of a tenant
+          runbook_url: "{{ $externalLabels.coffer_console }}/help/CK0096"
+      - alert: CofferTenantStuck
+        expr: coffer_alerts{kind="tenant_stuck"} > 0
+        labels: {severity: critical}
+        annotations:
+          summary: A tenant's databases can't be locked, opened or written as they should
+          runbook_url: "{{ $externalLabels.coffer_console }}/help/CK0097"
 
   - name: coffer-admin
     rules:

@@ -1,9 +1,11 @@
 //! A key that seals files.
 
+use std::collections::BTreeMap;
+use std::io;
 use std::sync::Arc;
 
-use crate::secret::{KEY_LEN, SecretKey};
-use crate::{DatabaseId, KeyVersion};
+use crate::secret::{KEY_LEN, SecretArena, SecretKey};
+use crate::{DatabaseId, KeyVersion, TenantId};
 
 /// One version of an owner's key, in locked memory. It is wiped when the last `Arc` is dropped, so hold it only while
 /// its files are open.
@@ -63,12 +65,40 @@ impl std::fmt::Display for KeyOwner {
 pub struct StagedKey {
     database: DatabaseId,
     version: KeyVersion,
-    key: Option<Arc<DataKey>>,
+    /// The oldest first. One, unless they came with an image; none with encryption off.
+    keys: Vec<Arc<DataKey>>,
+    tenant: Option<TenantId>,
 }
 
 impl StagedKey {
     pub(crate) fn new(database: DatabaseId, version: KeyVersion, key: Option<Arc<DataKey>>) -> Self {
-        Self { database, version, key }
+        Self { database, version, keys: Vec::from_iter(key), tenant: None }
+    }
+
+    /// The `halves` that came with the image of a tenant's database, by their versions. Wipes them.
+    ///
+    /// # Errors
+    /// The system has no memory for them.
+    pub fn of_image(
+        database: DatabaseId,
+        tenant: TenantId,
+        halves: &mut BTreeMap<KeyVersion, [u8; KEY_LEN]>,
+    ) -> io::Result<Self> {
+        let (arena, owner) = (SecretArena::new(), KeyOwner::Database(database));
+        let version = halves.keys().next_back().copied().unwrap_or(KeyVersion::FIRST);
+        let mut keys = Vec::with_capacity(halves.len());
+        for (version, half) in halves {
+            keys.push(Arc::new(DataKey::new(owner, *version, arena.adopt(half)?)));
+        }
+        Ok(Self { database, version, keys, tenant: Some(tenant) })
+    }
+
+    pub(crate) fn keys(&self) -> &[Arc<DataKey>] {
+        &self.keys
+    }
+
+    pub(crate) fn tenant(&self) -> Option<TenantId> {
+        self.tenant
     }
 
     /// The database.
@@ -83,6 +113,6 @@ impl StagedKey {
 
     /// The key; `None` with encryption off.
     pub fn key(&self) -> Option<Arc<DataKey>> {
-        self.key.clone()
+        self.keys.last().cloned()
     }
 }

@@ -48,6 +48,17 @@ number!(
     RaftGeneration(u64)
 );
 
+/// A tenant, whose databases need a key of its own. Random, and shown as 16 hexadecimal digits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct TenantId(pub u64);
+
+impl fmt::Display for TenantId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:016x}", self.0)
+    }
+}
+
 impl DatabaseId {
     /// The `admin` database: always exists and can't be dropped.
     pub const ADMIN: Self = Self(0);

@@ -7,6 +7,8 @@
 //!      ├─ database key v1, v2…        [`Keyring::current`] of [`KeyOwner::Database`]
 //!      ├─ peer key                   [`Keyring::peer_key`]
 //!      └─ audit key                   [`Keyring::audit_key`]
+//! a tenant's CMK
+//!  └─ tenant key v1, v2…              [`TenantKey`]: its log sections, and with a database key its files
 //! ```
 //!
 //! Invariants:
@@ -33,19 +35,21 @@ mod planted;
 pub mod secret;
 #[cfg(any(test, feature = "simulation"))]
 pub mod simulation;
+mod tenant_key;
 mod timestamp;
 pub mod verdict;
 mod wrap_info;
 
 pub use self::cluster_id::{ClusterId, ClusterIdError};
 pub use self::data_key::{DataKey, KeyOwner, StagedKey};
-pub use self::ids::{DatabaseId, Generation, Incarnation, KeyVersion, MemberId, RaftGeneration};
+pub use self::ids::{DatabaseId, Generation, Incarnation, KeyVersion, MemberId, RaftGeneration, TenantId};
 pub use self::keyring::{FormChange, Keyring, KeystoreParams, MasterRotation, SealedKeystore};
 pub use self::keyring_report::{
     DataKeyReport, DatabaseKeysReport, KeyringReport, MasterKeyReport, TombstoneReport,
 };
 pub use self::keystore::{FileError, FormOrder, KeystoreError, UnsealError};
 pub use self::peer_key::{Challenge, PeerKey};
+pub use self::tenant_key::{TenantKey, TenantMark, WrappedTenantKey};
 pub use self::timestamp::{Timestamp, TimestampError};
 pub use self::wrap_info::WrapInfo;
 #[cfg(feature = "chaos")]

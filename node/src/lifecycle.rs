@@ -239,6 +239,8 @@ async fn serve(
         never = rotation::complete_rotations(rotator) => match never {},
         never = leader::lead(commands, rotator, backups, &config.storage) => match never {},
         never = monitor::work(&commands.monitor) => match never {},
+        never = coffer_keys::tenants::supervise(keys, config.health.policy()) => match never {},
+        never = coffer_commands::tenants::end_work_of_locked(commands) => match never {},
         never = coffer_backup::work(backups) => match never {},
         () = stopped(stop) => End::Asked,
         () = rotator.restart_asked() => End::Restart,

@@ -12,7 +12,7 @@ use crate::{
 
 /// An error of the storage layer.
 ///
-/// [`StorageError::document_error`] is `Some` exactly if the request was invalid. No variant contains a key, a value or
+/// [`StorageError::document_error`] is `Some` exactly if the request is refused. No variant contains a key, a value or
 /// a name of a document, collection or database.
 #[derive(Debug, thiserror::Error)]
 pub enum StorageError {
@@ -22,6 +22,10 @@ pub enum StorageError {
     /// The database does not exist on this member.
     #[error("the database does not exist, or was dropped during the read")]
     DatabaseNotFound(DatabaseId),
+    /// The database is a tenant's, and this member can't open it now. Unlike [`StorageError::Document`], it is never
+    /// the stored result of a command.
+    #[error(transparent)]
+    Locked(DocumentError),
     /// The caller has gone.
     #[error("the call was cancelled")]
     Cancelled,
@@ -98,7 +102,7 @@ impl StorageError {
     /// The error in the caller's request, if it is one.
     pub fn document_error(&self) -> Option<&DocumentError> {
         match self {
-            Self::Document(error) => Some(error),
+            Self::Document(error) | Self::Locked(error) => Some(error),
             _ => None,
         }
     }

@@ -36,6 +36,7 @@ mod snapshot;
 mod state_machine;
 #[cfg(test)]
 mod testing;
+mod wipe;
 pub mod write_stages;
 
 /// The types of the Raft implementation, and their records.
@@ -58,8 +59,8 @@ pub use engine::{
     Databases, DropState, Engine, FindQuery, IndexStats, IndexSummary, Integrity, LogArchive, LogHold,
     Observer, Operation, Queries, RESTORED_BUCKETS_PREFIX, ReadSnapshot, ReadState, Restoration, Sample,
     Sessions, StateHash, Statistics, StorageKeys, SystemKind, SystemRecord, SystemRecords, TEMPORARY_PREFIX,
-    TailableCursor, TtlIndex, UNACCEPTED_RESTORE, Verbosity, check_delete, check_update,
-    check_update_and_insert, options_document,
+    TailableCursor, TenantRecords, TenantStatus, Tenants, TtlIndex, UNACCEPTED_RESTORE, Verbosity,
+    check_delete, check_update, check_update_and_insert, options_document,
 };
 pub use engine::{sequencer, streams, transaction};
 pub use error::StorageError;
@@ -71,3 +72,4 @@ pub use raft_types::{FEATURE, Feature, Features};
 pub use rotation::{rebuild_form, remove_clear_copies};
 pub use snapshot::{PinnedDatabase, PinnedDatabases, SnapshotReceiver, SnapshotSource};
 pub use state_machine::StateMachine;
+pub use wipe::wipe_freed_memory;

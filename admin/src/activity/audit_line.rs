@@ -115,7 +115,9 @@ fn wording(what: &str, fields: &Value) -> (Topic, &'static str) {
         }
         "call_refused" => (Refusals, "Was refused {call}"),
         "call_admitted" if call.starts_with("Backups/") => (Backups, "Called {call}"),
-        "call_admitted" if call.starts_with("KeyAdmin/") || call.starts_with("KmsAccess/") => {
+        "call_admitted"
+            if ["KeyAdmin/", "KmsAccess/", "Tenants/"].iter().any(|service| call.starts_with(service)) =>
+        {
             (Keys, "Called {call}")
         }
         "call_admitted" => (Access, "Called {call}"),
@@ -125,6 +127,7 @@ fn wording(what: &str, fields: &Value) -> (Topic, &'static str) {
         "user_changed" => (Access, "Ran {call} for the database user {user}. Its roles: {roles}"),
         "role_changed" => (Access, "Ran {call} for the database role {role}. It grants: {grants}"),
         "owner_granted" => (Access, "Gave control of the key: {detail}"),
+        "tenant_changed" => (Keys, "The tenant {tenant}: {detail}"),
         "backups_changed" => (Backups, "Backups: {detail}"),
         "backup_tested" => (BackupTests, "Tested a restore of the newest backup"),
         "segment_dropped" => (AuditLogs, "Deleted its audit log through line {through}, to free space"),

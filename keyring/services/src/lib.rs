@@ -13,8 +13,10 @@ mod kmip;
 mod network;
 mod options;
 mod session;
+mod signer;
 mod vault;
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -26,6 +28,7 @@ use coffer_keyring::kms::{
 pub use self::network::Network;
 pub use self::options::{AzureOptions, GoogleOptions, KmipOptions, Options, VaultLogin, VaultOptions};
 use self::session::Sessions;
+pub use self::signer::TenantSigner;
 
 /// Every key service: the name of a key selects one.
 pub struct Services {
@@ -33,6 +36,7 @@ pub struct Services {
     options: Options,
     network: Network,
     sessions: Sessions,
+    signer: Option<TenantSigner>,
 }
 
 /// One key in its service.
@@ -54,7 +58,16 @@ const PARTLY_DISABLED: &str = "PartlyDisabled";
 impl Services {
     /// Calls for keys in AWS go to `aws`. Nothing is read or sent yet.
     pub fn new(aws: Arc<dyn Kms>, options: Options, network: Network) -> Self {
-        Self { aws, options, network, sessions: Sessions::default() }
+        Self { aws, options, network, sessions: Sessions::default(), signer: None }
+    }
+
+    /// The same for a tenant: Vault gets JWTs of `signer`, and none of this member's own credentials.
+    #[must_use]
+    pub fn of_tenant(mut self, signer: TenantSigner) -> Self {
+        let vault = &mut self.options.vault;
+        (vault.login, vault.token_file, vault.certificate) =
+            (VaultLogin::Jwt, PathBuf::new(), PathBuf::new());
+        Self { signer: Some(signer), ..self }
     }
 
     /// `None` for a key in AWS.

@@ -164,7 +164,10 @@ impl Login for Transit<'_> {
             VaultLogin::Agent => return Ok(Token::new(read_token(file).await?, Duration::MAX)),
             VaultLogin::Cert => ("cert", Zeroizing::default()),
             VaultLogin::Kubernetes => ("kubernetes", read_token(file).await?),
-            VaultLogin::Jwt => ("jwt", read_token(file).await?),
+            VaultLogin::Jwt => match &self.services.signer {
+                Some(signer) => ("jwt", signer.jwt()),
+                None => ("jwt", read_token(file).await?),
+            },
         };
         let body = if jwt.is_empty() {
             json!({ "name": role })

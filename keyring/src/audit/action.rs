@@ -122,6 +122,8 @@ pub enum AuditAction {
     BackupsChanged { detail: String },
     /// A test of the newest backup has ended.
     BackupTested { job: u64 },
+    /// A tenant was added, changed or removed, or this member has taken or given up its key.
+    TenantChanged { tenant: String, detail: String },
     /// Old segments of this log were deleted, up to the line `through` with the hash `hash`.
     SegmentDropped { segment: u64, through: u64, hash: String },
     /// An incomplete, never acknowledged line was removed after a crash.
@@ -152,6 +154,7 @@ impl AuditAction {
             | Self::CallAdmitted { call: text, .. }
             | Self::OwnerGranted { detail: text } => vec![text],
             Self::UserChanged { user, roles, .. } => vec![user, roles],
+            Self::TenantChanged { tenant, detail } => vec![tenant, detail],
             Self::RoleChanged { role, grants, .. } => vec![role, grants],
             Self::Started { version } => vec![version],
             Self::Unsealed { region } => vec![region],

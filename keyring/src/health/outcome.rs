@@ -80,16 +80,14 @@ impl ProbeOutcome {
 
     /// A wrap or an unwrap has failed outside a probe: what a probe would have found.
     pub fn failed(region: &Region, error: UnsealError) -> Self {
-        let plain = |code: &str, text: String| KmsError {
-            class: KmsErrorClass::Misconfigured,
-            ..KmsError::from_code(code, text)
-        };
         let error = match error {
             UnsealError::Kms(error) => error,
-            UnsealError::Region(error) => plain("SingleRegionKey", error.to_string()),
-            UnsealError::NotProven(_) => plain("InvalidCiphertextException", error.to_string()),
-            UnsealError::Keystore(_) => plain("KeystoreFailed", error.to_string()),
-            UnsealError::NotVouched => plain("NotVouched", error.to_string()),
+            UnsealError::Region(error) => KmsError::misconfigured("SingleRegionKey", error.to_string()),
+            UnsealError::NotProven(_) => {
+                KmsError::misconfigured("InvalidCiphertextException", error.to_string())
+            }
+            UnsealError::Keystore(_) => KmsError::misconfigured("KeystoreFailed", error.to_string()),
+            UnsealError::NotVouched => KmsError::misconfigured("NotVouched", error.to_string()),
         };
         Self {
             verdict: Verdict::from(error.class),

@@ -27,8 +27,10 @@ pub async fn probe(kms: &dyn Kms, wrap: &WrapInfo, region: &Region) -> ProbeOutc
         _ if !region.is_standby() => (wrap, region),
         Some(standby) => (standby, standby.cmk.region()),
         None => {
-            let error =
-                misconfigured("NoStandbyWrap", "the standby key does not wrap this member's master key");
+            let error = KmsError::misconfigured(
+                "NoStandbyWrap",
+                "the standby key does not wrap this member's master key",
+            );
             return judge(wrap, region, [Err(error)], None);
         }
     };
@@ -43,15 +45,16 @@ pub async fn probe(kms: &dyn Kms, wrap: &WrapInfo, region: &Region) -> ProbeOutc
     }
 }
 
-fn misconfigured(code: &str, message: impl Into<String>) -> KmsError {
-    KmsError { class: KmsErrorClass::Misconfigured, ..KmsError::from_code(code, message.into()) }
-}
-
 async fn ask(kms: &dyn Kms, wrap: &WrapInfo, region: &Region) -> ProbeOutcome {
     let key = match wrap.cmk.in_region(region) {
         Ok(key) => key,
         Err(error) => {
-            return judge(wrap, region, [Err(misconfigured("SingleRegionKey", error.to_string()))], None);
+            return judge(
+                wrap,
+                region,
+                [Err(KmsError::misconfigured("SingleRegionKey", error.to_string()))],
+                None,
+            );
         }
     };
     if let Err(error) = kms.ready(region).await {
@@ -85,7 +88,7 @@ async fn canary(kms: &dyn Kms, wrap: &WrapInfo, region: &Region, key: &KeyName) 
     if back.plaintext.as_slice() == canary.as_slice() {
         return Ok(());
     }
-    Err(misconfigured("CanaryChanged", "the service returned different data"))
+    Err(KmsError::misconfigured("CanaryChanged", "the service returned different data"))
 }
 
 /// Combines the findings: the most severe counts.

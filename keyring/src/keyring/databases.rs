@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::events::{created, creation, destruction, named};
-use super::{Keyring, insert};
+use super::{Keyring, Writer, insert};
 use crate::audit::{AuditAction, AuditEvent, AuditedKey};
 use crate::keystore::{DatabaseEntry, KeystoreBody, KeystoreError};
-use crate::{DatabaseId, Generation, KeyOwner, KeyVersion, StagedKey};
+use crate::{DatabaseId, Generation, KeyOwner, KeyVersion, StagedKey, TenantMark};
 
 impl Keyring {
     /// Adds a database, created by the command at `log_index`, with a new key. Does nothing if it exists.
@@ -15,6 +15,53 @@ impl Keyring {
     /// # Errors
     /// [`KeystoreError::Tombstoned`] if it was dropped, or when the disk fails.
     pub fn create_database(&self, database: DatabaseId, log_index: u64) -> Result<(), KeystoreError> {
+        self.add_database(database, log_index, None)
+    }
+
+    /// As [`Keyring::create_database`], for a database whose files need a tenant's key too.
+    ///
+    /// # Errors
+    /// As [`Keyring::create_database`].
+    pub fn create_tenant_database(
+        &self,
+        database: DatabaseId,
+        mark: TenantMark,
+    ) -> Result<(), KeystoreError> {
+        self.add_database(database, database.0, Some(mark))
+    }
+
+    /// Adds a restored database of a tenant, with the keys of its image.
+    ///
+    /// # Errors
+    /// As [`Keyring::create_database`].
+    pub fn adopt_database(&self, staged: &StagedKey) -> Result<(), KeystoreError> {
+        let mut writer = self.writer();
+        let mut body = self.body();
+        body.add_database(self.staged_entry(&writer, staged)?)?;
+        let made: Vec<_> = staged.keys().iter().map(|key| named(key)).collect();
+        self.commit(&mut writer, body, creation(&made).into_iter().collect(), |keys| {
+            staged.keys().iter().for_each(|key| insert(keys, key.clone()));
+        })
+    }
+
+    /// Whose key a database needs besides this member's; `None` if it is no tenant's.
+    pub fn tenant_of(&self, database: DatabaseId) -> Option<TenantMark> {
+        self.view().body.database(database)?.tenant
+    }
+
+    fn staged_entry(&self, writer: &Writer, staged: &StagedKey) -> Result<DatabaseEntry, KeystoreError> {
+        let (id, keys) = (staged.database(), self.wrap_keys(writer, staged.keys().iter())?);
+        let tenant = staged.tenant().map(|id| TenantMark { id, key_version: 0 });
+        // A database's id is the log index of the command that created it.
+        Ok(DatabaseEntry { id, log_index: id.0, round: 0, keys, tenant })
+    }
+
+    fn add_database(
+        &self,
+        database: DatabaseId,
+        log_index: u64,
+        tenant: Option<TenantMark>,
+    ) -> Result<(), KeystoreError> {
         let mut writer = self.writer();
         let mut body = self.body();
         if body.database(database).is_some() {
@@ -23,7 +70,7 @@ impl Keyring {
         body.refuse_tombstoned(database)?;
         let key = self.make_key(&writer, KeyOwner::Database(database), body.first_version()?)?;
         let keys = self.wrap_keys(&writer, key.iter())?;
-        body.add_database(DatabaseEntry { id: database, log_index, round: 0, keys })?;
+        body.add_database(DatabaseEntry { id: database, log_index, round: 0, keys, tenant })?;
         let events = created(key.as_deref());
         self.commit(&mut writer, body, events, |keys| {
             if let Some(key) = key {
@@ -97,13 +144,12 @@ impl Keyring {
         let mut body = self.body();
         let mut entries = Vec::with_capacity(staged.len());
         for staged in &staged {
-            let entry = self.wrap_keys(&writer, staged.key().iter())?.pop();
-            entries.push((staged.database(), staged.version(), entry));
+            entries.push((self.staged_entry(&writer, staged)?, staged.version()));
         }
         let old = self.body();
         body.switch_generation(generation, entries, log_index)?;
         let mut events = vec![AuditEvent::new(AuditAction::GenerationSwitched { generation })];
-        let made: Vec<_> = staged.iter().filter_map(StagedKey::key).map(|key| named(&key)).collect();
+        let made: Vec<_> = staged.iter().flat_map(StagedKey::keys).map(|key| named(key)).collect();
         events.extend(creation(&made));
         let destroyed: Vec<_> =
             old.databases.iter().flat_map(|database| database_keys(&old, database.id)).collect();
@@ -115,8 +161,8 @@ impl Keyring {
         );
         self.commit(&mut writer, body, events, |keys| {
             keys.retain(|owner, _| *owner == KeyOwner::Raft);
-            for key in staged.iter().filter_map(StagedKey::key) {
-                insert(keys, key);
+            for key in staged.iter().flat_map(StagedKey::keys) {
+                insert(keys, key.clone());
             }
         })
     }
@@ -129,9 +175,27 @@ impl Keyring {
     /// [`KeystoreError::Tombstoned`], [`KeystoreError::UnknownDatabase`], [`KeystoreError::TooManyVersions`], or when
     /// no key can be generated or the disk fails.
     pub fn add_database_key(&self, database: DatabaseId, round: u64) -> Result<KeyVersion, KeystoreError> {
+        self.add_key(database, round, None)
+    }
+
+    /// As [`Keyring::add_database_key`], because the tenant now seals with `key_version`: all files are rewritten.
+    ///
+    /// # Errors
+    /// As [`Keyring::add_database_key`].
+    pub fn follow_tenant_key(&self, database: DatabaseId, key_version: u32) -> Result<(), KeystoreError> {
+        self.add_key(database, 0, Some(key_version)).map(drop)
+    }
+
+    fn add_key(
+        &self,
+        database: DatabaseId,
+        round: u64,
+        tenant_key: Option<u32>,
+    ) -> Result<KeyVersion, KeystoreError> {
         let mut writer = self.writer();
         let mut body = self.body();
         body.refuse_tombstoned(database)?;
+        tenant_key.map_or(Ok(()), |version| body.set_tenant_key_version(database, version))?;
         let version = body.next_version(database)?;
         let key = self.make_key(&writer, KeyOwner::Database(database), version)?;
         let entry = self.wrap_keys(&writer, key.iter())?.pop();

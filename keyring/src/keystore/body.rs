@@ -11,6 +11,7 @@ use crate::secret::WrappedKey;
 use crate::timestamp::Timestamp;
 use crate::{
     ClusterId, DatabaseId, FormOrder, Generation, Incarnation, KeyVersion, MemberId, RaftGeneration,
+    TenantMark,
 };
 
 /// Most versions of one raft or database key in a keystore: one per day for ten years.
@@ -96,6 +97,9 @@ pub(crate) struct DatabaseEntry {
     /// The round in which its newest key was created; 0 for the first one.
     pub(crate) round: u64,
     pub(crate) keys: Vec<KeyEntry>,
+    /// Left out if there is none, so that such a keystore has the bytes and the seal of earlier versions.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) tenant: Option<TenantMark>,
 }
 
 /// A dropped database, whose keys were destroyed.

@@ -31,8 +31,13 @@ struct DatabaseV1 {
 
 impl From<BodyV1> for KeystoreBody {
     fn from(old: BodyV1) -> Self {
-        let database =
-            |DatabaseV1 { id, log_index, keys }: DatabaseV1| DatabaseEntry { id, log_index, round: 0, keys };
+        let database = |DatabaseV1 { id, log_index, keys }: DatabaseV1| DatabaseEntry {
+            id,
+            log_index,
+            round: 0,
+            keys,
+            tenant: None,
+        };
         Self {
             cluster: old.cluster,
             member: old.member,

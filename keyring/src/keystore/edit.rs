@@ -31,6 +31,16 @@ impl KeystoreBody {
         Ok(())
     }
 
+    /// Notes that the newest key of a tenant's database was made for a version of the tenant's key.
+    pub(crate) fn set_tenant_key_version(
+        &mut self,
+        id: DatabaseId,
+        version: u32,
+    ) -> Result<(), KeystoreError> {
+        self.database_mut(id)?.tenant.iter_mut().for_each(|mark| mark.key_version = version);
+        Ok(())
+    }
+
     /// Removes a database's old keys that are not needed; returns their versions.
     pub(crate) fn retire_database_keys(
         &mut self,
@@ -121,12 +131,12 @@ impl KeystoreBody {
         Ok(())
     }
 
-    /// Makes `staged` the only databases, each with one key (none with encryption off), and adds tombstones for all
-    /// others.
+    /// Makes `staged` the only databases, and adds tombstones for all others. Each comes with the version that was
+    /// its next when it was staged, unless its keys are another member's.
     pub(crate) fn switch_generation(
         &mut self,
         generation: Generation,
-        staged: Vec<(DatabaseId, KeyVersion, Option<KeyEntry>)>,
+        staged: Vec<(DatabaseEntry, KeyVersion)>,
         log_index: u64,
     ) -> Result<(), KeystoreError> {
         if generation <= self.generation {
@@ -134,15 +144,15 @@ impl KeystoreBody {
             return Err(KeystoreError::GenerationNotNewer { asked: generation, live });
         }
         let mut next = Vec::with_capacity(staged.len());
-        for (id, version, key) in staged {
-            self.refuse_tombstoned(id)?;
-            if version != self.next_version(id)? {
-                return Err(KeystoreError::StagedStale(id));
+        for (mut entry, version) in staged {
+            self.refuse_tombstoned(entry.id)?;
+            if entry.tenant.is_none() && version != self.next_version(entry.id)? {
+                return Err(KeystoreError::StagedStale(entry.id));
             }
-            // A database's id is the log index of the command that created it.
-            let (log_index, round) =
-                self.database(id).map_or((id.0, 0), |database| (database.log_index, database.round));
-            next.push(DatabaseEntry { id, log_index, round, keys: key.into_iter().collect() });
+            if let Some(live) = self.database(entry.id) {
+                (entry.log_index, entry.round) = (live.log_index, live.round);
+            }
+            next.push(entry);
         }
         next.sort_by_key(|database| database.id);
         if let Some(pair) = next.windows(2).find(|pair| pair[0].id == pair[1].id) {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{ClusterId, MemberId};
+use crate::{ClusterId, MemberId, TenantId};
 
 /// An encryption context: names and values that must be the same for Decrypt as for Encrypt. KMS logs them in its audit
 /// trail, so they must not contain secrets.
@@ -27,6 +27,11 @@ impl EncryptionContext {
             .with("coffer:cluster", cluster.as_str())
             .with("coffer:chain", &chain.to_string())
             .with("coffer:purpose", "backup")
+    }
+
+    /// The context of a tenant's key. It names no replica set, so that a restored one can unwrap it.
+    pub fn tenant_key(tenant: TenantId) -> Self {
+        Self::default().with("coffer:tenant", &tenant.to_string()).with("coffer:purpose", "tenant-key")
     }
 
     /// The context of a secret by which a member tests whether a peer can use the customer key.

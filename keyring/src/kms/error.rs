@@ -25,6 +25,11 @@ pub struct KmsError {
 }
 
 impl KmsError {
+    /// An error that is not the service's, and that only an operator can mend.
+    pub fn misconfigured(code: &str, message: impl Into<String>) -> Self {
+        Self { class: KmsErrorClass::Misconfigured, ..Self::from_code(code, message.into()) }
+    }
+
     /// Creates an error with the class that follows from its facts.
     pub fn new(facts: &ErrorFacts<'_>, message: impl Into<String>, request_id: Option<String>) -> Self {
         let mut message = message.into();

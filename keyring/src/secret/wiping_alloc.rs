@@ -7,10 +7,19 @@
 use std::alloc::{GlobalAlloc, Layout};
 use std::hint::black_box;
 use std::ptr::{copy_nonoverlapping, write_bytes};
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 /// Blocks up to this size are wiped. A TLS record has 16 KiB, an answer of KMS less than 10; larger blocks are
 /// documents and batches, and wiping those would cost as much as copying them.
 const WIPED: usize = 64 * 1024;
+
+/// The size up to which blocks are wiped in this process.
+static LIMIT: AtomicUsize = AtomicUsize::new(WIPED);
+
+/// From now on, blocks of every size are wiped: documents must leave the memory too.
+pub fn wipe_large_blocks() {
+    LIMIT.store(usize::MAX, Relaxed);
+}
 
 /// An allocator whose blocks of up to 64 KiB are overwritten when they are freed. For `#[global_allocator]`.
 #[derive(Debug)]
@@ -30,7 +39,7 @@ unsafe impl<A: GlobalAlloc> GlobalAlloc for WipingAllocator<A> {
     }
 
     unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
-        if layout.size() <= WIPED {
+        if layout.size() <= LIMIT.load(Relaxed) {
             // SAFETY: the block has this many bytes and belongs to the caller until it is freed below.
             unsafe { write_bytes(block, 0, layout.size()) };
             // Prevents the compiler from removing a write to memory that is freed.
@@ -41,7 +50,7 @@ unsafe impl<A: GlobalAlloc> GlobalAlloc for WipingAllocator<A> {
     }
 
     unsafe fn realloc(&self, block: *mut u8, layout: Layout, new_size: usize) -> *mut u8 {
-        if layout.size() > WIPED {
+        if layout.size() > LIMIT.load(Relaxed) {
             // SAFETY: as above.
             return unsafe { self.0.realloc(block, layout, new_size) };
         }

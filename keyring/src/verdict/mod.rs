@@ -32,6 +32,7 @@ mod schedule;
 #[cfg(any(test, feature = "simulation"))]
 pub(crate) mod simulation;
 mod stance;
+mod tenant;
 #[cfg(test)]
 mod tests;
 mod watched;
@@ -44,4 +45,5 @@ pub use self::policy::{KeyStoreRule, Policy};
 pub use self::region_state::{DeniedFact, RegionView};
 pub use self::rounds::{Rounds, Step};
 pub use self::stance::{Stance, Stop};
+pub use self::tenant::{TenantMachine, TenantStance};
 pub use self::watched::{ChangeRefused, WatchedKey};

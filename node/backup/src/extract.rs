@@ -7,8 +7,9 @@ use coffer_archive::{
     ArchiveError, Catalog, Chain, Cmks, LogReader, Manifest, RestorePlan, Target, time_text,
 };
 use coffer_keyring::DatabaseId;
+use coffer_proto::internal::v1::EntryKind;
 use coffer_proto::internal::v1::command::Action;
-use coffer_storage::TEMPORARY_PREFIX;
+use coffer_storage::{Engine, TEMPORARY_PREFIX};
 
 use crate::changes::catalog_change;
 use crate::error::{BackupError, Result};
@@ -30,6 +31,8 @@ pub struct Extract<'a> {
     pub database: &'a str,
     /// Empty: all its collections.
     pub collection: &'a str,
+    /// The member whose keys open the databases of tenants, if this is one.
+    pub live: Option<&'a Engine>,
     /// Asked often: whether the work has lost its purpose.
     pub is_cancelled: &'a dyn Fn() -> bool,
 }
@@ -84,8 +87,7 @@ impl Extract<'_> {
     fn restore(&self, plan: &RestorePlan<'_>) -> Result<Result<Extracted, Absent>> {
         let (chain, scratch) = (plan.chain.open(self.cmks)?, Scratch::new(self.parent)?);
         let proceed = |_| self.proceed().and_then(|()| scratch.check_room());
-        let wanted =
-            |engine: &coffer_storage::Engine, id, _| engine.databases().id(self.database) == Some(id);
+        let wanted = |engine: &Engine, id, _| engine.databases().id(self.database) == Some(id);
         let state = replay(plan, &chain, &scratch.restoration, wanted, proceed)?;
         let (engine, index) = (scratch.restoration.engine(), state.index);
         let Some(database) = engine.databases().id(self.database) else {
@@ -97,6 +99,15 @@ impl Extract<'_> {
         if state.lacking.contains(&database) {
             let why = "the database was shredded, or dropped while this backup was taken";
             return Err(ArchiveError::Refused(why.to_owned()).into());
+        }
+        match self.live {
+            Some(live) => scratch.restoration.unlock(database, live)?,
+            None if engine.databases().tenant_of(database).is_some() => {
+                let why = "the database is a tenant's, which only a member can open: use `coffer restore`, after \
+                           `cofferd restore` if the replica set is lost";
+                return Err(ArchiveError::Refused(why.to_owned()).into());
+            }
+            None => {}
         }
         let names =
             engine.catalogs().list_collections(database)?.into_iter().map(|collection| collection.name);
@@ -180,7 +191,11 @@ impl Extract<'_> {
                     Some(Action::RenameCollection(rename)) => {
                         ids.contains(&rename.database_id) && rename.name == self.collection
                     }
-                    _ => false,
+                    // A tenant's entry doesn't show which collection it drops.
+                    None => segment.described(index).is_some_and(|entry| {
+                        entry.kind() == EntryKind::DropCollection && ids.contains(&entry.database_id)
+                    }),
+                    Some(_) => false,
                 };
                 if is_drop {
                     drops.push_front((index, segment.described(index).map_or(0, |entry| entry.time_ms)));

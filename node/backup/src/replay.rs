@@ -99,7 +99,7 @@ fn load(
     into: &Restoration,
     proceed: &mut impl FnMut(usize) -> Result<()>,
 ) -> Result<()> {
-    let mut loader = into.load(DatabaseId(database.id))?;
+    let mut loader = into.load(DatabaseId(database.id));
     std::thread::scope(|scope| {
         let (send, chunks) = mpsc::sync_channel(QUEUED_CHUNKS);
         let reader = scope.spawn(move || {

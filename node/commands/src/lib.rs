@@ -46,6 +46,7 @@ mod stable_api;
 mod staged_users;
 mod table;
 mod tail;
+pub mod tenants;
 mod timestamps;
 mod topology;
 pub mod transactions;

@@ -29,6 +29,7 @@ use crate::reply::{Reply, encode};
 use crate::spec::Spec;
 use crate::spec::Trait;
 use crate::table::{self, Row};
+use crate::tenants::await_opening;
 use crate::weight;
 
 /// Seconds until a command was answered, except handshakes and logins; label `command`.
@@ -71,6 +72,7 @@ async fn run_command(
         true => row.run(&call, arguments).await,
         // Boxed, so that the thousands of `hello`s that wait stay small.
         false => {
+            await_opening(context, &call.database, &call.deadline).await;
             let weight = weight::of_command(spec, call.command_bytes, &arguments);
             let listed = Box::pin(run_listed(row, &call, arguments));
             let deadline = if spec.has(Trait::Continues) { &call.own_deadline } else { &call.deadline };

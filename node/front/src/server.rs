@@ -23,6 +23,7 @@ use coffer_proto::v1::documents_server::DocumentsServer;
 use coffer_proto::v1::key_admin_server::KeyAdminServer;
 use coffer_proto::v1::kms_access_server::KmsAccessServer;
 use coffer_proto::v1::monitoring_server::MonitoringServer;
+use coffer_proto::v1::tenants_server::TenantsServer;
 use coffer_proto::v1::transactions_server::TransactionsServer;
 use coffer_replica::{Member, MemberState};
 use coffer_wire::Protocol;
@@ -135,6 +136,7 @@ pub fn spawn(
         .add_service(MonitoringServer::new(grpc::MonitoringService(context.clone())))
         .add_service(KeyAdminServer::from_arc(key_admin.clone()))
         .add_service(KmsAccessServer::from_arc(key_admin))
+        .add_service(TenantsServer::new(grpc::TenantsService::new(rotator.keys.clone())))
         .add_service(BackupsServer::new(BackupsService(backups.clone())))
         .add_service(coffer_backup::peers::server(backups))
         .add_service(coffer_replica::transport::server(member.clone()))
@@ -236,6 +238,7 @@ async fn report_health(member: Arc<Member>, reporter: HealthReporter) {
             <AdminServer<AdminService> as NamedService>::NAME,
             <KeyAdminServer<KeyAdminService> as NamedService>::NAME,
             <KmsAccessServer<KeyAdminService> as NamedService>::NAME,
+            <TenantsServer<grpc::TenantsService> as NamedService>::NAME,
             <BackupsServer<BackupsService> as NamedService>::NAME,
         ] {
             reporter.set_service_status(service, status).await;

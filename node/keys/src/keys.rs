@@ -13,6 +13,7 @@ use crate::alerts::Alerts;
 use crate::audit::Audit;
 use crate::cmk::{KMS_PROBES, KeyAccess, KmsStatus};
 use crate::inventory::Inventory;
+use crate::tenants::Board;
 
 /// A member with what it holds of the customer's key: shared by the boot, the services and the watch of the key.
 pub struct Keys {
@@ -26,6 +27,8 @@ pub struct Keys {
     pub audit: Audit,
     /// Every key that can open anything of the replica set.
     pub inventory: Inventory,
+    /// What this member knows of each tenant's key.
+    pub(crate) tenants: Board,
     /// The version of the replicated settings that is in force and in the keystore.
     pub(crate) stored_settings: watch::Sender<u64>,
     status: RwLock<KmsStatus>,
@@ -40,6 +43,7 @@ impl Keys {
             audit: Audit::new(alerts.clone()),
             status: RwLock::new(KmsStatus::new(&access, access.config().enabled)),
             inventory: Inventory::default(),
+            tenants: Board::default(),
             stored_settings: watch::Sender::new(0),
             probes: Default::default(),
             member,

@@ -2,7 +2,8 @@
 //!
 //! [`Keys`] contains a member's state. [`cmk`] uses and monitors the key; [`settings`] contains the replica set's
 //! settings for it; [`rotation`] coordinates key operations of the members, one at a time; [`alerts`] contains alerts,
-//! [`audit`] the audit log; [`inventory`] lists the keys that open anything.
+//! [`audit`] the audit log; [`inventory`] lists the keys that open anything; [`tenants`] has
+//! the keys of tenants.
 //!
 //! Invariant: no key reaches a log, a metric or a message to another member.
 
@@ -13,5 +14,6 @@ pub mod inventory;
 mod keys;
 pub mod rotation;
 pub mod settings;
+pub mod tenants;
 
 pub use keys::Keys;

@@ -51,6 +51,7 @@ pub fn of_storage(error: &StorageError) -> Option<HelpCode> {
         StorageError::RolledBack { .. } => HelpCode::WentBack,
         StorageError::Feature { .. } => HelpCode::NewerVersion,
         StorageError::Document(_)
+        | StorageError::Locked(_)
         | StorageError::DatabaseNotFound(_)
         | StorageError::Panicked
         | StorageError::Cancelled

@@ -94,6 +94,24 @@ impl PeerCall {
         within(self.limit, self.stub.report_keys(request)).await
     }
 
+    /// Asks how the tenants are on the peer: `all`, or those that aren't simply open.
+    ///
+    /// # Errors
+    /// There was no answer, or the peer's version doesn't support the call.
+    pub async fn report_tenants(&mut self, all: bool) -> Result<Vec<pb::TenantReport>, PeerCallError> {
+        let request = self.route.request(pb::ReportTenantsRequest { all });
+        Ok(within(self.limit, self.stub.report_tenants(request)).await?.tenants)
+    }
+
+    /// Has the peer unwrap the key in an encoded record of a tenant. Returns what went wrong, or nothing.
+    ///
+    /// # Errors
+    /// There was no answer.
+    pub async fn try_tenant_key(&mut self, record: Vec<u8>) -> Result<String, PeerCallError> {
+        let request = self.route.request(pb::TryTenantKeyRequest { record: record.into() });
+        Ok(within(self.limit, self.stub.try_tenant_key(request)).await?.problem)
+    }
+
     /// Reports that this member is shutting down; returns whether the peer is, too.
     ///
     /// # Errors

@@ -117,7 +117,10 @@ impl Refusal {
 impl From<DocumentError> for Refusal {
     fn from(error: DocumentError) -> Self {
         let DocumentError { code, code_name, message, details } = error;
-        Self { kind: RefusalKind::Request, code, code_name, message, details: details.into() }
+        let is_lock =
+            ErrorCode::is_among(code, &[ErrorCode::TenantKeyRevoked, ErrorCode::TenantKeyUnavailable]);
+        let kind = if is_lock { RefusalKind::State } else { RefusalKind::Request };
+        Self { kind, code, code_name, message, details: details.into() }
     }
 }
 

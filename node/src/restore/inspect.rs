@@ -101,6 +101,7 @@ fn cat(
         parent: &std::env::temp_dir(),
         database,
         collection,
+        live: None,
         is_cancelled: &|| false,
     };
     let Extracted { scratch, database, note, .. } = extract.at(target.target())?;

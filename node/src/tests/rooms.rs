@@ -14,7 +14,7 @@ const ENGINE: &[&[&str]] = &[
     &["streams"],
     &["query", "apply"],
     &["transaction", "log_archive", "recovery"],
-    &["sequencer"],
+    &["sequencer", "tenants"],
     &["engine"],
     &["restoration"],
 ];
@@ -39,7 +39,7 @@ const COMMANDS: &[&[&str]] = &[
     &["latency", "read"],
     &["activity", "monitor", "user_documents"],
     &["context", "internal_collections"],
-    &["consistency", "maintenance", "write", "write_concern"],
+    &["consistency", "maintenance", "tenants", "write", "write_concern"],
     &["call"],
     &["authorize", "collection_kinds", "query", "tail"],
     &["first_batch", "output"],

@@ -143,6 +143,8 @@ error_codes! {
         IDLFailedToParse = 40414,
         IDLUnknownField = 40415,
         NotARetryableWriteCommand = 50768,
+        TenantKeyRevoked = 770000001,
+        TenantKeyUnavailable = 770000002,
     }
     unnamed {
         LegacyNotPrimary = 10058,

@@ -206,6 +206,12 @@ table! {
         "check that it was intended; otherwise delete the database user";
     ConsoleImpaired "CK0095" "console-impaired" "coffer-admin is down, read-only, or can't record or send news"
         "read the log of coffer-admin, and check its disk and the replica set with its records";
+
+    // Tenants.
+    TenantLocked "CK0096" "tenant-locked" "a member doesn't have the key of a tenant"
+        "run `coffer tenant list`; only the owner of a revoked key can give it back";
+    TenantStuck "CK0097" "tenant-stuck" "a tenant's databases can't be locked, opened or written as they should"
+        "run `coffer tenant show NAME`, which says what is wrong on each member";
 }
 
 impl HelpCode {

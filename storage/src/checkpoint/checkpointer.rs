@@ -206,7 +206,9 @@ async fn reclaim_space(engine: Arc<Engine>, mut stopped: watch::Receiver<bool>) 
 /// A task of its own, because reads fill the caches also during a long checkpoint.
 async fn balance_caches(engine: Arc<Engine>, mut stopped: watch::Receiver<bool>) {
     while tokio::time::timeout(INTERVAL, stopped.changed()).await.is_err() {
-        engine.databases().opener().caches.balance();
+        let engine = engine.clone();
+        // It frees what closed databases have left, which can be much.
+        drop(tokio::task::spawn_blocking(move || engine.databases().opener().caches.balance()).await);
     }
 }
 

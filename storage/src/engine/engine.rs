@@ -15,6 +15,7 @@ use super::{
     snapshot_traffic::{Sending, StagingPlace},
     streams::Streams,
     system::SystemRecords,
+    tenants::Tenants,
     transaction::TransactionManager,
 };
 use crate::{LogStore, StorageOptions, error::StorageError};
@@ -29,10 +30,11 @@ pub struct Engine {
     statistics: Statistics,
     integrity: Integrity,
     streams: Arc<Streams>,
-    transactions: TransactionManager,
+    transactions: Arc<TransactionManager>,
     log_archive: LogArchive,
-    keys: StorageKeys,
-    applier: Applier,
+    keys: Arc<StorageKeys>,
+    applier: Arc<Applier>,
+    tenants: Tenants,
     sending: Sending,
     staging: StagingPlace,
 }
@@ -58,20 +60,30 @@ impl Engine {
         let system = Arc::new(SystemRecords::new(databases.clone()));
         let streams = Arc::new(Streams::new(databases.clone(), system.clone()));
         let staging = StagingPlace::default();
+        let transactions = Arc::new(TransactionManager::new(databases.clone()));
+        let keys = Arc::new(StorageKeys::new(databases.clone(), staging.clone()));
+        let applier = Arc::new(Applier::new(databases.clone(), streams.clone()));
         Self {
             sessions: Sessions::new(databases.clone()),
             queries: Queries::new(databases.clone()),
             catalogs: Catalogs::new(databases.clone()),
             statistics: Statistics::new(databases.clone()),
             integrity: Integrity::new(databases.clone()),
-            transactions: TransactionManager::new(databases.clone()),
             log_archive: LogArchive::new(databases.clone()),
-            keys: StorageKeys::new(databases.clone(), staging.clone()),
-            applier: Applier::new(databases.clone(), streams.clone()),
+            tenants: Tenants::new(
+                databases.clone(),
+                system.clone(),
+                applier.clone(),
+                keys.clone(),
+                transactions.clone(),
+            ),
             sending: Sending::default(),
             databases,
             system,
             streams,
+            transactions,
+            keys,
+            applier,
             staging,
         }
     }
@@ -129,6 +141,11 @@ impl Engine {
     /// The rotation of keys.
     pub fn keys(&self) -> &StorageKeys {
         &self.keys
+    }
+
+    /// The keys of tenants.
+    pub fn tenants(&self) -> &Tenants {
+        &self.tenants
     }
 
     pub(crate) fn applier(&self) -> &Applier {

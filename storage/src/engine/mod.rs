@@ -4,6 +4,7 @@
 //! | --- | --- |
 //! | `engine`, `recovery`, `restoration` | build the parts, after a start or from a backup |
 //! | `sequencer` | on the leader: evaluates a database's writes in order, on the effects of those before them |
+//! | `tenants` | locks and unlocks the databases of tenants |
 //! | `transaction` | on the leader: a snapshot with private changes, and who may write which keys |
 //! | `apply` | effects become write batches, and are published |
 //! | `query` | finds, pipelines, explanations and statistics |
@@ -32,6 +33,7 @@ mod snapshot_traffic;
 mod state;
 pub mod streams;
 mod system;
+mod tenants;
 pub mod transaction;
 
 pub(crate) use apply::Committed;
@@ -48,10 +50,11 @@ pub use query::{
 };
 pub use records::{
     ADMIN, CollectionSummary, RESTORED_BUCKETS_PREFIX, SystemKind, SystemRecord, TEMPORARY_PREFIX,
-    catalog_entry, options_document, read_catalog, stored_membership,
+    TenantRecords, catalog_entry, options_document, read_catalog, stored_membership,
 };
 pub use restoration::{DatabaseLoader, Restoration};
 pub use sessions::Sessions;
 pub use snapshot_traffic::{Sending, SendingGuard, StagingGuard};
 pub use state::{Cancel, ReadState};
 pub use system::{SystemRecords, UNACCEPTED_RESTORE};
+pub use tenants::{TenantStatus, Tenants};

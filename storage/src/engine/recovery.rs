@@ -5,12 +5,12 @@
 //! creation or drop in the keystore. Instances skip entries that they have. Only then is an applied id published.
 //!
 //! A database stays closed if the record describes it completely and no later entry may have written to it. Whoever
-//! opens it later checks it against the record.
+//! opens it later checks it against the record. Those of tenants begin locked: their entries go to their backlogs.
 
 use std::collections::BTreeSet;
 
 use coffer_keyring::{DatabaseId, planted};
-use coffer_proto::internal::v1::CheckpointRecord;
+use coffer_proto::internal::v1::{CheckpointDatabase, CheckpointRecord};
 use openraft::EntryPayload;
 
 use super::{
@@ -89,6 +89,10 @@ impl Recovery<'_> {
         }
         let slots = for_all(&self.databases.keyring().databases(), |&id| {
             let recorded = checkpoint.databases.iter().find(|database| database.database_id == id.0).copied();
+            let new = CheckpointDatabase { database_id: id.0, ..CheckpointDatabase::default() };
+            if let Some(locked) = self.databases.tenant_slot(recorded.unwrap_or(new)) {
+                return Ok(locked);
+            }
             if let Some(note) = recorded.filter(|note| note.closed_stats.is_some()) {
                 self.check_is_there(id)?;
                 return Ok(DatabaseSlot::closed(note));
@@ -140,7 +144,7 @@ impl Recovery<'_> {
             next += entries.len() as u64;
         }
         let open = |id: &DatabaseId| match self.databases.instance(*id) {
-            Ok(_) | Err(StorageError::DatabaseNotFound(_)) => Ok(()),
+            Ok(_) | Err(StorageError::DatabaseNotFound(_) | StorageError::Locked(_)) => Ok(()),
             Err(error) => Err(error),
         };
         for_all(&Vec::from_iter(written), open).map(drop)

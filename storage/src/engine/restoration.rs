@@ -4,6 +4,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use bytes::Bytes;
 use coffer_keyring::{DatabaseId, KeyOwner, Keyring};
@@ -20,20 +21,28 @@ use crate::{
         records::{ADMIN, SystemKind, read_catalog},
     },
     error::StorageError,
-    instance::{Changes, CollectionId, DatabaseInstance, Key, Loader, RingKeys},
+    instance::{Changes, CollectionId, DatabaseInstance, Image, ImageWriter, Key, Loader, RingKeys},
     raft_types::{LogId, Membership, StoredMembership, wire},
 };
 
 /// Databases that are being restored.
 pub struct Restoration {
     engine: Engine,
+    /// Bytes of entries since the last checkpoint. Backlogs keep them in memory until the next.
+    applied_bytes: AtomicU64,
 }
 
 /// A database that receives its keys and values.
 pub struct DatabaseLoader<'a> {
     engine: &'a Engine,
     id: DatabaseId,
-    loader: Loader,
+    /// Absent until its first entry shows what it is.
+    intake: Option<Intake>,
+}
+
+enum Intake {
+    Records(Box<Loader>),
+    Image(ImageWriter),
 }
 
 impl Restoration {
@@ -42,7 +51,8 @@ impl Restoration {
     /// # Errors
     /// The disk fails.
     pub fn begin(options: &StorageOptions, keyring: &Keyring) -> Result<Self, StorageError> {
-        Ok(Self { engine: Engine::new(options, keyring, &LogStore::open(options, keyring)?) })
+        let engine = Engine::new(options, keyring, &LogStore::open(options, keyring)?);
+        Ok(Self { engine, applied_bytes: AtomicU64::new(0) })
     }
 
     /// For reads of what is restored so far.
@@ -51,18 +61,31 @@ impl Restoration {
     }
 
     /// Creates a database, the admin database first.
+    pub fn load(&self, id: DatabaseId) -> DatabaseLoader<'_> {
+        DatabaseLoader { engine: &self.engine, id, intake: None }
+    }
+
+    /// Unlocks a database, if it is a tenant's, with the key that the `live` engine holds.
+    ///
+    /// # Errors
+    /// `Locked`: that has none. The database doesn't open.
+    pub fn unlock(&self, database: DatabaseId, live: &Engine) -> Result<(), StorageError> {
+        let Some(tenant) = self.engine.databases().tenant_of(database) else { return Ok(()) };
+        self.engine.tenants().borrow_key(live.tenants(), tenant)?;
+        self.engine.tenants().unlock(tenant);
+        match self.engine.tenants().status(tenant).damage {
+            Some(why) => Err(StorageError::Snapshot(why)),
+            None => self.engine.databases().instance(database).map(drop),
+        }
+    }
+
+    /// Undoes [`Restoration::unlock`], so that a lock of the live tenant need not wait for the rest of this work.
     ///
     /// # Errors
     /// The disk fails.
-    pub fn load(&self, id: DatabaseId) -> Result<DatabaseLoader<'_>, StorageError> {
-        let engine = &self.engine;
-        engine.databases().keyring().create_database(id, id.0)?;
-        let keys = Arc::new(RingKeys::new(engine.databases().keyring().clone(), KeyOwner::Database(id)));
-        Ok(DatabaseLoader {
-            engine,
-            id,
-            loader: Loader::create(engine.databases().opener(), &engine.databases().dir(id), keys)?,
-        })
+    pub fn lock(&self, database: DatabaseId) -> Result<(), StorageError> {
+        let tenant = self.engine.databases().tenant_of(database);
+        tenant.map_or(Ok(()), |tenant| self.engine.tenants().return_key(tenant))
     }
 
     /// Moves to a log id without applying anything: that of the backup, or of an entry that is not needed.
@@ -76,6 +99,13 @@ impl Restoration {
     /// The disk fails, or the entry is of a newer version.
     pub fn apply(&self, entry: Bytes, database: DatabaseId) -> Result<(), StorageError> {
         let engine = &self.engine;
+        if engine.databases().tenant_of(database).is_some()
+            && self.applied_bytes.fetch_add(entry.len() as u64, Relaxed)
+                > engine.databases().options().max_replay_bytes
+        {
+            engine.databases().checkpoint()?;
+            self.applied_bytes.store(0, Relaxed);
+        }
         let entry = wire::decode_entry(entry)
             .map_err(|source| StorageError::Record { instance: "backup".to_owned(), source })?;
         if let (ADMIN, EntryPayload::Normal(proposal)) = (database, &entry.payload)
@@ -84,7 +114,7 @@ impl Restoration {
                 engine.databases().id(&drop.name).filter(|id| engine.databases().map().get(*id).is_err())
         {
             // A drop reads its database, which was not loaded: an empty one stands in.
-            self.load(id)?.finish()?;
+            self.load(id).finish()?;
         }
         engine.applier().apply(&entry)?;
         if engine.databases().opener().write_buffer_usage() > engine.databases().options().write_buffer_bytes
@@ -110,7 +140,7 @@ impl Restoration {
     }
 
     /// Makes the directory that of a member of a new replica set, by one more entry in a term of its own. It sets
-    /// `membership`, drops the databases in `lacking`, and replaces all system records but users and parameters by `origin`.
+    /// `membership`, drops the databases in `lacking`, and replaces all system records but users, parameters and tenants by `origin`.
     ///
     /// The log is purged through that entry, so that members without this state get a snapshot.
     ///
@@ -131,7 +161,7 @@ impl Restoration {
         let (id, admin, mut batch) = (log_id(term, index), engine.databases().admin()?, Changes::default());
         let membership = StoredMembership::new(Some(id), membership);
         batch.put(Key::MEMBERSHIP, wire::stored_membership_to_pb(&membership).encode_to_vec());
-        let kept = [SystemKind::User, SystemKind::Role, SystemKind::Parameter]
+        let kept = [SystemKind::User, SystemKind::Role, SystemKind::Parameter, SystemKind::Tenant]
             .map(|kind| Key::system(kind.number(), ""));
         for item in admin.with_prefix(Key::SYSTEM_RECORDS) {
             let (key, _) = item?;
@@ -176,15 +206,48 @@ impl DatabaseLoader<'_> {
         &mut self,
         mut entries: impl Iterator<Item = (&'e [u8], &'e [u8])>,
     ) -> Result<(), StorageError> {
-        entries.try_for_each(|(key, value)| self.loader.put(key, value))
+        entries.try_for_each(|(key, value)| match &mut self.intake {
+            Some(Intake::Records(loader)) => loader.put(key, value),
+            Some(Intake::Image(writer)) => writer.put(key, value),
+            None if Image::begins_with(key) => self.begin_image(value).map(|image| self.intake = Some(image)),
+            None => {
+                let mut loader = self.begin_records()?;
+                loader.put(key, value).map(|()| self.intake = Some(Intake::Records(loader)))
+            }
+        })
+    }
+
+    fn begin_records(&self) -> Result<Box<Loader>, StorageError> {
+        let (databases, id) = (self.engine.databases(), self.id);
+        databases.keyring().create_database(id, id.0)?;
+        let keys = Arc::new(RingKeys::new(databases.keyring().clone(), KeyOwner::Database(id)));
+        Ok(Box::new(Loader::create(databases.opener(), &databases.dir(id), keys)?))
+    }
+
+    fn begin_image(&self, head: &[u8]) -> Result<Intake, StorageError> {
+        let databases = self.engine.databases();
+        databases.check_takes_images()?;
+        let (writer, keys) =
+            ImageWriter::begin(databases.opener().disk(), &databases.dir(self.id), self.id, head)?;
+        databases.keyring().adopt_database(&keys)?;
+        Ok(Intake::Image(writer))
     }
 
     /// Makes it durable, and closes it until the log needs it.
     ///
     /// # Errors
     /// The disk fails, or a record is unreadable.
-    pub fn finish(self) -> Result<(), StorageError> {
-        let Self { engine, id, loader } = self;
+    pub fn finish(mut self) -> Result<(), StorageError> {
+        let (engine, id) = (self.engine, self.id);
+        let loader = match self.intake.take() {
+            Some(Intake::Records(loader)) => loader,
+            None => self.begin_records()?,
+            Some(Intake::Image(writer)) => {
+                let slot = engine.databases().tenant_slot(writer.finish()?);
+                engine.databases().map_mut().insert(slot.expect("its keys were adopted with their tenant"));
+                return Ok(());
+            }
+        };
         let instance = Arc::new(DatabaseInstance::new(
             id,
             &engine.databases().dir(id),

@@ -55,6 +55,12 @@ impl Sessions {
         let mut newest: Option<(i64, Vec<_>)> = None;
         let mut closed_stats = None;
         for slot in self.databases.slots() {
+            // The same on all members, whoever has the tenant's key.
+            if let Some(lock) = slot.lock() {
+                closed_stats =
+                    closed_stats.max(Some(lock.backlog().note().time_ms).filter(|time_ms| *time_ms > 0));
+                continue;
+            }
             let Some(instance) = slot.instance() else {
                 closed_stats =
                     closed_stats.max(slot.note().closed_stats.and_then(|note| note.newest_time_ms));

@@ -1,10 +1,15 @@
 //! Divides a member's cache between RocksDB's blocks and single records.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
+use parking_lot::Mutex;
 use rocksdb::Cache;
 
 use super::record_cache::RecordCache;
+use crate::sealed_fs::KeySource;
+
+/// The capacity with which a database's own cache begins, and the least that it asks for.
+const OWN_BYTES: usize = 4 << 20;
 
 /// Records take at most this part.
 const RECORD_SHARE: usize = 4;
@@ -13,6 +18,9 @@ const RECORD_SHARE: usize = 4;
 pub struct Caches {
     pub(super) blocks: Cache,
     pub(super) records: Arc<RecordCache>,
+    /// Those of tenants' databases, each with the keys that live as long as its instance. RocksDB can't take one
+    /// database's blocks out of a cache.
+    own: Mutex<Vec<(Weak<dyn KeySource>, Cache)>>,
     bytes: usize,
 }
 
@@ -22,14 +30,44 @@ impl Caches {
         Self {
             blocks: Cache::new_lru_cache(bytes - record_bytes),
             records: RecordCache::new(record_bytes),
+            own: Mutex::default(),
             bytes,
         }
     }
 
-    /// Gives blocks all the room that records don't use. Until the next call, new records are beyond the total.
-    pub fn balance(&self) {
-        self.blocks.clone().set_capacity(self.bytes.saturating_sub(self.records.bytes()));
+    /// A cache of blocks for the instance with these keys alone.
+    pub(super) fn own_blocks(&self, keys: &Arc<dyn KeySource>) -> Cache {
+        let cache = Cache::new_lru_cache(OWN_BYTES);
+        self.own.lock().push((Arc::downgrade(keys), cache.clone()));
+        cache
     }
+
+    /// Frees what closed instances have left, and gives blocks all the room that records don't use. Until the next
+    /// call, new records and new caches are beyond the total.
+    pub fn balance(&self) {
+        self.records.forget_closed();
+        let mut own = self.own.lock();
+        let closed: Vec<_> = own.extract_if(.., |(keys, _)| keys.strong_count() == 0).collect();
+        let mut caches: Vec<_> = own.iter().map(|(_, cache)| cache.clone()).collect();
+        drop((own, closed));
+        caches.push(self.blocks.clone());
+        // One that is full can double until the next call.
+        let wanted: Vec<_> = caches.iter().map(|cache| (2 * cache.get_usage()).max(OWN_BYTES)).collect();
+        let shares = shares(self.bytes.saturating_sub(self.records.bytes()), &wanted);
+        caches.iter_mut().zip(shares).for_each(|(cache, share)| cache.set_capacity(share));
+    }
+}
+
+/// Divides `room`: nobody gets less than it wants while another one gets more. The last one has what is left over.
+fn shares(mut room: usize, wanted: &[usize]) -> Vec<usize> {
+    let (mut order, mut shares) = (Vec::from_iter(0..wanted.len()), vec![0; wanted.len()]);
+    order.sort_by_key(|at| wanted[*at]);
+    for (served, at) in order.into_iter().enumerate() {
+        shares[at] = wanted[at].min(room / (wanted.len() - served));
+        room -= shares[at];
+    }
+    shares.last_mut().into_iter().for_each(|last| *last += room);
+    shares
 }
 
 #[cfg(test)]
@@ -38,6 +76,13 @@ mod tests {
         StorageOptions,
         instance::{NoKeys, OpenKind, Opener, record_cache::CachedRecords},
     };
+
+    #[test]
+    fn a_large_cache_takes_nothing_from_a_small_one() {
+        assert_eq!(super::shares(100, &[500, 10, 200]), [45, 10, 45]);
+        assert_eq!(super::shares(100, &[10, 20]), [10, 90]);
+        assert_eq!(super::shares(100, &[500]), [100]);
+    }
 
     #[test]
     fn blocks_borrow_the_room_of_records_and_give_it_back() {

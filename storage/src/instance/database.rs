@@ -23,8 +23,8 @@ use prost::Message;
 use rocksdb::{DB, FlushOptions, IteratorMode, ReadOptions, WriteBatch, WriteOptions, properties};
 
 use super::{
-    Catalog, Changes, Key, OpenDb, Opener, Pinned, Remains, gaps::Gaps, live::end_manual_compactions,
-    opener::instance_name, record_cache::CachedRecords, usage::Usage,
+    Catalog, Changes, HeldKey, Key, OpenDb, Opener, Pinned, Remains, gaps::Gaps,
+    live::end_manual_compactions, opener::instance_name, record_cache::CachedRecords, usage::Usage,
 };
 use crate::{
     error::StorageError,
@@ -40,6 +40,8 @@ pub struct DatabaseInstance {
     name: String,
     db: Arc<OpenDb>,
     closed: AtomicBool,
+    /// If it is a tenant's.
+    tenant_key: Option<Arc<HeldKey>>,
     versions: Mutex<Versions>,
     usage: Usage,
     gaps: Gaps,
@@ -81,6 +83,7 @@ impl DatabaseInstance {
             name: instance_name(dir),
             db,
             closed: AtomicBool::new(false),
+            tenant_key: None,
             versions: Mutex::new(Versions { written: unread.clone(), published: unread }),
             usage: Usage::default(),
             gaps: Gaps::default(),
@@ -98,6 +101,16 @@ impl DatabaseInstance {
         instance.pin_written(Arc::new(Catalog::read(&instance)?), applied);
         instance.publish();
         Ok(instance)
+    }
+
+    /// The same, which can be read only while its tenant's `key` is not withdrawn.
+    pub fn of_tenant(self, key: Option<Arc<HeldKey>>) -> Self {
+        Self { tenant_key: key, ..self }
+    }
+
+    /// The key that seals its sections, if it is a tenant's.
+    pub fn tenant_key(&self) -> Option<&Arc<HeldKey>> {
+        self.tenant_key.as_ref()
     }
 
     /// Its id.
@@ -362,12 +375,17 @@ impl DatabaseInstance {
 
     /// Rejects all further calls, and aborts flushes and compactions. RocksDB closes without a flush when the last view
     /// is dropped.
+    pub fn close(&self) {
+        self.closed.store(true, Ordering::Release);
+        self.end_background_work();
+    }
+
+    /// Aborts flushes and compactions for good, so that its files stay as they are.
     #[expect(
         clippy::disallowed_methods,
         reason = "RocksDB says by its numbers alone that its jobs have ended"
     )]
-    pub fn close(&self) {
-        self.closed.store(true, Ordering::Release);
+    pub fn end_background_work(&self) {
         self.db.cancel_all_background_work(false);
         end_manual_compactions(&self.db);
         // Waits for running jobs. A job that hasn't started may wait for a thread used by another database; it will be
@@ -396,10 +414,9 @@ impl DatabaseInstance {
 
     /// A RocksDB error in this instance. After closing, files may be missing, which is no corruption.
     pub fn engine(&self, source: rocksdb::Error) -> StorageError {
-        if self.is_closed() {
-            return StorageError::DatabaseNotFound(self.id);
-        }
-        StorageError::Engine { instance: self.name.clone(), source }
+        self.check_open()
+            .err()
+            .unwrap_or_else(|| StorageError::Engine { instance: self.name.clone(), source })
     }
 
     /// An unreadable record in this instance.
@@ -410,9 +427,12 @@ impl DatabaseInstance {
     /// Whether it may still be read.
     ///
     /// # Errors
-    /// The database was dropped, or replaced by a snapshot.
+    /// The database was dropped, replaced by a snapshot, or locked.
     pub fn check_open(&self) -> Result<(), StorageError> {
-        if self.is_closed() {
+        // In this order: a lock withdraws the key before it closes, and must not look like a drop.
+        let is_closed = self.is_closed();
+        self.tenant_key.as_ref().map_or(Ok(()), |key| key.check())?;
+        if is_closed {
             return Err(StorageError::DatabaseNotFound(self.id));
         }
         Ok(())

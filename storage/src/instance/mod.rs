@@ -1,11 +1,13 @@
 //! An encrypted RocksDB instance of this member, which holds one database.
 
+mod backlog;
 mod caches;
 mod catalog;
 mod changes;
 mod compression;
 mod database;
 mod gaps;
+mod image;
 mod keys;
 mod layout;
 pub mod live;
@@ -15,14 +17,18 @@ pub mod opener;
 mod pinned;
 mod record_cache;
 pub mod rewrite;
+mod tenant_key;
 mod usage;
 
+pub use backlog::{Backlog, BacklogFiles};
 pub use catalog::{Catalog, CollectionCatalog, Index, TIME_INDEX, Validator, parse_view};
 pub use changes::{ChangedKeys, Changes};
 pub use database::{DatabaseInstance, Version};
+pub use image::{Image, ImageWriter};
 pub use keys::{FixedKey, NoKeys, RingKeys};
 pub use layout::{CollectionId, IndexId, Key};
 pub use loader::Loader;
 pub use open_db::{OpenDb, Remains};
 pub use opener::{OpenKind, Opener};
 pub use pinned::Pinned;
+pub use tenant_key::{HeldKey, MixedKeys, half_version};

@@ -22,6 +22,8 @@ pub enum OpenKind {
     Log,
     /// A database: no WAL, because the Raft log is its WAL.
     Database,
+    /// A tenant's database, whose cached blocks end with it.
+    TenantDatabase,
 }
 
 /// The shared resources.
@@ -96,13 +98,17 @@ impl Opener {
     /// # Errors
     /// The environment can't be created.
     pub fn options(&self, kind: OpenKind, keys: Arc<dyn KeySource>) -> Result<Options, StorageError> {
+        let blocks = match kind {
+            OpenKind::TenantDatabase => self.caches.own_blocks(&keys),
+            OpenKind::Log | OpenKind::Database => self.caches.blocks.clone(),
+        };
         let env = sealed_fs::sealed_env(
             self.disk.clone(),
             self.encryption.then_some(keys),
             self.background_threads,
         )?;
         let mut table = BlockBasedOptions::default();
-        table.set_block_cache(&self.caches.blocks);
+        table.set_block_cache(&blocks);
         table.set_block_size(BLOCK_BYTES);
         table.set_block_restart_interval(RESTART_INTERVAL);
         table.set_cache_index_and_filter_blocks(true);
@@ -137,7 +143,7 @@ impl Opener {
                 options.set_disable_auto_compactions(true);
                 sealed_fs::harden_options(&mut options);
             }
-            OpenKind::Database => {
+            OpenKind::Database | OpenKind::TenantDatabase => {
                 options.set_write_buffer_size(DATABASE_MEMTABLE_BYTES);
                 options.set_write_buffer_manager(&self.write_buffers);
                 sealed_fs::harden_options(&mut options);

@@ -5,6 +5,7 @@
 //! `cleared`. Versions are named by their `writes_end`.
 
 use std::{
+    collections::HashSet,
     hash::{BuildHasher, RandomState},
     sync::{
         Arc,
@@ -45,6 +46,8 @@ pub struct RecordCache {
     shards: [Mutex<Shard>; SHARDS],
     hasher: RandomState,
     next_owner: AtomicU64,
+    /// The owners that are gone, but may still have records.
+    closed: Mutex<HashSet<u64>>,
 }
 
 /// By the hash of the owner and the key.
@@ -73,7 +76,20 @@ impl RecordCache {
             shards: std::array::from_fn(shard),
             hasher: RandomState::new(),
             next_owner: AtomicU64::new(0),
+            closed: Mutex::default(),
         })
+    }
+
+    /// Removes the records of closed instances, all in one pass.
+    pub fn forget_closed(&self) {
+        // Held, so that a second caller returns only when they are gone.
+        let mut closed = self.closed.lock();
+        if !closed.is_empty() {
+            self.shards
+                .iter()
+                .for_each(|shard| shard.lock().retain(|_, record| !closed.contains(&record.owner)));
+            closed.clear();
+        }
     }
 
     /// The memory in use.
@@ -165,6 +181,12 @@ impl CachedRecords {
     }
 }
 
+impl Drop for CachedRecords {
+    fn drop(&mut self) {
+        self.cache.closed.lock().insert(self.owner);
+    }
+}
+
 fn kind_of(key: &[u8]) -> Option<usize> {
     KINDS.iter().position(|(prefix, _)| key.first() == prefix.first())
 }
@@ -232,6 +254,9 @@ mod tests {
         let cached = |records: &CachedRecords| keys().filter_map(|key| records.get(&key, 2)).count();
         assert!((512..1024).contains(&cached(&one)));
         assert_eq!(cached(&other), 0);
+        drop(one);
+        cache.forget_closed();
+        assert_eq!(cache.bytes(), 0);
     }
 
     #[test]

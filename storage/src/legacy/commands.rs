@@ -20,6 +20,9 @@ pub fn required_feature(action: &Action) -> u32 {
         Action::PutSystemRecord(action) if action.kind == SystemKind::Parameter.number() => {
             Features::of_record(&action.id).map_or(Feature::Transactions.since(), Features::version)
         }
+        Action::PutSystemRecord(action) if action.kind == SystemKind::Tenant.number() => {
+            Feature::Tenants.since()
+        }
         _ if needs_collations(action) => Feature::Collations.since(),
         Action::PutSystemRecord(action) if action.kind == SystemKind::User.number() => Feature::Users.since(),
         Action::PutSystemRecord(action) if action.kind == SystemKind::Backup.number() => {

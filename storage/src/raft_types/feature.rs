@@ -49,6 +49,8 @@ pub enum Feature {
     SpanningEffects,
     /// Customer keys in other services than AWS, and standby keys.
     KeyServices,
+    /// Tenants: sealed sections, and images in snapshots and backups.
+    Tenants,
 }
 
 impl Feature {
@@ -61,7 +63,11 @@ impl Feature {
             Self::Streams | Self::Trials | Self::SnapshotCrc => 9,
             Self::Kinds => 10,
             Self::Dumps | Self::PackedSnapshots => 11,
-            Self::OwnTokens | Self::BackupDeletion | Self::SpanningEffects | Self::KeyServices => 12,
+            Self::OwnTokens
+            | Self::BackupDeletion
+            | Self::SpanningEffects
+            | Self::KeyServices
+            | Self::Tenants => 12,
         }
     }
 }

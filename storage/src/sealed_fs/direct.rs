@@ -1,4 +1,4 @@
-//! Encrypted files without RocksDB: for the temporary files of long reads, and for benchmarks, which would otherwise
+//! Encrypted files without RocksDB: for the temporary files of long reads, for backlogs, and for benchmarks, which would otherwise
 //! measure RocksDB.
 
 use std::path::Path;
@@ -77,6 +77,14 @@ impl NewFile {
     /// The disk's.
     pub fn flush(&self) -> Result<()> {
         self.0.flush()
+    }
+
+    /// Makes the appended bytes of a file of frames durable.
+    ///
+    /// # Errors
+    /// The disk's.
+    pub fn sync(&self) -> Result<()> {
+        self.0.sync()
     }
 
     /// Writes everything to the operating system and closes the file.

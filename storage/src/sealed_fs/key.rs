@@ -35,6 +35,12 @@ impl SealingKey {
         Ok(Self { version, secret: Secret::Own(SecretArena::new().adopt(&mut secret)?) })
     }
 
+    /// A key that was derived for one instance, with its version as written in headers.
+    #[must_use]
+    pub fn derived(version: u32, secret: SecretKey) -> Self {
+        Self { version, secret: Secret::Own(secret) }
+    }
+
     /// The version in the headers of its files.
     #[must_use]
     pub fn version(&self) -> u32 {

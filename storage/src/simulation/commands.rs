@@ -19,7 +19,12 @@ pub fn create_database(name: &str) -> Action {
 }
 
 pub fn drop_database(name: &str, database_id: u64) -> Action {
-    Action::DropDatabase(DropDatabase { name: name.to_owned(), database_id, keep_sessions: true })
+    Action::DropDatabase(DropDatabase {
+        name: name.to_owned(),
+        database_id,
+        keep_sessions: true,
+        ..DropDatabase::default()
+    })
 }
 
 pub fn insert(database_id: u64, collection: &str, documents: &[Document]) -> Action {

@@ -21,6 +21,7 @@ use crate::{
 /// The disk fails, or it was already installed.
 pub fn install(engine: &Engine, meta: &SnapshotMeta, staged: &StagedGeneration) -> Result<(), StorageError> {
     let live = engine.databases();
+    let _between_entries = live.apply_turn();
     let _structure = live.structure();
     let last = meta.last_log_id.ok_or_else(|| StorageError::Snapshot("it has no log id".to_owned()))?;
     let mut guard = staged.keys.lock();
@@ -43,8 +44,9 @@ pub fn install(engine: &Engine, meta: &SnapshotMeta, staged: &StagedGeneration) 
     // Completed before it becomes visible: a reader sees the old or the new databases, never none.
     let mut databases = DatabaseMap::default();
     for database in &staged.databases {
-        databases.insert(match database.closed_stats {
-            Some(_) => DatabaseSlot::closed(*database),
+        databases.insert(match live.tenant_slot(*database) {
+            Some(locked) => locked,
+            None if database.closed_stats.is_some() => DatabaseSlot::closed(*database),
             None => DatabaseSlot::open(live.open_instance(DatabaseId(database.database_id), false)?),
         });
     }

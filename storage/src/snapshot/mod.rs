@@ -1,7 +1,8 @@
 //! Snapshots: a pinned view of the state, sent as a stream.
 //!
 //! Creating one copies nothing. The sender iterates over its view. The receiver writes the data to databases in a
-//! staging generation, under its own keys, and activates it with one keystore replacement.
+//! staging generation, under its own keys, and activates it with one keystore replacement. The databases of
+//! tenants travel as their sealed files instead.
 //!
 //! Invariants: the applied id of a view matches its content exactly. Before a staged generation is activated, it is
 //! complete, verified against counts and hashes, and durable. The old generation is unchanged before the switch, and
@@ -9,6 +10,7 @@
 
 mod digest;
 pub(crate) mod entries;
+mod images;
 mod install;
 mod receiver;
 mod source;

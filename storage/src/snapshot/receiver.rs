@@ -1,9 +1,11 @@
 //! Receives a snapshot into a staging generation, encrypted with this member's keys.
 
-use std::{path::PathBuf, sync::Arc};
+use std::sync::Arc;
 
 use coffer_keyring::{DatabaseId, Generation, StagedKey};
-use coffer_proto::internal::v1::{SnapshotChunk, SnapshotDatabase, SnapshotHeader, SnapshotTrailer};
+use coffer_proto::internal::v1::{
+    CheckpointDatabase, SnapshotChunk, SnapshotDatabase, SnapshotHeader, SnapshotTrailer,
+};
 use parking_lot::Mutex;
 
 use super::{Snapshot, SnapshotSource, StagedGeneration, digest::DatabaseDigest, entries};
@@ -11,7 +13,7 @@ use crate::Features;
 use crate::{
     engine::{ADMIN, Engine, database_dir, note_of, stored_membership},
     error::StorageError,
-    instance::{DatabaseInstance, FixedKey, Loader, NoKeys, opener::remove_tree},
+    instance::{DatabaseInstance, FixedKey, Image, ImageWriter, Loader, NoKeys, opener::remove_tree},
     raft_types::{SnapshotMeta, Vote, wire},
     sealed_fs::KeySource,
 };
@@ -30,9 +32,14 @@ pub struct SnapshotReceiver {
 }
 
 struct OpenDatabase {
-    loader: Loader,
+    intake: Intake,
     digest: DatabaseDigest,
     last_key: Option<Vec<u8>>,
+}
+
+enum Intake {
+    Records(Box<Loader>),
+    Image(ImageWriter),
 }
 
 impl SnapshotReceiver {
@@ -91,7 +98,13 @@ impl SnapshotReceiver {
         let packed = entries::of_chunk(chunk)?;
         if self.open.as_ref().is_none_or(|open| open.digest.database() != chunk.database_id) {
             self.finish_database()?;
-            self.open_database(chunk.database_id)?;
+            let mut first = None;
+            entries::unpack(&packed, |key, value| {
+                first.get_or_insert((key, value));
+                Ok(())
+            })?;
+            let head = first.filter(|(key, _)| Image::begins_with(key)).map(|(_, head)| head);
+            self.open_database(chunk.database_id, head)?;
         }
         let Some(open) = &mut self.open else { return Ok(()) };
         let mut last_key = open.last_key.as_deref();
@@ -99,7 +112,11 @@ impl SnapshotReceiver {
             if last_key.replace(key).is_some_and(|last| last >= key) {
                 return Err(StorageError::Snapshot("keys are not sorted".to_owned()));
             }
-            open.loader.put(key, value)
+            match &mut open.intake {
+                Intake::Records(loader) => loader.put(key, value),
+                Intake::Image(_) if Image::begins_with(key) => Ok(()),
+                Intake::Image(writer) => writer.put(key, value),
+            }
         })?;
         open.last_key = last_key.map(<[u8]>::to_vec);
         open.digest.add_packed(&packed, count);
@@ -125,46 +142,58 @@ impl SnapshotReceiver {
         Ok((self.vote, Snapshot { meta: self.meta, snapshot: data }))
     }
 
-    fn open_database(&mut self, id: u64) -> Result<(), StorageError> {
+    /// Begins a database; one that is an image with its `head`.
+    fn open_database(&mut self, id: u64, head: Option<&[u8]>) -> Result<(), StorageError> {
         if self.received.iter().any(|received| received.database_id >= id) {
             return Err(StorageError::Snapshot("databases are not sorted".to_owned()));
         }
         if self.received.len() as u64 >= self.expected {
             return Err(StorageError::Snapshot("there are more databases than announced".to_owned()));
         }
-        let key = self.engine.databases().keyring().stage_database_key(DatabaseId(id))?;
-        let dir: PathBuf = self.staged.dir.join(database_dir(DatabaseId(id)));
-        let loader = Loader::create(self.engine.databases().opener(), &dir, key_source(&key))?;
+        let (databases, dir) = (self.engine.databases(), self.staged.dir.join(database_dir(DatabaseId(id))));
+        let (intake, key) = match head {
+            Some(head) => {
+                databases.check_takes_images()?;
+                let (writer, halves) = ImageWriter::begin(&self.staged.disk, &dir, DatabaseId(id), head)?;
+                (Intake::Image(writer), halves)
+            }
+            None => {
+                let key = databases.keyring().stage_database_key(DatabaseId(id))?;
+                (Intake::Records(Box::new(Loader::create(databases.opener(), &dir, key_source(&key))?)), key)
+            }
+        };
         self.staged.keys.get_mut().get_or_insert_default().push(key);
         self.open =
-            Some(OpenDatabase { loader, digest: DatabaseDigest::new(id, self.feature), last_key: None });
+            Some(OpenDatabase { intake, digest: DatabaseDigest::new(id, self.feature), last_key: None });
         Ok(())
     }
 
     /// Syncs the open database, and compares its position with the snapshot's label.
     fn finish_database(&mut self) -> Result<(), StorageError> {
         let Some(open) = self.open.take() else { return Ok(()) };
-        let id = DatabaseId(open.digest.database());
-        let db = open.loader.finish()?;
-        db.cancel_all_background_work(true);
-        let instance = Arc::new(DatabaseInstance::new(
-            id,
-            &self.staged.dir.join(database_dir(id)),
-            db,
-            self.engine.databases().opener(),
-        )?);
+        let note = match open.intake {
+            Intake::Records(loader) => self.finish_records(DatabaseId(open.digest.database()), *loader)?,
+            Intake::Image(writer) => writer.finish()?,
+        };
         let label_end = self.meta.last_log_id.map_or(0, |id| id.index + 1);
-        if instance.writes_end() > label_end {
+        if note.writes_end.max(note.backlog.unwrap_or_default().end) > label_end {
             return Err(StorageError::Snapshot(
                 "a database has writes beyond the snapshot's log id".to_owned(),
             ));
         }
+        self.staged.databases.push(note);
+        self.received.push(open.digest.finish());
+        Ok(())
+    }
+
+    fn finish_records(&self, id: DatabaseId, loader: Loader) -> Result<CheckpointDatabase, StorageError> {
+        let (db, dir) = (loader.finish()?, self.staged.dir.join(database_dir(id)));
+        db.cancel_all_background_work(true);
+        let instance = Arc::new(DatabaseInstance::new(id, &dir, db, self.engine.databases().opener())?);
         if id == ADMIN && stored_membership(&instance)? != self.meta.last_membership {
             return Err(StorageError::Snapshot("its membership differs from that in its data".to_owned()));
         }
-        self.staged.databases.push(note_of(&instance)?);
-        self.received.push(open.digest.finish());
-        Ok(())
+        note_of(&instance)
     }
 }
 

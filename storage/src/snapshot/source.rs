@@ -3,12 +3,11 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use coffer_keyring::planted;
+use coffer_keyring::{DatabaseId, planted};
 use coffer_proto::{
     internal::v1::{SnapshotHeader, SnapshotMessage, SnapshotTrailer, snapshot_message::Body},
     wire::SNAPSHOT_CHUNK_BYTES,
 };
-use rocksdb::DBRawIterator;
 
 use super::{PinnedDatabases, StagedGeneration, digest::DatabaseDigest, entries};
 use crate::{
@@ -38,8 +37,8 @@ impl SnapshotSource {
     /// Passes the header, chunks and trailer to `send`, until it returns false. Blocks.
     ///
     /// # Errors
-    /// [`StorageError::DatabaseNotFound`] if a database was dropped in the meantime: create a new view. The disk fails,
-    /// or this is not a view.
+    /// [`StorageError::DatabaseNotFound`] if a database was dropped in the meantime: create a new view. So after
+    /// [`StorageError::Busy`]. The disk fails, or this is not a view.
     pub fn send_messages(
         &self,
         vote: &Vote,
@@ -49,6 +48,11 @@ impl SnapshotSource {
             return Err(StorageError::Snapshot("a received snapshot can only be installed".to_owned()));
         };
         let _sending = view.sending();
+        // The receiver may get a later state than openraft has offered, and then skips the entries in between.
+        let view = view.with_images().map_err(|error| {
+            tracing::warn!(%error, "the images of tenants' databases could not be made");
+            StorageError::Busy("the snapshot lacks the databases of tenants")
+        })?;
         let mut send = |body| send(SnapshotMessage { body: Some(body) });
         let meta = view.meta();
         let mut last = meta.last_log_id;
@@ -66,49 +70,47 @@ impl SnapshotSource {
             last_log_id: last.as_ref().map(wire::log_id_to_pb),
             membership: Some(wire::stored_membership_to_pb(&meta.last_membership)),
             feature,
-            databases: view.database_count() as u64,
+            databases: view.ids().len() as u64,
         };
         if !send(Body::Header(header)) {
             return Ok(());
         }
         let mut trailer = SnapshotTrailer::default();
-        let is_whole = view.look_at_each(|id, instance, pinned| {
+        for id in view.ids() {
             let mut digest = DatabaseDigest::new(id.0, feature);
-            let mut iterator = pinned.iterate(None, None, true);
-            iterator.seek_to_first();
-            // An empty database has a chunk too.
-            loop {
-                let (packed, count) = next_entries(&mut iterator);
-                // Dropping a database removes its key and files during the transfer: this is no error, and a later view
-                // is complete.
-                iterator.status().map_err(|error| instance.engine(error))?;
+            let sent = in_chunks(&view, id, |packed, count| {
                 digest.add_packed(&packed, count);
-                if !send(Body::Chunk(entries::into_chunk(id.0, packed, feature)?)) {
-                    return Ok(false);
-                }
-                if !iterator.valid() {
-                    trailer.databases.push(digest.finish());
-                    return Ok(true);
-                }
+                let is_taken = send(Body::Chunk(entries::into_chunk(id.0, packed, feature)?));
+                if is_taken { Ok(()) } else { Err(StorageError::Cancelled) }
+            });
+            match sent {
+                Err(StorageError::Cancelled) => return Ok(()),
+                sent => sent?,
             }
-        })?;
-        if is_whole {
-            send(Body::Trailer(trailer));
+            trailer.databases.push(digest.finish());
         }
+        send(Body::Trailer(trailer));
         Ok(())
     }
 }
 
-/// The packed entries of the next chunk, and their number.
-fn next_entries(iterator: &mut DBRawIterator<'_>) -> (Bytes, u64) {
+/// Passes the packed entries of a database to `take` with their number, a chunk at a time. An empty one has a chunk too.
+fn in_chunks(
+    view: &PinnedDatabases,
+    id: DatabaseId,
+    mut take: impl FnMut(Bytes, u64) -> Result<(), StorageError>,
+) -> Result<(), StorageError> {
     // With room for the entry that crosses the limit.
-    let (mut packed, mut count) = (Vec::with_capacity(SNAPSHOT_CHUNK_BYTES + SNAPSHOT_CHUNK_BYTES / 4), 0);
-    while packed.len() < SNAPSHOT_CHUNK_BYTES
-        && let Some((key, value)) = iterator.item()
-    {
-        entries::pack(key, value, |part| packed.extend_from_slice(part));
-        count += 1;
-        iterator.next();
-    }
-    (packed.into(), count)
+    let empty = || (Vec::with_capacity(SNAPSHOT_CHUNK_BYTES + SNAPSHOT_CHUNK_BYTES / 4), 0);
+    let mut chunk = empty();
+    view.scan(id, |key, value| {
+        if chunk.0.len() >= SNAPSHOT_CHUNK_BYTES {
+            let (packed, count) = std::mem::replace(&mut chunk, empty());
+            take(packed.into(), count)?;
+        }
+        entries::pack(key, value, |part| chunk.0.extend_from_slice(part));
+        chunk.1 += 1;
+        Ok::<_, StorageError>(())
+    })?;
+    take(chunk.0.into(), chunk.1)
 }

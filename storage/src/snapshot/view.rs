@@ -4,11 +4,12 @@ use std::sync::{Arc, Weak};
 
 use coffer_keyring::DatabaseId;
 
+use super::images::Images;
 use crate::Features;
 use crate::{
     engine::{ADMIN, DatabaseSlot, Engine, LatePin, Sending, SendingGuard, catalog_entry},
     error::StorageError,
-    instance::{DatabaseInstance, Key, Pinned},
+    instance::{DatabaseInstance, Image, Key, Pinned},
     raft_types::SnapshotMeta,
 };
 
@@ -18,6 +19,7 @@ pub struct PinnedDatabases {
     databases: Vec<(Arc<DatabaseSlot>, Arc<LatePin>)>,
     engine: Weak<Engine>,
     sending: Sending,
+    images: Option<Images>,
 }
 
 /// A database of a view.
@@ -39,10 +41,44 @@ impl PinnedDatabases {
         let mut databases = Vec::new();
         for slot in engine.databases().slots() {
             let pin = Arc::default();
-            slot.pin(&pin)?;
+            // A pin would keep a tenant's key in memory.
+            if slot.lock().is_none() {
+                slot.pin(&pin)?;
+            }
             databases.push((slot, pin));
         }
-        Ok(Self { meta, databases, engine: Arc::downgrade(engine), sending: engine.sending().clone() })
+        Ok(Self {
+            meta,
+            databases,
+            engine: Arc::downgrade(engine),
+            sending: engine.sending().clone(),
+            images: None,
+        })
+    }
+
+    /// A view that can be read whole: this one, or with tenants a later one that has their images. Blocks.
+    ///
+    /// # Errors
+    /// `Busy`; the disk fails, or the engine is closing.
+    pub fn with_images(self: &Arc<Self>) -> Result<Arc<Self>, StorageError> {
+        if self.databases.iter().all(|(slot, _)| slot.lock().is_none()) {
+            return Ok(self.clone());
+        }
+        let engine = self.engine.upgrade().ok_or(StorageError::Closed)?;
+        let databases = engine.databases();
+        if !databases.has_caught_up() {
+            return Err(StorageError::Busy("this member has not applied the log that it started with"));
+        }
+        let through = databases.published_index();
+        let _kept_log = self.sending.begin(through);
+        let mut images = Images::begin(databases, through)?;
+        let view = {
+            let _between_entries = databases.apply_turn();
+            Self::new(&engine)?
+        };
+        let last = view.meta.last_log_id.ok_or(StorageError::Closed)?;
+        images.complete(databases, view.databases.iter().map(|(slot, _)| slot.clone()), last.index)?;
+        Ok(Arc::new(Self { images: Some(images), ..view }))
     }
 
     /// The id and membership of the view.
@@ -59,12 +95,12 @@ impl PinnedDatabases {
         shared.unwrap_or(Features::OWN).version()
     }
 
-    /// How many databases there are.
-    pub fn database_count(&self) -> usize {
-        self.databases.len()
+    /// The ids of its databases, in order.
+    pub(super) fn ids(&self) -> impl ExactSizeIterator<Item = DatabaseId> {
+        self.databases.iter().map(|(slot, _)| slot.id())
     }
 
-    /// Passes each database to `look` in the order of their ids, until it returns false. Blocks.
+    /// Passes each database that is no tenant's to `look` in the order of their ids, until it returns false. Blocks.
     ///
     /// # Errors
     /// `DatabaseNotFound` if one was dropped in the meantime; the disk fails; errors of `look`.
@@ -72,7 +108,7 @@ impl PinnedDatabases {
         &self,
         mut look: impl FnMut(DatabaseId, &DatabaseInstance, &Pinned) -> Result<bool, StorageError>,
     ) -> Result<bool, StorageError> {
-        for (slot, _) in &self.databases {
+        for (slot, _) in self.databases.iter().filter(|(slot, _)| slot.lock().is_none()) {
             let (instance, pinned) = self.open(slot.id())?;
             if !look(slot.id(), instance, pinned)? {
                 return Ok(false);
@@ -107,6 +143,9 @@ impl PinnedDatabases {
     /// As [`PinnedDatabases::look_at_each`].
     pub fn writes_end(&self, id: DatabaseId) -> Result<u64, StorageError> {
         let (slot, pin) = self.find(id)?;
+        if let Some(Image { note, .. }) = self.image(slot)? {
+            return Ok(note.writes_end.max(note.backlog.unwrap_or_default().end));
+        }
         // In this order: it is pinned before its first write.
         let noted = slot.note().writes_end;
         let Some((instance, pinned)) = pin.get() else { return Ok(noted) };
@@ -127,6 +166,15 @@ impl PinnedDatabases {
         id: DatabaseId,
         mut take: impl FnMut(&[u8], &[u8]) -> Result<(), E>,
     ) -> Result<(), E> {
+        let (slot, _) = self.find(id)?;
+        if let Some(image) = self.image(slot)? {
+            let engine = self.engine.upgrade().ok_or(StorageError::Closed)?;
+            return image.scan(&**engine.databases().opener().disk(), |key, value| {
+                // A drop must end its copies too.
+                let exists = engine.databases().map().holds(slot);
+                if exists { take(key, value) } else { Err(StorageError::DatabaseNotFound(id).into()) }
+            });
+        }
         let (instance, pinned) = self.open(id)?;
         let mut iterator = pinned.iterate(None, None, true);
         iterator.seek_to_first();
@@ -135,6 +183,16 @@ impl PinnedDatabases {
             iterator.next();
         }
         Ok(iterator.status().map_err(|error| instance.engine(error))?)
+    }
+
+    /// The image of a database; `None` if it is no tenant's.
+    fn image(&self, slot: &DatabaseSlot) -> Result<Option<&Image>, StorageError> {
+        match self.images.as_ref().and_then(|images| images.get(slot.id())) {
+            None if slot.lock().is_some() => {
+                Err(StorageError::Snapshot("this view has no images".to_owned()))
+            }
+            image => Ok(image),
+        }
     }
 
     fn find(&self, id: DatabaseId) -> Result<&(Arc<DatabaseSlot>, Arc<LatePin>), StorageError> {

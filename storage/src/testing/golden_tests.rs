@@ -102,7 +102,8 @@ fn records_of_version_one_are_still_read_and_written() {
         ..PeerRecord::default()
     };
     check("peer", &peer);
-    let databases = vec![CheckpointDatabase { database_id: 5, writes_end: 1200, closed_stats: None }];
+    let databases =
+        vec![CheckpointDatabase { database_id: 5, writes_end: 1200, closed_stats: None, backlog: None }];
     check("checkpoint", &CheckpointRecord { format: 1, through: log_id(), databases, installed: true });
     check("result", &result());
     let retry =
@@ -133,7 +134,12 @@ fn entries_and_commands_of_version_one_are_still_read_and_written() {
     check("create_database", &command(Action::CreateDatabase(CreateDatabase { name: name.clone() })));
     check(
         "drop_database",
-        &command(Action::DropDatabase(DropDatabase { name, database_id, keep_sessions: false })),
+        &command(Action::DropDatabase(DropDatabase {
+            name,
+            database_id,
+            keep_sessions: false,
+            ..DropDatabase::default()
+        })),
     );
     let name = collection.clone();
     check(
@@ -242,10 +248,15 @@ fn records_and_commands_of_feature_version_four_are_still_read_and_written() {
     };
     check(
         "checkpoint_at_rest",
-        &CheckpointDatabase { database_id: 5, writes_end: 1200, closed_stats: Some(closed_stats) },
+        &CheckpointDatabase {
+            database_id: 5,
+            writes_end: 1200,
+            closed_stats: Some(closed_stats),
+            backlog: None,
+        },
     );
     let (database_id, name) = (5, "shop".to_owned());
-    let drop = DropDatabase { name, database_id, keep_sessions: true };
+    let drop = DropDatabase { name, database_id, keep_sessions: true, ..DropDatabase::default() };
     check("drop_database_4", &Command { feature: 4, ..later_command(Action::DropDatabase(drop)) });
     let target = CollectionDefinition { exists: true, options: options(), indexes: vec![empty_document()] };
     let rename = RenameCollection {

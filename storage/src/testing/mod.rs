@@ -28,6 +28,7 @@ mod sequencer_tests;
 mod stream_tests;
 mod system_record_tests;
 mod taking_tests;
+mod tenant_tests;
 mod transaction_tests;
 mod validation_tests;
 mod write_stage_tests;

@@ -281,10 +281,12 @@ fn read(
         parent: &serving.engine.databases().temporary_dir(),
         database: &request.database,
         collection: &request.collection,
+        live: Some(&serving.engine),
         is_cancelled: &|| send.is_closed(),
     };
     let Extracted { scratch, database, collections, index, note } = extract.at(request.target.into())?;
     let engine = scratch.restoration.engine();
+    serving.engine.tenants().check_copy(engine.databases().tenant_of(database), &request.to_database)?;
     let send = |piece| -> Result<()> { Ok(send.blocking_send(piece).map_err(|_| ArchiveError::Cancelled)?) };
     for collection in collections {
         send(Piece::Collection(

@@ -69,6 +69,7 @@ fn test(
     for id in group {
         match live.integrity().state_hash(*id, None, hashing) {
             Err(StorageError::DatabaseNotFound(_)) => {}
+            Err(StorageError::Locked(_)) => left_out(pace, *id),
             hash => drop(hashes.insert(*id, hash?)),
         }
     }
@@ -84,7 +85,16 @@ fn test(
         scratch.check_room().and_then(|()| pace.count(bytes))
     })?;
     for (id, expected) in &hashes {
-        let is_equal = match scratch.restoration.engine().integrity().state_hash(*id, None, hashing) {
+        let restoration = &scratch.restoration;
+        let restored = restoration
+            .unlock(*id, &live)
+            .and_then(|()| restoration.engine().integrity().state_hash(*id, None, hashing));
+        let locked = restoration.lock(*id);
+        let is_equal = match restored.and_then(|hash| locked.map(|()| hash)) {
+            Err(StorageError::Locked(_)) => {
+                left_out(pace, *id);
+                continue;
+            }
             Err(StorageError::DatabaseNotFound(_)) => live.databases().name(*id).is_none(),
             restored => restored?.collections == expected.collections,
         };
@@ -96,6 +106,12 @@ fn test(
         }
     }
     Ok((plan.chain.place.clone(), plan.backup.id))
+}
+
+/// A test vouches only for what it could read.
+fn left_out(pace: &Pace, database: DatabaseId) {
+    let id = database.0;
+    pace.backups.audit(format!("the test leaves out the database #{id}, whose tenant is locked"));
 }
 
 /// The catalog, once it lists the newest backup and its log up to `index`.

@@ -16,6 +16,7 @@ pub(super) async fn take(mut pace: Pace, record: BackupRecord, job: JobRecord) -
     let Some(SnapshotSource::Pinned(view)) = snapshot.map(|snapshot| snapshot.snapshot) else {
         return Err(ArchiveError::Cancelled.into());
     };
+    let view = in_background(move || Ok(view.with_images()?)).await?;
     let (last, time_ms) = (view.meta().last_log_id.ok_or(ArchiveError::Cancelled)?, now_ms());
     let head = ManifestHead {
         term: *last.leader_id,

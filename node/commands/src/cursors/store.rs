@@ -200,6 +200,15 @@ impl Cursors {
         self.change(|open| open.end_where(|slot| is_meant(&slot.client).then_some(Why::Transaction)));
     }
 
+    /// Closes the cursors of the databases whose names `is_locked` accepts.
+    pub fn end_databases(&self, is_locked: impl Fn(&str) -> bool) {
+        let why = |slot: &Slot| {
+            let Kind::Command { namespace, .. } = &slot.kind else { return None };
+            is_locked(namespace.split_once('.')?.0).then_some(Why::Database)
+        };
+        self.change(|open| open.end_where(why));
+    }
+
     /// Lets cursors of sessions wait for longer whose openers want them not to end for being idle.
     pub fn refresh_sessions(&self, sessions: &HashSet<[u8; 16]>) {
         self.change(|open| {

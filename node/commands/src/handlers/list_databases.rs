@@ -29,6 +29,7 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
             collections: 0,
             documents: 1,
             size_on_disk: 0,
+            is_locked: false,
         });
         databases.sort_by(|one, other| one.name.cmp(&other.name));
     }
@@ -39,6 +40,9 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
     {
         let size = i64::try_from(database.size_on_disk).unwrap_or(i64::MAX);
         let mut entry = doc! { "name": database.name, "sizeOnDisk": size, "empty": database.documents == 0 };
+        if database.is_locked {
+            entry.extend(doc! { "empty": false, "locked": true });
+        }
         if !filter.matches(&entry)? {
             continue;
         }

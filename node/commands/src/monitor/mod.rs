@@ -1,7 +1,7 @@
 //! What operations cost: totals, the log of slow ones, their shapes, and MongoDB's profiler.
 //!
 //! Invariants:
-//! - Shapes show names, and profiles values too. A shape keeps the values of one call, only to try indexes. All stay in memory, and go with their database.
+//! - Shapes show names, and profiles values too. A shape keeps the values of one call, only to try indexes. All stay in memory, and go when their database is dropped or locked.
 //! - The log and the metrics get neither. The id of a shape is a keyed hash, so names can't be guessed from it.
 
 mod advice;

@@ -81,7 +81,7 @@ impl Profile {
     fn is_current(&mut self, engine: &Engine, name: &str) -> bool {
         let now = engine.databases().id(name);
         self.database = self.database.or(now);
-        self.database == now
+        self.database == now && !now.is_some_and(|id| engine.databases().is_locked(id))
     }
 }
 

@@ -95,8 +95,11 @@ impl Shapes {
     }
 
     pub fn forget_dropped(&self, engine: &Engine) {
-        lock(&self.all)
-            .retain(|_, shape| engine.databases().id(&shape.totals.database) == Some(shape.database));
+        let databases = engine.databases();
+        lock(&self.all).retain(|_, shape| {
+            databases.id(&shape.totals.database) == Some(shape.database)
+                && !databases.is_locked(shape.database)
+        });
     }
 }
 

@@ -196,6 +196,14 @@ impl Transactions {
         self.open().iter().filter(|open| is_meant(&open.client)).for_each(|open| open.abort(Abort::Killed));
     }
 
+    /// Aborts those that have used a database which is now locked. One whose statement runs fails by itself.
+    pub(crate) fn abort_locked(&self) {
+        let is_meant = |stage: &Stage| matches!(stage, Stage::Open(Some(open)) if open.has_locked_database());
+        for open in self.open() {
+            open.end_if(is_meant, Stage::Aborted(Abort::Locked));
+        }
+    }
+
     /// Those that have not ended.
     pub fn open(&self) -> Vec<Arc<SessionTransaction>> {
         self.sessions().open()

@@ -33,6 +33,8 @@ pub enum Abort {
     LeaderChanged,
     /// Another client needed its room.
     Displaced,
+    /// The tenant of one of its databases was locked.
+    Locked,
 }
 
 impl Abort {
@@ -46,6 +48,7 @@ impl Abort {
             Self::Killed => ("killed", "its session was killed"),
             Self::Superseded => ("superseded", "its session has used a higher number"),
             Self::LeaderChanged => ("leader_changed", "the leader changed"),
+            Self::Locked => ("tenant_locked", "the tenant of one of its databases was locked"),
             Self::Displaced => (
                 "displaced",
                 "the leader had no room for more, and its client had the most open transactions, or the largest",

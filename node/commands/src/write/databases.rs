@@ -24,7 +24,8 @@ pub async fn run(mut write: Write, database: String) -> Result<DroppedDatabase, 
         None if write.token.is_some() => DatabaseId(0),
         None => return Ok(DroppedDatabase::default()),
     };
-    let mut action = DropDatabase { name: database, database_id: id.0, keep_sessions: true };
+    let mut action =
+        DropDatabase { name: database, database_id: id.0, keep_sessions: true, ..DropDatabase::default() };
     let mut result = check(write.next_part(Action::DropDatabase(action.clone())).await?)?;
     // The first try may have had a second part, whose answer is on record. Where it had none, there is no database 0 to drop.
     if result.deleted == 0 && result.replayed {

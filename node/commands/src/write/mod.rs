@@ -7,7 +7,7 @@ use bson::{RawArrayBuf, RawDocument};
 use bytes::Bytes;
 use coffer_document::DocumentError;
 use coffer_document::ErrorCode;
-use coffer_keyring::DatabaseId;
+use coffer_keyring::{DatabaseId, TenantId};
 use coffer_memory::Consumer;
 use coffer_proto::internal::v1::command::Action;
 use coffer_proto::internal::v1::{CommandResult, CreateDatabase};
@@ -233,6 +233,16 @@ pub fn in_collection(error: ServiceError, database: &str, collection: &str) -> S
 pub const MAX_LOOKUPS: u32 = 3;
 
 impl Write {
+    /// Refuses to copy documents from the database `from` to `to`, if they would leave a tenant's key.
+    pub fn check_copy(&self, from: &str, to: &str) -> Result<(), ServiceError> {
+        let engine = &self.serving.engine;
+        let check = || {
+            let owner = engine.system().tenants()?.owner(from).map(|tenant| TenantId(tenant.id));
+            engine.tenants().check_copy(owner, to)
+        };
+        check().map_err(|error| ServiceError::from_storage("look up a tenant", &error))
+    }
+
     /// The database of that name; makes it if there is none.
     pub async fn database_or_new(&mut self, name: &str) -> Result<DatabaseId, ServiceError> {
         let id = match self.serving.engine.databases().id(name) {
@@ -271,6 +281,7 @@ impl Write {
             );
             return Err(Refusal::new(ErrorCode::DatabaseDifferCase, message).into());
         }
+        self.serving.engine.tenants().check_new_name(name)?;
         let action = Action::CreateDatabase(CreateDatabase { name: name.to_owned() });
         let result = self.commands.propose_idempotent(action, term, turn).await?;
         Ok(DatabaseId(result.database_id))

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use coffer_commands::Context;
 use coffer_keys::rotation::Rotator;
 use coffer_keys::settings::check_kms;
-use coffer_keys::{cmk, rotation};
+use coffer_keys::{cmk, rotation, tenants};
 use coffer_proto::internal::v1 as pb;
 use coffer_proto::internal::v1::members_server::Members;
 use coffer_replica::transport::admit;
@@ -84,6 +84,25 @@ impl Members for MembersService {
         let _from = admit(&self.member, &request)?;
         let serving = self.member.serving().map_err(not_serving)?;
         Ok(Response::new(rotation::do_key_work(&self.rotator, &serving, request.into_inner()).await))
+    }
+
+    async fn report_tenants(
+        &self,
+        request: Request<pb::ReportTenantsRequest>,
+    ) -> Result<Response<pb::ReportTenantsResponse>, Status> {
+        admit(&self.member, &request)?;
+        let serving = self.member.serving().map_err(not_serving)?;
+        let tenants = tenants::report(&self.rotator.keys, &serving, request.get_ref().all);
+        Ok(Response::new(pb::ReportTenantsResponse { tenants }))
+    }
+
+    async fn try_tenant_key(
+        &self,
+        request: Request<pb::TryTenantKeyRequest>,
+    ) -> Result<Response<pb::TryTenantKeyResponse>, Status> {
+        admit(&self.member, &request)?;
+        let problem = tenants::try_key(&self.rotator.keys, &request.get_ref().record).await;
+        Ok(Response::new(pb::TryTenantKeyResponse { problem }))
     }
 
     async fn introduce(

@@ -20,6 +20,7 @@ mod refusal_details;
 mod rights;
 mod status;
 mod stream;
+mod tenants;
 mod transactions;
 mod watch_commands;
 mod weight;
@@ -36,6 +37,7 @@ pub use members::MembersService;
 pub use messages::Counted;
 pub use monitoring::MonitoringService;
 pub use status::to_status;
+pub use tenants::TenantsService;
 pub use transactions::TransactionsService;
 
 use std::sync::Arc;

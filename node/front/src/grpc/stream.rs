@@ -20,7 +20,7 @@ use coffer_replica::{
 use coffer_storage::Cursor;
 use futures::Stream;
 use tokio::sync::mpsc;
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tonic::Status;
 
 use super::status::to_status;
@@ -45,6 +45,9 @@ const QUEUE: usize = 1;
 
 /// How long a cursor waits for a client that does not read. Its view keeps old files on disk.
 const PATIENCE: Duration = Duration::from_secs(60);
+
+/// How often a cursor that waits looks whether its database is still there.
+const GONE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long one batch may take, its wait for a place included.
 const BATCH_LIMIT: Duration = Duration::from_secs(60);
@@ -148,7 +151,12 @@ async fn read_on(
     let Reading { consumer, applied_index, batch_documents, batch_bytes, ref reads, ref requests } = *reading;
     loop {
         let held = cursor.query_bytes() + cursor.held_bytes();
-        let Some(room) = room(sender, PATIENCE, place, held).await? else { return Ok(()) };
+        let room = tokio::select! {
+            biased;
+            room = room(sender, PATIENCE, place, held) => room?,
+            why = gone(&mut cursor) => return Err(why),
+        };
+        let Some(room) = room else { return Ok(()) };
         let mut documents = Vec::new();
         if !cursor.is_done() {
             let deadline = Deadline::after(BATCH_LIMIT);
@@ -182,6 +190,16 @@ async fn room<'a>(
         Ok(room) => Ok(room.ok()),
         Err(_) => Err(ServiceError::Deadline("the client read on: cursors that are not read are closed")),
     }
+}
+
+/// Resolves when the cursor's database is dropped or locked: a client that doesn't read must not keep its keys.
+async fn gone(cursor: &mut Cursor) -> ServiceError {
+    while !cursor.is_gone() {
+        sleep(GONE_INTERVAL).await;
+    }
+    let ended =
+        ServiceError::ReadNotConfirmed("the database was dropped or locked while the client did not read");
+    Rows::next_batch(cursor, 1, 1).err().unwrap_or(ended)
 }
 
 async fn until(deadline: Option<Instant>) {

@@ -21,6 +21,9 @@ use crate::large_messages::{LARGE_BYTES, RECEIVE_PAUSE, extend};
 /// How long a client may leave a reply unread.
 const SEND_PAUSE: Duration = Duration::from_secs(60);
 
+/// How long an idle connection keeps what it has read: documents of a tenant that is locked must leave the memory.
+const KEPT_INPUT: Duration = Duration::from_secs(3);
+
 /// Compression of more bytes than this, about a millisecond, runs where it may block.
 pub const INLINE_BYTES: usize = 64 << 10;
 
@@ -72,7 +75,7 @@ impl<'a> Socket<'a> {
     }
 
     async fn next_message(&mut self, trusted: bool, limit: usize) -> io::Result<Result<Message, Refusal>> {
-        let mut received = if self.input.is_empty() { self.read().await? } else { 0 };
+        let mut received = if self.input.is_empty() { self.read_first().await? } else { 0 };
         let mut deadline = Instant::now() + if trusted { RECEIVE_PAUSE } else { FIRST_MESSAGE_LIMIT };
         loop {
             if let Some(message) = self.input.take(limit).transpose() {
@@ -97,6 +100,15 @@ impl<'a> Socket<'a> {
     /// Gives back the room of the last request, so that a client that doesn't read its reply can't keep it.
     pub fn release(&mut self) {
         self.reserved = None;
+    }
+
+    /// Waits for the start of a message. An idle connection gives up its buffer, which has its last requests.
+    async fn read_first(&mut self) -> io::Result<usize> {
+        if let Ok(read) = timeout(KEPT_INPUT, self.read()).await {
+            return read;
+        }
+        self.input = MessageBuffer::default();
+        self.read().await
     }
 
     async fn read(&mut self) -> io::Result<usize> {

@@ -97,6 +97,10 @@ kinds! {
     BackupHidden "backup_hidden" true BackupHidden;
     /// Encryption is on, but a store still has backups or log without a key.
     BackupUnencrypted "backup_unencrypted" false BackupUnencrypted;
+    /// This member lacks the key of some tenants.
+    TenantLocked "tenant_locked" false TenantLocked;
+    /// A tenant's database doesn't open with its key, its key doesn't leave the memory, or its backlog is full.
+    TenantStuck "tenant_stuck" true TenantStuck;
 }
 
 #[cfg(test)]

@@ -41,3 +41,4 @@ pub use tell::Teller;
 pub const KMS_PROBES: &str = "coffer_kms_probes_total";
 
 pub(crate) use access::same_provider;
+pub(crate) use provider::services;

@@ -23,6 +23,15 @@ pub(super) fn build(
     member: MemberId,
     settings: &SettingsRecord,
 ) -> Result<Arc<dyn Kms>, ProviderError> {
+    Ok(Arc::new(services(config, member, settings)?))
+}
+
+/// As [`build`], for callers that go on setting it up.
+pub(crate) fn services(
+    config: &EncryptionSection,
+    member: MemberId,
+    settings: &SettingsRecord,
+) -> Result<Services, ProviderError> {
     let failed = |error: &dyn std::error::Error| ProviderError(error.to_string());
     let is_private = config.require_private_network || settings.require_private_network;
     let aws: Arc<dyn Kms> = match config.provider {
@@ -48,5 +57,5 @@ pub(super) fn build(
     }
     let network =
         Network { connect_timeout: config.connect_timeout.0, timeout: config.total_timeout.0, is_private };
-    Ok(Arc::new(Services::new(aws, options, network)))
+    Ok(Services::new(aws, options, network))
 }

@@ -38,6 +38,8 @@ pub struct EncryptionSection {
     pub enabled: bool,
     /// Whether the replica set may make this member store its data unencrypted.
     pub allow_off: bool,
+    /// Whether this member, when it leads, creates tenants.
+    pub tenants: bool,
     /// `aws`, or `local`: a directory that behaves like KMS and protects nothing, for development and tests.
     pub provider: Provider,
     /// The name of the customer's key, in any service. An alias is refused: it can be pointed at another key.
@@ -79,6 +81,7 @@ impl Default for EncryptionSection {
         Self {
             enabled: true,
             allow_off: false,
+            tenants: false,
             provider: Provider::Aws,
             cmk_arn: String::new(),
             regions: Vec::new(),

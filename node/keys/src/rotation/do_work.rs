@@ -264,6 +264,10 @@ async fn encryption(
     if enabled {
         // A member that restarted first would wait for its key in the dark.
         prove(keys, settings).await?;
+    } else {
+        // One may have been created since the request.
+        crate::tenants::refuse_turning_off(serving)
+            .map_err(|why| WorkRefused::new(HelpCode::EncryptionOffRefused, why))?;
     }
     let keyring = serving.keyring.clone();
     let already = keyring.encryption_enabled() == enabled;

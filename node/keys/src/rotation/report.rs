@@ -72,7 +72,8 @@ fn databases(engine: &Engine, asked: &[u64]) -> (Vec<DatabaseKeyState>, Vec<u64>
         let progress = engine.keys().database_key_progress(DatabaseId(*id)).ok()?;
         let versions = progress.versions_in_use.len().max(1);
         let waits = progress.waiting_for.is_some();
-        if waits {
+        // A locked tenant has an alert of its own.
+        if waits && !engine.databases().is_locked(DatabaseId(*id)) {
             pinned.push(*id);
         }
         Some(DatabaseKeyState {

@@ -72,6 +72,9 @@ pub async fn request(
             id.ok_or_else(|| Refusal::namespace_not_found("the database does not exist"))?.0
         }
         KeyRequest::Encryption { enabled } => {
+            if !enabled {
+                crate::tenants::refuse_turning_off(serving).map_err(refuse)?;
+            }
             check_encryption(&look(rotator, serving).await?, *enabled)?;
             0
         }

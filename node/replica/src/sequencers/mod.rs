@@ -412,6 +412,10 @@ impl Task {
                 Work::Lend(_) | Work::Commit(..) => unreachable!("only plain writes wait for locks"),
             },
             Err(StorageError::Document(error)) => Err(ServiceError::Transaction(error.into())),
+            Err(StorageError::Locked(error)) if matches!(job.work, Work::Commit(..)) => {
+                Err(ServiceError::Transaction(error.into()))
+            }
+            Err(StorageError::Locked(error)) => Err(error.into()),
             // As if its caller had stopped waiting first, so that a client gets one answer for both.
             Err(StorageError::Cancelled) => Err(ServiceError::OutcomeUnknown(Uncertainty::Deadline)),
             Ok(Step::TermEnded) => Err(self.shared.not_leader()),

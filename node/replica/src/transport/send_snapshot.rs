@@ -75,8 +75,10 @@ async fn send_uncounted(
     // The call is over, so the reader is done or finds its queue gone.
     match reader.await {
         Ok(Ok(())) => {}
-        // A database of the view was dropped: openraft retries with a new view.
-        Ok(Err(StorageError::DatabaseNotFound(_))) => return Err(PeerError::Ended { unanswered: 1 }.into()),
+        // A database of the view was dropped, or images could not be made: openraft retries with a new view.
+        Ok(Err(StorageError::DatabaseNotFound(_) | StorageError::Busy(_))) => {
+            return Err(PeerError::Ended { unanswered: 1 }.into());
+        }
         Ok(Err(error)) => return Err(unreadable(error.to_string())),
         Err(panic) => return Err(unreadable(format!("its reader failed: {panic}"))),
     }

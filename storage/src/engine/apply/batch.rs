@@ -53,6 +53,13 @@ impl<'a> Batch<'a> {
         }
     }
 
+    /// Lets [`Batch::state_before`] find a locked database, until the next write.
+    pub fn take_in(&mut self, instance: &Arc<DatabaseInstance>) {
+        if self.unwritten.is_empty() {
+            self.unwritten.push(Unwritten { state: State::written(instance.clone()), through: None });
+        }
+    }
+
     /// The state of a database before the entry `log_id`; `None` if it already has that entry.
     ///
     /// # Errors

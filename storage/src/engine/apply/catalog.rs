@@ -2,16 +2,18 @@
 //! member creates and destroys keys of its own.
 
 use coffer_document::DocumentError;
-use coffer_keyring::DatabaseId;
-use coffer_proto::internal::v1::{Command, CommandResult, CreateDatabase, DatabaseRecord, DropDatabase};
+use coffer_keyring::{DatabaseId, TenantId, TenantMark};
+use coffer_proto::internal::v1::{
+    CheckpointDatabase, Command, CommandResult, CreateDatabase, DatabaseRecord, DropDatabase,
+};
 use prost::Message;
 
 use super::{batch::Batch, numbered};
 use crate::{
     engine::{
-        databases::DatabaseSlot,
-        evaluate::{drop_database, refused},
-        records::{ADMIN, catalog_entry, last_drop},
+        databases::{DatabaseSlot, Databases, Lock},
+        evaluate::{drop_database, dropped_state, refused},
+        records::{ADMIN, TenantRecords, catalog_entry, last_drop},
         state::{Changes, State},
     },
     error::StorageError,
@@ -38,18 +40,33 @@ pub fn create(
         batch.add(changes, None, log_id)?;
         return Ok(CommandResult { database_id: existing.0, ..CommandResult::default() });
     }
-    if databases.count() >= MAX_DATABASES {
-        batch.add(changes, None, log_id)?;
-        return Ok(refused(DocumentError::illegal_operation(format!(
+    let tenants = TenantRecords::of(admin)?;
+    let owner = tenants.owner(&action.name);
+    let refusal = match owner {
+        _ if databases.count() >= MAX_DATABASES => Some(format!(
             "the limit of {MAX_DATABASES} databases has been reached: drop one, or use collections"
-        ))));
+        )),
+        Some(tenant) if tenant.is_removed => Some(format!(
+            "this name belongs to the tenant {}, which is being removed: `coffer tenant show` says until when",
+            tenant.name
+        )),
+        _ => None,
+    };
+    if let Some(why) = refusal {
+        batch.add(changes, None, log_id)?;
+        return Ok(refused(DocumentError::illegal_operation(why)));
     }
     let id = DatabaseId(log_id.index);
     // A replay can skip a database that was dropped later: its key no longer exists.
     if databases.keyring().tombstone(id).is_none() && databases.map().get(id).is_err() {
-        databases.keyring().create_database(id, log_id.index)?;
-        let instance = databases.open_instance(id, true)?;
-        databases.map_mut().insert(DatabaseSlot::open(instance));
+        let slot = match owner {
+            Some(tenant) => create_of_tenant(databases, id, TenantId(tenant.id))?,
+            None => {
+                databases.keyring().create_database(id, log_id.index)?;
+                DatabaseSlot::open(databases.open_instance(id, true)?)
+            }
+        };
+        databases.map_mut().insert(slot);
     }
     let record = DatabaseRecord { format: wire::FORMAT, id: id.0, name: action.name.clone() };
     changes.put(Key::database(&action.name), record.encode_to_vec());
@@ -58,6 +75,20 @@ pub fn create(
     databases.note_name_change(log_id.index);
     databases.map_mut().enter(action.name.clone(), id);
     Ok(CommandResult { database_id: id.0, ..CommandResult::default() })
+}
+
+/// Makes this member's half of the key. The files are created when it is first opened.
+fn create_of_tenant(
+    databases: &Databases,
+    id: DatabaseId,
+    tenant: TenantId,
+) -> Result<DatabaseSlot, StorageError> {
+    let custody = databases.custody(tenant);
+    let key_version = custody.key().map_or(0, |key| key.sealing_version());
+    databases.keyring().create_tenant_database(id, TenantMark { id: tenant, key_version })?;
+    let slot = DatabaseSlot::locked(CheckpointDatabase { database_id: id.0, ..Default::default() }, custody);
+    slot.lock().into_iter().filter(|_| key_version > 0).for_each(Lock::unlock);
+    Ok(slot)
 }
 
 /// Drops a database: closes its instance, destroys its key, writes a tombstone and deletes its files.
@@ -79,12 +110,17 @@ pub fn drop(
         }
         return Ok(CommandResult::default());
     };
-    let dropped = (id_of(admin, &action.name)? == Some(id)).then_some(|| databases.state(id));
+    let read = || action.state.clone().map_or_else(|| dropped_state(&databases.state(id)?, command), Ok);
+    let dropped = (id_of(admin, &action.name)? == Some(id)).then_some(read);
     let effect = drop_database(admin, command, action, log_id.index, dropped)?;
     let is_recorded = effect.events.is_some();
     batch.add(effect.changes, effect.events.map(|events| (command.now_ms, numbered(events))), log_id)?;
     if effect.result.deleted > 0 && !effect.result.replayed {
-        batch.touched.add_drop(&action.name, id, databases.state(id)?.collections()?, is_recorded);
+        let collections = match databases.state(id) {
+            Err(StorageError::Locked(_)) => None,
+            state => Some(state?.collections()?),
+        };
+        batch.touched.add_drop(&action.name, id, collections, is_recorded);
         batch.write()?;
         databases.admin()?.flush()?;
         databases.note_name_change(log_id.index);

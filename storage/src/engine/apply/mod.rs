@@ -9,13 +9,14 @@ mod catalog;
 mod committed;
 mod delta;
 pub mod pieces;
+mod sealed;
 mod section;
 
 use std::sync::Arc;
 
 use coffer_document::DocumentError;
 use coffer_keyring::{DatabaseId, planted};
-use coffer_proto::internal::v1::{Command, CommandResult, Event, Events, command::Action};
+use coffer_proto::internal::v1::{Command, CommandResult, Event, Events, Section, command::Action};
 use prost::Message;
 
 use self::{batch::Batch, committed::Content, section::from_section};
@@ -70,8 +71,9 @@ impl Applier {
         mut done: impl FnMut(T, Outcome),
     ) -> Result<(), StorageError> {
         let (mut batch, mut waiting) = (Batch::new(&self.databases, &self.streams), Vec::new());
-        let mut entries = entries.into_iter().peekable();
+        let (mut entries, mut turn) = (entries.into_iter().peekable(), None);
         while let Some((entry, caller)) = entries.next() {
+            turn.get_or_insert_with(|| self.databases.apply_turn());
             assert!(
                 entries.peek().is_none_or(|(next, _)| next.log_id.index > entry.log_id.index),
                 "entries come in order"
@@ -89,6 +91,7 @@ impl Applier {
             waiting.push((caller, Outcome(result)));
             if !joins_next {
                 batch.publish(log_id, membership)?;
+                turn = None;
                 waiting.drain(..).for_each(|(caller, outcome)| done(caller, outcome));
             }
         }
@@ -128,18 +131,20 @@ fn apply_command(
                 if planted!(SkippedSection) && position == 1 && section.database_id != ADMIN.0 {
                     continue;
                 }
-                let database_id = section.database_id;
-                result = within(batch, (log_id, command), DatabaseId(database_id), |state| {
-                    let (changes, events) = from_section(section, state)?;
-                    Ok((changes, events, CommandResult { database_id, ..CommandResult::default() }))
-                })?;
+                let database = DatabaseId(section.database_id);
+                result = match &section.sealed {
+                    Some(sealed) => sealed::apply(batch, (log_id, command.now_ms), database, sealed)?,
+                    None => apply_section(batch, (log_id, command.now_ms), section)?,
+                };
             }
             result
         }
-        _ => within(batch, (log_id, command), databases_of(command).pop().unwrap_or(ADMIN), |state| {
-            evaluate(state, command, log_id.index, Evaluator::Members, Leading::default())
-                .map(|effect| (effect.changes, effect.events.map(numbered), effect.result))
-        })?,
+        _ => {
+            within(batch, (log_id, command.now_ms), databases_of(command).pop().unwrap_or(ADMIN), |state| {
+                evaluate(state, command, log_id.index, Evaluator::Members, Leading::default())
+                    .map(|effect| (effect.changes, effect.events.map(numbered), effect.result))
+            })?
+        }
     };
     result.format = wire::FORMAT;
     // A replayed result has the index of the first try.
@@ -149,10 +154,26 @@ fn apply_command(
     Ok(result)
 }
 
+fn apply_section(
+    batch: &mut Batch<'_>,
+    entry: (&LogId, i64),
+    section: &Section,
+) -> Result<CommandResult, StorageError> {
+    let database_id = section.database_id;
+    within(batch, entry, DatabaseId(database_id), |state| {
+        let (changes, events) = from_section(section, state)?;
+        Ok((changes, events, CommandResult { database_id, ..CommandResult::default() }))
+    })
+}
+
+fn no_database() -> CommandResult {
+    refused(DocumentError::namespace_not_found("the database does not exist"))
+}
+
 /// Adds the changes that `effect` makes of a database's state, unless it has them or was dropped.
 fn within(
     batch: &mut Batch<'_>,
-    (log_id, command): (&LogId, &Command),
+    (log_id, now_ms): (&LogId, i64),
     database: DatabaseId,
     effect: impl FnOnce(&State) -> Result<(Changes, Option<Events>, CommandResult), StorageError>,
 ) -> Result<CommandResult, StorageError> {
@@ -160,13 +181,11 @@ fn within(
         Ok(Some(state)) => effect(state)?,
         Ok(None) => return Ok(CommandResult::default()),
         // Dropped, or never created: the leader looks the name up again.
-        Err(StorageError::DatabaseNotFound(id)) if id == database => {
-            return Ok(refused(DocumentError::namespace_not_found("the database does not exist")));
-        }
+        Err(StorageError::DatabaseNotFound(id)) if id == database => return Ok(no_database()),
         // The other members have it: this one must not continue without it.
         Err(error) => return Err(error),
     };
-    batch.add(changes, events.map(|events| (command.now_ms, events)), log_id)?;
+    batch.add(changes, events.map(|events| (now_ms, events)), log_id)?;
     Ok(result)
 }
 

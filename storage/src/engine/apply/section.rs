@@ -36,6 +36,7 @@ pub fn to_section(
         changes: changes.keys().map(change).collect(),
         events: events.map(|events| without_copies(events, changes)),
         pieces: None,
+        sealed: None,
     }
 }
 

@@ -9,7 +9,11 @@ use coffer_keyring::planted;
 use coffer_proto::internal::v1::{CheckpointDatabase, CheckpointRecord};
 
 use super::{DatabaseSlot, Databases, for_all, note_of};
-use crate::{error::StorageError, instance::DatabaseInstance, raft_types::wire};
+use crate::{
+    error::StorageError,
+    instance::{Backlog, DatabaseInstance},
+    raft_types::wire,
+};
 
 impl Databases {
     /// Everything up to this index is in database files; 0 before the first checkpoint.
@@ -57,8 +61,12 @@ impl Databases {
             installed: false,
         };
         let mut open = Vec::new();
-        for slot in self.slots() {
-            match slot.instance() {
+        let slots = self.slots();
+        // Before the flushes: the parts in these views then follow writes that are in files.
+        let backlogs: Vec<_> =
+            slots.iter().filter_map(|slot| Some((slot.clone(), slot.lock()?.backlog().clone()))).collect();
+        for slot in slots {
+            match slot.loaded() {
                 Some(instance) => open.push((slot, instance)),
                 None => record.databases.push(slot.note()),
             }
@@ -79,10 +87,61 @@ impl Databases {
             notes => record.databases.extend(notes?.into_iter().flatten()),
         }
         record.databases.sort_by_key(|database| database.database_id);
+        let mut applied_files = Vec::new();
+        for (slot, backlog) in backlogs {
+            if let Ok(at) = record.databases.binary_search_by_key(&slot.id().0, |note| note.database_id) {
+                applied_files
+                    .push((slot.id(), self.note_backlog(&slot, backlog, &mut record.databases[at])?));
+            }
+        }
         self.log.write_checkpoint(self.keyring.generation().0, &record)?;
+        for (id, count) in applied_files {
+            (0..count).try_for_each(|number| self.backlog_files(id).remove(number))?;
+        }
         self.log.use_checkpoint(&record);
         self.set_checkpoint(through.index);
         Ok(true)
+    }
+
+    /// Makes a `view` of a backlog durable and adds it to the database's `note`, unless the database's own files have
+    /// it all. Returns how many of its files can be deleted once that note is recorded.
+    fn note_backlog(
+        &self,
+        slot: &DatabaseSlot,
+        mut view: Backlog,
+        note: &mut CheckpointDatabase,
+    ) -> Result<u32, StorageError> {
+        let (files, count) = match view.end() <= note.writes_end {
+            true => (view.note().files, view.clear()),
+            false => (0, view.store(&self.backlog_files(slot.id()))?),
+        };
+        slot.lock().iter().for_each(|lock| lock.backlog().follow(&view, count));
+        note.backlog = Some(view.note());
+        Ok(files)
+    }
+
+    /// Flushes the instance of a database that was locked, and takes it out. Blocks.
+    ///
+    /// # Errors
+    /// The disk fails: the member must stop.
+    pub(in crate::engine) fn unload(
+        &self,
+        slot: &DatabaseSlot,
+    ) -> Result<Option<Arc<DatabaseInstance>>, StorageError> {
+        let _structure = self.structure();
+        let Some(instance) = slot.loaded().filter(|instance| !instance.is_closed()) else { return Ok(None) };
+        // A restored one whose borrowed key was withdrawn is of no further use.
+        if instance.check_open().is_err() {
+            return Ok(slot.unload());
+        }
+        let writes_end = instance.flush()?;
+        // Without statistics it is only opened sooner, so that an unreadable record keeps no key in memory.
+        let bare =
+            CheckpointDatabase { database_id: slot.id().0, writes_end, ..CheckpointDatabase::default() };
+        slot.set_note(note_of(&instance).unwrap_or(bare));
+        // An image may link its files as soon as the lock is free.
+        instance.end_background_work();
+        Ok(slot.unload())
     }
 
     /// Flushes the largest database, to free memory between checkpoints. Blocks.

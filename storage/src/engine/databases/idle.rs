@@ -74,5 +74,5 @@ pub fn note_of(instance: &Arc<DatabaseInstance>) -> Result<CheckpointDatabase, S
             ..summary(instance, &collections)
         }),
     };
-    Ok(CheckpointDatabase { database_id: instance.id().0, writes_end, closed_stats })
+    Ok(CheckpointDatabase { database_id: instance.id().0, writes_end, closed_stats, backlog: None })
 }

@@ -3,6 +3,7 @@
 //! Invariant: the set, and whether a database is closed, change only under `structure`.
 
 mod checkpoint;
+mod custody;
 mod idle;
 mod names;
 mod parallel;
@@ -10,8 +11,10 @@ mod publication;
 mod reclaim;
 mod slot;
 mod snapshot;
+mod tenants;
 
 use std::{
+    collections::HashMap,
     path::{Path, PathBuf},
     sync::{
         Arc,
@@ -19,11 +22,13 @@ use std::{
     },
 };
 
-use coffer_keyring::{DatabaseId, KeyOwner, Keyring};
+use coffer_keyring::{DatabaseId, KeyOwner, Keyring, TenantId};
+use coffer_proto::internal::v1::CheckpointDatabase;
 use parking_lot::{Mutex, MutexGuard, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use self::publication::Publication;
 pub use self::{
+    custody::{Custody, Lock},
     idle::note_of,
     names::DatabaseMap,
     parallel::{FEW, for_all},
@@ -53,6 +58,12 @@ pub struct Databases {
     structure: Mutex<()>,
     /// Held exclusively while the live generation is replaced: databases must not be opened meanwhile.
     generation_turn: RwLock<()>,
+    /// Held while entries are applied and not yet published. Taken before `structure`.
+    apply_turn: Mutex<()>,
+    custodies: Mutex<HashMap<TenantId, Arc<Custody>>>,
+    has_tenants: AtomicBool,
+    /// After a crash, the files of a database can have the entries up to this one.
+    last_at_start: Option<LogId>,
     /// No new rewrites.
     stopping: AtomicBool,
 }
@@ -70,6 +81,10 @@ impl Databases {
             closed: AtomicBool::new(false),
             structure: Mutex::new(()),
             generation_turn: RwLock::new(()),
+            apply_turn: Mutex::new(()),
+            custodies: Mutex::default(),
+            has_tenants: AtomicBool::new(false),
+            last_at_start: log.last_log_id(),
             stopping: AtomicBool::new(false),
         }
     }
@@ -166,6 +181,11 @@ impl Databases {
         self.structure.lock()
     }
 
+    /// Waits until no entry is being applied, and keeps the next one waiting.
+    pub(crate) fn apply_turn(&self) -> MutexGuard<'_, ()> {
+        self.apply_turn.lock()
+    }
+
     /// Whether rewrites are aborted because the member stops.
     pub(crate) fn is_stopping(&self) -> bool {
         self.stopping.load(Ordering::Acquire)
@@ -193,7 +213,8 @@ impl Databases {
     /// An instance, which is opened if necessary: this blocks for some milliseconds.
     ///
     /// # Errors
-    /// `DatabaseNotFound` if the database does not exist. Other errors while opening it stop this member.
+    /// `DatabaseNotFound` if the database does not exist, `Locked` if it is locked. Other errors while opening it stop
+    /// this member, unless it is a tenant's.
     pub(crate) fn instance(&self, id: DatabaseId) -> Result<Arc<DatabaseInstance>, StorageError> {
         loop {
             let slot = self.map().get(id)?;
@@ -214,17 +235,34 @@ impl Databases {
         &self,
         slot: &Arc<DatabaseSlot>,
     ) -> Result<Option<Arc<DatabaseInstance>>, StorageError> {
+        match slot.lock().filter(|lock| lock.is_locked()) {
+            Some(lock) => Err(lock.refusal()),
+            None => self.load(slot, false),
+        }
+    }
+
+    /// As [`Self::reopen`]; `for_backlog`: although it is locked.
+    pub(in crate::engine) fn load(
+        &self,
+        slot: &Arc<DatabaseSlot>,
+        for_backlog: bool,
+    ) -> Result<Option<Arc<DatabaseInstance>>, StorageError> {
         blocking(|| {
             let _turn = self.generation_turn.read();
             if !self.map().holds(slot) {
                 return Ok(None);
             }
             // Others wait for it, and its failure stops the member: a request's memory must not decide.
-            let reopened = slot.reopen(|| coffer_memory::exempt(|| self.open_again(slot.id())));
+            let reopened =
+                slot.reopen(for_backlog, |note| coffer_memory::exempt(|| self.open_again(slot, note)));
             if let Err(error) = &reopened
-                && !matches!(error, StorageError::DatabaseNotFound(_))
+                && !matches!(error, StorageError::DatabaseNotFound(_) | StorageError::Locked(_))
                 && !self.is_closed()
             {
+                if let Some(lock) = slot.lock() {
+                    lock.lock_damaged(error);
+                    return Err(lock.refusal());
+                }
                 self.log.fail(&format!("open a database: {error}"));
             }
             reopened.map(Some)
@@ -253,8 +291,15 @@ impl Databases {
     }
 
     /// Opens a closed database.
-    fn open_again(&self, id: DatabaseId) -> Result<Arc<DatabaseInstance>, StorageError> {
-        let instance = self.open_instance(id, false)?;
+    fn open_again(
+        &self,
+        slot: &DatabaseSlot,
+        note: &CheckpointDatabase,
+    ) -> Result<Arc<DatabaseInstance>, StorageError> {
+        let instance = match slot.lock() {
+            Some(lock) => self.open_of_tenant(note, lock)?,
+            None => self.open_instance(slot.id(), false)?,
+        };
         self.check_log_reaches(instance.writes_end(), instance.name())?;
         Ok(instance)
     }

@@ -1,8 +1,11 @@
 //! The databases and their names.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
-use coffer_keyring::DatabaseId;
+use coffer_keyring::{DatabaseId, TenantId};
 
 use super::DatabaseSlot;
 use crate::error::StorageError;
@@ -12,6 +15,7 @@ use crate::error::StorageError;
 pub struct DatabaseMap {
     slots: BTreeMap<DatabaseId, Arc<DatabaseSlot>>,
     names: BTreeMap<String, DatabaseId>,
+    of_tenants: BTreeSet<(TenantId, DatabaseId)>,
 }
 
 impl DatabaseMap {
@@ -48,13 +52,21 @@ impl DatabaseMap {
         self.slots.values().cloned().collect()
     }
 
+    /// The databases of a tenant, sorted by id.
+    pub fn of_tenant(&self, tenant: TenantId) -> Vec<Arc<DatabaseSlot>> {
+        let ids = self.of_tenants.range((tenant, DatabaseId(0))..=(tenant, DatabaseId(u64::MAX)));
+        ids.filter_map(|(_, id)| self.slots.get(id).cloned()).collect()
+    }
+
     /// Adds a database.
     pub fn insert(&mut self, slot: DatabaseSlot) {
+        self.of_tenants.extend(slot.lock().map(|lock| (lock.custody.id(), slot.id())));
         self.slots.insert(slot.id(), Arc::new(slot));
     }
 
     /// Takes a database out.
     pub fn remove(&mut self, id: DatabaseId) -> Option<Arc<DatabaseSlot>> {
+        self.of_tenants.retain(|(_, other)| *other != id);
         self.slots.remove(&id)
     }
 

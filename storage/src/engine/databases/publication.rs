@@ -160,7 +160,7 @@ impl Databases {
         *self.publication.system_changes.borrow()
     }
 
-    /// Releases what snapshots keep of databases that were dropped or replaced.
+    /// Releases what snapshots keep of databases that were dropped, replaced or locked.
     pub(crate) fn forget_closed_versions(&self) {
         self.publication.snapshots.lock().forget_closed();
     }

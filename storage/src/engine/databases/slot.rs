@@ -18,6 +18,7 @@ use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::CheckpointDatabase;
 use parking_lot::{Mutex, MutexGuard, RwLock};
 
+use super::custody::{Custody, Lock};
 use crate::{
     error::StorageError,
     instance::{DatabaseInstance, Pinned, Remains},
@@ -31,6 +32,8 @@ pub struct DatabaseSlot {
     idle_checks: AtomicU32,
     /// Held while its files are rewritten.
     rewrite: Mutex<()>,
+    /// If it is a tenant's.
+    lock: Option<Lock>,
 }
 
 struct SlotState {
@@ -45,7 +48,7 @@ struct SlotState {
 impl DatabaseSlot {
     /// An open database.
     pub fn open(instance: Arc<DatabaseInstance>) -> Self {
-        let note = CheckpointDatabase { database_id: instance.id().0, writes_end: 0, closed_stats: None };
+        let note = CheckpointDatabase { database_id: instance.id().0, ..CheckpointDatabase::default() };
         Self::new(note, Some(instance))
     }
 
@@ -54,10 +57,21 @@ impl DatabaseSlot {
         Self::new(note, None)
     }
 
+    /// A tenant's database, described by `note`: closed and locked.
+    pub(crate) fn locked(note: CheckpointDatabase, custody: Arc<Custody>) -> Self {
+        Self { lock: Some(Lock::new(custody, note.backlog.unwrap_or_default())), ..Self::closed(note) }
+    }
+
     fn new(note: CheckpointDatabase, instance: Option<Arc<DatabaseInstance>>) -> Self {
         let id = DatabaseId(note.database_id);
         let state = SlotState { instance, note, awaited: Vec::new(), is_closed: false };
-        Self { id, state: RwLock::new(state), idle_checks: AtomicU32::new(0), rewrite: Mutex::default() }
+        Self {
+            id,
+            state: RwLock::new(state),
+            idle_checks: AtomicU32::new(0),
+            rewrite: Mutex::default(),
+            lock: None,
+        }
     }
 
     /// The database's id.
@@ -65,16 +79,55 @@ impl DatabaseSlot {
         self.id
     }
 
-    /// The instance, if it is open.
+    /// Its lock, if it is a tenant's.
+    pub(crate) fn lock(&self) -> Option<&Lock> {
+        self.lock.as_ref()
+    }
+
+    /// Whether it is a tenant's that this member can't serve now.
+    pub fn is_locked(&self) -> bool {
+        self.lock.as_ref().is_some_and(Lock::is_locked)
+    }
+
+    /// The instance, if it is open and not locked.
     pub fn instance(&self) -> Option<Arc<DatabaseInstance>> {
+        self.loaded().filter(|_| !self.is_locked())
+    }
+
+    /// The instance, also of a locked database: not for requests.
+    pub fn loaded(&self) -> Option<Arc<DatabaseInstance>> {
         self.state.read().instance.clone()
+    }
+
+    /// Runs `work` with the loaded instance, if there is one. None is opened meanwhile.
+    pub fn without_opening<T>(&self, work: impl FnOnce(Option<&Arc<DatabaseInstance>>) -> T) -> T {
+        work(self.state.read().instance.as_ref())
+    }
+
+    /// One more than the index of the last entry that it has applied.
+    pub fn applied_end(&self) -> u64 {
+        let state = self.state.read();
+        state.instance.as_ref().map_or(state.note.writes_end, |instance| instance.writes_end())
+    }
+
+    /// One more than the index of the last entry that wrote to it, also to its backlog.
+    pub fn writes_end(&self) -> u64 {
+        // In this order: a backlog is cleared after it was applied.
+        let backlog_end = self.lock.as_ref().map_or(0, |lock| lock.backlog().end());
+        backlog_end.max(self.applied_end())
+    }
+
+    /// Takes the instance of a locked database out, which was flushed up to its note or is damaged.
+    pub fn unload(&self) -> Option<Arc<DatabaseInstance>> {
+        assert!(self.is_locked(), "nobody writes to it any more");
+        self.state.write().instance.take()
     }
 
     /// As [`DatabaseSlot::instance`], for uses that keep the database open. Never blocks: returns none while it is
     /// being opened or closed.
     pub fn used_instance(&self) -> Option<Arc<DatabaseInstance>> {
         self.idle_checks.store(0, Ordering::Relaxed);
-        self.state.try_read()?.instance.clone()
+        self.state.try_read()?.instance.clone().filter(|_| !self.is_locked())
     }
 
     /// Waits for and excludes rewrites of its files. [`DatabaseSlot::close`] cancels a running rewrite.
@@ -102,20 +155,24 @@ impl DatabaseSlot {
     ///
     /// # Errors
     /// Those of `open`; `RolledBack` if its files are older than recorded; `DatabaseNotFound` after
-    /// [`DatabaseSlot::close`].
+    /// [`DatabaseSlot::close`]; `Locked`, unless it is opened `for_backlog`.
     pub fn reopen(
         &self,
-        open: impl FnOnce() -> Result<Arc<DatabaseInstance>, StorageError>,
+        for_backlog: bool,
+        open: impl FnOnce(&CheckpointDatabase) -> Result<Arc<DatabaseInstance>, StorageError>,
     ) -> Result<Arc<DatabaseInstance>, StorageError> {
         let mut state = self.state.write();
         if state.is_closed {
             return Err(StorageError::DatabaseNotFound(self.id));
         }
+        if let Some(lock) = self.lock.as_ref().filter(|lock| lock.is_locked() && !for_backlog) {
+            return Err(lock.refusal());
+        }
         self.idle_checks.store(0, Ordering::Relaxed);
         if let Some(instance) = &state.instance {
             return Ok(instance.clone());
         }
-        let instance = open()?;
+        let instance = open(&state.note)?;
         instance.check_reaches(state.note.writes_end)?;
         // Nobody has used the instance yet.
         for view in state.awaited.drain(..).filter_map(|view| view.upgrade()) {
@@ -156,7 +213,7 @@ impl DatabaseSlot {
         self.close();
         // Closing aborts a rewrite of its files.
         drop(self.rewrite_turn());
-        if let Some(instance) = self.instance() {
+        if let Some(instance) = self.loaded() {
             instance.leave(remains);
         }
     }

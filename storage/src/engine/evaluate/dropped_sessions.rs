@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use coffer_document::Direction;
 use coffer_proto::internal::v1::{
-    Command, CommandResult, DropDatabase, DroppedSession, Event, EventKind, LastDrop,
+    Command, CommandResult, DropDatabase, DroppedSession, DroppedState, Event, EventKind, LastDrop, LastWrite,
 };
 use prost::Message;
 
@@ -30,7 +30,7 @@ const MOST_SESSIONS: usize = 1 << 16;
 /// Sessions by their ids.
 type Sessions = BTreeMap<Vec<u8>, DroppedSession>;
 
-/// The effect on the admin database of the entry `index`, which drops a database. `dropped` opens that one; `None` if the
+/// The effect on the admin database of the entry `index`, which drops a database. `dropped` reads that one; `None` if the
 /// name doesn't belong to it.
 ///
 /// # Errors
@@ -40,15 +40,14 @@ pub fn drop_database(
     command: &Command,
     action: &DropDatabase,
     index: u64,
-    dropped: Option<impl FnOnce() -> Result<State, StorageError>>,
+    dropped: Option<impl FnOnce() -> Result<DroppedState, StorageError>>,
 ) -> Result<Effect, StorageError> {
     once(Evaluation::new(admin, command), command, |evaluation| {
         let deleted = dropped.is_some().into();
         if let Some(dropped) = dropped {
             let dropped = dropped()?;
-            if records_events(&dropped, command)? {
-                let (name, last) =
-                    (action.name.clone(), Some(EventLog::of(&dropped)?.last_change(command.now_ms)));
+            if dropped.last_change.is_some() {
+                let (name, last) = (action.name.clone(), dropped.last_change);
                 evaluation.events = Some(vec![Event {
                     kind: EventKind::DropDatabase.into(),
                     name,
@@ -57,14 +56,34 @@ pub fn drop_database(
                 }]);
             }
             evaluation.changes.delete(Key::database(&action.name));
-            let mut newest_ms = command.time_ms;
+            let mut newest_ms = command.time_ms.max(dropped.time_ms);
             if action.keep_sessions {
-                newest_ms = keep_sessions(evaluation, &dropped, newest_ms)?;
+                newest_ms = keep_sessions(evaluation, &dropped.sessions, newest_ms)?;
             }
             note_drop(evaluation, index, newest_ms)?;
         }
         Ok(CommandResult { deleted, database_id: action.database_id, ..CommandResult::default() })
     })
+}
+
+/// What the admin database needs of the database that `command` drops.
+///
+/// # Errors
+/// Those of this member.
+pub fn dropped_state(dropped: &State, command: &Command) -> Result<DroppedState, StorageError> {
+    let mut state = DroppedState::default();
+    if records_events(dropped, command)? {
+        state.last_change = Some(EventLog::of(dropped)?.last_change(command.now_ms));
+    }
+    let by_time = Key::SESSIONS_BY_TIME.to_vec()..Key::after_prefix(Key::SESSIONS_BY_TIME);
+    for item in dropped.scan(by_time, Direction::Backward, false).take(MOST_SESSIONS) {
+        let (key, _) = item?;
+        let session = Key::session_of(&key);
+        let Some(last) = dropped.session(session)? else { continue };
+        let session_id = session.to_vec().into();
+        state.sessions.push(LastWrite { session_id, sequence: last.sequence, time_ms: last.time_ms });
+    }
+    Ok(state)
 }
 
 /// Records in the admin database that this entry drops a database. `newest_ms` is the newest log time that it
@@ -80,17 +99,13 @@ fn note_drop(evaluation: &mut Evaluation<'_>, log_index: u64, newest_ms: i64) ->
 /// is newer.
 fn keep_sessions(
     evaluation: &mut Evaluation<'_>,
-    dropped: &State,
+    dropped: &[LastWrite],
     time_ms: i64,
 ) -> Result<i64, StorageError> {
     let before = dropped_sessions(evaluation)?;
     let mut after = before.clone();
-    let by_time = Key::SESSIONS_BY_TIME.to_vec()..Key::after_prefix(Key::SESSIONS_BY_TIME);
-    for item in dropped.scan(by_time, Direction::Backward, false).take(MOST_SESSIONS) {
-        let (key, _) = item?;
-        let session = Key::session_of(&key);
-        let Some(last) = dropped.session(session)? else { continue };
-        let kept = after.entry(session.to_vec()).or_default();
+    for last in dropped {
+        let kept = after.entry(last.session_id.to_vec()).or_default();
         // It may have written later to another database, which was dropped before.
         if last.sequence >= kept.sequence {
             *kept = DroppedSession { format: wire::FORMAT, sequence: last.sequence, time_ms: last.time_ms };

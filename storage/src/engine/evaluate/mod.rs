@@ -41,7 +41,7 @@ use coffer_proto::internal::v1::{Command, CommandResult, Event, command::Action}
 use self::evaluation::Evaluation;
 pub use self::{
     check::{check_delete, check_update, check_update_and_insert},
-    dropped_sessions::drop_database,
+    dropped_sessions::{drop_database, dropped_state},
     explain::{WriteCost, WritePlan},
     indexes::find_index,
     position::is_in_index,

@@ -1,4 +1,5 @@
 //! Commands on the replica set's own records in the admin database: compare the revision, store the bytes.
+//! Only those of tenants are read, because they decide under which keys a database is created.
 
 use coffer_document::DocumentError;
 use coffer_document::ErrorCode;
@@ -7,7 +8,7 @@ use prost::Message;
 
 use super::{Evaluation, refusal::refused};
 use crate::{
-    engine::records::{SystemKind, decode_system_record},
+    engine::records::{SystemKind, TenantRecords, catalog_entry, decode_system_record, decode_tenant},
     error::StorageError,
     instance::Key,
     raft_types::wire,
@@ -46,6 +47,11 @@ pub fn put_system_record(
         };
         return Ok(CommandResult { revision, ..refused(error) });
     }
+    if action.kind == SystemKind::Tenant.number()
+        && let Some(why) = tenant_conflict(evaluation, action)?
+    {
+        return Ok(refused(DocumentError::illegal_operation(why)));
+    }
     if action.remove {
         evaluation.changes.delete(key);
         return Ok(CommandResult::default());
@@ -58,6 +64,38 @@ pub fn put_system_record(
     let record = SystemRecord { format: wire::FORMAT, revision: log_index, value: action.value.clone() };
     evaluation.changes.put(key, record.encode_to_vec());
     Ok(CommandResult { revision: log_index, ..CommandResult::default() })
+}
+
+/// Why a tenant's record can't change so. No proposer could tell, since a database may be created just before it.
+fn tenant_conflict(
+    evaluation: &Evaluation<'_>,
+    action: &PutSystemRecord,
+) -> Result<Option<String>, StorageError> {
+    let (admin, tenants) = (evaluation.state, TenantRecords::of(evaluation.state)?);
+    let (old, new) = (tenants.named(&action.id).map(|(old, _)| old), decode_tenant(&action.value).ok());
+    let (tenant, advice) = match (old, new.as_ref().filter(|new| new.name == action.id)) {
+        (None, _) if action.remove => return Ok(None),
+        (Some(old), _) if action.remove => (old, "drop it first"),
+        (Some(old), Some(new)) if (old.id, &old.databases) == (new.id, &new.databases) => return Ok(None),
+        (None, Some(new)) => {
+            if let Some((pattern, other)) =
+                new.databases.iter().find_map(|one| Some((one, tenants.owner(one)?)))
+            {
+                return Ok(Some(format!("{pattern} overlaps the databases of the tenant {}", other.name)));
+            }
+            (new, "it can't become a tenant's, so choose other names, and copy its documents there")
+        }
+        _ => {
+            return Ok(Some("the record of a tenant is malformed, or changes its id or its names".to_owned()));
+        }
+    };
+    for item in admin.with_prefix(Key::DATABASES) {
+        let (name, _) = catalog_entry(&admin.instance, &item?.1)?;
+        if TenantRecords::covers(tenant, &name) {
+            return Ok(Some(format!("the database {name} exists: {advice}")));
+        }
+    }
+    Ok(None)
 }
 
 /// Whether there are `limit` records. They are counted each time, since new records are rare.

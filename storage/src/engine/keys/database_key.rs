@@ -9,7 +9,7 @@ use super::{DatabaseKeyProgress, StorageKeys};
 use crate::{
     error::StorageError,
     instance::{
-        DatabaseInstance,
+        DatabaseInstance, half_version,
         rewrite::{Leftovers, begin_new_files, compact, remove_unused},
     },
     sealed_fs::{SealedFile, sealed_files},
@@ -17,6 +17,9 @@ use crate::{
 
 /// The reason for waiting if only a view of an older state needs old files.
 const PINNED: &str = "an open snapshot of the database: one that is being sent to a member, or a query";
+
+/// The reason for waiting if it is locked.
+const LOCKED: &str = "the key of the database's tenant";
 
 impl StorageKeys {
     /// Gives a database a new key, unless its key is of `round` or later. New files use it immediately; the others are
@@ -27,7 +30,7 @@ impl StorageKeys {
     /// can't be replaced.
     pub fn rotate_database_key(&self, id: DatabaseId, round: u64) -> Result<(), StorageError> {
         let _structure = self.databases.structure();
-        self.databases.instance(id)?;
+        self.databases.map().get(id)?;
         if self.databases.keyring().database_round(id) >= round {
             return Ok(());
         }
@@ -39,12 +42,37 @@ impl StorageKeys {
         Ok(())
     }
 
+    /// Gives a tenant's database a new key, unless its newest was made for `version` of the tenant's key. So its files
+    /// leave an older version behind, and the half that came with an image. Blocks.
+    ///
+    /// # Errors
+    /// The keystore can't be replaced.
+    pub(in crate::engine) fn follow_tenant_key(
+        &self,
+        id: DatabaseId,
+        version: u32,
+    ) -> Result<(), StorageError> {
+        let is_due = || self.databases.keyring().tenant_of(id).is_some_and(|mark| mark.key_version < version);
+        if is_due() {
+            let _structure = self.databases.structure();
+            // It may have been dropped meanwhile.
+            if is_due() {
+                self.databases.keyring().follow_tenant_key(id, version)?;
+                self.is_pending.store(true, Ordering::Release);
+            }
+        }
+        Ok(())
+    }
+
     /// The progress of a database's key rotation. Blocks to check its files while one is in progress.
     ///
     /// # Errors
     /// The database does not exist, or the disk fails.
     pub fn database_key_progress(&self, id: DatabaseId) -> Result<DatabaseKeyProgress, StorageError> {
-        let instance = self.databases.instance(id)?;
+        let instance = match self.databases.instance(id) {
+            Err(StorageError::Locked(_)) => None,
+            instance => Some(instance?),
+        };
         let round = self.databases.keyring().database_round(id);
         let versions = self.database_versions(id);
         let newest = versions.last().copied();
@@ -56,6 +84,9 @@ impl StorageKeys {
             waiting_for: None,
         };
         let Some(newest) = newest.filter(|_| progress.versions_in_use.len() > 1) else { return Ok(progress) };
+        let Some(instance) = instance else {
+            return Ok(DatabaseKeyProgress { percent: 0, waiting_for: Some(LOCKED), ..progress });
+        };
         let files = match self.files_of(id) {
             Err(_) if instance.is_closed() => return Err(StorageError::DatabaseNotFound(id)),
             files => files?,
@@ -142,7 +173,7 @@ fn begin_new_database_files(instance: &DatabaseInstance) -> Result<(), StorageEr
 
 /// Whether a file still uses an older key than `newest`, which then can't be destroyed.
 pub(super) fn is_old(file: &SealedFile, newest: KeyVersion) -> bool {
-    file.key_version.is_none_or(|version| version < newest.0)
+    file.key_version.is_none_or(|version| half_version(version) < newest)
 }
 
 pub(super) fn old_files(files: &[SealedFile], newest: KeyVersion) -> Vec<PathBuf> {

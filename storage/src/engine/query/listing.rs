@@ -24,6 +24,8 @@ pub struct DatabaseSummary {
     pub documents: u64,
     /// The size of its live files on this member.
     pub size_on_disk: u64,
+    /// It is a tenant's that this member can't read now. Its numbers may be old, or 0.
+    pub is_locked: bool,
 }
 
 /// An index in a list.
@@ -60,9 +62,10 @@ impl Catalogs {
             let told = match slot.instance() {
                 // Don't open hundreds of databases for a list.
                 None => slot.note().closed_stats.unwrap_or_default(),
-                Some(instance) => {
-                    summary(&instance, &collections_of(&self.databases.published(instance.clone()))?)
-                }
+                Some(instance) => match collections_of(&self.databases.published(instance.clone())) {
+                    Err(StorageError::Locked(_)) => slot.note().closed_stats.unwrap_or_default(),
+                    collections => summary(&instance, &collections?),
+                },
             };
             databases.push(DatabaseSummary {
                 id,
@@ -70,6 +73,7 @@ impl Catalogs {
                 collections: told.collections,
                 documents: told.documents,
                 size_on_disk: told.size_on_disk,
+                is_locked: slot.is_locked(),
             });
         }
         // During a shutdown, the list is empty although there are databases.

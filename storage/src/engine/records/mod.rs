@@ -9,6 +9,7 @@ mod retries;
 pub mod shared;
 mod system_kind;
 mod system_record;
+mod tenants;
 
 pub use self::{
     admin::{ADMIN, catalog_entry, dropped_session, last_drop, read_catalog, stored_membership},
@@ -23,4 +24,5 @@ pub use self::{
     retries::{MAX_RECORDS_READ, SESSION_MS, newest_minute, newest_time_of, newest_within},
     system_kind::SystemKind,
     system_record::{SystemRecord, decode_system_record},
+    tenants::{TenantRecords, decode_tenant},
 };

@@ -22,6 +22,8 @@ pub enum SystemKind {
     Parameter = 8,
     /// Custom roles: one record each.
     Role = 9,
+    /// Tenants: one record each.
+    Tenant = 10,
 }
 
 impl SystemKind {
@@ -37,6 +39,7 @@ impl SystemKind {
             Self::Backup,
             Self::Parameter,
             Self::Role,
+            Self::Tenant,
         ]
         .into_iter()
         .find(|kind| kind.number() == number)
@@ -54,9 +57,9 @@ mod tests {
 
     #[test]
     fn numbers_come_back_as_their_kinds_and_others_are_unknown() {
-        for number in 1..=9 {
+        for number in 1..=10 {
             assert_eq!(SystemKind::from_number(number).map(SystemKind::number), Some(number));
         }
-        assert_eq!((SystemKind::from_number(0), SystemKind::from_number(10)), (None, None));
+        assert_eq!((SystemKind::from_number(0), SystemKind::from_number(11)), (None, None));
     }
 }

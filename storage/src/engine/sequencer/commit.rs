@@ -12,11 +12,12 @@ use coffer_proto::{
 };
 use prost::Message;
 
-use super::{Pending, Sequencer, Step, draft::note_replaced, stop_on_fault};
+use super::{Pending, Sequencer, Step, draft::note_replaced, stop_on_fault, tenants::writable_state};
 use crate::{
     contain_panic,
     engine::{
         apply::to_section,
+        databases::Databases,
         evaluate::{check_unchanged, rebase},
         records::{ADMIN, commit_record},
         state::{Changes, State},
@@ -65,7 +66,8 @@ impl Commit {
     ) -> Result<Step, StorageError> {
         let (mut effects, mut read) = (BTreeMap::new(), Vec::new());
         for (sequencer, (&id, part)) in sequencers.iter().zip(&self.transaction.parts) {
-            let newest = manager.databases().state(id)?.with_overlay(sequencer.overlay.clone());
+            let state_of = if part.written.is_empty() { Databases::state } else { writable_state };
+            let newest = state_of(manager.databases(), id)?.with_overlay(sequencer.overlay.clone());
             if let Some(reads) = &part.reads {
                 check_collections(part, &newest)?;
                 let ranges = reads.ranges().into_iter();
@@ -110,12 +112,10 @@ impl Commit {
         for (id, (changes, state)) in effects {
             let mut replaced = BTreeMap::new();
             note_replaced(&mut replaced, state, changes, None)?;
-            sections.push(to_section(
-                *id,
-                changes,
-                &replaced,
-                self.transaction.events_in(*id, state, changes)?,
-            ));
+            let mut section =
+                to_section(*id, changes, &replaced, self.transaction.events_in(*id, state, changes)?);
+            state.instance.tenant_key().map_or(Ok(()), |key| key.seal(&mut section, self.command.time_ms))?;
+            sections.push(section);
         }
         let Command { format, feature, now_ms, seed, time_ms, .. } = self.command;
         let id = self.command.retry.as_ref().expect("a transaction has a session");

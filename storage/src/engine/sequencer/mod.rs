@@ -9,11 +9,13 @@
 //! - A proposal that follows a refused one doesn't reach the log: they form a chain.
 //! - Nothing is evaluated behind a pending barrier, whose effect no overlay can show: a change of the catalog, a range
 //!   deletion, a drop, or a command that older members evaluate.
+//! - Of a tenant's database, nothing but its drop reaches the log unsealed.
 
 mod commit;
 mod continuation;
 mod draft;
 mod search;
+mod tenants;
 
 use std::{collections::VecDeque, sync::Arc};
 
@@ -202,7 +204,7 @@ impl Sequencer {
     /// Evaluates a request that [is not blocked](Sequencer::is_blocked). Blocks.
     ///
     /// # Errors
-    /// `Panicked`; `Cancelled` if the time of the request that this thread works for is over. After other errors the member stops, so that one with a working disk leads.
+    /// `Panicked`; `Locked`; `Cancelled` if the time of the request that this thread works for is over. After other errors the member stops, so that one with a working disk leads.
     pub fn sequence(
         &mut self,
         manager: &TransactionManager,
@@ -213,21 +215,60 @@ impl Sequencer {
         {
             return Ok(Step::TermEnded);
         }
+        let (databases, command) = (manager.databases(), &request.commands[0]);
         // Each member destroys keys of its own, so a drop stays a command.
-        if !request.is_evaluated() || matches!(request.commands[0].action, Some(Action::DropDatabase(_))) {
-            return Ok(self.unevaluated(manager, request));
+        let is_drop = matches!(command.action, Some(Action::DropDatabase(_)));
+        if databases.tenant_of(self.database).is_some() && (is_drop || !request.is_evaluated()) {
+            return match self.drop_of_tenant(manager, request) {
+                // Only another leader can have dropped it just now.
+                Err(StorageError::DatabaseNotFound(_)) => Ok(Step::TermEnded),
+                step => stop_on_fault(manager, step),
+            };
         }
-        let step = manager.databases().state(self.database).and_then(|state| {
+        if !request.is_evaluated() || is_drop {
+            return Ok(self.unevaluated(manager, request, command));
+        }
+        // A database's id is the index of its creation: only from there on does its absence mean a drop.
+        let is_created = databases.published_index() >= self.database.0;
+        let step = tenants::writable_state(databases, self.database).and_then(|state| {
             let mut state = state.with_overlay(self.overlay.take());
             let step = request.meter.clone().during(|| self.evaluate(manager, &mut state, request));
             self.overlay = state.into_overlay();
             step
         });
         match step {
+            Err(StorageError::DatabaseNotFound(_)) if databases.is_closed() => Ok(Step::TermEnded),
             // The answer must come from the log, as any other.
-            Err(StorageError::DatabaseNotFound(_)) => Ok(self.unevaluated(manager, request)),
+            Err(StorageError::DatabaseNotFound(_)) if is_created => {
+                Ok(self.unevaluated(manager, request, &tenants::without_documents(command, self.database)))
+            }
+            Err(StorageError::DatabaseNotFound(_)) => Ok(self.unevaluated(manager, request, command)),
             step => stop_on_fault(manager, step),
         }
+    }
+
+    /// Proposes the drop of a tenant's database, once all earlier proposals are applied.
+    fn drop_of_tenant(
+        &mut self,
+        manager: &TransactionManager,
+        request: &Request,
+    ) -> Result<Step, StorageError> {
+        // It was made before the upgrade that tenants need was complete, and its client repeats it.
+        if !Features::of(request.commands[0].feature).has(Feature::Tenants) {
+            return Ok(Step::TermEnded);
+        }
+        if self.pending.is_empty() {
+            let drop = tenants::complete_drop(manager.databases(), request.commands[0].clone())?;
+            return Ok(self.unevaluated(manager, request, &drop));
+        }
+        Ok(self.wait_for_pending())
+    }
+
+    /// Makes a barrier of the last proposal.
+    fn wait_for_pending(&mut self) -> Step {
+        let last = self.pending.back().expect("something is pending");
+        self.pending.push_back(Pending { position: last.position.clone(), changes: None });
+        Step::Again
     }
 
     /// Adds to the overlay of `state` exactly what it proposes.
@@ -288,13 +329,14 @@ impl Sequencer {
                     self.note_basis(continuation);
                     return Ok(Step::Search(Box::new(Search::new(state.clone(), request, after))));
                 }
-                Ok(Added::Repeated) if is_single => {
-                    let last = self.pending.back().expect("apply gives every stored result its log index");
-                    self.pending.push_back(Pending { position: last.position.clone(), changes: None });
-                    return Ok(Step::Again);
-                }
+                // Apply gives every stored result its log index, so its first try is pending.
+                Ok(Added::Repeated) if is_single => return Ok(self.wait_for_pending()),
                 Ok(Added::Unfinished(_) | Added::Repeated | Added::TooLarge) => {
-                    return Ok(self.unevaluated(manager, request));
+                    if is_single && state.instance.tenant_key().is_some() {
+                        // Only under the rules of older members, as in `drop_of_tenant`.
+                        return Ok(Step::TermEnded);
+                    }
+                    return Ok(self.unevaluated(manager, request, command));
                 }
                 Err(error) => return Err(error),
             }
@@ -305,7 +347,9 @@ impl Sequencer {
             "each command of an entry has a result"
         );
         self.has_tidied |= may_span;
-        let earlier = if may_span { preceding(&mut entry, has_left_pieces) } else { Vec::new() };
+        let mut earlier = if may_span { preceding(&mut entry, has_left_pieces) } else { Vec::new() };
+        let time_ms = request.commands.iter().map(|command| command.time_ms).max().unwrap_or(0);
+        earlier.iter_mut().chain([&mut entry]).try_for_each(|entry| tenants::seal(entry, state, time_ms))?;
         let mut proposals: Vec<_> =
             earlier.iter().map(|piece| self.propose(piece, Link::new(), None)).collect();
         let proposal = self.propose(&entry, link, changes);
@@ -326,14 +370,14 @@ impl Sequencer {
         proposal.index().is_none() && !self.pending.iter().any(|pending| pending.position.is(proposal))
     }
 
-    /// Has a shared command sent alone. Proposes any other as it is: a drop, one for a missing database, or one for older members.
-    fn unevaluated(&mut self, manager: &TransactionManager, request: &Request) -> Step {
+    /// Has a shared command sent alone. For any other, proposes `entry`: a drop, one for a missing database, or one for older members.
+    fn unevaluated(&mut self, manager: &TransactionManager, request: &Request, entry: &Command) -> Step {
         match request.grouping {
             Grouping::Shared { .. } => Step::Unshared,
             Grouping::Alone | Grouping::Pipelined => {
                 let link = Link::new();
                 manager.conflicts().admit_unknown(self.database, link.position());
-                Step::Propose(self.propose(&request.commands[0], link, None), Vec::new())
+                Step::Propose(self.propose(entry, link, None), Vec::new())
             }
         }
     }
@@ -374,7 +418,13 @@ fn stop_on_fault(
     step: Result<Step, StorageError>,
 ) -> Result<Step, StorageError> {
     if let Err(error) = &step
-        && !matches!(error, StorageError::Panicked | StorageError::Cancelled | StorageError::Document(_))
+        && !matches!(
+            error,
+            StorageError::Panicked
+                | StorageError::Cancelled
+                | StorageError::Document(_)
+                | StorageError::Locked(_)
+        )
         && !manager.databases().is_closed()
     {
         manager.databases().log().fail(&format!("evaluate a write: {error}"));

@@ -83,8 +83,7 @@ impl<'a> Covered<'a> {
         let mut states = Vec::new();
         for (name, id) in names {
             let slot = databases.map().get(id)?;
-            let writes_end = slot.instance().map_or_else(|| slot.note().writes_end, |open| open.writes_end());
-            if writes_end > from && is_wanted(&name) {
+            if slot.writes_end() > from && is_wanted(&name) {
                 states.push((name, databases.state(id)?));
             }
         }

@@ -51,7 +51,10 @@ impl Streams {
                 // Not a use, which would keep it open.
                 Some(instance) => self.databases.published(instance),
                 None if closed.oldest_event_ms.is_some_and(|ms| is_exceeded(ms, closed.event_bytes)) => {
-                    self.databases.state(slot.id())?
+                    match self.databases.state(slot.id()) {
+                        Err(StorageError::Locked(_)) => continue,
+                        state => state?,
+                    }
                 }
                 None => continue,
             };

@@ -22,6 +22,8 @@ use crate::engine::records::{ADMIN, is_listed};
 /// The drops of databases that a signal remembers for its slow readers.
 const KEPT_DROPS: usize = 16;
 
+type Collections = Arc<[CollectionRecord]>;
+
 /// What a reader follows.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Watched {
@@ -58,7 +60,7 @@ pub struct SeenDrop {
     /// No later entry before the drop had anything for them.
     pub last: u64,
     pub id: DatabaseId,
-    pub collections: Arc<[CollectionRecord]>,
+    pub collections: Collections,
 }
 
 /// What the entries since the last announcement have changed.
@@ -66,7 +68,7 @@ pub struct SeenDrop {
 pub struct Touched {
     /// Without a collection if the write has recorded nothing.
     collections: Vec<(DatabaseId, Option<String>)>,
-    dropped: Option<(String, DatabaseId, Arc<[CollectionRecord]>)>,
+    dropped: Option<(String, DatabaseId, Option<Collections>)>,
     has_unrecorded: bool,
 }
 
@@ -131,18 +133,26 @@ impl Touched {
         }
     }
 
-    /// Notes the drop of a database, which is announced alone.
+    /// Notes a write that has gone to a backlog: it may concern any reader of its database.
+    pub fn add_unread(&mut self, database: DatabaseId) {
+        if self.collections.last() != Some(&(database, None)) {
+            self.collections.push((database, None));
+        }
+    }
+
+    /// Notes the drop of a database, which is announced alone. The `collections` of a locked one are unknown.
     pub fn add_drop(
         &mut self,
         name: &str,
         id: DatabaseId,
-        mut collections: Vec<CollectionRecord>,
+        collections: Option<Vec<CollectionRecord>>,
         is_recorded: bool,
     ) {
-        collections.retain(|record| {
+        let is_shown = |record: &CollectionRecord| {
             record.kind() != coffer_proto::internal::v1::CollectionKind::View && is_listed(&record.name)
-        });
-        self.dropped = Some((name.to_owned(), id, collections.into()));
+        };
+        self.dropped =
+            Some((name.to_owned(), id, collections.map(|all| all.into_iter().filter(is_shown).collect())));
         self.has_unrecorded |= !is_recorded;
     }
 }
@@ -178,7 +188,12 @@ impl Signals {
             signal.send_modify(|Signal { last, drops }| {
                 drops.drain(..drops.len().saturating_sub(KEPT_DROPS - 1));
                 let last = std::mem::replace(last, index);
-                drops.push_back(SeenDrop { index, last, id, collections: collections.clone() });
+                drops.extend(collections.clone().map(|collections| SeenDrop {
+                    index,
+                    last,
+                    id,
+                    collections,
+                }));
             });
         }
     }

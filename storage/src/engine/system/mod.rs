@@ -12,7 +12,7 @@ pub use self::retention::{RETENTION_PARAMETER, Retention};
 use self::{cache::SystemCache, features::RecordedFeatures};
 use super::{
     databases::Databases,
-    records::{SystemRecord, decode_system_record},
+    records::{SystemRecord, TenantRecords, decode_system_record},
 };
 use crate::{
     engine::records::{ADMIN, SystemKind},
@@ -28,11 +28,17 @@ pub struct SystemRecords {
     databases: Arc<Databases>,
     retention: SystemCache<Retention>,
     features: RecordedFeatures,
+    tenants: SystemCache<Arc<TenantRecords>>,
 }
 
 impl SystemRecords {
     pub(super) fn new(databases: Arc<Databases>) -> Self {
-        Self { databases, retention: SystemCache::default(), features: SystemCache::default() }
+        Self {
+            databases,
+            retention: SystemCache::default(),
+            features: SystemCache::default(),
+            tenants: SystemCache::default(),
+        }
     }
 
     /// A record in the current state; `None` if it does not exist.
@@ -61,6 +67,14 @@ impl SystemRecords {
             records.push((id, decode_system_record(&admin.instance, &value)?));
         }
         Ok(records)
+    }
+
+    /// The tenants.
+    ///
+    /// # Errors
+    /// As [`Self::record`].
+    pub fn tenants(&self) -> Result<Arc<TenantRecords>, StorageError> {
+        self.tenants.get(&self.databases, || Ok(Arc::new(TenantRecords::of(&self.databases.state(ADMIN)?)?)))
     }
 
     /// Changes whenever a system record may have changed: after each write to the admin database other than the record

@@ -124,6 +124,17 @@ impl Conflicts {
         }
     }
 
+    /// Forgets which keys were written in a database that was locked: they show `_id`s and indexed values.
+    pub fn forget_keys(&self, database: DatabaseId) {
+        let mut table = self.table();
+        table.recent.blur(&in_database(database, &[]));
+        table
+            .unexamined
+            .iter_mut()
+            .filter(|(_, of, _)| *of == database)
+            .for_each(|(.., changes)| *changes = None);
+    }
+
     /// Forgets what is `applied`, and in all snapshots.
     pub fn forget_settled(&self, applied: u64) {
         let mut table = self.table();

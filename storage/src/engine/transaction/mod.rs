@@ -116,6 +116,13 @@ pub(super) struct Part {
 }
 
 impl Transaction {
+    /// Whether it has used a database that was locked since, and so keeps its tenant's key in memory.
+    pub fn has_locked_database(&self) -> bool {
+        self.parts
+            .values()
+            .any(|part| matches!(part.base.instance.check_open(), Err(StorageError::Locked(_))))
+    }
+
     /// Begins on the published state, or on the snapshot `at`.
     pub fn begin(manager: &TransactionManager, isolation: Isolation, at: Option<Arc<ReadSnapshot>>) -> Self {
         // First, so that all writes which the snapshot lacks are remembered.

@@ -51,6 +51,26 @@ impl RecentWrites {
         in_range.flat_map(|(_, positions)| positions.iter().rev()).find(|position| position.is_after(index))
     }
 
+    /// Replaces the keys that start with `database` by that prefix alone, which conflicts with all of them.
+    pub fn blur(&mut self, database: &Bytes) {
+        if !self
+            .by_key
+            .range(database.clone()..)
+            .take(2)
+            .any(|(key, _)| key.len() > database.len() && key.starts_with(database))
+        {
+            return;
+        }
+        let writes = std::mem::take(&mut self.in_order);
+        *self = Self { lost_through: self.lost_through, ..Self::default() };
+        for (position, mut keys) in writes {
+            if keys.extract_if(.., |key| key.starts_with(database)).count() > 0 {
+                keys.push(database.clone());
+            }
+            self.add(&position, keys);
+        }
+    }
+
     /// Forgets the writes up to the entry `index`, and further ones while there are too many.
     pub fn forget_through(&mut self, index: u64) {
         while let Some((position, keys)) = self.in_order.pop_front_if(|(position, _)| {

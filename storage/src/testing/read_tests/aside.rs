@@ -120,6 +120,7 @@ fn a_cursor_on_a_dropped_database_ends_in_silence() {
         name: "shop".into(),
         database_id: reads.db,
         keep_sessions: true,
+        ..DropDatabase::default()
     }));
     for cursor in &mut cursors {
         assert!(cursor.is_gone());

@@ -11,6 +11,7 @@ mod members;
 mod migrate;
 mod policy;
 mod queries;
+mod tenants;
 mod watch;
 
 use std::path::PathBuf;
@@ -31,6 +32,7 @@ pub use self::members::Members;
 pub use self::migrate::{Migrate, RunMigration, Sides, TargetSide};
 pub use self::policy::Policy;
 pub use self::queries::{Aggregate, Bulk, Distinct, Explain, FindAndModify, Queries, RunCommand};
+pub use self::tenants::{Tenant, TenantKey};
 pub use self::watch::{Watch, Watched};
 use crate::namespace::Namespace;
 use crate::output::Format;
@@ -110,6 +112,9 @@ pub enum Command {
     /// Turn encryption at rest on or off for an existing replica set.
     #[command(subcommand)]
     Encryption(Encryption),
+    /// Give the databases of a tenant a customer key of their own.
+    #[command(subcommand)]
+    Tenant(Tenant),
     /// Set up, take, list and test backups, and manage their keys.
     #[command(subcommand)]
     Backup(Backup),

@@ -26,6 +26,7 @@ mod queries;
 mod query_shapes;
 mod reach;
 mod status;
+mod tenants;
 mod users;
 mod watch;
 
@@ -104,7 +105,7 @@ pub async fn run(args: Args) -> Result<(), Failure> {
         _ => {}
     }
     let timeout = match &args.command {
-        Command::Kms(_) | Command::Backup(_) | Command::Restore(_) => KMS_TIMEOUT,
+        Command::Kms(_) | Command::Tenant(_) | Command::Backup(_) | Command::Restore(_) => KMS_TIMEOUT,
         Command::Index(Index::Create(_)) | Command::Validate { .. } => LONG_TIMEOUT,
         _ => TIMEOUT,
     };
@@ -115,6 +116,7 @@ pub async fn run(args: Args) -> Result<(), Failure> {
         Command::Kms(kms) => kms::run(cx, kms).await,
         Command::Keys(args) => keys::run(cx, args).await,
         Command::Encryption(args) => encryption::run(cx, args).await,
+        Command::Tenant(args) => tenants::run(cx, args).await,
         Command::Backup(args) => backups::run(cx, args).await,
         Command::Restore(args) => backups::restore(cx, args).await,
         Command::Alerts(args) => alerts::run(cx, args).await,

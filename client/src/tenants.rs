@@ -1,0 +1,124 @@
+//! Tenants: databases under a customer key of their own.
+
+use std::sync::Arc;
+
+use coffer_proto::v1::tenants_client::TenantsClient;
+pub use coffer_proto::v1::{
+    CreateTenantRequest, FormerTenantKey, RemoveTenantResponse, SetTenantKeyRequest, Tenant, TenantLogin,
+    TenantOnMember, TenantState,
+};
+use coffer_proto::v1::{ListTenantsRequest, RemoveTenantRequest};
+use coffer_proto::wire::MAX_CLIENT_MESSAGE_BYTES;
+
+use crate::Result;
+use crate::call::Caller;
+use crate::operation::Plan;
+
+/// Calls about tenants. All of them fail as [`Error`](crate::Error) describes. Changes are never retried.
+#[derive(Clone, Debug)]
+pub struct Tenants(pub(crate) Arc<Caller>);
+
+impl Tenants {
+    /// Adds a tenant. If its key doesn't work yet, the members of the result say why, and the leader keeps trying.
+    ///
+    /// # Errors
+    /// The request is invalid, or a name is taken.
+    pub async fn create(&self, tenant: CreateTenantRequest) -> Result<Tenant> {
+        let send = |channel, request| async move { TenantsClient::new(channel).create_tenant(request).await };
+        self.0.ask_leader(Plan::ADMIN, tenant, send).await
+    }
+
+    /// All tenants, sorted by name; or only the one with a `name` that is not empty.
+    ///
+    /// # Errors
+    /// There is no leader, or no tenant of this name.
+    pub async fn list(&self, name: &str) -> Result<Vec<Tenant>> {
+        let send = |channel, request| async move {
+            TenantsClient::new(channel)
+                .max_decoding_message_size(MAX_CLIENT_MESSAGE_BYTES)
+                .list_tenants(request)
+                .await
+        };
+        Ok(self.0.ask_leader(Plan::TRIAL, ListTenantsRequest { name: name.to_owned() }, send).await?.tenants)
+    }
+
+    /// Makes a new version of a tenant's key, under the same or another customer key.
+    ///
+    /// # Errors
+    /// A member can't use the present or the new customer key.
+    pub async fn set_key(&self, change: SetTenantKeyRequest) -> Result<Tenant> {
+        let send =
+            |channel, request| async move { TenantsClient::new(channel).set_tenant_key(request).await };
+        self.0.ask_leader(Plan::ADMIN, change, send).await
+    }
+
+    /// Removes a tenant.
+    ///
+    /// # Errors
+    /// It has databases, and `drop_databases` is false.
+    pub async fn remove(&self, name: &str, drop_databases: bool) -> Result<RemoveTenantResponse> {
+        let send = |channel, request| async move { TenantsClient::new(channel).remove_tenant(request).await };
+        self.0
+            .ask_leader(Plan::ADMIN, RemoveTenantRequest { name: name.to_owned(), drop_databases }, send)
+            .await
+    }
+}
+
+/// The name of a state in output for people and programs.
+pub fn state_name(state: TenantState) -> &'static str {
+    match state {
+        TenantState::Unknown => "unknown",
+        TenantState::Open => "open",
+        TenantState::Opening => "opening",
+        TenantState::Locking => "locking",
+        TenantState::Revoked => "revoked",
+        TenantState::Unavailable => "unavailable",
+        TenantState::Damaged => "damaged",
+    }
+}
+
+/// The state of a tenant in a few words: the one that all members have, or else each with its members.
+pub fn summary(tenant: &Tenant) -> String {
+    let mut states: Vec<(TenantState, Vec<String>)> = Vec::new();
+    for member in &tenant.members {
+        match states.iter_mut().find(|(state, _)| *state == member.state()) {
+            Some((_, members)) => members.push(member.member_id.to_string()),
+            None => states.push((member.state(), vec![member.member_id.to_string()])),
+        }
+    }
+    match states.as_slice() {
+        _ if tenant.is_removed => "removed".to_owned(),
+        _ if tenant.key_version == 0 => "waits for its key".to_owned(),
+        [(state, _)] => state_name(*state).to_owned(),
+        _ => {
+            let on =
+                |(state, members): &(_, Vec<_>)| format!("{} on {}", state_name(*state), members.join(", "));
+            states.iter().map(on).collect::<Vec<_>>().join("; ")
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use TenantState::{Revoked, Unknown};
+
+    use super::*;
+
+    #[test]
+    fn a_silent_member_is_not_counted_as_locked() {
+        let of = |states: &[TenantState]| {
+            let member = |(member_id, state): (u64, &TenantState)| TenantOnMember {
+                member_id,
+                state: (*state).into(),
+                ..TenantOnMember::default()
+            };
+            summary(&Tenant {
+                key_version: 1,
+                members: (1..).zip(states).map(member).collect(),
+                ..Tenant::default()
+            })
+        };
+        assert_eq!(of(&[Revoked, Revoked, Revoked]), "revoked");
+        assert_eq!(of(&[Revoked, Unknown, Revoked]), "revoked on 1, 3; unknown on 2");
+    }
+}

@@ -1,0 +1,123 @@
+//! `coffer tenant`, outages, and what may not leave a tenant's key.
+
+use bson::doc;
+use coffer_client::tenants::TenantState;
+use coffer_cluster_tests::ClusterBuilder;
+use coffer_keyring::kms::Region;
+
+use super::{REGION, REVOKED, SOON, UNAVAILABLE, all_are, builder, count, create, new_key, run, until};
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_outage_locks_nothing_and_a_restart_in_it_only_that_tenant() -> anyhow::Result<()> {
+    let mut cluster = builder("tenant-outage").start().await?;
+    create(&cluster, "acme").await?;
+    let (client, region) = (cluster.client()?, Region::parse(REGION)?);
+    let shop = client.database("acme_shop").collection("c");
+    shop.insert_one(doc! {}).await?;
+    cluster.kms().admin().outage(&region)?;
+    until(&cluster, "acme", |tenant| tenant.members.iter().all(|member| !member.problem.is_empty())).await?;
+
+    let leader = cluster.leader().await?;
+    let follower = leader % 3 + 1;
+    cluster.member_mut(follower).kill();
+    cluster.start_all()?;
+    cluster.wait_serving(SOON).await?;
+    run(&cluster, &["member", "transfer-leader", &(follower % 3 + 1).to_string()]).await?;
+    shop.insert_one(doc! {}).await?;
+    until(&cluster, "acme", |tenant| {
+        tenant.members.iter().all(|member| match member.member_id == follower {
+            true => member.state() == TenantState::Unavailable && member.backlog_bytes > 0,
+            false => member.state() == TenantState::Open,
+        })
+    })
+    .await?;
+    run(&cluster, &["member", "transfer-leader", &follower.to_string()]).await?;
+    assert_eq!(
+        (count(&cluster, "acme_shop").await?, count(&cluster, "plain").await?),
+        (Err(UNAVAILABLE), Ok(1))
+    );
+
+    cluster.kms().admin().restore(&region)?;
+    all_are(&cluster, "acme", TenantState::Open).await?;
+    assert_eq!(count(&cluster, "acme_shop").await?, Ok(2));
+    // The first request after a start waits for the key.
+    cluster.kill_all()?;
+    cluster.start_all()?;
+    assert_eq!(count(&cluster, "acme_shop").await?, Ok(2));
+    cluster.finish_expecting(&["CK0080"])
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_tenant_waits_for_its_key_moves_to_another_and_is_shredded_while_locked() -> anyhow::Result<()> {
+    let cluster = builder("tenant-life").members(1).start().await?;
+    let (client, admin) = (cluster.client()?, cluster.kms().admin());
+    let (first, second) = (new_key(&cluster)?, new_key(&cluster)?);
+    let refusal =
+        async |arguments: &[&str]| anyhow::Ok(cluster.coffer(arguments).await?.ended_with(1)?.stderr);
+    client.database("plain").collection("c").insert_one(doc! {}).await?;
+    let [first_name, second_name] = [&first, &second].map(ToString::to_string);
+    let taken = refusal(&["tenant", "create", "acme", "--key", &first_name, "--databases", "p*"]).await?;
+    assert!(taken.contains("the database plain exists"), "{taken}");
+
+    admin.disable(&first)?;
+    let shown =
+        run(&cluster, &["tenant", "create", "acme", "--key", &first_name, "--databases", "acme,acme_*"])
+            .await?;
+    assert!(shown.contains("waits for its key") && shown.contains("DisabledException"), "{shown}");
+    let acme = client.database("acme");
+    assert_eq!(acme.collection("c").insert_one(doc! {}).await.unwrap_err().code(), Some(UNAVAILABLE));
+    admin.enable(&first)?;
+    all_are(&cluster, "acme", TenantState::Open).await?;
+    acme.collection("c").insert_one(doc! {}).await?;
+
+    let out = |stage| doc! { "aggregate": "c", "pipeline": [stage], "cursor": {} };
+    for (database, command) in [
+        ("acme", out(doc! { "$out": { "db": "plain", "coll": "copy" } })),
+        ("acme", out(doc! { "$merge": { "into": { "db": "new", "coll": "copy" } } })),
+        ("admin", doc! { "renameCollection": "acme.c", "to": "plain.copy" }),
+    ] {
+        let error = client.database(database).run_command(command).await.unwrap_err();
+        assert!(error.to_string().contains("would not be under the tenant's key"), "{error}");
+    }
+    acme.run_command(out(doc! { "$out": { "db": "acme_copy", "coll": "c" } })).await?;
+    assert!(refusal(&["encryption", "disable", "--yes"]).await?.contains("tenants need encryption"));
+
+    admin.disable(&second)?;
+    assert!(
+        refusal(&["tenant", "set-key", "acme", "--key", &second_name]).await?.contains("nothing was changed")
+    );
+    admin.enable(&second)?;
+    run(&cluster, &["tenant", "set-key", "acme", "--key", &second_name]).await?;
+    admin.disable(&first)?;
+    run(&cluster, &["tenant", "rotate", "acme"]).await?;
+    let moved = until(&cluster, "acme", |tenant| tenant.members[0].key_version == 3).await?;
+    assert_eq!(moved.former_keys.iter().map(|former| &former.key).collect::<Vec<_>>(), [&first_name]);
+    assert_eq!(count(&cluster, "acme_copy").await?, Ok(1));
+
+    admin.disable(&second)?;
+    all_are(&cluster, "acme", TenantState::Revoked).await?;
+    admin.enable(&first)?;
+    assert!(
+        refusal(&["tenant", "set-key", "acme", "--key", &first_name])
+            .await?
+            .contains("present key must work")
+    );
+    assert_eq!(acme.drop().await.unwrap_err().code(), Some(REVOKED));
+    assert!(refusal(&["tenant", "remove", "acme", "--yes"]).await?.contains("--drop-databases"));
+    let removed = run(&cluster, &["tenant", "remove", "acme", "--drop-databases", "--yes"]).await?;
+    assert!(removed.contains("2 databases; its names are refused until"), "{removed}");
+    assert!(
+        acme.collection("c").insert_one(doc! {}).await.unwrap_err().to_string().contains("being removed")
+    );
+    assert_eq!(client.list_databases().await?.into_iter().map(|one| one.name).collect::<Vec<_>>(), ["plain"]);
+    cluster.finish()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn tenants_are_off_unless_they_are_configured() -> anyhow::Result<()> {
+    let cluster = ClusterBuilder::new("tenant-off").members(1).start().await?;
+    let error = create(&cluster, "acme").await.unwrap_err();
+    assert!(format!("{error:#}").contains("encryption.tenants = true"), "{error:#}");
+    assert_eq!(run(&cluster, &["tenant", "list"]).await?, "no tenants\n");
+    cluster.finish()
+}

@@ -1,0 +1,194 @@
+//! What is left of a tenant that has revoked its key, and what goes on meanwhile.
+
+use std::time::Duration;
+
+use bson::{Document, doc};
+use coffer_client::tenants::TenantState;
+use coffer_cluster_tests::mongo_connection::{MongoConnection, Refusal, refusal_code};
+use coffer_cluster_tests::{Cluster, wait_for};
+
+use super::checker::{in_memory, is_in_files};
+use super::{REVOKED, SOON, all_are, builder, count, create, run};
+
+const MARKER: &str = "q7Zk-only-acme-may-read-Wd93";
+const OF_THE_SET: &str = "h2Xp-the-set-may-read-Lm58";
+
+fn marked(ids: std::ops::Range<i32>) -> Vec<Document> {
+    ids.map(|id| doc! { "_id": id, "text": format!("{MARKER} {id}"), "pad": "x".repeat(200) }).collect()
+}
+
+/// Waits until all members have the same hashes of a database.
+async fn assert_equal(cluster: &mut Cluster, database: &str) -> anyhow::Result<()> {
+    let index = cluster.wait_converged(SOON).await?;
+    let mut hashes = Vec::new();
+    for member in cluster.members() {
+        hashes.push(member.state_hash(database, index).await?.collections);
+    }
+    assert!(hashes.iter().all(|hash| *hash == hashes[0] && !hash.is_empty()), "{hashes:?}");
+    Ok(())
+}
+
+/// Leaves documents wherever requests do: in an index, a profile, a cursor, a stream and a transaction.
+async fn use_it(connection: &mut MongoConnection) -> anyhow::Result<()> {
+    let session = doc! { "id": bson::Binary::from_uuid(bson::Uuid::new()) };
+    for mut command in [
+        doc! { "profile": 2 },
+        doc! { "createIndexes": "c", "indexes": [{ "key": { "text": 1 }, "name": "text" }] },
+        doc! { "aggregate": "c", "pipeline": [{ "$changeStream": {} }, { "$match": { "a": MARKER } }], "cursor": {} },
+        doc! { "insert": "c", "documents": marked(0..2000) },
+        doc! { "find": "c", "filter": { "_id": 7 } },
+        doc! { "find": "c", "filter": { "text": { "$gte": MARKER } }, "sort": { "pad": 1 }, "batchSize": 2 },
+        doc! {
+            "insert": "c", "documents": marked(-1..0), "lsid": session, "txnNumber": 1_i64, "startTransaction": true,
+            "autocommit": false,
+        },
+    ] {
+        command.insert("$db", "acme_shop");
+        connection.run(&command, None).await?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_revoked_tenant_is_in_no_file_and_no_memory_while_its_neighbour_works() -> anyhow::Result<()> {
+    let mut cluster = builder("tenant-revoked").start().await?;
+    let (key, _) = (create(&cluster, "acme").await?, create(&cluster, "globex").await?);
+    let (client, leader) = (cluster.client()?, cluster.leader().await?);
+    client.database("plain").collection("c").insert_one(doc! { "text": OF_THE_SET }).await?;
+    // It stays open, as one in a driver's pool does.
+    let mut connection = MongoConnection::open(cluster.member(leader).address()).await?;
+    use_it(&mut connection).await?;
+    assert_equal(&mut cluster, "acme_shop").await?;
+    assert!(!in_memory(&mut cluster, leader, MARKER)?.is_empty());
+
+    cluster.kms().admin().disable(&key)?;
+    let neighbour = client.database("globex_shop").collection("c");
+    let mut written = 0;
+    tokio::select! {
+        locked = all_are(&cluster, "acme", TenantState::Revoked) => drop(locked?),
+        failed = async {
+            loop {
+                neighbour.insert_one(doc! {}).await?;
+                written += 1;
+            }
+        } => return failed,
+    }
+    assert!(count(&cluster, "globex_shop").await?.is_ok_and(|count| count >= written && written > 0));
+    for member in cluster.ids() {
+        let mut gone = async || match in_memory(&mut cluster, member, MARKER)
+            .map_err(|error| error.to_string())?
+        {
+            found if found.is_empty() => Ok(()),
+            found => {
+                Err(format!("{} on member {member}, such as {:?}", found.len(), &found[..found.len().min(8)]))
+            }
+        };
+        wait_for("the markers to leave the memory", Duration::from_secs(20), &mut gone).await?;
+        assert!(
+            is_in_files(&cluster, member, OF_THE_SET).await?
+                && !is_in_files(&cluster, member, MARKER).await?
+        );
+    }
+    for command in [
+        doc! { "find": "c", "$db": "acme_shop" },
+        doc! { "insert": "c", "documents": [{}], "$db": "acme_new" },
+    ] {
+        let error = connection.run(&command, None).await.unwrap_err();
+        assert!(
+            refusal_code(&error) == Some(REVOKED) && error.to_string().contains("tenant acme"),
+            "{error}"
+        );
+        assert!(!error.downcast_ref::<Refusal>().unwrap().to_string().contains("errorLabels"), "{error}");
+    }
+
+    cluster.kms().admin().enable(&key)?;
+    all_are(&cluster, "acme", TenantState::Open).await?;
+    assert_eq!(count(&cluster, "acme_shop").await?, Ok(2000));
+    assert_equal(&mut cluster, "acme_shop").await?;
+    cluster.finish()
+}
+
+/// Waits until a backup that is newer than `known` is complete, and returns its id.
+async fn backup_after(cluster: &Cluster, known: u64) -> anyhow::Result<u64> {
+    let backups = cluster.client()?.backups();
+    wait_for("a backup", SOON, async || {
+        let status = backups.show().await.map_err(|error| error.to_string())?;
+        let newest = status.newest.as_ref().filter(|backup| backup.id > known && status.job.is_none());
+        newest.map(|backup| backup.id).ok_or_else(|| format!("{status:?}"))
+    })
+    .await
+}
+
+/// Replaces a member by one that needs a snapshot.
+async fn replace(cluster: &mut Cluster, old: u64, new: u64) -> anyhow::Result<()> {
+    cluster.join(new).await?;
+    let admin = cluster.client()?.admin();
+    let promoted = async || admin.promote_member(new).await.map(drop).map_err(|error| error.to_string());
+    wait_for("a promotion", SOON, promoted).await?;
+    if cluster.leader().await? == old {
+        run(cluster, &["member", "transfer-leader", &new.to_string()]).await?;
+    }
+    let removed = async || admin.remove_member(old).await.map(drop).map_err(|error| error.to_string());
+    wait_for("a removal", SOON, removed).await?;
+    cluster.member_mut(old).kill();
+    cluster.forget(old);
+    assert!(cluster.member(new).output().contains("snapshot received"));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_locked_tenant_outlives_all_members_and_the_replica_set() -> anyhow::Result<()> {
+    let mut cluster = builder("tenant-outlives").start().await?;
+    let (key, client) = (create(&cluster, "acme").await?, cluster.client()?);
+    let shop = client.database("acme_shop").collection("c");
+    shop.insert_many(marked(0..500)).await?;
+    let store = cluster.folder().join("store").display().to_string();
+    std::fs::create_dir(&store)?;
+    run(&cluster, &["backup", "set", "--to", &store]).await?;
+    let first = backup_after(&cluster, 0).await?;
+    shop.insert_many(marked(500..600)).await?;
+    run(&cluster, &["backup", "verify"]).await?;
+    run(&cluster, &["restore", "acme_shop", "--as", "acme_copy"]).await?;
+    let escape = cluster.coffer(&["restore", "acme_shop", "--as", "elsewhere"]).await?;
+    assert!(escape.stderr.contains("would not be under the tenant's key"), "{}", escape.stderr);
+
+    cluster.kms().admin().disable(&key)?;
+    all_are(&cluster, "acme", TenantState::Revoked).await?;
+    // Shredding it purges the log.
+    run(&cluster, &["db", "drop", "plain", "--yes"]).await?;
+    run(&cluster, &["keys", "rotate-master", "--wait"]).await?;
+    for old in 1..=3 {
+        replace(&mut cluster, old, old + 3).await?;
+    }
+    run(&cluster, &["backup", "now"]).await?;
+    backup_after(&cluster, first).await?;
+    cluster.kms().admin().enable(&key)?;
+    all_are(&cluster, "acme", TenantState::Open).await?;
+    cluster.client()?.database("acme_shop").collection("c").insert_many(marked(600..700)).await?;
+    assert_equal(&mut cluster, "acme_shop").await?;
+    cluster.kms().admin().disable(&key)?;
+    all_are(&cluster, "acme", TenantState::Revoked).await?;
+    cluster.client()?.backups().ship_log().await?;
+
+    let members: Vec<_> = cluster
+        .members()
+        .iter()
+        .map(|one| format!("{{ id = {}, address = \"{}\" }}", one.id(), one.address()))
+        .collect();
+    for member in cluster.members_mut() {
+        member
+            .configure(|settings| _ = settings.raw("cluster.members", format!("[{}]", members.join(", "))))?;
+    }
+    cluster.restore(&["--from", &store]).await?;
+    all_are(&cluster, "acme", TenantState::Revoked).await?;
+    assert_eq!(count(&cluster, "acme_shop").await?, Err(REVOKED));
+    assert!(!is_in_files(&cluster, 4, MARKER).await?);
+    cluster.kms().admin().enable(&key)?;
+    all_are(&cluster, "acme", TenantState::Open).await?;
+    assert_eq!(
+        (count(&cluster, "acme_shop").await?, count(&cluster, "acme_copy").await?),
+        (Ok(700), Ok(600))
+    );
+    assert_equal(&mut cluster, "acme_shop").await?;
+    cluster.finish_expecting(&["CK0080"])
+}

@@ -1,0 +1,71 @@
+//! Tenants on real members. Backlogs, images and power failures are tested in `coffer-storage`.
+
+#[cfg(any(feature = "simulation", feature = "bench"))]
+mod checker;
+mod commands;
+#[cfg(any(feature = "simulation", feature = "bench"))]
+mod locked;
+
+use std::time::Duration;
+
+use bson::doc;
+use coffer_client::tenants::{Tenant, TenantState};
+use coffer_cluster_tests::{Cluster, ClusterBuilder, wait_for};
+use coffer_keyring::kms::{KeyName, Region};
+
+const SOON: Duration = Duration::from_secs(60);
+
+/// `TenantKeyRevoked` and `TenantKeyUnavailable`.
+const REVOKED: i32 = 770_000_001;
+const UNAVAILABLE: i32 = 770_000_002;
+
+/// Of the tenants' keys: its outage leaves the replica set's key alone.
+const REGION: &str = "ap-south-1";
+
+fn builder(name: &str) -> ClusterBuilder {
+    ClusterBuilder::new(name).settings(|settings| {
+        _ = settings.raw("encryption.tenants", true).text("backup.ship_interval", "200ms")
+    })
+}
+
+/// Runs `coffer`, which must succeed, and returns its output.
+async fn run(cluster: &Cluster, arguments: &[&str]) -> anyhow::Result<String> {
+    Ok(cluster.coffer(arguments).await?.succeeded()?.stdout)
+}
+
+fn new_key(cluster: &Cluster) -> anyhow::Result<KeyName> {
+    Ok(cluster.kms().admin().create(&Region::parse(REGION)?, false)?)
+}
+
+/// Creates a tenant with a new key, and the databases whose names begin with its own.
+async fn create(cluster: &Cluster, name: &str) -> anyhow::Result<KeyName> {
+    let (key, client) = (new_key(cluster)?, cluster.client()?);
+    // The release is in force a moment after the start.
+    client.database("plain").collection("c").insert_one(doc! {}).await?;
+    run(cluster, &["tenant", "create", name, "--key", &key.to_string(), "--databases", &format!("{name}_*")])
+        .await?;
+    all_are(cluster, name, TenantState::Open).await?;
+    Ok(key)
+}
+
+/// Waits until a tenant has this state on every member.
+async fn all_are(cluster: &Cluster, name: &str, state: TenantState) -> anyhow::Result<Tenant> {
+    until(cluster, name, |tenant| tenant.members.iter().all(|member| member.state() == state)).await
+}
+
+async fn until(cluster: &Cluster, name: &str, holds: impl Fn(&Tenant) -> bool) -> anyhow::Result<Tenant> {
+    let tenants = cluster.client()?.tenants();
+    wait_for(&format!("the state of the tenant {name}"), SOON, async || {
+        let tenant = tenants.list(name).await.map_err(|error| error.to_string())?.remove(0);
+        if holds(&tenant) { Ok(tenant) } else { Err(format!("{:?}", tenant.members)) }
+    })
+    .await
+}
+
+/// The number of documents in the collection `c`, or the code of the refusal.
+async fn count(cluster: &Cluster, database: &str) -> anyhow::Result<Result<i32, i32>> {
+    match cluster.client()?.database(database).run_command(doc! { "count": "c" }).await {
+        Ok(reply) => Ok(Ok(reply.get_i32("n")?)),
+        Err(error) => Ok(Err(error.code().ok_or(error)?)),
+    }
+}

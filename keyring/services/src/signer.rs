@@ -1,0 +1,66 @@
+//! The key with which members log in to one tenant's Vault, so that no token of the platform goes there.
+
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use base64::Engine;
+use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+use coffer_keyring::TenantId;
+use ring::signature::{Ed25519KeyPair, KeyPair};
+use serde_json::json;
+use zeroize::Zeroizing;
+
+/// What precedes an Ed25519 key in a SubjectPublicKeyInfo (RFC 8410).
+const PUBLIC_KEY_INFO: [u8; 12] = [0x30, 0x2a, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x03, 0x21, 0x00];
+
+/// How long a JWT is valid. Vault allows for 150 more seconds between the clocks.
+const LIFE_SECONDS: u64 = 60;
+
+/// Signs the JWTs of one tenant.
+pub struct TenantSigner {
+    tenant: TenantId,
+    key: Ed25519KeyPair,
+}
+
+impl TenantSigner {
+    /// The `aud` of its JWTs. Their `sub` is the tenant's id.
+    pub const AUDIENCE: &str = "coffer";
+
+    /// From the seed in the tenant's record; `None` unless that has 32 bytes.
+    pub fn new(tenant: TenantId, seed: &[u8]) -> Option<Self> {
+        Some(Self { tenant, key: Ed25519KeyPair::from_seed_unchecked(seed).ok()? })
+    }
+
+    /// Its public key as PEM.
+    pub fn public_key(&self) -> String {
+        let info = STANDARD.encode([&PUBLIC_KEY_INFO, self.key.public_key().as_ref()].concat());
+        format!("-----BEGIN PUBLIC KEY-----\n{info}\n-----END PUBLIC KEY-----\n")
+    }
+
+    pub(crate) fn jwt(&self) -> Zeroizing<String> {
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+        let claims = json!({ "sub": self.tenant.to_string(), "aud": Self::AUDIENCE, "iat": now, "exp": now + LIFE_SECONDS });
+        let parts = [json!({ "alg": "EdDSA", "typ": "JWT" }), claims];
+        let signed = parts.map(|part| URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
+        format!("{signed}.{}", URL_SAFE_NO_PAD.encode(self.key.sign(signed.as_bytes()))).into()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ring::signature::{ED25519, UnparsedPublicKey};
+
+    use super::*;
+
+    #[test]
+    fn the_public_key_verifies_a_jwt_that_names_the_tenant() {
+        let signer = TenantSigner::new(TenantId(0xab), &[7; 32]).unwrap();
+        let (pem, jwt) = (signer.public_key(), signer.jwt());
+        let info = STANDARD.decode(pem.lines().nth(1).unwrap()).unwrap();
+        let (signed, signature) = jwt.rsplit_once('.').unwrap();
+        let key = UnparsedPublicKey::new(&ED25519, &info[PUBLIC_KEY_INFO.len()..]);
+        key.verify(signed.as_bytes(), &URL_SAFE_NO_PAD.decode(signature).unwrap()).unwrap();
+        let claims = URL_SAFE_NO_PAD.decode(signed.split_once('.').unwrap().1).unwrap();
+        assert_eq!(serde_json::from_slice::<serde_json::Value>(&claims).unwrap()["sub"], "00000000000000ab");
+        assert!(TenantSigner::new(TenantId(1), &[7; 31]).is_none());
+    }
+}

@@ -1,0 +1,292 @@
+//! A tenant's key, which is the same on all members and is never in a keystore.
+//!
+//! The tenant's customer key wraps the newest version, and that one the older ones. So a former customer key opens
+//! nothing that was written after its time.
+//!
+//! Sealed bytes are `salt (32) | AES-256-GCM ciphertext | tag (16)`. The cipher's key is HKDF-SHA256 of one version,
+//! with the salt, a purpose and the ids. It is used once, so the nonce is zero.
+
+use std::io;
+use std::sync::LazyLock;
+
+use hkdf::Hkdf;
+use ring::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
+use serde::{Deserialize, Serialize};
+use sha2::Sha256;
+use tokio::time::Instant;
+use zeroize::Zeroizing;
+
+use crate::kms::{
+    EncryptionContext, KeyName, Kms, KmsError, KmsErrorClass, PROBE_LIMIT, fresh_credentials, within,
+};
+use crate::secret::{KEY_LEN, SecretArena, SecretKey, on_scrubbed_stack};
+use crate::{DataKey, DatabaseId, TenantId};
+
+const SALT_LEN: usize = 32;
+const TAG_LEN: usize = 16;
+
+const SECTION: &[u8] = b"coffer tenant section v1";
+const FILES: &[u8] = b"coffer tenant files v1";
+const OLDER_KEYS: &[u8] = b"coffer tenant older keys v1";
+
+/// One for all tenants, since the memory that a process may lock is limited.
+static ARENA: LazyLock<SecretArena> = LazyLock::new(SecretArena::new);
+
+/// All versions of a tenant's key, in locked memory.
+#[derive(Debug)]
+pub struct TenantKey {
+    tenant: TenantId,
+    /// The first is version 1; never empty.
+    versions: Vec<SecretKey>,
+}
+
+/// A tenant's key as its record has it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct WrappedTenantKey {
+    /// The newest version, under the customer key.
+    pub newest: Vec<u8>,
+    /// The older versions, under the newest.
+    pub older: Vec<u8>,
+}
+
+/// In the keystore: a database's keys are only one half of what its files need.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct TenantMark {
+    /// Whose key is the other half.
+    pub id: TenantId,
+    /// The version of that key for which this member made its newest half; 0 if it has made none for any.
+    pub key_version: u32,
+}
+
+impl TenantKey {
+    /// Most versions: all of them fit into a system record.
+    pub const MAX_VERSIONS: u32 = 1000;
+
+    /// The first version of a new key.
+    ///
+    /// # Errors
+    /// The system has no random data or memory.
+    pub fn generate(tenant: TenantId) -> io::Result<Self> {
+        Ok(Self { tenant, versions: vec![ARENA.generate()?] })
+    }
+
+    /// This key with one more version.
+    ///
+    /// # Errors
+    /// As [`TenantKey::generate`].
+    pub fn rotated(mut self) -> io::Result<Self> {
+        self.versions.push(ARENA.generate()?);
+        Ok(self)
+    }
+
+    /// Whose it is.
+    pub fn tenant(&self) -> TenantId {
+        self.tenant
+    }
+
+    /// Its newest version.
+    pub fn version(&self) -> u32 {
+        self.versions.len() as u32
+    }
+
+    /// Has the customer key `cmk` wrap it, and proves that by an unwrap.
+    ///
+    /// # Errors
+    /// Those of the service, also when it doesn't answer within [`PROBE_LIMIT`].
+    pub async fn wrap(&self, kms: &dyn Kms, cmk: &KeyName) -> Result<WrappedTenantKey, KmsError> {
+        let (newest, older) = self.versions.split_last().expect("a key has a version");
+        let (region, context) = (cmk.region(), EncryptionContext::tenant_key(self.tenant));
+        let encrypt = async {
+            kms.ready(region).await?;
+            kms.encrypt(region, cmk, newest.bytes(), &context).await
+        };
+        let ciphertext = within(Instant::now() + PROBE_LIMIT, encrypt).await?.ciphertext;
+        let write = |bytes: &mut Vec<u8>| older.iter().for_each(|key| bytes.extend_from_slice(key.bytes()));
+        let older =
+            seal(newest, (OLDER_KEYS, self.tenant, 0), older.len() * KEY_LEN, write).map_err(no_key)?;
+        let wrapped = WrappedTenantKey { newest: ciphertext, older };
+        // The older versions open only under the very same key.
+        Self::unwrap(self.tenant, kms, cmk, &wrapped).await?;
+        Ok(wrapped)
+    }
+
+    /// Logs in anew and has `cmk` unwrap a key. This is all of a tenant's probe.
+    ///
+    /// # Errors
+    /// As [`TenantKey::wrap`].
+    pub async fn unwrap(
+        tenant: TenantId,
+        kms: &dyn Kms,
+        cmk: &KeyName,
+        wrapped: &WrappedTenantKey,
+    ) -> Result<Self, KmsError> {
+        let (region, context) = (cmk.region(), EncryptionContext::tenant_key(tenant));
+        let decrypt = async {
+            kms.ready(region).await?;
+            match fresh_credentials(kms, region).await {
+                Err(error) if error.class == KmsErrorClass::Denied => Err(error),
+                // Credentials that could not be renewed may still be valid, and reveal a denial.
+                _ => kms.decrypt(region, cmk, &wrapped.newest, &context).await,
+            }
+        };
+        let mut plain = within(Instant::now() + PROBE_LIMIT, decrypt).await?.plaintext;
+        let newest = adopt(&mut plain)?;
+        let older = open(&newest, (OLDER_KEYS, tenant, 0), &wrapped.older).ok_or_else(another_key)?;
+        let mut versions: Vec<_> =
+            Zeroizing::new(older).chunks_mut(KEY_LEN).map(adopt).collect::<Result<_, _>>()?;
+        versions.push(newest);
+        Ok(Self { tenant, versions })
+    }
+
+    /// Seals the `length` bytes that `write` appends, as a part of the log for `database`.
+    ///
+    /// # Errors
+    /// The system has no random data, or the key lacks `version`.
+    pub fn seal_section(
+        &self,
+        version: u32,
+        database: DatabaseId,
+        length: usize,
+        write: impl FnOnce(&mut Vec<u8>),
+    ) -> io::Result<Vec<u8>> {
+        let secret =
+            self.secret(version).ok_or_else(|| io::Error::other("no such version of a tenant's key"))?;
+        seal(secret, (SECTION, self.tenant, database.0), length, write)
+    }
+
+    /// What [`TenantKey::seal_section`] has sealed; `None` if it was changed or moved, or the key lacks `version`.
+    pub fn open_section(&self, version: u32, database: DatabaseId, sealed: &[u8]) -> Option<Vec<u8>> {
+        open(self.secret(version)?, (SECTION, self.tenant, database.0), sealed)
+    }
+
+    /// The key of a database's files, from both halves; `None` if this one lacks `version`, or there is no memory.
+    pub fn file_key(&self, version: u32, half: &DataKey) -> Option<SecretKey> {
+        let secret = self.secret(version)?;
+        on_scrubbed_stack(|| ARENA.adopt(&mut derive(secret, half.bytes(), (FILES, self.tenant, 0))).ok())
+    }
+
+    fn secret(&self, version: u32) -> Option<&SecretKey> {
+        self.versions.get(version.checked_sub(1)? as usize)
+    }
+}
+
+/// What a derived key is for: a purpose, a tenant, and a database or 0.
+type Use = (&'static [u8], TenantId, u64);
+
+fn derive(secret: &SecretKey, salt: &[u8], (purpose, tenant, database): Use) -> Zeroizing<[u8; KEY_LEN]> {
+    let mut bytes = Zeroizing::new([0; KEY_LEN]);
+    Hkdf::<Sha256>::new(Some(salt), secret.bytes())
+        .expand_multi_info(&[purpose, &tenant.0.to_be_bytes(), &database.to_be_bytes()], bytes.as_mut_slice())
+        .expect("32 bytes are within HKDF's limit");
+    bytes
+}
+
+fn cipher(secret: &SecretKey, salt: &[u8], purpose: Use) -> (LessSafeKey, Nonce) {
+    let key = UnboundKey::new(&AES_256_GCM, derive(secret, salt, purpose).as_slice());
+    (LessSafeKey::new(key.expect("AES-256 takes 32 bytes")), Nonce::assume_unique_for_key([0; 12]))
+}
+
+fn seal(
+    secret: &SecretKey,
+    purpose: Use,
+    length: usize,
+    write: impl FnOnce(&mut Vec<u8>),
+) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::with_capacity(SALT_LEN + length + TAG_LEN);
+    bytes.resize(SALT_LEN, 0);
+    getrandom::fill(&mut bytes).map_err(io::Error::other)?;
+    write(&mut bytes);
+    let (salt, body) = bytes.split_at_mut(SALT_LEN);
+    let tag = on_scrubbed_stack(|| {
+        let (key, nonce) = cipher(secret, salt, purpose);
+        key.seal_in_place_separate_tag(nonce, Aad::empty(), body).expect("far below GCM's limit of 64 GiB")
+    });
+    bytes.extend_from_slice(tag.as_ref());
+    Ok(bytes)
+}
+
+fn open(secret: &SecretKey, purpose: Use, sealed: &[u8]) -> Option<Vec<u8>> {
+    let (salt, body) = sealed.split_at_checked(SALT_LEN)?;
+    let mut bytes = body.to_vec();
+    let length = on_scrubbed_stack(|| {
+        let (key, nonce) = cipher(secret, salt, purpose);
+        key.open_in_place(nonce, Aad::empty(), &mut bytes).ok().map(|plain| plain.len())
+    })?;
+    bytes.truncate(length);
+    Some(bytes)
+}
+
+fn adopt(bytes: &mut [u8]) -> Result<SecretKey, KmsError> {
+    ARENA.adopt(bytes.try_into().map_err(|_| another_key())?).map_err(no_key)
+}
+
+fn another_key() -> KmsError {
+    KmsError::misconfigured(
+        "InvalidCiphertextException",
+        "the service returned another key than it was given",
+    )
+}
+
+fn no_key(error: io::Error) -> KmsError {
+    KmsError::misconfigured("NoRandomness", format!("no memory or no random data for a key: {error}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::doubles::TestCmk;
+    use crate::{KeyOwner, KeyVersion};
+
+    const DATABASE: DatabaseId = DatabaseId(7);
+
+    fn sealed(key: &TenantKey, version: u32) -> Vec<u8> {
+        key.seal_section(version, DATABASE, 6, |bytes| bytes.extend(b"marker")).unwrap()
+    }
+
+    #[test]
+    fn a_section_opens_only_unchanged_and_in_its_place() {
+        let key = TenantKey::generate(TenantId(1)).unwrap().rotated().unwrap();
+        let bytes = sealed(&key, 1);
+        assert_eq!(key.open_section(1, DATABASE, &bytes).unwrap(), b"marker");
+        assert_ne!(bytes, sealed(&key, 1));
+        for version in [0, 2, 3] {
+            assert_eq!(key.open_section(version, DATABASE, &bytes), None);
+        }
+        assert_eq!(key.open_section(1, DatabaseId(8), &bytes), None);
+        for at in 0..bytes.len() {
+            let mut changed = bytes.clone();
+            changed[at] ^= 1;
+            assert_eq!(key.open_section(1, DATABASE, &changed), None);
+            assert_eq!(key.open_section(1, DATABASE, &bytes[..at]), None);
+        }
+    }
+
+    #[test]
+    fn the_key_of_files_needs_both_halves() {
+        let half =
+            || DataKey::new(KeyOwner::Database(DATABASE), KeyVersion::FIRST, ARENA.generate().unwrap());
+        let (key, own) = (TenantKey::generate(TenantId(1)).unwrap().rotated().unwrap(), half());
+        let of = |version, half: &DataKey| *key.file_key(version, half).unwrap().bytes();
+        assert_eq!(of(1, &own), of(1, &own));
+        assert!(of(1, &own) != of(2, &own) && of(1, &own) != of(1, &half()) && of(1, &own) != *own.bytes());
+    }
+
+    #[tokio::test]
+    async fn a_new_wrap_opens_old_sections_but_an_old_wrap_no_new_ones() {
+        let dir = tempfile::tempdir().unwrap();
+        let (service, tenant) = (TestCmk::in_dir(dir.path()), TenantId(1));
+        let (kms, cmk) = (&service.kms, &service.arn);
+        let first = TenantKey::generate(tenant).unwrap();
+        let (old_wrap, old_section) = (first.wrap(kms, cmk).await.unwrap(), sealed(&first, 1));
+        let second = first.rotated().unwrap();
+        let new_wrap = second.wrap(kms, cmk).await.unwrap();
+
+        let new = TenantKey::unwrap(tenant, kms, cmk, &new_wrap).await.unwrap();
+        assert_eq!(new.version(), 2);
+        assert!(new.open_section(1, DATABASE, &old_section).is_some());
+        let old = TenantKey::unwrap(tenant, kms, cmk, &old_wrap).await.unwrap();
+        assert!((1..=2).all(|version| old.open_section(version, DATABASE, &sealed(&second, 2)).is_none()));
+        assert!(TenantKey::unwrap(TenantId(2), kms, cmk, &new_wrap).await.is_err());
+    }
+}

@@ -1,0 +1,88 @@
+//! The service `coffer.v1.Tenants`.
+
+use std::sync::Arc;
+
+use coffer_keys::{Keys, tenants};
+use coffer_proto::v1;
+use coffer_proto::v1::tenants_server::Tenants;
+use coffer_replica::{Boxed, Deadline, Gate, ServiceError, Serving, detached};
+use tonic::{Request, Response, Status};
+
+use super::call::{deadline, observed};
+
+/// Changes at once, and those that may wait. Each calls a tenant's key service, which may hang.
+const MAX_CHANGES: (usize, usize) = (16, 256);
+
+/// Answers those who look after tenants.
+pub struct TenantsService {
+    keys: Arc<Keys>,
+    changes: Gate,
+}
+
+/// A change, with all that it needs.
+type Change<Q, T> = for<'a> fn(&'a Keys, &'a Serving, Q, &'a Deadline) -> Boxed<'a, Result<T, ServiceError>>;
+
+impl TenantsService {
+    /// The service of a member.
+    pub fn new(keys: Arc<Keys>) -> Self {
+        Self { keys, changes: Gate::new("tenant_changes", MAX_CHANGES.0, MAX_CHANGES.1) }
+    }
+
+    /// Makes a change to its end, also where its client goes away.
+    async fn change<Q: Send + 'static, T: Send + 'static>(
+        &self,
+        request: Request<Q>,
+        change: Change<Q, T>,
+    ) -> Result<T, ServiceError> {
+        let deadline = deadline(request.metadata(), self.keys.member.limits())?;
+        let (keys, serving) = (self.keys.clone(), self.keys.member.serving()?);
+        let permit = self.changes.enter(0, &deadline).await?;
+        detached(async move {
+            let _permit = permit;
+            change(&keys, &serving, request.into_inner(), &deadline).await
+        })
+        .await
+    }
+}
+
+impl Tenants for TenantsService {
+    async fn create_tenant(
+        &self,
+        request: Request<v1::CreateTenantRequest>,
+    ) -> Result<Response<v1::Tenant>, Status> {
+        let create: Change<_, _> =
+            |keys, serving, request, by| Box::pin(tenants::create(keys, serving, request, by));
+        observed("CreateTenant", self.change(request, create)).await
+    }
+
+    async fn list_tenants(
+        &self,
+        request: Request<v1::ListTenantsRequest>,
+    ) -> Result<Response<v1::ListTenantsResponse>, Status> {
+        observed("ListTenants", async {
+            let serving = self.keys.member.serving()?;
+            Ok(v1::ListTenantsResponse {
+                tenants: tenants::list(&self.keys, &serving, &request.get_ref().name).await?,
+            })
+        })
+        .await
+    }
+
+    async fn set_tenant_key(
+        &self,
+        request: Request<v1::SetTenantKeyRequest>,
+    ) -> Result<Response<v1::Tenant>, Status> {
+        let set_key: Change<_, _> =
+            |keys, serving, request, by| Box::pin(tenants::set_key(keys, serving, request, by));
+        observed("SetTenantKey", self.change(request, set_key)).await
+    }
+
+    async fn remove_tenant(
+        &self,
+        request: Request<v1::RemoveTenantRequest>,
+    ) -> Result<Response<v1::RemoveTenantResponse>, Status> {
+        let remove: Change<_, _> =
+            |keys, serving, request, by| Box::pin(tenants::remove(keys, serving, request, by));
+        observed("RemoveTenant", self.change(request, remove)).await
+    }
+}

@@ -1,0 +1,59 @@
+//! What the tasks of tenants share with those who report on them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use coffer_keyring::TenantId;
+use coffer_keyring::verdict::TenantStance;
+use coffer_proto::internal::v1::TenantRecord;
+use coffer_proto::v1::TenantState;
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+use tokio::time::Instant;
+
+/// The tenants that this member watches.
+pub(crate) type Board = Mutex<BTreeMap<TenantId, Arc<Watched>>>;
+
+/// One tenant on this member.
+pub(crate) struct Watched {
+    pub(super) id: TenantId,
+    /// With its revision.
+    pub(super) record: Mutex<(TenantRecord, u64)>,
+    pub(super) seen: Mutex<Seen>,
+    /// Asks for a probe now.
+    pub(super) probe: Notify,
+    /// Asks to unlock its databases.
+    pub(super) unlock: Notify,
+}
+
+/// What has been found out about a tenant.
+#[derive(Clone, Default)]
+pub(super) struct Seen {
+    /// Absent before the first probe has ended.
+    pub(super) stance: Option<TenantStance>,
+    pub(super) probed_ms: i64,
+    /// Why that probe failed; empty if it didn't.
+    pub(super) problem: String,
+    /// The version whose denial its own probes have confirmed; 0: none.
+    pub(super) denied_version: u32,
+    /// When a peer last said that of the present version.
+    pub(super) told: Option<Instant>,
+    /// The state that was last shown, and since when.
+    pub(super) shown: Option<(TenantState, i64)>,
+}
+
+impl Watched {
+    pub(super) fn new(record: TenantRecord, revision: u64) -> Arc<Self> {
+        Arc::new(Self {
+            id: TenantId(record.id),
+            record: Mutex::new((record, revision)),
+            seen: Mutex::default(),
+            probe: Notify::new(),
+            unlock: Notify::new(),
+        })
+    }
+
+    pub(super) fn name(&self) -> String {
+        self.record.lock().0.name.clone()
+    }
+}

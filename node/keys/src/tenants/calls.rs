@@ -1,0 +1,254 @@
+//! What operators ask of the leader: to add a tenant, to change its key, to remove it.
+
+use std::time::Duration;
+
+use coffer_keyring::{TenantId, TenantKey};
+use coffer_proto::internal::v1::command::Action;
+use coffer_proto::internal::v1::{DropDatabase, TenantRecord};
+use coffer_proto::v1::{
+    CreateTenantRequest, FormerTenantKey, RemoveTenantRequest, RemoveTenantResponse, SetTenantKeyRequest,
+    Tenant, TenantState,
+};
+use coffer_replica::system_records::Expect;
+use coffer_replica::{
+    Deadline, PeerCall, Refusal, RefusalKind, ServiceError, Serving, linearize, now_ms, propose_system,
+    refuse_unless_leader, require,
+};
+use coffer_storage::Feature;
+use coffer_storage::raft::wire::FORMAT;
+use futures::future::join_all;
+use prost::Message;
+use tokio::time::{Instant, sleep};
+
+use super::login::TenantService;
+use super::report::{list, no_tenant};
+use super::{check, store};
+use crate::Keys;
+
+/// As many as there can be databases.
+const MAX_TENANTS: usize = 1024;
+
+/// How long a change waits for the probes that it causes, and a peer for its trial of a key.
+const PROBES_LIMIT: Duration = Duration::from_secs(7);
+
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// How long drivers may repeat a write: as long as a session lasts.
+const RETRIES_MS: i64 = 31 * 60 * 1000;
+
+/// Adds a tenant, also if its customer key doesn't work yet: its owner may need the login that is made here.
+///
+/// # Errors
+/// This member doesn't lead, tenants are off, or the request is refused.
+pub async fn create(
+    keys: &Keys,
+    serving: &Serving,
+    request: CreateTenantRequest,
+    deadline: &Deadline,
+) -> Result<Tenant, ServiceError> {
+    let login = request.login.unwrap_or_default();
+    check::name(&request.name)?;
+    let (databases, key) = (check::patterns(&request.databases)?, check::key(&request.key, &login)?);
+    lead(serving, deadline).await?;
+    require(serving.features(), Feature::Tenants)?;
+    if !keys.access.config().tenants {
+        let why =
+            "tenants are a preview: read docs/tenants.md, and set encryption.tenants = true on every member";
+        return Err(Refusal::not_now(why).into());
+    }
+    if !serving.keyring.encryption_enabled() {
+        return Err(Refusal::not_now("tenants need encryption: run `coffer encryption enable` first").into());
+    }
+    let (records, began_ms) = (store::read(serving)?, now_ms());
+    if let Some((known, _)) = records.named(&request.name) {
+        if !known.is_removed
+            && (&known.key, &known.databases, known.login.as_ref()) == (&key, &databases, Some(&login))
+        {
+            return settled(keys, serving, &request.name, 0).await;
+        }
+        let why = "a tenant of this name exists: choose another name, or use `coffer tenant set-key`";
+        return Err(Refusal { kind: RefusalKind::Exists, ..Refusal::not_now(why) }.into());
+    }
+    if records.all().len() >= MAX_TENANTS {
+        return Err(Refusal::not_now(format!(
+            "the limit of {MAX_TENANTS} tenants is reached: use another replica set"
+        ))
+        .into());
+    }
+    let mut tenant = TenantRecord {
+        format: FORMAT,
+        id: u64::from_be_bytes(random()?).max(1),
+        name: request.name,
+        databases,
+        created_ms: began_ms,
+        key,
+        login: Some(login),
+        external_id: format!("coffer-{:032x}", u128::from_be_bytes(random()?)),
+        login_seed: random::<32>()?.to_vec().into(),
+        ..TenantRecord::default()
+    };
+    // The leader's task tries again, and shows why it fails.
+    drop(async { TenantService::new(keys, &tenant)?.wrap_next(&mut tenant, None).await }.await);
+    store::put(serving, &tenant, Expect::Absent).await?;
+    // Without its names of databases: the audit log is not sealed.
+    store::audit(keys, &tenant.name, format!("created under {}", tenant.key));
+    settled(keys, serving, &tenant.name, began_ms).await
+}
+
+/// Makes the next version of a tenant's key. The present one is unwrapped for it, so no revocation can be bypassed.
+///
+/// # Errors
+/// This member doesn't lead, or a member can't use one of the two customer keys. Nothing has changed then.
+pub async fn set_key(
+    keys: &Keys,
+    serving: &Serving,
+    request: SetTenantKeyRequest,
+    deadline: &Deadline,
+) -> Result<Tenant, ServiceError> {
+    let (old, revision) = find(serving, &request.name, deadline).await?;
+    if old.is_removed {
+        return Err(Refusal::not_now("the tenant is being removed").into());
+    }
+    if old.key_version >= TenantKey::MAX_VERSIONS {
+        let why =
+            format!("its key has {} versions, the limit: move its data to a new tenant", old.key_version);
+        return Err(Refusal::not_now(why).into());
+    }
+    let (mut new, began_ms) = (old.clone(), now_ms());
+    if !request.key.is_empty() {
+        let login = request.login.unwrap_or_default();
+        (new.key, new.login) = (check::key(&request.key, &login)?, Some(login));
+    }
+    let unusable =
+        |which: &str, why: String| Refusal::not_now(format!("nothing was changed: {which}: {why}"));
+    let present = match old.key_version {
+        0 => Ok(None),
+        _ => async { TenantService::new(keys, &old)?.unwrap(&old).await.map(Some) }.await,
+    };
+    let present =
+        present.map_err(|error| unusable("the tenant's present key must work", error.to_string()))?;
+    let wrapped = async { TenantService::new(keys, &new)?.wrap_next(&mut new, present).await }.await;
+    if old.key_version > 0 {
+        wrapped.map_err(|error| unusable("the leader can't use the key", error.to_string()))?;
+        if let Some((peer, why)) = try_on_peers(keys, &new).await {
+            return Err(unusable(&format!("member {peer} can't use the key"), why).into());
+        }
+        new.former_keys.retain(|former| former.key != new.key && former.key != old.key);
+        new.former_keys
+            .extend((old.key != new.key).then_some(FormerTenantKey { key: old.key, replaced_ms: began_ms }));
+    }
+    store::put(serving, &new, Expect::Revision(revision)).await?;
+    store::audit(keys, &new.name, format!("version {} of its key is under {}", new.key_version, new.key));
+    settled(keys, serving, &new.name, began_ms).await
+}
+
+/// Unwraps the key in the encoded record that a leader is about to store. Returns what went wrong, or nothing.
+pub async fn try_key(keys: &Keys, record: &[u8]) -> String {
+    let Ok(tenant) = TenantRecord::decode(record) else { return "the record is malformed".to_owned() };
+    let unwrapped = async { TenantService::new(keys, &tenant)?.unwrap(&tenant).await }.await;
+    unwrapped.err().map(|error| error.to_string()).unwrap_or_default()
+}
+
+/// Removes a tenant. Repeating it completes one that was interrupted.
+///
+/// # Errors
+/// This member doesn't lead, or the tenant has databases that are not to be dropped.
+pub async fn remove(
+    keys: &Keys,
+    serving: &Serving,
+    request: RemoveTenantRequest,
+    deadline: &Deadline,
+) -> Result<RemoveTenantResponse, ServiceError> {
+    let (mut tenant, mut revision) = find(serving, &request.name, deadline).await?;
+    let (mut dropped_databases, name) = (Vec::new(), tenant.name.clone());
+    if let Some((database, _)) = store::databases(serving, &tenant).first() {
+        if !request.drop_databases {
+            let why =
+                format!("the tenant has databases, such as {database}: drop them, or add --drop-databases");
+            return Err(Refusal::not_now(why).into());
+        }
+        // A locked database can't tell which writes it has. Their retries must find no new one of its name.
+        let even_if_locked = serving.engine.tenants().status(TenantId(tenant.id)).locked > 0;
+        tenant.is_removed = true;
+        tenant.kept_until_ms = if even_if_locked { now_ms() + RETRIES_MS } else { tenant.kept_until_ms };
+        revision = store::put(serving, &tenant, Expect::Revision(revision)).await?;
+        for (name, id) in store::databases(serving, &tenant) {
+            let drop = DropDatabase {
+                name: name.clone(),
+                database_id: id.0,
+                keep_sessions: true,
+                state: None,
+                even_if_locked,
+            };
+            coffer_replica::check(
+                propose_system(serving, Action::DropDatabase(drop), store::RAFT_LIMIT).await?,
+            )?;
+            dropped_databases.push(name);
+        }
+    }
+    let refused_until_ms = if tenant.kept_until_ms > now_ms() { tenant.kept_until_ms } else { 0 };
+    if refused_until_ms == 0 {
+        store::delete(serving, &name, revision).await?;
+    } else {
+        let TenantRecord { format, id, name, databases, created_ms, kept_until_ms, .. } = tenant;
+        let rest = TenantRecord {
+            format,
+            id,
+            name,
+            databases,
+            created_ms,
+            kept_until_ms,
+            is_removed: true,
+            ..Default::default()
+        };
+        store::put(serving, &rest, Expect::Revision(revision)).await?;
+    }
+    store::audit(keys, &name, format!("removed, with {} databases", dropped_databases.len()));
+    Ok(RemoveTenantResponse { dropped_databases, refused_until_ms })
+}
+
+/// Shows that this member leads, and has applied all that was acknowledged.
+async fn lead(serving: &Serving, deadline: &Deadline) -> Result<(), ServiceError> {
+    refuse_unless_leader(&serving.raft)?;
+    linearize(&serving.raft, deadline).await
+}
+
+async fn find(
+    serving: &Serving,
+    name: &str,
+    deadline: &Deadline,
+) -> Result<(TenantRecord, u64), ServiceError> {
+    lead(serving, deadline).await?;
+    Ok(store::read(serving)?.named(name).cloned().ok_or_else(no_tenant)?)
+}
+
+/// The first peer that can't unwrap the key in `tenant`, and why. One that is down has a backlog until it can.
+async fn try_on_peers(keys: &Keys, tenant: &TenantRecord) -> Option<(u64, String)> {
+    let ask = |peer| async move {
+        let mut call = PeerCall::new(&keys.member, peer, PROBES_LIMIT).ok()?;
+        let problem = call.try_tenant_key(tenant.encode_to_vec()).await.ok()?;
+        (!problem.is_empty()).then_some((peer, problem))
+    };
+    join_all(keys.member.peers().into_keys().map(ask)).await.into_iter().flatten().next()
+}
+
+/// The tenant, once the members have probed it, and this one after `since_ms`; or as it is after a while.
+async fn settled(keys: &Keys, serving: &Serving, name: &str, since_ms: i64) -> Result<Tenant, ServiceError> {
+    let (until, own) = (Instant::now() + PROBES_LIMIT, keys.member.identity().member_id.0);
+    loop {
+        let tenant = list(keys, serving, name).await?.pop().ok_or_else(no_tenant)?;
+        let waits = tenant.members.iter().any(|member| {
+            member.state() == TenantState::Opening || (member.member_id == own && member.probed_ms < since_ms)
+        });
+        if !waits || Instant::now() >= until {
+            return Ok(tenant);
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+fn random<const N: usize>() -> Result<[u8; N], ServiceError> {
+    let mut bytes = [0; N];
+    getrandom::fill(&mut bytes).map_err(|error| ServiceError::internal("make a tenant's login", &error))?;
+    Ok(bytes)
+}

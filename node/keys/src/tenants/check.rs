@@ -1,0 +1,111 @@
+//! Checks what an operator gives for a tenant.
+
+use coffer_document::validate_database_name;
+use coffer_keyring::kms::{IamArn, KeyName, Service};
+use coffer_proto::v1::TenantLogin;
+use coffer_replica::Refusal;
+
+const MAX_NAME_BYTES: usize = 63;
+const MAX_PATTERNS: usize = 16;
+const MAX_LOGIN_BYTES: usize = 256;
+
+pub(super) fn name(name: &str) -> Result<(), Refusal> {
+    let is_plain = name.bytes().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || b"-_".contains(&c));
+    if is_plain && (1..=MAX_NAME_BYTES).contains(&name.len()) && !name.starts_with('-') {
+        return Ok(());
+    }
+    Err(Refusal::argument(format!(
+        "a tenant's name has 1 to {MAX_NAME_BYTES} lower-case letters, digits, - and _, and does not begin with -"
+    )))
+}
+
+/// The patterns as the record has them: sorted, each once.
+pub(super) fn patterns(given: &[String]) -> Result<Vec<String>, Refusal> {
+    let mut patterns: Vec<String> = given.iter().map(|pattern| pattern.trim().to_owned()).collect();
+    patterns.sort();
+    patterns.dedup();
+    if !(1..=MAX_PATTERNS).contains(&patterns.len()) {
+        return Err(Refusal::argument(format!(
+            "name 1 to {MAX_PATTERNS} databases, or prefixes such as acme_*"
+        )));
+    }
+    for pattern in &patterns {
+        let stem = pattern.strip_suffix('*').unwrap_or(pattern);
+        validate_database_name(stem).map_err(|error| {
+            Refusal::from(error)
+                .within(format_args!("{pattern:?} is neither a name nor a prefix such as acme_*"))
+        })?;
+    }
+    Ok(patterns)
+}
+
+/// The name of a customer key as the record has it, if `login` fits its service.
+pub(super) fn key(key: &str, login: &TenantLogin) -> Result<String, Refusal> {
+    let key = KeyName::parse(key.trim()).map_err(|error| Refusal::argument(error.to_string()))?;
+    for (what, text, service) in [
+        ("a role's ARN", &login.aws_role_arn, Service::Aws),
+        ("a role in Vault", &login.vault_role, Service::Vault),
+        ("the path of a login", &login.vault_login_mount, Service::Vault),
+        ("a service account", &login.google_service_account, Service::Google),
+        ("a directory", &login.azure_tenant_id, Service::Azure),
+    ] {
+        if !text.is_empty() && service != key.service() {
+            let (of, own) = (service.title(), key.service().title());
+            return Err(Refusal::argument(format!(
+                "{what} is for keys in {of}, but this one is in {own}: leave it out"
+            )));
+        }
+        // They become parts of URLs.
+        let is_plain =
+            !text.contains("..") && text.bytes().all(|c| c.is_ascii_alphanumeric() || b"._-@/".contains(&c));
+        if service != Service::Aws && !(is_plain && text.len() <= MAX_LOGIN_BYTES) {
+            return Err(Refusal::argument(format!(
+                "{what} may have {MAX_LOGIN_BYTES} letters, digits and ._-@/"
+            )));
+        }
+    }
+    if !login.aws_role_arn.is_empty() {
+        IamArn::parse_role(&login.aws_role_arn).map_err(|error| Refusal::argument(error.to_string()))?;
+    }
+    if key.service() == Service::Vault && login.vault_role.is_empty() {
+        return Err(Refusal::argument(
+            "a key in Vault needs the role that members log in as: add --vault-role",
+        ));
+    }
+    Ok(key.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_and_patterns_are_checked() {
+        assert!(name("acme-eu_1").is_ok());
+        for wrong in ["", "Acme", "a b", "-a", "a/b", &"a".repeat(64)] {
+            assert!(name(wrong).is_err(), "{wrong}");
+        }
+        let of = |given: &[&str]| patterns(&given.iter().map(ToString::to_string).collect::<Vec<_>>());
+        assert_eq!(of(&["b_*", " a", "a"]).unwrap(), ["a", "b_*"]);
+        for wrong in [&[][..], &["*"], &["a*b"], &["a**"], &["a.b"], &["admin"], &["a", ""]] {
+            assert!(of(wrong).is_err(), "{wrong:?}");
+        }
+    }
+
+    #[test]
+    fn a_login_must_fit_the_service_of_its_key() {
+        let (aws, vault) = (
+            "arn:aws:kms:eu-central-1:111122223333:key/1234abcd-12ab-34cd-56ef-1234567890ab",
+            "vault://vault.example.com:8200/transit/acme",
+        );
+        let role = |role: &str| TenantLogin { vault_role: role.to_owned(), ..TenantLogin::default() };
+        let mount = TenantLogin { vault_login_mount: "../sys".to_owned(), ..role("coffer") };
+        let user = TenantLogin { aws_role_arn: "arn:aws:iam::111122223333:user/a".to_owned(), ..role("") };
+        assert!(key(vault, &role("coffer")).is_ok());
+        for (name, login) in
+            [(vault, role("")), (vault, mount), (aws, role("coffer")), (aws, user), ("key", role(""))]
+        {
+            assert!(key(name, &login).is_err(), "{name} {login:?}");
+        }
+    }
+}

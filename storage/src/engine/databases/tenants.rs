@@ -1,0 +1,82 @@
+//! What differs for the databases of tenants: their keys, their backlogs, and when their files can be trusted.
+
+use std::sync::{Arc, atomic::Ordering};
+
+use coffer_keyring::{DatabaseId, KeyOwner, TenantId};
+use coffer_proto::internal::v1::CheckpointDatabase;
+
+use super::{Custody, DatabaseSlot, Databases, Lock};
+use crate::{
+    error::StorageError,
+    instance::{BacklogFiles, DatabaseInstance, MixedKeys, OpenKind, RingKeys},
+    sealed_fs::KeySource,
+};
+
+impl Databases {
+    /// Whether a database is a tenant's that this member can't serve now.
+    pub fn is_locked(&self, id: DatabaseId) -> bool {
+        self.map().get(id).is_ok_and(|slot| slot.is_locked())
+    }
+
+    /// Whose a database is; `None` if it is no tenant's.
+    pub fn tenant_of(&self, id: DatabaseId) -> Option<TenantId> {
+        Some(self.map().get(id).ok()?.lock()?.custody.id())
+    }
+
+    /// False if there has been no tenant since the start, so that requests need not look.
+    pub(in crate::engine) fn has_tenants(&self) -> bool {
+        self.has_tenants.load(Ordering::Relaxed)
+    }
+
+    /// The key of a tenant on this member.
+    pub(in crate::engine) fn custody(&self, tenant: TenantId) -> Arc<Custody> {
+        self.has_tenants.store(true, Ordering::Relaxed);
+        self.custodies.lock().entry(tenant).or_insert_with(|| Custody::new(tenant)).clone()
+    }
+
+    /// Forgets a tenant that was removed.
+    pub(in crate::engine) fn forget_custody(&self, tenant: TenantId) {
+        self.custodies.lock().remove(&tenant);
+    }
+
+    /// The locked slot for a database that the keystore says is a tenant's.
+    pub(crate) fn tenant_slot(&self, note: CheckpointDatabase) -> Option<DatabaseSlot> {
+        let mark = self.keyring.tenant_of(DatabaseId(note.database_id))?;
+        Some(DatabaseSlot::locked(note, self.custody(mark.id)))
+    }
+
+    /// Whether no database's files can be ahead of the published entry. Recovery can't ask those of a locked one, so
+    /// this waits for the end of the log that it found, or for a later term.
+    pub(crate) fn has_caught_up(&self) -> bool {
+        self.applied() >= self.last_at_start
+    }
+
+    /// Whether this member can keep the keys that come with the image of a tenant's database.
+    ///
+    /// # Errors
+    /// Its encryption is off.
+    pub(crate) fn check_takes_images(&self) -> Result<(), StorageError> {
+        let why = "it has databases of tenants, which need encryption: set encryption.enabled = true";
+        if self.keyring.encryption_enabled() { Ok(()) } else { Err(StorageError::Snapshot(why.to_owned())) }
+    }
+
+    /// The files of a database's backlog.
+    pub(crate) fn backlog_files(&self, id: DatabaseId) -> BacklogFiles {
+        let keys: Arc<dyn KeySource> = Arc::new(RingKeys::new(self.keyring.clone(), KeyOwner::Database(id)));
+        let keys = self.keyring.encryption_enabled().then_some(keys);
+        BacklogFiles { disk: self.opener.disk().clone(), keys, dir: self.dir(id) }
+    }
+
+    /// Opens a tenant's database. It has no files before its first write, since a member creates it without the key.
+    pub(super) fn open_of_tenant(
+        &self,
+        note: &CheckpointDatabase,
+        lock: &Lock,
+    ) -> Result<Arc<DatabaseInstance>, StorageError> {
+        assert!(self.keyring.encryption_enabled(), "a member without encryption takes no tenant's key");
+        let (id, held) = (DatabaseId(note.database_id), lock.custody.key().ok_or_else(|| lock.refusal())?);
+        let keys = Arc::new(MixedKeys { keyring: self.keyring.clone(), database: id, held: held.clone() });
+        let db = self.opener.open(OpenKind::TenantDatabase, &self.dir(id), keys, note.writes_end == 0)?;
+        Ok(Arc::new(DatabaseInstance::new(id, &self.dir(id), db, &self.opener)?.of_tenant(Some(held))))
+    }
+}

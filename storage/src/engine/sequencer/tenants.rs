@@ -1,0 +1,69 @@
+//! What a leader does for the databases of tenants: members may be unable to read them, and the log must be.
+
+use coffer_keyring::DatabaseId;
+use coffer_proto::internal::v1::{Command, DroppedState, Effects, LastChange, Section, command::Action};
+
+use crate::{
+    engine::{databases::Databases, evaluate::dropped_state, state::State},
+    error::StorageError,
+};
+
+/// The published state of a database that takes writes.
+///
+/// # Errors
+/// As [`Databases::state`]; `Locked` also while a member has no room for the tenant's backlog.
+pub fn writable_state(databases: &Databases, id: DatabaseId) -> Result<State, StorageError> {
+    let state = databases.state(id)?;
+    if state.instance.tenant_key().is_some() {
+        let slot = databases.map().get(id)?;
+        slot.lock().map_or(Ok(()), |lock| lock.custody.check_writable())?;
+    }
+    Ok(state)
+}
+
+/// Seals an entry with the effects on `state`, if that is a tenant's. `time_ms` is the newest log time of its commands.
+///
+/// # Errors
+/// The system has no random data.
+pub fn seal(entry: &mut Command, state: &State, time_ms: i64) -> Result<(), StorageError> {
+    let (Some(key), Some(Action::Effects(effects))) = (state.instance.tenant_key(), &mut entry.action) else {
+        return Ok(());
+    };
+    // It names a collection, and is only a hint for restores.
+    effects.cause = None;
+    effects.sections.iter_mut().try_for_each(|section| key.seal(section, time_ms))
+}
+
+/// The drop of a tenant's database, with all that members would otherwise read from it. Nothing may be pending.
+///
+/// # Errors
+/// `Locked`, unless the drop allows that; the disk fails.
+pub fn complete_drop(databases: &Databases, mut command: Command) -> Result<Command, StorageError> {
+    let Some(Action::DropDatabase(mut drop)) = command.action.take() else { unreachable!("it is a drop") };
+    let id = DatabaseId(drop.database_id);
+    let slot = databases.map().get(id)?;
+    let state = match databases.state(id).and_then(|state| dropped_state(&state, &command)) {
+        Err(StorageError::Locked(_)) if drop.even_if_locked => {
+            let log_index = slot.writes_end().saturating_sub(1);
+            let last = LastChange { log_index, number: u32::MAX, wall_ms: command.now_ms };
+            DroppedState { last_change: (!command.skips_events).then_some(last), ..DroppedState::default() }
+        }
+        state => state?,
+    };
+    let time_ms = slot.lock().map_or(0, |lock| lock.backlog().note().time_ms);
+    drop.state = Some(DroppedState { time_ms, ..state });
+    Ok(Command { action: Some(Action::DropDatabase(drop)), ..command })
+}
+
+/// What stands in the log for a write to a dropped database, which may have been a tenant's: it has the same result.
+pub fn without_documents(command: &Command, database: DatabaseId) -> Command {
+    let sections = vec![Section { database_id: database.0, ..Section::default() }];
+    let action = Some(Action::Effects(Box::new(Effects { sections, ..Effects::default() })));
+    Command {
+        format: command.format,
+        feature: command.feature,
+        seed: command.seed,
+        action,
+        ..Command::default()
+    }
+}

@@ -1,0 +1,310 @@
+//! Locks and unlocks the databases of tenants on this member. No entry does that: it would need a quorum, and could
+//! not give a restarted member a key.
+//!
+//! Invariant: entries wait for no tenant, except for the last parts of a backlog.
+
+use std::sync::Arc;
+
+use coffer_document::{DocumentError, ErrorCode};
+use coffer_keyring::{DatabaseId, TenantId, TenantKey};
+use tokio::sync::watch;
+
+use super::{
+    apply::Applier,
+    databases::{Custody, DatabaseSlot, Databases, Lock},
+    keys::StorageKeys,
+    system::SystemRecords,
+    transaction::TransactionManager,
+};
+use crate::{error::StorageError, instance::HeldKey};
+
+/// So much of a backlog is applied between two entries: some milliseconds.
+const LAST_BYTES: u64 = 256 << 10;
+
+/// A backlog that grows as fast as it is applied gets so many rounds, and then entries wait for the rest.
+const MAX_ROUNDS: u32 = 16;
+
+/// The keys of tenants on this member.
+pub struct Tenants {
+    databases: Arc<Databases>,
+    system: Arc<SystemRecords>,
+    applier: Arc<Applier>,
+    keys: Arc<StorageKeys>,
+    transactions: Arc<TransactionManager>,
+    changes: watch::Sender<()>,
+}
+
+/// A tenant on this member.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TenantStatus {
+    /// The version of its key that seals; `None` without the key.
+    pub key_version: Option<u32>,
+    /// The key was given up, but something still holds it.
+    pub is_closing: bool,
+    /// How many of its databases are locked.
+    pub locked: usize,
+    /// The size of the backlogs of those.
+    pub backlog_bytes: u64,
+    /// Why one of them doesn't open with the key.
+    pub damage: Option<String>,
+}
+
+impl Tenants {
+    pub(super) fn new(
+        databases: Arc<Databases>,
+        system: Arc<SystemRecords>,
+        applier: Arc<Applier>,
+        keys: Arc<StorageKeys>,
+        transactions: Arc<TransactionManager>,
+    ) -> Self {
+        Self { databases, system, applier, keys, transactions, changes: watch::Sender::new(()) }
+    }
+
+    /// Takes a tenant's key, or its newer versions. `sealing` is the one to seal with. Returns false, and takes nothing,
+    /// with encryption off, and until the key that it gave up has left its memory.
+    pub fn take_key(&self, key: TenantKey, sealing: u32) -> bool {
+        assert!((1..=key.version()).contains(&sealing), "it has the version that it seals with");
+        let custody = self.databases.custody(key.tenant());
+        match custody.key() {
+            Some(held) => held.update(key, sealing),
+            None if self.databases.keyring().encryption_enabled() => {
+                drop(custody.take(|| HeldKey::new(key, sealing)))
+            }
+            None => {}
+        }
+        custody.key().is_some()
+    }
+
+    /// Shares the key that `live` holds with these restored databases, which are locked when it gives that up.
+    ///
+    /// # Errors
+    /// `Locked`: it has none.
+    pub(super) fn borrow_key(&self, live: &Self, tenant: TenantId) -> Result<(), StorageError> {
+        let lender = live.databases.custody(tenant);
+        let why = "this member does not have the key of the database's tenant";
+        let unknown = || DocumentError::new(ErrorCode::TenantKeyUnavailable, why);
+        let key =
+            lender.key().ok_or_else(|| StorageError::Locked(lender.refusal().unwrap_or_else(unknown)))?;
+        self.databases.custody(tenant).set_borrowed(Some(key));
+        Ok(())
+    }
+
+    /// Closes the restored databases of a tenant, which nobody reads, so that they no longer hold its key.
+    ///
+    /// # Errors
+    /// The disk fails.
+    pub(super) fn return_key(&self, tenant: TenantId) -> Result<(), StorageError> {
+        self.databases.custody(tenant).set_borrowed(None);
+        for slot in self.slots(tenant) {
+            slot.lock().into_iter().for_each(Lock::lock);
+            self.databases.unload(&slot)?;
+        }
+        self.databases.opener().caches.balance();
+        Ok(())
+    }
+
+    /// Unlocks what it can of a tenant whose key this member has: [`Tenants::status`] tells the rest. Blocks.
+    pub fn unlock(&self, tenant: TenantId) {
+        let custody = self.databases.custody(tenant);
+        let _turn = custody.turn();
+        let Some(key) = custody.key().filter(|_| self.databases.has_caught_up()) else { return };
+        let mut has_applied_files = false;
+        for slot in self.slots(tenant) {
+            let Some(lock) = slot.lock() else { continue };
+            if lock.is_locked() {
+                match self.unlock_database(&slot, lock) {
+                    Ok(()) => has_applied_files |= lock.backlog().note().files > 0,
+                    Err(
+                        StorageError::Locked(_) | StorageError::Busy(_) | StorageError::DatabaseNotFound(_),
+                    ) => {}
+                    Err(error) => lock.lock_damaged(&error),
+                }
+                self.changes.send_replace(());
+            }
+            if !lock.is_locked() {
+                self.stop_on_fault(
+                    "follow a tenant's key",
+                    self.keys.follow_tenant_key(slot.id(), key.sealing_version()),
+                );
+            }
+        }
+        if has_applied_files {
+            // It deletes them.
+            self.stop_on_fault("checkpoint", self.databases.checkpoint().map(drop));
+        }
+        self.changes.send_replace(());
+    }
+
+    /// Gives a tenant's key up, and closes its databases. Their requests get `refusal`. Blocks.
+    ///
+    /// The key leaves the memory with the last cursor or transaction that has read one: see [`TenantStatus::is_closing`].
+    pub fn lock(&self, tenant: TenantId, refusal: DocumentError) {
+        let custody = self.databases.custody(tenant);
+        let key = {
+            let _between_entries = custody.key().map(|_| self.databases.apply_turn());
+            let key = custody.give_up(refusal.clone());
+            self.slots(tenant).iter().filter_map(|slot| slot.lock()).for_each(Lock::lock);
+            key
+        };
+        self.changes.send_replace(());
+        let Some(key) = key else { return };
+        // An unlock that runs ends at its next part.
+        let _turn = custody.turn();
+        let mut instances = Vec::new();
+        for slot in self.slots(tenant) {
+            let unloaded = self.databases.unload(&slot).map(|instance| instances.extend(instance));
+            self.stop_on_fault("flush a tenant's database", unloaded);
+            self.transactions.conflicts().forget_keys(slot.id());
+        }
+        key.withdraw(refusal);
+        instances.iter().for_each(|instance| instance.close());
+        self.databases.forget_closed_versions();
+    }
+
+    /// Forgets a tenant that was removed. Blocks.
+    pub fn forget(&self, tenant: TenantId) {
+        self.lock(
+            tenant,
+            DocumentError::new(ErrorCode::TenantKeyUnavailable, "the database's tenant was removed"),
+        );
+        self.databases.forget_custody(tenant);
+    }
+
+    /// Has this member, when it leads, refuse a tenant's writes, or take them again.
+    pub fn refuse_writes(&self, tenant: TenantId, refusal: Option<DocumentError>) {
+        self.databases.custody(tenant).refuse_writes(refusal);
+    }
+
+    /// The state of a tenant on this member.
+    pub fn status(&self, tenant: TenantId) -> TenantStatus {
+        let custody = self.databases.custody(tenant);
+        let key_version = custody.key().map(|key| key.sealing_version());
+        let mut status =
+            TenantStatus { key_version, is_closing: custody.has_former_key(), ..Default::default() };
+        for lock in self.slots(tenant).iter().filter_map(|slot| slot.lock()).filter(|lock| lock.is_locked()) {
+            status.locked += 1;
+            status.backlog_bytes += lock.backlog().bytes();
+            status.damage = status.damage.or_else(|| lock.damage());
+        }
+        status
+    }
+
+    /// The databases of a tenant, sorted by name.
+    pub fn databases(&self, tenant: TenantId) -> Vec<(String, DatabaseId)> {
+        let mut all: Vec<_> = self
+            .slots(tenant)
+            .iter()
+            .filter_map(|slot| Some((self.databases.name(slot.id())?, slot.id())))
+            .collect();
+        all.sort();
+        all
+    }
+
+    /// Whether any database is locked.
+    pub fn has_locked(&self) -> bool {
+        self.databases.has_tenants() && self.databases.slots().iter().any(|slot| slot.is_locked())
+    }
+
+    /// Changes when a database is locked or unlocked.
+    pub fn changes(&self) -> watch::Receiver<()> {
+        self.changes.subscribe()
+    }
+
+    /// Whether a request for the database of this name should wait: its tenant's first probe runs, or it is unlocked.
+    pub fn is_opening(&self, name: &str) -> bool {
+        if !self.databases.has_tenants() {
+            return false;
+        }
+        let slot = self.databases.id(name).and_then(|id| self.databases.map().get(id).ok());
+        match slot {
+            Some(slot) => slot.lock().is_some_and(|lock| {
+                lock.is_locked() && lock.damage().is_none() && lock.custody.refusal().is_none()
+            }),
+            None => {
+                self.owner(name).is_some_and(|custody| custody.key().is_none() && custody.refusal().is_none())
+            }
+        }
+    }
+
+    /// Refuses the name of a new database if its tenant's key is missing, so that a refused write leaves nothing.
+    ///
+    /// # Errors
+    /// The reason of the lock.
+    pub fn check_new_name(&self, name: &str) -> Result<(), DocumentError> {
+        self.owner(name).and_then(|custody| custody.refusal()).map_or(Ok(()), Err)
+    }
+
+    /// Refuses to copy documents of a tenant's database to one under another key.
+    ///
+    /// # Errors
+    /// That, or the records can't be read.
+    pub fn check_copy(&self, from: Option<TenantId>, to: &str) -> Result<(), StorageError> {
+        if from.is_none() || from == self.system.tenants()?.owner(to).map(|tenant| TenantId(tenant.id)) {
+            return Ok(());
+        }
+        let why = "the source is a tenant's database, and a copy in the target would not be under the tenant's key: \
+                   choose one of the tenant's databases";
+        Err(DocumentError::illegal_operation(why).into())
+    }
+
+    fn owner(&self, name: &str) -> Option<Arc<Custody>> {
+        let tenants = self.system.tenants().ok()?;
+        let owner = tenants.owner(name).filter(|tenant| !tenant.is_removed)?;
+        Some(self.databases.custody(TenantId(owner.id)))
+    }
+
+    fn slots(&self, tenant: TenantId) -> Vec<Arc<DatabaseSlot>> {
+        self.databases.map().of_tenant(tenant)
+    }
+
+    /// Applies most of the backlog beside the entries, and the rest between two of them.
+    fn unlock_database(&self, slot: &Arc<DatabaseSlot>, lock: &Lock) -> Result<(), StorageError> {
+        let proceed = || match lock.custody.key() {
+            Some(key) if !self.databases.is_stopping() => key.check(),
+            _ => Err(lock.refusal()),
+        };
+        // A database with pending work has no statistics, and is always open.
+        let has_work = || {
+            slot.writes_end() > slot.applied_end()
+                || (slot.applied_end() > 0 && slot.note().closed_stats.is_none())
+        };
+        for round in 0.. {
+            let instance = match has_work() {
+                true => {
+                    Some(self.databases.load(slot, true)?.ok_or(StorageError::DatabaseNotFound(slot.id()))?)
+                }
+                false => slot.loaded(),
+            };
+            let view = lock.backlog().clone();
+            instance.iter().try_for_each(|instance| self.applier.apply_backlog(instance, &view, proceed))?;
+
+            let _between_entries = self.databases.apply_turn();
+            proceed()?;
+            let rest = lock.backlog().clone();
+            let is_long = rest.bytes().saturating_sub(view.bytes()) > LAST_BYTES
+                || rest.note().files > view.note().files;
+            match instance {
+                None if has_work() => continue,
+                None => {}
+                Some(_) if is_long && round < MAX_ROUNDS => continue,
+                Some(instance) => {
+                    self.applier.apply_backlog(&instance, &rest, proceed)?;
+                    // Twice, or snapshots would keep the version from before the backlog, which lacks their writes.
+                    drop(instance.publish());
+                    self.databases.publish(self.databases.applied(), None, &[instance]);
+                }
+            }
+            lock.unlock();
+            break;
+        }
+        Ok(())
+    }
+
+    fn stop_on_fault(&self, what: &str, result: Result<(), StorageError>) {
+        if let Err(error) = result
+            && !self.databases.is_closed()
+        {
+            self.databases.log().fail(&format!("{what}: {error}"));
+        }
+    }
+}

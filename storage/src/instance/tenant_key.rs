@@ -1,0 +1,120 @@
+//! A tenant's key while this member holds it, and the keys of files that need it.
+//!
+//! Invariant: every open instance of the tenant shares the [`HeldKey`]. When its last holder is gone, so are they.
+
+use std::sync::{Arc, OnceLock};
+
+use coffer_document::DocumentError;
+use coffer_keyring::{DatabaseId, KeyOwner, KeyVersion, Keyring, TenantKey};
+use coffer_proto::internal::v1::{SealedSection, Section};
+use parking_lot::RwLock;
+use prost::Message;
+
+use crate::{
+    error::StorageError,
+    raft_types::wire::WireError,
+    sealed_fs::{KeySource, SealingKey},
+};
+
+/// In the header of a file, the version of the database's key has these low bits, and that of the tenant's key the
+/// others. Files that need no tenant have 0 there.
+const HALF_BITS: u32 = 20;
+
+/// The version of the database's key in a file's header.
+pub fn half_version(in_header: u32) -> KeyVersion {
+    KeyVersion(in_header & ((1 << HALF_BITS) - 1))
+}
+
+/// A tenant's key while this member holds it.
+pub struct HeldKey {
+    /// With the version that seals.
+    key: RwLock<(Arc<TenantKey>, u32)>,
+    withdrawn: OnceLock<DocumentError>,
+}
+
+impl HeldKey {
+    pub fn new(key: TenantKey, sealing: u32) -> Arc<Self> {
+        Arc::new(Self { key: RwLock::new((Arc::new(key), sealing)), withdrawn: OnceLock::new() })
+    }
+
+    /// Takes the versions that it lacks. Neither number falls.
+    pub fn update(&self, key: TenantKey, sealing: u32) {
+        let (held, sealed_with) = &mut *self.key.write();
+        *sealed_with = sealing.max(*sealed_with);
+        if key.version() > held.version() {
+            *held = Arc::new(key);
+        }
+    }
+
+    /// The version that seals new sections and files.
+    pub fn sealing_version(&self) -> u32 {
+        self.key.read().1
+    }
+
+    /// Whether it has the version of `sealed`.
+    pub fn opens(&self, sealed: &SealedSection) -> bool {
+        sealed.key_version <= self.key.read().0.version()
+    }
+
+    /// Ends all reads of its instances with `refusal`.
+    pub fn withdraw(&self, refusal: DocumentError) {
+        drop(self.withdrawn.set(refusal));
+    }
+
+    /// Whether its instances may still be read.
+    ///
+    /// # Errors
+    /// `Locked`.
+    pub fn check(&self) -> Result<(), StorageError> {
+        self.withdrawn.get().map_or(Ok(()), |refusal| Err(StorageError::Locked(refusal.clone())))
+    }
+
+    /// Leaves only the id of its database readable in `section`. `time_ms` is the newest log time of its commands.
+    ///
+    /// # Errors
+    /// The system has no random data.
+    pub fn seal(&self, section: &mut Section, time_ms: i64) -> Result<(), StorageError> {
+        let ((key, key_version), database_id) = (self.key.read().clone(), section.database_id);
+        let encode = |bytes: &mut Vec<u8>| section.encode(bytes).expect("a vector grows");
+        let bytes = key
+            .seal_section(key_version, DatabaseId(database_id), section.encoded_len(), encode)
+            .map_err(|error| StorageError::io("seal a section", error))?;
+        let sealed = Some(SealedSection { key_version, bytes: bytes.into(), time_ms });
+        *section = Section { database_id, sealed, ..Section::default() };
+        Ok(())
+    }
+
+    /// The section of `database` that was sealed.
+    ///
+    /// # Errors
+    /// It was changed or moved.
+    pub fn open(&self, database: DatabaseId, sealed: &SealedSection) -> Result<Section, WireError> {
+        let (key, what) = (self.key.read().0.clone(), "a sealed section");
+        let bytes = key.open_section(sealed.key_version, database, &sealed.bytes).ok_or_else(|| {
+            WireError::Inconsistent { what, why: "the tenant's key does not open it".to_owned() }
+        })?;
+        Section::decode(bytes::Bytes::from(bytes)).map_err(|source| WireError::Decode { what, source })
+    }
+}
+
+/// The keys of the files of a tenant's database: each needs a version of this member's key and of the tenant's.
+pub struct MixedKeys {
+    pub keyring: Keyring,
+    pub database: DatabaseId,
+    pub held: Arc<HeldKey>,
+}
+
+impl KeySource for MixedKeys {
+    fn current(&self) -> Option<Arc<SealingKey>> {
+        // In this order: a half that was made for a new version is never mixed with an old one.
+        let half = self.keyring.current(KeyOwner::Database(self.database))?.version();
+        (half_version(half.0) == half)
+            .then(|| self.version(self.held.sealing_version() << HALF_BITS | half.0))?
+    }
+
+    fn version(&self, version: u32) -> Option<Arc<SealingKey>> {
+        let half = self.keyring.get(KeyOwner::Database(self.database), half_version(version))?;
+        let secret = self.held.key.read().0.file_key(version >> HALF_BITS, &half)?;
+        Some(Arc::new(SealingKey::derived(version, secret)))
+    }
+}

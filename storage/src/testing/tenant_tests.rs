@@ -1,0 +1,321 @@
+//! The databases of tenants: what a member without the key stores, answers and passes on.
+
+mod durability;
+mod travel;
+
+use std::path::Path;
+
+use bson::doc;
+use coffer_document::{DocumentError, ErrorCode};
+use coffer_keyring::{DatabaseId, KeyOwner, TenantId, TenantKey, WrappedTenantKey, doubles::TestCmk};
+use coffer_proto::internal::v1::{
+    Command, DropCollection, DropDatabase, PutSystemRecord, TenantRecord, command::Action,
+};
+use openraft::EntryPayload;
+use prost::Message;
+
+use super::{
+    TestNode,
+    commands::{code, count, create_database, drop_database, insert, put_system, with_retry},
+    node::proposed,
+};
+use crate::{
+    Cancel, FEATURE, FindQuery, StorageError, SystemKind,
+    raft_types::{Entry, wire},
+    sealed_fs::{KeySource, SealingKey, check_header, sealed_files},
+    sequencer::{Grouping, Request, Sequencer},
+};
+
+const ACME: TenantId = TenantId(0xac3e);
+const MARKER: &str = "only-for-acme";
+
+/// The owner of a tenant's key.
+struct Owner {
+    service: TestCmk,
+    wrapped: WrappedTenantKey,
+}
+
+fn run<T>(call: impl Future<Output = T>) -> T {
+    tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap().block_on(call)
+}
+
+impl Owner {
+    fn new(dir: &Path) -> Self {
+        let service = TestCmk::in_dir(&dir.join("tenant-kms"));
+        let wrapped = run(TenantKey::generate(ACME).unwrap().wrap(&service.kms, &service.arn)).unwrap();
+        Self { service, wrapped }
+    }
+
+    fn key(&self) -> TenantKey {
+        run(TenantKey::unwrap(ACME, &self.service.kms, &self.service.arn, &self.wrapped)).unwrap()
+    }
+
+    fn rotate(&mut self) {
+        self.wrapped = run(self.key().rotated().unwrap().wrap(&self.service.kms, &self.service.arn)).unwrap();
+    }
+
+    fn grant(&self, node: &TestNode) {
+        let key = self.key();
+        let version = key.version();
+        assert!(node.engine.tenants().take_key(key, version));
+        node.engine.tenants().unlock(ACME);
+    }
+}
+
+fn revoke(node: &TestNode) {
+    node.engine.tenants().lock(ACME, DocumentError::new(ErrorCode::TenantKeyRevoked, "revoked"));
+}
+
+fn tenant(id: u64, name: &str, patterns: &[&str]) -> Action {
+    let databases = patterns.iter().map(ToString::to_string).collect();
+    let record =
+        TenantRecord { format: wire::FORMAT, id, name: name.to_owned(), databases, ..Default::default() };
+    Action::PutSystemRecord(put_system(SystemKind::Tenant, name, 0, &record.encode_to_vec()))
+}
+
+/// A leader with the tenant's key, and the id of the tenant's database.
+fn leader(dir: &Path) -> (TestNode, Owner, u64) {
+    let (mut node, owner) = (TestNode::open(dir, 1), Owner::new(dir));
+    let blank = node.append(EntryPayload::Blank);
+    node.engine.applier().apply(&blank).unwrap();
+    assert_eq!(code(&node.run(tenant(ACME.0, "acme", &["acme_*"]))), 0);
+    owner.grant(&node);
+    let database = node.run(create_database("acme_shop")).database_id;
+    (node, owner, database)
+}
+
+fn write(node: &mut TestNode, database: u64, id: i32) {
+    assert_eq!(node.run(insert(database, "c", &[doc! { "_id": id, "text": MARKER }])).inserted, 1);
+}
+
+fn entries(node: &TestNode, from: u64) -> Vec<Entry> {
+    node.log.read_entries(from, node.next_id().index, u64::MAX).unwrap()
+}
+
+/// Has `follower` store and apply what it lacks of the leader's log.
+fn replicate(leader: &TestNode, follower: &mut TestNode) {
+    entries(leader, follower.next_id().index).into_iter().for_each(|entry| follower.append_entry(entry));
+    follower.log.sync().unwrap();
+    let next = follower.engine.databases().applied().map_or(0, |id| id.index + 1);
+    for entry in entries(follower, next) {
+        follower.engine.applier().apply(&entry).unwrap();
+    }
+}
+
+/// The hashes of a database, or the code of its refusal.
+fn hashes(node: &TestNode, database: u64) -> Result<Vec<crate::CollectionHash>, i32> {
+    let hash = node.engine.integrity().state_hash(DatabaseId(database), None, &Cancel::default());
+    hash.map(|hash| hash.collections)
+        .map_err(|error| error.document_error().unwrap_or_else(|| panic!("{error}")).code)
+}
+
+fn refusal(node: &TestNode, action: Action) -> StorageError {
+    let command =
+        Command { format: wire::FORMAT, feature: FEATURE, action: Some(action), ..Command::default() };
+    let mut sequencer = Sequencer::new(crate::sequencer::database_of(&command).unwrap());
+    let request = Request::new(node.term, vec![command], Grouping::Alone);
+    assert!(!sequencer.is_blocked(node.engine.transactions(), &request));
+    sequencer.sequence(node.engine.transactions(), &request).err().expect("it is refused")
+}
+
+#[test]
+fn neither_the_log_nor_the_members_own_key_shows_a_document_or_a_collection() {
+    /// This member's half for whatever version a file names.
+    struct Half(std::sync::Arc<coffer_keyring::DataKey>);
+    impl KeySource for Half {
+        fn current(&self) -> Option<std::sync::Arc<SealingKey>> {
+            None
+        }
+        fn version(&self, version: u32) -> Option<std::sync::Arc<SealingKey>> {
+            Some(SealingKey::new(version, (*self.0.bytes()).into()).unwrap().into())
+        }
+    }
+    let dir = tempfile::tempdir().unwrap();
+    let (mut node, _, database) = leader(dir.path());
+    let plain = node.run(create_database("plain")).database_id;
+    node.run(insert(plain, "c", &[doc! { "_id": "of-the-set" }]));
+    node.run(insert(database, MARKER, &[doc! { "_id": MARKER }]));
+    node.run(Action::DropCollection(DropCollection { database_id: database, name: MARKER.to_owned() }));
+    node.engine.databases().checkpoint().unwrap();
+    for (id, opens) in [(DatabaseId(plain), true), (DatabaseId(database), false)] {
+        let (disk, half) =
+            (&**node.engine.databases().opener().disk(), node.keyring.current(KeyOwner::Database(id)));
+        let files = sealed_files(disk, &node.engine.databases().dir(id)).unwrap();
+        assert!(files.iter().any(|file| file.path.extension().is_some_and(|found| found == "sst")));
+        for file in files.iter().filter(|file| file.key_version.is_some()) {
+            assert_eq!(
+                check_header(disk, &Half(half.clone().unwrap()), &file.path).is_ok(),
+                opens,
+                "{file:?}"
+            );
+        }
+    }
+    node.run(drop_database("acme_shop", database));
+    let late = node.run(insert(database, "c", &[doc! { "_id": MARKER }]));
+    assert_eq!((code(&late), late.database_id), (ErrorCode::NamespaceNotFound.number(), 0));
+    let log: Vec<u8> = entries(&node, 0).iter().flat_map(wire::encode_entry).collect();
+    let log = String::from_utf8_lossy(&log);
+    assert!(log.contains("of-the-set") && !log.contains(MARKER));
+}
+
+#[test]
+fn a_lock_refuses_only_its_tenant_and_ends_with_its_last_reader() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut node, owner, database) = leader(dir.path());
+    let plain = node.run(create_database("plain")).database_id;
+    (0..10).for_each(|id| write(&mut node, database, id));
+    let before = hashes(&node, database);
+    let mut cursor = node.engine.queries().find(FindQuery::new(DatabaseId(database), "c")).unwrap();
+    cursor.next_batch(1, usize::MAX).unwrap();
+
+    revoke(&node);
+    assert_eq!(hashes(&node, database), Err(ErrorCode::TenantKeyRevoked.number()));
+    assert!(matches!(refusal(&node, insert(database, "c", &[doc! {}])), StorageError::Locked(_)));
+    assert!(matches!(refusal(&node, drop_database("acme_shop", database)), StorageError::Locked(_)));
+    assert!(node.engine.tenants().check_new_name("ACME_new").is_err());
+    let listed = node.engine.catalogs().list_databases().unwrap();
+    assert_eq!(
+        listed.iter().map(|one| (one.is_locked, one.documents)).collect::<Vec<_>>(),
+        [(true, 10), (false, 0)]
+    );
+    write(&mut node, plain, 1);
+    assert!(cursor.is_gone() && matches!(cursor.next_batch(5, usize::MAX), Err(StorageError::Locked(_))));
+
+    assert!(node.engine.tenants().status(ACME).is_closing && !node.engine.tenants().take_key(owner.key(), 1));
+    drop(cursor);
+    assert!(!node.engine.tenants().status(ACME).is_closing);
+    owner.grant(&node);
+    assert_eq!(hashes(&node, database), before);
+}
+
+#[test]
+fn a_snapshot_from_before_a_backlog_is_too_old_after_it() {
+    let dir = tempfile::tempdir().unwrap();
+    let ((mut leader, owner, database), mut follower) = (leader(dir.path()), TestNode::open(dir.path(), 2));
+    write(&mut leader, database, 1);
+    replicate(&leader, &mut follower);
+    let early = follower.engine.databases().read_snapshot(None);
+    write(&mut leader, database, 2);
+    replicate(&leader, &mut follower);
+    owner.grant(&follower);
+    let error = early.read(follower.engine.databases(), "acme_shop").err().unwrap();
+    assert_eq!(error.document_error().unwrap().code, ErrorCode::SnapshotTooOld);
+    assert_eq!(count(&follower, database, "c", doc! {}, 0, 0), 2);
+}
+
+#[test]
+fn log_time_and_a_drop_are_the_same_without_the_key() {
+    let dir = tempfile::tempdir().unwrap();
+    let ((mut leader, _, database), mut follower) = (leader(dir.path()), TestNode::open(dir.path(), 2));
+    let retried = with_retry(insert(database, "c", &[doc! { "_id": 1 }]), 7, 3, 0, 77_000);
+    leader.run_command(Command { feature: FEATURE, ..retried });
+    replicate(&leader, &mut follower);
+    follower.engine.databases().checkpoint().unwrap();
+    follower.crash();
+    let mut follower = TestNode::open(dir.path(), 2);
+    assert_eq!(follower.engine.sessions().newest_log_time().unwrap(), Some(77_000));
+
+    assert_eq!(leader.run(drop_database("acme_shop", database)).deleted, 1);
+    replicate(&leader, &mut follower);
+    let admin = |node: &TestNode| -> Vec<_> {
+        let instance = node.engine.databases().admin().unwrap();
+        instance.db().iterator(rocksdb::IteratorMode::Start).map(Result::unwrap).collect()
+    };
+    assert_eq!(admin(&leader), admin(&follower));
+    assert!(follower.engine.sessions().went_with_its_database(&[7; 16], 3).unwrap());
+    assert!(!follower.engine.databases().dir(DatabaseId(database)).exists());
+}
+
+#[test]
+fn a_drop_waits_for_pending_writes_and_may_be_forced_while_locked() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut node, _, database) = leader(dir.path());
+    let request =
+        |command: Command| Request::new(1, vec![Command { feature: FEATURE, ..command }], Grouping::Alone);
+    let mut sequencer = Sequencer::new(DatabaseId(database));
+    let pending = node.sequence(
+        &mut sequencer,
+        &request(with_retry(insert(database, "c", &[doc! { "_id": 1 }]), 7, 1, 0, 5)),
+    );
+    let step =
+        node.sequence(&mut sequencer, &request(with_retry(drop_database("acme_shop", database), 8, 1, 0, 6)));
+    assert!(matches!(step, crate::sequencer::Step::Again));
+
+    revoke(&node);
+    let entry = node.append(EntryPayload::Normal(proposed(pending).0));
+    assert_eq!(node.engine.applier().apply(&entry).unwrap().0.error, None, "it is safe in the backlog");
+    let forced = DropDatabase {
+        name: "acme_shop".into(),
+        database_id: database,
+        even_if_locked: true,
+        ..Default::default()
+    };
+    assert_eq!(node.run(Action::DropDatabase(forced)).deleted, 1);
+    assert_eq!(node.keyring.versions(KeyOwner::Database(DatabaseId(database))), []);
+    assert_eq!(node.engine.sessions().newest_log_time().unwrap(), Some(5));
+}
+
+#[test]
+fn names_belong_to_one_tenant_and_outlive_a_drop() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut node, _, database) = leader(dir.path());
+    node.run(create_database("plain"));
+    for patterns in [&["acme*"][..], &["other", "ACME_x"], &["pla*"]] {
+        assert_ne!(code(&node.run(tenant(2, "other", patterns))), 0, "{patterns:?}");
+    }
+    let removal = PutSystemRecord {
+        remove: true,
+        unconditional: true,
+        ..put_system(SystemKind::Tenant, "acme", 0, b"")
+    };
+    assert_ne!(code(&node.run(Action::PutSystemRecord(removal.clone()))), 0);
+    assert!(node.engine.tenants().check_copy(Some(ACME), "plain").is_err());
+    assert!(node.engine.tenants().check_copy(Some(ACME), "acme_copy").is_ok());
+
+    node.run(drop_database("acme_shop", database));
+    let again = node.run(create_database("ACME_shop")).database_id;
+    assert_eq!(node.engine.databases().tenant_of(DatabaseId(again)), Some(ACME));
+    node.run(drop_database("ACME_shop", again));
+    assert_eq!(code(&node.run(Action::PutSystemRecord(removal))), 0);
+}
+
+#[test]
+fn a_new_version_locks_a_member_that_lacks_it_and_replaces_all_files() {
+    let dir = tempfile::tempdir().unwrap();
+    let ((mut leader, mut owner, database), mut follower) =
+        (leader(dir.path()), TestNode::open(dir.path(), 2));
+    owner.grant(&follower);
+    write(&mut leader, database, 1);
+    leader.engine.databases().checkpoint().unwrap();
+    owner.rotate();
+    owner.grant(&leader);
+    write(&mut leader, database, 2);
+    replicate(&leader, &mut follower);
+    follower.engine.tenants().unlock(ACME);
+    assert_eq!(hashes(&follower, database), Err(ErrorCode::TenantKeyUnavailable.number()));
+    assert_eq!(follower.engine.tenants().status(ACME).damage, None);
+    owner.grant(&follower);
+    assert_eq!(hashes(&follower, database), hashes(&leader, database));
+
+    let (id, databases) = (DatabaseId(database), leader.engine.databases());
+    (0..10).for_each(|_| leader.engine.keys().rewrite_databases().unwrap());
+    assert_eq!(leader.keyring.versions(KeyOwner::Database(id)).len(), 1);
+    let files = sealed_files(&**databases.opener().disk(), &databases.dir(id)).unwrap();
+    assert!(
+        files.iter().filter_map(|file| file.key_version).all(|version| version == 2 << 20 | 2),
+        "{files:?}"
+    );
+}
+
+#[test]
+fn a_full_backlog_stops_writes_but_no_reads() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut node, _, database) = leader(dir.path());
+    node.engine
+        .tenants()
+        .refuse_writes(ACME, Some(DocumentError::new(ErrorCode::TenantKeyUnavailable, "full")));
+    assert!(refusal(&node, insert(database, "c", &[doc! {}])).to_string().contains("full"));
+    assert_eq!(hashes(&node, database), Ok(Vec::new()));
+    node.engine.tenants().refuse_writes(ACME, None);
+    write(&mut node, database, 1);
+}
