@@ -12,5 +12,6 @@ mod outage;
 pub mod projects;
 mod scope;
 pub mod sign_in;
+pub mod tenants;
 
 pub use scope::Scope;

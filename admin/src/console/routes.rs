@@ -10,6 +10,7 @@ pub enum Page {
     Backups,
     Queries,
     DatabaseUsers,
+    Tenants,
     Report,
     ReportFile,
     Advanced,
@@ -39,6 +40,7 @@ pub const ROUTES: &[(&str, Page)] = &[
     ("/projects/{project}/clusters/{cluster}/backups", Page::Backups),
     ("/projects/{project}/clusters/{cluster}/queries", Page::Queries),
     ("/projects/{project}/clusters/{cluster}/users", Page::DatabaseUsers),
+    ("/projects/{project}/clusters/{cluster}/tenants", Page::Tenants),
     ("/projects/{project}/report", Page::Report),
     ("/projects/{project}/report.html", Page::ReportFile),
     ("/projects/{project}/advanced", Page::Advanced),
@@ -63,7 +65,8 @@ impl Page {
             | Self::Review
             | Self::Backups
             | Self::Queries
-            | Self::DatabaseUsers => "Clusters",
+            | Self::DatabaseUsers
+            | Self::Tenants => "Clusters",
             Self::Report | Self::ReportFile => "Report",
             Self::Advanced | Self::Role => "Advanced",
             Self::Keys => "Keys",

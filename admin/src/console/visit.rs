@@ -167,6 +167,7 @@ impl Visit {
             ("Overview", "", true),
             ("Queries", "/queries", self.shows(Feature::Queries)),
             ("Database users", "/users", self.scope.require(Right::ManageUsers).is_ok()),
+            ("Tenants", "/tenants", true),
             ("Backups", "/backups", true),
         ];
         let tab = |(label, path, is_shown): (_, _, bool)| {

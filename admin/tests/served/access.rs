@@ -103,6 +103,15 @@ async fn each_role_passes_where_it_should() -> Result<()> {
         ("POST", format!("{group}/clusters/c/collectionRestoreJobs"), json!({}), key_owner),
         ("PATCH", format!("{own}/clusters/c/backup"), json!({}), key_owner),
         ("POST", format!("{own}/clusters/c/backup/rewraps"), json!({ "keyArn": "" }), key_owner),
+        (
+            "POST",
+            format!("{own}/clusters/c/tenants"),
+            json!({ "name": "t", "databasePatterns": [], "key": "" }),
+            key_owner,
+        ),
+        ("PUT", format!("{own}/clusters/c/tenants/t/key"), json!({ "key": "" }), key_owner),
+        ("POST", format!("{own}/clusters/c/tenants/t/rotations"), json!({}), key_owner),
+        ("DELETE", format!("{own}/clusters/c/tenants/t"), json!({}), key_owner),
         ("DELETE", format!("{group}/maintenanceWindow"), json!({}), key_owner),
         ("POST", format!("{group}/maintenanceWindow/defer"), json!({}), key_owner),
         (

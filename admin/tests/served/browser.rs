@@ -76,6 +76,18 @@ async fn an_owner_protects_three_members_revokes_the_key_and_rescues_them_in_an_
 }
 
 #[tokio::test]
+async fn an_owner_adds_a_tenant_whose_role_comes_later_and_sees_its_revocation() -> Result<()> {
+    let builder = on_aws(lone_member("admin-browser-tenants"));
+    let cluster = builder.settings(|settings| _ = settings.raw("encryption.tenants", true)).start().await?;
+    let mut admin = Admin::start(&cluster).await?;
+    let_members_assume_roles(&cluster);
+    let key = cluster.aws().owner().create_key(HOME, false);
+    browse(&admin, &cluster, "tenants", &key).await?;
+    admin.stop().await?;
+    cluster.finish()
+}
+
+#[tokio::test]
 async fn the_same_works_without_scripts() -> Result<()> {
     let mut cluster = without_key(lone_member("admin-no-scripts")).start().await?;
     let mut admin = Admin::start(&cluster).await?;

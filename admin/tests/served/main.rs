@@ -19,4 +19,5 @@ mod scale;
 mod siem;
 mod sign_in;
 mod support;
+mod tenants;
 mod terraform;

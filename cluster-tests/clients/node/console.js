@@ -327,8 +327,37 @@ async function allClear() {
   await inspect("verified-report");
 }
 
+/** The tenant's role is created only when the page has shown its external ID. */
+async function tenants() {
+  await createProject();
+  for (const link of ["orders", "Tenants"]) await follow(link);
+  await fill("Name of the tenant", "acme");
+  await fill("Its databases", "acme, acme_*");
+  await fill("Customer key", scene.key);
+  await fill("Members log in as", ROLE);
+  await press("Add tenant");
+  await see("its key doesn't work yet");
+  await inspect("tenant-waits");
+  const policy = (statement) => JSON.stringify({ Version: "2012-10-17", Statement: [{ Effect: "Allow", ...statement }] });
+  const Condition = { StringEquals: { "sts:ExternalId": await shown("The external ID") } };
+  await createRole(policy({ Principal: { AWS: ROLE.replace("role/owner", "root") }, Action: "sts:AssumeRole", Condition }));
+  await permitRole(policy({ Action: ["kms:Encrypt", "kms:Decrypt"], Resource: scene.key }));
+  const becomes = (name) => until(async () => (await follow("Tenants"), page.getByRole("row", { name }).count()));
+  await becomes(/^acme Open 0/);
+  await follow("acme");
+  await press("Rotate");
+  await see("has a new version");
+  await disableKey();
+  await becomes(/^acme Revoked/);
+  await follow("acme");
+  await inspect("tenant-revoked");
+  await fill("Type its name", "acme");
+  await press("Remove tenant");
+  await see("This cluster has no tenants");
+}
+
 browse((opened) => {
   page = opened;
-  const parts = { protect, tune, revoke, revoked, rescue, backups, hiddenReplica, allClear };
+  const parts = { protect, tune, revoke, revoked, rescue, backups, hiddenReplica, allClear, tenants };
   return { ...parts, protectWithoutScripts: protect }[scene.part]();
 });

@@ -12,6 +12,7 @@ mod key_objects;
 mod project_settings;
 mod projects;
 mod service_accounts;
+mod tenants;
 
 use super::operation::Operation;
 
@@ -24,6 +25,7 @@ pub fn all() -> Vec<Operation> {
         ("Encryption at Rest", encryption::operations()),
         ("Clusters", clusters::operations()),
         ("Cloud Backups", backups::operations()),
+        ("Tenants", tenants::operations()),
         ("Alerts", alerts::operations()),
         ("Events", events::operations()),
         ("API Keys", api_keys::operations()),

@@ -16,6 +16,7 @@ mod profile;
 mod projects;
 mod queries;
 mod report;
+mod tenants;
 mod timeline;
 
 use super::routes::Page;
@@ -31,6 +32,7 @@ pub async fn show(visit: &Visit) -> Result<Response> {
         Page::Cluster => clusters::show_one(visit).await,
         Page::Queries => queries::show(visit).await,
         Page::DatabaseUsers => database_users::show(visit).await,
+        Page::Tenants => tenants::show(visit).await,
         Page::Report => report::show(visit).await,
         Page::ReportFile => report::save(visit).await,
         Page::Review => clusters::show_review(visit),
@@ -60,6 +62,7 @@ pub async fn act(visit: &mut Visit) -> Result<Done> {
         Page::Alerts | Page::Alert => alerts::act(visit).await,
         Page::Activity => activity::verify(visit).await,
         Page::DatabaseUsers => database_users::act(visit).await,
+        Page::Tenants => tenants::act(visit).await,
         Page::Access => access::act(visit).await,
         Page::Account => access::act_on_one(visit).await,
         Page::Profile => profile::act(visit).await,

@@ -1,0 +1,181 @@
+//! Tenants, which Atlas doesn't have.
+
+use coffer_client::tenants::{CreateTenantRequest, Tenant, TenantLogin, TenantOnMember, state_name};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::actions::tenants;
+use crate::api::call::{Call, Page};
+use crate::api::operation::{Operation, operation};
+use crate::api::version::Prefix;
+use crate::model::{CheckView, Moment};
+use crate::problem::Result;
+
+pub fn operations() -> Vec<Operation> {
+    let own = [
+        operation("GET C/tenants", "List the tenants of a cluster", list),
+        operation("POST C/tenants", "Add a tenant", create).status(201),
+        operation("GET C/tenants/{tenantName}", "Get a tenant with its state on each member", get),
+        operation("PUT C/tenants/{tenantName}/key", "Move a tenant to another customer key", set_key),
+        operation("POST C/tenants/{tenantName}/rotations", "Make a new version of a tenant's key", rotate),
+        operation("DELETE C/tenants/{tenantName}", "Remove a tenant", remove).filters(&["dropDatabases"]),
+    ];
+    own.map(|operation| operation.under(&[Prefix::Coffer])).into()
+}
+
+/// Only the fields of the key's service may be set.
+#[derive(Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+struct TenantAccess {
+    role_arn: String,
+    vault_role: String,
+    vault_login_mount: String,
+    google_service_account: String,
+    azure_tenant_id: String,
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+struct NewTenant {
+    name: String,
+    /// Names of databases that don't exist yet, or prefixes that end in `*`.
+    database_patterns: Vec<String>,
+    key: String,
+    #[serde(default)]
+    login: TenantAccess,
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct NewTenantKey {
+    key: String,
+    #[serde(default)]
+    login: TenantAccess,
+}
+
+#[derive(Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+struct TenantView {
+    name: String,
+    /// The subject of its JWTs, and `coffer:tenant` in the context of its wraps.
+    id: String,
+    /// Whether every member has it open.
+    check: CheckView,
+    database_patterns: Vec<String>,
+    databases: Vec<String>,
+    key: String,
+    /// 0 until its key has worked once.
+    key_version: u32,
+    /// They still open older backups.
+    former_keys: Vec<String>,
+    login: TenantAccess,
+    /// What the trust policy of its role in AWS must require.
+    external_id: String,
+    /// For `jwt_validation_pubkeys` in its Vault.
+    vault_public_key: String,
+    members: Vec<TenantMember>,
+    removed: bool,
+    /// Until then the names of a removed tenant can't be used.
+    refused_until: Option<Moment>,
+}
+
+#[derive(Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+struct TenantMember {
+    id: u64,
+    /// `open`, `opening`, `locking`, `revoked`, `unavailable`, `damaged`, or `unknown` if it didn't answer.
+    state: &'static str,
+    since: Option<Moment>,
+    problem: String,
+    backlog_bytes: u64,
+}
+
+impl From<TenantAccess> for TenantLogin {
+    fn from(login: TenantAccess) -> Self {
+        let TenantAccess { role_arn, vault_role, vault_login_mount, google_service_account, azure_tenant_id } =
+            login;
+        Self {
+            aws_role_arn: role_arn,
+            vault_role,
+            vault_login_mount,
+            google_service_account,
+            azure_tenant_id,
+        }
+    }
+}
+
+impl From<TenantLogin> for TenantAccess {
+    fn from(login: TenantLogin) -> Self {
+        let TenantLogin {
+            aws_role_arn,
+            vault_role,
+            vault_login_mount,
+            google_service_account,
+            azure_tenant_id,
+        } = login;
+        Self {
+            role_arn: aws_role_arn,
+            vault_role,
+            vault_login_mount,
+            google_service_account,
+            azure_tenant_id,
+        }
+    }
+}
+
+fn view(tenant: Tenant) -> TenantView {
+    let member = |member: TenantOnMember| TenantMember {
+        id: member.member_id,
+        state: state_name(member.state()),
+        since: Moment::if_set(member.since_ms),
+        problem: member.problem,
+        backlog_bytes: member.backlog_bytes,
+    };
+    TenantView {
+        check: tenants::check(&tenant).into(),
+        name: tenant.name,
+        id: tenant.id,
+        database_patterns: tenant.database_patterns,
+        databases: tenant.databases,
+        key: tenant.key,
+        key_version: tenant.key_version,
+        former_keys: tenant.former_keys.into_iter().map(|former| former.key).collect(),
+        login: tenant.login.unwrap_or_default().into(),
+        external_id: tenant.external_id,
+        vault_public_key: tenant.vault_public_key,
+        members: tenant.members.into_iter().map(member).collect(),
+        removed: tenant.is_removed,
+        refused_until: Moment::if_set(tenant.refused_until_ms),
+    }
+}
+
+async fn list(call: Call, (): ()) -> Result<Page<TenantView>> {
+    call.page(tenants::list(&call.scope, call.path.get("clusterName")).await?.into_iter().map(view))
+}
+
+async fn get(call: Call, (): ()) -> Result<TenantView> {
+    tenants::find(&call.scope, call.path.get("clusterName"), call.path.get("tenantName")).await.map(view)
+}
+
+async fn create(mut call: Call, new: NewTenant) -> Result<TenantView> {
+    let NewTenant { name, database_patterns: databases, key, login } = new;
+    let new = CreateTenantRequest { name, key, databases, login: Some(login.into()) };
+    tenants::create(&mut call.scope, call.path.get("clusterName"), new).await.map(view)
+}
+
+async fn set_key(mut call: Call, NewTenantKey { key, login }: NewTenantKey) -> Result<TenantView> {
+    let (cluster, name) = (call.path.get("clusterName"), call.path.get("tenantName"));
+    tenants::set_key(&mut call.scope, cluster, name, (key, login.into())).await.map(view)
+}
+
+async fn rotate(mut call: Call, (): ()) -> Result<TenantView> {
+    tenants::rotate(&mut call.scope, call.path.get("clusterName"), call.path.get("tenantName"))
+        .await
+        .map(view)
+}
+
+async fn remove(mut call: Call, (): ()) -> Result<()> {
+    let (cluster, name) = (call.path.get("clusterName"), call.path.get("tenantName"));
+    let drop_databases = call.query.optional("dropDatabases")?.unwrap_or(false);
+    tenants::remove(&mut call.scope, cluster, name, drop_databases).await.map(drop)
+}
