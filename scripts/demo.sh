@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # A demo of two minutes (`make demo`): starts a replica set, imports and queries data, kills the leader during a
-# transaction, revokes the key and restores it, and loses all members and restores them from a backup.
+# transaction, revokes the key and restores it, loses all members and restores them from a backup, and locks a tenant.
 # PROGRAMS_DIR is the folder of the programs, absolute or within the repository; the default is bin.
 # KEEP=1 leaves the members running; `demo.sh start` (`make demo-start`) starts those that have ended, and `demo.sh stop`
 # (`make demo-stop`) stops them.
@@ -81,7 +81,7 @@ start() {
     # In its own process group: Ctrl-C goes to the demo, which then stops its members.
     set -m
     cofferd --config "$demo/member-$1.toml" --set health.interval=2s --set health.confirm=2s \
-        --set health.retry_max=1s >>"$demo/member-$1.log" 2>&1 &
+        --set health.retry_max=1s --set encryption.tenants=true >>"$demo/member-$1.log" 2>&1 &
     set +m
     echo $! >"$demo/$1.pid"
 }
@@ -170,6 +170,18 @@ in_transaction() { run coffer run-command "$2" "{$3, $session, \"txnNumber\": {\
 has_balance() {
     run coffer find "$1.accounts"
     [ "$(coffer count "$1.accounts" "{\"balance\": $2}")" = 1 ] || fail "expected a balance of $2 in $1"
+}
+
+# --- tenants ----------------------------------------------------------------------------------------------------------
+
+# Waits until the tenant acme has the state $1 on all members.
+acme_is() {
+    local deadline=$((SECONDS + 30))
+    until [ "$(coffer --output json tenant show acme | grep -c "\"state\": *\"$1\"")" = 3 ]; do
+        [ $SECONDS -lt $deadline ] || fail "acme is not $1 after 30 s"
+        sleep 0.1
+    done
+    run coffer tenant list
 }
 
 # --- the console ------------------------------------------------------------------------------------------------------
@@ -310,7 +322,21 @@ run coffer find iso.notes
 [ -n "$before" ] && [ "$(hashes)" = "$before" ] || fail "the restored database has another hash"
 echo "the database has the hash that it had before: $before"
 
-say "11. Start the console" "The key's owner uses a browser, or the REST API that clients of MongoDB Atlas know."
+say "11. Give two tenants keys of their own" "This is a preview. One revokes its key, and the other notices nothing."
+for tenant in globex acme; do
+    key=$(coffer dev-kms --dir .demo/kms create --region eu-central-1 | grep -o 'arn:aws:kms:[^ ]*')
+    run coffer tenant create "$tenant" --databases "$tenant" --key "$key" | sed -n 1,2p
+    run coffer insert "$tenant.orders" '{"_id": 1}'
+done
+run coffer dev-kms --dir .demo/kms disable "$key"
+acme_is revoked
+if run coffer count acme.orders; then fail "a locked tenant was read"; fi
+run coffer count globex.orders
+run coffer dev-kms --dir .demo/kms enable "$key"
+acme_is open
+run coffer count acme.orders
+
+say "12. Start the console" "The key's owner uses a browser, or the REST API that clients of MongoDB Atlas know."
 run export COFFER_ADMIN_CONFIG=.demo/console/coffer-admin.toml
 run coffer-admin init --certs .demo/certs --listen 127.0.0.1:27100
 key=$(coffer-admin add-owner ada@example.com --organization Example --password-file .demo/password --api-key)
