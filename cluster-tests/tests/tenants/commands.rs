@@ -3,6 +3,7 @@
 use bson::doc;
 use coffer_client::tenants::TenantState;
 use coffer_cluster_tests::ClusterBuilder;
+use coffer_cluster_tests::mongo_connection::MongoConnection;
 use coffer_keyring::kms::Region;
 
 use super::{REGION, REVOKED, SOON, UNAVAILABLE, all_are, builder, count, create, new_key, run, until};
@@ -71,15 +72,17 @@ async fn a_tenant_waits_for_its_key_moves_to_another_and_is_shredded_while_locke
     acme.collection("c").insert_one(doc! {}).await?;
 
     let out = |stage| doc! { "aggregate": "c", "pipeline": [stage], "cursor": {} };
-    for (database, command) in [
+    let mut connection = MongoConnection::open(cluster.member(1).address()).await?;
+    for (database, mut command) in [
         ("acme", out(doc! { "$out": { "db": "plain", "coll": "copy" } })),
         ("acme", out(doc! { "$merge": { "into": { "db": "new", "coll": "copy" } } })),
         ("admin", doc! { "renameCollection": "acme.c", "to": "plain.copy" }),
     ] {
-        let error = client.database(database).run_command(command).await.unwrap_err();
+        command.insert("$db", database);
+        let error = connection.run(&command, None).await.unwrap_err();
         assert!(error.to_string().contains("would not be under the tenant's key"), "{error}");
     }
-    acme.run_command(out(doc! { "$out": { "db": "acme_copy", "coll": "c" } })).await?;
+    acme.run_command(&out(doc! { "$out": { "db": "acme_copy", "coll": "c" } })).await?;
     assert!(refusal(&["encryption", "disable", "--yes"]).await?.contains("tenants need encryption"));
 
     admin.disable(&second)?;

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bson::{Document, doc};
+use coffer_client::InsertManyOptions;
 use coffer_client::tenants::TenantState;
 use coffer_cluster_tests::mongo_connection::{MongoConnection, Refusal, refusal_code};
 use coffer_cluster_tests::{Cluster, wait_for};
@@ -141,12 +142,12 @@ async fn a_locked_tenant_outlives_all_members_and_the_replica_set() -> anyhow::R
     let mut cluster = builder("tenant-outlives").start().await?;
     let (key, client) = (create(&cluster, "acme").await?, cluster.client()?);
     let shop = client.database("acme_shop").collection("c");
-    shop.insert_many(marked(0..500)).await?;
+    shop.insert_many(marked(0..500), InsertManyOptions::default()).await?;
     let store = cluster.folder().join("store").display().to_string();
     std::fs::create_dir(&store)?;
     run(&cluster, &["backup", "set", "--to", &store]).await?;
     let first = backup_after(&cluster, 0).await?;
-    shop.insert_many(marked(500..600)).await?;
+    shop.insert_many(marked(500..600), InsertManyOptions::default()).await?;
     run(&cluster, &["backup", "verify"]).await?;
     run(&cluster, &["restore", "acme_shop", "--as", "acme_copy"]).await?;
     let escape = cluster.coffer(&["restore", "acme_shop", "--as", "elsewhere"]).await?;
@@ -164,7 +165,12 @@ async fn a_locked_tenant_outlives_all_members_and_the_replica_set() -> anyhow::R
     backup_after(&cluster, first).await?;
     cluster.kms().admin().enable(&key)?;
     all_are(&cluster, "acme", TenantState::Open).await?;
-    cluster.client()?.database("acme_shop").collection("c").insert_many(marked(600..700)).await?;
+    cluster
+        .client()?
+        .database("acme_shop")
+        .collection("c")
+        .insert_many(marked(600..700), InsertManyOptions::default())
+        .await?;
     assert_equal(&mut cluster, "acme_shop").await?;
     cluster.kms().admin().disable(&key)?;
     all_are(&cluster, "acme", TenantState::Revoked).await?;

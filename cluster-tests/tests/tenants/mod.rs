@@ -64,7 +64,7 @@ async fn until(cluster: &Cluster, name: &str, holds: impl Fn(&Tenant) -> bool) -
 
 /// The number of documents in the collection `c`, or the code of the refusal.
 async fn count(cluster: &Cluster, database: &str) -> anyhow::Result<Result<i32, i32>> {
-    match cluster.client()?.database(database).run_command(doc! { "count": "c" }).await {
+    match cluster.client()?.database(database).run_command(&doc! { "count": "c" }).await {
         Ok(reply) => Ok(Ok(reply.get_i32("n")?)),
         Err(error) => Ok(Err(error.code().ok_or(error)?)),
     }

@@ -14,6 +14,7 @@ use super::cipher::{FileCipher, NONCE_LEN, TAG_LEN};
 use super::error::{Result, SealedFsError};
 use super::file_traits::RandomRead;
 use super::header::CHUNK_LEN;
+use crate::wipe::wipe_kept;
 
 /// Encrypted bytes per disk read: 64 chunks. Limits the buffer of each thread.
 const MAX_SPAN: u64 = 64;
@@ -60,9 +61,9 @@ impl BlockReader {
             let got = read_full(&*self.file, &mut scratch[..span], chunk_offset(first))
                 .map_err(|e| SealedFsError::io("read", &self.path, e))?;
             let mut sealed = &mut scratch[..got];
-            for index in first..=last {
+            let copied = (first..=last).try_for_each(|index| {
                 let here = sealed.len().min(SEALED_CHUNK_LEN);
-                let (chunk, rest) = sealed.split_at_mut(here);
+                let (chunk, rest) = std::mem::take(&mut sealed).split_at_mut(here);
                 sealed = rest;
                 let plain = self.open_chunk(index, chunk)?;
                 // The requested part of this chunk.
@@ -72,8 +73,11 @@ impl BlockReader {
                 let part = plain.get(from..to).ok_or_else(|| self.damaged(index))?;
                 let at = (start + from as u64 - offset) as usize;
                 buf[at..at + part.len()].copy_from_slice(part);
-            }
-            Ok(())
+                Ok(())
+            });
+            // They were decrypted in place.
+            wipe_kept(&mut scratch[..got]);
+            copied
         })
     }
 

@@ -29,6 +29,9 @@ const MESSAGE_LIMIT: Duration = Duration::from_secs(30);
 /// How long the peer may take, when it has everything, to check it, put it in place and replace its state.
 const INSTALL_LIMIT: Duration = Duration::from_secs(300);
 
+/// After the images of tenants could not be made: openraft would try again at once.
+const IMAGES_PAUSE: Duration = Duration::from_millis(250);
+
 /// Messages that wait for the transport.
 const QUEUE: usize = 2;
 
@@ -75,8 +78,10 @@ async fn send_uncounted(
     // The call is over, so the reader is done or finds its queue gone.
     match reader.await {
         Ok(Ok(())) => {}
-        // A database of the view was dropped, or images could not be made: openraft retries with a new view.
-        Ok(Err(StorageError::DatabaseNotFound(_) | StorageError::Busy(_))) => {
+        // A database of the view was dropped: openraft retries with a new view.
+        Ok(Err(StorageError::DatabaseNotFound(_))) => return Err(PeerError::Ended { unanswered: 1 }.into()),
+        Ok(Err(StorageError::Busy(_))) => {
+            sleep(IMAGES_PAUSE).await;
             return Err(PeerError::Ended { unanswered: 1 }.into());
         }
         Ok(Err(error)) => return Err(unreadable(error.to_string())),
