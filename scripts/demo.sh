@@ -322,21 +322,7 @@ run coffer find iso.notes
 [ -n "$before" ] && [ "$(hashes)" = "$before" ] || fail "the restored database has another hash"
 echo "the database has the hash that it had before: $before"
 
-say "11. Give two tenants keys of their own" "This is a preview. One revokes its key, and the other notices nothing."
-for tenant in globex acme; do
-    key=$(coffer dev-kms --dir .demo/kms create --region eu-central-1 | grep -o 'arn:aws:kms:[^ ]*')
-    run coffer tenant create "$tenant" --databases "$tenant" --key "$key" | sed -n 1,2p
-    run coffer insert "$tenant.orders" '{"_id": 1}'
-done
-run coffer dev-kms --dir .demo/kms disable "$key"
-acme_is revoked
-if run coffer count acme.orders; then fail "a locked tenant was read"; fi
-run coffer count globex.orders
-run coffer dev-kms --dir .demo/kms enable "$key"
-acme_is open
-run coffer count acme.orders
-
-say "12. Start the console" "The key's owner uses a browser, or the REST API that clients of MongoDB Atlas know."
+say "11. Start the console" "The key's owner uses a browser, or the REST API that clients of MongoDB Atlas know."
 run export COFFER_ADMIN_CONFIG=.demo/console/coffer-admin.toml
 run coffer-admin init --certs .demo/certs --listen 127.0.0.1:27100
 key=$(coffer-admin add-owner ada@example.com --organization Example --password-file .demo/password --api-key)
@@ -347,6 +333,22 @@ adopted=$(api "coffer/v1/groups/$group/clusters" --data '{"name": "languages", "
     fail "the replica set was not adopted: $adopted"
 echo "\$ curl --digest --config .demo/api-key --cacert .demo/certs/ca.pem $console/api/atlas/v2/groups/$group/encryptionAtRest"
 api "atlas/v2/groups/$group/encryptionAtRest"
+
+say "12. Give two tenants keys of their own" "This is a preview. One revokes its key, and the other notices nothing."
+for tenant in globex acme; do
+    key=$(coffer dev-kms --dir .demo/kms create --region eu-central-1 | grep -o 'arn:aws:kms:[^ ]*')
+    body="{\"name\": \"$tenant\", \"databasePatterns\": [\"$tenant\"], \"key\": \"$key\"}"
+    echo "\$ curl … $console/api/coffer/v1/groups/$group/clusters/languages/tenants --data '$body'"
+    added=$(api "coffer/v1/groups/$group/clusters/languages/tenants" --data "$body") || fail "no tenant was added: $added"
+    run coffer insert "$tenant.orders" '{"_id": 1}'
+done
+run coffer dev-kms --dir .demo/kms disable "$key"
+acme_is revoked
+if run coffer count acme.orders; then fail "a locked tenant was read"; fi
+run coffer count globex.orders
+run coffer dev-kms --dir .demo/kms enable "$key"
+acme_is open
+run coffer count acme.orders
 
 finished=yes
 if [ "${KEEP:-}" = 1 ]; then
