@@ -86,7 +86,9 @@ fn tenant_conflict(
             (new, "it can't become a tenant's, so choose other names, and copy its documents there")
         }
         _ => {
-            return Ok(Some("the record of a tenant is malformed, or changes its id or its names".to_owned()));
+            return Ok(Some(
+                "the record of a tenant is malformed, or changes its id or its names".to_owned(),
+            ));
         }
     };
     for item in admin.with_prefix(Key::DATABASES) {
