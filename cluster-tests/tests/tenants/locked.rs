@@ -1,7 +1,5 @@
 //! What is left of a tenant that has revoked its key, and what goes on meanwhile.
 
-use std::time::Duration;
-
 use bson::{Document, doc};
 use coffer_client::InsertManyOptions;
 use coffer_client::tenants::TenantState;
@@ -84,7 +82,7 @@ async fn a_revoked_tenant_is_in_no_file_and_no_memory_while_its_neighbour_works(
                 Err(format!("{} on member {member}, such as {:?}", found.len(), &found[..found.len().min(8)]))
             }
         };
-        wait_for("the markers to leave the memory", Duration::from_secs(20), &mut gone).await?;
+        wait_for("the markers to leave the memory", SOON, &mut gone).await?;
         assert!(
             is_in_files(&cluster, member, OF_THE_SET).await?
                 && !is_in_files(&cluster, member, MARKER).await?
