@@ -1,19 +1,23 @@
-//! Flushes the databases, and records how far they are.
+//! Flushes databases: to record how far they are, and to close those that are idle or locked.
 
 use std::{
     sync::{Arc, atomic::Ordering},
     time::Instant,
 };
 
-use coffer_keyring::planted;
+use coffer_keyring::{DatabaseId, planted};
 use coffer_proto::internal::v1::{CheckpointDatabase, CheckpointRecord};
 
 use super::{DatabaseSlot, Databases, for_all, note_of};
 use crate::{
+    engine::records::ADMIN,
     error::StorageError,
     instance::{Backlog, DatabaseInstance},
     raft_types::wire,
 };
+
+/// Number of idle checks, one a minute, after which a database is closed.
+const IDLE_CHECKS: u32 = 5;
 
 impl Databases {
     /// Everything up to this index is in database files; 0 before the first checkpoint.
@@ -118,6 +122,33 @@ impl Databases {
         slot.lock().iter().for_each(|lock| lock.backlog().follow(&view, count));
         note.backlog = Some(view.note());
         Ok(files)
+    }
+
+    /// Checks all databases, and returns those that have been idle for a while.
+    pub(crate) fn idle(&self) -> Vec<DatabaseId> {
+        let slots = self.slots();
+        let idle = slots.iter().filter(|slot| slot.id() != ADMIN);
+        idle.filter(|slot| slot.count_idle_check().is_some_and(|checks| checks > IDLE_CHECKS))
+            .map(|slot| slot.id())
+            .collect()
+    }
+
+    /// Closes a database until the next access. Returns false if it is in use or has pending work. Blocks.
+    ///
+    /// # Errors
+    /// The disk fails: the member must stop.
+    pub(crate) fn close_idle(&self, id: DatabaseId) -> Result<bool, StorageError> {
+        let _structure = self.structure();
+        let Ok(slot) = self.map().get(id) else { return Ok(false) };
+        let Some(instance) = slot.instance() else { return Ok(false) };
+        match instance.flush().and_then(|_| note_of(&instance)) {
+            Ok(note) => {
+                drop(instance);
+                Ok(note.closed_stats.is_some() && slot.close_idle(note))
+            }
+            Err(_) if instance.is_closed() => Ok(false),
+            Err(error) => Err(error),
+        }
     }
 
     /// Flushes the instance of a database that was locked, and takes it out. Blocks.

@@ -4,8 +4,8 @@
 
 mod checkpoint;
 mod custody;
-mod idle;
 mod names;
+mod note;
 mod parallel;
 mod publication;
 mod reclaim;
@@ -29,8 +29,8 @@ use parking_lot::{Mutex, MutexGuard, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use self::publication::Publication;
 pub use self::{
     custody::{Custody, Lock},
-    idle::note_of,
     names::DatabaseMap,
+    note::note_of,
     parallel::{FEW, for_all},
     slot::{DatabaseSlot, LatePin},
     snapshot::ReadSnapshot,

@@ -1,11 +1,9 @@
-//! Closes idle databases, and notes the information that is still needed: see [`DatabaseSlot`](super::DatabaseSlot).
+//! What is still needed of a database while it is closed: see [`DatabaseSlot`](super::DatabaseSlot).
 
 use std::sync::Arc;
 
-use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::{CheckpointDatabase, ClosedDatabaseStats};
 
-use super::Databases;
 use crate::{
     engine::{
         records::{
@@ -16,38 +14,6 @@ use crate::{
     error::StorageError,
     instance::DatabaseInstance,
 };
-
-/// Number of idle checks, one a minute, after which a database is closed.
-const IDLE_CHECKS: u32 = 5;
-
-impl Databases {
-    /// Checks all databases, and returns those that have been idle for a while.
-    pub(crate) fn idle(&self) -> Vec<DatabaseId> {
-        let slots = self.slots();
-        let idle = slots.iter().filter(|slot| slot.id() != ADMIN);
-        idle.filter(|slot| slot.count_idle_check().is_some_and(|checks| checks > IDLE_CHECKS))
-            .map(|slot| slot.id())
-            .collect()
-    }
-
-    /// Closes a database until the next access. Returns false if it is in use or has pending work. Blocks.
-    ///
-    /// # Errors
-    /// The disk fails: the member must stop.
-    pub(crate) fn close_idle(&self, id: DatabaseId) -> Result<bool, StorageError> {
-        let _structure = self.structure();
-        let Ok(slot) = self.map().get(id) else { return Ok(false) };
-        let Some(instance) = slot.instance() else { return Ok(false) };
-        match instance.flush().and_then(|_| note_of(&instance)) {
-            Ok(note) => {
-                drop(instance);
-                Ok(note.closed_stats.is_some() && slot.close_idle(note))
-            }
-            Err(_) if instance.is_closed() => Ok(false),
-            Err(error) => Err(error),
-        }
-    }
-}
 
 /// The note about a closed database. Blocks.
 ///
