@@ -456,6 +456,12 @@ mod tests {
             matches!(&error, Error::OutcomeUnknown { last, .. } if last.contains("is dropped")),
             "{error}"
         );
+        let code = [(coffer_proto::wire::error_metadata::CODE.to_owned(), "770000001".to_owned())];
+        let details = ErrorDetails::with_error_info("REFUSED", ERROR_DOMAIN, code);
+        let locked = Status::with_error_details(tonic::Code::FailedPrecondition, "is revoked", details);
+        assert_eq!(write_answered(vec![locked.clone()]).await.code(), Some(770_000_001));
+        let error = write_answered(vec![cut.clone(), locked]).await;
+        assert!(matches!(error, Error::OutcomeUnknown { .. }), "{error}");
         // A member has found the record of the first try.
         let details = ErrorDetails::with_error_info("REFUSED", ERROR_DOMAIN, HashMap::new());
         let refused = Status::with_error_details(tonic::Code::InvalidArgument, "by a member", details);

@@ -5,6 +5,7 @@
 use std::error::Error as _;
 use std::time::Duration;
 
+use coffer_proto::ErrorCode;
 use coffer_proto::wire::{ERROR_DOMAIN, error_metadata, reason};
 use tonic::{Code, Status};
 use tonic_types::StatusExt;
@@ -36,7 +37,7 @@ pub(crate) enum Verdict {
     Over,
     /// A definite answer of a member: retries change nothing, and no earlier try took effect.
     Final(Error),
-    /// A refusal of the caller, or by a proxy: this try did nothing, and retries won't help. It
+    /// A refusal of the caller, by a proxy, or of a locked database: this try did nothing, and retries won't help. It
     /// says nothing about earlier tries.
     Foreign(Error),
 }
@@ -81,6 +82,10 @@ impl Failure {
     }
 }
 
+fn is_of_a_lock(code: ErrorCode) -> bool {
+    matches!(code, ErrorCode::TenantKeyRevoked | ErrorCode::TenantKeyUnavailable)
+}
+
 /// Interprets the status from `endpoint`, or of the connection to it.
 pub(crate) fn classify(status: &Status) -> Failure {
     let info = status.get_details_error_info().filter(|info| info.domain == ERROR_DOMAIN);
@@ -106,6 +111,10 @@ pub(crate) fn classify(status: &Status) -> Failure {
         reason::INTERNAL => Verdict::Fault,
         reason::STALE_RETRY_TOKEN | reason::DATABASE_DROPPED => Verdict::Over,
         reason::UNAUTHENTICATED | reason::UNAUTHORIZED => Verdict::Foreign(refused()),
+        // The record of an earlier try is in the locked database.
+        _ if refused().code().and_then(ErrorCode::of).is_some_and(is_of_a_lock) => {
+            Verdict::Foreign(refused())
+        }
         _ => Verdict::Final(refused()),
     };
     let said = status.message();
