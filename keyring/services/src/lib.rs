@@ -61,7 +61,7 @@ impl Services {
         Self { aws, options, network, sessions: Sessions::default(), signer: None }
     }
 
-    /// The same for a tenant: Vault gets JWTs of `signer`, and none of this member's own credentials.
+    /// The same for a tenant: any Vault with a public address gets JWTs of `signer`, and none this member's own credentials.
     #[must_use]
     pub fn of_tenant(mut self, signer: TenantSigner) -> Self {
         let vault = &mut self.options.vault;

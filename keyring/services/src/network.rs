@@ -3,7 +3,7 @@
 use std::error::Error;
 use std::fmt;
 use std::io;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use coffer_keyring::kms::{Cause, KmsError, Server, is_private};
@@ -33,6 +33,8 @@ pub(crate) struct Endpoint {
     pub(crate) server: Server,
     /// `None`: plain HTTP.
     tls: Option<ClientTls>,
+    /// A stranger has named it, who must not reach into the members' own network.
+    is_foreign: bool,
 }
 
 impl Endpoint {
@@ -53,7 +55,7 @@ impl Endpoint {
             Some(("http", authority)) => (None, 80, authority),
             _ => return Err(FORM),
         };
-        Ok(Self { server: Server::parse(authority, port).map_err(|_| FORM)?, tls })
+        Ok(Self { server: Server::parse(authority, port).map_err(|_| FORM)?, tls, is_foreign: false })
     }
 
     /// The URL in an option, or else `default`.
@@ -69,7 +71,12 @@ impl Endpoint {
     }
 
     pub(crate) fn secure(server: Server, tls: ClientTls) -> Self {
-        Self { server, tls: Some(tls) }
+        Self { server, tls: Some(tls), is_foreign: false }
+    }
+
+    /// A server that the member's configuration doesn't name. It is reached only at public addresses.
+    pub(crate) fn foreign(server: Server) -> Self {
+        Self { is_foreign: true, ..Self::secure(server, ClientTls::default()) }
     }
 
     /// With these files, if it has TLS.
@@ -111,23 +118,32 @@ impl Network {
         let may_use_proxy = endpoint.tls.is_some() && !endpoint.is_local() && !self.is_private;
         let url = format!("https://{}", endpoint.server).parse().ok().filter(|_| may_use_proxy);
         let stream = match url.and_then(|url| Matcher::from_env().intercept(&url)) {
-            Some(proxy) => self.tunnel(&proxy, &endpoint.server).await?,
-            None => self.dial(&endpoint.server).await?,
+            Some(proxy) => {
+                if endpoint.is_foreign {
+                    // Only the proxy may be able to look the name up.
+                    public_only(&endpoint.server, &resolve(&endpoint.server).await.unwrap_or_default())?;
+                }
+                self.tunnel(&proxy, &endpoint.server).await?
+            }
+            None => self.dial(&endpoint.server, endpoint.is_foreign).await?,
         };
         secure(endpoint, stream, "http/1.1").await
     }
 
     /// Connects directly, for another protocol.
     pub(crate) async fn connect(self, endpoint: &Endpoint) -> Result<Box<dyn Stream>, KmsError> {
-        secure(endpoint, self.dial(&endpoint.server).await?, "").await
+        secure(endpoint, self.dial(&endpoint.server, endpoint.is_foreign).await?, "").await
     }
 
-    async fn dial(self, server: &Server) -> Result<TcpStream, KmsError> {
-        let found =
-            lookup_host((server.host(), server.port())).await.map_err(|error| failed(server, &error))?;
+    async fn dial(self, server: &Server, is_foreign: bool) -> Result<TcpStream, KmsError> {
+        let found = resolve(server).await?;
+        if is_foreign {
+            // The very addresses that are used: a second lookup could have another answer.
+            public_only(server, &found)?;
+        }
         let mut failure = Cause::PublicAddress
             .error(format!("{server} has no private address, but a private network is required"));
-        for address in found.filter(|address| !self.is_private || is_private(address.ip())) {
+        for address in found.into_iter().filter(|address| !self.is_private || is_private(address.ip())) {
             let connected = timeout(self.connect_timeout, TcpStream::connect(address)).await;
             match connected.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
                 Ok(stream) => {
@@ -145,7 +161,7 @@ impl Network {
         let address = address.and_then(|host| Server::parse(host, uri.port_u16().unwrap_or(80)).ok());
         let address =
             address.ok_or_else(|| Cause::LoginMisconfigured.error("HTTPS_PROXY must be http://HOST:PORT"))?;
-        let mut stream = self.dial(&address).await?;
+        let mut stream = self.dial(&address, false).await?;
         let login = proxy.basic_auth().and_then(|login| login.to_str().ok());
         let login = login.map(|login| format!("Proxy-Authorization: {login}\r\n")).unwrap_or_default();
         let request = format!("CONNECT {server} HTTP/1.1\r\nHost: {server}\r\n{login}\r\n");
@@ -164,6 +180,24 @@ impl Network {
             }
         }
     }
+}
+
+async fn resolve(server: &Server) -> Result<Vec<SocketAddr>, KmsError> {
+    Ok(lookup_host((server.host(), server.port())).await.map_err(|error| failed(server, &error))?.collect())
+}
+
+fn public_only(server: &Server, addresses: &[SocketAddr]) -> Result<(), KmsError> {
+    // A connection to 0.0.0.0 reaches this machine.
+    if !addresses
+        .iter()
+        .map(|address| address.ip().to_canonical())
+        .any(|ip| is_private(ip) || ip.is_unspecified())
+    {
+        return Ok(());
+    }
+    Err(Cause::LoginMisconfigured.error(format!(
+        "{server} has a private address: the members' operator must add \"https://{server}\" to encryption.vault.servers"
+    )))
 }
 
 async fn secure(endpoint: &Endpoint, stream: TcpStream, protocol: &str) -> Result<Box<dyn Stream>, KmsError> {
@@ -215,6 +249,23 @@ mod tests {
             "https://",
         ] {
             assert!(Endpoint::parse(url).is_err(), "{url}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_foreign_server_is_not_reached_at_a_private_address() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let port = listener.local_addr().unwrap().port();
+        for host in ["127.0.0.1", "localhost"] {
+            let endpoint = Endpoint::foreign(Server::parse(host, port).unwrap());
+            let refused = NETWORK.connect_http(&endpoint).await.err().unwrap();
+            assert!(refused.message.contains("encryption.vault.servers"), "{refused}");
+        }
+        let server = Server::parse("vault.test", 8200).unwrap();
+        for (address, is_allowed) in
+            [("0.0.0.0:1", false), ("[::ffff:10.0.0.1]:1", false), ("192.0.2.1:1", true)]
+        {
+            assert_eq!(public_only(&server, &[address.parse().unwrap()]).is_ok(), is_allowed, "{address}");
         }
     }
 

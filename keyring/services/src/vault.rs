@@ -58,11 +58,14 @@ impl<'a> Transit<'a> {
     ) -> Result<Self, KmsError> {
         let (options, server) = (&services.options.vault, key.server());
         let mut allowed = options.servers.iter().filter_map(|url| Endpoint::parse(url).ok());
-        let endpoint = allowed.find(|endpoint| endpoint.server == *server).ok_or_else(|| {
-            Cause::LoginMisconfigured.error(format!(
+        // A tenant's gets only JWTs that are good for nothing else.
+        let of_tenant = || services.signer.as_ref().map(|_| Endpoint::foreign(server.clone()));
+        let endpoint =
+            allowed.find(|endpoint| endpoint.server == *server).or_else(of_tenant).ok_or_else(|| {
+                Cause::LoginMisconfigured.error(format!(
                 "this member may not log in to {server}: add \"https://{server}\" to encryption.vault.servers"
             ))
-        })?;
+            })?;
         let endpoint = endpoint.with_tls(tls(&options.ca, Some(&options.certificate)));
         Ok(Self { services, name, key, endpoint })
     }

@@ -21,10 +21,6 @@ impl TenantService {
         let unusable = |why: String| KmsError::misconfigured("TenantMisconfigured", why);
         let key = KeyName::parse(&tenant.key).map_err(|error| unusable(error.to_string()))?;
         let (mut config, login) = (keys.access.config().clone(), tenant.login.clone().unwrap_or_default());
-        if let KeyName::Vault(key) = &key {
-            // An owner of the replica set has named it, and it gets only JWTs that are good for nothing else.
-            config.vault.servers.push(format!("https://{}", key.server()));
-        }
         (config.vault.role, config.vault.login_mount) = (login.vault_role, login.vault_login_mount);
         config.google.service_account = login.google_service_account;
         let identity = SettingsRecord {
