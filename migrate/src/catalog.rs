@@ -87,6 +87,30 @@ impl Selection {
         Ok(self)
     }
 
+    /// Whether any collection of a database can be selected.
+    fn reaches(&self, database: &str) -> bool {
+        let matches = |pattern: &str| WildMatch::new(pattern).matches(database);
+        (self.include.is_empty() || self.included_databases().any(matches))
+            && !self.exclude.iter().any(|pattern| !pattern.contains('.') && matches(pattern))
+    }
+
+    /// A regular expression for the databases that are included; `None` for all.
+    pub(crate) fn database_regex(&self) -> Option<String> {
+        let letter = |letter: char| match letter {
+            '*' => ".*".to_owned(),
+            '?' => ".".to_owned(),
+            _ if r"\^$|+()[]{}".contains(letter) => format!("\\{letter}"),
+            _ => letter.to_string(),
+        };
+        let patterns: Vec<String> =
+            self.included_databases().map(|one| one.chars().map(letter).collect()).collect();
+        (!patterns.is_empty()).then(|| format!("^(?:{})$", patterns.join("|")))
+    }
+
+    fn included_databases(&self) -> impl Iterator<Item = &str> {
+        self.include.iter().filter_map(|pattern| pattern.split('.').next())
+    }
+
     pub(crate) fn contains(&self, name: &Namespace) -> bool {
         !name.is_internal()
             && (self.include.is_empty() || name.matches(&self.include))
@@ -122,7 +146,8 @@ impl Server {
         selection: &Selection,
     ) -> Result<Catalog, Error> {
         let mut listed = Vec::new();
-        for database in databases {
+        // The others may be thousands of tenants, some of them locked.
+        for database in databases.iter().filter(|database| selection.reaches(database)) {
             for entry in self.list(database, doc! { "listCollections": 1 }).await? {
                 let name =
                     Namespace { database: database.clone(), collection: entry.get_str("name")?.to_owned() };
@@ -152,6 +177,15 @@ impl Server {
                 .for_each(|index| definition.add_index(index));
         }
         Ok(definition)
+    }
+
+    /// The customer key of the tenant whose database has this name, or would have.
+    pub(crate) async fn tenant_key(&self, database: &str) -> Result<Option<String>, Error> {
+        if !self.is_coffer {
+            return Ok(None);
+        }
+        let stats = unless(&[ErrorCode::Unauthorized], self.run(database, doc! { "dbStats": 1 }).await)?;
+        Ok(stats.and_then(|stats| Some(stats.get_document("tenant").ok()?.get_str("key").ok()?.to_owned())))
     }
 
     pub(crate) async fn size(&self, name: &Namespace, definition: &Definition) -> Result<Size, Error> {
@@ -198,6 +232,9 @@ mod tests {
             both.contains(&Namespace { database: database.into(), collection: collection.into() })
         });
         assert_eq!(selected, [true, true, false, false, false, false]);
+        let some = selection("a+b_* c.d", "a+b_old c.e");
+        assert_eq!(["a+b_1", "a+b_old", "c", "d"].map(|name| some.reaches(name)), [true, false, true, false]);
+        assert_eq!(some.database_regex().unwrap(), r"^(?:a\+b_.*|c)$");
         assert!(both.narrowed(selection("shop.orders", "")).is_err());
     }
 }

@@ -58,7 +58,13 @@ impl<'a> Changes<'a> {
         // Whole events can exceed the size of a document.
         let fields =
             doc! { "operationType": 1, "clusterTime": 1, "wallTime": 1, "ns": 1, "to": 1, "documentKey": 1 };
-        let command = doc! { "aggregate": 1, "pipeline": [{ "$changeStream": options }, { "$project": fields }], "cursor": {} };
+        let mut pipeline = vec![doc! { "$changeStream": options }, doc! { "$project": fields }];
+        // Coffer then reads no other database, so that another tenant's revocation doesn't end the stream.
+        if let Some(names) = selection.database_regex().filter(|_| server.is_coffer) {
+            let paths = ["ns.db", "to.db"].map(|path| doc! { path: { "$regex": &names } });
+            pipeline.insert(1, doc! { "$match": { "$or": paths.as_slice() } });
+        }
+        let command = doc! { "aggregate": 1, "pipeline": pipeline, "cursor": {} };
         let batches = server.cursor(database.unwrap_or("admin"), command, BATCH_EVENTS).await?;
         Ok(Self { batches, selection, through: time, lag: Duration::ZERO })
     }

@@ -1,5 +1,6 @@
 //! `check`: what will move, what won't and why, and how large it is.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 
@@ -149,7 +150,10 @@ pub fn check<'a>(
         }
         let mut plan = Plan { source, target, state: State::default(), is_in_progress: false };
         if let Some(target) = target {
-            let databases = catalog.keys().map(|name| name.database.as_str()).collect();
+            let databases: BTreeSet<_> = catalog.keys().map(|name| name.database.as_str()).collect();
+            for database in &databases {
+                items.extend(tenant(source, target, database).await?);
+            }
             items.extend(obstacle("login", target, target.require_rights(databases).await)?);
             match state::read(target).await? {
                 Some(state) => (plan.state, plan.is_in_progress) = (state, true),
@@ -175,6 +179,23 @@ pub fn check<'a>(
         }
         Ok(items)
     })
+}
+
+/// What becomes of the key of a tenant's database, unless it stays.
+async fn tenant(source: &Server, target: &Server, database: &str) -> Result<Option<Item>, Error> {
+    let Some(key) = source.tenant_key(database).await? else { return Ok(None) };
+    let remark = match target.tenant_key(database).await? {
+        Some(other) if other == key => return Ok(None),
+        Some(other) => Some((Verdict::Changes, format!("it moves from its tenant's key {key} to {other}"))),
+        None if target.is_coffer => {
+            blocks(format!("it is a tenant's: create that tenant in the target first, with the key {key}"))
+        }
+        None => Some((
+            Verdict::Changes,
+            "it is a tenant's, and the copy is not under that tenant's key".to_owned(),
+        )),
+    };
+    Ok(Some(item("database", database, remark)))
 }
 
 /// A lasting failure of a side is an item.
