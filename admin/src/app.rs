@@ -31,6 +31,10 @@ pub struct App {
     pub passwords: Passwords,
     /// By cluster. A verification reads whole logs, and every reader of a report can cause one.
     pub verifications: Buckets,
+    /// By address: each visit of a tenant's page asks all members.
+    pub link_visits: Buckets,
+    /// By tenant: each test or setup has members call its key service.
+    pub link_calls: Buckets,
     turns: Mutex<HashMap<Id, Weak<tokio::sync::Mutex<()>>>>,
 }
 
@@ -57,6 +61,8 @@ impl App {
             siems,
             passwords: Passwords::default(),
             verifications: Buckets::new(10, Duration::from_secs(60)),
+            link_visits: Buckets::new(120, Duration::from_millis(500)),
+            link_calls: Buckets::new(20, Duration::from_secs(15)),
             turns: Mutex::default(),
             config,
             key,

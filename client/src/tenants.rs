@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use coffer_proto::v1::tenants_client::TenantsClient;
 pub use coffer_proto::v1::{
-    CreateTenantRequest, FormerTenantKey, RemoveTenantResponse, SetTenantKeyRequest, Tenant, TenantLogin,
-    TenantOnMember, TenantState,
+    CreateTenantRequest, FormerTenantKey, RemoveTenantResponse, SetTenantKeyRequest, Tenant, TenantKeyTest,
+    TenantLogin, TenantOnMember, TenantState,
 };
-use coffer_proto::v1::{ListTenantsRequest, RemoveTenantRequest};
+use coffer_proto::v1::{ListTenantsRequest, RemoveTenantRequest, SetTenantLinkRequest, TestTenantKeyRequest};
 use coffer_proto::wire::MAX_CLIENT_MESSAGE_BYTES;
 
 use crate::Result;
@@ -52,6 +52,31 @@ impl Tenants {
         self.0.ask_leader(Plan::ADMIN, change, send).await
     }
 
+    /// Has every member log in and use a tenant's key now.
+    ///
+    /// # Errors
+    /// The tenant has no key. One that doesn't work is a result.
+    pub async fn test_key(&self, name: &str) -> Result<Vec<TenantKeyTest>> {
+        let send =
+            |channel, request| async move { TenantsClient::new(channel).test_tenant_key(request).await };
+        Ok(self
+            .0
+            .ask_leader(Plan::ADMIN, TestTenantKeyRequest { name: name.to_owned() }, send)
+            .await?
+            .members)
+    }
+
+    /// Stores the SHA-256 of the secret in a tenant's link to the console. An empty `digest` ends the link.
+    ///
+    /// # Errors
+    /// There is no tenant of this name.
+    pub async fn set_link(&self, name: &str, digest: &[u8]) -> Result<Tenant> {
+        let send =
+            |channel, request| async move { TenantsClient::new(channel).set_tenant_link(request).await };
+        let link = SetTenantLinkRequest { name: name.to_owned(), link_digest: digest.to_vec().into() };
+        self.0.ask_leader(Plan::ADMIN, link, send).await
+    }
+
     /// Removes a tenant.
     ///
     /// # Errors
@@ -74,7 +99,35 @@ pub fn state_name(state: TenantState) -> &'static str {
         TenantState::Revoked => "revoked",
         TenantState::Unavailable => "unavailable",
         TenantState::Damaged => "damaged",
+        TenantState::Idle => "idle",
+        TenantState::Converting => "converting",
     }
+}
+
+/// A key that opens some of a tenant's data.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OpeningKey {
+    /// A key of the tenant, which opens nothing without the replica set's. `None`: the replica set's key alone.
+    pub key: Option<String>,
+    /// What it opens.
+    pub opens: &'static str,
+    /// The time with which `opens` ends, if it needs one.
+    pub before_ms: Option<i64>,
+}
+
+/// Every key that still opens any of a tenant's data, as long as the backups that it names exist.
+pub fn opening_keys(tenant: &Tenant) -> Vec<OpeningKey> {
+    let of = |key: Option<&String>, opens, before_ms| OpeningKey { key: key.cloned(), opens, before_ms };
+    let present =
+        (tenant.key_version > 0).then(|| of(Some(&tenant.key), "its databases, and new backups", None));
+    let former = tenant.former_keys.iter();
+    let former = former.map(|one| of(Some(&one.key), "what was written before", Some(one.replaced_ms)));
+    let alone = match (tenant.is_converting, tenant.converted_ms) {
+        (true, _) => Some(of(None, "the databases that are being converted, and their backups", None)),
+        (false, 0) => None,
+        (false, converted_ms) => Some(of(None, "chains of backups that began before", Some(converted_ms))),
+    };
+    present.into_iter().chain(former).chain(alone).collect()
 }
 
 /// The state of a tenant in a few words: the one that all members have, or else each with its members.
@@ -89,6 +142,11 @@ pub fn summary(tenant: &Tenant) -> String {
     match states.as_slice() {
         _ if tenant.is_removed => "removed".to_owned(),
         _ if tenant.key_version == 0 => "waits for its key".to_owned(),
+        // Members are the first to know that it is complete.
+        [(TenantState::Open, _)] if tenant.is_converting => "converting".to_owned(),
+        [(state, _)] if tenant.is_converting && *state != TenantState::Converting => {
+            format!("{}, but not fully converted", state_name(*state))
+        }
         [(state, _)] => state_name(*state).to_owned(),
         _ => {
             let on =

@@ -5,7 +5,7 @@ use std::io;
 use std::sync::Arc;
 
 use crate::secret::{KEY_LEN, SecretArena, SecretKey};
-use crate::{DatabaseId, KeyVersion, TenantId};
+use crate::{DatabaseId, KeyVersion, TenantMark};
 
 /// One version of an owner's key, in locked memory. It is wiped when the last `Arc` is dropped, so hold it only while
 /// its files are open.
@@ -67,7 +67,7 @@ pub struct StagedKey {
     version: KeyVersion,
     /// The oldest first. One, unless they came with an image; none with encryption off.
     keys: Vec<Arc<DataKey>>,
-    tenant: Option<TenantId>,
+    tenant: Option<TenantMark>,
 }
 
 impl StagedKey {
@@ -81,7 +81,7 @@ impl StagedKey {
     /// The system has no memory for them.
     pub fn of_image(
         database: DatabaseId,
-        tenant: TenantId,
+        tenant: TenantMark,
         halves: &mut BTreeMap<KeyVersion, [u8; KEY_LEN]>,
     ) -> io::Result<Self> {
         let (arena, owner) = (SecretArena::new(), KeyOwner::Database(database));
@@ -97,7 +97,7 @@ impl StagedKey {
         &self.keys
     }
 
-    pub(crate) fn tenant(&self) -> Option<TenantId> {
+    pub(crate) fn tenant(&self) -> Option<TenantMark> {
         self.tenant
     }
 

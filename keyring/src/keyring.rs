@@ -30,11 +30,13 @@ pub use self::master::MasterRotation;
 pub use self::open::KeystoreParams;
 pub use self::sealed_keystore::SealedKeystore;
 use crate::audit::{AuditAction, AuditEvent, AuditKey, AuditSink, AuditedKey};
-use crate::keystore::{KeyEntry, KeystoreBody, KeystoreError, KeystoreFile, encode_plain, encode_sealed};
+use crate::keystore::{
+    Additions, KeyEntry, KeystoreBody, KeystoreError, KeystoreFile, encode_plain, encode_sealed,
+};
 use crate::secret::{MacKey, SecretArena, SecretKey};
 use crate::{
-    ClusterId, DataKey, DatabaseId, Generation, Incarnation, KeyOwner, KeyVersion, KeyringReport, MemberId,
-    RaftGeneration, WrapInfo,
+    ClusterId, DataKey, DatabaseId, FileError, Generation, Incarnation, KeyOwner, KeyVersion, KeyringReport,
+    MemberId, RaftGeneration, WrapInfo,
 };
 
 type Keys = HashMap<KeyOwner, BTreeMap<KeyVersion, Arc<DataKey>>>;
@@ -64,6 +66,8 @@ struct Writer {
     file: KeystoreFile,
     /// `None` with encryption off.
     master: Option<Arc<Master>>,
+    /// `None` with encryption off, and until this process has replaced the file.
+    additions: Option<Additions>,
 }
 
 struct View {
@@ -267,6 +271,33 @@ impl Keyring {
         self.commit_under(writer, body, master, events, |view| change(&mut view.keys))
     }
 
+    /// As `commit`, if only `database` has changed and has lost no key. A large keystore is then not written again.
+    fn commit_one(
+        &self,
+        writer: &mut Writer,
+        body: KeystoreBody,
+        database: DatabaseId,
+        events: Vec<AuditEvent>,
+        change: impl FnOnce(&mut Keys),
+    ) -> Result<(), KeystoreError> {
+        let more =
+            || writer.additions.as_ref()?.with(&body, body.database(database)?, &writer.master.as_ref()?.mac);
+        let Some(additions) = more() else { return self.commit(writer, body, events, change) };
+        writer.file.add(&additions).inspect_err(|error| self.tell_failure(&events, error))?;
+        writer.additions = Some(additions);
+        let mut view = self.inner.view.write();
+        change(&mut view.keys);
+        // Freed after the lock.
+        let _replaced = std::mem::replace(&mut view.body, Arc::new(body));
+        drop(view);
+        self.inner.audience.tell(events);
+        Ok(())
+    }
+
+    fn tell_failure(&self, events: &[AuditEvent], error: &FileError) {
+        self.inner.audience.tell(events.iter().map(|event| event.clone().failed(error)).collect());
+    }
+
     /// As `commit`, with a MAC by `master`, or a checksum without it. The previous master key is wiped when it is no
     /// longer used.
     fn commit_under(
@@ -279,12 +310,9 @@ impl Keyring {
     ) -> Result<(), KeystoreError> {
         let audit = self.missing_audit_key(&mut body, master.as_deref())?;
         assert_eq!(body.check(master.is_some()), Ok(()), "an edit keeps the body valid");
-        let bytes = encode(&body, master.as_deref());
-        if let Err(error) = writer.file.replace(&bytes) {
-            let failed = events.into_iter().map(|event| event.failed(&error)).collect();
-            self.inner.audience.tell(failed);
-            return Err(error.into());
-        }
+        let (bytes, additions) = encode(&body, master.as_deref());
+        writer.file.replace(&bytes).inspect_err(|error| self.tell_failure(&events, error))?;
+        writer.additions = additions;
         {
             let mut view = self.inner.view.write();
             view.body = Arc::new(body);
@@ -323,11 +351,10 @@ impl fmt::Debug for Keyring {
     }
 }
 
-fn encode(body: &KeystoreBody, master: Option<&Master>) -> Vec<u8> {
-    match master {
-        Some(Master { key, mac }) => encode_sealed(body, mac, key.version),
-        None => encode_plain(body),
-    }
+fn encode(body: &KeystoreBody, master: Option<&Master>) -> (Vec<u8>, Option<Additions>) {
+    let Some(Master { key, mac }) = master else { return (encode_plain(body), None) };
+    let (bytes, additions) = encode_sealed(body, mac, key.version);
+    (bytes, Some(additions))
 }
 
 fn insert(keys: &mut Keys, key: Arc<DataKey>) {

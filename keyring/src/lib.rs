@@ -49,7 +49,7 @@ pub use self::keyring_report::{
 };
 pub use self::keystore::{FileError, FormOrder, KeystoreError, UnsealError};
 pub use self::peer_key::{Challenge, PeerKey};
-pub use self::tenant_key::{TenantKey, TenantMark, WrappedTenantKey};
+pub use self::tenant_key::{Conversion, TenantKey, TenantMark, WrappedTenantKey};
 pub use self::timestamp::{Timestamp, TimestampError};
 pub use self::wrap_info::WrapInfo;
 #[cfg(feature = "chaos")]

@@ -9,10 +9,9 @@
 use std::io;
 use std::sync::LazyLock;
 
-use hkdf::Hkdf;
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
+use ring::hkdf::{HKDF_SHA256, Salt};
 use serde::{Deserialize, Serialize};
-use sha2::Sha256;
 use tokio::time::Instant;
 use zeroize::Zeroizing;
 
@@ -20,7 +19,7 @@ use crate::kms::{
     EncryptionContext, KeyName, Kms, KmsError, KmsErrorClass, PROBE_LIMIT, fresh_credentials, within,
 };
 use crate::secret::{KEY_LEN, SecretArena, SecretKey, on_scrubbed_stack};
-use crate::{DataKey, DatabaseId, TenantId};
+use crate::{DataKey, DatabaseId, TenantId, planted};
 
 const SALT_LEN: usize = 32;
 const TAG_LEN: usize = 16;
@@ -57,6 +56,19 @@ pub struct TenantMark {
     pub id: TenantId,
     /// The version of that key for which this member made its newest half; 0 if it has made none for any.
     pub key_version: u32,
+    /// Left out if it was created as the tenant's.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub conversion: Option<Conversion>,
+}
+
+/// How a database became a tenant's.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Conversion {
+    /// The entry that has converted it. The log has its earlier writes under the member's keys alone.
+    pub log_index: u64,
+    /// Whether one of its keys may still open a file alone.
+    pub has_earlier_files: bool,
 }
 
 impl TenantKey {
@@ -163,6 +175,10 @@ impl TenantKey {
     /// The key of a database's files, from both halves; `None` if this one lacks `version`, or there is no memory.
     pub fn file_key(&self, version: u32, half: &DataKey) -> Option<SecretKey> {
         let secret = self.secret(version)?;
+        // Planted: the member's half is enough.
+        if planted!(TenantIgnoredInFileKey) {
+            return ARENA.adopt(&mut { *half.bytes() }).ok();
+        }
         on_scrubbed_stack(|| ARENA.adopt(&mut derive(secret, half.bytes(), (FILES, self.tenant, 0))).ok())
     }
 
@@ -176,9 +192,11 @@ type Use = (&'static [u8], TenantId, u64);
 
 fn derive(secret: &SecretKey, salt: &[u8], (purpose, tenant, database): Use) -> Zeroizing<[u8; KEY_LEN]> {
     let mut bytes = Zeroizing::new([0; KEY_LEN]);
-    Hkdf::<Sha256>::new(Some(salt), secret.bytes())
-        .expand_multi_info(&[purpose, &tenant.0.to_be_bytes(), &database.to_be_bytes()], bytes.as_mut_slice())
-        .expect("32 bytes are within HKDF's limit");
+    Salt::new(HKDF_SHA256, salt)
+        .extract(secret.bytes())
+        .expand(&[purpose, &tenant.0.to_be_bytes(), &database.to_be_bytes()], HKDF_SHA256)
+        .and_then(|output| output.fill(bytes.as_mut_slice()))
+        .expect("a key is as long as a hash");
     bytes
 }
 

@@ -57,10 +57,10 @@ pub use engine::{
     ADMIN, AggregateQuery, BuildProgress, Cancel, Catalogs, CollectionHash, CollectionStats,
     CollectionSummary, Cursor, DatabaseKeyProgress, DatabaseLoader, DatabaseStats, DatabaseSummary,
     Databases, DropState, Engine, FindQuery, IndexStats, IndexSummary, Integrity, LogArchive, LogHold,
-    Observer, Operation, Queries, RESTORED_BUCKETS_PREFIX, ReadSnapshot, ReadState, Restoration, Sample,
-    Sessions, StateHash, Statistics, StorageKeys, SystemKind, SystemRecord, SystemRecords, TEMPORARY_PREFIX,
-    TailableCursor, TenantRecords, TenantStatus, Tenants, TtlIndex, UNACCEPTED_RESTORE, Verbosity,
-    check_delete, check_update, check_update_and_insert, options_document,
+    OPENING_LIMIT, Observer, Operation, Queries, RESTORED_BUCKETS_PREFIX, ReadSnapshot, ReadState,
+    Restoration, Sample, Sessions, StateHash, Statistics, StorageKeys, SystemKind, SystemRecord,
+    SystemRecords, TEMPORARY_PREFIX, TailableCursor, TenantRecords, TenantStatus, Tenants, TtlIndex,
+    UNACCEPTED_RESTORE, Verbosity, check_delete, check_update, check_update_and_insert, options_document,
 };
 pub use engine::{sequencer, streams, transaction};
 pub use error::StorageError;

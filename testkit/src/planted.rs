@@ -72,6 +72,36 @@ pub enum Bug {
     KeystoreRenameUnsynced,
     /// `keyring/src/verdict/machine.rs`: a denial in a Region causes a failover, as if it were an outage.
     FailoverOnDenied,
+    /// `storage/src/engine/sequencer/tenants.rs`: the `cause` of a tenant's entry stays readable.
+    TenantCauseUnsealed,
+    /// `storage/src/engine/sequencer/tenants.rs`: a write to a dropped database reaches the log with its documents.
+    TenantCommandUnsealed,
+    /// `keyring/src/tenant_key.rs`: the key of a tenant's files is the member's half alone.
+    TenantIgnoredInFileKey,
+    /// `storage/src/instance/caches.rs`: cached records and blocks survive a lock.
+    TenantCachesSurvive,
+    /// `storage/src/instance/backlog.rs`: a checkpoint records a backlog that was not synced.
+    TenantBacklogUnsynced,
+    /// `storage/src/engine/databases/checkpoint.rs`: a lock closes a database without a flush, and its backlog begins.
+    TenantLockWithoutFlush,
+    /// `storage/src/engine/databases/checkpoint.rs`: a backlog is deleted before the database's files have it.
+    TenantBacklogDeletedEarly,
+    /// `storage/src/engine/tenants.rs`: a database serves without its backlog.
+    TenantServesBeforeBacklog,
+    /// `storage/src/engine/tenants.rs`: a database serves while its files may be ahead of the log.
+    TenantServesWhileAhead,
+    /// `storage/src/snapshot/images.rs`: an image lacks what the log has gained while its files were linked.
+    TenantImageWithoutLog,
+    /// `storage/src/engine/apply/catalog.rs`: a drop reads the database on each member.
+    TenantDropReadsLocally,
+    /// `storage/src/engine/sessions.rs`: log time ignores what is in backlogs.
+    TenantTimeIgnoresBacklog,
+    /// `storage/src/engine/streams/merge.rs`: a stream skips a locked database.
+    TenantSkippedByStream,
+    /// `keyring/src/verdict/tenant.rs`: a peer's confirmed denial is ignored.
+    TenantPeerIgnored,
+    /// `keyring/src/verdict/tenant.rs`: an outage counts as a denial.
+    TenantOutageLocks,
 }
 
 /// Contains the name of the bug, in kebab case.
@@ -107,6 +137,21 @@ const NAMES: &[(&str, Bug)] = &[
     ("old-directory-accepted", Bug::OldDirectoryAccepted),
     ("keystore-rename-unsynced", Bug::KeystoreRenameUnsynced),
     ("failover-on-denied", Bug::FailoverOnDenied),
+    ("tenant-cause-unsealed", Bug::TenantCauseUnsealed),
+    ("tenant-command-unsealed", Bug::TenantCommandUnsealed),
+    ("tenant-ignored-in-file-key", Bug::TenantIgnoredInFileKey),
+    ("tenant-caches-survive", Bug::TenantCachesSurvive),
+    ("tenant-backlog-unsynced", Bug::TenantBacklogUnsynced),
+    ("tenant-lock-without-flush", Bug::TenantLockWithoutFlush),
+    ("tenant-backlog-deleted-early", Bug::TenantBacklogDeletedEarly),
+    ("tenant-serves-before-backlog", Bug::TenantServesBeforeBacklog),
+    ("tenant-serves-while-ahead", Bug::TenantServesWhileAhead),
+    ("tenant-image-without-log", Bug::TenantImageWithoutLog),
+    ("tenant-drop-reads-locally", Bug::TenantDropReadsLocally),
+    ("tenant-time-ignores-backlog", Bug::TenantTimeIgnoresBacklog),
+    ("tenant-skipped-by-stream", Bug::TenantSkippedByStream),
+    ("tenant-peer-ignored", Bug::TenantPeerIgnored),
+    ("tenant-outage-locks", Bug::TenantOutageLocks),
 ];
 
 static CHOSEN: OnceLock<Result<Option<Bug>, String>> = OnceLock::new();
@@ -129,6 +174,18 @@ pub fn is(bug: Bug) -> bool {
 pub fn check() -> Result<Option<&'static str>, String> {
     let bug = chosen().as_ref().map_err(Clone::clone)?;
     Ok(NAMES.iter().find(|(_, known)| Some(*known) == *bug).map(|(name, _)| *name))
+}
+
+/// Runs the `test` of this test program with `bug`, and checks that it fails.
+///
+/// # Panics
+/// If it passes, or there is no such test.
+pub fn assert_found(bug: Bug, test: &str) {
+    let (name, _) = NAMES.iter().find(|(_, known)| *known == bug).expect("each bug has a name");
+    let mut program = std::process::Command::new(std::env::current_exe().expect("this program has a path"));
+    let output = program.arg(test).env(VARIABLE, name).output().expect("this program starts");
+    let report = String::from_utf8_lossy(&output.stdout);
+    assert!(report.contains("0 passed; 1 failed"), "{test} does not find {name}:\n{report}");
 }
 
 fn chosen() -> &'static Result<Option<Bug>, String> {

@@ -12,6 +12,7 @@ mod outage;
 pub mod projects;
 mod scope;
 pub mod sign_in;
+pub mod tenant_link;
 pub mod tenants;
 
 pub use scope::Scope;

@@ -6,12 +6,14 @@
 mod banners;
 mod charts;
 mod entrance;
+mod own_page;
 mod pages;
 mod prose;
 mod provider;
 mod revocation;
 mod routes;
 mod sessions;
+mod tenant_view;
 mod visit;
 mod widgets;
 
@@ -97,6 +99,8 @@ impl Console {
             "/login/provider" => provider::leave(self, request).await,
             provider::CALLBACK => provider::come_back(self, request).await,
             "/join" => entrance::join(self, request, form).await,
+            "/tenant" => own_page::page(self, request, form).await,
+            "/tenant.json" => Ok(own_page::feed(self, request).await),
             _ => self.visit(request, form).await,
         }
     }

@@ -39,7 +39,40 @@ async fn a_tenant_is_added_moved_revoked_and_removed_and_no_database_is_named_in
         (&json!([first.to_string()]), &json!(["merger"]))
     );
 
+    assert_eq!(owner.ok("POST", &format!("{one}/tests"), json!({})).await?["results"][0]["problem"], "");
+
+    // Its own administrator has no account.
+    owner.ok("POST", &all, json!({ "name": "acme-eu", "databasePatterns": ["other"] })).await?;
+    let link_of = async |name: &str| {
+        let url = text(&owner.ok("POST", &format!("{all}/{name}/link"), json!({})).await?["url"]);
+        anyhow::Ok(url.replace(&owner.origin(), ""))
+    };
+    let (former, link, stranger) = (link_of("acme").await?, link_of("acme").await?, admin.anonymous.clone());
+    for wrong in
+        [former, link.replace(".acme.", ".acme-eu."), link.replace(".acme.", ".nobody."), "/tenant".into()]
+    {
+        assert_eq!(stranger.get(&wrong).await?.status, 410, "{wrong}");
+    }
+    let key_by_link =
+        [("action", "set"), ("key", &first.to_string()), ("identity", "arn:aws:iam::111122223333:role/a")];
+    assert!(stranger.post(&link, &key_by_link).await?.text.contains("only the operator can change it"));
+    let feed = link.replace("/tenant", "/tenant.json");
+
     kms.disable(&second)?;
+    let activity = format!("/api/coffer/v1{group}/activity");
+    owner.until(&activity, |reply| reply.text.contains("its key is denied")).await?;
+    let report = stranger.get(&feed).await?;
+    assert!(report.text.contains("its key is denied"), "{}", report.text);
+    assert_eq!(report.json()["openingKeys"][1]["key"], first.to_string());
+    let page = stranger.post(&link, &[("action", "test")]).await?;
+    assert!(
+        page.text.contains("Not every member can use the key") && page.text.contains("Revoked"),
+        "{}",
+        page.text
+    );
+    assert!(!(report.text + &page.text).contains("acme-eu"));
+    assert_eq!(owner.send("DELETE", &format!("{one}/link"), "").await?.status, 204);
+    assert_eq!(stranger.get(&feed).await?.outcome(), "410 TENANT_LINK_ENDED");
     let listed =
         owner.until(&all, |reply| reply.json()["results"][0]["members"][0]["state"] == "revoked").await?;
     assert!(listed.text.contains("BAD"), "{}", listed.text);
@@ -48,7 +81,6 @@ async fn a_tenant_is_added_moved_revoked_and_removed_and_no_database_is_named_in
     assert_eq!(owner.get(&one).await?.json()["removed"], true);
 
     let told = ["The request to remove the tenant acme on orders failed", "The tenant acme: removed"];
-    let activity = format!("/api/coffer/v1{group}/activity");
     let activity =
         owner.until(&activity, |reply| told.iter().all(|words| reply.text.contains(words))).await?;
     assert!(!activity.text.contains("merger"), "{}", activity.text);

@@ -327,21 +327,30 @@ async function allClear() {
   await inspect("verified-report");
 }
 
-/** The tenant's role is created only when the page has shown its external ID. */
+/** The tenant's role is created only when its own page has shown its external ID. */
 async function tenants() {
   await createProject();
   for (const link of ["orders", "Tenants"]) await follow(link);
   await fill("Name of the tenant", "acme");
   await fill("Its databases", "acme, acme_*");
-  await fill("Customer key", scene.key);
-  await fill("Members log in as", ROLE);
   await press("Add tenant");
-  await see("its key doesn't work yet");
+  await see("names are reserved");
+  await press("Make a link");
+  const [project, link] = [page.url(), await shown("Link")];
   await inspect("tenant-waits");
+  await page.goto(link);
+  await fill("Your key", scene.key);
+  await fill("The role", ROLE);
+  await press("Set and test the key");
+  await see("Not every member can use the key");
+  await inspect("tenant-own-setup");
   const policy = (statement) => JSON.stringify({ Version: "2012-10-17", Statement: [{ Effect: "Allow", ...statement }] });
   const Condition = { StringEquals: { "sts:ExternalId": await shown("The external ID") } };
   await createRole(policy({ Principal: { AWS: ROLE.replace("role/owner", "root") }, Action: "sts:AssumeRole", Condition }));
   await permitRole(policy({ Action: ["kms:Encrypt", "kms:Decrypt"], Resource: scene.key }));
+  await press("Test the key");
+  await see("Every member has used the key");
+  await page.goto(project);
   const becomes = (name) => until(async () => (await follow("Tenants"), page.getByRole("row", { name }).count()));
   await becomes(/^acme Open 0/);
   await follow("acme");
@@ -351,6 +360,9 @@ async function tenants() {
   await becomes(/^acme Revoked/);
   await follow("acme");
   await inspect("tenant-revoked");
+  await page.goto(link);
+  await inspect("tenant-own-revoked");
+  await page.goto(project);
   await fill("Type its name", "acme");
   await press("Remove tenant");
   await see("This cluster has no tenants");

@@ -55,6 +55,7 @@ async fn a_released_set_is_upgraded_member_by_member_without_a_failed_call() -> 
         }
     }
     keys_required(&cluster).await?;
+    convert(&mut cluster).await?;
     for member in [1, 2].map(|id| cluster.member(id)) {
         let refused = thief.read_log(member).await?;
         ensure!(refused.is_some_and(|status| status.code() == Code::PermissionDenied));
@@ -73,6 +74,24 @@ async fn a_released_set_is_upgraded_member_by_member_without_a_failed_call() -> 
     nothing_failed(&mut cluster, load).await?;
     run(&cluster, &["backup", "verify"]).await?;
     cluster.finish()
+}
+
+/// Makes a tenant's of the load's database, and of one of the transactions'.
+async fn convert(cluster: &mut Cluster) -> anyhow::Result<()> {
+    for id in cluster.ids() {
+        cluster.member_mut(id).configure(|settings| _ = settings.raw("encryption.tenants", true))?;
+        restart(cluster, id, |_| ()).await?;
+    }
+    let key =
+        cluster.kms().admin().create(&coffer_keyring::kms::Region::parse("ap-south-1")?, false)?.to_string();
+    let databases = format!("{},{}", LoadOptions::default().database, DATABASES[0]);
+    run(cluster, &["tenant", "create", "acme", "--key", &key, "--databases", &databases]).await?;
+    let tenants = cluster.client()?.tenants();
+    wait_for("the conversion", SOON, async || match tenants.list("acme").await {
+        Ok(found) if found[0].converted_ms > 0 && found[0].databases.len() == 2 => Ok(()),
+        other => Err(format!("{other:?}")),
+    })
+    .await
 }
 
 async fn commit(client: &Client, number: u64) -> coffer_client::Result<()> {

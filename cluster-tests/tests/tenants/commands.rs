@@ -57,8 +57,10 @@ async fn a_tenant_waits_for_its_key_moves_to_another_and_is_shredded_while_locke
         async |arguments: &[&str]| anyhow::Ok(cluster.coffer(arguments).await?.ended_with(1)?.stderr);
     client.database("plain").collection("c").insert_one(doc! {}).await?;
     let [first_name, second_name] = [&first, &second].map(ToString::to_string);
-    let taken = refusal(&["tenant", "create", "acme", "--key", &first_name, "--databases", "p*"]).await?;
-    assert!(taken.contains("the database plain exists"), "{taken}");
+    let keyless = run(&cluster, &["tenant", "create", "slip", "--databases", "p*"]).await?;
+    assert!(keyless.contains("to be converted, once every member has the key: plain"), "{keyless}");
+    assert!(refusal(&["tenant", "rotate", "slip"]).await?.contains("no key yet"));
+    run(&cluster, &["tenant", "remove", "slip", "--drop-databases", "--yes"]).await?;
 
     admin.disable(&first)?;
     let shown =
@@ -67,7 +69,16 @@ async fn a_tenant_waits_for_its_key_moves_to_another_and_is_shredded_while_locke
     assert!(shown.contains("waits for its key") && shown.contains("DisabledException"), "{shown}");
     let acme = client.database("acme");
     assert_eq!(acme.collection("c").insert_one(doc! {}).await.unwrap_err().code(), Some(UNAVAILABLE));
+    assert!(
+        cluster
+            .coffer(&["tenant", "test", "acme"])
+            .await?
+            .ended_with(1)?
+            .stdout
+            .contains("DisabledException")
+    );
     admin.enable(&first)?;
+    assert_eq!(run(&cluster, &["tenant", "test", "acme"]).await?, "member 1: can use the key\n");
     all_are(&cluster, "acme", TenantState::Open).await?;
     acme.collection("c").insert_one(doc! {}).await?;
 

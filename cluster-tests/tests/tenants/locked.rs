@@ -4,10 +4,11 @@ use bson::{Document, doc};
 use coffer_client::InsertManyOptions;
 use coffer_client::tenants::TenantState;
 use coffer_cluster_tests::mongo_connection::{MongoConnection, Refusal, refusal_code};
-use coffer_cluster_tests::{Cluster, wait_for};
+use coffer_cluster_tests::write_load::{Load, LoadOptions};
+use coffer_cluster_tests::{Cluster, invariants, wait_for};
 
-use super::checker::{in_memory, is_in_files};
-use super::{REVOKED, SOON, all_are, builder, count, create, run};
+use super::checker::{Backups, in_memory, is_in_files, open_tables};
+use super::{REVOKED, SOON, all_are, builder, count, create, create_for, run, until};
 
 const MARKER: &str = "q7Zk-only-acme-may-read-Wd93";
 const OF_THE_SET: &str = "h2Xp-the-set-may-read-Lm58";
@@ -118,6 +119,50 @@ async fn backup_after(cluster: &Cluster, known: u64) -> anyhow::Result<u64> {
     .await
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_database_converts_while_it_is_written_and_a_restore_goes_through_that() -> anyhow::Result<()> {
+    let mut cluster = builder("tenant-converts").start().await?;
+    let (client, store) = (cluster.client()?, cluster.folder().join("store").display().to_string());
+    let shop = client.database("shop").collection("c");
+    shop.insert_many(marked(0..500), InsertManyOptions::default()).await?;
+    std::fs::create_dir(&store)?;
+    run(&cluster, &["backup", "set", "--to", &store]).await?;
+    let first = backup_after(&cluster, 0).await?;
+    assert!(is_in_files(&cluster, 1, MARKER).await?);
+    let options = LoadOptions { database: "shop".into(), writers: 2, ..LoadOptions::default() };
+    let load = Load::start(&client, &options, &mut coffer_testkit::seeded());
+    load.progress(20, SOON).await?;
+
+    let key = create_for(&cluster, "acme", "shop,shop_*").await?;
+    until(&cluster, "acme", |tenant| tenant.converted_ms > 0).await?;
+    load.progress(20, SOON).await?;
+    let ledger = load.stop().await?;
+    assert_eq!(ledger.counts[1..], [0, 0], "no write has failed");
+    invariants::settled(&mut cluster, &ledger, "shop", &options.collection, SOON).await?;
+    for member in cluster.ids() {
+        assert!(
+            !is_in_files(&cluster, member, MARKER).await?
+                && open_tables(&cluster, member, "shop").await? == 0
+        );
+    }
+    let shown = run(&cluster, &["tenant", "show", "acme"]).await?;
+    assert!(
+        shown.contains("the replica set's key alone opens chains of backups that began before"),
+        "{shown}"
+    );
+
+    shop.insert_many(marked(500..600), InsertManyOptions::default()).await?;
+    run(&cluster, &["restore", "shop", "--as", "shop_copy"]).await?;
+    assert_eq!(count(&cluster, "shop_copy").await?, Ok(600));
+    run(&cluster, &["backup", "now"]).await?;
+    backup_after(&cluster, first).await?;
+    run(&cluster, &["backup", "verify"]).await?;
+    cluster.kms().admin().disable(&key)?;
+    all_are(&cluster, "acme", TenantState::Revoked).await?;
+    assert_eq!(count(&cluster, "shop").await?, Err(REVOKED));
+    cluster.finish()
+}
+
 /// Replaces a member by one that needs a snapshot.
 async fn replace(cluster: &mut Cluster, old: u64, new: u64) -> anyhow::Result<()> {
     cluster.join(new).await?;
@@ -151,8 +196,15 @@ async fn a_locked_tenant_outlives_all_members_and_the_replica_set() -> anyhow::R
     let escape = cluster.coffer(&["restore", "acme_shop", "--as", "elsewhere"]).await?;
     assert!(escape.stderr.contains("would not be under the tenant's key"), "{}", escape.stderr);
 
+    client.database("kept").collection("c").insert_one(doc! { "text": OF_THE_SET }).await?;
+    client.backups().ship_log().await?;
+    let backups = Backups::read(&cluster, &store).await?;
+    assert!(backups.show(OF_THE_SET)? && !backups.show(MARKER)?);
+    assert!(backups.show_with_key(&cluster, "acme", MARKER).await?);
+
     cluster.kms().admin().disable(&key)?;
     all_are(&cluster, "acme", TenantState::Revoked).await?;
+    assert!(backups.show_with_key(&cluster, "acme", MARKER).await.is_err());
     // Shredding it purges the log.
     run(&cluster, &["db", "drop", "plain", "--yes"]).await?;
     run(&cluster, &["keys", "rotate-master", "--wait"]).await?;

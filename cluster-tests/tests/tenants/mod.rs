@@ -5,6 +5,7 @@ mod checker;
 mod commands;
 #[cfg(any(feature = "simulation", feature = "bench"))]
 mod locked;
+mod many;
 
 use std::time::Duration;
 
@@ -39,11 +40,14 @@ fn new_key(cluster: &Cluster) -> anyhow::Result<KeyName> {
 
 /// Creates a tenant with a new key, and the databases whose names begin with its own.
 async fn create(cluster: &Cluster, name: &str) -> anyhow::Result<KeyName> {
+    create_for(cluster, name, &format!("{name}_*")).await
+}
+
+async fn create_for(cluster: &Cluster, name: &str, databases: &str) -> anyhow::Result<KeyName> {
     let (key, client) = (new_key(cluster)?, cluster.client()?);
     // The release is in force a moment after the start.
     client.database("plain").collection("c").insert_one(doc! {}).await?;
-    run(cluster, &["tenant", "create", name, "--key", &key.to_string(), "--databases", &format!("{name}_*")])
-        .await?;
+    run(cluster, &["tenant", "create", name, "--key", &key.to_string(), "--databases", databases]).await?;
     all_are(cluster, name, TenantState::Open).await?;
     Ok(key)
 }

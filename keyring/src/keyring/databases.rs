@@ -7,7 +7,7 @@ use super::events::{created, creation, destruction, named};
 use super::{Keyring, Writer, insert};
 use crate::audit::{AuditAction, AuditEvent, AuditedKey};
 use crate::keystore::{DatabaseEntry, KeystoreBody, KeystoreError};
-use crate::{DatabaseId, Generation, KeyOwner, KeyVersion, StagedKey, TenantMark};
+use crate::{Conversion, DatabaseId, Generation, KeyOwner, KeyVersion, StagedKey, TenantId, TenantMark};
 
 impl Keyring {
     /// Adds a database, created by the command at `log_index`, with a new key. Does nothing if it exists.
@@ -39,9 +39,43 @@ impl Keyring {
         let mut body = self.body();
         body.add_database(self.staged_entry(&writer, staged)?)?;
         let made: Vec<_> = staged.keys().iter().map(|key| named(key)).collect();
-        self.commit(&mut writer, body, creation(&made).into_iter().collect(), |keys| {
+        self.commit_one(&mut writer, body, staged.database(), creation(&made).into_iter().collect(), |keys| {
             staged.keys().iter().for_each(|key| insert(keys, key.clone()));
         })
+    }
+
+    /// Makes a database a tenant's, by the entry `log_index`. Its keys stay until [`Keyring::follow_tenant_key`].
+    ///
+    /// # Errors
+    /// [`KeystoreError::UnknownDatabase`], or when the disk fails.
+    pub fn convert_database(
+        &self,
+        database: DatabaseId,
+        tenant: TenantId,
+        log_index: u64,
+    ) -> Result<(), KeystoreError> {
+        let mut writer = self.writer();
+        let mut body = self.body();
+        let conversion = Some(Conversion { log_index, has_earlier_files: true });
+        body.set_tenant(database, TenantMark { id: tenant, key_version: 0, conversion })?;
+        self.commit_one(&mut writer, body, database, Vec::new(), |_| ())
+    }
+
+    /// The index of the last entry that has converted a database which still exists.
+    pub fn last_conversion(&self) -> Option<u64> {
+        let view = self.view();
+        view.body.databases.iter().filter_map(|database| Some(database.tenant?.conversion?.log_index)).max()
+    }
+
+    /// The databases that have old versions of their key.
+    pub fn rotating_databases(&self) -> Vec<DatabaseId> {
+        let view = self.view();
+        view.body
+            .databases
+            .iter()
+            .filter(|database| database.keys.len() > 1)
+            .map(|database| database.id)
+            .collect()
     }
 
     /// Whose key a database needs besides this member's; `None` if it is no tenant's.
@@ -51,9 +85,8 @@ impl Keyring {
 
     fn staged_entry(&self, writer: &Writer, staged: &StagedKey) -> Result<DatabaseEntry, KeystoreError> {
         let (id, keys) = (staged.database(), self.wrap_keys(writer, staged.keys().iter())?);
-        let tenant = staged.tenant().map(|id| TenantMark { id, key_version: 0 });
         // A database's id is the log index of the command that created it.
-        Ok(DatabaseEntry { id, log_index: id.0, round: 0, keys, tenant })
+        Ok(DatabaseEntry { id, log_index: id.0, round: 0, keys, tenant: staged.tenant() })
     }
 
     fn add_database(
@@ -72,7 +105,7 @@ impl Keyring {
         let keys = self.wrap_keys(&writer, key.iter())?;
         body.add_database(DatabaseEntry { id: database, log_index, round: 0, keys, tenant })?;
         let events = created(key.as_deref());
-        self.commit(&mut writer, body, events, |keys| {
+        self.commit_one(&mut writer, body, database, events, |keys| {
             if let Some(key) = key {
                 insert(keys, key);
             }
@@ -201,7 +234,7 @@ impl Keyring {
         let entry = self.wrap_keys(&writer, key.iter())?.pop();
         body.add_database_key(database, entry, round)?;
         let events = created(key.as_deref());
-        self.commit(&mut writer, body, events, |keys| {
+        self.commit_one(&mut writer, body, database, events, |keys| {
             if let Some(key) = key {
                 insert(keys, key);
             }

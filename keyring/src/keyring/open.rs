@@ -171,7 +171,7 @@ impl Keyring {
         secrets: Secrets,
     ) -> Result<Self, KeystoreError> {
         file.prepare_dir()?;
-        file.replace(&encode(&body, secrets.master.as_ref()))?;
+        file.replace(&encode(&body, secrets.master.as_ref()).0)?;
         Ok(Self::assemble(file, body, arena, secrets))
     }
 
@@ -183,7 +183,7 @@ impl Keyring {
             arena,
             audience: Audience::default(),
             view: RwLock::new(View { body: Arc::new(body), keys, audit, encrypted: master.is_some() }),
-            writer: Mutex::new(Writer { file, master: master.map(Arc::new) }),
+            writer: Mutex::new(Writer { file, master: master.map(Arc::new), additions: None }),
         };
         Self { inner: Arc::new(inner) }
     }

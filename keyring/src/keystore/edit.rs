@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::body::{MAX_SETTINGS, MAX_VERSIONS, OpaqueBytes};
 use super::{DatabaseEntry, KeyEntry, KeystoreBody, KeystoreError, Tombstone};
-use crate::{DatabaseId, Generation, Incarnation, KeyOwner, KeyVersion};
+use crate::{DatabaseId, Generation, Incarnation, KeyOwner, KeyVersion, TenantMark};
 
 impl KeystoreBody {
     /// The version of the database's next key.
@@ -41,6 +41,12 @@ impl KeystoreBody {
         Ok(())
     }
 
+    /// Makes a database a tenant's.
+    pub(crate) fn set_tenant(&mut self, id: DatabaseId, mark: TenantMark) -> Result<(), KeystoreError> {
+        self.database_mut(id)?.tenant = Some(mark);
+        Ok(())
+    }
+
     /// Removes a database's old keys that are not needed; returns their versions.
     pub(crate) fn retire_database_keys(
         &mut self,
@@ -52,6 +58,11 @@ impl KeystoreBody {
         let kept = |version| Some(version) == newest || needed.contains(&version);
         let gone = database.keys.iter().map(|key| key.version).filter(|version| !kept(*version)).collect();
         database.keys.retain(|key| kept(key.version));
+        // A half that was made for a version of the tenant's key has never sealed a file alone.
+        if let Some(TenantMark { key_version: 1.., conversion: Some(conversion), .. }) = &mut database.tenant
+        {
+            conversion.has_earlier_files &= database.keys.len() > 1;
+        }
         Ok(gone)
     }
 

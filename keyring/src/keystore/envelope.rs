@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
 use super::body_v1::BodyV1;
-use super::{FORMAT, KeystoreBody};
+use super::{Additions, FORMAT, KeystoreBody};
 use crate::KeyVersion;
 use crate::secret::MacKey;
 
@@ -18,6 +18,8 @@ pub(crate) struct Envelope {
     canonical: Vec<u8>,
     pub(crate) body: KeystoreBody,
     pub(crate) seal: Seal,
+    /// They are part of `body`, and have a tag of their own.
+    additions: Option<Additions>,
 }
 
 /// A file, with the body of one format.
@@ -68,14 +70,22 @@ impl Envelope {
             1 => {
                 let WrittenFile { body, seal, .. } =
                     serde_json::from_slice::<WrittenFile<BodyV1>>(bytes).map_err(malformed)?;
-                Ok(Self { format: 1, canonical: canonical(&body), body: body.into(), seal })
+                Ok(Self { format: 1, canonical: canonical(&body), body: body.into(), seal, additions: None })
             }
             2 => {
                 let WrittenFile { body, seal, .. } =
                     serde_json::from_slice::<WrittenFile<KeystoreBody>>(bytes).map_err(malformed)?;
-                Ok(Self { format: 2, canonical: canonical(&body), body, seal })
+                Ok(Self { format: 2, canonical: canonical(&body), body, seal, additions: None })
             }
             other => Err(DecodeError::UnknownFormat(other)),
+        }
+    }
+
+    /// Takes `additions` in, unless they were made for an earlier keystore.
+    pub(super) fn add(&mut self, additions: Additions) {
+        if self.is_encrypted() && additions.base == self.seal.tag {
+            additions.add_to(&mut self.body);
+            self.additions = Some(additions);
         }
     }
 
@@ -104,6 +114,7 @@ impl Envelope {
         let Some(version) = self.mac_version() else { return false };
         let head = head(self.format, SealKind::Mac, Some(version));
         key.verify(&[&head, &self.canonical], &self.seal.tag)
+            && self.additions.as_ref().is_none_or(|additions| additions.verify(key))
     }
 
     /// Whether the checksum is correct.
@@ -114,11 +125,11 @@ impl Envelope {
     }
 }
 
-/// The bytes of a file with encryption on.
-pub(crate) fn encode_sealed(body: &KeystoreBody, key: &MacKey, master: KeyVersion) -> Vec<u8> {
+/// The bytes of a file with encryption on, and its empty additions.
+pub(crate) fn encode_sealed(body: &KeystoreBody, key: &MacKey, master: KeyVersion) -> (Vec<u8>, Additions) {
     let canonical = canonical(body);
     let tag = key.tag(&[&head(FORMAT, SealKind::Mac, Some(master)), &canonical]);
-    assemble(&canonical, &Seal { kind: SealKind::Mac, master: Some(master), tag })
+    (assemble(&canonical, &Seal { kind: SealKind::Mac, master: Some(master), tag }), Additions::none(tag))
 }
 
 /// The bytes of a file with encryption off.

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use coffer_disk::Disk;
 
 use super::envelope::DecodeError;
-use super::{Envelope, FORMAT, FileError, KeystoreError, MAX_LEN};
+use super::{Additions, Envelope, FORMAT, FileError, KeystoreError, MAX_LEN};
 use crate::planted;
 use crate::{ClusterId, MemberId};
 
@@ -64,15 +64,23 @@ impl KeystoreFile {
 
     /// Reads and parses the file; `None` if it doesn't exist.
     pub(crate) fn load(&self) -> Result<Option<Envelope>, FileError> {
-        let read = self.disk.read(&self.path, MAX_LEN + 1);
-        let Some(bytes) = read.map_err(|error| self.io("read", error))? else { return Ok(None) };
-        self.check_len(bytes.len())?;
-        Envelope::decode(&bytes).map(Some).map_err(|error| match error {
+        let Some(bytes) = self.read(&self.path)? else { return Ok(None) };
+        let mut envelope = Envelope::decode(&bytes).map_err(|error| match error {
             DecodeError::UnknownFormat(found) => {
                 FileError::UnknownFormat { path: self.path.clone(), found, known: FORMAT }
             }
             DecodeError::Malformed(detail) => self.damaged(detail),
-        })
+        })?;
+        if let Some(bytes) = self.read(&self.additions_path())? {
+            let malformed = |error| self.damaged(format!("its additions are malformed: {error}"));
+            envelope.add(serde_json::from_slice(&bytes).map_err(malformed)?);
+        }
+        Ok(Some(envelope))
+    }
+
+    fn read(&self, path: &Path) -> Result<Option<Vec<u8>>, FileError> {
+        let bytes = self.disk.read(path, MAX_LEN + 1).map_err(|error| self.io("read", error))?;
+        self.check_len(bytes.as_ref().map_or(0, Vec::len)).map(|()| bytes)
     }
 
     /// Fails if the file exists.
@@ -95,8 +103,30 @@ impl KeystoreFile {
         self.disk.sync_dir(above).map_err(|error| self.io("sync the directory above", error))
     }
 
-    /// Replaces the file's content with `bytes`.
+    /// Replaces the file's content with `bytes`, which have all its additions.
     pub(crate) fn replace(&mut self, bytes: &[u8]) -> Result<(), FileError> {
+        self.replace_at(&self.path.clone(), bytes)?;
+        let added = self.additions_path();
+        // They no longer count, but can have a key that was destroyed just now.
+        if self.disk.metadata(&added).is_ok()
+            && let Err(error) = self.disk.remove(&added).and_then(|()| self.disk.sync_dir(&self.dir()))
+        {
+            self.failed = true;
+            return Err(self.io("delete the additions of", error));
+        }
+        Ok(())
+    }
+
+    /// Replaces its additions.
+    pub(crate) fn add(&mut self, additions: &Additions) -> Result<(), FileError> {
+        self.replace_at(&self.additions_path(), &serde_json::to_vec(additions).expect("they are plain data"))
+    }
+
+    fn additions_path(&self) -> PathBuf {
+        self.path.with_extension("added.json")
+    }
+
+    fn replace_at(&mut self, path: &Path, bytes: &[u8]) -> Result<(), FileError> {
         if self.failed {
             return Err(FileError::FailStop { path: self.path.clone() });
         }
@@ -108,7 +138,7 @@ impl KeystoreFile {
             let _ = self.disk.remove(&temporary);
             return Err(self.io("write", error));
         }
-        let switched = self.disk.rename(&temporary, &self.path).and_then(|()| {
+        let switched = self.disk.rename(&temporary, path).and_then(|()| {
             // Planted: the new name isn't durable when it is reported to be.
             if planted!(KeystoreRenameUnsynced) {
                 return Ok(());

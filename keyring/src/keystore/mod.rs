@@ -1,4 +1,4 @@
-//! The keystore: the one file that holds a member's keys, all of them wrapped.
+//! The keystore: the file that holds a member's keys, all of them wrapped.
 //!
 //! ```text
 //! keyring/keystore.json, one line of JSON, mode 0600
@@ -31,7 +31,9 @@
 //!   the names of the CMK and of the member are compared with those that are expected first.
 //! - Lists are ordered by version or id, without doubles; a database is alive or tombstoned.
 //! - No name of a database is in it.
+//! - A large one has its newest keys in a second file: see `additions`.
 
+mod additions;
 mod body;
 mod body_v1;
 mod edit;
@@ -45,6 +47,7 @@ pub use self::error::{FileError, KeystoreError};
 pub use self::stored_form::{FormOrder, is_encrypted};
 pub use self::unseal_error::UnsealError;
 
+pub(crate) use self::additions::Additions;
 pub(crate) use self::body::{CmkWrap, DatabaseEntry, KeyEntry, KeystoreBody, MasterEntry, Tombstone};
 pub(crate) use self::envelope::{Envelope, encode_plain, encode_sealed};
 pub(crate) use self::file::KeystoreFile;

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::Policy;
 use crate::health::Verdict;
+use crate::planted;
 
 /// What a member knows of a tenant's key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,7 +48,9 @@ impl TenantMachine {
             *self = Self { stance: TenantStance::Granted, ..Self::new(self.policy) };
             return self.policy.interval;
         }
-        self.is_denied = verdict == Verdict::Denied;
+        // Planted: an outage locks; a peer's word is ignored.
+        self.is_denied = verdict == Verdict::Denied || planted!(TenantOutageLocks);
+        let is_told = is_told && !planted!(TenantPeerIgnored);
         self.denials = self.denials.saturating_add(self.is_denied.into());
         let has_key = self.stance == TenantStance::Granted;
         if is_told || self.has_confirmed() || (self.is_denied && !has_key) {
@@ -117,6 +120,15 @@ mod tests {
         ] {
             let (machine, _) = after(probes);
             assert_eq!((machine.stance(), machine.has_confirmed()), (stance, tells), "{probes}");
+        }
+    }
+
+    #[cfg(feature = "chaos")]
+    #[test]
+    fn planted_bugs_are_found() {
+        use coffer_testkit::planted::{Bug, assert_found};
+        for bug in [Bug::TenantOutageLocks, Bug::TenantPeerIgnored] {
+            assert_found(bug, "only_a_confirmed_denial_takes_a_key_away");
         }
     }
 

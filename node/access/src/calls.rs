@@ -64,6 +64,8 @@ pub const CALLS: &[(Right, &[&str])] = &[
             "Tenants/CreateTenant",
             "Tenants/RemoveTenant",
             "Tenants/SetTenantKey",
+            "Tenants/SetTenantLink",
+            "Tenants/TestTenantKey",
         ],
     ),
     (Right::Override, &["KeyAdmin/KmsOverride", "KmsAccess/TestRole"]),

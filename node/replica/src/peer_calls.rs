@@ -94,13 +94,15 @@ impl PeerCall {
         within(self.limit, self.stub.report_keys(request)).await
     }
 
-    /// Asks how the tenants are on the peer: `all`, or those that aren't simply open.
+    /// Asks how the tenants are on the peer.
     ///
     /// # Errors
     /// There was no answer, or the peer's version doesn't support the call.
-    pub async fn report_tenants(&mut self, all: bool) -> Result<Vec<pb::TenantReport>, PeerCallError> {
-        let request = self.route.request(pb::ReportTenantsRequest { all });
-        Ok(within(self.limit, self.stub.report_tenants(request)).await?.tenants)
+    pub async fn report_tenants(
+        &mut self,
+        request: pb::ReportTenantsRequest,
+    ) -> Result<pb::ReportTenantsResponse, PeerCallError> {
+        within(self.limit, self.stub.report_tenants(self.route.request(request))).await
     }
 
     /// Has the peer unwrap the key in an encoded record of a tenant. Returns what went wrong, or nothing.

@@ -52,8 +52,8 @@ const COMMANDS: &[&[&str]] = &[
 const CONSOLE: &[&[&str]] = &[
     &["prose"],
     &["routes", "widgets", "revocation"],
-    &["charts", "sessions", "visit"],
-    &["banners", "entrance"],
+    &["charts", "sessions", "tenant_view", "visit"],
+    &["banners", "entrance", "own_page"],
     &["pages", "provider"],
 ];
 

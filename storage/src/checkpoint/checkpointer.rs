@@ -44,6 +44,9 @@ const RECLAIM_INTERVAL: Duration = Duration::from_secs(2);
 /// Databases closed at a time: each takes some milliseconds, during which no checkpoint starts.
 const REST_AT_ONCE: usize = 4;
 
+/// Beyond so many open databases, others are closed before they are idle. Each takes about 270 KiB and four files.
+const MAX_OPEN: usize = 1024;
+
 /// Monitors sizes; see the module.
 pub struct Checkpointer {
     engine: Arc<Engine>,
@@ -140,6 +143,9 @@ impl Checkpointer {
     }
 
     async fn rest_idle(&mut self) -> Result<(), StorageError> {
+        if self.engine.databases().count() > MAX_OPEN {
+            self.blocking(|engine| engine.databases().close_beyond(MAX_OPEN)).await?;
+        }
         if self.looked.elapsed() >= IDLE_INTERVAL {
             self.looked = Instant::now();
             self.idle = self.engine.databases().idle();

@@ -38,7 +38,9 @@ pub mod transaction;
 
 pub(crate) use apply::Committed;
 pub(crate) use cost::{SHORT_BYTES, cost_of_byte};
-pub use databases::{DatabaseMap, DatabaseSlot, Databases, LatePin, ReadSnapshot, database_dir, note_of};
+pub use databases::{
+    DatabaseMap, DatabaseSlot, Databases, LatePin, OPENING_LIMIT, ReadSnapshot, database_dir, note_of,
+};
 pub use engine::Engine;
 pub use evaluate::{check_delete, check_update, check_update_and_insert};
 pub use keys::{DatabaseKeyProgress, DropState, LogRewrite, StorageKeys};

@@ -2,12 +2,12 @@
 //!
 //! After a crash, each instance contains its last flush. Recovery checks the ones that it opens against the checkpoint
 //! record, and replays the log from there to the highest of: the saved committed id, any instance's id, and the last
-//! creation or drop in the keystore. Instances skip entries that they have. Only then is an applied id published.
+//! creation, conversion or drop in the keystore. Instances skip entries that they have. Only then is an applied id published.
 //!
 //! A database stays closed if the record describes it completely and no later entry may have written to it. Whoever
 //! opens it later checks it against the record. Those of tenants begin locked: their entries go to their backlogs.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use coffer_keyring::{DatabaseId, planted};
 use coffer_proto::internal::v1::{CheckpointDatabase, CheckpointRecord};
@@ -41,6 +41,7 @@ impl Recovery<'_> {
     pub fn run(&self) -> Result<(), StorageError> {
         let generation = self.databases.keyring().generation().0;
         let checkpoint = self.databases.log().checkpoint(generation).unwrap_or_default();
+        self.check_keystore(&checkpoint)?;
         self.remove_leftovers(generation)?;
         self.open_all(&checkpoint)?;
         let catalog = read_catalog(&*self.databases.admin()?)?;
@@ -72,7 +73,7 @@ impl Recovery<'_> {
                 remove_tree(disk, &generations.join(name))?;
             }
         }
-        let live: Vec<String> =
+        let live: BTreeSet<String> =
             self.databases.keyring().databases().into_iter().chain([ADMIN]).map(database_dir).collect();
         let dir = self.databases.options().generation_dir(generation);
         for name in list(disk, &dir)? {
@@ -87,8 +88,10 @@ impl Recovery<'_> {
         if checkpoint.through.is_none() {
             self.databases.keyring().create_database(ADMIN, 0)?;
         }
+        let notes: BTreeMap<_, _> =
+            checkpoint.databases.iter().map(|note| (note.database_id, *note)).collect();
         let slots = for_all(&self.databases.keyring().databases(), |&id| {
-            let recorded = checkpoint.databases.iter().find(|database| database.database_id == id.0).copied();
+            let recorded = notes.get(&id.0).copied();
             let new = CheckpointDatabase { database_id: id.0, ..CheckpointDatabase::default() };
             if let Some(locked) = self.databases.tenant_slot(recorded.unwrap_or(new)) {
                 return Ok(locked);
@@ -106,9 +109,15 @@ impl Recovery<'_> {
         for slot in slots {
             self.databases.map_mut().insert(slot);
         }
+        Ok(())
+    }
+
+    /// Checks that the keystore is not older than the record, before any directory is taken for a leftover.
+    fn check_keystore(&self, checkpoint: &CheckpointRecord) -> Result<(), StorageError> {
+        let live = self.databases.keyring().databases();
         for recorded in &checkpoint.databases {
             let id = DatabaseId(recorded.database_id);
-            if self.databases.map().get(id).is_err() && self.databases.keyring().tombstone(id).is_none() {
+            if live.binary_search(&id).is_err() && self.databases.keyring().tombstone(id).is_none() {
                 return Err(StorageError::RolledBack {
                     what: format!("the keystore has no key for database {}", database_dir(id)),
                 });
@@ -173,7 +182,11 @@ impl Recovery<'_> {
         let created =
             self.databases.keyring().databases().into_iter().filter(|id| *id != ADMIN).map(|id| id.0);
         let dropped = self.databases.keyring().tombstones().into_iter().map(|(_, log_index)| log_index);
-        created.chain(dropped).max().map_or(0, |index| index + 1)
+        created
+            .chain(dropped)
+            .chain(self.databases.keyring().last_conversion())
+            .max()
+            .map_or(0, |index| index + 1)
     }
 
     fn replay(&self, through: Option<LogId>) -> Result<(), StorageError> {

@@ -42,7 +42,7 @@ pub struct DatabaseLoader<'a> {
 
 enum Intake {
     Records(Box<Loader>),
-    Image(ImageWriter),
+    Image(Box<ImageWriter>),
 }
 
 impl Restoration {
@@ -230,7 +230,7 @@ impl DatabaseLoader<'_> {
         let (writer, keys) =
             ImageWriter::begin(databases.opener().disk(), &databases.dir(self.id), self.id, head)?;
         databases.keyring().adopt_database(&keys)?;
-        Ok(Intake::Image(writer))
+        Ok(Intake::Image(Box::new(writer)))
     }
 
     /// Makes it durable, and closes it until the log needs it.

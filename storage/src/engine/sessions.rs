@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use coffer_keyring::planted;
+
 use super::{
     databases::Databases,
     records::{MAX_RECORDS_READ, dropped_session, last_commit, newest_minute, newest_within},
@@ -55,8 +57,8 @@ impl Sessions {
         let mut newest: Option<(i64, Vec<_>)> = None;
         let mut closed_stats = None;
         for slot in self.databases.slots() {
-            // The same on all members, whoever has the tenant's key.
-            if let Some(lock) = slot.lock() {
+            // The same on all members, whoever has the tenant's key. Planted: it is read like any other.
+            if let Some(lock) = slot.lock().filter(|_| !planted!(TenantTimeIgnoresBacklog)) {
                 closed_stats =
                     closed_stats.max(Some(lock.backlog().note().time_ms).filter(|time_ms| *time_ms > 0));
                 continue;

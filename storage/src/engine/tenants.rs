@@ -3,16 +3,18 @@
 //!
 //! Invariant: entries wait for no tenant, except for the last parts of a backlog.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc, time::Instant};
 
 use coffer_document::{DocumentError, ErrorCode};
-use coffer_keyring::{DatabaseId, TenantId, TenantKey};
-use tokio::sync::watch;
+use coffer_keyring::{DatabaseId, TenantId, TenantKey, planted};
+use coffer_proto::internal::v1::TenantRecord;
+use tokio::{sync::watch, time::timeout_at};
 
 use super::{
     apply::Applier,
-    databases::{Custody, DatabaseSlot, Databases, Lock},
+    databases::{Custody, DatabaseSlot, Databases, Lock, OPENING_LIMIT},
     keys::StorageKeys,
+    records::TenantRecords,
     system::SystemRecords,
     transaction::TransactionManager,
 };
@@ -43,7 +45,9 @@ pub struct TenantStatus {
     pub is_closing: bool,
     /// How many of its databases are locked.
     pub locked: usize,
-    /// The size of the backlogs of those.
+    /// How many of them were converted, and still have files or entries that open without its key.
+    pub converting: usize,
+    /// The size of their backlogs.
     pub backlog_bytes: u64,
     /// Why one of them doesn't open with the key.
     pub damage: Option<String>,
@@ -81,6 +85,8 @@ impl Tenants {
     /// `Locked`: it has none.
     pub(super) fn borrow_key(&self, live: &Self, tenant: TenantId) -> Result<(), StorageError> {
         let lender = live.databases.custody(tenant);
+        lender.want();
+        lender.wait_while(Instant::now() + OPENING_LIMIT, || lender.is_undecided());
         let why = "this member does not have the key of the database's tenant";
         let unknown = || DocumentError::new(ErrorCode::TenantKeyUnavailable, why);
         let key =
@@ -107,11 +113,15 @@ impl Tenants {
     pub fn unlock(&self, tenant: TenantId) {
         let custody = self.databases.custody(tenant);
         let _turn = custody.turn();
-        let Some(key) = custody.key().filter(|_| self.databases.has_caught_up()) else { return };
+        let Some(key) = custody.key() else { return };
         let mut has_applied_files = false;
         for slot in self.slots(tenant) {
             let Some(lock) = slot.lock() else { continue };
-            if lock.is_locked() {
+            let ahead_until = self.databases.ahead_until().max(lock.backlog().ahead_until());
+            // Planted: its files count as those of the published entry.
+            if lock.is_locked()
+                && (ahead_until <= self.databases.applied() || planted!(TenantServesWhileAhead))
+            {
                 match self.unlock_database(&slot, lock) {
                     Ok(()) => has_applied_files |= lock.backlog().note().files > 0,
                     Err(
@@ -119,7 +129,7 @@ impl Tenants {
                     ) => {}
                     Err(error) => lock.lock_damaged(&error),
                 }
-                self.changes.send_replace(());
+                self.note_change(&custody);
             }
             if !lock.is_locked() {
                 self.stop_on_fault(
@@ -132,7 +142,7 @@ impl Tenants {
             // It deletes them.
             self.stop_on_fault("checkpoint", self.databases.checkpoint().map(drop));
         }
-        self.changes.send_replace(());
+        self.note_change(&custody);
     }
 
     /// Gives a tenant's key up, and closes its databases. Their requests get `refusal`. Blocks.
@@ -146,7 +156,7 @@ impl Tenants {
             self.slots(tenant).iter().filter_map(|slot| slot.lock()).for_each(Lock::lock);
             key
         };
-        self.changes.send_replace(());
+        self.note_change(&custody);
         let Some(key) = key else { return };
         // An unlock that runs ends at its next part.
         let _turn = custody.turn();
@@ -159,6 +169,47 @@ impl Tenants {
         key.withdraw(refusal);
         instances.iter().for_each(|instance| instance.close());
         self.databases.forget_closed_versions();
+    }
+
+    /// Forgets the key of a tenant that nobody has wanted after `since`, or why it has none, and locks its databases, which
+    /// are all closed. Returns false if it is in use. Whoever needs it again shows in [`Tenants::take_wanted`]. Blocks.
+    pub fn put_away(&self, tenant: TenantId, since: Instant) -> bool {
+        let custody = self.databases.custody(tenant);
+        let (_turn, _between_entries) = (custody.turn(), self.databases.apply_turn());
+        if !custody.put_away(since) {
+            return false;
+        }
+        for slot in self.slots(tenant) {
+            slot.lock().into_iter().for_each(Lock::lock);
+            self.transactions.conflicts().forget_keys(slot.id());
+        }
+        self.note_change(&custody);
+        true
+    }
+
+    /// Notes a use of a tenant's key, which is fetched if it was put away.
+    pub fn want(&self, tenant: TenantId) {
+        self.databases.custody(tenant).want();
+    }
+
+    /// When a tenant's key was last wanted; `None` if not since it was put away, or since the start.
+    pub fn last_wanted(&self, tenant: TenantId) -> Option<Instant> {
+        self.databases.custody(tenant).last_wanted()
+    }
+
+    /// Whether an open database, a cursor or a restore holds a tenant's key.
+    pub fn is_in_use(&self, tenant: TenantId) -> bool {
+        self.databases.custody(tenant).is_in_use()
+    }
+
+    /// The tenants that were wanted without a key or a verdict, since the last call.
+    pub fn take_wanted(&self) -> BTreeSet<TenantId> {
+        self.databases.wants().take()
+    }
+
+    /// Waits until there may be more of them.
+    pub async fn more_wanted(&self) {
+        self.databases.wants().added().await;
     }
 
     /// Forgets a tenant that was removed. Blocks.
@@ -181,7 +232,12 @@ impl Tenants {
         let key_version = custody.key().map(|key| key.sealing_version());
         let mut status =
             TenantStatus { key_version, is_closing: custody.has_former_key(), ..Default::default() };
-        for lock in self.slots(tenant).iter().filter_map(|slot| slot.lock()).filter(|lock| lock.is_locked()) {
+        let (slots, shredded_end) = (self.slots(tenant), self.databases.log().shredded_end());
+        let conversions =
+            slots.iter().filter_map(|slot| self.databases.keyring().tenant_of(slot.id())?.conversion);
+        status.converting =
+            conversions.filter(|one| one.has_earlier_files || one.log_index >= shredded_end).count();
+        for lock in slots.iter().filter_map(|slot| slot.lock()).filter(|lock| lock.is_locked()) {
             status.locked += 1;
             status.backlog_bytes += lock.backlog().bytes();
             status.damage = status.damage.or_else(|| lock.damage());
@@ -200,6 +256,17 @@ impl Tenants {
         all
     }
 
+    /// The databases that have a tenant's names and await their conversion, sorted by name.
+    pub fn unconverted(&self, tenant: &TenantRecord) -> Vec<(String, DatabaseId)> {
+        if !tenant.is_converting {
+            return Vec::new();
+        }
+        let map = self.databases.map();
+        let is_plain = |id| map.get(id).is_ok_and(|slot| slot.lock().is_none());
+        let found = map.names().filter(|(name, id)| TenantRecords::covers(tenant, name) && is_plain(*id));
+        found.map(|(name, id)| (name.to_owned(), id)).collect()
+    }
+
     /// Whether any database is locked.
     pub fn has_locked(&self) -> bool {
         self.databases.has_tenants() && self.databases.slots().iter().any(|slot| slot.is_locked())
@@ -210,20 +277,46 @@ impl Tenants {
         self.changes.subscribe()
     }
 
-    /// Whether a request for the database of this name should wait: its tenant's first probe runs, or it is unlocked.
-    pub fn is_opening(&self, name: &str) -> bool {
+    /// Notes a request for the database of this name, and waits while its tenant's key is fetched or its backlog applied.
+    pub async fn await_opening(&self, name: &str, until: tokio::time::Instant) {
+        if self.is_opening(name) {
+            drop(timeout_at(until, self.changes().wait_for(|()| !self.is_opening(name))).await);
+        }
+    }
+
+    fn is_opening(&self, name: &str) -> bool {
         if !self.databases.has_tenants() {
             return false;
         }
-        let slot = self.databases.id(name).and_then(|id| self.databases.map().get(id).ok());
-        match slot {
-            Some(slot) => slot.lock().is_some_and(|lock| {
-                lock.is_locked() && lock.damage().is_none() && lock.custody.refusal().is_none()
-            }),
-            None => {
-                self.owner(name).is_some_and(|custody| custody.key().is_none() && custody.refusal().is_none())
-            }
+        match self.slot_named(name) {
+            Some(slot) => slot.lock().inspect(|lock| lock.custody.want()).is_some_and(Lock::is_opening),
+            None => self
+                .owner(name)
+                .inspect(|custody| custody.want())
+                .is_some_and(|custody| custody.is_undecided()),
         }
+    }
+
+    /// Whether memory may keep nothing of the database with this name: it is locked, and not about to open. Nobody would
+    /// notice the revocation of an idle tenant.
+    pub fn is_shut(&self, name: &str) -> bool {
+        self.slot_named(name).is_some_and(|slot| {
+            slot.is_refused()
+                || slot.lock().is_some_and(|lock| lock.is_locked() && lock.custody.last_wanted().is_none())
+        })
+    }
+
+    /// The tenant under whose key the database with this name is, or would be created.
+    pub fn of_name(&self, name: &str) -> Option<TenantId> {
+        match self.slot_named(name) {
+            Some(slot) => slot.lock().map(|lock| lock.custody.id()),
+            None => self.owner(name).map(|custody| custody.id()),
+        }
+    }
+
+    /// The record of [that tenant](Self::of_name).
+    pub fn record_of_name(&self, name: &str) -> Option<TenantRecord> {
+        self.of_name(name).and_then(|_| self.system.tenants().ok()?.owner(name).cloned())
     }
 
     /// Refuses the name of a new database if its tenant's key is missing, so that a refused write leaves nothing.
@@ -237,20 +330,30 @@ impl Tenants {
     /// Refuses to copy documents of a tenant's database to one under another key.
     ///
     /// # Errors
-    /// That, or the records can't be read.
-    pub fn check_copy(&self, from: Option<TenantId>, to: &str) -> Result<(), StorageError> {
-        if from.is_none() || from == self.system.tenants()?.owner(to).map(|tenant| TenantId(tenant.id)) {
+    /// That.
+    pub fn check_copy(&self, from: Option<TenantId>, to: &str) -> Result<(), DocumentError> {
+        if from.is_none() || from == self.of_name(to) {
             return Ok(());
         }
         let why = "the source is a tenant's database, and a copy in the target would not be under the tenant's key: \
                    choose one of the tenant's databases";
-        Err(DocumentError::illegal_operation(why).into())
+        Err(DocumentError::illegal_operation(why))
     }
 
     fn owner(&self, name: &str) -> Option<Arc<Custody>> {
         let tenants = self.system.tenants().ok()?;
         let owner = tenants.owner(name).filter(|tenant| !tenant.is_removed)?;
         Some(self.databases.custody(TenantId(owner.id)))
+    }
+
+    fn slot_named(&self, name: &str) -> Option<Arc<DatabaseSlot>> {
+        let map = self.databases.map();
+        map.get(map.id(name)?).ok()
+    }
+
+    fn note_change(&self, custody: &Custody) {
+        custody.note_change();
+        self.changes.send_replace(());
     }
 
     fn slots(&self, tenant: TenantId) -> Vec<Arc<DatabaseSlot>> {
@@ -263,11 +366,8 @@ impl Tenants {
             Some(key) if !self.databases.is_stopping() => key.check(),
             _ => Err(lock.refusal()),
         };
-        // A database with pending work has no statistics, and is always open.
-        let has_work = || {
-            slot.writes_end() > slot.applied_end()
-                || (slot.applied_end() > 0 && slot.note().closed_stats.is_none())
-        };
+        // Planted: its files count as complete.
+        let has_work = || slot.has_work() && !planted!(TenantServesBeforeBacklog);
         for round in 0.. {
             let instance = match has_work() {
                 true => {
@@ -275,6 +375,10 @@ impl Tenants {
                 }
                 false => slot.loaded(),
             };
+            if let (Some(instance), Some(key)) = (&instance, lock.custody.key()) {
+                instance.take_tenant_key(&key, self.databases.opener());
+            }
+            proceed()?;
             let view = lock.backlog().clone();
             instance.iter().try_for_each(|instance| self.applier.apply_backlog(instance, &view, proceed))?;
 

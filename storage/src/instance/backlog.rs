@@ -10,6 +10,7 @@ use std::{io::ErrorKind, path::PathBuf, sync::Arc};
 
 use bytes::Bytes;
 use coffer_disk::Disk;
+use coffer_keyring::planted;
 use coffer_proto::internal::v1::{BacklogNote, BacklogPart, SealedSection};
 use prost::Message;
 
@@ -59,8 +60,18 @@ impl Backlog {
     }
 
     /// Notes the log time of a section, also of one that is applied at once.
-    pub fn note_time(&mut self, sealed: &SealedSection) {
-        self.stored.time_ms = self.stored.time_ms.max(sealed.time_ms);
+    pub fn note_time(&mut self, time_ms: i64) {
+        self.stored.time_ms = self.stored.time_ms.max(time_ms);
+    }
+
+    /// The database's files came in an image, and may have writes up to this entry.
+    pub fn ahead_until(&self) -> Option<LogId> {
+        self.stored.ahead_until.as_ref().map(wire::log_id_from_pb)
+    }
+
+    /// Raises [`Backlog::ahead_until`].
+    pub fn note_ahead(&mut self, until: Option<LogId>) {
+        self.stored.ahead_until = self.ahead_until().max(until).as_ref().map(wire::log_id_to_pb);
     }
 
     /// Adds the section of an entry, unless it has it or the database, whose writes end at `writes_end`.
@@ -96,7 +107,11 @@ impl Backlog {
             file.append(&(part.encoded_len() as u32).to_be_bytes())?;
             file.append(&part.encode_to_vec())?;
         }
-        file.sync().and_then(|()| file.close())?;
+        // Planted: it counts as durable.
+        if !planted!(TenantBacklogUnsynced) {
+            file.sync()?;
+        }
+        file.close()?;
         files.disk.sync_dir(&files.dir).map_err(|error| StorageError::io("sync a backlog", error))?;
         self.stored =
             BacklogNote { files: self.stored.files + 1, bytes: self.bytes(), end: self.end(), ..self.stored };
@@ -106,7 +121,7 @@ impl Backlog {
 
     /// Forgets all parts, which the database's own files have. Returns the number of those in memory.
     pub fn clear(&mut self) -> usize {
-        let empty = Self::new(BacklogNote { time_ms: self.stored.time_ms, ..BacklogNote::default() });
+        let empty = Self::new(BacklogNote { files: 0, bytes: 0, end: 0, ..self.stored });
         std::mem::replace(self, empty).unstored.len()
     }
 

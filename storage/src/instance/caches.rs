@@ -1,11 +1,12 @@
 //! Divides a member's cache between RocksDB's blocks and single records.
 
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 
+use coffer_keyring::planted;
 use parking_lot::Mutex;
 use rocksdb::Cache;
 
-use super::record_cache::RecordCache;
+use super::{HeldKey, TenantHalf, record_cache::RecordCache};
 use crate::sealed_fs::KeySource;
 
 /// The capacity with which a database's own cache begins, and the least that it asks for.
@@ -21,6 +22,8 @@ pub struct Caches {
     /// Those of tenants' databases, each with the keys that live as long as its instance. RocksDB can't take one
     /// database's blocks out of a cache.
     own: Mutex<Vec<(Weak<dyn KeySource>, Cache)>>,
+    /// Of the instances that were converted while they were open, and so use `blocks`.
+    converted: Mutex<Vec<Weak<OnceLock<Arc<HeldKey>>>>>,
     bytes: usize,
 }
 
@@ -31,6 +34,7 @@ impl Caches {
             blocks: Cache::new_lru_cache(bytes - record_bytes),
             records: RecordCache::new(record_bytes),
             own: Mutex::default(),
+            converted: Mutex::default(),
             bytes,
         }
     }
@@ -42,10 +46,29 @@ impl Caches {
         cache
     }
 
+    /// Has the shared blocks emptied once, when the instance with this `half` is gone.
+    pub(super) fn empty_after(&self, half: &TenantHalf) {
+        self.converted.lock().push(Arc::downgrade(half));
+    }
+
+    /// The bytes in all of them.
+    #[cfg(test)]
+    pub fn bytes(&self) -> usize {
+        let own: usize = self.own.lock().iter().map(|(_, cache)| cache.get_usage()).sum();
+        own + self.blocks.get_usage() + self.records.bytes()
+    }
+
     /// Frees what closed instances have left, and gives blocks all the room that records don't use. Until the next
     /// call, new records and new caches are beyond the total.
     pub fn balance(&self) {
+        // Planted: nothing is freed.
+        if planted!(TenantCachesSurvive) {
+            return;
+        }
         self.records.forget_closed();
+        if self.converted.lock().extract_if(.., |half| half.strong_count() == 0).count() > 0 {
+            self.blocks.clone().set_capacity(0);
+        }
         let mut own = self.own.lock();
         let closed: Vec<_> = own.extract_if(.., |(keys, _)| keys.strong_count() == 0).collect();
         let mut caches: Vec<_> = own.iter().map(|(_, cache)| cache.clone()).collect();

@@ -23,7 +23,7 @@ use prost::Message;
 use rocksdb::{DB, FlushOptions, IteratorMode, ReadOptions, WriteBatch, WriteOptions, properties};
 
 use super::{
-    Catalog, Changes, HeldKey, Key, OpenDb, Opener, Pinned, Remains, gaps::Gaps,
+    Catalog, Changes, HeldKey, Key, OpenDb, Opener, Pinned, Remains, TenantHalf, gaps::Gaps,
     live::end_manual_compactions, opener::instance_name, record_cache::CachedRecords, usage::Usage,
 };
 use crate::{
@@ -40,8 +40,8 @@ pub struct DatabaseInstance {
     name: String,
     db: Arc<OpenDb>,
     closed: AtomicBool,
-    /// If it is a tenant's.
-    tenant_key: Option<Arc<HeldKey>>,
+    /// Set if it is a tenant's, unless it was converted and has been locked since.
+    tenant_key: TenantHalf,
     versions: Mutex<Versions>,
     usage: Usage,
     gaps: Gaps,
@@ -83,7 +83,7 @@ impl DatabaseInstance {
             name: instance_name(dir),
             db,
             closed: AtomicBool::new(false),
-            tenant_key: None,
+            tenant_key: TenantHalf::default(),
             versions: Mutex::new(Versions { written: unread.clone(), published: unread }),
             usage: Usage::default(),
             gaps: Gaps::default(),
@@ -103,14 +103,21 @@ impl DatabaseInstance {
         Ok(instance)
     }
 
-    /// The same, which can be read only while its tenant's `key` is not withdrawn.
-    pub fn of_tenant(self, key: Option<Arc<HeldKey>>) -> Self {
-        Self { tenant_key: key, ..self }
+    /// The same, with the half that the keys of its files use. It can be read only while that is not withdrawn.
+    pub fn with_half(self, tenant_key: TenantHalf) -> Self {
+        Self { tenant_key, ..self }
+    }
+
+    /// Has an instance from before its conversion seal with `key`, which the keystore must know of.
+    pub fn take_tenant_key(&self, key: &Arc<HeldKey>, opener: &Opener) {
+        if self.tenant_key.set(key.clone()).is_ok() {
+            opener.caches.empty_after(&self.tenant_key);
+        }
     }
 
     /// The key that seals its sections, if it is a tenant's.
     pub fn tenant_key(&self) -> Option<&Arc<HeldKey>> {
-        self.tenant_key.as_ref()
+        self.tenant_key.get()
     }
 
     /// Its id.
@@ -431,7 +438,7 @@ impl DatabaseInstance {
     pub fn check_open(&self) -> Result<(), StorageError> {
         // In this order: a lock withdraws the key before it closes, and must not look like a drop.
         let is_closed = self.is_closed();
-        self.tenant_key.as_ref().map_or(Ok(()), |key| key.check())?;
+        self.tenant_key().map_or(Ok(()), |key| key.check())?;
         if is_closed {
             return Err(StorageError::DatabaseNotFound(self.id));
         }

@@ -16,7 +16,7 @@ use std::{
 
 use bytes::Bytes;
 use coffer_disk::{Disk, DiskFile, OpenMode, read_full, write_full};
-use coffer_keyring::{DataKey, DatabaseId, KeyVersion, StagedKey, TenantId};
+use coffer_keyring::{Conversion, DataKey, DatabaseId, KeyVersion, StagedKey, TenantId, TenantMark};
 use coffer_proto::internal::v1::{CheckpointDatabase, ImageHead};
 use prost::Message;
 
@@ -31,6 +31,7 @@ const PIECE_BYTES: usize = 256 << 10;
 pub struct Image {
     pub dir: PathBuf,
     pub tenant: TenantId,
+    pub conversion: Option<Conversion>,
     pub note: CheckpointDatabase,
     pub halves: Vec<Arc<DataKey>>,
 }
@@ -51,11 +52,15 @@ impl Image {
         mut take: impl FnMut(&[u8], &[u8]) -> Result<(), E>,
     ) -> Result<(), E> {
         let halves = self.halves.iter().map(|half| (half.version().0, Bytes::copy_from_slice(half.bytes())));
-        let (tenant_id, note) = (self.tenant.0, Some(self.note));
-        take(
-            HEAD,
-            &ImageHead { format: wire::FORMAT, tenant_id, note, halves: halves.collect() }.encode_to_vec(),
-        )?;
+        let head = ImageHead {
+            format: wire::FORMAT,
+            tenant_id: self.tenant.0,
+            note: Some(self.note),
+            halves: halves.collect(),
+            converted_at: self.conversion.map_or(0, |conversion| conversion.log_index),
+            has_earlier_files: self.conversion.is_some_and(|conversion| conversion.has_earlier_files),
+        };
+        take(HEAD, &head.encode_to_vec())?;
         let (mut names, mut piece) = (list(disk, &self.dir)?, vec![0; PIECE_BYTES]);
         names.sort();
         let failed = |error| StorageError::io("read an image", error);
@@ -99,7 +104,12 @@ impl ImageWriter {
             |(version, bytes): (&u32, &Bytes)| Some((KeyVersion(*version), bytes[..].try_into().ok()?));
         let halves: Option<BTreeMap<_, _>> = head.halves.iter().map(half).collect();
         let mut halves = halves.filter(|halves| !halves.is_empty()).ok_or_else(malformed)?;
-        let keys = StagedKey::of_image(id, TenantId(head.tenant_id), &mut halves)
+        let conversion = (head.converted_at > 0).then_some(Conversion {
+            log_index: head.converted_at,
+            has_earlier_files: head.has_earlier_files,
+        });
+        let mark = TenantMark { id: TenantId(head.tenant_id), key_version: 0, conversion };
+        let keys = StagedKey::of_image(id, mark, &mut halves)
             .map_err(|error| StorageError::io("keep the keys of an image", error))?;
         create_dirs(&**disk, dir)?;
         Ok((Self { disk: disk.clone(), dir: dir.to_owned(), note, open: None }, keys))

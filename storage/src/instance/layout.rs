@@ -26,6 +26,7 @@
 //! 'E'                                   EventLogRecord
 //! 'F'                                   LostEvents: those that were trimmed
 //! 'L'                                   LastDrop                      (admin database only)
+//! 'N'                                   TenantChange                  (admin database only)
 //! 'P' number (4, BE)                    a piece of an effect that spans entries, until its last entry
 //! 'R' session (16)                      DroppedSession                (admin database only)
 //! 'S' kind (4, BE) id                   SystemRecord                  (admin database only)
@@ -59,6 +60,8 @@ impl Key {
     pub const DATABASES: &'static [u8] = b"D";
     /// The last drop of a database.
     pub const LAST_DROP: &'static [u8] = b"L";
+    /// The last change of a tenant's record.
+    pub const TENANT_CHANGE: &'static [u8] = b"N";
     /// Prefix of the sessions that wrote to databases which were dropped.
     pub const DROPPED_SESSIONS: &'static [u8] = b"R";
     /// Prefix of the sessions' retry records.

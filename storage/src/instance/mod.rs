@@ -31,4 +31,4 @@ pub use loader::Loader;
 pub use open_db::{OpenDb, Remains};
 pub use opener::{OpenKind, Opener};
 pub use pinned::Pinned;
-pub use tenant_key::{HeldKey, MixedKeys, half_version};
+pub use tenant_key::{DatabaseKeys, HeldKey, TenantHalf, half_version};

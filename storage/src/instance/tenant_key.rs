@@ -97,24 +97,32 @@ impl HeldKey {
     }
 }
 
-/// The keys of the files of a tenant's database: each needs a version of this member's key and of the tenant's.
-pub struct MixedKeys {
+/// The tenant's key of one open instance. That of a converted database gets it while it is open.
+pub type TenantHalf = Arc<OnceLock<Arc<HeldKey>>>;
+
+/// The keys of a database's files. With a tenant's key, each new one needs a version of that and of this member's.
+pub struct DatabaseKeys {
     pub keyring: Keyring,
     pub database: DatabaseId,
-    pub held: Arc<HeldKey>,
+    pub tenant: TenantHalf,
 }
 
-impl KeySource for MixedKeys {
+impl KeySource for DatabaseKeys {
     fn current(&self) -> Option<Arc<SealingKey>> {
-        // In this order: a half that was made for a new version is never mixed with an old one.
-        let half = self.keyring.current(KeyOwner::Database(self.database))?.version();
-        (half_version(half.0) == half)
-            .then(|| self.version(self.held.sealing_version() << HALF_BITS | half.0))?
+        // In this order: a half that was made for a new version is never mixed with an old one, or used alone.
+        let own = self.keyring.current(KeyOwner::Database(self.database))?;
+        let Some(held) = self.tenant.get() else { return Some(Arc::new(SealingKey::of(own))) };
+        let half = own.version();
+        (half_version(half.0) == half).then(|| self.version(held.sealing_version() << HALF_BITS | half.0))?
     }
 
     fn version(&self, version: u32) -> Option<Arc<SealingKey>> {
         let half = self.keyring.get(KeyOwner::Database(self.database), half_version(version))?;
-        let secret = self.held.key.read().0.file_key(version >> HALF_BITS, &half)?;
-        Some(Arc::new(SealingKey::derived(version, secret)))
+        Some(Arc::new(match version >> HALF_BITS {
+            0 => SealingKey::of(half),
+            of_tenant => {
+                SealingKey::derived(version, self.tenant.get()?.key.read().0.file_key(of_tenant, &half)?)
+            }
+        }))
     }
 }

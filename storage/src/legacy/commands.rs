@@ -23,6 +23,7 @@ pub fn required_feature(action: &Action) -> u32 {
         Action::PutSystemRecord(action) if action.kind == SystemKind::Tenant.number() => {
             Feature::Tenants.since()
         }
+        Action::ConvertDatabase(_) => Feature::Tenants.since(),
         _ if needs_collations(action) => Feature::Collations.since(),
         Action::PutSystemRecord(action) if action.kind == SystemKind::User.number() => Feature::Users.since(),
         Action::PutSystemRecord(action) if action.kind == SystemKind::Backup.number() => {

@@ -154,6 +154,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         }
         state.record(Change::Purged(wire::log_id_to_pb(&log_id)));
         (state.purged, state.first) = (Some(log_id), log_id.index + 1);
+        state.recent.purge(log_id.index + 1);
         if end(state.last) <= state.first {
             state.jump(log_id);
             self.inner.show_flushed(&state);

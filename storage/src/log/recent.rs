@@ -52,6 +52,13 @@ impl Recent {
         }
     }
 
+    /// Removes the entries before the index `first`, which may be those of a database that is being shredded.
+    pub(super) fn purge(&mut self, first: u64) {
+        while let Some(oldest) = self.entries.pop_front_if(|oldest| oldest.log_id.index < first) {
+            self.bytes -= size(&oldest);
+        }
+    }
+
     /// The index of its first entry.
     pub(super) fn first(&self) -> Option<u64> {
         self.entries.front().map(|entry| entry.log_id.index)

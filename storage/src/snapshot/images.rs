@@ -5,7 +5,7 @@
 
 use std::{collections::BTreeMap, io::ErrorKind, path::Path, sync::Arc};
 
-use coffer_keyring::{DatabaseId, KeyOwner};
+use coffer_keyring::{DatabaseId, KeyOwner, planted};
 use coffer_proto::internal::v1::{CheckpointDatabase, command::Action};
 use rocksdb::checkpoint::Checkpoint;
 
@@ -16,6 +16,7 @@ use crate::{
         Backlog, BacklogFiles, FixedKey, Image, Remains,
         opener::{create_dirs, list},
     },
+    raft_types::LogId,
 };
 
 /// Bytes of log in memory at a time, and of each image's backlog.
@@ -83,7 +84,8 @@ impl Images {
             }
             self.drafts.insert(slot.id(), new);
         }
-        while self.through < last {
+        // Planted: the files count as complete.
+        while self.through < last && !planted!(TenantImageWithoutLog) {
             let entries = databases.log().read_present(self.through + 1..=last, BUDGET)?;
             if entries.first().is_none_or(|first| first.log_id.index != self.through + 1) {
                 return Err(overtaken());
@@ -91,6 +93,11 @@ impl Images {
             entries.iter().try_for_each(|entry| self.add(databases, &Committed::new(entry)))?;
         }
         self.drafts.values_mut().try_for_each(|draft| draft.store(databases))
+    }
+
+    /// The last entry whose writes the files of any of them may have, beyond those of their view.
+    pub fn ahead_until(&self) -> Option<LogId> {
+        self.drafts.values().filter_map(|draft| draft.backlog.ahead_until()).max()
     }
 
     /// The image of a database, if it is a tenant's.
@@ -104,7 +111,7 @@ impl Images {
         let note = CheckpointDatabase { database_id: slot.id().0, ..CheckpointDatabase::default() };
         Some(Draft {
             slot: slot.clone(),
-            image: Image { dir, tenant, note, halves: Vec::new() },
+            image: Image { dir, tenant, conversion: None, note, halves: Vec::new() },
             backlog: Backlog::default(),
         })
     }
@@ -117,7 +124,7 @@ impl Images {
             if let (Some(sealed), Some(draft)) =
                 (&section.sealed, self.drafts.get_mut(&DatabaseId(section.database_id)))
             {
-                draft.backlog.note_time(sealed);
+                draft.backlog.note_time(sealed.time_ms);
                 draft.backlog.append(draft.image.note.writes_end, &entry.log_id, command.now_ms, sealed);
                 if draft.backlog.unstored_bytes() > BUDGET {
                     draft.store(databases)?;
@@ -133,6 +140,7 @@ impl Draft {
         let (slot, dir) = (self.slot.clone(), databases.dir(self.slot.id()));
         // Before the files, which its parts then follow.
         self.backlog = slot.lock().map(|lock| lock.backlog().clone()).unwrap_or_default();
+        self.backlog.note_ahead(databases.ahead_until());
         let noted = slot.note();
         let loaded = slot.without_opening(|instance| match instance {
             Some(instance) => Ok(Some(instance.clone())),
@@ -161,6 +169,7 @@ impl Draft {
 
     fn take_halves(&mut self, databases: &Databases) -> Result<(), StorageError> {
         let (keyring, owner) = (databases.keyring(), KeyOwner::Database(self.slot.id()));
+        self.image.conversion = keyring.tenant_of(self.slot.id()).and_then(|mark| mark.conversion);
         self.image.halves =
             keyring.versions(owner).into_iter().filter_map(|version| keyring.get(owner, version)).collect();
         if self.image.halves.is_empty() {

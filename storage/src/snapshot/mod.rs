@@ -18,6 +18,8 @@ mod staged;
 mod view;
 
 pub use digest::DatabaseDigest;
+#[cfg(test)]
+pub use images::Images;
 pub use install::install;
 pub use receiver::SnapshotReceiver;
 pub use source::SnapshotSource;

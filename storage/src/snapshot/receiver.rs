@@ -39,7 +39,7 @@ struct OpenDatabase {
 
 enum Intake {
     Records(Box<Loader>),
-    Image(ImageWriter),
+    Image(Box<ImageWriter>),
 }
 
 impl SnapshotReceiver {
@@ -155,7 +155,7 @@ impl SnapshotReceiver {
             Some(head) => {
                 databases.check_takes_images()?;
                 let (writer, halves) = ImageWriter::begin(&self.staged.disk, &dir, DatabaseId(id), head)?;
-                (Intake::Image(writer), halves)
+                (Intake::Image(Box::new(writer)), halves)
             }
             None => {
                 let key = databases.keyring().stage_database_key(DatabaseId(id))?;

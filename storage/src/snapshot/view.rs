@@ -66,9 +66,6 @@ impl PinnedDatabases {
         }
         let engine = self.engine.upgrade().ok_or(StorageError::Closed)?;
         let databases = engine.databases();
-        if !databases.has_caught_up() {
-            return Err(StorageError::Busy("this member has not applied the log that it started with"));
-        }
         let through = databases.published_index();
         let _kept_log = self.sending.begin(through);
         let mut images = Images::begin(databases, through)?;
@@ -79,6 +76,18 @@ impl PinnedDatabases {
         let last = view.meta.last_log_id.ok_or(StorageError::Closed)?;
         images.complete(databases, view.databases.iter().map(|(slot, _)| slot.clone()), last.index)?;
         Ok(Arc::new(Self { images: Some(images), ..view }))
+    }
+
+    /// Refuses images that may have later writes than their view, as after a crash. A member that receives them waits for
+    /// those entries, but a backup could never be restored to its own moment.
+    ///
+    /// # Errors
+    /// `Busy`.
+    pub fn check_exact(&self) -> Result<(), StorageError> {
+        match self.images.as_ref().and_then(Images::ahead_until) <= self.meta.last_log_id {
+            true => Ok(()),
+            false => Err(StorageError::Busy("this member has not applied the log that it started with")),
+        }
     }
 
     /// The id and membership of the view.
@@ -188,9 +197,7 @@ impl PinnedDatabases {
     /// The image of a database; `None` if it is no tenant's.
     fn image(&self, slot: &DatabaseSlot) -> Result<Option<&Image>, StorageError> {
         match self.images.as_ref().and_then(|images| images.get(slot.id())) {
-            None if slot.lock().is_some() => {
-                Err(StorageError::Snapshot("this view has no images".to_owned()))
-            }
+            None if slot.lock().is_some() => Err(StorageError::Busy("a database has become a tenant's")),
             image => Ok(image),
         }
     }

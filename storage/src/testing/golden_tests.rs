@@ -82,7 +82,10 @@ fn records_of_version_one_are_still_read_and_written() {
     check("applied", &AppliedRecord { format: 1, log_id: log_id() });
     let stored = RecordStoredMembership { format: 1, log_id: log_id(), membership: Some(membership()) };
     check("stored_membership", &stored);
-    check("database", &DatabaseRecord { format: 1, id: 5, name: "shop".to_owned() });
+    check(
+        "database",
+        &DatabaseRecord { format: 1, id: 5, name: "shop".to_owned(), awaits_conversion: false },
+    );
     check(
         "collection",
         &CollectionRecord {

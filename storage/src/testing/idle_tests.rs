@@ -2,9 +2,11 @@
 
 use std::path::Path;
 
-use bson::doc;
+use bson::{DateTime, doc};
 use coffer_keyring::DatabaseId;
-use coffer_proto::internal::v1::CommandResult;
+use coffer_proto::internal::v1::{
+    CollectionOptions, CommandResult, CreateCollection, TimeSeries, command::Action,
+};
 use openraft::EntryPayload;
 
 use super::{
@@ -83,11 +85,61 @@ fn one_that_is_in_use_or_has_work_left_stays_open() {
     node.run(create_indexes(a, "c", &[doc! { "key": { "at": 1 }, "name": "at", "expireAfterSeconds": 1 }]));
     assert!(!close_idle(&node, a), "an index is built");
     build_all(&mut node, 100);
-    assert!(!close_idle(&node, a), "documents expire");
     assert!(!close_idle(&node, ADMIN.0));
     let name = format!("{}1.2", crate::TEMPORARY_PREFIX);
     node.run(insert(b, &name, &[doc! {}]));
     assert!(!close_idle(&node, b), "the next leader has to find what is left behind");
+}
+
+#[test]
+fn one_whose_documents_expire_stays_closed_until_the_first_does() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut node, ..) = node(dir.path());
+    let at = DateTime::from_millis;
+    let own = CollectionOptions { expire_after_seconds: Some(1), ..CollectionOptions::default() };
+    let series = TimeSeries { time_field: "at".into(), ..TimeSeries::default() };
+    let kinds = [
+        (Some(1), CollectionOptions::default()),
+        (Some(-1), CollectionOptions::default()),
+        (None, CollectionOptions { clustered_index: Some("_id_".into()), ..own.clone() }),
+        (None, CollectionOptions { time_series: Some(series), ..own }),
+    ];
+    for (number, (direction, options)) in kinds.into_iter().enumerate() {
+        let database_id = node.run(create_database(&format!("ttl{number}"))).database_id;
+        let create =
+            CreateCollection { database_id, name: "c".into(), options: Some(options), ..Default::default() };
+        assert_eq!(node.run(Action::CreateCollection(create)).error, None);
+        if let Some(direction) = direction {
+            let index = doc! { "key": { "at": direction }, "name": "at", "expireAfterSeconds": 1 };
+            node.run(create_indexes(database_id, "c", &[index]));
+            node.run(insert(database_id, "c", &[doc! { "at": 5 }, doc! { "at": { "a": 1 } }, doc! {}]));
+        }
+        // Earlier than in those before it, which so stay closed.
+        let first = 9000 - 1000 * number as i64;
+        let documents = [first + 500, first, first + 900].map(|ms| doc! { "_id": at(ms), "at": at(ms) });
+        assert_eq!(node.run(insert(database_id, "c", &documents)).inserted, 3);
+        assert!(close_idle(&node, database_id));
+        let due = |now_ms| {
+            Vec::from_iter(
+                node.engine.catalogs().due_expiries(now_ms).unwrap().iter().map(|one| one.database.0),
+            )
+        };
+        assert_eq!((due(first + 999), open(&node).contains(&database_id)), (vec![], false), "{number}");
+        assert_eq!(due(first + 1000), [database_id], "{number}");
+    }
+}
+
+#[test]
+fn of_too_many_those_are_closed_that_were_used_least_recently() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut node, a, b) = node(dir.path());
+    let c = node.run(create_database("c")).database_id;
+    let _cursor = node.engine.queries().find(crate::FindQuery::new(DatabaseId(a), "c")).unwrap();
+    for _ in 0..10 {
+        node.engine.databases().close_beyond(2).unwrap();
+        write(&mut node, c, 1);
+    }
+    assert_eq!((open(&node), count(&node, b, "c", doc! {}, 0, 0)), (vec![a, c], 1));
 }
 
 #[test]

@@ -61,7 +61,7 @@ fn finish(node: &TestNode, db: u64) {
 }
 
 /// Checkpoints, purges everything, and rewrites the log under a new key.
-fn shred(node: &mut TestNode) -> Result<(), StorageError> {
+pub(super) fn shred(node: &mut TestNode) -> Result<(), StorageError> {
     node.engine.databases().checkpoint()?;
     let last = node.engine.databases().applied().expect("something was written");
     if node.log.purged() != Some(last) {

@@ -44,7 +44,7 @@ fn collection() -> Watched {
     Watched::Collection("a".to_owned(), "c".to_owned())
 }
 
-fn request(watched: Watched, start: Start) -> StreamRequest {
+pub(super) fn request(watched: Watched, start: Start) -> StreamRequest {
     let shape = Shape { after: FullDocument::Image(Image::Off), before: Image::Off, is_expanded: false };
     let (pipeline, variables) = (Vec::new(), Arc::default());
     StreamRequest { watched, start, shape, pipeline, variables, splits: false, cluster: [7; 16] }

@@ -1,6 +1,10 @@
 //! The databases of tenants: what a member without the key stores, answers and passes on.
 
+mod conversion;
 mod durability;
+mod idle;
+#[cfg(feature = "chaos")]
+mod planted;
 mod travel;
 
 use std::path::Path;
@@ -20,10 +24,11 @@ use super::{
     node::proposed,
 };
 use crate::{
-    Cancel, FEATURE, FindQuery, StorageError, SystemKind,
+    Cancel, FEATURE, FindQuery, StorageError, SystemKind, cluster_time,
     raft_types::{Entry, wire},
     sealed_fs::{KeySource, SealingKey, check_header, sealed_files},
     sequencer::{Grouping, Request, Sequencer},
+    streams::{ChangeStream, Namespaces, Start, Tail, Wanted, Watched},
 };
 
 const ACME: TenantId = TenantId(0xac3e);
@@ -66,11 +71,34 @@ fn revoke(node: &TestNode) {
     node.engine.tenants().lock(ACME, DocumentError::new(ErrorCode::TenantKeyRevoked, "revoked"));
 }
 
-fn tenant(id: u64, name: &str, patterns: &[&str]) -> Action {
+fn record(id: u64, name: &str, patterns: &[&str]) -> TenantRecord {
     let databases = patterns.iter().map(ToString::to_string).collect();
-    let record =
-        TenantRecord { format: wire::FORMAT, id, name: name.to_owned(), databases, ..Default::default() };
-    Action::PutSystemRecord(put_system(SystemKind::Tenant, name, 0, &record.encode_to_vec()))
+    TenantRecord { format: wire::FORMAT, id, name: name.to_owned(), databases, ..Default::default() }
+}
+
+fn put(record: &TenantRecord) -> Action {
+    Action::PutSystemRecord(put_system(SystemKind::Tenant, &record.name, 0, &record.encode_to_vec()))
+}
+
+fn tenant(id: u64, name: &str, patterns: &[&str]) -> Action {
+    put(&record(id, name, patterns))
+}
+
+fn removal(name: &str) -> Action {
+    let put = put_system(SystemKind::Tenant, name, 0, b"");
+    Action::PutSystemRecord(PutSystemRecord { remove: true, unconditional: true, ..put })
+}
+
+/// The number of events that a stream of the whole set has from the first entry on, or the code of its refusal.
+fn events(node: &TestNode) -> Result<usize, i32> {
+    let (streams, visible) = (node.engine.streams(), Namespaces::all());
+    let read = || {
+        let request = super::stream_tests::request(Watched::Set, Start::At(cluster_time::of_index(0)));
+        let (through, cancel) = (node.engine.databases().published_index(), &Cancel::default());
+        let wanted = Wanted { documents: 1000, bytes: 1 << 20, visible: &visible, through, cancel };
+        ChangeStream::open(streams, request, &visible)?.next_batch(streams, &wanted)
+    };
+    read().map(|batch| batch.len()).map_err(|error| error.document_error().unwrap().code)
 }
 
 /// A leader with the tenant's key, and the id of the tenant's database.
@@ -263,12 +291,7 @@ fn names_belong_to_one_tenant_and_outlive_a_drop() {
     for patterns in [&["acme*"][..], &["other", "ACME_x"], &["pla*"]] {
         assert_ne!(code(&node.run(tenant(2, "other", patterns))), 0, "{patterns:?}");
     }
-    let removal = PutSystemRecord {
-        remove: true,
-        unconditional: true,
-        ..put_system(SystemKind::Tenant, "acme", 0, b"")
-    };
-    assert_ne!(code(&node.run(Action::PutSystemRecord(removal.clone()))), 0);
+    assert_ne!(code(&node.run(removal("acme"))), 0);
     assert!(node.engine.tenants().check_copy(Some(ACME), "plain").is_err());
     assert!(node.engine.tenants().check_copy(Some(ACME), "acme_copy").is_ok());
 
@@ -276,7 +299,48 @@ fn names_belong_to_one_tenant_and_outlive_a_drop() {
     let again = node.run(create_database("ACME_shop")).database_id;
     assert_eq!(node.engine.databases().tenant_of(DatabaseId(again)), Some(ACME));
     node.run(drop_database("ACME_shop", again));
-    assert_eq!(code(&node.run(Action::PutSystemRecord(removal))), 0);
+    assert_eq!(code(&node.run(removal("acme"))), 0);
+    assert_eq!(node.engine.tenants().of_name("acme_shop"), None);
+}
+
+#[test]
+fn the_records_in_memory_follow_every_change_also_unread_ones() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut node, ..) = leader(dir.path());
+    let names = |node: &TestNode| {
+        let records = node.engine.system().tenants().unwrap();
+        let owners = ["b1", "c", "d1"].into_iter().filter_map(|name| records.owner(name));
+        (records.all().len(), owners.map(|owner| owner.name.clone()).collect::<String>())
+    };
+    node.run(tenant(2, "b", &["b*"]));
+    assert_eq!(names(&node), (2, "b".into()));
+    node.run(tenant(3, "c", &["c"]));
+    node.run(tenant(4, "d", &["d*"]));
+    node.run(removal("b"));
+    assert_eq!(names(&node), (3, "cd".into()));
+    node.commit();
+    node.crash();
+    assert_eq!(names(&TestNode::open(dir.path(), 1)), (3, "cd".into()));
+}
+
+#[test]
+fn a_lock_leaves_nothing_in_the_caches_and_no_stream_passes_it() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut node, owner, database) = leader(dir.path());
+    node.run(insert(
+        database,
+        "c",
+        &Vec::from_iter((0..200).map(|id| doc! { "_id": id, "pad": "x".repeat(1000) })),
+    ));
+    node.engine.databases().checkpoint().unwrap();
+    let caches = &node.engine.databases().opener().caches;
+    assert!(events(&node) == Ok(200) && caches.bytes() > 200_000);
+    revoke(&node);
+    caches.balance();
+    assert!(caches.bytes() < 20_000, "{}", caches.bytes());
+    assert_eq!(events(&node), Err(ErrorCode::TenantKeyRevoked.number()));
+    owner.grant(&node);
+    assert_eq!(events(&node), Ok(200));
 }
 
 #[test]

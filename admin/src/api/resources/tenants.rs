@@ -18,6 +18,13 @@ pub fn operations() -> Vec<Operation> {
         operation("GET C/tenants/{tenantName}", "Get a tenant with its state on each member", get),
         operation("PUT C/tenants/{tenantName}/key", "Move a tenant to another customer key", set_key),
         operation("POST C/tenants/{tenantName}/rotations", "Make a new version of a tenant's key", rotate),
+        operation("POST C/tenants/{tenantName}/tests", "Have every member use a tenant's key now", test),
+        operation(
+            "POST C/tenants/{tenantName}/link",
+            "Make the link for a tenant's own administrator",
+            new_link,
+        ),
+        operation("DELETE C/tenants/{tenantName}/link", "End that link", end_link),
         operation("DELETE C/tenants/{tenantName}", "Remove a tenant", remove).filters(&["dropDatabases"]),
     ];
     own.map(|operation| operation.under(&[Prefix::Coffer])).into()
@@ -38,8 +45,10 @@ struct TenantAccess {
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct NewTenant {
     name: String,
-    /// Names of databases that don't exist yet, or prefixes that end in `*`.
+    /// Names of databases, or prefixes that end in `*`. Those that exist are converted, for good.
     database_patterns: Vec<String>,
+    /// Without one, it is set later, such as through the tenant's link.
+    #[serde(default)]
     key: String,
     #[serde(default)]
     login: TenantAccess,
@@ -68,6 +77,13 @@ struct TenantView {
     key_version: u32,
     /// They still open older backups.
     former_keys: Vec<String>,
+    /// Whether databases from before its creation can still be read without its key.
+    converting: bool,
+    /// Those of them whose conversion has not begun.
+    unconverted_databases: Vec<String>,
+    /// Chains of backups that began before open without its key.
+    converted: Option<Moment>,
+    has_link: bool,
     login: TenantAccess,
     /// What the trust policy of its role in AWS must require.
     external_id: String,
@@ -83,11 +99,25 @@ struct TenantView {
 #[serde(rename_all = "camelCase")]
 struct TenantMember {
     id: u64,
-    /// `open`, `opening`, `locking`, `revoked`, `unavailable`, `damaged`, or `unknown` if it didn't answer.
+    /// `open`, `opening`, `converting`, `idle`, `locking`, `revoked`, `unavailable`, `damaged`, or `unknown` if it didn't answer.
     state: &'static str,
     since: Option<Moment>,
     problem: String,
     backlog_bytes: u64,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct TenantLink {
+    /// It is shown this once.
+    url: String,
+}
+
+#[derive(Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+struct TenantKeyTest {
+    member_id: u64,
+    /// Empty if it could use the key.
+    problem: String,
 }
 
 impl From<TenantAccess> for TenantLogin {
@@ -140,6 +170,10 @@ fn view(tenant: Tenant) -> TenantView {
         key: tenant.key,
         key_version: tenant.key_version,
         former_keys: tenant.former_keys.into_iter().map(|former| former.key).collect(),
+        converting: tenant.is_converting,
+        unconverted_databases: tenant.unconverted_databases,
+        converted: Moment::if_set(tenant.converted_ms),
+        has_link: !tenant.link_digest.is_empty(),
         login: tenant.login.unwrap_or_default().into(),
         external_id: tenant.external_id,
         vault_public_key: tenant.vault_public_key,
@@ -172,6 +206,22 @@ async fn rotate(mut call: Call, (): ()) -> Result<TenantView> {
     tenants::rotate(&mut call.scope, call.path.get("clusterName"), call.path.get("tenantName"))
         .await
         .map(view)
+}
+
+async fn test(call: Call, (): ()) -> Result<Page<TenantKeyTest>> {
+    let results =
+        tenants::test(&call.scope, call.path.get("clusterName"), call.path.get("tenantName")).await?;
+    call.page(results.into_iter().map(|one| TenantKeyTest { member_id: one.member_id, problem: one.problem }))
+}
+
+async fn new_link(mut call: Call, (): ()) -> Result<TenantLink> {
+    let url =
+        tenants::new_link(&mut call.scope, call.path.get("clusterName"), call.path.get("tenantName")).await?;
+    Ok(TenantLink { url })
+}
+
+async fn end_link(mut call: Call, (): ()) -> Result<()> {
+    tenants::end_link(&mut call.scope, call.path.get("clusterName"), call.path.get("tenantName")).await
 }
 
 async fn remove(mut call: Call, (): ()) -> Result<()> {

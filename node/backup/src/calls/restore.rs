@@ -21,7 +21,7 @@ use coffer_proto::v1::{RestoreJob, StartRestoreRequest};
 use coffer_proto::wire::ENTRY_TARGET_BYTES;
 use coffer_replica::system_records::{Expect, remove};
 use coffer_replica::{Deadline, Refusal, ServiceError, Serving, now_ms, propose_system};
-use coffer_storage::{SystemKind, TEMPORARY_PREFIX, UNACCEPTED_RESTORE};
+use coffer_storage::{StorageError, SystemKind, TEMPORARY_PREFIX, UNACCEPTED_RESTORE};
 use tokio::sync::mpsc;
 
 use super::leading;
@@ -286,7 +286,11 @@ fn read(
     };
     let Extracted { scratch, database, collections, index, note } = extract.at(request.target.into())?;
     let engine = scratch.restoration.engine();
-    serving.engine.tenants().check_copy(engine.databases().tenant_of(database), &request.to_database)?;
+    // A backup from before a conversion has the tenant's documents too.
+    let (tenants, stored) = (serving.engine.tenants(), engine.databases().tenant_of(database));
+    tenants
+        .check_copy(stored.or(tenants.of_name(&request.database)), &request.to_database)
+        .map_err(StorageError::from)?;
     let send = |piece| -> Result<()> { Ok(send.blocking_send(piece).map_err(|_| ArchiveError::Cancelled)?) };
     for collection in collections {
         send(Piece::Collection(

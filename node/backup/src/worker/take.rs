@@ -17,6 +17,7 @@ pub(super) async fn take(mut pace: Pace, record: BackupRecord, job: JobRecord) -
         return Err(ArchiveError::Cancelled.into());
     };
     let view = in_background(move || Ok(view.with_images()?)).await?;
+    view.check_exact()?;
     let (last, time_ms) = (view.meta().last_log_id.ok_or(ArchiveError::Cancelled)?, now_ms());
     let head = ManifestHead {
         term: *last.leader_id,

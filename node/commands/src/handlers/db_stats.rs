@@ -8,7 +8,7 @@ use crate::call::Call;
 use crate::read::{applied_index, in_database, validate_names};
 use crate::reply::{Reply, count, scale};
 
-/// Tells how much a database holds. One that does not exist holds nothing.
+/// Tells how much a database holds. One that does not exist holds nothing, but can be a tenant's already.
 pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
     arguments.ignore(&["dbStats", "dbstats", "freeStorage"]);
     let scale = scale(&mut arguments)?;
@@ -22,11 +22,11 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
         let stats = in_database(serving, &database, "measure a database", |database| {
             serving.engine.statistics().database_stats(database, &cancel)
         })?;
-        Ok((stats, applied_index))
+        Ok((stats, serving.engine.tenants().record_of_name(&database), applied_index))
     });
-    let (stats, applied_index) = told.await?;
+    let (stats, tenant, applied_index) = told.await?;
     let size = |bytes: u64| count(bytes / scale);
-    let reply = doc! {
+    let mut reply = doc! {
         "db": call.database.as_str(),
         "collections": count(stats.collections),
         "views": crate::reply::count(stats.views),
@@ -39,5 +39,8 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
         "totalSize": size(stats.storage_size + stats.index_size),
         "scaleFactor": count(scale),
     };
+    reply.extend(
+        tenant.map(|tenant| ("tenant".to_owned(), doc! { "name": tenant.name, "key": tenant.key }.into())),
+    );
     Reply::new(reply, applied_index)
 }

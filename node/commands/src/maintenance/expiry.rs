@@ -27,7 +27,7 @@ pub(super) async fn delete_expired(serving: &Serving, interval: Duration) -> Inf
             continue;
         }
         let engine = serving.engine.clone();
-        let listed = spawn_blocking(move || engine.catalogs().ttl_indexes()).await;
+        let listed = spawn_blocking(move || engine.catalogs().due_expiries(now_ms())).await;
         let Ok(Ok(indexes)) = listed else { continue };
         for index in indexes {
             if let Err(error) = delete_by(serving, &index).await {

@@ -51,7 +51,7 @@ pub async fn write_rows(
         Output::Replace(target) => Namespace::of(target, database),
         Output::Merge(stage) => Namespace::of(&stage.into, database),
     };
-    write.check_copy(database, &target.database)?;
+    write.prepare_copy(database, &target.database).await?;
     let written = match output {
         Output::Replace(out) => {
             replace::run(write, rows, &target, out.time_series.as_ref(), bypass_validation).await

@@ -65,7 +65,7 @@ impl Relocation {
     /// # Errors
     /// Those of a rename; the leader has changed.
     pub async fn run(self, write: &mut Write) -> Result<u64, ServiceError> {
-        write.check_copy(&self.source.database, &self.target.database)?;
+        write.prepare_copy(&self.source.database, &self.target.database).await?;
         let source = write.existing_database(&self.source.database).await?;
         let source =
             source.ok_or_else(|| DocumentError::namespace_not_found("source namespace does not exist"))?;

@@ -7,7 +7,7 @@ use bson::{RawArrayBuf, RawDocument};
 use bytes::Bytes;
 use coffer_document::DocumentError;
 use coffer_document::ErrorCode;
-use coffer_keyring::{DatabaseId, TenantId};
+use coffer_keyring::DatabaseId;
 use coffer_memory::Consumer;
 use coffer_proto::internal::v1::command::Action;
 use coffer_proto::internal::v1::{CommandResult, CreateDatabase};
@@ -15,7 +15,7 @@ use coffer_replica::{
     Deadline, Proposer, Refusal, RetryToken, ServiceError, Serving, Weight, check, database_is_gone,
     detached, linearize, refuse_unless_leader,
 };
-use coffer_storage::Feature;
+use coffer_storage::{Feature, OPENING_LIMIT};
 use tokio::sync::Mutex;
 use tokio::time::timeout_at;
 
@@ -233,14 +233,14 @@ pub fn in_collection(error: ServiceError, database: &str, collection: &str) -> S
 pub const MAX_LOOKUPS: u32 = 3;
 
 impl Write {
-    /// Refuses to copy documents from the database `from` to `to`, if they would leave a tenant's key.
-    pub fn check_copy(&self, from: &str, to: &str) -> Result<(), ServiceError> {
-        let engine = &self.serving.engine;
-        let check = || {
-            let owner = engine.system().tenants()?.owner(from).map(|tenant| TenantId(tenant.id));
-            engine.tenants().check_copy(owner, to)
-        };
-        check().map_err(|error| ServiceError::from_storage("look up a tenant", &error))
+    /// Refuses to copy documents from the database `from` to `to`, if they would leave a tenant's key. Waits while either opens.
+    pub async fn prepare_copy(&self, from: &str, to: &str) -> Result<(), ServiceError> {
+        let tenants = self.serving.engine.tenants();
+        tenants.check_copy(tenants.of_name(from), to)?;
+        for name in [from, to] {
+            tenants.await_opening(name, self.deadline.within(OPENING_LIMIT).at()).await;
+        }
+        Ok(())
     }
 
     /// The database of that name; makes it if there is none.

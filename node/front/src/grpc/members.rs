@@ -92,8 +92,7 @@ impl Members for MembersService {
     ) -> Result<Response<pb::ReportTenantsResponse>, Status> {
         admit(&self.member, &request)?;
         let serving = self.member.serving().map_err(not_serving)?;
-        let tenants = tenants::report(&self.rotator.keys, &serving, request.get_ref().all);
-        Ok(Response::new(pb::ReportTenantsResponse { tenants }))
+        Ok(Response::new(tenants::report(&self.rotator.keys, &serving, request.into_inner())))
     }
 
     async fn try_tenant_key(

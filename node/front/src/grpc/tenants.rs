@@ -77,6 +77,24 @@ impl Tenants for TenantsService {
         observed("SetTenantKey", self.change(request, set_key)).await
     }
 
+    async fn test_tenant_key(
+        &self,
+        request: Request<v1::TestTenantKeyRequest>,
+    ) -> Result<Response<v1::TestTenantKeyResponse>, Status> {
+        let test: Change<_, _> =
+            |keys, serving, request, by| Box::pin(tenants::test_key(keys, serving, request, by));
+        observed("TestTenantKey", self.change(request, test)).await
+    }
+
+    async fn set_tenant_link(
+        &self,
+        request: Request<v1::SetTenantLinkRequest>,
+    ) -> Result<Response<v1::Tenant>, Status> {
+        let set_link: Change<_, _> =
+            |keys, serving, request, by| Box::pin(tenants::set_link(keys, serving, request, by));
+        observed("SetTenantLink", self.change(request, set_link)).await
+    }
+
     async fn remove_tenant(
         &self,
         request: Request<v1::RemoveTenantRequest>,

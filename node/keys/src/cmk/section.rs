@@ -40,6 +40,8 @@ pub struct EncryptionSection {
     pub allow_off: bool,
     /// Whether this member, when it leads, creates tenants.
     pub tenants: bool,
+    /// The keys of tenants that this member keeps although nobody uses them.
+    pub tenant_keys: usize,
     /// `aws`, or `local`: a directory that behaves like KMS and protects nothing, for development and tests.
     pub provider: Provider,
     /// The name of the customer's key, in any service. An alias is refused: it can be pointed at another key.
@@ -82,6 +84,7 @@ impl Default for EncryptionSection {
             enabled: true,
             allow_off: false,
             tenants: false,
+            tenant_keys: 1000,
             provider: Provider::Aws,
             cmk_arn: String::new(),
             regions: Vec::new(),

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 
 use coffer_keyring::TenantId;
 use coffer_keyring::verdict::TenantStance;
@@ -12,7 +13,24 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 /// The tenants that this member watches.
-pub(crate) type Board = Mutex<BTreeMap<TenantId, Arc<Watched>>>;
+#[derive(Default)]
+pub(crate) struct Board {
+    /// All but the idle ones.
+    pub(super) awake: Mutex<BTreeMap<TenantId, Arc<Watched>>>,
+    /// A tenant that is missing there is idle, unless its record is newer than this.
+    pub(super) known_revision: AtomicU64,
+}
+
+impl Board {
+    /// Sorted by id.
+    pub(super) fn all(&self) -> Vec<Arc<Watched>> {
+        self.awake.lock().values().cloned().collect()
+    }
+
+    pub(super) fn get(&self, id: TenantId) -> Option<Arc<Watched>> {
+        self.awake.lock().get(&id).cloned()
+    }
+}
 
 /// One tenant on this member.
 pub(crate) struct Watched {
@@ -24,6 +42,8 @@ pub(crate) struct Watched {
     pub(super) probe: Notify,
     /// Asks to unlock its databases.
     pub(super) unlock: Notify,
+    /// Asks to put its key away.
+    pub(super) rest: Notify,
 }
 
 /// What has been found out about a tenant.
@@ -50,6 +70,7 @@ impl Watched {
             seen: Mutex::default(),
             probe: Notify::new(),
             unlock: Notify::new(),
+            rest: Notify::new(),
         })
     }
 

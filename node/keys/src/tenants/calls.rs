@@ -7,7 +7,8 @@ use coffer_proto::internal::v1::command::Action;
 use coffer_proto::internal::v1::{DropDatabase, TenantRecord};
 use coffer_proto::v1::{
     CreateTenantRequest, FormerTenantKey, RemoveTenantRequest, RemoveTenantResponse, SetTenantKeyRequest,
-    Tenant, TenantState,
+    SetTenantLinkRequest, Tenant, TenantKeyTest, TenantLogin, TenantState, TestTenantKeyRequest,
+    TestTenantKeyResponse,
 };
 use coffer_replica::system_records::Expect;
 use coffer_replica::{
@@ -25,9 +26,6 @@ use super::report::{list, no_tenant};
 use super::{check, store};
 use crate::Keys;
 
-/// As many as there can be databases.
-const MAX_TENANTS: usize = 1024;
-
 /// How long a change waits for the probes that it causes, and a peer for its trial of a key.
 const PROBES_LIMIT: Duration = Duration::from_secs(7);
 
@@ -35,6 +33,12 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// How long drivers may repeat a write: as long as a session lasts.
 const RETRIES_MS: i64 = 31 * 60 * 1000;
+
+/// How long a link may set a first key.
+const LINK_SETUP_MS: i64 = 14 * 24 * 60 * 60 * 1000;
+
+/// SHA-256.
+const DIGEST_BYTES: usize = 32;
 
 /// Adds a tenant, also if its customer key doesn't work yet: its owner may need the login that is made here.
 ///
@@ -48,7 +52,9 @@ pub async fn create(
 ) -> Result<Tenant, ServiceError> {
     let login = request.login.unwrap_or_default();
     check::name(&request.name)?;
-    let (databases, key) = (check::patterns(&request.databases)?, check::key(&request.key, &login)?);
+    let databases = check::patterns(&request.databases)?;
+    let is_keyless = request.key.is_empty() && login == TenantLogin::default();
+    let key = if is_keyless { String::new() } else { check::key(&request.key, &login)? };
     lead(serving, deadline).await?;
     require(serving.features(), Feature::Tenants)?;
     if !keys.access.config().tenants {
@@ -69,12 +75,6 @@ pub async fn create(
         let why = "a tenant of this name exists: choose another name, or use `coffer tenant set-key`";
         return Err(Refusal { kind: RefusalKind::Exists, ..Refusal::not_now(why) }.into());
     }
-    if records.all().len() >= MAX_TENANTS {
-        return Err(Refusal::not_now(format!(
-            "the limit of {MAX_TENANTS} tenants is reached: use another replica set"
-        ))
-        .into());
-    }
     let mut tenant = TenantRecord {
         format: FORMAT,
         id: u64::from_be_bytes(random()?).max(1),
@@ -85,13 +85,16 @@ pub async fn create(
         login: Some(login),
         external_id: format!("coffer-{:032x}", u128::from_be_bytes(random()?)),
         login_seed: random::<32>()?.to_vec().into(),
+        is_converting: true,
         ..TenantRecord::default()
     };
+    tenant.is_converting = !serving.engine.tenants().unconverted(&tenant).is_empty();
     // The leader's task tries again, and shows why it fails.
     drop(async { TenantService::new(keys, &tenant)?.wrap_next(&mut tenant, None).await }.await);
     store::put(serving, &tenant, Expect::Absent).await?;
     // Without its names of databases: the audit log is not sealed.
-    store::audit(keys, &tenant.name, format!("created under {}", tenant.key));
+    let key = if is_keyless { "a key that is not named yet" } else { &tenant.key };
+    store::audit(keys, &tenant.name, format!("created under {key}"));
     settled(keys, serving, &tenant.name, began_ms).await
 }
 
@@ -115,9 +118,14 @@ pub async fn set_key(
         return Err(Refusal::not_now(why).into());
     }
     let (mut new, began_ms) = (old.clone(), now_ms());
+    let login = request.login.unwrap_or_default();
+    if !request.link_digest.is_empty() {
+        check::by_link(&old, &request.link_digest, &login, began_ms)?;
+    }
     if !request.key.is_empty() {
-        let login = request.login.unwrap_or_default();
         (new.key, new.login) = (check::key(&request.key, &login)?, Some(login));
+    } else if old.key.is_empty() {
+        return Err(no_key().into());
     }
     let unusable =
         |which: &str, why: String| Refusal::not_now(format!("nothing was changed: {which}: {why}"));
@@ -130,7 +138,10 @@ pub async fn set_key(
     let wrapped = async { TenantService::new(keys, &new)?.wrap_next(&mut new, present).await }.await;
     if old.key_version > 0 {
         wrapped.map_err(|error| unusable("the leader can't use the key", error.to_string()))?;
-        if let Some((peer, why)) = try_on_peers(keys, &new).await {
+        // One that is down has a backlog until it can.
+        let failed =
+            |(peer, problem): (u64, Option<String>)| Some((peer, problem.filter(|why| !why.is_empty())?));
+        if let Some((peer, why)) = try_on_peers(keys, &new).await.into_iter().find_map(failed) {
             return Err(unusable(&format!("member {peer} can't use the key"), why).into());
         }
         new.former_keys.retain(|former| former.key != new.key && former.key != old.key);
@@ -138,8 +149,77 @@ pub async fn set_key(
             .extend((old.key != new.key).then_some(FormerTenantKey { key: old.key, replaced_ms: began_ms }));
     }
     store::put(serving, &new, Expect::Revision(revision)).await?;
-    store::audit(keys, &new.name, format!("version {} of its key is under {}", new.key_version, new.key));
+    let how = if request.link_digest.is_empty() { "" } else { ", set through its link" };
+    let detail = match new.key_version {
+        0 => format!("waits for the key {}{how}", new.key),
+        version => format!("version {version} of its key is under {}{how}", new.key),
+    };
+    store::audit(keys, &new.name, detail);
     settled(keys, serving, &new.name, began_ms).await
+}
+
+/// Has every member use a tenant's key now. One that has never worked is tried by the leader alone, which must wrap first.
+///
+/// # Errors
+/// This member doesn't lead, or the tenant has no key.
+pub async fn test_key(
+    keys: &Keys,
+    serving: &Serving,
+    request: TestTenantKeyRequest,
+    deadline: &Deadline,
+) -> Result<TestTenantKeyResponse, ServiceError> {
+    let (mut tenant, _) = find(serving, &request.name, deadline).await?;
+    if tenant.key.is_empty() {
+        return Err(no_key().into());
+    }
+    let member_id = keys.member.identity().member_id.0;
+    // An idle one then shows what was found, and one without a first key gets it.
+    serving.engine.tenants().want(TenantId(tenant.id));
+    keys.tenants.get(TenantId(tenant.id)).iter().for_each(|awake| awake.probe.notify_one());
+    if tenant.key_version == 0
+        && let Err(error) =
+            async { TenantService::new(keys, &tenant)?.wrap_next(&mut tenant, None).await }.await
+    {
+        return Ok(TestTenantKeyResponse {
+            members: vec![TenantKeyTest { member_id, problem: error.to_string() }],
+        });
+    }
+    let record = tenant.encode_to_vec();
+    let (own, mut results) = tokio::join!(try_key(keys, &record), try_on_peers(keys, &tenant));
+    results.push((member_id, Some(own)));
+    results.sort();
+    let test = |(member_id, problem): (u64, Option<String>)| TenantKeyTest {
+        member_id,
+        problem: problem.unwrap_or_else(|| "the member did not answer".to_owned()),
+    };
+    Ok(TestTenantKeyResponse { members: results.into_iter().map(test).collect() })
+}
+
+/// Replaces or ends a tenant's link.
+///
+/// # Errors
+/// This member doesn't lead, or the digest is malformed.
+pub async fn set_link(
+    keys: &Keys,
+    serving: &Serving,
+    SetTenantLinkRequest { name, link_digest }: SetTenantLinkRequest,
+    deadline: &Deadline,
+) -> Result<Tenant, ServiceError> {
+    let (tenant, revision) = find(serving, &name, deadline).await?;
+    let (link_sets_key_until_ms, detail) = match link_digest.len() {
+        _ if tenant.is_removed => return Err(Refusal::not_now("the tenant is being removed").into()),
+        0 => (0, "its link was ended"),
+        DIGEST_BYTES => (now_ms() + LINK_SETUP_MS, "got a new link, which ends the former one"),
+        _ => return Err(Refusal::argument("the digest of a link is the SHA-256 of its secret").into()),
+    };
+    let tenant = TenantRecord { link_digest, link_sets_key_until_ms, ..tenant };
+    store::put(serving, &tenant, Expect::Revision(revision)).await?;
+    store::audit(keys, &name, detail);
+    Ok(list(keys, serving, &name).await?.pop().ok_or_else(no_tenant)?)
+}
+
+fn no_key() -> Refusal {
+    Refusal::not_now("the tenant has no key yet: name one with `coffer tenant set-key`, or through its link")
 }
 
 /// Unwraps the key in the encoded record that a leader is about to store. Returns what went wrong, or nothing.
@@ -222,14 +302,16 @@ async fn find(
     Ok(store::read(serving)?.named(name).cloned().ok_or_else(no_tenant)?)
 }
 
-/// The first peer that can't unwrap the key in `tenant`, and why. One that is down has a backlog until it can.
-async fn try_on_peers(keys: &Keys, tenant: &TenantRecord) -> Option<(u64, String)> {
+/// Each peer with the result of [`try_key`] there, if it answers.
+async fn try_on_peers(keys: &Keys, tenant: &TenantRecord) -> Vec<(u64, Option<String>)> {
     let ask = |peer| async move {
-        let mut call = PeerCall::new(&keys.member, peer, PROBES_LIMIT).ok()?;
-        let problem = call.try_tenant_key(tenant.encode_to_vec()).await.ok()?;
-        (!problem.is_empty()).then_some((peer, problem))
+        PeerCall::new(&keys.member, peer, PROBES_LIMIT)
+            .ok()?
+            .try_tenant_key(tenant.encode_to_vec())
+            .await
+            .ok()
     };
-    join_all(keys.member.peers().into_keys().map(ask)).await.into_iter().flatten().next()
+    join_all(keys.member.peers().into_keys().map(|peer| async move { (peer, ask(peer).await) })).await
 }
 
 /// The tenant, once the members have probed it, and this one after `since_ms`; or as it is after a while.
@@ -238,7 +320,8 @@ async fn settled(keys: &Keys, serving: &Serving, name: &str, since_ms: i64) -> R
     loop {
         let tenant = list(keys, serving, name).await?.pop().ok_or_else(no_tenant)?;
         let waits = tenant.members.iter().any(|member| {
-            member.state() == TenantState::Opening || (member.member_id == own && member.probed_ms < since_ms)
+            let is_stale = member.probed_ms < since_ms && member.state() != TenantState::Idle;
+            member.state() == TenantState::Opening || (member.member_id == own && is_stale)
         });
         if !waits || Instant::now() >= until {
             return Ok(tenant);

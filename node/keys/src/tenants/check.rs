@@ -2,6 +2,7 @@
 
 use coffer_document::validate_database_name;
 use coffer_keyring::kms::{IamArn, KeyName, Service};
+use coffer_proto::internal::v1::TenantRecord;
 use coffer_proto::v1::TenantLogin;
 use coffer_replica::Refusal;
 
@@ -75,6 +76,29 @@ pub(super) fn key(key: &str, login: &TenantLogin) -> Result<String, Refusal> {
     Ok(key.to_string())
 }
 
+/// Refuses a key that the holder of a tenant's link may not set.
+pub(super) fn by_link(
+    tenant: &TenantRecord,
+    digest: &[u8],
+    login: &TenantLogin,
+    now_ms: i64,
+) -> Result<(), Refusal> {
+    let why = if tenant.link_digest != digest {
+        "the link was replaced: ask the operator for the new one"
+    } else if tenant.key_version > 0 {
+        // A stolen link must not move the data under a thief's key.
+        "the tenant has a key, and only the operator can change it"
+    } else if now_ms > tenant.link_sets_key_until_ms {
+        "the link is too old to set a key: ask the operator for a new one"
+    } else if login.aws_role_arn.is_empty() && login.vault_role.is_empty() {
+        // Only these logins differ from those of every other tenant.
+        "a link sets a key with a role in AWS or in Vault: name one, or give the key to the operator"
+    } else {
+        return Ok(());
+    };
+    Err(Refusal::not_now(why))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -90,6 +114,17 @@ mod tests {
         for wrong in [&[][..], &["*"], &["a*b"], &["a**"], &["a.b"], &["admin"], &["a", ""]] {
             assert!(of(wrong).is_err(), "{wrong:?}");
         }
+    }
+
+    #[test]
+    fn a_link_sets_only_a_first_key_in_time_and_with_a_role() {
+        let tenant =
+            TenantRecord { link_digest: vec![7].into(), link_sets_key_until_ms: 10, ..Default::default() };
+        let role = TenantLogin { vault_role: "coffer".into(), ..TenantLogin::default() };
+        assert!(by_link(&tenant, &[7], &role, 10).is_ok());
+        assert!(by_link(&tenant, &[8], &role, 10).is_err() && by_link(&tenant, &[7], &role, 11).is_err());
+        assert!(by_link(&tenant, &[7], &TenantLogin::default(), 10).is_err());
+        assert!(by_link(&TenantRecord { key_version: 1, ..tenant }, &[7], &role, 10).is_err());
     }
 
     #[test]

@@ -1,6 +1,5 @@
 //! The task of one tenant: probes its key, and locks or unlocks its databases.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,7 +12,7 @@ use coffer_replica::system_records::Expect;
 use coffer_replica::{Serving, now_ms};
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep_until};
 
 use super::board::Watched;
 use super::login::TenantService;
@@ -50,8 +49,8 @@ impl Prober {
         }
     }
 
-    /// Runs until it is dropped. Unlocking takes one of `threads`, and delays no probe.
-    pub(super) async fn run(mut self, threads: Arc<Semaphore>) -> Infallible {
+    /// Runs until it has put the key away. Unlocking takes one of `threads`, and delays no probe.
+    pub(super) async fn run(mut self, threads: Arc<Semaphore>) {
         let (tenant, engine) = (self.tenant.clone(), self.serving.engine.clone());
         let unlock = async {
             loop {
@@ -61,13 +60,28 @@ impl Prober {
             }
         };
         let probe = async {
+            let mut next = Instant::now();
             loop {
+                tokio::select! {
+                    biased;
+                    () = tenant.probe.notified() => {}
+                    () = sleep_until(next) => {}
+                    // Between two probes, so that none takes the key again.
+                    () = tenant.rest.notified() => if self.put_away().await { return } else { continue },
+                }
                 let began = Instant::now();
-                let pause = self.probe(began).await;
-                drop(timeout_at(began + pause, tenant.probe.notified()).await);
+                next = began + self.probe(began).await;
             }
         };
-        tokio::select! { never = unlock => never, never = probe => never }
+        // The first probe is due now, and a timer would wait for its next tick.
+        tenant.probe.notify_one();
+        tokio::select! { () = unlock => {} () = probe => {} }
+    }
+
+    async fn put_away(&self) -> bool {
+        let (engine, id) = (self.serving.engine.clone(), self.tenant.id);
+        let Some(since) = std::time::Instant::now().checked_sub(self.policy.interval) else { return false };
+        spawn_blocking(move || engine.tenants().put_away(id, since)).await.unwrap_or(false)
     }
 
     /// Returns the time from its start to the next.
@@ -75,6 +89,7 @@ impl Prober {
         let (record, revision) = self.tenant.record.lock().clone();
         let obstacle = match record.key_version {
             _ if !self.serving.keyring.encryption_enabled() => "encryption is off on this member".to_owned(),
+            0 if record.key.is_empty() => "no customer key was named for it yet".to_owned(),
             0 => self.make_first_key(record.clone(), revision).await,
             _ => return self.unwrap(&record, revision, began).await,
         };

@@ -1,12 +1,13 @@
 //! How the tenants are on each member.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use coffer_document::ErrorCode;
 use coffer_keyring::TenantId;
 use coffer_keyring::verdict::TenantStance;
-use coffer_proto::internal::v1::{TenantRecord, TenantReport};
+use coffer_proto::internal::v1::{ReportTenantsRequest, ReportTenantsResponse, TenantRecord, TenantReport};
 use coffer_proto::v1::{Tenant, TenantOnMember, TenantState};
 use coffer_replica::{PeerCall, Refusal, RefusalKind, ServiceError, Serving, now_ms};
 use coffer_storage::TenantStatus;
@@ -23,17 +24,19 @@ const PEER_LIMIT: Duration = Duration::from_secs(2);
 /// A backlog may grow to this size, and until only so much of the disk is free.
 const BACKLOG_BYTES: u64 = 1 << 30;
 
-/// The report of this member: on `all` tenants, or on those that aren't simply open.
-pub fn report(keys: &Keys, serving: &Serving, all: bool) -> Vec<TenantReport> {
-    let tenants: Vec<Arc<Watched>> = keys.tenants.lock().values().cloned().collect();
-    let is_open = |report: &TenantReport| {
-        report.member.as_ref().is_some_and(|member| member.state() == TenantState::Open)
+/// The report of this member.
+pub fn report(keys: &Keys, serving: &Serving, request: ReportTenantsRequest) -> ReportTenantsResponse {
+    // First, so that no tenant is taken for idle before it was on the board.
+    let known_revision = keys.tenants.known_revision.load(Ordering::Acquire);
+    let awake = match request.tenant_id {
+        0 => keys.tenants.all(),
+        id => Vec::from_iter(keys.tenants.get(TenantId(id))),
     };
-    tenants
-        .iter()
-        .map(|tenant| of_member(keys, serving, tenant))
-        .filter(|report| all || !is_open(report))
-        .collect()
+    let is_well = |member: &TenantOnMember| member.state() == TenantState::Open && member.problem.is_empty();
+    let reports = awake.iter().map(|tenant| of_member(keys, serving, tenant));
+    let tenants =
+        reports.filter(|report| request.all || !report.member.as_ref().is_some_and(is_well)).collect();
+    ReportTenantsResponse { tenants, known_revision }
 }
 
 /// The tenants, or the one with this `name`, each with its state on every member.
@@ -42,54 +45,66 @@ pub fn report(keys: &Keys, serving: &Serving, all: bool) -> Vec<TenantReport> {
 /// There is none of this name.
 pub async fn list(keys: &Keys, serving: &Serving, name: &str) -> Result<Vec<Tenant>, ServiceError> {
     let records = store::read(serving)?;
-    let wanted: Vec<_> =
-        records.all().iter().filter(|(tenant, _)| name.is_empty() || tenant.name == name).collect();
+    let (wanted, tenant_id): (Vec<_>, _) = match name {
+        "" => (records.all().collect(), 0),
+        _ => records.named(name).map(|one| (vec![one], one.0.id)).ok_or_else(no_tenant)?,
+    };
     if wanted.is_empty() {
-        return if name.is_empty() { Ok(Vec::new()) } else { Err(no_tenant().into()) };
+        return Ok(Vec::new());
     }
-    let (mut reports, own) = (of_peers(keys, true).await, keys.member.identity().member_id.0);
-    reports.insert(own, report(keys, serving, true));
+    let (request, own) = (ReportTenantsRequest { all: true, tenant_id }, keys.member.identity().member_id.0);
+    let mut reports = of_peers(keys, request).await;
+    reports.insert(own, report(keys, serving, request));
     let mut members: Vec<u64> = keys.member.peers().into_keys().chain([own]).collect();
     members.sort_unstable();
-    let on_member = |tenant: &TenantRecord, member_id: u64| {
-        let Some(reports) = reports.get(&member_id) else {
-            return TenantOnMember { member_id, ..Default::default() };
-        };
-        let report = reports.binary_search_by_key(&tenant.id, |report| report.tenant_id).ok();
-        // It has not applied the record yet.
-        let opening =
-            || TenantOnMember { member_id, state: TenantState::Opening.into(), ..Default::default() };
-        report.and_then(|at| reports[at].member.clone()).unwrap_or_else(opening)
+    let on_member = |(tenant, revision): &(TenantRecord, u64), member_id: u64| {
+        let only =
+            |state: TenantState| TenantOnMember { member_id, state: state.into(), ..Default::default() };
+        let Some(reports) = reports.get(&member_id) else { return only(TenantState::Unknown) };
+        match reports.tenants.binary_search_by_key(&tenant.id, |report| report.tenant_id) {
+            Ok(at) => reports.tenants[at].member.clone().unwrap_or_else(|| only(TenantState::Unknown)),
+            Err(_) if *revision <= reports.known_revision => only(TenantState::Idle),
+            // It has not applied the record yet.
+            Err(_) => only(TenantState::Opening),
+        }
     };
-    let show = |tenant: &TenantRecord| Tenant {
-        members: members
-            .iter()
-            .filter(|_| !store::is_gone(tenant))
-            .map(|id| on_member(tenant, *id))
-            .collect(),
-        ..described(serving, tenant)
+    let show = |one: &(TenantRecord, u64)| Tenant {
+        members: members.iter().filter(|_| !store::is_gone(&one.0)).map(|id| on_member(one, *id)).collect(),
+        ..described(serving, &one.0)
     };
-    Ok(wanted.into_iter().map(|(tenant, _)| show(tenant)).collect())
+    // Thousands take a while, each with a public key to compute.
+    let mut tenants = Vec::with_capacity(wanted.len());
+    for one in wanted {
+        tenants.push(show(one));
+        tokio::task::consume_budget().await;
+    }
+    Ok(tenants)
 }
 
 pub(super) fn no_tenant() -> Refusal {
     Refusal {
         kind: RefusalKind::NotFound,
-        ..Refusal::argument("there is no such tenant: `coffer tenant list` shows them")
+        ..Refusal::new(ErrorCode::NoSuchKey, "there is no such tenant: `coffer tenant list` shows them")
     }
 }
 
 /// The reports of the peers that answer, by their ids.
-pub(super) async fn of_peers(keys: &Keys, all: bool) -> BTreeMap<u64, Vec<TenantReport>> {
+pub(super) async fn of_peers(
+    keys: &Keys,
+    request: ReportTenantsRequest,
+) -> BTreeMap<u64, ReportTenantsResponse> {
     let ask = |peer| async move {
-        Some((peer, PeerCall::new(&keys.member, peer, PEER_LIMIT).ok()?.report_tenants(all).await.ok()?))
+        Some((peer, PeerCall::new(&keys.member, peer, PEER_LIMIT).ok()?.report_tenants(request).await.ok()?))
     };
     join_all(keys.member.peers().into_keys().map(ask)).await.into_iter().flatten().collect()
 }
 
 /// One tenant on this member.
 pub(super) fn of_member(keys: &Keys, serving: &Serving, tenant: &Watched) -> TenantReport {
-    let status = serving.engine.tenants().status(tenant.id);
+    // In this order, so that a database that is converted just now is counted.
+    let unconverted = serving.engine.tenants().unconverted(&tenant.record.lock().0).len();
+    let mut status = serving.engine.tenants().status(tenant.id);
+    status.converting += unconverted;
     let mut seen = tenant.seen.lock();
     let state = state_of(&status, seen.stance);
     let (_, since_ms) = seen.shown.filter(|(shown, _)| *shown == state).unwrap_or((state, now_ms()));
@@ -106,6 +121,7 @@ pub(super) fn of_member(keys: &Keys, serving: &Serving, tenant: &Watched) -> Ten
         problem: status.damage.unwrap_or_else(|| seen.problem.clone()),
         backlog_bytes: status.backlog_bytes,
         key_version: status.key_version.unwrap_or(0),
+        converting_databases: status.converting as u32,
     };
     TenantReport {
         tenant_id: tenant.id.0,
@@ -119,6 +135,7 @@ pub(super) fn of_member(keys: &Keys, serving: &Serving, tenant: &Watched) -> Ten
 fn state_of(status: &TenantStatus, stance: Option<TenantStance>) -> TenantState {
     match (status.key_version, stance) {
         (Some(_), _) if status.damage.is_some() => TenantState::Damaged,
+        (Some(_), _) if status.locked == 0 && status.converting > 0 => TenantState::Converting,
         (Some(_), _) if status.locked == 0 => TenantState::Open,
         (None, _) if status.is_closing => TenantState::Locking,
         (None, Some(TenantStance::Revoked)) => TenantState::Revoked,
@@ -144,6 +161,17 @@ fn described(serving: &Serving, tenant: &TenantRecord) -> Tenant {
         members: Vec::new(),
         is_removed: tenant.is_removed,
         refused_until_ms: tenant.kept_until_ms,
+        is_converting: tenant.is_converting,
+        unconverted_databases: serving
+            .engine
+            .tenants()
+            .unconverted(tenant)
+            .into_iter()
+            .map(|(name, _)| name)
+            .collect(),
+        converted_ms: tenant.converted_ms,
+        link_digest: tenant.link_digest.clone(),
+        link_sets_key_until_ms: tenant.link_sets_key_until_ms,
     }
 }
 

@@ -54,8 +54,7 @@ pub(super) fn audit(keys: &Keys, tenant: &str, detail: impl Into<String>) {
 
 /// Why encryption must stay on.
 pub(crate) fn refuse_turning_off(serving: &Serving) -> Result<(), String> {
-    match read(serving).map_err(|error| error.to_string())?.all().iter().find(|(tenant, _)| !is_gone(tenant))
-    {
+    match read(serving).map_err(|error| error.to_string())?.all().find(|(tenant, _)| !is_gone(tenant)) {
         Some((tenant, _)) => {
             Err(format!("tenants need encryption: remove {} and all others first", tenant.name))
         }

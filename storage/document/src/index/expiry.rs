@@ -3,7 +3,10 @@
 use bson::{Bson, DateTime, Document, doc};
 
 use super::{parse::parse_expiry, spec::IndexSpec};
-use crate::DocumentError;
+use crate::{Direction, DocumentError, KeyRange, decode_key, encode_key};
+
+/// The length of a date in a key.
+const DATE_BYTES: usize = 9;
 
 impl IndexSpec {
     /// The filter for documents that have expired at `now`; None if this isn't a TTL index.
@@ -20,6 +23,25 @@ impl IndexSpec {
             Some(partial) => doc! {"$and": [partial.document.clone(), expired]},
             None => expired,
         })
+    }
+
+    /// The entries that expire, and the direction in which the earliest comes first; None if this isn't a TTL index.
+    pub fn expiring_entries(&self) -> Option<(KeyRange, Direction)> {
+        self.expire_after_seconds.filter(|_| self.is_plain())?;
+        let tag = *encode_key(&Bson::DateTime(DateTime::MIN)).ok()?.first()?;
+        let (tag, direction) = match self.fields.first()?.is_descending() {
+            true => (!tag, Direction::Backward),
+            false => (tag, Direction::Forward),
+        };
+        Some((KeyRange { lower: vec![tag], upper: vec![tag + 1] }, direction))
+    }
+
+    /// When the document of one of [these](Self::expiring_entries) expires at the latest, in milliseconds.
+    pub fn expiry_of(&self, entry: &[u8]) -> Option<i64> {
+        let mask = if self.fields.first()?.is_descending() { u8::MAX } else { 0 };
+        let key: Vec<u8> = entry.get(..DATE_BYTES)?.iter().map(|byte| byte ^ mask).collect();
+        let date_ms = decode_key(&key)?.as_datetime()?.timestamp_millis();
+        Some(date_ms.saturating_add(i64::from(self.expire_after_seconds?) * 1000))
     }
 
     /// This index with the TTL of its collection.

@@ -67,7 +67,15 @@ impl<'a> Batch<'a> {
     pub fn state_before(&mut self, id: DatabaseId, log_id: &LogId) -> Result<Option<&State>, StorageError> {
         let database = match self.unwritten.iter().position(|known| known.state.instance.id() == id) {
             Some(position) => self.unwritten.swap_remove(position),
-            None => Unwritten { state: State::written(self.databases.instance(id)?), through: None },
+            None => match self.databases.instance(id) {
+                // A replay of what it had before its conversion.
+                Err(StorageError::Locked(_))
+                    if self.databases.map().get(id)?.applied_end() > log_id.index =>
+                {
+                    return Ok(None);
+                }
+                instance => Unwritten { state: State::written(instance?), through: None },
+            },
         };
         self.unwritten.push(database);
         Ok(self.unwritten.last().map(|last| &last.state).filter(|state| !state.instance.has(log_id.index)))

@@ -2,7 +2,7 @@
 //! member creates and destroys keys of its own.
 
 use coffer_document::DocumentError;
-use coffer_keyring::{DatabaseId, TenantId, TenantMark};
+use coffer_keyring::{DatabaseId, TenantId, TenantMark, planted};
 use coffer_proto::internal::v1::{
     CheckpointDatabase, Command, CommandResult, CreateDatabase, DatabaseRecord, DropDatabase,
 };
@@ -10,10 +10,11 @@ use prost::Message;
 
 use super::{batch::Batch, numbered};
 use crate::{
+    Feature, Features,
     engine::{
         databases::{DatabaseSlot, Databases, Lock},
         evaluate::{drop_database, dropped_state, refused},
-        records::{ADMIN, TenantRecords, catalog_entry, last_drop},
+        records::{ADMIN, database_record, last_drop},
         state::{Changes, State},
     },
     error::StorageError,
@@ -21,14 +22,18 @@ use crate::{
     raft_types::{LogId, wire},
 };
 
-/// Limit on the databases of a replica set: each costs every member some open files and memory. It must be the same on
-/// all members, which would otherwise diverge.
-const MAX_DATABASES: usize = 1024;
+/// Limit on the databases of a replica set: each costs every member a key and a note. It must be the same on all members,
+/// which would otherwise diverge.
+pub const MAX_DATABASES: usize = 10_000;
+
+/// The same while a member of an earlier release may apply the command.
+const EARLIER_MAX_DATABASES: usize = 1024;
 
 /// Creates a database. Its id is the log index, which is unique. Returns the id of an existing one.
 pub fn create(
     batch: &mut Batch<'_>,
     log_id: &LogId,
+    command: &Command,
     action: &CreateDatabase,
 ) -> Result<CommandResult, StorageError> {
     let (databases, mut changes) = (batch.databases, Changes::default());
@@ -40,12 +45,14 @@ pub fn create(
         batch.add(changes, None, log_id)?;
         return Ok(CommandResult { database_id: existing.0, ..CommandResult::default() });
     }
-    let tenants = TenantRecords::of(admin)?;
+    let tenants = databases.tenant_records(admin)?;
+    let has_tenants = Features::of(command.feature).has(Feature::Tenants);
+    let limit = if has_tenants { MAX_DATABASES } else { EARLIER_MAX_DATABASES };
     let owner = tenants.owner(&action.name);
     let refusal = match owner {
-        _ if databases.count() >= MAX_DATABASES => Some(format!(
-            "the limit of {MAX_DATABASES} databases has been reached: drop one, or use collections"
-        )),
+        _ if databases.count() >= limit => {
+            Some(format!("the limit of {limit} databases has been reached: drop one, or use collections"))
+        }
         Some(tenant) if tenant.is_removed => Some(format!(
             "this name belongs to the tenant {}, which is being removed: `coffer tenant show` says until when",
             tenant.name
@@ -68,7 +75,12 @@ pub fn create(
         };
         databases.map_mut().insert(slot);
     }
-    let record = DatabaseRecord { format: wire::FORMAT, id: id.0, name: action.name.clone() };
+    let record = DatabaseRecord {
+        format: wire::FORMAT,
+        id: id.0,
+        name: action.name.clone(),
+        awaits_conversion: false,
+    };
     changes.put(Key::database(&action.name), record.encode_to_vec());
     batch.add(changes, None, log_id)?;
     batch.write()?;
@@ -85,7 +97,9 @@ fn create_of_tenant(
 ) -> Result<DatabaseSlot, StorageError> {
     let custody = databases.custody(tenant);
     let key_version = custody.key().map_or(0, |key| key.sealing_version());
-    databases.keyring().create_tenant_database(id, TenantMark { id: tenant, key_version })?;
+    databases
+        .keyring()
+        .create_tenant_database(id, TenantMark { id: tenant, key_version, conversion: None })?;
     let slot = DatabaseSlot::locked(CheckpointDatabase { database_id: id.0, ..Default::default() }, custody);
     slot.lock().into_iter().filter(|_| key_version > 0).for_each(Lock::unlock);
     Ok(slot)
@@ -110,7 +124,9 @@ pub fn drop(
         }
         return Ok(CommandResult::default());
     };
-    let read = || action.state.clone().map_or_else(|| dropped_state(&databases.state(id)?, command), Ok);
+    // Planted: what the leader has read is ignored.
+    let given = action.state.clone().filter(|_| !planted!(TenantDropReadsLocally));
+    let read = || given.map_or_else(|| dropped_state(&databases.state(id)?, command), Ok);
     let dropped = (id_of(admin, &action.name)? == Some(id)).then_some(read);
     let effect = drop_database(admin, command, action, log_id.index, dropped)?;
     let is_recorded = effect.events.is_some();
@@ -131,5 +147,5 @@ pub fn drop(
 }
 
 fn id_of(admin: &State, name: &str) -> Result<Option<DatabaseId>, StorageError> {
-    admin.get(&Key::database(name))?.map(|bytes| Ok(catalog_entry(&admin.instance, &bytes)?.1)).transpose()
+    Ok(database_record(admin, name)?.map(|record| DatabaseId(record.id)))
 }

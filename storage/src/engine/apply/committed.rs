@@ -53,14 +53,17 @@ impl Committed {
     }
 }
 
-/// The databases that a command changes. Creating or dropping a database changes the admin database.
+/// The databases that a command changes. Creating, converting or dropping a database changes the admin database.
 pub fn databases_of(command: &Command) -> Vec<DatabaseId> {
     let Some(action) = &command.action else { return Vec::new() };
     let id = match action {
         Action::Effects(effects) => {
             return effects.sections.iter().map(|section| DatabaseId(section.database_id)).collect();
         }
-        Action::CreateDatabase(_) | Action::DropDatabase(_) | Action::PutSystemRecord(_) => ADMIN.0,
+        Action::CreateDatabase(_)
+        | Action::DropDatabase(_)
+        | Action::ConvertDatabase(_)
+        | Action::PutSystemRecord(_) => ADMIN.0,
         Action::CreateCollection(action) => action.database_id,
         Action::DropCollection(action) => action.database_id,
         Action::ModifyCollection(action) => action.database_id,
@@ -80,7 +83,9 @@ pub fn databases_of(command: &Command) -> Vec<DatabaseId> {
 /// What backups say of a command.
 pub fn kind_of(command: &Command) -> EntryKind {
     match &command.action {
-        None | Some(Action::PutSystemRecord(_) | Action::TrimEvents(_)) => EntryKind::Internal,
+        None | Some(Action::PutSystemRecord(_) | Action::TrimEvents(_) | Action::ConvertDatabase(_)) => {
+            EntryKind::Internal
+        }
         Some(Action::Effects(effects)) => EntryKind::try_from(effects.kind).unwrap_or(EntryKind::Catalog),
         Some(Action::Insert(_)) => EntryKind::Insert,
         Some(Action::Update(_)) => EntryKind::Update,

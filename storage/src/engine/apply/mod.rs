@@ -11,6 +11,7 @@ mod delta;
 pub mod pieces;
 mod sealed;
 mod section;
+mod tenants;
 
 use std::sync::Arc;
 
@@ -32,7 +33,7 @@ use super::{
     streams::Streams,
 };
 use crate::{
-    engine::records::ADMIN,
+    engine::records::{ADMIN, SystemKind},
     error::StorageError,
     instance::Key,
     raft_types::{Entry, LogId, Membership, Outcome, StoredMembership, wire},
@@ -122,8 +123,12 @@ fn apply_command(
 ) -> Result<CommandResult, StorageError> {
     batch.databases.log().wall_clock().observe(command.now_ms);
     let mut result = match &command.action {
-        Some(Action::CreateDatabase(action)) => catalog::create(batch, log_id, action)?,
+        Some(Action::CreateDatabase(action)) => catalog::create(batch, log_id, command, action)?,
         Some(Action::DropDatabase(action)) => catalog::drop(batch, log_id, command, action)?,
+        Some(Action::ConvertDatabase(action)) => tenants::convert(batch, log_id, command, action)?,
+        Some(Action::PutSystemRecord(action)) if action.kind == SystemKind::Tenant.number() => {
+            tenants::put(batch, log_id, command, action)?
+        }
         Some(Action::Effects(effects)) => {
             let mut result = CommandResult::default();
             for (position, section) in effects.sections.iter().enumerate() {

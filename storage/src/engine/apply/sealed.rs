@@ -29,7 +29,7 @@ pub fn apply(
         let what = format!("the keystore has no tenant for database {database}, whose sections are sealed");
         return Err(StorageError::RolledBack { what });
     };
-    lock.backlog().note_time(sealed);
+    lock.backlog().note_time(sealed.time_ms);
     if !lock.is_locked() {
         let instance = match batch.databases.instance(database) {
             Err(StorageError::Locked(_)) => None,
@@ -49,6 +49,7 @@ pub fn apply(
     }
     let applied_end = slot.applied_end();
     lock.backlog().append(applied_end, entry.0, entry.1, sealed);
+    lock.custody.want();
     batch.touched.add_unread(database);
     Ok(CommandResult { database_id: database.0, ..CommandResult::default() })
 }

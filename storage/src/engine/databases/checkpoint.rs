@@ -19,6 +19,10 @@ use crate::{
 /// Number of idle checks, one a minute, after which a database is closed.
 const IDLE_CHECKS: u32 = 5;
 
+/// The same while too many are open, and how many are closed at a time then.
+const CROWDED_CHECKS: u32 = 2;
+const CLOSED_AT_ONCE: usize = 64;
+
 impl Databases {
     /// Everything up to this index is in database files; 0 before the first checkpoint.
     pub fn checkpoint_index(&self) -> u64 {
@@ -115,7 +119,9 @@ impl Databases {
         mut view: Backlog,
         note: &mut CheckpointDatabase,
     ) -> Result<u32, StorageError> {
-        let (files, count) = match view.end() <= note.writes_end {
+        // Planted: the database counts as having it.
+        let is_applied = planted!(TenantBacklogDeletedEarly) || view.end() <= note.writes_end;
+        let (files, count) = match is_applied {
             true => (view.note().files, view.clear()),
             false => (0, view.store(&self.backlog_files(slot.id()))?),
         };
@@ -140,15 +146,24 @@ impl Databases {
     pub(crate) fn close_idle(&self, id: DatabaseId) -> Result<bool, StorageError> {
         let _structure = self.structure();
         let Ok(slot) = self.map().get(id) else { return Ok(false) };
-        let Some(instance) = slot.instance() else { return Ok(false) };
-        match instance.flush().and_then(|_| note_of(&instance)) {
-            Ok(note) => {
-                drop(instance);
-                Ok(note.closed_stats.is_some() && slot.close_idle(note))
-            }
-            Err(_) if instance.is_closed() => Ok(false),
-            Err(error) => Err(error),
-        }
+        close_idle(&slot)
+    }
+
+    /// Closes some of the databases that were used least recently, if more than `most` are open. Blocks.
+    ///
+    /// # Errors
+    /// The disk fails: the member must stop.
+    pub(crate) fn close_beyond(&self, most: usize) -> Result<(), StorageError> {
+        let mut open = self.slots();
+        open.retain(|slot| slot.id() != ADMIN && slot.instance().is_some());
+        let Some(excess) = open.len().checked_sub(most).filter(|excess| *excess > 0) else { return Ok(()) };
+        let mut unused: Vec<_> = open.into_iter().map(|slot| (slot.count_crowded_check(), slot)).collect();
+        unused.retain(|(checks, _)| *checks > CROWDED_CHECKS);
+        unused.sort_by_key(|(checks, _)| std::cmp::Reverse(*checks));
+        unused.truncate(excess.min(CLOSED_AT_ONCE));
+        let _structure = self.structure();
+        // One that must stay open lets the others go first.
+        for_all(&unused, |(_, slot)| close_idle(slot).map(|_| slot.note_use())).map(drop)
     }
 
     /// Flushes the instance of a database that was locked, and takes it out. Blocks.
@@ -165,7 +180,9 @@ impl Databases {
         if instance.check_open().is_err() {
             return Ok(slot.unload());
         }
-        let writes_end = instance.flush()?;
+        // Planted: what is in memory counts as flushed.
+        let writes_end =
+            if planted!(TenantLockWithoutFlush) { instance.writes_end() } else { instance.flush()? };
         // Without statistics it is only opened sooner, so that an unreadable record keeps no key in memory.
         let bare =
             CheckpointDatabase { database_id: slot.id().0, writes_end, ..CheckpointDatabase::default() };
@@ -187,6 +204,19 @@ impl Databases {
             Some(Err(error)) if !largest.is_some_and(|instance| instance.is_closed()) => Err(error),
             _ => Ok(()),
         }
+    }
+}
+
+/// The caller holds `structure`.
+fn close_idle(slot: &DatabaseSlot) -> Result<bool, StorageError> {
+    let Some(instance) = slot.instance() else { return Ok(false) };
+    match instance.flush().and_then(|_| note_of(&instance)) {
+        Ok(note) => {
+            drop(instance);
+            Ok(note.closed_stats.is_some() && slot.close_idle(note))
+        }
+        Err(_) if instance.is_closed() => Ok(false),
+        Err(error) => Err(error),
     }
 }
 

@@ -6,17 +6,25 @@
 //! - One with an instance is locked or unlocked only between two entries.
 //! - A key is taken only when every holder of the one before is gone: their instances would share the files.
 
-use std::sync::{Arc, Weak};
+use std::{
+    sync::{Arc, Weak},
+    time::{Duration, Instant},
+};
 
 use coffer_document::{DocumentError, ErrorCode};
 use coffer_keyring::TenantId;
 use coffer_proto::internal::v1::BacklogNote;
-use parking_lot::{Mutex, MutexGuard, RwLock};
+use parking_lot::{Condvar, Mutex, MutexGuard, RwLock};
 
+use super::Wants;
 use crate::{
+    blocking::blocking,
     error::StorageError,
     instance::{Backlog, HeldKey},
 };
+
+/// How long work waits for a database to be unlocked: a probe, and a backlog of some size.
+pub const OPENING_LIMIT: Duration = Duration::from_secs(10);
 
 /// A tenant's key on this member.
 pub struct Custody {
@@ -24,13 +32,18 @@ pub struct Custody {
     state: RwLock<CustodyState>,
     /// Held while the tenant is unlocked, and while its instances are closed.
     turn: Mutex<()>,
+    /// When somebody last needed the key; absent since it was put away.
+    wanted: Mutex<Option<Instant>>,
+    wants: Arc<Wants>,
+    /// Told after the key or a lock has changed.
+    changed: (Mutex<()>, Condvar),
 }
 
 #[derive(Default)]
 struct CustodyState {
     key: Option<Arc<HeldKey>>,
     former: Weak<HeldKey>,
-    /// Why there is no key; absent before the first verdict.
+    /// Why there is no key; absent before the first verdict, and while the tenant is idle.
     refusal: Option<DocumentError>,
     /// Why the leader takes no writes although it has the key.
     write_refusal: Option<DocumentError>,
@@ -52,8 +65,58 @@ enum LockState {
 }
 
 impl Custody {
-    pub fn new(id: TenantId) -> Arc<Self> {
-        Arc::new(Self { id, state: RwLock::default(), turn: Mutex::default() })
+    pub fn new(id: TenantId, wants: Arc<Wants>) -> Arc<Self> {
+        let (state, turn, wanted, changed) = Default::default();
+        Arc::new(Self { id, state, turn, wanted, wants, changed })
+    }
+
+    /// Keeps the key for a while, or has it fetched.
+    pub fn want(&self) {
+        // First: then either `put_away` sees it, or the key is seen to be gone.
+        *self.wanted.lock() = Some(Instant::now());
+        if self.is_undecided() {
+            self.wants.add(self.id);
+        }
+    }
+
+    /// When somebody last needed the key; `None` if nobody has since it was put away.
+    pub fn last_wanted(&self) -> Option<Instant> {
+        *self.wanted.lock()
+    }
+
+    /// Whether there is neither a key nor a reason for that.
+    pub fn is_undecided(&self) -> bool {
+        let state = self.state.read();
+        state.key.is_none() && state.refusal.is_none()
+    }
+
+    /// Whether an instance or a restore holds the key, or one that was given up.
+    pub fn is_in_use(&self) -> bool {
+        self.state.read().is_in_use()
+    }
+
+    /// Forgets the key, or the reason for its absence, unless it is in use or was wanted after `since`.
+    pub fn put_away(&self, since: Instant) -> bool {
+        let (mut state, mut wanted) = (self.state.write(), self.wanted.lock());
+        if state.is_in_use() || *wanted > Some(since) {
+            return false;
+        }
+        (state.key, state.refusal, *wanted) = (None, None, None);
+        true
+    }
+
+    /// Waits while `is_opening`, but not beyond `until`. Blocks.
+    pub fn wait_while(&self, until: Instant, is_opening: impl Fn() -> bool) {
+        if self.wants.is_heard() && is_opening() {
+            let (guard, changed) = &self.changed;
+            blocking(|| changed.wait_while_until(&mut guard.lock(), |()| is_opening(), until));
+        }
+    }
+
+    /// Wakes those who [wait](Self::wait_while).
+    pub fn note_change(&self) {
+        let _guard = self.changed.0.lock();
+        self.changed.1.notify_all();
     }
 
     pub fn id(&self) -> TenantId {
@@ -114,6 +177,12 @@ impl Custody {
     }
 }
 
+impl CustodyState {
+    fn is_in_use(&self) -> bool {
+        self.former.strong_count() > 0 || self.key.as_ref().is_some_and(|key| Arc::strong_count(key) > 1)
+    }
+}
+
 impl Lock {
     /// For a database that is locked, as each is at first.
     pub fn new(custody: Arc<Custody>, backlog: BacklogNote) -> Self {
@@ -126,6 +195,12 @@ impl Lock {
 
     pub fn is_locked(&self) -> bool {
         *self.state.lock() != LockState::Unlocked
+    }
+
+    /// Whether a request should wait for it: its key is being fetched, or its backlog applied.
+    pub fn is_opening(&self) -> bool {
+        self.custody.is_undecided()
+            || (*self.state.lock() == LockState::Locked && self.custody.refusal().is_none())
     }
 
     /// Why it did not open.
@@ -152,8 +227,9 @@ impl Lock {
         }
     }
 
-    /// What a request gets while it is locked.
+    /// What a request gets while it is locked. The next one may find it open.
     pub fn refusal(&self) -> StorageError {
+        self.custody.want();
         let why = match self.damage() {
             Some(_) => {
                 "this member can't open the database: its operator finds the reason with `coffer tenant show`"

@@ -12,6 +12,7 @@ mod reclaim;
 mod slot;
 mod snapshot;
 mod tenants;
+mod wants;
 
 use std::{
     collections::HashMap,
@@ -22,25 +23,28 @@ use std::{
     },
 };
 
-use coffer_keyring::{DatabaseId, KeyOwner, Keyring, TenantId};
-use coffer_proto::internal::v1::CheckpointDatabase;
+use coffer_keyring::{DatabaseId, Keyring, TenantId};
+use coffer_proto::internal::v1::{CheckpointDatabase, ClosedDatabaseStats};
 use parking_lot::{Mutex, MutexGuard, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use self::publication::Publication;
 pub use self::{
-    custody::{Custody, Lock},
+    custody::{Custody, Lock, OPENING_LIMIT},
     names::DatabaseMap,
     note::note_of,
     parallel::{FEW, for_all},
     slot::{DatabaseSlot, LatePin},
     snapshot::ReadSnapshot,
+    wants::Wants,
 };
 use crate::{
     LogStore, StorageOptions,
     blocking::blocking,
-    engine::records::ADMIN,
+    engine::records::{ADMIN, TenantRecords},
     error::StorageError,
-    instance::{DatabaseInstance, OpenKind, Opener, Remains, RingKeys, live::end_manual_compactions},
+    instance::{
+        DatabaseInstance, DatabaseKeys, OpenKind, Opener, Remains, TenantHalf, live::end_manual_compactions,
+    },
     raft_types::LogId,
 };
 
@@ -62,6 +66,9 @@ pub struct Databases {
     apply_turn: Mutex<()>,
     custodies: Mutex<HashMap<TenantId, Arc<Custody>>>,
     has_tenants: AtomicBool,
+    wants: Arc<Wants>,
+    /// The newest that were read.
+    tenant_records: Mutex<Arc<TenantRecords>>,
     /// After a crash, the files of a database can have the entries up to this one.
     last_at_start: Option<LogId>,
     /// No new rewrites.
@@ -84,6 +91,8 @@ impl Databases {
             apply_turn: Mutex::new(()),
             custodies: Mutex::default(),
             has_tenants: AtomicBool::new(false),
+            wants: Arc::default(),
+            tenant_records: Mutex::default(),
             last_at_start: log.last_log_id(),
             stopping: AtomicBool::new(false),
         }
@@ -144,11 +153,10 @@ impl Databases {
 
     /// The number of databases, without the admin database.
     pub fn count(&self) -> usize {
-        self.map().names().count()
+        self.map().names().len()
     }
 
-    /// The open databases. Those with pending work are always open: index builds, documents that expire, temporary
-    /// collections of `$out`.
+    /// The open databases. Those with pending work are always open: index builds, and temporary collections of `$out`.
     pub fn open_ids(&self) -> Vec<DatabaseId> {
         self.open_instances().iter().map(|instance| instance.id()).collect()
     }
@@ -208,6 +216,18 @@ impl Databases {
     /// The open instances, sorted by id.
     pub(crate) fn open_instances(&self) -> Vec<Arc<DatabaseInstance>> {
         self.slots().iter().filter_map(|slot| slot.instance()).collect()
+    }
+
+    /// Opens the closed databases whose notes say that work is due, `most` at a time. For those of an idle tenant, it asks
+    /// for the key. Blocks.
+    pub(in crate::engine) fn open_due(&self, most: usize, is_due: impl Fn(&ClosedDatabaseStats) -> bool) {
+        let due = self.slots().into_iter().filter(|slot| {
+            slot.note().closed_stats.as_ref().is_some_and(&is_due)
+                && slot.instance().is_none()
+                && !slot.is_refused()
+        });
+        // What keeps one closed has stopped the member, or shows as its tenant's state.
+        due.take(most).for_each(|slot| drop(self.reopen(&slot)));
     }
 
     /// An instance, which is opened if necessary: this blocks for some milliseconds.
@@ -330,10 +350,20 @@ impl Databases {
         id: DatabaseId,
         create: bool,
     ) -> Result<Arc<DatabaseInstance>, StorageError> {
+        self.open_with(id, TenantHalf::default(), create)
+    }
+
+    fn open_with(
+        &self,
+        id: DatabaseId,
+        tenant: TenantHalf,
+        create: bool,
+    ) -> Result<Arc<DatabaseInstance>, StorageError> {
+        let kind = if tenant.get().is_some() { OpenKind::TenantDatabase } else { OpenKind::Database };
+        let keys = DatabaseKeys { keyring: self.keyring.clone(), database: id, tenant: tenant.clone() };
         let dir = self.dir(id);
-        let keys = Arc::new(RingKeys::new(self.keyring.clone(), KeyOwner::Database(id)));
-        let db = self.opener.open(OpenKind::Database, &dir, keys, create)?;
-        Ok(Arc::new(DatabaseInstance::new(id, &dir, db, &self.opener)?))
+        let db = self.opener.open(kind, &dir, Arc::new(keys), create)?;
+        Ok(Arc::new(DatabaseInstance::new(id, &dir, db, &self.opener)?.with_half(tenant)))
     }
 }
 

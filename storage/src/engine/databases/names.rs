@@ -7,7 +7,7 @@ use std::{
 
 use coffer_keyring::{DatabaseId, TenantId};
 
-use super::DatabaseSlot;
+use super::{DatabaseSlot, Lock};
 use crate::error::StorageError;
 
 /// The databases of the live generation.
@@ -15,6 +15,7 @@ use crate::error::StorageError;
 pub struct DatabaseMap {
     slots: BTreeMap<DatabaseId, Arc<DatabaseSlot>>,
     names: BTreeMap<String, DatabaseId>,
+    names_by_id: BTreeMap<DatabaseId, String>,
     of_tenants: BTreeSet<(TenantId, DatabaseId)>,
 }
 
@@ -39,11 +40,11 @@ impl DatabaseMap {
 
     /// The name of an id in the catalog.
     pub fn name(&self, id: DatabaseId) -> Option<&str> {
-        self.names.iter().find(|(_, known)| **known == id).map(|(name, _)| name.as_str())
+        self.names_by_id.get(&id).map(String::as_str)
     }
 
     /// All names in order.
-    pub fn names(&self) -> impl Iterator<Item = (&str, DatabaseId)> {
+    pub fn names(&self) -> impl ExactSizeIterator<Item = (&str, DatabaseId)> {
         self.names.iter().map(|(name, id)| (name.as_str(), *id))
     }
 
@@ -64,6 +65,12 @@ impl DatabaseMap {
         self.slots.insert(slot.id(), Arc::new(slot));
     }
 
+    /// Makes one of its databases a tenant's.
+    pub(crate) fn convert(&mut self, slot: &DatabaseSlot, lock: Lock) {
+        self.of_tenants.insert((lock.custody.id(), slot.id()));
+        slot.convert(lock);
+    }
+
     /// Takes a database out.
     pub fn remove(&mut self, id: DatabaseId) -> Option<Arc<DatabaseSlot>> {
         self.of_tenants.retain(|(_, other)| *other != id);
@@ -72,16 +79,19 @@ impl DatabaseMap {
 
     /// Enters a name.
     pub fn enter(&mut self, name: String, id: DatabaseId) {
+        self.names_by_id.insert(id, name.clone());
         self.names.insert(name, id);
     }
 
     /// Adds all names of a catalog.
     pub fn enter_all(&mut self, catalog: Vec<(String, DatabaseId)>) {
-        self.names.extend(catalog);
+        catalog.into_iter().for_each(|(name, id)| self.enter(name, id));
     }
 
     /// Removes a name.
     pub fn remove_name(&mut self, name: &str) {
-        self.names.remove(name);
+        if let Some(id) = self.names.remove(name) {
+            self.names_by_id.remove(&id);
+        }
     }
 }

@@ -7,7 +7,8 @@ use coffer_proto::internal::v1::{CheckpointDatabase, ClosedDatabaseStats};
 use crate::{
     engine::{
         records::{
-            ADMIN, EventLog, TEMPORARY_PREFIX, collections_of, newest_time_of, overfull_collections, summary,
+            ADMIN, EventLog, TEMPORARY_PREFIX, collections_of, expiries, newest_time_of,
+            overfull_collections, summary,
         },
         state::State,
     },
@@ -25,8 +26,7 @@ pub fn note_of(instance: &Arc<DatabaseInstance>) -> Result<CheckpointDatabase, S
     let state = State::written(instance.clone());
     let collections = collections_of(&state)?;
     let mut indexes = state.catalog().iter().flat_map(|(_, collection)| &collection.indexes);
-    let has_work = indexes.any(|index| !index.is_ready() || index.spec.expire_after_seconds().is_some())
-        || state.catalog().iter().any(|(_, collection)| collection.options.expire_after_seconds.is_some())
+    let has_work = indexes.any(|index| !index.is_ready())
         || collections.iter().any(|collection| collection.name.starts_with(TEMPORARY_PREFIX))
         || !overfull_collections(&state)?.is_empty();
     let events = EventLog::of(&state)?;
@@ -37,6 +37,7 @@ pub fn note_of(instance: &Arc<DatabaseInstance>) -> Result<CheckpointDatabase, S
             newest_time_ms: newest_time_of(instance)?,
             oldest_event_ms: oldest.as_ref().map(|oldest| oldest.wall_ms),
             event_bytes: oldest.map_or(0, |oldest| events.end_offset() - oldest.offset),
+            next_expiry_ms: expiries(&state)?.into_iter().map(|(_, _, first_ms)| first_ms).min(),
             ..summary(instance, &collections)
         }),
     };

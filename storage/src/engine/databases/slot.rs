@@ -6,6 +6,7 @@
 //!
 //! Invariants:
 //! - While a database is closed, all its data is in files, nobody uses a view of it, and it has no pending work.
+//!   Its note says when documents or events expire.
 //! - Views of the member's state that are created while it is closed are pinned before anything is written to it.
 //! - After it was closed permanently, it is not opened again: its keys may be destroyed, or its directory reused.
 
@@ -30,10 +31,12 @@ pub struct DatabaseSlot {
     state: RwLock<SlotState>,
     /// The number of checks since the last use.
     idle_checks: AtomicU32,
+    /// The same for the more frequent checks while too many are open.
+    crowded_checks: AtomicU32,
     /// Held while its files are rewritten.
     rewrite: Mutex<()>,
     /// If it is a tenant's.
-    lock: Option<Lock>,
+    lock: OnceLock<Lock>,
 }
 
 struct SlotState {
@@ -59,7 +62,7 @@ impl DatabaseSlot {
 
     /// A tenant's database, described by `note`: closed and locked.
     pub(crate) fn locked(note: CheckpointDatabase, custody: Arc<Custody>) -> Self {
-        Self { lock: Some(Lock::new(custody, note.backlog.unwrap_or_default())), ..Self::closed(note) }
+        Self { lock: Lock::new(custody, note.backlog.unwrap_or_default()).into(), ..Self::closed(note) }
     }
 
     fn new(note: CheckpointDatabase, instance: Option<Arc<DatabaseInstance>>) -> Self {
@@ -69,8 +72,9 @@ impl DatabaseSlot {
             id,
             state: RwLock::new(state),
             idle_checks: AtomicU32::new(0),
+            crowded_checks: AtomicU32::new(0),
             rewrite: Mutex::default(),
-            lock: None,
+            lock: OnceLock::new(),
         }
     }
 
@@ -81,12 +85,21 @@ impl DatabaseSlot {
 
     /// Its lock, if it is a tenant's.
     pub(crate) fn lock(&self) -> Option<&Lock> {
-        self.lock.as_ref()
+        self.lock.get()
+    }
+
+    pub(super) fn convert(&self, lock: Lock) {
+        assert!(self.lock.set(lock).is_ok(), "a database is converted once");
     }
 
     /// Whether it is a tenant's that this member can't serve now.
     pub fn is_locked(&self) -> bool {
-        self.lock.as_ref().is_some_and(Lock::is_locked)
+        self.lock().is_some_and(Lock::is_locked)
+    }
+
+    /// Whether it is locked, and asking for its tenant's key would not change that.
+    pub fn is_refused(&self) -> bool {
+        self.lock().is_some_and(|lock| lock.is_locked() && !lock.is_opening())
     }
 
     /// The instance, if it is open and not locked.
@@ -113,7 +126,7 @@ impl DatabaseSlot {
     /// One more than the index of the last entry that wrote to it, also to its backlog.
     pub fn writes_end(&self) -> u64 {
         // In this order: a backlog is cleared after it was applied.
-        let backlog_end = self.lock.as_ref().map_or(0, |lock| lock.backlog().end());
+        let backlog_end = self.lock().map_or(0, |lock| lock.backlog().end());
         backlog_end.max(self.applied_end())
     }
 
@@ -126,8 +139,20 @@ impl DatabaseSlot {
     /// As [`DatabaseSlot::instance`], for uses that keep the database open. Never blocks: returns none while it is
     /// being opened or closed.
     pub fn used_instance(&self) -> Option<Arc<DatabaseInstance>> {
-        self.idle_checks.store(0, Ordering::Relaxed);
+        self.note_use();
         self.state.try_read()?.instance.clone().filter(|_| !self.is_locked())
+    }
+
+    /// Keeps it open for a while.
+    pub fn note_use(&self) {
+        self.idle_checks.store(0, Ordering::Relaxed);
+        self.crowded_checks.store(0, Ordering::Relaxed);
+    }
+
+    /// Whether it has a backlog, or work for which it stays open. Such a database has no statistics.
+    pub fn has_work(&self) -> bool {
+        let applied_end = self.applied_end();
+        self.writes_end() > applied_end || (applied_end > 0 && self.note().closed_stats.is_none())
     }
 
     /// Waits for and excludes rewrites of its files. [`DatabaseSlot::close`] cancels a running rewrite.
@@ -151,6 +176,11 @@ impl DatabaseSlot {
         Some(self.idle_checks.fetch_add(1, Ordering::Relaxed) + 1)
     }
 
+    /// As [`DatabaseSlot::count_idle_check`], while too many are open.
+    pub fn count_crowded_check(&self) -> u32 {
+        self.crowded_checks.fetch_add(1, Ordering::Relaxed) + 1
+    }
+
     /// The instance, which `open` opens if necessary.
     ///
     /// # Errors
@@ -165,10 +195,10 @@ impl DatabaseSlot {
         if state.is_closed {
             return Err(StorageError::DatabaseNotFound(self.id));
         }
-        if let Some(lock) = self.lock.as_ref().filter(|lock| lock.is_locked() && !for_backlog) {
+        if let Some(lock) = self.lock().filter(|lock| lock.is_locked() && !for_backlog) {
             return Err(lock.refusal());
         }
-        self.idle_checks.store(0, Ordering::Relaxed);
+        self.note_use();
         if let Some(instance) = &state.instance {
             return Ok(instance.clone());
         }

@@ -1,14 +1,16 @@
 //! What differs for the databases of tenants: their keys, their backlogs, and when their files can be trusted.
 
-use std::sync::{Arc, atomic::Ordering};
+use std::sync::{Arc, OnceLock, atomic::Ordering};
 
 use coffer_keyring::{DatabaseId, KeyOwner, TenantId};
 use coffer_proto::internal::v1::CheckpointDatabase;
 
-use super::{Custody, DatabaseSlot, Databases, Lock};
+use super::{Custody, DatabaseSlot, Databases, Lock, Wants};
 use crate::{
+    engine::{records::TenantRecords, state::State},
     error::StorageError,
-    instance::{BacklogFiles, DatabaseInstance, MixedKeys, OpenKind, RingKeys},
+    instance::{BacklogFiles, DatabaseInstance, RingKeys},
+    raft_types::LogId,
     sealed_fs::KeySource,
 };
 
@@ -31,7 +33,32 @@ impl Databases {
     /// The key of a tenant on this member.
     pub(in crate::engine) fn custody(&self, tenant: TenantId) -> Arc<Custody> {
         self.has_tenants.store(true, Ordering::Relaxed);
-        self.custodies.lock().entry(tenant).or_insert_with(|| Custody::new(tenant)).clone()
+        self.custodies
+            .lock()
+            .entry(tenant)
+            .or_insert_with(|| Custody::new(tenant, self.wants.clone()))
+            .clone()
+    }
+
+    pub(in crate::engine) fn wants(&self) -> &Wants {
+        &self.wants
+    }
+
+    /// The tenants in a state of the admin database.
+    ///
+    /// # Errors
+    /// A record is unreadable.
+    pub(in crate::engine) fn tenant_records(
+        &self,
+        admin: &State,
+    ) -> Result<Arc<TenantRecords>, StorageError> {
+        let known = self.tenant_records.lock().clone();
+        let records = known.at(admin)?;
+        let mut newest = self.tenant_records.lock();
+        if records.changed_at() > newest.changed_at() {
+            *newest = records.clone();
+        }
+        Ok(records)
     }
 
     /// Forgets a tenant that was removed.
@@ -40,15 +67,25 @@ impl Databases {
     }
 
     /// The locked slot for a database that the keystore says is a tenant's.
-    pub(crate) fn tenant_slot(&self, note: CheckpointDatabase) -> Option<DatabaseSlot> {
+    pub(crate) fn tenant_slot(&self, mut note: CheckpointDatabase) -> Option<DatabaseSlot> {
         let mark = self.keyring.tenant_of(DatabaseId(note.database_id))?;
-        Some(DatabaseSlot::locked(note, self.custody(mark.id)))
+        // Its files had the entry of its conversion before the keystore knew of that.
+        if let Some(conversion) = mark.conversion.filter(|conversion| conversion.log_index >= note.writes_end)
+        {
+            (note.writes_end, note.closed_stats) = (conversion.log_index + 1, None);
+        }
+        let custody = self.custody(mark.id);
+        let slot = DatabaseSlot::locked(note, custody.clone());
+        if slot.has_work() {
+            custody.want();
+        }
+        Some(slot)
     }
 
-    /// Whether no database's files can be ahead of the published entry. Recovery can't ask those of a locked one, so
-    /// this waits for the end of the log that it found, or for a later term.
-    pub(crate) fn has_caught_up(&self) -> bool {
-        self.applied() >= self.last_at_start
+    /// The entry up to which the files of a locked database can have writes, if that is not published yet. Recovery can't
+    /// ask them, so it is the end of the log that it found. An entry of a later term reaches it too.
+    pub(crate) fn ahead_until(&self) -> Option<LogId> {
+        self.last_at_start.filter(|last| Some(*last) > self.applied())
     }
 
     /// Whether this member can keep the keys that come with the image of a tenant's database.
@@ -75,8 +112,6 @@ impl Databases {
     ) -> Result<Arc<DatabaseInstance>, StorageError> {
         assert!(self.keyring.encryption_enabled(), "a member without encryption takes no tenant's key");
         let (id, held) = (DatabaseId(note.database_id), lock.custody.key().ok_or_else(|| lock.refusal())?);
-        let keys = Arc::new(MixedKeys { keyring: self.keyring.clone(), database: id, held: held.clone() });
-        let db = self.opener.open(OpenKind::TenantDatabase, &self.dir(id), keys, note.writes_end == 0)?;
-        Ok(Arc::new(DatabaseInstance::new(id, &self.dir(id), db, &self.opener)?.of_tenant(Some(held))))
+        self.open_with(id, Arc::new(OnceLock::from(held)), note.writes_end == 0)
     }
 }

@@ -132,7 +132,12 @@ fn run(
         Some(Action::Evict(action)) => capped::evict(evaluation, action),
         Some(Action::TrimEvents(action)) => events::trim(evaluation, action),
         Some(Action::PutSystemRecord(action)) => system::put_system_record(evaluation, index, action),
-        Some(Action::CreateDatabase(_) | Action::DropDatabase(_) | Action::Effects(_)) => {
+        Some(
+            Action::CreateDatabase(_)
+            | Action::DropDatabase(_)
+            | Action::ConvertDatabase(_)
+            | Action::Effects(_),
+        ) => {
             unreachable!("they are applied without an evaluation")
         }
         // A command of a known feature version has an action; prost drops unknown ones.

@@ -1,14 +1,12 @@
 //! Commands on the replica set's own records in the admin database: compare the revision, store the bytes.
-//! Only those of tenants are read, because they decide under which keys a database is created.
 
-use coffer_document::DocumentError;
-use coffer_document::ErrorCode;
+use coffer_document::{Direction, DocumentError, ErrorCode};
 use coffer_proto::internal::v1::{CommandResult, PutSystemRecord, SystemRecord};
 use prost::Message;
 
 use super::{Evaluation, refusal::refused};
 use crate::{
-    engine::records::{SystemKind, TenantRecords, catalog_entry, decode_system_record, decode_tenant},
+    engine::records::{SystemKind, decode_system_record},
     error::StorageError,
     instance::Key,
     raft_types::wire,
@@ -21,7 +19,7 @@ pub const MAX_VALUE_BYTES: usize = 64 << 10;
 /// Limit on a record's id in bytes.
 pub const MAX_ID_BYTES: usize = 256;
 
-/// Maximum number of system records; together with the value limit, this bounds their size.
+/// Maximum number of system records beside those of tenants; together with the value limit, this bounds their size.
 pub const MAX_RECORDS: usize = 4096;
 
 pub fn put_system_record(
@@ -47,16 +45,14 @@ pub fn put_system_record(
         };
         return Ok(CommandResult { revision, ..refused(error) });
     }
-    if action.kind == SystemKind::Tenant.number()
-        && let Some(why) = tenant_conflict(evaluation, action)?
-    {
-        return Ok(refused(DocumentError::illegal_operation(why)));
-    }
     if action.remove {
         evaluation.changes.delete(key);
         return Ok(CommandResult::default());
     }
-    if revision == 0 && system_records_reach(evaluation, MAX_RECORDS)? {
+    if revision == 0
+        && action.kind != SystemKind::Tenant.number()
+        && system_records_reach(evaluation, MAX_RECORDS)?
+    {
         return Ok(refused(DocumentError::illegal_operation(format!(
             "the limit of {MAX_RECORDS} system records has been reached: delete old ones first"
         ))));
@@ -66,44 +62,12 @@ pub fn put_system_record(
     Ok(CommandResult { revision: log_index, ..CommandResult::default() })
 }
 
-/// Why a tenant's record can't change so. No proposer could tell, since a database may be created just before it.
-fn tenant_conflict(
-    evaluation: &Evaluation<'_>,
-    action: &PutSystemRecord,
-) -> Result<Option<String>, StorageError> {
-    let (admin, tenants) = (evaluation.state, TenantRecords::of(evaluation.state)?);
-    let (old, new) = (tenants.named(&action.id).map(|(old, _)| old), decode_tenant(&action.value).ok());
-    let (tenant, advice) = match (old, new.as_ref().filter(|new| new.name == action.id)) {
-        (None, _) if action.remove => return Ok(None),
-        (Some(old), _) if action.remove => (old, "drop it first"),
-        (Some(old), Some(new)) if (old.id, &old.databases) == (new.id, &new.databases) => return Ok(None),
-        (None, Some(new)) => {
-            if let Some((pattern, other)) =
-                new.databases.iter().find_map(|one| Some((one, tenants.owner(one)?)))
-            {
-                return Ok(Some(format!("{pattern} overlaps the databases of the tenant {}", other.name)));
-            }
-            (new, "it can't become a tenant's, so choose other names, and copy its documents there")
-        }
-        _ => {
-            return Ok(Some(
-                "the record of a tenant is malformed, or changes its id or its names".to_owned(),
-            ));
-        }
-    };
-    for item in admin.with_prefix(Key::DATABASES) {
-        let (name, _) = catalog_entry(&admin.instance, &item?.1)?;
-        if TenantRecords::covers(tenant, &name) {
-            return Ok(Some(format!("the database {name} exists: {advice}")));
-        }
-    }
-    Ok(None)
-}
-
 /// Whether there are `limit` records. They are counted each time, since new records are rare.
 fn system_records_reach(evaluation: &Evaluation<'_>, limit: usize) -> Result<bool, StorageError> {
-    let mut count = 0;
-    for item in evaluation.state.with_prefix(Key::SYSTEM_RECORDS).take(limit) {
+    let (tenants, mut count) = (Key::system(SystemKind::Tenant.number(), ""), 0);
+    let later = Key::after_prefix(&tenants)..Key::after_prefix(Key::SYSTEM_RECORDS);
+    let ranges = [Key::SYSTEM_RECORDS.to_vec()..tenants, later].into_iter();
+    for item in ranges.flat_map(|range| evaluation.state.scan(range, Direction::Forward, false)).take(limit) {
         item?;
         count += 1;
     }

@@ -21,6 +21,9 @@ const PINNED: &str = "an open snapshot of the database: one that is being sent t
 /// The reason for waiting if it is locked.
 const LOCKED: &str = "the key of the database's tenant";
 
+/// Databases that are opened for one step of the rewrites.
+const REWRITES_AT_ONCE: usize = 64;
+
 impl StorageKeys {
     /// Gives a database a new key, unless its key is of `round` or later. New files use it immediately; the others are
     /// rewritten in the background, also after a restart. Blocks while the keystore is replaced.
@@ -114,12 +117,12 @@ impl StorageKeys {
         if !self.is_pending.swap(false, Ordering::AcqRel) {
             return Ok(());
         }
-        let report = self.databases.keyring().report();
-        for database in report.databases.iter().filter(|database| database.keys.len() > 1) {
-            // Repeated until none is left.
-            self.is_pending.store(true, Ordering::Release);
-            if self.retire_or_renew(database.id)? && !self.databases.is_stopping() {
-                let Ok(slot) = self.databases.map().get(database.id) else { continue };
+        let rotating = self.databases.keyring().rotating_databases();
+        // Repeated until none is left.
+        self.is_pending.fetch_or(!rotating.is_empty(), Ordering::AcqRel);
+        let slots = rotating.into_iter().filter_map(|id| self.databases.map().get(id).ok());
+        for slot in slots.filter(|slot| !slot.is_refused()).take(REWRITES_AT_ONCE) {
+            if self.retire_or_renew(slot.id())? && !self.databases.is_stopping() {
                 let _turn = slot.rewrite_turn();
                 // Not opened here: installing a snapshot waits for this lock, and prevents openings.
                 if let Some(instance) = slot.used_instance().filter(|instance| !instance.is_closed()) {

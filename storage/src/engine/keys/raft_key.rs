@@ -1,4 +1,4 @@
-//! Rotates the raft key, which shreds the entries of dropped databases.
+//! Rotates the raft key, which shreds the entries of dropped databases, and those from before a conversion.
 
 use coffer_keyring::{KeyOwner, KeyVersion};
 
@@ -52,9 +52,11 @@ impl StorageKeys {
         drops
     }
 
-    /// Log index of the last drop that is not shredded.
+    /// Log index of the last drop or conversion before which the log is not shredded.
     pub(crate) fn last_unshredded(&self) -> Option<u64> {
-        self.shred_states().iter().filter(|drop| !drop.shredded).map(|drop| drop.log_index).max()
+        let drops = self.databases.keyring().tombstones().into_iter().map(|(_, log_index)| log_index);
+        let last = drops.chain(self.databases.keyring().last_conversion()).max();
+        last.filter(|last| *last >= self.databases.log().shredded_end())
     }
 
     /// Starts a rewrite of the log's files under the newest key. With `shred`, this is a new one, which never encrypts

@@ -5,7 +5,13 @@ use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::{BuildIndex, EvictDocuments};
 
 use super::Catalogs;
-use crate::{engine::records::overfull_collections, error::StorageError, instance::CollectionId};
+use crate::{
+    engine::records::{expiries, overfull_collections},
+    error::StorageError,
+};
+
+/// Closed databases that one pass opens. The others have their turn in the next.
+const OPENED_AT_ONCE: usize = 256;
 
 /// A TTL index.
 pub struct TtlIndex {
@@ -72,30 +78,22 @@ impl Catalogs {
         Ok(due)
     }
 
-    /// The TTL indexes that are ready. Blocks.
+    /// The TTL indexes by which a document has expired at `now_ms`. Blocks.
     ///
     /// # Errors
     /// The disk fails.
-    pub fn ttl_indexes(&self) -> Result<Vec<TtlIndex>, StorageError> {
-        let mut found = Vec::new();
-        // Nothing expires in a closed database.
+    pub fn due_expiries(&self, now_ms: i64) -> Result<Vec<TtlIndex>, StorageError> {
+        self.databases
+            .open_due(OPENED_AT_ONCE, |closed| closed.next_expiry_ms.is_some_and(|ms| ms <= now_ms));
+        let mut due = Vec::new();
         for instance in self.databases.open_instances() {
-            let state = self.databases.published(instance);
-            let catalog = state.catalog();
-            let expire = |id| catalog.collection(id).ttl_indexes().collect();
-            // Most databases have none, and then needn't be searched for collection names.
-            if catalog.iter().all(|(id, _)| Vec::is_empty(&expire(id))) {
-                continue;
-            }
-            for record in state.collections()? {
-                let specs: Vec<IndexSpec> = expire(CollectionId(record.id));
-                found.extend(specs.into_iter().map(|spec| TtlIndex {
-                    database: state.instance.id(),
-                    collection: record.name.clone(),
-                    spec,
-                }));
-            }
+            let database = instance.id();
+            let found = match expiries(&self.databases.published(instance)) {
+                Err(StorageError::Locked(_) | StorageError::DatabaseNotFound(_)) => continue,
+                found => found?.into_iter().filter(|(_, _, first_ms)| *first_ms <= now_ms),
+            };
+            due.extend(found.map(|(collection, spec, _)| TtlIndex { database, collection, spec }));
         }
-        Ok(found)
+        Ok(due)
     }
 }

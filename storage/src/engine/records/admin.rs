@@ -37,9 +37,19 @@ pub fn read_catalog(admin: &DatabaseInstance) -> Result<Vec<(String, DatabaseId)
 
 /// The name and the id in a record of the catalog.
 pub fn catalog_entry(admin: &DatabaseInstance, bytes: &[u8]) -> Result<(String, DatabaseId), StorageError> {
-    let record: DatabaseRecord = wire::decode("database record", bytes, |r: &DatabaseRecord| r.format)
-        .map_err(|error| admin.record(error))?;
-    Ok((record.name, DatabaseId(record.id)))
+    decode_database(admin, bytes).map(|record| (record.name, DatabaseId(record.id)))
+}
+
+/// The record of the catalog for a name.
+///
+/// # Errors
+/// It is unreadable.
+pub fn database_record(admin: &State, name: &str) -> Result<Option<DatabaseRecord>, StorageError> {
+    admin.get(&Key::database(name))?.map(|bytes| decode_database(&admin.instance, &bytes)).transpose()
+}
+
+fn decode_database(admin: &DatabaseInstance, bytes: &[u8]) -> Result<DatabaseRecord, StorageError> {
+    wire::decode("database record", bytes, |r: &DatabaseRecord| r.format).map_err(|error| admin.record(error))
 }
 
 /// The last drop of a database, from the admin database.

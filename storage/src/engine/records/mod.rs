@@ -4,6 +4,7 @@ mod admin;
 mod collections;
 mod commits;
 mod event_log;
+mod expiry;
 mod position;
 mod retries;
 pub mod shared;
@@ -12,7 +13,9 @@ mod system_record;
 mod tenants;
 
 pub use self::{
-    admin::{ADMIN, catalog_entry, dropped_session, last_drop, read_catalog, stored_membership},
+    admin::{
+        ADMIN, catalog_entry, database_record, dropped_session, last_drop, read_catalog, stored_membership,
+    },
     collections::{
         CollectionSummary, RESTORED_BUCKETS_PREFIX, TEMPORARY_PREFIX, action_name, collection_definition,
         collections_of, is_listed, level_name, options_document, overfull_collections, summary, type_name,
@@ -20,9 +23,10 @@ pub use self::{
     },
     commits::{commit_record, last_commit, last_commit_ms},
     event_log::{EventLog, Records},
+    expiry::expiries,
     position::Position,
     retries::{MAX_RECORDS_READ, SESSION_MS, newest_minute, newest_time_of, newest_within},
     system_kind::SystemKind,
     system_record::{SystemRecord, decode_system_record},
-    tenants::{TenantRecords, decode_tenant},
+    tenants::{TenantRecords, decode_tenant, last_tenant_change},
 };

@@ -1,8 +1,12 @@
 //! The tenants in the admin database, and which names are theirs.
 //!
 //! A pattern is a name, or a prefix with `*`. It ignores the case of ASCII letters, as the check of new names does.
+//!
+//! Invariant: no name matches the patterns of two tenants.
 
-use coffer_proto::internal::v1::TenantRecord;
+use std::sync::Arc;
+
+use coffer_proto::internal::v1::{TenantChange, TenantRecord};
 
 use super::{SystemKind, decode_system_record};
 use crate::{
@@ -12,43 +16,134 @@ use crate::{
     raft_types::wire::{self, WireError},
 };
 
-/// All tenants with the revisions of their records, sorted by name.
-#[derive(Default)]
-pub struct TenantRecords(Vec<(TenantRecord, u64)>);
+/// A record and its revision.
+type Revised = Arc<(TenantRecord, u64)>;
+
+/// All tenants.
+#[derive(Clone, Default)]
+pub struct TenantRecords {
+    /// The index of the last change that they have; 0: unknown.
+    changed_at: u64,
+    /// Sorted by name.
+    all: Vec<Revised>,
+    /// Sorted by [`Pattern::key`].
+    patterns: Vec<Pattern>,
+}
+
+#[derive(Clone)]
+struct Pattern {
+    /// In lower case, and without its `*`.
+    stem: Arc<[u8]>,
+    is_prefix: bool,
+    tenant: Revised,
+}
 
 impl TenantRecords {
-    /// Those in a state of the admin database.
+    /// Those in a state of the admin database. Reads only what these lack, if that is one change at most.
     ///
     /// # Errors
     /// A record is unreadable.
-    pub(crate) fn of(admin: &State) -> Result<Self, StorageError> {
-        let mut tenants = Vec::new();
-        for item in admin.with_prefix(&Key::system(SystemKind::Tenant.number(), "")) {
-            let record = decode_system_record(&admin.instance, &item?.1)?;
+    pub(crate) fn at(self: &Arc<Self>, admin: &State) -> Result<Arc<Self>, StorageError> {
+        let (last, kind) = (last_tenant_change(admin)?, SystemKind::Tenant.number());
+        let decode = |bytes: &[u8]| {
+            let record = decode_system_record(&admin.instance, bytes)?;
             let tenant = decode_tenant(&record.value).map_err(|error| admin.instance.record(error))?;
-            tenants.push((tenant, record.revision));
+            Ok::<_, StorageError>(Arc::new((tenant, record.revision)))
+        };
+        let mut now = Self { changed_at: last.log_index, ..Self::default() };
+        if self.changed_at > 0 && self.changed_at == last.log_index {
+            return Ok(self.clone());
+        } else if self.changed_at > 0 && self.changed_at == last.previous_index {
+            let changed =
+                admin.get(&Key::system(kind, &last.name))?.map(|bytes| decode(&bytes)).transpose()?;
+            now = Self { changed_at: last.log_index, ..Self::clone(self) };
+            now.replace(&last.name, changed);
+        } else {
+            let stored = admin.with_prefix(&Key::system(kind, ""));
+            now.all = stored.map(|item| decode(&item?.1)).collect::<Result<_, _>>()?;
+            now.patterns = now.all.iter().flat_map(Pattern::all_of).collect();
+            now.patterns.sort_by(|one, other| one.key().cmp(&other.key()));
         }
-        Ok(Self(tenants))
+        Ok(Arc::new(now))
     }
 
-    /// Each with its revision.
-    pub fn all(&self) -> &[(TenantRecord, u64)] {
-        &self.0
+    /// No record has a later revision, unless this is 0.
+    pub fn changed_at(&self) -> u64 {
+        self.changed_at
+    }
+
+    /// Each with its revision, sorted by name.
+    pub fn all(&self) -> impl ExactSizeIterator<Item = &(TenantRecord, u64)> {
+        self.all.iter().map(|tenant| &**tenant)
     }
 
     /// The one with this name, and its revision.
     pub fn named(&self, name: &str) -> Option<&(TenantRecord, u64)> {
-        self.0.binary_search_by(|(tenant, _)| tenant.name.as_str().cmp(name)).ok().map(|at| &self.0[at])
+        self.place_of(name).ok().map(|at| &*self.all[at])
     }
 
-    /// The tenant whose database has this name, or will have. For a pattern: one that has any of its names.
+    /// The tenant whose database has this name, or will have.
     pub fn owner(&self, name: &str) -> Option<&TenantRecord> {
-        self.0.iter().map(|(tenant, _)| tenant).find(|tenant| Self::covers(tenant, name))
+        let name = name.to_ascii_lowercase().into_bytes();
+        let prefixes = (0..=name.len()).map(|length| (&name[..length], true));
+        let mut found = prefixes.chain([(name.as_slice(), false)]).filter_map(|key| self.find(key).ok());
+        found.next().map(|at| &self.patterns[at].tenant.0)
+    }
+
+    /// A tenant that has any of the names of `pattern`.
+    pub fn overlapping(&self, pattern: &str) -> Option<&TenantRecord> {
+        let Some(prefix) = pattern.strip_suffix('*') else { return self.owner(pattern) };
+        let stem = prefix.to_ascii_lowercase().into_bytes();
+        let (Ok(at) | Err(at)) = self.find((&stem, false));
+        let longer = self.patterns.get(at).filter(|next| next.stem.starts_with(&stem));
+        longer.map(|next| &next.tenant.0).or_else(|| self.owner(prefix))
     }
 
     /// Whether a name is one of `tenant`'s.
     pub fn covers(tenant: &TenantRecord, name: &str) -> bool {
-        tenant.databases.iter().any(|pattern| overlap(pattern, name))
+        tenant.databases.iter().any(|pattern| match pattern.strip_suffix('*') {
+            Some(prefix) => name
+                .as_bytes()
+                .get(..prefix.len())
+                .is_some_and(|own| own.eq_ignore_ascii_case(prefix.as_bytes())),
+            None => pattern.eq_ignore_ascii_case(name),
+        })
+    }
+
+    fn replace(&mut self, name: &str, new: Option<Revised>) {
+        if let Ok(at) = self.place_of(name) {
+            let old = self.all.remove(at);
+            self.patterns.retain(|pattern| !Arc::ptr_eq(&pattern.tenant, &old));
+        }
+        let Some(new) = new else { return };
+        for pattern in Pattern::all_of(&new) {
+            let (Ok(at) | Err(at)) = self.find(pattern.key());
+            self.patterns.insert(at, pattern);
+        }
+        let (Ok(at) | Err(at)) = self.place_of(name);
+        self.all.insert(at, new);
+    }
+
+    fn place_of(&self, name: &str) -> Result<usize, usize> {
+        self.all.binary_search_by(|tenant| tenant.0.name.as_str().cmp(name))
+    }
+
+    fn find(&self, key: (&[u8], bool)) -> Result<usize, usize> {
+        self.patterns.binary_search_by(|pattern| pattern.key().cmp(&key))
+    }
+}
+
+impl Pattern {
+    fn all_of(tenant: &Revised) -> impl Iterator<Item = Self> {
+        tenant.0.databases.iter().map(|pattern| Self {
+            stem: pattern.strip_suffix('*').unwrap_or(pattern).to_ascii_lowercase().into_bytes().into(),
+            is_prefix: pattern.ends_with('*'),
+            tenant: tenant.clone(),
+        })
+    }
+
+    fn key(&self) -> (&[u8], bool) {
+        (&self.stem, self.is_prefix)
     }
 }
 
@@ -57,20 +152,29 @@ pub fn decode_tenant(bytes: &[u8]) -> Result<TenantRecord, WireError> {
     wire::decode("tenant", bytes, |tenant: &TenantRecord| tenant.format)
 }
 
-/// Whether a name matches both patterns.
-fn overlap(one: &str, other: &str) -> bool {
-    let begins = |pattern: &str, text: &str| {
-        let prefix = pattern.strip_suffix('*').map(str::as_bytes);
-        prefix.is_some_and(|prefix| {
-            text.as_bytes().get(..prefix.len()).is_some_and(|own| own.eq_ignore_ascii_case(prefix))
-        })
-    };
-    one.eq_ignore_ascii_case(other) || begins(one, other) || begins(other, one)
+/// The last change of a tenant's record; one with the index 0 if none was noted.
+///
+/// # Errors
+/// The record is unreadable.
+pub fn last_tenant_change(admin: &State) -> Result<TenantChange, StorageError> {
+    let Some(bytes) = admin.get(Key::TENANT_CHANGE)? else { return Ok(TenantChange::default()) };
+    wire::decode("change of a tenant", &bytes, |change: &TenantChange| change.format)
+        .map_err(|error| admin.instance.record(error))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn with(pattern: &str) -> TenantRecords {
+        let mut records = TenantRecords::default();
+        for (name, pattern) in [("m", pattern), ("a", "0"), ("z", "zz*")] {
+            let tenant =
+                TenantRecord { name: name.into(), databases: vec![pattern.into()], ..Default::default() };
+            records.replace(name, Some(Arc::new((tenant, 1))));
+        }
+        records
+    }
 
     #[test]
     fn patterns_overlap_if_a_name_matches_both() {
@@ -84,7 +188,16 @@ mod tests {
             ("acme_*", "acme-*", false),
             ("a*", "ä", false),
         ] {
+            let overlap = |one, other| with(one).overlapping(other).is_some();
             assert_eq!((overlap(one, other), overlap(other, one)), (expected, expected), "{one} {other}");
+            if !other.ends_with('*') {
+                assert_eq!(TenantRecords::covers(&with(one).named("m").unwrap().0, other), expected);
+            }
         }
+    }
+
+    #[test]
+    fn a_star_in_the_name_of_a_database_is_a_letter() {
+        assert!(with("acme").owner("ac*").is_none());
     }
 }

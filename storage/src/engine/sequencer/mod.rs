@@ -8,7 +8,7 @@
 //!   term has begun: the published state has all entries of earlier ones.
 //! - A proposal that follows a refused one doesn't reach the log: they form a chain.
 //! - Nothing is evaluated behind a pending barrier, whose effect no overlay can show: a change of the catalog, a range
-//!   deletion, a drop, or a command that older members evaluate.
+//!   deletion, a drop, a conversion, or a command that older members evaluate.
 //! - Of a tenant's database, nothing but its drop reaches the log unsealed.
 
 mod commit;
@@ -125,6 +125,7 @@ pub fn database_of(command: &Command) -> Option<DatabaseId> {
         Some(Action::DropDatabase(drop)) if !planted!(DropOutsideSequencer) => {
             Some(DatabaseId(drop.database_id))
         }
+        Some(Action::ConvertDatabase(conversion)) => Some(DatabaseId(conversion.database_id)),
         _ => databases_of(command).pop(),
     };
     database.filter(|id| *id != ADMIN)
@@ -218,8 +219,14 @@ impl Sequencer {
         let (databases, command) = (manager.databases(), &request.commands[0]);
         // Each member destroys keys of its own, so a drop stays a command.
         let is_drop = matches!(command.action, Some(Action::DropDatabase(_)));
-        if databases.tenant_of(self.database).is_some() && (is_drop || !request.is_evaluated()) {
-            return match self.drop_of_tenant(manager, request) {
+        let is_conversion = matches!(command.action, Some(Action::ConvertDatabase(_)));
+        let is_of_tenant = databases.tenant_of(self.database).is_some();
+        if is_conversion || (is_of_tenant && (is_drop || !request.is_evaluated())) {
+            return match self.command_of_tenant(manager, request) {
+                // Members refuse it.
+                Err(StorageError::DatabaseNotFound(_)) if is_conversion => {
+                    Ok(self.unevaluated(manager, request, command))
+                }
                 // Only another leader can have dropped it just now.
                 Err(StorageError::DatabaseNotFound(_)) => Ok(Step::TermEnded),
                 step => stop_on_fault(manager, step),
@@ -247,8 +254,8 @@ impl Sequencer {
         }
     }
 
-    /// Proposes the drop of a tenant's database, once all earlier proposals are applied.
-    fn drop_of_tenant(
+    /// Proposes a conversion, or the drop of a tenant's database, once all earlier proposals are applied.
+    fn command_of_tenant(
         &mut self,
         manager: &TransactionManager,
         request: &Request,
@@ -258,8 +265,8 @@ impl Sequencer {
             return Ok(Step::TermEnded);
         }
         if self.pending.is_empty() {
-            let drop = tenants::complete_drop(manager.databases(), request.commands[0].clone())?;
-            return Ok(self.unevaluated(manager, request, &drop));
+            let command = tenants::complete(manager.databases(), request.commands[0].clone())?;
+            return Ok(self.unevaluated(manager, request, &command));
         }
         Ok(self.wait_for_pending())
     }
@@ -333,7 +340,7 @@ impl Sequencer {
                 Ok(Added::Repeated) if is_single => return Ok(self.wait_for_pending()),
                 Ok(Added::Unfinished(_) | Added::Repeated | Added::TooLarge) => {
                     if is_single && state.instance.tenant_key().is_some() {
-                        // Only under the rules of older members, as in `drop_of_tenant`.
+                        // Only under the rules of older members, as in `command_of_tenant`.
                         return Ok(Step::TermEnded);
                     }
                     return Ok(self.unevaluated(manager, request, command));

@@ -1,10 +1,10 @@
 //! What a leader does for the databases of tenants: members may be unable to read them, and the log must be.
 
-use coffer_keyring::DatabaseId;
+use coffer_keyring::{DatabaseId, planted};
 use coffer_proto::internal::v1::{Command, DroppedState, Effects, LastChange, Section, command::Action};
 
 use crate::{
-    engine::{databases::Databases, evaluate::dropped_state, state::State},
+    engine::{databases::Databases, evaluate::dropped_state, records::newest_time_of, state::State},
     error::StorageError,
 };
 
@@ -29,17 +29,26 @@ pub fn seal(entry: &mut Command, state: &State, time_ms: i64) -> Result<(), Stor
     let (Some(key), Some(Action::Effects(effects))) = (state.instance.tenant_key(), &mut entry.action) else {
         return Ok(());
     };
-    // It names a collection, and is only a hint for restores.
-    effects.cause = None;
+    // It names a collection, and is only a hint for restores. Planted: it stays.
+    effects.cause.take_if(|_| !planted!(TenantCauseUnsealed));
     effects.sections.iter_mut().try_for_each(|section| key.seal(section, time_ms))
 }
 
-/// The drop of a tenant's database, with all that members would otherwise read from it. Nothing may be pending.
+/// A conversion, or the drop of a tenant's database, with all that members would otherwise read from the database. Nothing
+/// may be pending.
 ///
 /// # Errors
 /// `Locked`, unless the drop allows that; the disk fails.
-pub fn complete_drop(databases: &Databases, mut command: Command) -> Result<Command, StorageError> {
-    let Some(Action::DropDatabase(mut drop)) = command.action.take() else { unreachable!("it is a drop") };
+pub fn complete(databases: &Databases, mut command: Command) -> Result<Command, StorageError> {
+    let mut drop = match command.action.take() {
+        Some(Action::DropDatabase(drop)) => drop,
+        Some(Action::ConvertDatabase(mut conversion)) => {
+            let instance = databases.instance(DatabaseId(conversion.database_id))?;
+            conversion.time_ms = newest_time_of(&instance)?.unwrap_or(0);
+            return Ok(Command { action: Some(Action::ConvertDatabase(conversion)), ..command });
+        }
+        _ => unreachable!("no other command of a tenant's database stays one"),
+    };
     let id = DatabaseId(drop.database_id);
     let slot = databases.map().get(id)?;
     let state = match databases.state(id).and_then(|state| dropped_state(&state, &command)) {
@@ -57,6 +66,10 @@ pub fn complete_drop(databases: &Databases, mut command: Command) -> Result<Comm
 
 /// What stands in the log for a write to a dropped database, which may have been a tenant's: it has the same result.
 pub fn without_documents(command: &Command, database: DatabaseId) -> Command {
+    // Planted: it goes into the log as it is.
+    if planted!(TenantCommandUnsealed) {
+        return command.clone();
+    }
     let sections = vec![Section { database_id: database.0, ..Section::default() }];
     let action = Some(Action::Effects(Box::new(Effects { sections, ..Effects::default() })));
     Command {

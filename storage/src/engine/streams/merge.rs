@@ -1,15 +1,15 @@
 //! The events of the databases that a stream covers, in the order of their positions.
 
-use std::{collections::BTreeMap, ops::RangeInclusive, sync::Arc, vec};
+use std::{collections::BTreeMap, ops::RangeInclusive, sync::Arc, time::Instant, vec};
 
 use bytes::Bytes;
-use coffer_keyring::DatabaseId;
+use coffer_keyring::{DatabaseId, planted};
 use coffer_proto::internal::v1::{CollectionRecord, Event, EventKind, LastChange};
 
 use super::{Position, Watched, Watcher, history_lost};
 use crate::{
     engine::{
-        databases::Databases,
+        databases::{Databases, OPENING_LIMIT},
         records::{ADMIN, EventLog, Records, shared},
         state::State,
     },
@@ -74,19 +74,26 @@ impl<'a> Covered<'a> {
         entries: RangeInclusive<u64>,
     ) -> Result<Self, StorageError> {
         let (from, through) = entries.into_inner();
-        let names: Vec<(Arc<str>, DatabaseId)> = match watched.database() {
-            Some(name) => databases.id(name).map(|id| (name.into(), id)).into_iter().collect(),
-            None => databases.map().names().map(|(name, id)| (name.into(), id)).collect(),
-        };
+        let ids =
+            watched.database().map_or_else(|| databases.ids(), |name| Vec::from_iter(databases.id(name)));
         // Its id is the index of its creation: no other has had its name since.
-        let is_older = watched.database().is_some() && names.first().is_some_and(|(_, id)| id.0 <= from);
-        let mut states = Vec::new();
-        for (name, id) in names {
+        let is_older = watched.database().is_some() && ids.first().is_some_and(|id| id.0 <= from);
+        let mut written = Vec::new();
+        for id in ids {
             let slot = databases.map().get(id)?;
-            if slot.writes_end() > from && is_wanted(&name) {
-                states.push((name, databases.state(id)?));
+            // Planted: it has no events.
+            if slot.writes_end() > from && !(planted!(TenantSkippedByStream) && slot.is_locked()) {
+                let name: Arc<str> = databases.name(id).ok_or(StorageError::DatabaseNotFound(id))?.into();
+                written.extend(is_wanted(&name).then_some((name, slot)));
             }
         }
+        // The keys of idle tenants are fetched side by side.
+        let (locks, until) =
+            (written.iter().filter_map(|(_, slot)| slot.lock()), Instant::now() + OPENING_LIMIT);
+        locks.clone().for_each(|lock| lock.custody.want());
+        locks.for_each(|lock| lock.custody.wait_while(until, || lock.is_opening()));
+        let states = written.into_iter().map(|(name, slot)| Ok((name, databases.state(slot.id())?)));
+        let states = states.collect::<Result<_, StorageError>>()?;
         // Last, and as it is written: a name goes after the record of its drop, but before that is published.
         let admin = if is_older { None } else { Some(State::written(databases.admin()?)) };
         Ok(Self { through, databases: states, admin, watched, is_wanted })

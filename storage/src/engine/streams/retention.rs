@@ -15,6 +15,9 @@ const MAX_SLACK_MS: i64 = 60_000;
 /// How far in the future an event can be before its date counts as wrong.
 const MAX_AHEAD_MS: i64 = 24 * 60 * 60 * 1000;
 
+/// Closed databases that one look opens, so that thousands of idle ones don't all need memory and their keys at once.
+const OPENED_AT_ONCE: usize = 16;
+
 impl Retention {
     fn ms(self) -> i64 {
         i64::try_from(self.seconds.saturating_mul(1000)).unwrap_or(i64::MAX)
@@ -45,19 +48,12 @@ impl Streams {
     pub fn due_trims(&self, now_ms: i64) -> Result<Vec<TrimEvents>, StorageError> {
         let (retention, mut trims) = (self.system.retention()?, Vec::new());
         let is_exceeded = |oldest_ms: i64, bytes| retention.is_exceeded(age_ms(oldest_ms, now_ms), bytes);
-        for slot in self.databases.slots() {
-            let closed = slot.note().closed_stats.unwrap_or_default();
-            let state = match slot.instance() {
-                // Not a use, which would keep it open.
-                Some(instance) => self.databases.published(instance),
-                None if closed.oldest_event_ms.is_some_and(|ms| is_exceeded(ms, closed.event_bytes)) => {
-                    match self.databases.state(slot.id()) {
-                        Err(StorageError::Locked(_)) => continue,
-                        state => state?,
-                    }
-                }
-                None => continue,
-            };
+        self.databases.open_due(OPENED_AT_ONCE, |closed| {
+            closed.oldest_event_ms.is_some_and(|ms| is_exceeded(ms, closed.event_bytes))
+        });
+        for instance in self.databases.open_instances() {
+            // Not a use, which would keep it open.
+            let state = self.databases.published(instance);
             let log = EventLog::of(&state)?;
             let bytes_from = |record: &EventsRecord| log.end_offset() - record.offset;
             if !log.oldest()?.is_some_and(|(_, oldest)| is_exceeded(oldest.wall_ms, bytes_from(&oldest))) {
@@ -72,7 +68,7 @@ impl Streams {
             trims.extend(last.map(|(log_index, record)| {
                 let wall_ms = if is_misdated(record.wall_ms, now_ms) { now_ms } else { record.wall_ms };
                 TrimEvents {
-                    database_id: slot.id().0,
+                    database_id: state.instance.id().0,
                     through: Some(LostEvents { format: wire::FORMAT, log_index, wall_ms }),
                 }
             }));

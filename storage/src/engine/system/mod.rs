@@ -74,7 +74,7 @@ impl SystemRecords {
     /// # Errors
     /// As [`Self::record`].
     pub fn tenants(&self) -> Result<Arc<TenantRecords>, StorageError> {
-        self.tenants.get(&self.databases, || Ok(Arc::new(TenantRecords::of(&self.databases.state(ADMIN)?)?)))
+        self.tenants.get(&self.databases, || self.databases.tenant_records(&self.databases.state(ADMIN)?))
     }
 
     /// Changes whenever a system record may have changed: after each write to the admin database other than the record

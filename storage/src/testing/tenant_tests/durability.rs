@@ -8,7 +8,11 @@ use coffer_keyring::DatabaseId;
 use coffer_testkit::SimDisk;
 use openraft::storage::{IOFlushed, RaftLogStorage};
 
-use super::{ACME, entries, hashes, leader, replicate, revoke, write};
+use super::{
+    ACME, entries, hashes, leader, replicate, revoke,
+    travel::{send, view},
+    write,
+};
 use crate::{
     StorageError, StorageOptions,
     instance::BacklogFiles,
@@ -83,13 +87,20 @@ fn files_that_may_be_ahead_are_not_served_before_the_log_is_applied() {
     let node = TestNode::open(dir.path(), 1);
     owner.grant(&node);
     assert_eq!(hashes(&node, database), Err(ErrorCode::TenantKeyUnavailable.number()));
-    let view = Arc::new(crate::PinnedDatabases::new(&node.engine).unwrap());
-    assert!(matches!(view.with_images(), Err(StorageError::Busy(_))));
-    for entry in entries(&node, node.engine.databases().published_index() + 1) {
-        node.engine.applier().apply(&entry).unwrap();
+    assert!(matches!(view(&node).with_images().unwrap().check_exact(), Err(StorageError::Busy(_))));
+    // A member that needs a snapshot gets one, and waits likewise.
+    let other = TestNode::open(dir.path(), 2);
+    send(&node, &other);
+    owner.grant(&other);
+    assert_eq!(hashes(&other, database), Err(ErrorCode::TenantKeyUnavailable.number()));
+    assert!(view(&other).with_images().unwrap().check_exact().is_err());
+    let rest = entries(&node, node.engine.databases().published_index() + 1);
+    for member in [&node, &other] {
+        rest.iter().for_each(|entry| drop(member.engine.applier().apply(entry).unwrap()));
+        member.engine.tenants().unlock(ACME);
+        assert_eq!(count(member, database, "c", doc! {}, 0, 0), 1);
+        view(member).with_images().unwrap().check_exact().unwrap();
     }
-    node.engine.tenants().unlock(ACME);
-    assert_eq!(count(&node, database, "c", doc! {}, 0, 0), 1);
 }
 
 #[test]

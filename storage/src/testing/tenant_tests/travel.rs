@@ -7,15 +7,15 @@ use coffer_keyring::{DatabaseId, KeyOwner};
 use super::{MARKER, hashes, leader, replicate, revoke, write};
 use crate::{
     Restoration, StorageError, StorageOptions,
-    snapshot::{PinnedDatabases, SnapshotSource},
+    snapshot::{Images, PinnedDatabases, SnapshotSource},
     testing::{TestNode, commands::create_database, conformance::carry_over, keyring},
 };
 
-fn view(node: &TestNode) -> Arc<PinnedDatabases> {
+pub(super) fn view(node: &TestNode) -> Arc<PinnedDatabases> {
     Arc::new(PinnedDatabases::new(&node.engine).unwrap())
 }
 
-fn send(from: &TestNode, to: &TestNode) {
+pub(super) fn send(from: &TestNode, to: &TestNode) {
     let snapshot = carry_over(&SnapshotSource::Pinned(view(from)), &to.engine);
     let SnapshotSource::Staged(staged) = &snapshot.snapshot else { panic!("it was received") };
     crate::snapshot::install(&to.engine, &snapshot.meta, staged).unwrap();
@@ -53,6 +53,19 @@ fn a_database_passes_through_members_that_never_had_its_key() {
         "an open one gets a half of its own"
     );
     assert_eq!(std::fs::read_dir(second.engine.databases().temporary_dir()).unwrap().count(), 0);
+}
+
+#[test]
+fn an_image_has_the_entries_that_came_after_its_files() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut leader, _, database) = leader(dir.path());
+    write(&mut leader, database, 1);
+    let engine = leader.engine.clone();
+    let databases = engine.databases();
+    let mut images = Images::begin(databases, databases.published_index()).unwrap();
+    write(&mut leader, database, 2);
+    images.complete(databases, databases.slots().into_iter(), databases.published_index()).unwrap();
+    assert_eq!(images.get(DatabaseId(database)).unwrap().note.backlog.unwrap().end, leader.next_id().index);
 }
 
 #[test]

@@ -5,14 +5,14 @@ use clap::{Args as ClapArgs, Subcommand};
 /// `coffer tenant`.
 #[derive(Debug, Subcommand)]
 pub enum Tenant {
-    /// Add a tenant. Databases with its names are created under its key.
+    /// Add a tenant. Databases with its names are created under its key; those that exist are converted, for good.
     Create {
         /// Lower-case letters, digits, - and _.
         name: String,
-        /// Names of databases that don't exist yet, or prefixes such as 'acme_*'.
+        /// Names of databases, or prefixes such as 'acme_*'.
         #[arg(long, required = true, value_name = "NAME", num_args = 1.., value_delimiter = ',')]
         databases: Vec<String>,
-        /// Its customer key.
+        /// Its customer key. Without one, the tenant's administrator can name it through a link from the console.
         #[command(flatten)]
         key: TenantKey,
     },
@@ -20,6 +20,11 @@ pub enum Tenant {
     List,
     /// Show a tenant: its state on each member, its keys, and what its key service must allow.
     Show {
+        /// The tenant.
+        name: String,
+    },
+    /// Have every member log in and use a tenant's key now. Ends with status 1 if one can't.
+    Test {
         /// The tenant.
         name: String,
     },
@@ -54,7 +59,7 @@ pub enum Tenant {
 pub struct TenantKey {
     /// The customer key, in any key service.
     #[arg(long, value_name = "KEY")]
-    pub key: String,
+    pub key: Option<String>,
     /// AWS: the role that members assume, with the tenant's external ID [default: their own identity].
     #[arg(long, value_name = "ARN")]
     pub role_arn: Option<String>,

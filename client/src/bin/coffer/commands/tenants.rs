@@ -1,7 +1,8 @@
 //! `coffer tenant`.
 
 use coffer_client::tenants::{
-    CreateTenantRequest, SetTenantKeyRequest, Tenant, TenantLogin, TenantOnMember, state_name, summary,
+    CreateTenantRequest, SetTenantKeyRequest, Tenant, TenantLogin, TenantOnMember, opening_keys, state_name,
+    summary,
 };
 use serde_json::{Value, json};
 
@@ -17,16 +18,16 @@ pub async fn run(cx: &mut Context, args: args::Tenant) -> Result<(), Failure> {
     let tenants = cx.client.tenants();
     let tenant = match args {
         args::Tenant::Create { name, databases, key } => {
-            let (key, login) = split(key);
+            let (key, login) = split(key)?;
             tenants.create(CreateTenantRequest { name, key, databases, login }).await?
         }
         args::Tenant::SetKey { name, key } => {
-            let (key, login) = split(key);
+            let (key, login) = split(key)?;
             // The leader would take it for a rotation.
             if key.is_empty() {
-                return Err(Failure::Usage("--key is empty".to_owned()));
+                return Err(Failure::Usage("name the new key with --key".to_owned()));
             }
-            tenants.set_key(SetTenantKeyRequest { name, key, login }).await?
+            tenants.set_key(SetTenantKeyRequest { name, key, login, ..Default::default() }).await?
         }
         args::Tenant::Rotate { name } => {
             tenants.set_key(SetTenantKeyRequest { name, ..Default::default() }).await?
@@ -36,6 +37,7 @@ pub async fn run(cx: &mut Context, args: args::Tenant) -> Result<(), Failure> {
             found
                 .ok_or_else(|| Failure::Usage("name a tenant: `coffer tenant list` shows them".to_owned()))?
         }
+        args::Tenant::Test { name } => return test(cx, &name).await,
         args::Tenant::List => return list(cx, &tenants.list("").await?),
         args::Tenant::Remove { name, drop_databases, yes } => {
             return remove(cx, &name, drop_databases, yes).await;
@@ -44,7 +46,11 @@ pub async fn run(cx: &mut Context, args: args::Tenant) -> Result<(), Failure> {
     Ok(cx.output.print(text(&tenant), &to_json(&tenant))?)
 }
 
-fn split(key: TenantKey) -> (String, Option<TenantLogin>) {
+fn split(key: TenantKey) -> Result<(String, Option<TenantLogin>), Failure> {
+    // Such as a variable that is not set. The leader would take it for none.
+    if key.key.as_deref() == Some("") {
+        return Err(Failure::Usage("--key is empty".to_owned()));
+    }
     let login = TenantLogin {
         aws_role_arn: key.role_arn.unwrap_or_default(),
         vault_role: key.vault_role.unwrap_or_default(),
@@ -52,7 +58,22 @@ fn split(key: TenantKey) -> (String, Option<TenantLogin>) {
         google_service_account: key.google_service_account.unwrap_or_default(),
         azure_tenant_id: key.azure_tenant_id.unwrap_or_default(),
     };
-    (key.key, Some(login))
+    Ok((key.key.unwrap_or_default(), Some(login)))
+}
+
+async fn test(cx: &mut Context, name: &str) -> Result<(), Failure> {
+    let members = cx.client.tenants().test_key(name).await?;
+    let result =
+        |problem: &str| if problem.is_empty() { "can use the key".to_owned() } else { problem.to_owned() };
+    let lines: Vec<_> =
+        members.iter().map(|one| format!("member {}: {}", one.member_id, result(&one.problem))).collect();
+    let results: Vec<_> =
+        members.iter().map(|one| json!({ "id": one.member_id, "problem": one.problem })).collect();
+    cx.output.print(lines.join("\n"), &json!({ "members": results }))?;
+    match members.iter().all(|one| one.problem.is_empty()) {
+        true => Ok(()),
+        false => Err(Failure::Refused(format!("not every member can use the key of {name}"))),
+    }
 }
 
 fn list(cx: &mut Context, tenants: &[Tenant]) -> Result<(), Failure> {
@@ -96,6 +117,10 @@ fn text(tenant: &Tenant) -> String {
     let mut lines = vec![format!("tenant {} (id {}): {}", tenant.name, tenant.id, summary(tenant))];
     lines.push(format!("names: {}", tenant.database_patterns.join(", ")));
     lines.extend(moment(tenant.refused_until_ms).map(|until| format!("they are refused until {until}")));
+    if !tenant.unconverted_databases.is_empty() {
+        let names = tenant.unconverted_databases.join(", ");
+        lines.push(format!("to be converted, once every member has the key: {names}"));
+    }
     if tenant.key.is_empty() {
         return lines.join("\n");
     }
@@ -106,12 +131,11 @@ fn text(tenant: &Tenant) -> String {
     let version =
         moment(tenant.key_created_ms).map(|made| format!(" (version {} since {made})", tenant.key_version));
     lines.push(format!("key: {}{}", tenant.key, version.unwrap_or_default()));
-    for former in &tenant.former_keys {
-        lines.push(format!(
-            "former key: {} (opens older backups; replaced {})",
-            former.key,
-            time(former.replaced_ms)
-        ));
+    for other in opening_keys(tenant).into_iter().filter(|one| one.key.as_ref() != Some(&tenant.key)) {
+        let key =
+            other.key.map_or("the replica set's key alone".to_owned(), |key| format!("the former key {key}"));
+        let before = other.before_ms.map(|before_ms| format!(" {}", time(before_ms))).unwrap_or_default();
+        lines.push(format!("{key} opens {}{before}", other.opens));
     }
     lines.extend(login_lines(tenant));
     let mut rows = table(&["MEMBER", "STATE", "SINCE", "BACKLOG", "KEY VERSION"], &[0, 3, 4]);
@@ -153,7 +177,7 @@ fn to_json(tenant: &Tenant) -> Value {
         json!({
             "id": member.member_id, "state": state_name(member.state()), "since": moment(member.since_ms),
             "probed": moment(member.probed_ms), "problem": member.problem, "backlog_bytes": member.backlog_bytes,
-            "key_version": member.key_version,
+            "key_version": member.key_version, "converting_databases": member.converting_databases,
         })
     };
     let former = tenant
@@ -164,6 +188,8 @@ fn to_json(tenant: &Tenant) -> Value {
         "name": tenant.name, "id": tenant.id, "created": time(tenant.created_ms), "removed": tenant.is_removed,
         "refused_until": moment(tenant.refused_until_ms), "database_patterns": tenant.database_patterns,
         "databases": tenant.databases, "key": tenant.key, "key_version": tenant.key_version,
+        "converting": tenant.is_converting, "unconverted_databases": tenant.unconverted_databases,
+        "converted": moment(tenant.converted_ms), "has_link": !tenant.link_digest.is_empty(),
         "key_created": moment(tenant.key_created_ms), "former_keys": former.collect::<Vec<_>>(),
         "login": {
             "role_arn": login.aws_role_arn, "external_id": tenant.external_id, "vault_role": login.vault_role,

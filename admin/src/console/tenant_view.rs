@@ -1,0 +1,109 @@
+//! One tenant, as the project's page and the tenant's own both show it.
+
+use askama::Template;
+use askama::filters::HtmlSafe;
+use coffer_client::tenants::{
+    OpeningKey, Tenant, TenantKeyTest, TenantLogin, TenantOnMember, TenantState, opening_keys,
+};
+use coffer_keyring::kms::{KeyName, Service};
+
+use super::prose::Prose;
+use super::widgets::{Message, State, number};
+use crate::actions::tenants::member_check;
+use crate::model::Moment;
+use crate::web::Fields;
+
+/// Its state on each member, and the keys that open its data.
+#[derive(Template)]
+#[template(path = "widgets/tenant.html")]
+pub struct TenantView<'a> {
+    pub tenant: &'a Tenant,
+}
+
+impl HtmlSafe for TenantView<'_> {}
+
+impl TenantView<'_> {
+    pub fn state(tenant: &Tenant) -> State {
+        // An idle member neither confirms nor contradicts the others.
+        let awake: Vec<_> =
+            tenant.members.iter().filter(|member| member.state() != TenantState::Idle).collect();
+        match awake.as_slice() {
+            _ if tenant.is_removed => State::neutral("Removed"),
+            _ if tenant.key_version == 0 => State::warning("Waits for its key"),
+            [] => State::neutral("Idle"),
+            _ if tenant.is_converting => State::warning("Converting"),
+            [first, others @ ..] if others.iter().all(|other| other.state == first.state) => {
+                Self::on_member(others.iter().find(|other| !other.problem.is_empty()).unwrap_or(first))
+            }
+            _ => State::warning("Members differ"),
+        }
+    }
+
+    fn on_member(member: &TenantOnMember) -> State {
+        match member.state() {
+            TenantState::Open => {
+                State::good("Open", member_check(member)).or(State::warning("Open, key in doubt"))
+            }
+            TenantState::Opening => State::neutral("Opening"),
+            TenantState::Idle => State::neutral("Idle, without the key"),
+            TenantState::Converting => State::warning("Converting"),
+            TenantState::Locking => State::warning("Locking"),
+            TenantState::Revoked => State::bad("Revoked"),
+            TenantState::Unavailable => State::warning("Key unavailable"),
+            TenantState::Damaged => State::bad("Damaged"),
+            TenantState::Unknown => State::UNKNOWN,
+        }
+    }
+
+    fn time(time_ms: &i64) -> String {
+        Moment::if_set(*time_ms).map(Moment::readable).unwrap_or_default()
+    }
+
+    fn backlog(member: &TenantOnMember) -> String {
+        number(member.backlog_bytes.div_ceil(1024) as f64) + " KiB"
+    }
+
+    fn keys(&self) -> Vec<OpeningKey> {
+        opening_keys(self.tenant)
+    }
+
+    /// What the key's owner needs to let members in. Before it has named a key, that of both services which a link can set.
+    pub fn to_allow(tenant: &Tenant) -> Vec<(&'static str, &str)> {
+        let (login, is_open) =
+            (tenant.login.clone().unwrap_or_default(), tenant.key_version == 0 && !tenant.is_removed);
+        let aws = [("The external ID that the role in AWS must require", tenant.external_id.as_str())];
+        let vault = [
+            ("The subject that Vault must accept, for the audience coffer", tenant.id.as_str()),
+            ("The public key for Vault's JWT auth method", tenant.vault_public_key.as_str()),
+        ];
+        let may_be = |role: &str| !role.is_empty() || (is_open && tenant.key.is_empty());
+        let aws = aws.into_iter().filter(|_| may_be(&login.aws_role_arn));
+        aws.chain(vault.into_iter().filter(|_| may_be(&login.vault_role))).collect()
+    }
+}
+
+/// A form has one field for the identity, whose meaning follows from the key's service.
+pub fn wanted_key(form: &Fields) -> (String, TenantLogin) {
+    let [key, identity, vault_login_mount] =
+        ["key", "identity", "mount"].map(|name| form.get(name).trim().to_owned());
+    let mut login = TenantLogin { vault_login_mount, ..TenantLogin::default() };
+    *match KeyName::parse(&key).map(|key| key.service()) {
+        Ok(Service::Vault) => &mut login.vault_role,
+        Ok(Service::Google) => &mut login.google_service_account,
+        Ok(Service::Azure) => &mut login.azure_tenant_id,
+        _ => &mut login.aws_role_arn,
+    } = identity;
+    (key, login)
+}
+
+pub fn tested(results: &[TenantKeyTest]) -> Message {
+    let failed = results.iter().filter(|result| !result.problem.is_empty());
+    let lines: Vec<_> =
+        failed.map(|result| format!("Member {}: {}", result.member_id, result.problem)).collect();
+    let mut message = match lines.is_empty() {
+        true => Message::success("Every member has used the key just now."),
+        false => Message::warning("Not every member can use the key."),
+    };
+    message.lines = lines;
+    message
+}

@@ -1,0 +1,230 @@
+//! More tenants than a member keeps keys of, and more than one replica set.
+
+use std::time::{Duration, Instant};
+
+use bson::doc;
+use coffer_client::tenants::{CreateTenantRequest, TenantState};
+use coffer_client::{Client, ClientOptions, Collection, FindOptions, InsertManyOptions, UpdateOptions};
+use coffer_cluster_tests::{Cluster, ClusterBuilder, wait_for};
+use futures::future::try_join_all;
+use futures::{StreamExt, TryStreamExt, stream};
+
+use super::{REVOKED, SOON, all_are, builder, count, create, new_key, run};
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_idle_tenant_is_without_its_key_until_a_request_and_a_revocation_holds_for_it()
+-> anyhow::Result<()> {
+    let builder =
+        builder("tenant-idle").members(1).settings(|settings| _ = settings.raw("encryption.tenant_keys", 1));
+    let mut cluster = builder.start().await?;
+    let acme = create(&cluster, "acme").await?;
+    let client = cluster.client()?;
+    client.database("acme_shop").collection("c").insert_one(doc! {}).await?;
+    let key = new_key(&cluster)?.to_string();
+    run(&cluster, &["tenant", "create", "globex", "--key", &key, "--databases", "globex"]).await?;
+    all_are(&cluster, "globex", TenantState::Idle).await?;
+    all_are(&cluster, "acme", TenantState::Open).await?;
+    client.database("globex").collection("c").insert_one(doc! {}).await?;
+
+    cluster.stop_all().await?;
+    cluster.start_all()?;
+    assert_eq!(count(&cluster, "globex").await?, Ok(1));
+    all_are(&cluster, "acme", TenantState::Idle).await?;
+    cluster.kms().admin().disable(&acme)?;
+    assert_eq!(count(&cluster, "acme_shop").await?, Err(REVOKED));
+    cluster.kms().admin().enable(&acme)?;
+    wait_for("the key to return", SOON, async || match count(&cluster, "acme_shop").await {
+        Ok(Ok(1)) => Ok(()),
+        other => Err(format!("{other:?}")),
+    })
+    .await?;
+    cluster.finish()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_tenant_moves_to_another_set_under_its_key_while_its_neighbour_is_locked() -> anyhow::Result<()> {
+    let source = builder("tenant-source").members(1).start().await?;
+    let shared = source.kms().dir().display().to_string();
+    let (key, neighbour) = (create(&source, "acme").await?.to_string(), create(&source, "globex").await?);
+    let set_key = source.kms().cmk().to_string();
+    let target = builder("tenant-target").members(1).lock_held().settings(|settings| {
+        _ = settings.text("encryption.local_dir", &shared).text("encryption.cmk_arn", &set_key);
+    });
+    let (target, client) = (target.start().await?, source.client()?);
+    for database in ["acme_shop", "globex_shop"] {
+        client.database(database).collection("c").insert_one(doc! {}).await?;
+    }
+    source.kms().admin().disable(&neighbour)?;
+    all_are(&source, "globex", TenantState::Revoked).await?;
+
+    let from = source.connection_string();
+    let [check, copy] =
+        ["check", "run"].map(|step| ["migrate", step, &from, "--include", "acme_*", "--skip-users"]);
+    let refused = target.coffer(&check).await?.ended_with(1)?;
+    assert!(refused.stdout.contains("create that tenant in the target first"), "{}", refused.stdout);
+    target.client()?.database("plain").collection("c").insert_one(doc! {}).await?;
+    run(&target, &["tenant", "create", "acme", "--key", &key, "--databases", "acme_*"]).await?;
+    let finish = async {
+        for documents in [1, 2] {
+            let arrived = async || match count(&target, "acme_shop").await {
+                Ok(Ok(found)) if found == documents => Ok(()),
+                other => Err(format!("{other:?}")),
+            };
+            wait_for("the copy", SOON, arrived).await?;
+            client.database("acme_shop").collection("c").insert_one(doc! {}).await?;
+        }
+        run(&target, &["migrate", "finish", &from]).await
+    };
+    tokio::try_join!(target.coffer(&copy), finish)?;
+    run(&source, &["tenant", "remove", "acme", "--drop-databases", "--yes"]).await?;
+    assert_eq!((count(&source, "acme_shop").await?, count(&target, "acme_shop").await?), (Ok(0), Ok(3)));
+    source.kms().admin().disable(&coffer_keyring::kms::KeyName::parse(&key)?)?;
+    all_are(&target, "acme", TenantState::Revoked).await?;
+    target.finish()?;
+    source.finish()
+}
+
+/// A replica set with the members' own times, and a client that waits for a busy machine.
+async fn with_defaults(builder: ClusterBuilder) -> anyhow::Result<(Cluster, Client)> {
+    let cluster = builder.default_clocks().start().await?;
+    let client = cluster.client_with(ClientOptions { deadline: SOON, ..ClientOptions::default() })?;
+    client.database("plain").collection("c").insert_one(doc! {}).await?;
+    Ok((cluster, client))
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "takes minutes: `make tenants`"]
+async fn ten_thousand_tenants_start_within_ten_seconds_and_a_gibibyte() -> anyhow::Result<()> {
+    const BUSY: usize = 100;
+    let number = |name: &str, default| std::env::var(name).map_or(Ok(default), |text| text.parse());
+    let (tenants, members) = (number("COFFER_TEST_TENANTS", 9999)?, number("COFFER_TEST_MEMBERS", 3)?);
+    let small_cache = |settings: &mut coffer_cluster_tests::settings::Settings| {
+        _ = settings.text("storage.block_cache", "64MiB")
+    };
+    let (mut cluster, client) =
+        with_defaults(builder("tenant-many").members(members as u64).settings(small_cache)).await?;
+    let (key, began) = (new_key(&cluster)?.to_string(), Instant::now());
+    let ttl = doc! { "createIndexes": "c", "indexes": [{ "key": { "at": 1 }, "name": "at", "expireAfterSeconds": 86_400 }] };
+    let add = async |number: usize| {
+        let name = format!("t{number}");
+        let databases = vec![name.clone()];
+        client
+            .tenants()
+            .create(CreateTenantRequest { name: name.clone(), key: key.clone(), databases, login: None })
+            .await?;
+        client.database(&name).run_command(&ttl).await?;
+        client
+            .database(&name)
+            .collection("c")
+            .insert_one(doc! { "_id": 0, "at": bson::DateTime::now() })
+            .await?;
+        if number % 1000 == 999 {
+            eprintln!("{} tenants after {:.0?}", number + 1, began.elapsed());
+        }
+        anyhow::Ok(())
+    };
+    stream::iter(0..tenants).map(add).buffer_unordered(16).try_collect::<()>().await?;
+
+    let work = async || {
+        let write = async |number: usize| {
+            let busy = client.database(format!("t{}", number * (tenants / BUSY))).collection("c");
+            busy.update_one(&doc! { "_id": 0 }, &doc! { "$inc": { "n": 1 } }, UpdateOptions::default()).await
+        };
+        try_join_all((0..BUSY).map(write)).await
+    };
+    let awake = async || {
+        let listed = client.tenants().list("").await?;
+        anyhow::Ok(
+            listed
+                .iter()
+                .flat_map(|tenant| &tenant.members)
+                .filter(|one| one.state() != TenantState::Idle)
+                .count(),
+        )
+    };
+    for _ in 0..30 {
+        work().await?;
+    }
+    eprintln!("keys kept on all members: {}", awake().await?);
+    for id in cluster.ids() {
+        let peak = cluster.member_mut(id).peak_resident_bytes()?;
+        eprintln!("member {id}: at most {} MiB while they were created", peak >> 20);
+        assert!(peak < 1 << 30);
+    }
+    cluster.kill_all()?;
+    let began = Instant::now();
+    cluster.start_all()?;
+    cluster.wait_serving(SOON).await?;
+    let serves = began.elapsed();
+    work().await?;
+    eprintln!(
+        "after a kill, all serve in {serves:.1?}; {BUSY} tenants have written in {:.1?}",
+        began.elapsed()
+    );
+    for _ in 0..30 {
+        work().await?;
+    }
+    let began = Instant::now();
+    assert_eq!(count(&cluster, "t1").await?, Ok(1));
+    eprintln!("an idle tenant answers in {:.0?}; keys kept: {}", began.elapsed(), awake().await?);
+    for id in cluster.ids() {
+        eprintln!("member {id}: at most {} MiB since", cluster.member_mut(id).peak_resident_bytes()? >> 20);
+    }
+    assert!(serves < Duration::from_secs(10));
+    cluster.finish()
+}
+
+/// Calls of eight clients in a second.
+async fn throughput(collection: &Collection, kind: &str) -> anyhow::Result<f64> {
+    let (began, document) = (Instant::now(), || doc! { "text": "x".repeat(200) });
+    let client = async |own: i32| {
+        let (mut calls, filter) = (0.0, doc! { "_id": own });
+        while began.elapsed() < Duration::from_secs(1) {
+            match kind {
+                "finds" => drop(collection.find_one(&filter, FindOptions::default()).await?),
+                "inserts" => drop(collection.insert_one(document()).await?),
+                "batches" => {
+                    drop(collection.insert_many(vec![document(); 100], InsertManyOptions::default()).await?)
+                }
+                _ => drop(
+                    collection
+                        .update_one(&filter, &doc! { "$inc": { "n": 1 } }, UpdateOptions::default())
+                        .await?,
+                ),
+            }
+            calls += 1.0;
+        }
+        anyhow::Ok(calls)
+    };
+    Ok(try_join_all((0..8).map(client)).await?.iter().sum::<f64>() / began.elapsed().as_secs_f64())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "measures times: `make tenants`"]
+async fn a_tenant_has_nine_tenths_of_the_throughput_of_a_set_without_tenants() -> anyhow::Result<()> {
+    const TURNS: usize = 9;
+    let (with, client) = with_defaults(builder("tenant-speed")).await?;
+    let (without, other) = with_defaults(ClusterBuilder::new("plain-speed").lock_held()).await?;
+    create(&with, "acme").await?;
+    let both = [client, other].map(|client| client.database("acme_shop").collection("c"));
+    for collection in &both {
+        collection
+            .insert_many(Vec::from_iter((0..8).map(|id| doc! { "_id": id })), InsertManyOptions::default())
+            .await?;
+    }
+    let mut medians = Vec::new();
+    for kind in ["finds", "updates", "inserts", "batches"] {
+        let mut ratios = Vec::new();
+        for turn in 0..TURNS {
+            let first = throughput(&both[turn % 2], kind).await?;
+            let second = throughput(&both[1 - turn % 2], kind).await?;
+            ratios.push(if turn % 2 == 0 { first / second } else { second / first });
+        }
+        ratios.sort_by(f64::total_cmp);
+        eprintln!("{kind}: {:.2} ({:.2} to {:.2})", ratios[TURNS / 2], ratios[0], ratios[TURNS - 1]);
+        medians.push(ratios[TURNS / 2]);
+    }
+    assert!(medians.iter().all(|median| *median >= 0.9), "{medians:?}");
+    without.finish()?;
+    with.finish()
+}

@@ -1,0 +1,153 @@
+//! Which tenants have a task on this member: all of them, or with very many those that were needed last.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use coffer_keyring::TenantId;
+use coffer_keyring::verdict::Policy;
+use coffer_proto::internal::v1::TenantRecord;
+use coffer_replica::Serving;
+use coffer_storage::TenantRecords;
+use tokio::sync::Semaphore;
+use tokio::task::{AbortHandle, JoinSet, spawn_blocking};
+
+use super::board::Watched;
+use super::probe::Prober;
+use super::store;
+use crate::Keys;
+
+/// Tenants that apply their backlogs at once.
+const UNLOCKS: usize = 8;
+
+/// If more records change at once, they come from a start or a snapshot, and nobody waits for their probes.
+const FEW_CHANGES: usize = 64;
+
+/// The tasks of tenants.
+pub(super) struct Roster<'a> {
+    keys: &'a Arc<Keys>,
+    serving: &'a Arc<Serving>,
+    policy: Policy,
+    records: Arc<TenantRecords>,
+    /// The name and the revision of each.
+    known: HashMap<TenantId, (String, u64)>,
+    tasks: JoinSet<TenantId>,
+    handles: BTreeMap<TenantId, AbortHandle>,
+    threads: Arc<Semaphore>,
+}
+
+impl<'a> Roster<'a> {
+    pub(super) fn new(keys: &'a Arc<Keys>, serving: &'a Arc<Serving>, policy: Policy) -> Self {
+        let (records, known, tasks, handles) = Default::default();
+        Self {
+            keys,
+            serving,
+            policy,
+            records,
+            known,
+            tasks,
+            handles,
+            threads: Arc::new(Semaphore::new(UNLOCKS)),
+        }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.known.is_empty()
+    }
+
+    /// Follows the records, and wakes the tenants that are wanted.
+    pub(super) fn update(&mut self) {
+        let engine = &self.serving.engine;
+        // Before the records, which then know them all.
+        let mut wanted = engine.tenants().take_wanted();
+        while let Some(ended) = self.tasks.try_join_next() {
+            let Ok(id) = ended else { continue };
+            self.end(id);
+            // Somebody came while it was still on the board.
+            wanted.extend(engine.tenants().last_wanted(id).map(|_| id));
+        }
+        if let Some(records) = engine.system().tenants().ok().filter(|now| !Arc::ptr_eq(now, &self.records)) {
+            self.follow(records);
+        }
+        wanted.into_iter().for_each(|id| self.wake(id));
+    }
+
+    /// Asks those to put their keys away that were needed least recently, while too many are awake.
+    pub(super) fn thin_out(&self) {
+        let Some(excess) = self.handles.len().checked_sub(self.limit()).filter(|excess| *excess > 0) else {
+            return;
+        };
+        let (tenants, mut unused) = (self.serving.engine.tenants(), self.keys.tenants.all());
+        unused.retain(|tenant| !tenants.is_in_use(tenant.id) && !tenant.record.lock().0.is_converting);
+        unused.sort_by_cached_key(|tenant| tenants.last_wanted(tenant.id));
+        let is_old =
+            |id| tenants.last_wanted(id).is_none_or(|wanted| wanted.elapsed() > self.policy.interval);
+        unused
+            .iter()
+            .take(excess)
+            .filter(|tenant| is_old(tenant.id))
+            .for_each(|tenant| tenant.rest.notify_one());
+    }
+
+    fn limit(&self) -> usize {
+        self.keys.access.config().tenant_keys
+    }
+
+    fn follow(&mut self, records: Arc<TenantRecords>) {
+        self.records = records.clone();
+        let live = || records.all().filter(|(record, _)| !store::is_gone(record));
+        let is_known = |(record, revision): &(TenantRecord, u64)| {
+            self.known.get(&TenantId(record.id)).is_some_and(|(_, known)| known == revision)
+        };
+        let (changed, count) = (live().filter(|one| !is_known(one)).collect::<Vec<_>>(), live().count());
+        let wakes_all = count <= self.limit() || changed.len() <= FEW_CHANGES;
+        for (record, revision) in changed {
+            let id = TenantId(record.id);
+            // Before any document of a tenant is in memory.
+            coffer_storage::wipe_freed_memory();
+            self.known.insert(id, (record.name.clone(), *revision));
+            let is_wanted = self.serving.engine.tenants().last_wanted(id).is_some();
+            if let Some(tenant) = self.keys.tenants.get(id) {
+                *tenant.record.lock() = (record.clone(), *revision);
+                tenant.probe.notify_one();
+            } else if wakes_all || is_wanted || record.is_converting {
+                self.wake(id);
+            }
+        }
+        if self.known.len() > count {
+            let is_live = |id: TenantId, name: &str| {
+                records.named(name).is_some_and(|(record, _)| record.id == id.0 && !store::is_gone(record))
+            };
+            let gone: Vec<_> = self.known.extract_if(|id, (name, _)| !is_live(*id, name)).collect();
+            for (id, _) in gone {
+                self.end(id);
+                let engine = self.serving.engine.clone();
+                drop(spawn_blocking(move || engine.tenants().forget(id)));
+            }
+        }
+        let newest = records.all().map(|(_, revision)| *revision).max().unwrap_or(0);
+        self.keys.tenants.known_revision.store(newest, Ordering::Release);
+    }
+
+    fn wake(&mut self, id: TenantId) {
+        let found = self.known.get(&id).and_then(|(name, _)| self.records.named(name));
+        let Some((record, revision)) = found.filter(|_| !self.handles.contains_key(&id)) else { return };
+        self.serving.engine.tenants().want(id);
+        let tenant = Watched::new(record.clone(), *revision);
+        self.keys.tenants.awake.lock().insert(id, tenant.clone());
+        let task = Prober::new(self.keys.clone(), self.serving.clone(), tenant, self.policy)
+            .run(self.threads.clone());
+        self.handles.insert(
+            id,
+            self.tasks.spawn(async move {
+                task.await;
+                id
+            }),
+        );
+    }
+
+    fn end(&mut self, id: TenantId) {
+        self.handles.remove(&id).iter().for_each(AbortHandle::abort);
+        self.keys.tenants.awake.lock().remove(&id);
+    }
+}

@@ -1,0 +1,175 @@
+//! Commands that decide which databases are a tenant's: changes of its record, and conversions.
+//!
+//! Invariant: a database with a tenant's name is under that tenant's key, unless its record says that it awaits its conversion.
+
+use coffer_document::DocumentError;
+use coffer_keyring::{DatabaseId, TenantId};
+use coffer_proto::internal::v1::{
+    BacklogNote, Command, CommandResult, ConvertDatabase, DatabaseRecord, Events, PutSystemRecord,
+    TenantChange, TenantRecord,
+};
+use prost::Message;
+
+use super::{batch::Batch, catalog::MAX_DATABASES, within};
+use crate::{
+    engine::{
+        databases::{DatabaseSlot, Databases, Lock},
+        evaluate::{Evaluator, Leading, evaluate, refused},
+        records::{ADMIN, TenantRecords, database_record, decode_tenant, last_tenant_change},
+        state::{Changes, State},
+    },
+    error::StorageError,
+    instance::Key,
+    raft_types::{LogId, wire},
+};
+
+/// As many as there can be databases.
+const MAX_TENANTS: usize = MAX_DATABASES;
+
+/// Stores or removes a tenant's record. No proposer could check it, since a database may be created just before.
+pub fn put(
+    batch: &mut Batch<'_>,
+    log_id: &LogId,
+    command: &Command,
+    action: &PutSystemRecord,
+) -> Result<CommandResult, StorageError> {
+    let databases = batch.databases;
+    within(batch, (log_id, command.now_ms), ADMIN, |admin| {
+        let mut effect = evaluate(admin, command, log_id.index, Evaluator::Members, Leading::default())?;
+        if effect.result.error.is_none() {
+            if let Some(why) = claim_names(databases, admin, action, &mut effect.changes)? {
+                return Ok((Changes::default(), None, refused(DocumentError::illegal_operation(why))));
+            }
+            let (name, previous_index) = (action.id.clone(), last_tenant_change(admin)?.log_index);
+            let change = TenantChange { format: wire::FORMAT, log_index: log_id.index, name, previous_index };
+            effect.changes.put(Key::TENANT_CHANGE, change.encode_to_vec());
+        }
+        Ok((effect.changes, None, effect.result))
+    })
+}
+
+/// Marks the databases that have the names of a new tenant, or frees those of a removed one. Returns what forbids the change.
+fn claim_names(
+    databases: &Databases,
+    admin: &State,
+    action: &PutSystemRecord,
+    changes: &mut Changes,
+) -> Result<Option<String>, StorageError> {
+    let tenants = databases.tenant_records(admin)?;
+    let (old, new) = (tenants.named(&action.id).map(|(old, _)| old), decode_tenant(&action.value).ok());
+    let tenant = match (old, new.as_ref().filter(|new| new.name == action.id)) {
+        (None, _) if action.remove => return Ok(None),
+        (Some(old), _) if action.remove => old,
+        (Some(old), Some(new)) if (old.id, &old.databases) == (new.id, &new.databases) => return Ok(None),
+        (None, Some(new)) => match obstacle(&tenants, new) {
+            None => new,
+            why => return Ok(why),
+        },
+        _ => {
+            return Ok(Some(
+                "the record of a tenant is malformed, or changes its id or its names".to_owned(),
+            ));
+        }
+    };
+    let is_covered = |(name, _): &(&str, _)| TenantRecords::covers(tenant, name);
+    let names: Vec<_> = databases.map().names().filter(is_covered).map(|(name, _)| name.to_owned()).collect();
+    for name in names {
+        let Some(record) = database_record(admin, &name)? else { continue };
+        if action.remove && !record.awaits_conversion {
+            return Ok(Some(format!("the database {name} exists: drop it first")));
+        } else if !action.remove && !tenant.is_converting {
+            return Ok(Some(format!("the database {name} was created just now: repeat the command")));
+        }
+        let record = DatabaseRecord { awaits_conversion: !action.remove, ..record };
+        changes.put(Key::database(&name), record.encode_to_vec());
+    }
+    Ok(None)
+}
+
+fn obstacle(tenants: &TenantRecords, new: &TenantRecord) -> Option<String> {
+    if tenants.all().len() >= MAX_TENANTS {
+        return Some(format!("the limit of {MAX_TENANTS} tenants is reached: use another replica set"));
+    }
+    let (pattern, other) = new.databases.iter().find_map(|one| Some((one, tenants.overlapping(one)?)))?;
+    Some(format!("{pattern} overlaps the databases of the tenant {}", other.name))
+}
+
+/// Puts a database under its tenant's key, without closing it. Its earlier files and entries are replaced in the background.
+///
+/// Each step is durable before the next: the database's files, the keystore, the admin database. So whoever replays the log
+/// without the tenant's key can skip all that the database had before.
+pub fn convert(
+    batch: &mut Batch<'_>,
+    log_id: &LogId,
+    command: &Command,
+    action: &ConvertDatabase,
+) -> Result<CommandResult, StorageError> {
+    let (databases, id) = (batch.databases, DatabaseId(action.database_id));
+    // No checkpoint, image or rotation sees it half done.
+    let _structure = databases.structure();
+    let (mut changes, mut result) = (Changes::default(), CommandResult::default());
+    let found =
+        batch.state_before(ADMIN, log_id)?.map(|admin| awaiting(databases, admin, action)).transpose()?;
+    // A restore may not have loaded it, and a replay may find it dropped.
+    let slot = databases.map().get(id).ok();
+    match &found {
+        Some(Some(record)) => {
+            let record = DatabaseRecord { awaits_conversion: false, ..record.clone() };
+            changes.put(Key::database(&action.name), record.encode_to_vec());
+            if let Some(slot) = slot.as_ref().filter(|slot| slot.lock().is_none()) {
+                seal(batch, log_id, command, slot, TenantId(action.tenant_id))?;
+            }
+        }
+        Some(None) => result = refused(DocumentError::illegal_operation("the database awaits no conversion")),
+        None => {}
+    }
+    let conversion = databases.keyring().tenant_of(id).and_then(|mark| mark.conversion);
+    if conversion.is_some_and(|conversion| conversion.log_index == log_id.index) {
+        slot.iter().filter_map(|slot| slot.lock()).for_each(|lock| lock.backlog().note_time(action.time_ms));
+    }
+    if batch.state_before(ADMIN, log_id)?.is_some() {
+        batch.add(changes, None, log_id)?;
+    }
+    Ok(result)
+}
+
+/// The record of the database, if it awaits this conversion.
+fn awaiting(
+    databases: &Databases,
+    admin: &State,
+    action: &ConvertDatabase,
+) -> Result<Option<DatabaseRecord>, StorageError> {
+    let tenants = databases.tenant_records(admin)?;
+    let is_owned =
+        tenants.owner(&action.name).is_some_and(|owner| owner.id == action.tenant_id && !owner.is_removed);
+    let record = database_record(admin, &action.name)?;
+    Ok(record.filter(|record| is_owned && record.awaits_conversion && record.id == action.database_id))
+}
+
+fn seal(
+    batch: &mut Batch<'_>,
+    log_id: &LogId,
+    command: &Command,
+    slot: &DatabaseSlot,
+    tenant: TenantId,
+) -> Result<(), StorageError> {
+    let databases = batch.databases;
+    databases.check_takes_images()?;
+    let instance = databases.instance(slot.id())?;
+    // It counts as a write: the first sealed section follows it, and no backup takes the database for unchanged.
+    if batch.state_before(slot.id(), log_id)?.is_some() {
+        let events = (!command.skips_events).then(|| (command.now_ms, Events::default()));
+        batch.add(Changes::default(), events, log_id)?;
+    }
+    batch.write()?;
+    instance.flush()?;
+    databases.keyring().convert_database(slot.id(), tenant, log_id.index)?;
+    let lock = Lock::new(databases.custody(tenant), BacklogNote::default());
+    lock.custody.want();
+    if let Some(key) = lock.custody.key() {
+        instance.take_tenant_key(&key, databases.opener());
+        lock.unlock();
+    }
+    databases.map_mut().convert(slot, lock);
+    Ok(())
+}
