@@ -70,7 +70,7 @@ NEXTEST := $(shell command -v cargo-nextest 2>/dev/null)
 # Arguments for criterion in `make microbench`: --test, --quick, --save-baseline NAME, --baseline NAME, or a part of a name.
 ARGS ?=
 
-.PHONY: help build chaos clients compare containers key-services soak upgrade demo demo-start demo-stop docs test test-programs verify fix clean env needs-build idle bench microbench release install package
+.PHONY: help build chaos clients compare containers key-services soak tenants upgrade demo demo-start demo-stop docs test test-programs verify fix clean env needs-build idle bench microbench release install package
 
 help: ## List the targets
 	@echo "Coffer: a replicated document database with encryption at rest."
@@ -121,11 +121,16 @@ upgrade: chaos ## Build the last release, and upgrade a replica set of it member
 	scripts/released-programs.sh "$(RELEASED)" "$(CARGO_TARGET_DIR)/released/$(RELEASED)"
 	COFFER_RELEASED_BIN_DIR="$(CARGO_TARGET_DIR)/released/$(RELEASED)" $(CARGO) test $(TESTS) --test processes -- --ignored peers::upgrade
 
-soak: chaos upgrade ## Run the rolling upgrade, the simulations, a long chaos test with random seeds, and a minute beside a greedy user: MINUTES=60 MEMBERS=3 SEED=random OUT=soak
+tenants: chaos ## Measure a tenant's throughput, and a replica set with 10,000 tenants
+	$(CARGO) test $(TESTS) --test processes -- --ignored --nocapture --test-threads 1 tenants::many
+
+soak: chaos upgrade ## Run the rolling upgrade, the simulations, the search for planted bugs, long chaos tests without and with tenants, and a minute beside a greedy user: MINUTES=60 MEMBERS=3 SEED=random OUT=soak
 	bin/chaos/coffer-chaos simulate every-sync --seeds 0..1000
 	first=$(or $(SEED),$$SRANDOM); for name in $(SIMULATIONS); do \
 		bin/chaos/coffer-chaos simulate "$$name" --seeds "$$first..$$((first + 1000000))" --seconds 30; done
+	$(CARGO) test $(TESTS) --test processes -- --ignored planted_bugs::
 	bin/chaos/coffer-chaos run --minutes "$(MINUTES)" --members "$(MEMBERS)" --out "$(OUT)" $(if $(SEED),--seed "$(SEED)")
+	bin/chaos/coffer-chaos run --tenants --minutes "$(MINUTES)" --members "$(MEMBERS)" --out "$(OUT)/tenants" $(if $(SEED),--seed "$(SEED)")
 	COFFER_TEST_GREEDY_SECONDS=60 $(CARGO) test $(TESTS) --test processes -- --nocapture neighbours::a_greedy
 
 compare: key-services build ## Send the same commands to MongoDB and Coffer, run real applications, and move data both ways: MONGOD=mongod MONGODUMP=mongodump COMMANDS=100000 SEEDS='1 2 3'

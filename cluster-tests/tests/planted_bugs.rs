@@ -249,6 +249,7 @@ fn simulations_find_what_is_planted() {
 }
 
 #[test]
+#[ignore = "takes minutes: `make soak`"]
 fn runs_over_real_members_find_what_is_planted() {
     all_are_found(|sought| matches!(sought, Run(_)));
 }
@@ -266,6 +267,7 @@ fn a_transfer_that_took_effect_twice_is_found() {
 }
 
 #[test]
+#[ignore = "takes minutes: `make soak`"]
 fn nothing_is_reported_where_nothing_is_planted() {
     let first = first_seed();
     for sought in TABLE.iter().map(|row| row.sought).collect::<BTreeSet<_>>() {
@@ -285,6 +287,8 @@ fn the_table_names_every_planted_bug() {
     let refusal = text(&refused);
     let (_, names) = refusal.split_once("use one of ").unwrap_or_else(|| panic!("{refusal}"));
     let names: BTreeSet<&str> = names.lines().next().unwrap_or_default().split(", ").collect();
+    // The tests of storage and of the keyring plant those of tenants themselves.
+    let names: BTreeSet<&str> = names.into_iter().filter(|name| !name.starts_with("tenant-")).collect();
     let sought: BTreeSet<&str> = TABLE.iter().map(|row| row.bug).collect();
     assert_eq!(sought, names);
     assert!(sought.len() >= 10 && sought.len() == TABLE.len());

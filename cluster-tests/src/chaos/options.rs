@@ -38,6 +38,8 @@ pub struct RunOptions {
     pub encryption: bool,
     /// A [`KeyServer`](crate::kms::KeyServer) of Vault for the customer key, instead of a directory.
     pub key_server: Option<String>,
+    /// Whether about half of the workloads' databases are tenants', whose [faults](crate::faults::tenants) join the others.
+    pub tenants: bool,
     /// Whether to keep the members' directory even without violations.
     pub keep: bool,
 }
@@ -61,6 +63,7 @@ impl RunOptions {
             planted: None,
             encryption: true,
             key_server: None,
+            tenants: false,
             keep: false,
         }
     }
@@ -89,6 +92,9 @@ impl RunOptions {
         }
         if let Some(server) = &self.key_server {
             command.push_str(&format!(" --key-server {server}"));
+        }
+        if self.tenants {
+            command.push_str(" --tenants");
         }
         if let Some(bug) = &self.planted {
             command.push_str(&format!(" --planted {bug}"));

@@ -16,7 +16,7 @@ use super::watcher::Watcher;
 use super::{RunOptions, judge};
 use crate::ClusterBuilder;
 use crate::cluster::Cluster;
-use crate::faults::{self, Battlefield, Fault};
+use crate::faults::{self, Battlefield, Fault, tenants};
 use crate::history::History;
 use crate::kms::KeyServer;
 use crate::report::RunReport;
@@ -74,7 +74,8 @@ pub async fn run_with(
 
     let schedule = Schedule::new(rng.random(), faults.len());
     let nemesis = Nemesis::new(&mut field, faults, (options.at_once, options.recovery), start, &watcher);
-    let faults = nemesis.run(schedule, options.length, options.min_faults).await;
+    let mut faults = nemesis.run(schedule, options.length, options.min_faults).await;
+    faults.expected_errors.extend(tenants::EXPECTED_ERRORS.iter().filter(|_| options.tenants));
 
     // Stop all of them before the final reads, which take long after a long run, and longer with concurrent writers.
     let stopped = join_all(clients.iter_mut().map(Clients::stop)).await;
@@ -102,6 +103,9 @@ async fn start_cluster(options: &RunOptions) -> anyhow::Result<Cluster> {
     if let Some(server) = &options.key_server {
         builder = builder.key_server(KeyServer::start(server));
     }
+    if options.tenants {
+        builder = builder.settings(|settings| _ = settings.raw("encryption.tenants", true));
+    }
     if !options.encryption {
         builder = builder.plaintext();
     }
@@ -121,6 +125,9 @@ async fn start_cluster(options: &RunOptions) -> anyhow::Result<Cluster> {
         let planted = cluster.members().iter().all(|member| member.output().contains(bug.as_str()));
         ensure!(planted, "the members don't have the planted bug {bug}: rebuild cofferd with `make chaos`");
     }
+    if options.tenants {
+        tenants::create_first(&cluster, options.recovery).await?;
+    }
     Ok(cluster)
 }
 
@@ -131,6 +138,10 @@ fn faults(options: &RunOptions) -> anyhow::Result<Vec<Box<dyn Fault>>> {
     for name in &options.faults {
         let place = all.iter().position(|fault| fault.name() == name);
         chosen.push(all.swap_remove(place.with_context(|| format!("unknown fault {name}"))?));
+    }
+    if options.tenants {
+        // About a third of all.
+        chosen.extend((0..=chosen.len() / 10).flat_map(|_| tenants::tenant_faults()));
     }
     Ok(chosen)
 }

@@ -6,6 +6,7 @@ use anyhow::ensure;
 use coffer_keyring::kms::KeyState;
 use coffer_keyring::kms::local::LocalFault;
 
+use super::tenants::is_of_a_tenant;
 use crate::clocks::ClockEpoch;
 use crate::cluster::Cluster;
 use crate::member::Member;
@@ -157,7 +158,10 @@ impl Battlefield {
     pub fn may_start(&self) -> bool {
         let admin = self.cluster.kms().admin();
         // An unencrypted replica set needs no KMS.
-        let (Ok(keys), Ok(faults)) = (admin.list(), admin.faults()) else { return true };
+        let (Ok(mut keys), Ok(mut faults)) = (admin.list(), admin.faults()) else { return true };
+        // A member starts without the keys of tenants.
+        keys.retain(|key| !is_of_a_tenant(key.arn.region()));
+        faults.retain(|region, _| !is_of_a_tenant(region));
         if self.cluster.key_server().is_some() && !faults.is_empty() {
             return false;
         }

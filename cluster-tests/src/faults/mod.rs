@@ -20,6 +20,7 @@ pub mod process;
 mod registry;
 mod roll_out;
 mod settings;
+pub mod tenants;
 
 pub use battlefield::{Battlefield, NetworkPart};
 pub use clients::{client_faults, heavy_faults};

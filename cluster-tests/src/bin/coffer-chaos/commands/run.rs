@@ -25,7 +25,7 @@ pub fn run(args: &Run) -> anyhow::Result<Found> {
     // As for a simulation: otherwise the bug would have no effect.
     options.planted = args.planted.clone().or_else(planted);
     options.key_server.clone_from(&args.key_server);
-    options.keep = args.keep;
+    (options.tenants, options.keep) = (args.tenants, args.keep);
     // Without a chaos build, disk faults are skipped with a reason.
     options.chaos_build = Binaries::find()?.is_chaos_build();
     options.workloads = chosen("workload", &args.workloads, &workloads::names())?;
