@@ -85,6 +85,7 @@ async fn convert(cluster: &mut Cluster) -> anyhow::Result<()> {
     let key =
         cluster.kms().admin().create(&coffer_keyring::kms::Region::parse("ap-south-1")?, false)?.to_string();
     let databases = format!("{},{}", LoadOptions::default().database, DATABASES[0]);
+    run(cluster, &["user", "grant", "CN=operator", "projectOwner"]).await?;
     run(cluster, &["tenant", "create", "acme", "--key", &key, "--databases", &databases]).await?;
     let tenants = cluster.client()?.tenants();
     wait_for("the conversion", SOON, async || match tenants.list("acme").await {
