@@ -12,7 +12,7 @@ use super::{
     commands::{bytes, code, create_database, create_indexes, delete, insert, window},
 };
 use crate::{
-    Cancel, FindQuery, SnapshotReceiver, StorageError,
+    Cancel, FEATURE, FindQuery, SnapshotReceiver, StorageError,
     raft_types::Vote,
     snapshot::{PinnedDatabases, SnapshotSource},
 };
@@ -27,13 +27,17 @@ fn node() -> (tempfile::TempDir, TestNode, u64) {
 
 #[test]
 fn the_number_of_databases_is_limited_the_same_on_every_member() {
-    let (_dir, mut node, _) = node();
-    let names = (0..1023).map(|n| (format!("other{n}"), DatabaseId(u64::MAX - n))).collect();
-    node.engine.databases().map_mut().enter_all(names);
-    let refused = node.run(create_database("one too many"));
-    assert_eq!(code(&refused), 20);
-    assert_eq!(node.engine.databases().id("one too many"), None);
-    assert_ne!(node.run(create_database("shop")).database_id, 0, "one that exists is still found");
+    // The limit rises only when no member of an earlier release is left to refuse what the others create.
+    for (feature, limit) in [(11, 1024), (FEATURE, 10_000)] {
+        let (_dir, mut node, _) = node();
+        node.feature = feature;
+        let names = (2..limit).map(|n| (format!("other{n}"), DatabaseId(u64::MAX - n))).collect();
+        node.engine.databases().map_mut().enter_all(names);
+        assert_eq!(code(&node.run(create_database("last"))), 0, "{limit}");
+        assert_eq!(code(&node.run(create_database("one too many"))), 20, "{limit}");
+        assert_eq!(node.engine.databases().id("one too many"), None);
+        assert_ne!(node.run(create_database("shop")).database_id, 0, "one that exists is still found");
+    }
 }
 
 #[test]
