@@ -31,16 +31,6 @@ struct OwnPage<'a> {
     now: Moment,
 }
 
-impl OwnPage<'_> {
-    fn text(event: &Event) -> &str {
-        detail(event)
-    }
-
-    fn member(event: &Event) -> u64 {
-        member(event)
-    }
-}
-
 pub async fn page(console: &Console, request: &Request, form: Option<Fields>) -> Result<Response> {
     let (query, said) = (request.query(), Mutex::default());
     let mut holder = LinkHolder::admit(&console.app, query.get("token"), request.address).await?;
