@@ -86,9 +86,9 @@ pub enum Bug {
     TenantLockWithoutFlush,
     /// `storage/src/engine/databases/checkpoint.rs`: a backlog is deleted before the database's files have it.
     TenantBacklogDeletedEarly,
-    /// `storage/src/engine/tenants.rs`: a database serves without its backlog.
+    /// `storage/src/engine/tenants/mod.rs`: a database serves without its backlog.
     TenantServesBeforeBacklog,
-    /// `storage/src/engine/tenants.rs`: a database serves while its files may be ahead of the log.
+    /// `storage/src/engine/tenants/mod.rs`: a database serves while its files may be ahead of the log.
     TenantServesWhileAhead,
     /// `storage/src/snapshot/images.rs`: an image lacks what the log has gained while its files were linked.
     TenantImageWithoutLog,
