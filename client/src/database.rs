@@ -22,12 +22,14 @@ pub struct DatabaseSummary {
     pub documents: u64,
     /// Size in bytes of its live files on the member that answered.
     pub size_on_disk: u64,
+    /// It is a tenant's that this member can't read now. Its numbers may be old, or 0.
+    pub locked: bool,
 }
 
 impl From<DatabaseInfo> for DatabaseSummary {
     fn from(info: DatabaseInfo) -> Self {
-        let DatabaseInfo { name, id, collections, documents, size_on_disk } = info;
-        Self { name, id, collections, documents, size_on_disk }
+        let DatabaseInfo { name, id, collections, documents, size_on_disk, locked } = info;
+        Self { name, id, collections, documents, size_on_disk, locked }
     }
 }
 

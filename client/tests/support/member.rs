@@ -371,8 +371,14 @@ impl Documents for FakeMember {
         &self,
         _: Request<ListDatabasesRequest>,
     ) -> Result<Response<ListDatabasesResponse>, Status> {
-        let database =
-            DatabaseInfo { name: "iso".into(), id: 3, collections: 1, documents: 7910, size_on_disk: 2048 };
+        let database = DatabaseInfo {
+            name: "iso".into(),
+            id: 3,
+            collections: 1,
+            documents: 7910,
+            size_on_disk: 2048,
+            locked: false,
+        };
         Ok(Response::new(ListDatabasesResponse { databases: vec![database], applied_index: 7 }))
     }
 

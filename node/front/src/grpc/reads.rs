@@ -214,6 +214,7 @@ pub async fn list_databases(
             collections: database.collections,
             documents: database.documents,
             size_on_disk: database.size_on_disk,
+            locked: database.is_locked,
         });
         Ok(ListDatabasesResponse { databases: databases.collect(), applied_index })
     })

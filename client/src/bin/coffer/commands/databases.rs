@@ -16,7 +16,7 @@ pub async fn run(cx: &mut Context, args: Db) -> Result<(), Failure> {
             let mut rows = table(&["DATABASE", "COLLECTIONS", "DOCUMENTS", "ON DISK", "ID"], &[1, 2, 3, 4]);
             for database in &databases {
                 rows.add_row([
-                    database.name.clone(),
+                    format!("{}{}", database.name, if database.locked { " (locked)" } else { "" }),
                     grouped(database.collections),
                     grouped(database.documents),
                     bytes(database.size_on_disk),
@@ -28,7 +28,7 @@ pub async fn run(cx: &mut Context, args: Db) -> Result<(), Failure> {
                 .map(|database| {
                     json!({
                         "name": database.name, "id": database.id, "collections": database.collections,
-                        "documents": database.documents, "size_on_disk": database.size_on_disk,
+                        "documents": database.documents, "size_on_disk": database.size_on_disk, "locked": database.locked,
                     })
                 })
                 .collect();
