@@ -76,14 +76,18 @@ impl Disk for ChaosDisk {
         recorder.record(Event::Names(vec![NameChange { path: path.to_owned(), before, after: None }]))
     }
 
-    /// Directories are rejected: Coffer renames none, and power losses are not modelled for them.
+    /// A directory moves name by name, so a power loss can divide it. Only temporary ones are renamed, which RocksDB's
+    /// checkpoints make.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         let (from, to) = (&absolute(from)?, &absolute(to)?);
         self.strike(Operation::Rename, to)?;
         let mut recorder = self.recorder()?;
         let moved = hold_at(&recorder, from)?;
         if moved == Some(Entry::Dir) {
-            return Err(io::ErrorKind::Unsupported.into());
+            drop(recorder);
+            self.create_dir(to)?;
+            self.list(from)?.iter().try_for_each(|name| self.rename(&from.join(name), &to.join(name)))?;
+            return self.remove_dir(from);
         }
         let over = hold_at(&recorder, to)?;
         fs::rename(from, to)?;

@@ -317,3 +317,14 @@ fn a_directory_whose_removal_is_durable_leaves_nothing_in_the_journal() {
     let recorder = disk.recorder().unwrap();
     assert_eq!((recorder.journal.names.pending(), recorder.journal.held_files()), (0, 0));
 }
+
+#[test]
+fn a_directory_is_renamed_with_its_files() {
+    let root = tempfile::tempdir().unwrap();
+    let (disk, [from, to]) = (disk(root.path()), ["from", "to"].map(|name| root.path().join(name)));
+    disk.create_dir(&from).unwrap();
+    write(&disk, &from.join("file"), b"content");
+    disk.rename(&from, &to).unwrap();
+    assert!(!from.exists());
+    assert_eq!(fs::read(to.join("file")).unwrap(), b"content");
+}
