@@ -10,7 +10,7 @@ use aws_credential_types::Credentials;
 use tokio::sync::Mutex;
 
 use super::AssumeRole;
-use super::own_credentials::{Base, OwnCredentials};
+use super::own_credentials::OwnCredentials;
 use super::translate::error_of;
 use super::transport::Transport;
 use crate::kms::{IamArn, KmsError, KmsErrorClass, Region};
@@ -27,8 +27,8 @@ pub(super) struct CredentialStore {
 }
 
 impl CredentialStore {
-    pub(super) fn new(base: Base, role: Option<AssumeRole>) -> Self {
-        Self { own: OwnCredentials::new(base), role, session: Mutex::new(None) }
+    pub(super) fn new(own: OwnCredentials, role: Option<AssumeRole>) -> Self {
+        Self { own, role, session: Mutex::new(None) }
     }
 
     /// Valid credentials, cached if possible.

@@ -21,5 +21,5 @@ mod translate;
 mod transport;
 
 pub use self::config::{AssumeRole, AwsKmsConfig, AwsKmsConfigError, AwsTimeouts};
-pub use self::provider::AwsKms;
+pub use self::provider::{AwsKms, SharedAws};
 pub use self::s3::{Bucket, BucketConfig, BucketError, Retention, Version, VersionPage, VersionQuery};

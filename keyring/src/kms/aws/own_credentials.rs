@@ -4,7 +4,7 @@
 //! - A query is never cancelled by an impatient caller: a slow program finishes, and the next caller gets its result.
 //! - At most one query per Region runs at a time, and at most one in total if it runs a program.
 //! - Results of programs and logins are kept until they expire or AWS rejects them. All others are fetched by every
-//!   probe, so that changes of files and trust policies are detected.
+//!   probe, so that changes of files and trust policies are detected; by the probes of all tenants, once in [`JUST_ASKED`].
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -55,10 +55,12 @@ pub(super) enum Base {
     Given(SharedCredentialsProvider),
 }
 
-/// The credentials of this machine.
-#[derive(Debug)]
+/// The credentials of this machine. Clones share them.
+#[derive(Clone, Debug)]
 pub(super) struct OwnCredentials {
     base: Base,
+    /// How long the result of one probe's query serves others.
+    reuse: Duration,
     state: Arc<Mutex<CredentialCache>>,
 }
 
@@ -84,7 +86,12 @@ type Answer = watch::Receiver<Option<Result<Credentials, KmsError>>>;
 
 impl OwnCredentials {
     pub(super) fn new(base: Base) -> Self {
-        Self { base, state: Arc::default() }
+        Self { base, reuse: Duration::ZERO, state: Arc::default() }
+    }
+
+    /// For the probes of many keys, each of which would otherwise ask instance metadata or STS.
+    pub(super) fn shared(base: Base) -> Self {
+        Self { reuse: JUST_ASKED, ..Self::new(base) }
     }
 
     /// Valid credentials: cached ones, otherwise new ones, however long that takes.
@@ -123,7 +130,8 @@ impl OwnCredentials {
             let mut state = self.state();
             let good = state.held.as_mut().filter(|held| {
                 let ahead = if held.kept { AHEAD } else { MARGIN };
-                (held.kept || held.new) && is_valid_for(&held.credentials, ahead)
+                (held.kept || held.new || held.since.elapsed() < self.reuse)
+                    && is_valid_for(&held.credentials, ahead)
             });
             good.map(|held| {
                 held.new = false;

@@ -1,7 +1,7 @@
 //! The AWS KMS provider.
 
 use std::future::Future;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -12,7 +12,7 @@ use aws_sdk_kms::primitives::Blob;
 use zeroize::Zeroizing;
 
 use super::credentials::CredentialStore;
-use super::own_credentials::Base;
+use super::own_credentials::{Base, OwnCredentials};
 use super::private_resolver::PrivateResolver;
 use super::translate::{description_of, error_of};
 use super::transport::Transport;
@@ -28,6 +28,10 @@ pub struct AwsKms {
     credentials: CredentialStore,
 }
 
+/// The connections and the machine's credentials of clients that differ only in their roles.
+#[derive(Debug, Default)]
+pub struct SharedAws(OnceLock<(Arc<Transport>, OwnCredentials)>);
+
 impl AwsKms {
     /// AWS KMS with the default credential chain: environment, profile, web identity, container, instance metadata.
     /// Makes no calls yet.
@@ -36,6 +40,20 @@ impl AwsKms {
     /// When the configuration is invalid.
     pub fn new(config: AwsKmsConfig) -> Result<Self, AwsKmsConfigError> {
         Self::with_base(config, Base::DefaultChain)
+    }
+
+    /// As [`AwsKms::new`], for one of many roles. The first `config` decides all else for those with the same `shared`.
+    ///
+    /// # Errors
+    /// When the configuration is invalid.
+    pub fn sharing(config: AwsKmsConfig, shared: &SharedAws) -> Result<Self, AwsKmsConfigError> {
+        config.check()?;
+        let role = config.assume_role.clone();
+        let (transport, own) = shared.0.get_or_init(|| {
+            let transport = Transport::new(config, PrivateResolver::default());
+            (Arc::new(transport), OwnCredentials::shared(Base::DefaultChain))
+        });
+        Ok(Self { transport: transport.clone(), credentials: CredentialStore::new(own.clone(), role) })
     }
 
     /// AWS KMS with the given credentials.
@@ -62,7 +80,7 @@ impl AwsKms {
         config.check()?;
         let role = config.assume_role.clone();
         let transport = Arc::new(Transport::new(config, resolver));
-        Ok(Self { transport, credentials: CredentialStore::new(base, role) })
+        Ok(Self { transport, credentials: CredentialStore::new(OwnCredentials::new(base), role) })
     }
 
     /// Whether public addresses are rejected.

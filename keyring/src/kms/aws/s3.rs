@@ -21,7 +21,7 @@ use md5::{Digest, Md5};
 use parking_lot::Mutex;
 
 use super::credentials::CredentialStore;
-use super::own_credentials::Base;
+use super::own_credentials::{Base, OwnCredentials};
 use super::private_resolver::PrivateResolver;
 use super::translate::error_of;
 use super::transport::Transport;
@@ -179,7 +179,10 @@ impl Bucket {
         endpoint.iter().try_for_each(|endpoint| access.check_endpoint(endpoint))?;
         let role = access.assume_role.clone();
         let transport = Arc::new(Transport::new(access, PrivateResolver::default()));
-        let credentials = CredentialStore::new(profile.map_or(Base::DefaultChain, Base::Profile), role);
+        let credentials = CredentialStore::new(
+            OwnCredentials::new(profile.map_or(Base::DefaultChain, Base::Profile)),
+            role,
+        );
         Ok(Self { name, region, endpoint, transport, credentials, read: Mutex::new(Instant::now()) })
     }
 

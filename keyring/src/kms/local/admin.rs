@@ -8,6 +8,7 @@ use serde::Serialize;
 use super::model::arn_of;
 use super::store::Store;
 use super::{LocalFault, LocalKmsError};
+use crate::MemberId;
 use crate::kms::{KeyName, KeyState, Region};
 use crate::timestamp::Timestamp;
 
@@ -126,6 +127,23 @@ impl LocalKmsAdmin {
     pub fn set_fault(&self, region: &Region, fault: Option<LocalFault>) -> Result<(), LocalKmsError> {
         self.store.change(|model| {
             model.set_fault(region, fault);
+            Ok(())
+        })
+    }
+
+    /// Sets the fault of a Region for one member alone, until the next change of that Region's fault.
+    ///
+    /// # Errors
+    /// If the directory can't be changed.
+    pub fn set_fault_for(
+        &self,
+        member: MemberId,
+        region: &Region,
+        fault: LocalFault,
+    ) -> Result<(), LocalKmsError> {
+        self.store.change(|model| {
+            model.set_fault(region, Some(fault));
+            model.victims.insert(region.clone(), member.0);
             Ok(())
         })
     }

@@ -29,6 +29,9 @@ pub(super) struct Model {
     /// Regions with other faults.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     faults: BTreeMap<Region, LocalFault>,
+    /// The one member that the fault of a Region affects, if not all.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) victims: BTreeMap<Region, u64>,
     /// Keys by id.
     pub(super) keys: BTreeMap<String, LocalKey>,
 }
@@ -136,6 +139,7 @@ impl Model {
     pub(super) fn set_fault(&mut self, region: &Region, fault: Option<LocalFault>) {
         self.outages.remove(region);
         self.faults.remove(region);
+        self.victims.remove(region);
         match fault {
             Some(LocalFault::Outage) => drop(self.outages.insert(region.clone())),
             Some(fault) => drop(self.faults.insert(region.clone(), fault)),

@@ -8,6 +8,7 @@ use super::LocalKmsError;
 use super::blob::{self, Blob};
 use super::model::{LocalKey, Model, arn_of};
 use super::store::Store;
+use crate::MemberId;
 use crate::kms::{
     EncryptionContext, ErrorFacts, KeyDescription, KeyName, KeyState, Kms, KmsError, MultiRegion, Region,
     Unwrapped, Wrapped,
@@ -23,6 +24,7 @@ const MAX_CIPHERTEXT: usize = 6144;
 #[derive(Clone, Debug)]
 pub struct LocalKms {
     store: Store,
+    caller: Option<MemberId>,
 }
 
 impl LocalKms {
@@ -39,13 +41,20 @@ impl LocalKms {
             dir = %store.dir().display(),
             "the local KMS is in use, whose directory contains the keys in plain text: for development only"
         );
-        Ok(Self { store })
+        Ok(Self { store, caller: None })
+    }
+
+    /// The same as this member calls it, which a fault can single out.
+    #[must_use]
+    pub fn called_by(self, member: MemberId) -> Self {
+        Self { caller: Some(member), ..self }
     }
 
     /// The content, if the Region answers.
     async fn reach(&self, region: &Region) -> Result<Model, KmsError> {
         let model = self.read()?;
-        let Some(fault) = model.fault(region) else { return Ok(model) };
+        let is_meant = model.victims.get(region).is_none_or(|victim| self.caller == Some(MemberId(*victim)));
+        let Some(fault) = model.fault(region).filter(|_| is_meant) else { return Ok(model) };
         fault.meet().await?;
         // Read again, because the file may have changed during the delay.
         self.read()

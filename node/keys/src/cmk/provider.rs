@@ -5,7 +5,7 @@ use std::sync::Arc;
 use coffer_key_services::{Network, Services};
 use coffer_keyring::MemberId;
 use coffer_keyring::kms::Kms;
-use coffer_keyring::kms::aws::AwsKms;
+use coffer_keyring::kms::aws::{AwsKms, SharedAws};
 use coffer_keyring::kms::local::LocalKms;
 use coffer_proto::internal::v1::SettingsRecord;
 
@@ -23,19 +23,22 @@ pub(super) fn build(
     member: MemberId,
     settings: &SettingsRecord,
 ) -> Result<Arc<dyn Kms>, ProviderError> {
-    Ok(Arc::new(services(config, member, settings)?))
+    Ok(Arc::new(services(config, member, settings, None)?))
 }
 
-/// As [`build`], for callers that go on setting it up.
+/// As [`build`], for callers that go on setting it up, or have many roles in AWS.
 pub(crate) fn services(
     config: &EncryptionSection,
     member: MemberId,
     settings: &SettingsRecord,
+    shared: Option<&SharedAws>,
 ) -> Result<Services, ProviderError> {
     let failed = |error: &dyn std::error::Error| ProviderError(error.to_string());
     let is_private = config.require_private_network || settings.require_private_network;
     let aws: Arc<dyn Kms> = match config.provider {
-        Provider::Local => Arc::new(LocalKms::open(&config.local_dir).map_err(|error| failed(&error))?),
+        Provider::Local => {
+            Arc::new(LocalKms::open(&config.local_dir).map_err(|error| failed(&error))?.called_by(member))
+        }
         Provider::Aws => {
             let role = EncryptionSection {
                 role_arn: settings.role_arn.clone(),
@@ -43,7 +46,11 @@ pub(crate) fn services(
                 require_private_network: is_private,
                 ..config.clone()
             };
-            Arc::new(AwsKms::new(role.aws(member)).map_err(|error| failed(&error))?)
+            let kms = match shared {
+                Some(shared) => AwsKms::sharing(role.aws(member), shared),
+                None => AwsKms::new(role.aws(member)),
+            };
+            Arc::new(kms.map_err(|error| failed(&error))?)
         }
     };
     let mut options = config.services().with_environment(|name| std::env::var(name).ok());

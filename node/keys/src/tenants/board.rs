@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use coffer_keyring::TenantId;
+use coffer_keyring::kms::aws::SharedAws;
 use coffer_keyring::verdict::TenantStance;
 use coffer_proto::internal::v1::TenantRecord;
 use coffer_proto::v1::TenantState;
@@ -19,6 +20,8 @@ pub(crate) struct Board {
     pub(super) awake: Mutex<BTreeMap<TenantId, Arc<Watched>>>,
     /// A tenant that is missing there is idle, unless its record is newer than this.
     pub(super) known_revision: AtomicU64,
+    /// What their clients of AWS have in common.
+    pub(super) aws: SharedAws,
 }
 
 impl Board {
@@ -58,6 +61,8 @@ pub(super) struct Seen {
     pub(super) denied_version: u32,
     /// When a peer last said that of the present version.
     pub(super) told: Option<Instant>,
+    /// Set from the decision to lock until the key is taken again: how many reviews have still found it in memory.
+    pub(super) lingered: Option<u32>,
     /// The state that was last shown, and since when.
     pub(super) shown: Option<(TenantState, i64)>,
 }

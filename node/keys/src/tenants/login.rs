@@ -33,8 +33,9 @@ impl TenantService {
             azure_tenant_id: login.azure_tenant_id,
             ..SettingsRecord::default()
         };
-        let services = services(&config, keys.member.identity().member_id, &identity)
-            .map_err(|error| unusable(error.to_string()))?;
+        let services =
+            services(&config, keys.member.identity().member_id, &identity, Some(&keys.tenants.aws))
+                .map_err(|error| unusable(error.to_string()))?;
         let signer =
             signer(tenant).ok_or_else(|| unusable("its record has no key to log in with".to_owned()))?;
         Ok(Self { services: services.of_tenant(signer), key })

@@ -120,3 +120,14 @@ async fn what_is_kept_is_asked_for_again_when_it_ends_or_is_refused() {
     tokio::time::sleep(JUST_ASKED).await;
     assert_eq!(scene.replaced("B", false).await, None, "the same again is no reason to ask KMS again");
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_probes_of_many_keys_share_one_query() {
+    let mut scene = Scene::new(&[(0, Ok("first")), (0, Ok("second"))]);
+    scene.own = OwnCredentials::shared(scene.own.base.clone());
+    for _ in 0..1000 {
+        assert_eq!(scene.renewed().await.unwrap(), "first");
+    }
+    tokio::time::advance(JUST_ASKED).await;
+    assert_eq!(scene.renewed().await.unwrap(), "second");
+}
