@@ -81,7 +81,7 @@ start() {
     # In its own process group: Ctrl-C goes to the demo, which then stops its members.
     set -m
     cofferd --config "$demo/member-$1.toml" --set health.interval=2s --set health.confirm=2s \
-        --set health.retry_max=1s --set encryption.tenants=true >>"$demo/member-$1.log" 2>&1 &
+        --set health.retry_max=1s >>"$demo/member-$1.log" 2>&1 &
     set +m
     echo $! >"$demo/$1.pid"
 }
@@ -334,7 +334,7 @@ adopted=$(api "coffer/v1/groups/$group/clusters" --data '{"name": "languages", "
 echo "\$ curl --digest --config .demo/api-key --cacert .demo/certs/ca.pem $console/api/atlas/v2/groups/$group/encryptionAtRest"
 api "atlas/v2/groups/$group/encryptionAtRest"
 
-say "12. Give two tenants keys of their own" "This is a preview. One revokes its key, and the other notices nothing."
+say "12. Give two tenants keys of their own" "One revokes its key, and the other notices nothing."
 for tenant in globex acme; do
     key=$(coffer dev-kms --dir .demo/kms create --region eu-central-1 | grep -o 'arn:aws:kms:[^ ]*')
     body="{\"name\": \"$tenant\", \"databasePatterns\": [\"$tenant\"], \"key\": \"$key\"}"

@@ -20,6 +20,7 @@ use coffer_keys::alerts::AlertKind;
 use coffer_keys::cmk::{KeyAccess, Unsealing};
 use coffer_keys::rotation::Rotator;
 use coffer_keys::{Keys, audit, cmk, inventory, rotation, settings};
+use coffer_proto::help::HelpCode;
 use coffer_replica::help::hint;
 use coffer_replica::raft_failed;
 use coffer_replica::{HandOverError, Ineligible, Member, MemberIdentity, MemberState, hand_over};
@@ -104,6 +105,9 @@ async fn live(config: &Config, mut stop: Stop) -> Ended {
 
 /// Steps 4 to 7, then the rest of the boot while calls are answered.
 async fn start(config: &Config, stop: &mut Stop) -> Result<Ended, BootError> {
+    if config.storage.wipe_memory {
+        coffer_storage::wipe_freed_memory();
+    }
     let access_settings = config.access_settings()?;
     let reloads = hangups().map_err(|error| BootError::Internal(error.to_string()))?;
     // Step 4.
@@ -214,6 +218,8 @@ enum End {
     Asked,
     /// Work on keys is done by the next start.
     Restart,
+    /// Only the end of the process removes a locked tenant's key from its memory.
+    KeyLingers(String),
     Revoked(String),
     Failed(String),
 }
@@ -239,18 +245,25 @@ async fn serve(
         never = rotation::complete_rotations(rotator) => match never {},
         never = leader::lead(commands, rotator, backups, &config.storage) => match never {},
         never = monitor::work(&commands.monitor) => match never {},
-        never = coffer_keys::tenants::supervise(keys, config.health.policy()) => match never {},
         never = coffer_commands::tenants::end_work_of_locked(commands) => match never {},
         never = coffer_backup::work(backups) => match never {},
         () = stopped(stop) => End::Asked,
         () = rotator.restart_asked() => End::Restart,
         reason = watched => End::Revoked(reason),
+        reason = coffer_keys::tenants::supervise(keys, config.health.policy()) => End::KeyLingers(reason),
         reason = log_failed(log.failed()) => End::Failed(format!("the Raft log: {reason}")),
         reason = raft_failed(&raft) => End::Failed(format!("Raft: {reason}")),
         ended = &mut server => End::Failed(format!("the server ended: {ended:?}")),
     };
     let exit = match &end {
         End::Asked | End::Restart => Exit::Stopped,
+        End::KeyLingers(reason) => {
+            tracing::error!(%reason, help = hint(Some(HelpCode::TenantStuck)), "this member restarts");
+            // At once, as after a kill: what holds the key, such as a disk that hangs, would hold up any closing too.
+            let error = process::restart();
+            tracing::error!(%error, "can't restart this program: restart it manually");
+            Exit::Storage
+        }
         End::Revoked(reason) => {
             tracing::error!(%reason, help = hint(Exit::Revoked.help_code()), "this member shuts down");
             inventory::report(keys);
@@ -264,7 +277,7 @@ async fn serve(
     let restart = matches!(end, End::Restart);
     process::end_after(config.stop.longest(), exit, restart);
     let reason = match end {
-        End::Failed(reason) => {
+        End::Failed(reason) | End::KeyLingers(reason) => {
             // Nothing is transferred, flushed or waited for: the next start continues with the content of the disk.
             keys.enter(MemberState::Stopping, reason);
             member.drain();

@@ -18,6 +18,8 @@ pub struct StorageOptions {
     pub disk: Arc<dyn Disk>,
     /// Size of the block cache, shared by all instances.
     pub block_cache_bytes: usize,
+    /// Whether each database has its own part of that, which ends with it. A tenant's always has.
+    pub own_caches: bool,
     /// Limit on the unflushed writes of all databases together; beyond it the largest is flushed.
     pub write_buffer_bytes: usize,
     /// Size of the log kept for lagging members; beyond it the log is purged and they need a snapshot.
@@ -41,6 +43,7 @@ impl StorageOptions {
             data_dir: data_dir.into(),
             disk: machine_disk(),
             block_cache_bytes: 64 << 20,
+            own_caches: false,
             // A quarter of the replay limit, so that flushes for memory rarely precede the checkpoint.
             write_buffer_bytes: 64 << 20,
             max_log_bytes: 1 << 30,

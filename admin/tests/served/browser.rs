@@ -78,7 +78,7 @@ async fn an_owner_protects_three_members_revokes_the_key_and_rescues_them_in_an_
 #[tokio::test]
 async fn an_owner_adds_a_tenant_whose_role_comes_later_and_sees_its_revocation() -> Result<()> {
     let builder = on_aws(lone_member("admin-browser-tenants"));
-    let cluster = builder.settings(|settings| _ = settings.raw("encryption.tenants", true)).start().await?;
+    let cluster = builder.start().await?;
     let mut admin = Admin::start(&cluster).await?;
     let_members_assume_roles(&cluster);
     let key = cluster.aws().owner().create_key(HOME, false);

@@ -10,8 +10,7 @@ use crate::support::*;
 #[tokio::test]
 async fn a_tenant_is_added_moved_revoked_and_removed_and_no_database_is_named_in_the_activity() -> Result<()>
 {
-    let builder =
-        lone_member("admin-tenants").settings(|settings| _ = settings.raw("encryption.tenants", true));
+    let builder = lone_member("admin-tenants");
     let cluster = builder.start().await?;
     let mut admin = Admin::start(&cluster).await?;
     let (group, owner, kms) = (admin.project("Shop").await?, admin.owner.clone(), cluster.kms().admin());

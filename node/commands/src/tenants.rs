@@ -26,7 +26,7 @@ pub async fn end_work_of_locked(context: &Context) -> Infallible {
     let mut changes = serving.engine.tenants().changes();
     loop {
         drop(timeout(POLL_INTERVAL, changes.changed()).await);
-        if serving.engine.tenants().has_locked() {
+        if serving.engine.tenants().exist() {
             context.open_cursors.end_databases(|name| serving.engine.tenants().is_shut(name));
             context.transactions.abort_locked();
             context.monitor.forget_dropped(&serving.engine);

@@ -278,6 +278,7 @@ pub(crate) fn storage_options(config: &Config, data_dir: &DataDir) -> StorageOpt
     let storage = &config.storage;
     let mut options = StorageOptions::new(data_dir.path());
     options.block_cache_bytes = Size(config.memory().block_cache).as_usize();
+    options.own_caches = storage.wipe_memory;
     options.write_buffer_bytes = storage.write_buffers.as_usize();
     options.max_log_bytes = storage.max_log_size.0;
     options.max_replay_bytes = storage.max_replay_size.0;

@@ -16,6 +16,8 @@ pub struct StorageSection {
     pub data_dir: PathBuf,
     /// Memory for blocks read, shared by all databases.
     pub block_cache: AutoSize,
+    /// Whether a dropped database also leaves the memory.
+    pub wipe_memory: bool,
     /// Memory for what is not in database files yet, shared by all databases.
     pub write_buffers: Size,
     /// The Raft log is bounded to this; a member that is further behind gets a snapshot.
@@ -39,6 +41,7 @@ impl Default for StorageSection {
         Self {
             data_dir: PathBuf::new(),
             block_cache: AutoSize::Auto,
+            wipe_memory: false,
             write_buffers: Size::mib(64),
             max_log_size: Size::mib(1024),
             max_replay_size: Size::mib(128),

@@ -19,7 +19,7 @@ const RECORD_SHARE: usize = 4;
 pub struct Caches {
     pub(super) blocks: Cache,
     pub(super) records: Arc<RecordCache>,
-    /// Those of tenants' databases, each with the keys that live as long as its instance. RocksDB can't take one
+    /// Those of single databases, each with the keys that live as long as its instance. RocksDB can't take one
     /// database's blocks out of a cache.
     own: Mutex<Vec<(Weak<dyn KeySource>, Cache)>>,
     /// Of the instances that were converted while they were open, and so use `blocks`.

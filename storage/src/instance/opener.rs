@@ -30,6 +30,7 @@ pub enum OpenKind {
 pub struct Opener {
     disk: Arc<dyn Disk>,
     pub(crate) caches: Caches,
+    own_caches: bool,
     write_buffers: WriteBufferManager,
     background_threads: i32,
     encryption: bool,
@@ -78,6 +79,7 @@ impl Opener {
                 false,
             ),
             caches: Caches::new(options.block_cache_bytes),
+            own_caches: options.own_caches,
             background_threads: i32::try_from(options.background_threads).unwrap_or(i32::MAX).max(1),
             encryption,
         }
@@ -100,6 +102,7 @@ impl Opener {
     pub fn options(&self, kind: OpenKind, keys: Arc<dyn KeySource>) -> Result<Options, StorageError> {
         let blocks = match kind {
             OpenKind::TenantDatabase => self.caches.own_blocks(&keys),
+            OpenKind::Database if self.own_caches => self.caches.own_blocks(&keys),
             OpenKind::Log | OpenKind::Database => self.caches.blocks.clone(),
         };
         let env = sealed_fs::sealed_env(

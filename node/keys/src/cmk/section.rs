@@ -83,7 +83,7 @@ impl Default for EncryptionSection {
         Self {
             enabled: true,
             allow_off: false,
-            tenants: false,
+            tenants: true,
             tenant_keys: 1000,
             provider: Provider::Aws,
             cmk_arn: String::new(),

@@ -59,7 +59,7 @@ pub async fn create(
     require(serving.features(), Feature::Tenants)?;
     if !keys.access.config().tenants {
         let why =
-            "tenants are a preview: read docs/tenants.md, and set encryption.tenants = true on every member";
+            "the leader's configuration allows no new tenants: set encryption.tenants = true on every member";
         return Err(Refusal::not_now(why).into());
     }
     if !serving.keyring.encryption_enabled() {
@@ -85,10 +85,9 @@ pub async fn create(
         login: Some(login),
         external_id: format!("coffer-{:032x}", u128::from_be_bytes(random()?)),
         login_seed: random::<32>()?.to_vec().into(),
-        is_converting: true,
         ..TenantRecord::default()
     };
-    tenant.is_converting = !serving.engine.tenants().unconverted(&tenant).is_empty();
+    tenant.is_converting = !serving.engine.tenants().plain_with_names_of(&tenant).is_empty();
     // The leader's task tries again, and shows why it fails.
     drop(async { TenantService::new(keys, &tenant)?.wrap_next(&mut tenant, None).await }.await);
     store::put(serving, &tenant, Expect::Absent).await?;

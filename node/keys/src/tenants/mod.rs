@@ -3,8 +3,9 @@
 //! Invariants:
 //! - Each member decides for itself whether it keeps a tenant's key, by
 //!   [`TenantMachine`](coffer_keyring::verdict::TenantMachine). Every start begins without any.
-//! - A member has a tenant's key only while a task probes it. Each has a client of its own, so that no key service delays
-//!   another tenant.
+//! - A member has a tenant's key only while a task probes it. Each has its own task and login, so that no key service
+//!   delays another tenant.
+//! - A member that can't get a locked tenant's key out of its memory restarts.
 //! - A tenant's service sees none of the credentials with which the member reaches the replica set's key in Vault.
 
 mod board;

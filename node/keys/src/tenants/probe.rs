@@ -127,7 +127,9 @@ impl Prober {
         match answer {
             Ok(key) => {
                 let sealing = self.version.replace(key.version()).unwrap_or(u32::MAX).min(key.version());
-                if !self.serving.engine.tenants().take_key(key, sealing) {
+                if self.serving.engine.tenants().take_key(key, sealing) {
+                    self.tenant.seen.lock().lingered = None;
+                } else {
                     pause = pause.min(self.policy.retry_min);
                 }
                 self.tenant.unlock.notify_one();
@@ -158,6 +160,7 @@ impl Prober {
     }
 
     async fn lock(&self, refusal: DocumentError) {
+        self.tenant.seen.lock().lingered.get_or_insert(0);
         let (engine, id) = (self.serving.engine.clone(), self.tenant.id);
         drop(spawn_blocking(move || engine.tenants().lock(id, refusal)).await);
     }

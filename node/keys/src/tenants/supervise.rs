@@ -1,7 +1,6 @@
 //! Keeps a task for each tenant, hears what peers know of them, and raises their alerts.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -14,6 +13,7 @@ use coffer_proto::v1::TenantState;
 use coffer_replica::{Serving, now_ms};
 use tokio::time::{Instant, sleep, sleep_until};
 
+use super::board::Watched;
 use super::report::{of_member, of_peers};
 use super::roster::Roster;
 use super::{convert, store};
@@ -26,14 +26,14 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// How often peers are asked at most. It is part of the minute for a member that can't reach the service itself.
 const PEER_INTERVAL: Duration = Duration::from_secs(2);
 
-/// How long a key may stay in memory after a lock before a person is called.
-const LOCKING_LIMIT_MS: i64 = 10_000;
+/// How many reviews may find a key in memory after a lock: ten seconds, of which a paused process loses none.
+const LOCKING_REVIEWS: u32 = 40;
 
 /// Tenants that an alert names.
 const NAMED: usize = 10;
 
-/// Watches the keys of all tenants while the member serves, until it is dropped.
-pub async fn supervise(keys: &Arc<Keys>, policy: Policy) -> Infallible {
+/// Watches the keys of all tenants while the member serves. Returns only if the process must restart, with the reason.
+pub async fn supervise(keys: &Arc<Keys>, policy: Policy) -> String {
     let Ok(serving) = &keys.member.serving() else { return std::future::pending().await };
     let interval = PEER_INTERVAL.min(policy.interval);
     let listen = async {
@@ -53,18 +53,22 @@ pub async fn supervise(keys: &Arc<Keys>, policy: Policy) -> Infallible {
             }
         }
     };
-    tokio::select! { never = follow(keys, serving, policy) => never, never = listen => never, never = lead => never }
+    tokio::select! { reason = follow(keys, serving, policy) => reason, never = listen => never, never = lead => never }
 }
 
 /// Starts and ends the tasks as the records change, and as tenants are needed.
-async fn follow(keys: &Arc<Keys>, serving: &Arc<Serving>, policy: Policy) -> Infallible {
+async fn follow(keys: &Arc<Keys>, serving: &Arc<Serving>, policy: Policy) -> String {
     let (mut roster, mut changes) = (Roster::new(keys, serving, policy), serving.engine.system().changes());
     let mut reviewed: Option<Instant> = None;
     loop {
         changes.mark_unchanged();
         roster.update();
         if roster.is_empty() || reviewed.is_none_or(|reviewed| reviewed.elapsed() >= POLL_INTERVAL) {
-            review(keys, serving);
+            // Without the replica set's key it would not come back, and an outage must stop no member.
+            let can_start = || !keys.access.alerts().iter().any(|alert| alert.kind.is_critical());
+            if let Some(reason) = review(keys, serving).filter(|_| can_start()) {
+                return reason;
+            }
             roster.thin_out();
             reviewed = Some(Instant::now());
         }
@@ -77,9 +81,9 @@ async fn follow(keys: &Arc<Keys>, serving: &Arc<Serving>, policy: Policy) -> Inf
     }
 }
 
-/// Has what can be unlocked, and sets the alerts.
-fn review(keys: &Keys, serving: &Serving) {
-    let (mut locked, mut stuck) = (Vec::new(), Vec::new());
+/// Has what can be unlocked, and sets the alerts. Returns which keys a lock has failed to remove.
+fn review(keys: &Keys, serving: &Serving) -> Option<String> {
+    let (mut locked, mut stuck, mut kept) = (Vec::new(), Vec::new(), Vec::new());
     for tenant in keys.tenants.all() {
         let report = of_member(keys, serving, &tenant);
         let member = report.member.unwrap_or_default();
@@ -89,10 +93,10 @@ fn review(keys: &Keys, serving: &Serving) {
             }
             TenantState::Revoked | TenantState::Unavailable => locked.push(tenant.name()),
             TenantState::Damaged => stuck.push(format!("a database of {} doesn't open", tenant.name())),
-            TenantState::Locking if now_ms() - member.since_ms > LOCKING_LIMIT_MS => {
-                stuck.push(format!("the key of {} is still in memory", tenant.name()));
-            }
             _ => {}
+        }
+        if (member.key_version > 0 || member.state() == TenantState::Locking) && is_overdue(&tenant) {
+            kept.push(format!("the key of {} is still in memory", tenant.name()));
         }
         stuck.extend(report.is_full.then(|| format!("the backlog of {} is full", tenant.name())));
     }
@@ -101,7 +105,17 @@ fn review(keys: &Keys, serving: &Serving) {
         "",
         listed(locked).map(|names| format!("tenants without their key: {names}")),
     );
+    stuck.extend_from_slice(&kept);
     keys.alerts.set(AlertKind::TenantStuck, "", listed(stuck));
+    listed(kept)
+}
+
+/// Counts a review that has found the key in memory, if the tenant should be locked.
+fn is_overdue(tenant: &Watched) -> bool {
+    tenant.seen.lock().lingered.as_mut().is_some_and(|reviews| {
+        *reviews = reviews.saturating_add(1);
+        *reviews > LOCKING_REVIEWS
+    })
 }
 
 fn listed(mut items: Vec<String>) -> Option<String> {

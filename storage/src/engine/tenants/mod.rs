@@ -245,9 +245,9 @@ impl Tenants {
         status
     }
 
-    /// Whether any database is locked.
-    pub fn has_locked(&self) -> bool {
-        self.databases.has_tenants() && self.databases.slots().iter().any(|slot| slot.is_locked())
+    /// False if there has been no tenant since the start.
+    pub fn exist(&self) -> bool {
+        self.databases.has_tenants()
     }
 
     /// Changes when a database is locked or unlocked.

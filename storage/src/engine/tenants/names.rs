@@ -61,10 +61,10 @@ impl Tenants {
     /// Whether memory may keep nothing of the database with this name: it is locked, and not about to open. Nobody would
     /// notice the revocation of an idle tenant.
     pub fn is_shut(&self, name: &str) -> bool {
-        self.slot_named(name).is_some_and(|slot| {
-            slot.is_refused()
-                || slot.lock().is_some_and(|lock| lock.is_locked() && lock.custody.last_wanted().is_none())
-        })
+        // A cursor can outlive a drop.
+        let Some(slot) = self.slot_named(name) else { return self.check_new_name(name).is_err() };
+        slot.is_refused()
+            || slot.lock().is_some_and(|lock| lock.is_locked() && lock.custody.last_wanted().is_none())
     }
 
     /// The tenant under whose key the database with this name is, or would be created.
