@@ -7,7 +7,7 @@ pub const EACH_ROUND: Invariant = Invariant {
     subject: "cluster",
     name: "each-round",
     what: "only members affected by a fault exit, errors are the documented ones, and after each round of \
-         faults all members serve within the deadline",
+         faults all members serve, and all tenants, within the deadline",
     source: "docs/guarantees.md; docs/exit-status.md",
 };
 
@@ -28,5 +28,13 @@ pub const SAME_AFTER_RESTART: Invariant = Invariant {
          are durable",
 };
 
+/// A tenant's key concerns only that tenant.
+pub const OTHERS_UNDISTURBED: Invariant = Invariant {
+    subject: "cluster",
+    name: "others-undisturbed",
+    what: "no call for a plain database, or for a tenant whose key works, is refused because of a key",
+    source: "docs/tenants.md: all others go on",
+};
+
 /// All of them.
-pub const ALL: [Invariant; 3] = [EACH_ROUND, FINAL_READS, SAME_AFTER_RESTART];
+pub const ALL: [Invariant; 4] = [EACH_ROUND, FINAL_READS, SAME_AFTER_RESTART, OTHERS_UNDISTURBED];

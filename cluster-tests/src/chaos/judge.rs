@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
 
-use super::invariants::{EACH_ROUND, FINAL_READS, SAME_AFTER_RESTART};
+use super::invariants::{EACH_ROUND, FINAL_READS, OTHERS_UNDISTURBED, SAME_AFTER_RESTART};
 use super::nemesis::NemesisReport;
 use super::{RunOptions, RunOutcome};
 use crate::checkers::Finding;
 use crate::cluster::Cluster;
-use crate::faults::Battlefield;
+use crate::faults::{Battlefield, tenants};
 use crate::history::{History, edn};
 use crate::invariants::{ForwardOnly, MembersEvidence, identical_members, judge_members, members};
 use crate::report::{self, Leadership, RunReport, Timeline};
@@ -49,6 +49,9 @@ pub(super) async fn judge(field: Battlefield, evidence: Evidence<'_>) -> anyhow:
         violations: faults.violations.clone(),
     };
     findings.push(Finding::of_members(&FINAL_READS, all_read(&unread, histories.len())));
+    if options.tenants {
+        findings.push(Finding::of_members(&OTHERS_UNDISTURBED, tenants::others_undisturbed(&histories)));
+    }
     let markers = if options.encryption { vec![marker] } else { Vec::new() };
     let evidence = MembersEvidence {
         leaders: &timeline.leaders,

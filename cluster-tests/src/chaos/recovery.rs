@@ -7,12 +7,13 @@ use bson::doc;
 use coffer_client::{ClientOptions, FindOptions};
 
 use crate::cluster::Cluster;
+use crate::faults::tenants;
 
 /// The database for these writes, separate from those of the workloads.
 const DATABASE: &str = "chaos-recovery";
 
 /// Waits until all members are ready under one leader and a new client can write and query, regardless of what other
-/// clients have left open.
+/// clients have left open, and until they have the keys of all tenants.
 ///
 /// # Errors
 /// If that takes longer than `deadline`; with the ends of the members' logs.
@@ -28,5 +29,6 @@ pub async fn serves_again(cluster: &mut Cluster, deadline: Duration) -> anyhow::
     let found =
         found.with_context(|| cluster.log_tails()).context("a query after all members are serving")?;
     ensure!(found.is_some(), "a query misses a document written before it");
-    Ok(())
+    let left = deadline.saturating_sub(since.elapsed()).max(Duration::from_secs(1));
+    tenants::all_open(cluster, left).await.with_context(|| cluster.log_tails())
 }

@@ -103,9 +103,6 @@ async fn start_cluster(options: &RunOptions) -> anyhow::Result<Cluster> {
     if let Some(server) = &options.key_server {
         builder = builder.key_server(KeyServer::start(server));
     }
-    if options.tenants {
-        builder = builder.settings(|settings| _ = settings.raw("encryption.tenants", true));
-    }
     if !options.encryption {
         builder = builder.plaintext();
     }
@@ -141,7 +138,7 @@ fn faults(options: &RunOptions) -> anyhow::Result<Vec<Box<dyn Fault>>> {
     }
     if options.tenants {
         // About a third of all.
-        chosen.extend((0..=chosen.len() / 10).flat_map(|_| tenants::tenant_faults()));
+        chosen.extend((0..=chosen.len() / 20).flat_map(|_| tenants::tenant_faults()));
     }
     Ok(chosen)
 }

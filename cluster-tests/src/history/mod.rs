@@ -23,6 +23,6 @@ mod value;
 pub use event::Event;
 pub use event_kind::EventKind;
 pub use history::History;
-pub use process::Process;
+pub use process::{Process, is_key_error, reason_of};
 pub use recorder::Recorder;
 pub use value::Value;

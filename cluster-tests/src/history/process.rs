@@ -2,6 +2,20 @@
 
 use super::{EventKind, Recorder, Value};
 
+/// `TenantKeyRevoked` and `TenantKeyUnavailable` as reasons.
+const KEY_ERRORS: [&str; 2] = ["code-770000001", "code-770000002"];
+
+/// What a history keeps of an error: its kind, or the code of a tenant's key. A message may contain too much.
+pub fn reason_of(error: &coffer_client::Error) -> String {
+    let of_key = error.code().map(|code| format!("code-{code}")).filter(|reason| is_key_error(reason));
+    of_key.unwrap_or_else(|| format!("{:?}", error.kind()))
+}
+
+/// Whether the reason of a failed operation is a tenant's key.
+pub fn is_key_error(reason: &str) -> bool {
+    KEY_ERRORS.contains(&reason)
+}
+
 /// Records the operations of one client, one at a time. After an operation of unknown outcome it continues under a new
 /// number.
 #[derive(Debug)]
@@ -42,8 +56,7 @@ impl Process {
     /// Records that it ended with a driver error. `writes` says whether it could have changed anything.
     pub fn failed(&mut self, error: &coffer_client::Error, writes: bool) -> EventKind {
         let kind = EventKind::of_error(error, writes);
-        // Only the kind: a message may contain more than a history should.
-        self.end(kind, &format!("{:?}", error.kind()));
+        self.end(kind, &reason_of(error));
         kind
     }
 

@@ -3,7 +3,7 @@
 use coffer_client::{Error, ErrorKind, Isolation, Transaction};
 
 use super::WorkloadContext;
-use crate::history::{EventKind, Process};
+use crate::history::{EventKind, Process, reason_of};
 
 /// Databases per workload: with three, a commit has a section that is neither its first nor its last.
 pub(super) const DATABASES: i64 = 3;
@@ -79,7 +79,7 @@ fn aborted(process: &mut Process, error: &Error) {
     let why = match error.code() {
         Some(COMMAND_NOT_SUPPORTED) => UNSUPPORTED.to_owned(),
         _ if error.is_transient() => "aborted".to_owned(),
-        _ => format!("{:?}", error.kind()),
+        _ => reason_of(error),
     };
     process.end(EventKind::Fail, &why);
 }

@@ -10,6 +10,7 @@ use coffer_keyring::kms::{KeyName, KeyState, Region};
 use coffer_proto::v1::MemberState;
 use rand_chacha::ChaCha8Rng;
 
+use super::super::tenants::is_spared;
 use super::super::{Battlefield, Fault, Injection};
 use super::mirror::mirror;
 use crate::cluster::Cluster;
@@ -60,7 +61,7 @@ impl Denial {
 
     fn take(&mut self, cluster: &Cluster) -> anyhow::Result<()> {
         let admin = cluster.kms().admin();
-        for key in admin.list()? {
+        for key in admin.list()?.into_iter().filter(|key| !is_spared(key.arn.region())) {
             match self.way {
                 // The old keys too: a member may not have switched to the new one yet.
                 Way::Disabled if key.state == KeyState::Enabled => {

@@ -9,6 +9,7 @@ use coffer_keyring::kms::Region;
 use coffer_keyring::kms::local::LocalFault;
 use rand_chacha::ChaCha8Rng;
 
+use super::super::tenants::is_spared;
 use super::super::{Battlefield, Fault, Injection};
 use super::mirror::mirror;
 use super::settings::settings;
@@ -67,6 +68,7 @@ impl RegionFault {
             field.cluster.kms().admin().list()?.into_iter().map(|key| key.arn.region().clone()).collect();
         regions.sort();
         regions.dedup();
+        regions.retain(|region| !is_spared(region));
         let known = settings(field).await?.and_then(|settings| settings.regions.into_iter().next());
         let known = known.filter(|_| field.cluster.key_server().is_none());
         let home = known.unwrap_or_else(|| field.cluster.kms().cmk().region().clone());
