@@ -121,8 +121,9 @@ upgrade: chaos ## Build the last release, and upgrade a replica set of it member
 	scripts/released-programs.sh "$(RELEASED)" "$(CARGO_TARGET_DIR)/released/$(RELEASED)"
 	COFFER_RELEASED_BIN_DIR="$(CARGO_TARGET_DIR)/released/$(RELEASED)" $(CARGO) test $(TESTS) --test processes -- --ignored peers::upgrade
 
-tenants: chaos ## Measure a tenant's throughput, and a replica set with 10,000 tenants
-	$(CARGO) test $(TESTS) --test processes -- --ignored --nocapture --test-threads 1 tenants::many
+tenants: chaos clients ## Measure a tenant's throughput, calls to AWS, and 10,000 tenants: BEFORE=directory of earlier programs
+	COFFER_TEST_BEFORE="$(BEFORE)" $(CARGO) test $(TESTS) --test processes -- --ignored --nocapture --test-threads 1 tenants:: \
+		--skip real_vault $(if $(BEFORE),,--skip from_before)
 
 soak: chaos upgrade ## Run the rolling upgrade, the simulations, the search for planted bugs, long chaos tests without and with tenants, and a minute beside a greedy user: MINUTES=60 MEMBERS=3 SEED=random OUT=soak
 	bin/chaos/coffer-chaos simulate every-sync --seeds 0..1000
@@ -146,7 +147,7 @@ key-services: chaos ## Run the tests with the real Vault, and check the recorded
 	@scripts/venv.sh $(KEY_SERVERS)/sdks.txt "$(COFFER_CLIENTS_DIR)/sdks/bin/python"
 	"$(COFFER_EMULATOR_PYTHON)" -B $(KEY_SERVERS)/vault_real.py | diff $(KEY_SERVERS)/vault_answers.json -
 	"$(COFFER_CLIENTS_DIR)/sdks/bin/python" -B $(KEY_SERVERS)/sdks.py | diff $(KEY_SERVERS)/sdk_requests.json -
-	COFFER_BIN_DIR="$(CURDIR)/bin/chaos" $(CARGO) test $(TESTS) --test services --test processes -- --ignored real_vault
+	COFFER_BIN_DIR="$(CURDIR)/bin/chaos" $(CARGO) test $(TESTS) --test services --test processes -- --ignored --nocapture real_vault
 
 containers: build ## Install the Helm chart into an API server, and start real members from it and from the Compose file
 	@scripts/need.sh python kubernetes

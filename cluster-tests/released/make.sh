@@ -6,7 +6,7 @@
 # killed at the end, so that some of the data is only in the log. Its store has a full backup, an increment and their log.
 # If the release has transactions, both logs have one. If it has capped collections and images of events, it gets those too;
 # likewise views, time series, and text, geospatial and wildcard indexes, a custom role with what a dump brings, and a
-# tenant whose key has two versions.
+# tenant whose key has two versions, with a converted database.
 set -euo pipefail
 programs=$(realpath "$1")
 out=$2
@@ -21,10 +21,9 @@ trap '[ -z "$member" ] || kill -KILL "$member" 2>/dev/null || true; rm -rf "$wor
 coffer dev-kms --dir "$work/kms" create --region eu-central-1 >"$work/arns"
 cmk=$(grep -o 'arn:aws:kms:[^ ]*' "$work/arns" | head -n 1)
 cofferd init-config --members 1=127.0.0.1:$port --out "$work" --cmk "$cmk" --kms-dir "$work/kms"
-tenants=()
-if coffer tenant --help >/dev/null 2>&1; then tenants=(--set encryption.tenants=true); fi
+has_tenants() { coffer tenant --help >/dev/null 2>&1; }
 start() {
-    cofferd --config "$work/member-1.toml" "${tenants[@]}" --set storage.data_dir="$work/data" >>"$work/log" 2>&1 &
+    cofferd --config "$work/member-1.toml" --set storage.data_dir="$work/data" >>"$work/log" 2>&1 &
     member=$!
     coffer --timeout 30s db list >/dev/null
 }
@@ -99,11 +98,13 @@ if coffer run-command shop '{"createRole": "clerk", "roles": ["dbAdmin"], "authe
 else
     echo "this release has no custom roles: continuing without one" >&2
 fi
-if [ ${#tenants[@]} -gt 0 ]; then
-    collections+=(acme.documents)
+if has_tenants; then
+    collections+=(acme.documents acme_old.documents)
     key=$(coffer dev-kms --dir "$work/kms" create --region eu-central-1 | grep -o 'arn:aws:kms:[^ ]*')
-    coffer tenant create acme --key "$key" --databases acme
+    coffer insert acme_old.documents '{"_id": 1, "made": "before its conversion"}'
+    coffer tenant create acme --key "$key" --databases acme,acme_old
     coffer insert acme.documents '{"_id": 1, "made": "under the first version"}'
+    while coffer --output json tenant show acme | grep -q '"converting": *true'; do sleep 0.2; done
     coffer tenant rotate acme
 fi
 coffer insert gone.documents '{"_id": 1}'
@@ -126,7 +127,7 @@ coffer delete shop.orders '{"customer": {"$in": ["c02", "c09"]}, "tags": {"$gte"
 coffer delete shop.orders '{"customer": "c07", "total": {"$gte": 8}, "made": {"$exists": true}}'
 coffer run-command shop '{"findAndModify": "orders", "query": {"tags": "t0", "total": {"$gt": 100}}, "sort": {"made": 1}, "remove": true}'
 coffer insert late.documents '{"_id": 1, "made": "after the checkpoint"}'
-[ ${#tenants[@]} = 0 ] || coffer insert acme.documents '{"_id": 2, "made": "after the checkpoint"}'
+! has_tenants || coffer insert acme.documents '{"_id": 2, "made": "after the checkpoint"}'
 evict_and_record 2
 
 # In the transaction with the number $1, runs the command with the fields $3 on the database $2.

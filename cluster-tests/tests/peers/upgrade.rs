@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::{Context, ensure};
 use bson::doc;
+use coffer_client::tenants::CreateTenantRequest;
 use coffer_client::{Client, CountOptions, Isolation};
 use coffer_cluster_tests::binaries::Binaries;
 use coffer_cluster_tests::write_load::{Load, LoadOptions};
@@ -55,7 +56,7 @@ async fn a_released_set_is_upgraded_member_by_member_without_a_failed_call() -> 
         }
     }
     keys_required(&cluster).await?;
-    convert(&mut cluster).await?;
+    convert(&cluster).await?;
     for member in [1, 2].map(|id| cluster.member(id)) {
         let refused = thief.read_log(member).await?;
         ensure!(refused.is_some_and(|status| status.code() == Code::PermissionDenied));
@@ -77,17 +78,20 @@ async fn a_released_set_is_upgraded_member_by_member_without_a_failed_call() -> 
 }
 
 /// Makes a tenant's of the load's database, and of one of the transactions'.
-async fn convert(cluster: &mut Cluster) -> anyhow::Result<()> {
-    for id in cluster.ids() {
-        cluster.member_mut(id).configure(|settings| _ = settings.raw("encryption.tenants", true))?;
-        restart(cluster, id, |_| ()).await?;
-    }
+async fn convert(cluster: &Cluster) -> anyhow::Result<()> {
     let key =
         cluster.kms().admin().create(&coffer_keyring::kms::Region::parse("ap-south-1")?, false)?.to_string();
-    let databases = format!("{},{}", LoadOptions::default().database, DATABASES[0]);
+    let databases = vec![LoadOptions::default().database, DATABASES[0].to_owned()];
     run(cluster, &["user", "grant", "CN=operator", "projectOwner"]).await?;
-    run(cluster, &["tenant", "create", "acme", "--key", &key, "--databases", &databases]).await?;
-    let tenants = cluster.client()?.tenants();
+    // The release's `coffer` has no tenants, and members refuse them until the new release is in force.
+    let (tenants, request) = (
+        cluster.client()?.tenants(),
+        CreateTenantRequest { name: "acme".into(), key, databases, login: None },
+    );
+    wait_for("a tenant", SOON, async || {
+        tenants.create(request.clone()).await.map_err(|error| error.to_string())
+    })
+    .await?;
     wait_for("the conversion", SOON, async || match tenants.list("acme").await {
         Ok(found) if found[0].converted_ms > 0 && found[0].databases.len() == 2 => Ok(()),
         other => Err(format!("{other:?}")),

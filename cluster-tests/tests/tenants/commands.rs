@@ -2,9 +2,10 @@
 
 use bson::doc;
 use coffer_client::tenants::TenantState;
-use coffer_cluster_tests::ClusterBuilder;
 use coffer_cluster_tests::mongo_connection::MongoConnection;
+use coffer_keyring::MemberId;
 use coffer_keyring::kms::Region;
+use coffer_keyring::kms::local::LocalFault;
 
 use super::{REGION, REVOKED, SOON, UNAVAILABLE, all_are, builder, count, create, new_key, run, until};
 
@@ -38,9 +39,16 @@ async fn an_outage_locks_nothing_and_a_restart_in_it_only_that_tenant() -> anyho
         (Err(UNAVAILABLE), Ok(1))
     );
 
+    // A member that alone is denied locks nobody else.
+    cluster.kms().admin().set_fault_for(MemberId(leader), &region, LocalFault::Denied)?;
+    until(&cluster, "acme", |tenant| {
+        let expected = |id| if id == leader { TenantState::Revoked } else { TenantState::Open };
+        tenant.members.iter().all(|member| member.state() == expected(member.member_id))
+    })
+    .await?;
+    assert_eq!(count(&cluster, "acme_shop").await?, Ok(2));
     cluster.kms().admin().restore(&region)?;
     all_are(&cluster, "acme", TenantState::Open).await?;
-    assert_eq!(count(&cluster, "acme_shop").await?, Ok(2));
     // The first request after a start waits for the key.
     cluster.kill_all()?;
     cluster.start_all()?;
@@ -116,6 +124,8 @@ async fn a_tenant_waits_for_its_key_moves_to_another_and_is_shredded_while_locke
             .await?
             .contains("present key must work")
     );
+    let listed = run(&cluster, &["db", "list"]).await?;
+    assert!(listed.contains("acme (locked)") && !listed.contains("plain (locked)"), "{listed}");
     assert_eq!(acme.drop().await.unwrap_err().code(), Some(REVOKED));
     assert!(refusal(&["tenant", "remove", "acme", "--yes"]).await?.contains("--drop-databases"));
     let removed = run(&cluster, &["tenant", "remove", "acme", "--drop-databases", "--yes"]).await?;
@@ -128,8 +138,12 @@ async fn a_tenant_waits_for_its_key_moves_to_another_and_is_shredded_while_locke
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn tenants_are_off_unless_they_are_configured() -> anyhow::Result<()> {
-    let cluster = ClusterBuilder::new("tenant-off").members(1).start().await?;
+async fn an_operator_can_forbid_tenants() -> anyhow::Result<()> {
+    let cluster = builder("tenant-off")
+        .members(1)
+        .settings(|settings| _ = settings.raw("encryption.tenants", false))
+        .start()
+        .await?;
     let error = create(&cluster, "acme").await.unwrap_err();
     assert!(format!("{error:#}").contains("encryption.tenants = true"), "{error:#}");
     assert_eq!(run(&cluster, &["tenant", "list"]).await?, "no tenants\n");

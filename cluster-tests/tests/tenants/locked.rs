@@ -28,13 +28,24 @@ async fn assert_equal(cluster: &mut Cluster, database: &str) -> anyhow::Result<(
     Ok(())
 }
 
+/// Waits until the memory of a member has no marker.
+async fn leaves_memory(cluster: &mut Cluster, member: u64) -> anyhow::Result<()> {
+    let gone = async || match in_memory(cluster, member, MARKER).map_err(|error| error.to_string())? {
+        found if found.is_empty() => Ok(()),
+        found => {
+            Err(format!("{} on member {member}, such as {:?}", found.len(), &found[..found.len().min(8)]))
+        }
+    };
+    wait_for("the markers to leave the memory", SOON, gone).await
+}
+
 /// Leaves documents wherever requests do: in an index, a profile, a cursor, a stream and a transaction.
-async fn use_it(connection: &mut MongoConnection) -> anyhow::Result<()> {
+async fn use_it(connection: &mut MongoConnection, filter: &str) -> anyhow::Result<()> {
     let session = doc! { "id": bson::Binary::from_uuid(bson::Uuid::new()) };
     for mut command in [
         doc! { "profile": 2 },
         doc! { "createIndexes": "c", "indexes": [{ "key": { "text": 1 }, "name": "text" }] },
-        doc! { "aggregate": "c", "pipeline": [{ "$changeStream": {} }, { "$match": { "a": MARKER } }], "cursor": {} },
+        doc! { "aggregate": "c", "pipeline": [{ "$changeStream": {} }, { "$match": { "a": filter } }], "cursor": {} },
         doc! { "insert": "c", "documents": marked(0..2000) },
         doc! { "find": "c", "filter": { "_id": 7 } },
         doc! { "find": "c", "filter": { "text": { "$gte": MARKER } }, "sort": { "pad": 1 }, "batchSize": 2 },
@@ -57,7 +68,7 @@ async fn a_revoked_tenant_is_in_no_file_and_no_memory_while_its_neighbour_works(
     client.database("plain").collection("c").insert_one(doc! { "text": OF_THE_SET }).await?;
     // It stays open, as one in a driver's pool does.
     let mut connection = MongoConnection::open(cluster.member(leader).address()).await?;
-    use_it(&mut connection).await?;
+    use_it(&mut connection, MARKER).await?;
     assert_equal(&mut cluster, "acme_shop").await?;
     assert!(!in_memory(&mut cluster, leader, MARKER)?.is_empty());
 
@@ -75,15 +86,7 @@ async fn a_revoked_tenant_is_in_no_file_and_no_memory_while_its_neighbour_works(
     }
     assert!(count(&cluster, "globex_shop").await?.is_ok_and(|count| count >= written && written > 0));
     for member in cluster.ids() {
-        let mut gone = async || match in_memory(&mut cluster, member, MARKER)
-            .map_err(|error| error.to_string())?
-        {
-            found if found.is_empty() => Ok(()),
-            found => {
-                Err(format!("{} on member {member}, such as {:?}", found.len(), &found[..found.len().min(8)]))
-            }
-        };
-        wait_for("the markers to leave the memory", SOON, &mut gone).await?;
+        leaves_memory(&mut cluster, member).await?;
         assert!(
             is_in_files(&cluster, member, OF_THE_SET).await?
                 && !is_in_files(&cluster, member, MARKER).await?
@@ -247,4 +250,56 @@ async fn a_locked_tenant_outlives_all_members_and_the_replica_set() -> anyhow::R
     );
     assert_equal(&mut cluster, "acme_shop").await?;
     cluster.finish_expecting(&["CK0080"])
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_member_whose_disk_holds_up_a_lock_restarts_without_the_key() -> anyhow::Result<()> {
+    let mut cluster = builder("tenant-lingers").members(1).chaos_build().start().await?;
+    let key = create(&cluster, "acme").await?;
+    let shop = cluster.client()?.database("acme_shop").collection("c");
+    shop.insert_many(marked(0..100), InsertManyOptions::default()).await?;
+    cluster.member(1).chaos("disk slow-sync 60000ms").await?;
+    cluster.kms().admin().disable(&key)?;
+    let has_restarted = async || match cluster.member(1).output() {
+        log if log.contains("this member restarts") => Ok(()),
+        _ => Err(cluster.member(1).log_tail()),
+    };
+    wait_for("a restart", SOON, has_restarted).await?;
+    all_are(&cluster, "acme", TenantState::Revoked).await?;
+    assert!(in_memory(&mut cluster, 1, MARKER)?.is_empty());
+    assert_eq!(count(&cluster, "plain").await?, Ok(1));
+    cluster.kms().admin().enable(&key)?;
+    all_are(&cluster, "acme", TenantState::Open).await?;
+    assert_eq!(count(&cluster, "acme_shop").await?, Ok(100));
+    cluster.finish_expecting(&["CK0097"])
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_dropped_database_leaves_the_memory_of_members_that_wipe_it() -> anyhow::Result<()> {
+    // Alone, because the buffers of connections to peers keep the last entries.
+    let wiping = builder("dropped-memory")
+        .members(1)
+        .settings(|settings| _ = settings.raw("storage.wipe_memory", true));
+    let mut cluster = wiping.start().await?;
+    let mut connection = MongoConnection::open(cluster.member(1).address()).await?;
+    use_it(&mut connection, "filter of a stream, which outlives the drop").await?;
+    // It writes tables, whose blocks enter the cache.
+    run(&cluster, &["keys", "rotate-database", "acme_shop", "--wait"]).await?;
+    assert!(!in_memory(&mut cluster, 1, MARKER)?.is_empty());
+    run(&cluster, &["db", "drop", "acme_shop", "--yes"]).await?;
+    leaves_memory(&mut cluster, 1).await?;
+    cluster.finish()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_revocation_ends_the_stream_of_a_database_that_was_dropped_before() -> anyhow::Result<()> {
+    let mut cluster = builder("tenant-dropped").members(1).start().await?;
+    let key = create(&cluster, "acme").await?;
+    let mut connection = MongoConnection::open(cluster.member(1).address()).await?;
+    use_it(&mut connection, MARKER).await?;
+    run(&cluster, &["db", "drop", "acme_shop", "--yes"]).await?;
+    cluster.kms().admin().disable(&key)?;
+    all_are(&cluster, "acme", TenantState::Revoked).await?;
+    leaves_memory(&mut cluster, 1).await?;
+    cluster.finish()
 }

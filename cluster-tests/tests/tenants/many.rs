@@ -3,13 +3,13 @@
 use std::time::{Duration, Instant};
 
 use bson::doc;
+use coffer_client::UpdateOptions;
 use coffer_client::tenants::{CreateTenantRequest, TenantState};
-use coffer_client::{Client, ClientOptions, Collection, FindOptions, InsertManyOptions, UpdateOptions};
-use coffer_cluster_tests::{Cluster, ClusterBuilder, wait_for};
+use coffer_cluster_tests::wait_for;
 use futures::future::try_join_all;
 use futures::{StreamExt, TryStreamExt, stream};
 
-use super::{REVOKED, SOON, all_are, builder, count, create, new_key, run};
+use super::{REVOKED, SOON, all_are, builder, count, create, new_key, run, with_defaults};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_idle_tenant_is_without_its_key_until_a_request_and_a_revocation_holds_for_it()
@@ -82,14 +82,6 @@ async fn a_tenant_moves_to_another_set_under_its_key_while_its_neighbour_is_lock
     all_are(&target, "acme", TenantState::Revoked).await?;
     target.finish()?;
     source.finish()
-}
-
-/// A replica set with the members' own times, and a client that waits for a busy machine.
-async fn with_defaults(builder: ClusterBuilder) -> anyhow::Result<(Cluster, Client)> {
-    let cluster = builder.default_clocks().start().await?;
-    let client = cluster.client_with(ClientOptions { deadline: SOON, ..ClientOptions::default() })?;
-    client.database("plain").collection("c").insert_one(doc! {}).await?;
-    Ok((cluster, client))
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -172,59 +164,4 @@ async fn ten_thousand_tenants_start_within_ten_seconds_and_a_gibibyte() -> anyho
     }
     assert!(serves < Duration::from_secs(10));
     cluster.finish()
-}
-
-/// Calls of eight clients in a second.
-async fn throughput(collection: &Collection, kind: &str) -> anyhow::Result<f64> {
-    let (began, document) = (Instant::now(), || doc! { "text": "x".repeat(200) });
-    let client = async |own: i32| {
-        let (mut calls, filter) = (0.0, doc! { "_id": own });
-        while began.elapsed() < Duration::from_secs(1) {
-            match kind {
-                "finds" => drop(collection.find_one(&filter, FindOptions::default()).await?),
-                "inserts" => drop(collection.insert_one(document()).await?),
-                "batches" => {
-                    drop(collection.insert_many(vec![document(); 100], InsertManyOptions::default()).await?)
-                }
-                _ => drop(
-                    collection
-                        .update_one(&filter, &doc! { "$inc": { "n": 1 } }, UpdateOptions::default())
-                        .await?,
-                ),
-            }
-            calls += 1.0;
-        }
-        anyhow::Ok(calls)
-    };
-    Ok(try_join_all((0..8).map(client)).await?.iter().sum::<f64>() / began.elapsed().as_secs_f64())
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "measures times: `make tenants`"]
-async fn a_tenant_has_nine_tenths_of_the_throughput_of_a_set_without_tenants() -> anyhow::Result<()> {
-    const TURNS: usize = 9;
-    let (with, client) = with_defaults(builder("tenant-speed")).await?;
-    let (without, other) = with_defaults(ClusterBuilder::new("plain-speed").lock_held()).await?;
-    create(&with, "acme").await?;
-    let both = [client, other].map(|client| client.database("acme_shop").collection("c"));
-    for collection in &both {
-        collection
-            .insert_many(Vec::from_iter((0..8).map(|id| doc! { "_id": id })), InsertManyOptions::default())
-            .await?;
-    }
-    let mut medians = Vec::new();
-    for kind in ["finds", "updates", "inserts", "batches"] {
-        let mut ratios = Vec::new();
-        for turn in 0..TURNS {
-            let first = throughput(&both[turn % 2], kind).await?;
-            let second = throughput(&both[1 - turn % 2], kind).await?;
-            ratios.push(if turn % 2 == 0 { first / second } else { second / first });
-        }
-        ratios.sort_by(f64::total_cmp);
-        eprintln!("{kind}: {:.2} ({:.2} to {:.2})", ratios[TURNS / 2], ratios[0], ratios[TURNS - 1]);
-        medians.push(ratios[TURNS / 2]);
-    }
-    assert!(medians.iter().all(|median| *median >= 0.9), "{medians:?}");
-    without.finish()?;
-    with.finish()
 }

@@ -6,11 +6,14 @@ mod commands;
 #[cfg(any(feature = "simulation", feature = "bench"))]
 mod locked;
 mod many;
+mod services;
+mod speed;
 
 use std::time::Duration;
 
 use bson::doc;
 use coffer_client::tenants::{Tenant, TenantState};
+use coffer_client::{Client, ClientOptions};
 use coffer_cluster_tests::{Cluster, ClusterBuilder, wait_for};
 use coffer_keyring::kms::{KeyName, Region};
 
@@ -24,9 +27,15 @@ const UNAVAILABLE: i32 = 770_000_002;
 const REGION: &str = "ap-south-1";
 
 fn builder(name: &str) -> ClusterBuilder {
-    ClusterBuilder::new(name).settings(|settings| {
-        _ = settings.raw("encryption.tenants", true).text("backup.ship_interval", "200ms")
-    })
+    ClusterBuilder::new(name).settings(|settings| _ = settings.text("backup.ship_interval", "200ms"))
+}
+
+/// A replica set with the members' own times, and a client that waits for a busy machine.
+async fn with_defaults(builder: ClusterBuilder) -> anyhow::Result<(Cluster, Client)> {
+    let cluster = builder.default_clocks().start().await?;
+    let client = cluster.client_with(ClientOptions { deadline: SOON, ..ClientOptions::default() })?;
+    client.database("plain").collection("c").insert_one(doc! {}).await?;
+    Ok((cluster, client))
 }
 
 /// Runs `coffer`, which must succeed, and returns its output.
@@ -59,7 +68,8 @@ async fn all_are(cluster: &Cluster, name: &str, state: TenantState) -> anyhow::R
 
 async fn until(cluster: &Cluster, name: &str, holds: impl Fn(&Tenant) -> bool) -> anyhow::Result<Tenant> {
     let tenants = cluster.client()?.tenants();
-    wait_for(&format!("the state of the tenant {name}"), SOON, async || {
+    // With the members' own times, a lock alone takes most of a minute.
+    wait_for(&format!("the state of the tenant {name}"), 2 * SOON, async || {
         let tenant = tenants.list(name).await.map_err(|error| error.to_string())?.remove(0);
         if holds(&tenant) { Ok(tenant) } else { Err(format!("{:?}", tenant.members)) }
     })
