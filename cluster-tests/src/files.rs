@@ -33,7 +33,7 @@ pub fn files_under(root: &Path) -> anyhow::Result<Vec<PathBuf>> {
     Ok(found)
 }
 
-/// Copies a directory recursively. Files that vanish concurrently are skipped, so it can copy the directory of a
+/// Copies a directory recursively. What vanishes from it concurrently is skipped, so it can copy the directory of a
 /// running member (like a wrong backup).
 ///
 /// # Errors
@@ -44,7 +44,8 @@ pub fn copy_folder(from: &Path, to: &Path) -> anyhow::Result<()> {
         let entry = entry.with_context(|| format!("reading {}", from.display()))?;
         let target = to.join(entry.file_name());
         if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
-            copy_folder(&entry.path(), &target)?;
+            copy_folder(&entry.path(), &target)
+                .or_else(|error| if entry.path().exists() { Err(error) } else { Ok(()) })?;
             continue;
         }
         match fs::copy(entry.path(), &target) {
