@@ -1,8 +1,12 @@
 //! `coffer tenant`, outages, and what may not leave a tenant's key.
 
+use std::time::Duration;
+
 use bson::doc;
+use coffer_client::ClientOptions;
 use coffer_client::tenants::TenantState;
 use coffer_cluster_tests::mongo_connection::MongoConnection;
+use coffer_cluster_tests::wait_for;
 use coffer_keyring::MemberId;
 use coffer_keyring::kms::Region;
 use coffer_keyring::kms::local::LocalFault;
@@ -147,5 +151,24 @@ async fn an_operator_can_forbid_tenants() -> anyhow::Result<()> {
     let error = create(&cluster, "acme").await.unwrap_err();
     assert!(format!("{error:#}").contains("encryption.tenants = true"), "{error:#}");
     assert_eq!(run(&cluster, &["tenant", "list"]).await?, "no tenants\n");
+    cluster.finish()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_call_that_can_not_wait_for_an_opening_does_not_blame_the_key() -> anyhow::Result<()> {
+    let mut cluster = builder("tenant-impatient").members(1).start().await?;
+    create(&cluster, "acme").await?;
+    cluster.client()?.database("acme_shop").collection("c").insert_one(doc! {}).await?;
+    cluster.kill_all()?;
+    cluster.kms().admin().set_fault(&Region::parse(REGION)?, Some(LocalFault::Slow(2000)))?;
+    cluster.start_all()?;
+    let impatient = ClientOptions { deadline: Duration::from_millis(500), ..ClientOptions::default() };
+    let shop = cluster.client_with(impatient)?.database("acme_shop");
+    wait_for("an answer", SOON, async || {
+        let counted = shop.run_command(&doc! { "count": "c" }).await;
+        assert!(!counted.as_ref().is_err_and(|error| error.code() == Some(UNAVAILABLE)), "{counted:?}");
+        counted.map_err(|error| error.to_string())
+    })
+    .await?;
     cluster.finish()
 }

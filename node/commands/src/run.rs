@@ -72,7 +72,7 @@ async fn run_command(
         true => row.run(&call, arguments).await,
         // Boxed, so that the thousands of `hello`s that wait stay small.
         false => {
-            await_opening(context, &call.database, &call.deadline).await;
+            await_opening(context, &call.database, &call.deadline).await?;
             let weight = weight::of_command(spec, call.command_bytes, &arguments);
             let listed = Box::pin(run_listed(row, &call, arguments));
             let deadline = if spec.has(Trait::Continues) { &call.own_deadline } else { &call.deadline };

@@ -3,9 +3,9 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
-use coffer_replica::Deadline;
+use coffer_replica::{Deadline, ServiceError, Serving};
 use coffer_storage::OPENING_LIMIT;
-use tokio::time::{sleep, timeout};
+use tokio::time::{sleep, timeout, timeout_at};
 
 use crate::context::Context;
 
@@ -13,10 +13,30 @@ use crate::context::Context;
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Waits while this member fetches the key of the tenant of `database` or unlocks it, so that a restart refuses nothing.
-pub async fn await_opening(context: &Context, database: &str, deadline: &Deadline) {
-    if let Ok(serving) = context.serving() {
-        serving.engine.tenants().await_opening(database, deadline.within(OPENING_LIMIT).at()).await;
-    }
+///
+/// # Errors
+/// `Overloaded` if that takes too long, as without a leader. The key is not to blame, and drivers may repeat the call.
+pub async fn await_opening(
+    context: &Context,
+    database: &str,
+    deadline: &Deadline,
+) -> Result<(), ServiceError> {
+    let Ok(serving) = context.serving() else { return Ok(()) };
+    opened(&serving, database, deadline).await
+}
+
+/// As [`await_opening`].
+pub(crate) async fn opened(
+    serving: &Serving,
+    database: &str,
+    deadline: &Deadline,
+) -> Result<(), ServiceError> {
+    let until = deadline.within(OPENING_LIMIT).at();
+    let waited = timeout_at(until, serving.engine.tenants().await_opening(database, until + OPENING_LIMIT));
+    waited.await.map_err(|_| ServiceError::Overloaded {
+        queue: "steps are left before the tenant's database opens",
+        retry_after: POLL_INTERVAL,
+    })
 }
 
 /// Ends the cursors, transactions, shapes and profiles of locked databases, until it is dropped. They hold documents,

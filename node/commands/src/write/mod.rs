@@ -15,11 +15,12 @@ use coffer_replica::{
     Deadline, Proposer, Refusal, RetryToken, ServiceError, Serving, Weight, check, database_is_gone,
     detached, linearize, refuse_unless_leader,
 };
-use coffer_storage::{Feature, OPENING_LIMIT};
+use coffer_storage::Feature;
 use tokio::sync::Mutex;
 use tokio::time::timeout_at;
 
 use crate::context::Context;
+use crate::tenants::opened;
 use crate::transactions::SessionTransaction;
 
 mod batch;
@@ -238,7 +239,7 @@ impl Write {
         let tenants = self.serving.engine.tenants();
         tenants.check_copy(tenants.of_name(from), to)?;
         for name in [from, to] {
-            tenants.await_opening(name, self.deadline.within(OPENING_LIMIT).at()).await;
+            opened(&self.serving, name, &self.deadline).await?;
         }
         Ok(())
     }

@@ -77,7 +77,7 @@ async fn typed<
     let ((weight, bytes), deadline) = (request.weigh(), deadline(metadata, context.member.limits())?);
     let (database, collection) =
         (request.resource().database.to_owned(), request.resource().collection.to_owned());
-    coffer_commands::tenants::await_opening(context, &database, &deadline).await;
+    coffer_commands::tenants::await_opening(context, &database, &deadline).await?;
     let command = coffer_commands::spec_of(R::COMMAND).ok_or(ServiceError::Internal)?;
     let operation = Operation { command, database: &database, collection: &collection };
     let mut observation = Observation::begin(&context.monitor, who, operation, request.query());
