@@ -52,8 +52,13 @@ pub fn status(rotator: &Rotator, usage: Usage) -> v1::StatusResponse {
             status.members = members(membership.membership());
         }
     }
-    if let Ok(serving) = member.serving() {
-        add_serving(&mut status, &serving);
+    match member.serving() {
+        Ok(serving) => add_serving(&mut status, &serving),
+        // It has begun to stop since its state was read, and must not seem to serve with nothing applied.
+        Err(now) if status.state() == MemberState::Serving => {
+            (status.state, status.state_reason) = (MemberState::from(now.state).into(), now.reason);
+        }
+        Err(_) => {}
     }
     status
 }
