@@ -41,7 +41,8 @@ async fn throughput(collection: &Collection, kind: &str) -> anyhow::Result<f64> 
     Ok(try_join_all((0..8).map(client)).await?.iter().sum::<f64>() / began.elapsed().as_secs_f64())
 }
 
-/// For each kind of call, prints the quartiles of the first set's throughput / the second's. Returns the upper ones.
+/// For each kind of call, prints the quartiles of the first set's throughput / the second's. Returns the upper ones:
+/// only a miss beyond the spread fails.
 async fn compare(clients: [Client; 2]) -> anyhow::Result<Vec<f64>> {
     let both = clients.map(|client| client.database("acme_shop").collection("c"));
     for collection in &both {
