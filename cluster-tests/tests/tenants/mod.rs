@@ -68,8 +68,7 @@ async fn all_are(cluster: &Cluster, name: &str, state: TenantState) -> anyhow::R
 
 async fn until(cluster: &Cluster, name: &str, holds: impl Fn(&Tenant) -> bool) -> anyhow::Result<Tenant> {
     let tenants = cluster.client()?.tenants();
-    // With the members' own times, a lock alone takes most of a minute.
-    wait_for(&format!("the state of the tenant {name}"), 2 * SOON, async || {
+    wait_for(&format!("the state of the tenant {name}"), SOON, async || {
         let tenant = tenants.list(name).await.map_err(|error| error.to_string())?.remove(0);
         if holds(&tenant) { Ok(tenant) } else { Err(format!("{:?}", tenant.members)) }
     })

@@ -41,8 +41,7 @@ async fn throughput(collection: &Collection, kind: &str) -> anyhow::Result<f64> 
     Ok(try_join_all((0..8).map(client)).await?.iter().sum::<f64>() / began.elapsed().as_secs_f64())
 }
 
-/// For each kind of call, prints the quartiles of the first set's throughput / the second's. Returns the upper ones:
-/// only a miss beyond the spread fails.
+/// For each kind of call, prints the quartiles of the first set's throughput / the second's. Returns the medians.
 async fn compare(clients: [Client; 2]) -> anyhow::Result<Vec<f64>> {
     let both = clients.map(|client| client.database("acme_shop").collection("c"));
     for collection in &both {
@@ -50,7 +49,7 @@ async fn compare(clients: [Client; 2]) -> anyhow::Result<Vec<f64>> {
             .insert_many(Vec::from_iter((0..8).map(|id| doc! { "_id": id })), InsertManyOptions::default())
             .await?;
     }
-    let mut upper = Vec::new();
+    let mut medians = Vec::new();
     for kind in ["finds", "updates", "inserts", "batches"] {
         let mut ratios = Vec::new();
         for turn in 0..TURNS {
@@ -61,9 +60,9 @@ async fn compare(clients: [Client; 2]) -> anyhow::Result<Vec<f64>> {
         ratios.sort_by(f64::total_cmp);
         let [low, median, high] = [1, 2, 3].map(|quarter| ratios[TURNS * quarter / 4]);
         eprintln!("{kind}: {median:.2} ({low:.2} to {high:.2})");
-        upper.push(high);
+        medians.push(median);
     }
-    Ok(upper)
+    Ok(medians)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
