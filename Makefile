@@ -34,7 +34,10 @@ CHAOS_FEATURES := coffer-cluster-tests/chaos
 
 # coffer-bench, which links RocksDB and is built only for benchmarks.
 BENCH_FEATURES := coffer-cluster-tests/bench
-BENCH ?= short protocols mongodb
+BENCH ?= short protocols mongodb $(if $(shell command -v "$(MONGOD)"),$(WORKLOADS))
+# Those of cluster-tests/compare/speed.py, which gets ARGS.
+WORKLOADS := tpch tpcc kinds generated
+BENCH_OUT = $(if $(filter file,$(origin OUT)),bench-out,$(OUT))
 MINUTES ?= 60
 MEMBERS ?= 3
 SEED ?=
@@ -207,12 +210,17 @@ fix: needs-build ## Format, and apply clippy's automatic fixes
 idle: build ## Measure memory and startup time of an idle member with ten databases
 	@scripts/idle.sh
 
-bench: needs-build ## Benchmark Coffer's release build, etcd and MongoDB: BENCH='short protocols mongodb' MONGOD=mongod OUT=bench-out
+bench: needs-build ## Benchmark Coffer's release build, etcd and MongoDB: BENCH='short protocols mongodb tpch tpcc kinds generated' MONGOD=mongod OUT=bench-out
 	@scripts/need.sh etcd $(if $(filter queries,$(BENCH)),sql)
 	$(CARGO) build --locked --release -p coffer-node -p coffer-client -p coffer-cluster-tests \
 		--bin cofferd --bin coffer --bin coffer-bench --features "$(BENCH_FEATURES)"
 	@scripts/install-programs.sh "$(RELEASE)" bin cofferd coffer coffer-bench
-	for name in $(BENCH); do bin/coffer-bench "$$name" --out "$(if $(filter file,$(origin OUT)),bench-out,$(OUT))"; done
+	for name in $(filter-out $(WORKLOADS),$(BENCH)); do bin/coffer-bench "$$name" --out "$(BENCH_OUT)"; done
+ifneq ($(filter $(WORKLOADS),$(BENCH)),)
+	@scripts/need.sh python
+	@scripts/venv.sh cluster-tests/clients/python/requirements.txt "$(COFFER_CLIENTS_DIR)/python/bin/python"
+	"$(COFFER_CLIENTS_DIR)/python/bin/python" $(COMPARE)/speed.py $(filter $(WORKLOADS),$(BENCH)) --mongod "$(MONGOD)" --out "$(BENCH_OUT)" $(ARGS)
+endif
 
 # With the dev profile, which is already compiled. The pattern selects benchmarks without the tests of every library.
 microbench: needs-build ## Run the microbenchmarks: ARGS=--test runs each once, ARGS=apply/insert selects by name

@@ -128,7 +128,9 @@ class ReplicaSet:
 
 
 @contextmanager
-def coffer(programs: Path, directory: Path, size: int = 3) -> Iterator[ReplicaSet]:
+def coffer(
+    programs: Path, directory: Path, size: int = 3, cache_mib: int | None = None
+) -> Iterator[ReplicaSet]:
     # At an address of its own, no other connection takes the port of a killed member.
     address = f"127.77.{os.getpid() % 250}.{SystemRandom().randrange(1, 255)}"
     hosts, kms = [f"{address}:{reserve_port()}" for _ in range(size)], directory.with_suffix(".kms")
@@ -139,6 +141,7 @@ def coffer(programs: Path, directory: Path, size: int = 3) -> Iterator[ReplicaSe
         programs / "cofferd", "init", "--members", members, "--out", directory, "--cmk", key, "--kms-dir", kms
     )
     program = [str(programs / "cofferd"), "--set=metrics.address=", "--set=identity.scram_sha1=true"]
+    program += [f"--set=storage.block_cache={cache_mib}MiB"] if cache_mib else []
     made = ReplicaSet(
         directory,
         {
@@ -153,7 +156,9 @@ def coffer(programs: Path, directory: Path, size: int = 3) -> Iterator[ReplicaSe
 
 
 @contextmanager
-def mongodb(mongod: str, programs: Path, directory: Path, size: int = 3) -> Iterator[ReplicaSet]:
+def mongodb(
+    mongod: str, programs: Path, directory: Path, size: int = 3, cache_mib: int = 1024
+) -> Iterator[ReplicaSet]:
     certs, key_file, commands = directory / "certs", directory / "key", {}
     # Only for its certificates.
     output(programs / "cofferd", "init", "--members", "1=127.0.0.1:1", "--out", directory, "--no-encryption")
@@ -163,7 +168,7 @@ def mongodb(mongod: str, programs: Path, directory: Path, size: int = 3) -> Iter
         "--replSet=moving",
         "--bind_ip=127.0.0.1",
         "--nounixsocket",
-        "--wiredTigerCacheSizeGB=1",
+        f"--wiredTigerCacheSizeGB={cache_mib / 1024}",
         f"--keyFile={key_file}",
     ]
     options += [

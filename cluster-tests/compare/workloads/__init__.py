@@ -1,0 +1,1 @@
+"""The data and the requests that speed.py times."""
