@@ -13,7 +13,8 @@ use crate::{
     decode::value_length,
     index::{FieldKind, multikey},
     key_encoding::KeyReader,
-    path::{Component, FieldPath},
+    path::{FieldPath, each_value},
+    raw::RawValue,
 };
 
 /// Collects distinct values. Of equal ones, such as 1 and 1.0, the first is kept.
@@ -64,9 +65,22 @@ impl DistinctValues {
     ///
     /// 17217 if all values together exceed the size of a document.
     pub fn add(&mut self, document: &Document) -> Result<(), DocumentError> {
-        let mut found = Vec::new();
-        in_document(document, self.path.components(), &mut found);
-        found.into_iter().try_for_each(|value| self.insert(value))
+        self.add_encoded(&crate::raw::encoded(document)?)
+    }
+
+    /// As [`DistinctValues::add`], for an encoded document. Only new values are decoded.
+    ///
+    /// # Errors
+    ///
+    /// As [`DistinctValues::add`]; `InvalidBSON` if the store is corrupted.
+    pub fn add_encoded(&mut self, document: &[u8]) -> Result<(), DocumentError> {
+        let mut key = Vec::with_capacity(32);
+        let path = self.path.clone();
+        each_value(RawValue::Document(document), path.components(), &mut |value| {
+            key.clear();
+            value.write_key(&self.collation, &mut key)?;
+            if self.keys.contains(&key) { Ok(()) } else { self.insert(&value.decode()?) }
+        })
     }
 
     /// The values in ascending order.
@@ -193,32 +207,6 @@ impl KeySet {
 impl fmt::Debug for DistinctValues {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("DistinctValues").field("values", &self.values.len()).finish_non_exhaustive()
-    }
-}
-
-fn in_document<'a>(document: &'a Document, path: &[Component], found: &mut Vec<&'a Bson>) {
-    if let Some((first, rest)) = path.split_first()
-        && let Some(value) = document.get(&first.name)
-    {
-        in_value(value, rest, found);
-    }
-}
-
-/// Continues from `value`, at most as deep as the document is nested.
-fn in_value<'a>(value: &'a Bson, path: &[Component], found: &mut Vec<&'a Bson>) {
-    match (value, path.split_first()) {
-        (Bson::Array(elements), None) => found.extend(elements),
-        (value, None) => found.push(value),
-        (Bson::Document(inner), Some(_)) => in_document(inner, path, found),
-        (Bson::Array(elements), Some((Component { index: Some(index), .. }, rest))) => {
-            if let Some(element) = elements.get(*index) {
-                in_value(element, rest, found);
-            }
-        }
-        (Bson::Array(elements), Some(_)) => {
-            elements.iter().filter_map(Bson::as_document).for_each(|inner| in_document(inner, path, found));
-        }
-        _ => {}
     }
 }
 

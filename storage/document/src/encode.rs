@@ -32,6 +32,40 @@ pub(crate) fn text(out: &mut Vec<u8>, name: impl Display, text: &str) -> Option<
 /// Appends a field; None if BSON can't hold it. The recursion is as deep as the value.
 pub(crate) fn field(out: &mut Vec<u8>, name: impl Display, value: &Bson) -> Option<()> {
     header(out, value.element_type(), name)?;
+    self::value(out, value)
+}
+
+/// Appends the type and the name of an array's element.
+#[inline]
+pub(crate) fn element_header(out: &mut Vec<u8>, kind: u8, index: usize) {
+    out.push(kind);
+    let start = out.len();
+    let mut rest = index;
+    loop {
+        out.push(b'0' + (rest % 10) as u8);
+        rest /= 10;
+        if rest == 0 {
+            break;
+        }
+    }
+    out[start..].reverse();
+    out.push(0);
+}
+
+/// Appends a document; None if a name contains NUL.
+pub(crate) fn document(out: &mut Vec<u8>, document: &Document) -> Option<()> {
+    nested(out, |out| {
+        document.iter().try_for_each(|(name, inner)| {
+            out.push(inner.element_type() as u8);
+            out.extend_from_slice(Some(name.as_bytes()).filter(|name| !name.contains(&0))?);
+            out.push(0);
+            value(out, inner)
+        })
+    })
+}
+
+/// As [`field`], without the type and the name.
+pub(crate) fn value(out: &mut Vec<u8>, value: &Bson) -> Option<()> {
     match value {
         Bson::Null => {}
         Bson::Boolean(value) => out.push(u8::from(*value)),
@@ -41,9 +75,13 @@ pub(crate) fn field(out: &mut Vec<u8>, name: impl Display, value: &Bson) -> Opti
         Bson::DateTime(date) => out.extend(date.timestamp_millis().to_le_bytes()),
         Bson::ObjectId(id) => out.extend(id.bytes()),
         Bson::String(text) => string(out, text)?,
-        Bson::Document(document) => document.to_writer(out).ok()?,
+        Bson::Decimal128(number) => out.extend(number.bytes()),
+        Bson::Document(fields) => document(out, fields)?,
         Bson::Array(elements) => nested(out, |out| {
-            elements.iter().enumerate().try_for_each(|(index, element)| field(out, index, element))
+            elements.iter().enumerate().try_for_each(|(index, element)| {
+                element_header(out, element.element_type() as u8, index);
+                self::value(out, element)
+            })
         })?,
         // Rare types, cut out of a document with one nameless field.
         other => {

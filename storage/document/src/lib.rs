@@ -64,6 +64,7 @@ mod pattern;
 mod pipeline;
 mod plan;
 mod projection;
+mod raw;
 mod record_key;
 mod sort;
 #[cfg(test)]
@@ -104,15 +105,16 @@ pub use number::int_or_long;
 pub use oplog_diff::apply_oplog_diff;
 pub use pattern::{Found, Pattern, count_patterns_anew};
 pub use pipeline::{
-    EventPipeline, Execution, ExecutionOptions, Host, Leading, Lent, MergeStage, Output, Pipeline, ScanRows,
-    Target, Temporary, View, Views, WhenMatched, WhenNotMatched,
+    EventPipeline, Execution, ExecutionOptions, Host, JoinIndex, Leading, Lent, MergeStage, Output, Pipeline,
+    Preparation, Random, ScanRows, Take, Target, Temporary, View, Views, WhenMatched, WhenNotMatched,
 };
 pub use plan::{
     CountKeys, Direction, GroupEnds, Hint, IndexCandidate, IndexRange, Match, Matches, Nearest, Plan,
     PlanRequest, ReadCollection, Scan, Source, Stored, Stream, best_by_trial, plan, plans,
 };
 pub use projection::{AddFields, ProjectStage, Projection, ReplaceRoot};
-pub use record_key::{sequence_key, split_record_key};
+pub use raw::FieldSet;
+pub use record_key::{sequence_key, sequence_of, split_record_key};
 pub use sort::{Sort, SortKey};
 pub use update::{Update, UpdateSpec, Updated};
 pub use work::steps_taken;

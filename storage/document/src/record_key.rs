@@ -30,6 +30,11 @@ pub fn split_record_key(key: &[u8]) -> (&[u8], &[u8]) {
     key.split_at(length.map_or(0, |length| key.len().min(1 + length)))
 }
 
+/// The sequence number in a record key; 0 if it has none.
+pub fn sequence_of(key: &[u8]) -> u64 {
+    split_record_key(key).0.iter().skip(1).fold(0, |number, byte| number << 8 | u64::from(*byte))
+}
+
 impl KeyRange {
     /// All record keys with a sequence number.
     pub fn insertion_order() -> Self {

@@ -31,6 +31,7 @@ pub fn steps_taken() -> u64 {
 }
 
 /// Adds steps that had their own limit.
+#[inline]
 pub(crate) fn count(steps: usize) {
     DONE.set(DONE.get().saturating_add(steps as u64));
 }
@@ -40,6 +41,7 @@ pub(crate) fn count(steps: usize) {
 /// # Errors
 ///
 /// `MaxTimeMSExpired`: the evaluation for this document takes too many. Those of the request's budget.
+#[inline]
 pub(crate) fn spend(steps: usize) -> Result<(), DocumentError> {
     count(steps);
     if DONE.get() > END.get() {

@@ -4,6 +4,7 @@ mod agreement;
 mod aside;
 mod cancelled;
 mod explain;
+mod joins;
 mod plans;
 mod scans;
 mod spill;

@@ -4,8 +4,11 @@ use std::borrow::Cow;
 
 use bson::Bson;
 
-use super::Settings;
-use crate::{Collation, DocumentError};
+use super::{Settings, input::BINARY_HEADER};
+use crate::{
+    Collation, DocumentError,
+    raw::{RawValue, Writer, kind},
+};
 
 /// Selects the n values with the least or the greatest keys.
 #[derive(Clone)]
@@ -87,6 +90,37 @@ impl Choice {
             Shown::One => values.next().unwrap_or(Bson::Null),
             Shown::Ascending => Bson::Array(values.collect()),
             Shown::Descending => Bson::Array(values.rev().collect()),
+        }
+    }
+
+    /// As [`Choice::key`], for an input that is not decoded.
+    pub(super) fn raw_key<'i>(&self, input: RawValue<'i>) -> Result<Option<Cow<'i, [u8]>>, DocumentError> {
+        Ok(match &self.collation {
+            Some(_) if input.is_nullish() => None,
+            Some(collation) => Some(Cow::Owned(input.key(collation)?)),
+            None => match input.at(0)? {
+                RawValue::Other(kind::BINARY, bytes) => bytes.get(BINARY_HEADER..).map(Cow::Borrowed),
+                _ => None,
+            },
+        })
+    }
+
+    /// As [`Choice::value`], for an input that is not decoded.
+    pub(super) fn raw_value<'i>(&self, input: RawValue<'i>) -> Result<RawValue<'i>, DocumentError> {
+        Ok(if self.collation.is_none() { input.at(1)? } else { input })
+    }
+
+    /// Appends what [`Choice::show`] gives as a field.
+    pub(super) fn write<'v>(
+        &self,
+        mut values: impl DoubleEndedIterator<Item = RawValue<'v>>,
+        name: &[u8],
+        row: &mut Writer<'_>,
+    ) -> Result<(), DocumentError> {
+        match self.shown {
+            Shown::One => row.field(name, values.next().unwrap_or(RawValue::Null)),
+            Shown::Ascending => row.array(name, values),
+            Shown::Descending => row.array(name, values.rev()),
         }
     }
 }

@@ -4,8 +4,11 @@ use std::collections::VecDeque;
 
 use bson::Bson;
 
-use super::{AccumulatorState, Packed, footprint::footprint};
-use crate::DocumentError;
+use super::{AccumulatorState, Packed, state::add_encoded};
+use crate::{
+    DocumentError,
+    raw::{RawValue, Writer},
+};
 
 /// The first input.
 #[derive(Default)]
@@ -13,8 +16,12 @@ pub(super) struct First(Option<Packed>);
 
 impl AccumulatorState for First {
     fn add(&mut self, input: Option<Bson>) -> Result<(), DocumentError> {
+        add_encoded(self, input)
+    }
+
+    fn add_raw(&mut self, input: RawValue<'_>) -> Result<(), DocumentError> {
         if self.0.is_none() {
-            self.0 = Some(Packed::new(input.unwrap_or(Bson::Null))?);
+            self.0 = Some(Packed::of(input)?);
         }
         Ok(())
     }
@@ -27,7 +34,11 @@ impl AccumulatorState for First {
     }
 
     fn value(&self) -> Result<Bson, DocumentError> {
-        Ok(self.0.as_ref().map_or(Bson::Null, Packed::value))
+        self.0.as_ref().map_or(Ok(Bson::Null), Packed::value)
+    }
+
+    fn write(&self, name: &[u8], row: &mut Writer<'_>) -> Result<(), DocumentError> {
+        row.field(name, self.0.as_ref().map_or(RawValue::Null, Packed::raw))
     }
 
     fn held(&self) -> usize {
@@ -37,15 +48,15 @@ impl AccumulatorState for First {
 
 /// The last input.
 #[derive(Default)]
-pub(super) struct Last {
-    value: Option<Bson>,
-    held: usize,
-}
+pub(super) struct Last(Option<Packed>);
 
 impl AccumulatorState for Last {
     fn add(&mut self, input: Option<Bson>) -> Result<(), DocumentError> {
-        self.held = input.as_ref().map_or(0, footprint);
-        self.value = input;
+        add_encoded(self, input)
+    }
+
+    fn add_raw(&mut self, input: RawValue<'_>) -> Result<(), DocumentError> {
+        self.0 = Some(Packed::of(input)?);
         Ok(())
     }
 
@@ -57,10 +68,14 @@ impl AccumulatorState for Last {
     }
 
     fn value(&self) -> Result<Bson, DocumentError> {
-        Ok(self.value.clone().unwrap_or(Bson::Null))
+        self.0.as_ref().map_or(Ok(Bson::Null), Packed::value)
+    }
+
+    fn write(&self, name: &[u8], row: &mut Writer<'_>) -> Result<(), DocumentError> {
+        row.field(name, self.0.as_ref().map_or(RawValue::Null, Packed::raw))
     }
 
     fn held(&self) -> usize {
-        size_of::<Self>() + self.held
+        size_of::<Self>() + self.0.as_ref().map_or(0, Packed::held)
     }
 }

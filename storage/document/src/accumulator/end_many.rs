@@ -4,8 +4,11 @@ use std::collections::VecDeque;
 
 use bson::Bson;
 
-use super::{AccumulatorState, Packed, pushed::check_held};
-use crate::DocumentError;
+use super::{AccumulatorState, Packed, pushed::check_held, state::add_encoded};
+use crate::{
+    DocumentError,
+    raw::{RawValue, Writer},
+};
 
 /// The first inputs.
 pub(super) struct FirstMany {
@@ -22,8 +25,12 @@ impl FirstMany {
 
 impl AccumulatorState for FirstMany {
     fn add(&mut self, input: Option<Bson>) -> Result<(), DocumentError> {
+        add_encoded(self, input)
+    }
+
+    fn add_raw(&mut self, input: RawValue<'_>) -> Result<(), DocumentError> {
         if self.values.len() < self.count {
-            let value = Packed::new(input.unwrap_or(Bson::Null))?;
+            let value = Packed::of(input)?;
             self.held += value.held();
             self.values.push_back(value);
             check_held("$firstN", self.held)?;
@@ -44,7 +51,11 @@ impl AccumulatorState for FirstMany {
     }
 
     fn value(&self) -> Result<Bson, DocumentError> {
-        Ok(Bson::Array(self.values.iter().map(Packed::value).collect()))
+        self.values.iter().map(Packed::value).collect()
+    }
+
+    fn write(&self, name: &[u8], row: &mut Writer<'_>) -> Result<(), DocumentError> {
+        row.array(name, self.values.iter().map(Packed::raw))
     }
 
     fn held(&self) -> usize {
@@ -73,10 +84,14 @@ impl LastMany {
 
 impl AccumulatorState for LastMany {
     fn add(&mut self, input: Option<Bson>) -> Result<(), DocumentError> {
+        add_encoded(self, input)
+    }
+
+    fn add_raw(&mut self, input: RawValue<'_>) -> Result<(), DocumentError> {
         if self.values.len() == self.count {
             self.forget_first();
         }
-        let value = Packed::new(input.unwrap_or(Bson::Null))?;
+        let value = Packed::of(input)?;
         self.held += value.held();
         self.values.push_back(value);
         check_held("$lastN", self.held)
@@ -90,7 +105,11 @@ impl AccumulatorState for LastMany {
     }
 
     fn value(&self) -> Result<Bson, DocumentError> {
-        Ok(Bson::Array(self.values.iter().map(Packed::value).collect()))
+        self.values.iter().map(Packed::value).collect()
+    }
+
+    fn write(&self, name: &[u8], row: &mut Writer<'_>) -> Result<(), DocumentError> {
+        row.array(name, self.values.iter().map(Packed::raw))
     }
 
     fn held(&self) -> usize {

@@ -4,8 +4,11 @@ use std::cmp::Ordering;
 
 use bson::Bson;
 
-use super::{AccumulatorState, footprint::footprint};
-use crate::{Collation, DocumentError};
+use super::{AccumulatorState, Packed, state::add_encoded};
+use crate::{
+    Collation, DocumentError,
+    raw::{RawValue, Writer},
+};
 
 /// The least or the greatest input in the order of all values. Null, undefined and missing values are ignored; the
 /// first of equal ones is kept.
@@ -13,37 +16,45 @@ pub(super) struct Extreme {
     /// How a better value compares to the current one.
     better: Ordering,
     collation: Collation,
-    best: Option<Bson>,
-    held: usize,
+    best: Option<Packed>,
 }
 
 impl Extreme {
     pub(super) fn least(collation: &Collation) -> Self {
-        Self { better: Ordering::Less, collation: collation.clone(), best: None, held: 0 }
+        Self { better: Ordering::Less, collation: collation.clone(), best: None }
     }
 
     pub(super) fn greatest(collation: &Collation) -> Self {
-        Self { better: Ordering::Greater, collation: collation.clone(), best: None, held: 0 }
+        Self { better: Ordering::Greater, collation: collation.clone(), best: None }
     }
 }
 
 impl AccumulatorState for Extreme {
     fn add(&mut self, input: Option<Bson>) -> Result<(), DocumentError> {
-        let Some(input) = input.filter(|input| !matches!(input, Bson::Null | Bson::Undefined)) else {
-            return Ok(());
+        add_encoded(self, input)
+    }
+
+    fn add_raw(&mut self, input: RawValue<'_>) -> Result<(), DocumentError> {
+        let is_better = match &self.best {
+            _ if input.is_nullish() => false,
+            Some(best) => input.compare(best.raw(), &self.collation)? == self.better,
+            None => true,
         };
-        if self.best.as_ref().is_none_or(|best| self.collation.compare(&input, best) == self.better) {
-            self.held = footprint(&input);
-            self.best = Some(input);
+        if is_better {
+            self.best = Some(Packed::of(input)?);
         }
         Ok(())
     }
 
     fn value(&self) -> Result<Bson, DocumentError> {
-        Ok(self.best.clone().unwrap_or(Bson::Null))
+        self.best.as_ref().map_or(Ok(Bson::Null), Packed::value)
+    }
+
+    fn write(&self, name: &[u8], row: &mut Writer<'_>) -> Result<(), DocumentError> {
+        row.field(name, self.best.as_ref().map_or(RawValue::Null, Packed::raw))
     }
 
     fn held(&self) -> usize {
-        size_of::<Self>() + self.held
+        size_of::<Self>() + self.best.as_ref().map_or(0, Packed::held)
     }
 }

@@ -1,8 +1,13 @@
 //! The input of an accumulator from a document.
 
-use bson::{Binary, Bson, Document, spec::BinarySubtype};
+use crate::{
+    DocumentError, Sort,
+    expression::Expression,
+    raw::{RawValue, Row, kind},
+};
 
-use crate::{DocumentError, Sort, Variables, expression::Expression};
+/// The length and the subtype, with which binary data begins.
+pub(super) const BINARY_HEADER: usize = 5;
 
 /// The input of an accumulator from a document.
 #[derive(Clone)]
@@ -16,20 +21,20 @@ pub(super) enum Input {
 }
 
 impl Input {
-    pub(super) fn of(
-        &self,
-        document: &Document,
-        variables: &Variables,
-    ) -> Result<Option<Bson>, DocumentError> {
-        Ok(match self {
-            Self::Nothing => None,
-            Self::Value(expression) => expression.evaluate(document, variables)?,
+    #[inline]
+    pub(super) fn of<'r>(&'r self, row: &'r Row<'r>) -> Result<RawValue<'r>, DocumentError> {
+        match self {
+            Self::Nothing => Ok(RawValue::Missing),
+            Self::Value(expression) => expression.of_row(row),
             Self::Ranked(sort, output) => {
-                let key = sort.key(document).as_bytes().to_vec();
-                let output = output.evaluate(document, variables)?.unwrap_or(Bson::Null);
-                let key = Bson::Binary(Binary { subtype: BinarySubtype::Generic, bytes: key });
-                Some(Bson::Array(vec![key, output]))
+                let mut key = Vec::with_capacity(48);
+                key.resize(BINARY_HEADER, 0);
+                sort.write_key(row, Sort::key, &mut key)?;
+                let length = (key.len() - BINARY_HEADER) as u32;
+                key[..4].copy_from_slice(&length.to_le_bytes());
+                let key = RawValue::Other(kind::BINARY, row.keep(&key));
+                Ok(RawValue::List(row.keep(&[key, output.of_row(row)?.or_null()])))
             }
-        })
+        }
     }
 }

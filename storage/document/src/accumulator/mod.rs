@@ -42,7 +42,11 @@ pub(crate) use pushed::check_held;
 pub(crate) use sliding::{Inputs, Sliding};
 pub(crate) use state::AccumulatorState;
 
-use crate::{Collation, DocumentError, Variables, expression::Expression};
+use crate::{
+    Collation, DocumentError, Variables,
+    expression::Expression,
+    raw::{RawValue, Row},
+};
 use definition::Definition;
 use input::Input;
 
@@ -81,13 +85,10 @@ impl Accumulator {
         parse::parse(operator, argument, variables)
     }
 
-    /// Its input from `document`; `None` if it is missing.
-    pub(crate) fn input(
-        &self,
-        document: &Document,
-        variables: &Variables,
-    ) -> Result<Option<Bson>, DocumentError> {
-        self.input.of(document, variables)
+    /// Its input from `row`.
+    #[inline]
+    pub(crate) fn input<'r>(&'r self, row: &'r Row<'r>) -> Result<RawValue<'r>, DocumentError> {
+        self.input.of(row)
     }
 
     /// Creates the state for `group`, the fields of the group's `_id`.

@@ -4,9 +4,13 @@ use std::collections::VecDeque;
 
 use bson::Bson;
 
-use super::{AccumulatorState, Packed};
+use super::{AccumulatorState, Packed, state::add_encoded};
 use crate::ErrorCode;
-use crate::{DocumentError, limits::MAX_ACCUMULATED_BYTES};
+use crate::{
+    DocumentError,
+    limits::MAX_ACCUMULATED_BYTES,
+    raw::{RawValue, Writer},
+};
 
 /// All inputs in order, except missing ones.
 #[derive(Default)]
@@ -34,8 +38,14 @@ pub(crate) fn check_held(operator: &str, held: usize) -> Result<(), DocumentErro
 
 impl AccumulatorState for Pushed {
     fn add(&mut self, input: Option<Bson>) -> Result<(), DocumentError> {
-        let Some(input) = input else { return Ok(()) };
-        let value = Packed::new(input)?;
+        add_encoded(self, input)
+    }
+
+    fn add_raw(&mut self, input: RawValue<'_>) -> Result<(), DocumentError> {
+        if input.is_missing() {
+            return Ok(());
+        }
+        let value = Packed::of(input)?;
         self.held += value.held();
         self.values.push_back(value);
         check_held("$push", self.held)
@@ -51,7 +61,11 @@ impl AccumulatorState for Pushed {
     }
 
     fn value(&self) -> Result<Bson, DocumentError> {
-        Ok(Bson::Array(self.values.iter().map(Packed::value).collect()))
+        self.values.iter().map(Packed::value).collect()
+    }
+
+    fn write(&self, name: &[u8], row: &mut Writer<'_>) -> Result<(), DocumentError> {
+        row.array(name, self.values.iter().map(Packed::raw))
     }
 
     fn held(&self) -> usize {

@@ -4,8 +4,11 @@ use std::collections::{BTreeMap, VecDeque};
 
 use bson::Bson;
 
-use super::{AccumulatorState, Packed, choice::Choice, pushed::check_held};
-use crate::DocumentError;
+use super::{AccumulatorState, Packed, choice::Choice, pushed::check_held, state::add_encoded};
+use crate::{
+    DocumentError,
+    raw::{RawValue, Writer},
+};
 
 /// The values with the least or the greatest keys. A new value never replaces an equal one. Among equal ones, the first
 /// is removed first if the greatest are kept, and the last if the least are kept.
@@ -48,8 +51,14 @@ impl Ranking {
 
 impl AccumulatorState for Ranking {
     fn add(&mut self, input: Option<Bson>) -> Result<(), DocumentError> {
-        let Some(input) = input else { return Ok(()) };
-        let Some(key) = self.choice.key(&input)? else { return Ok(()) };
+        add_encoded(self, input)
+    }
+
+    fn add_raw(&mut self, input: RawValue<'_>) -> Result<(), DocumentError> {
+        if input.is_missing() {
+            return Ok(());
+        }
+        let Some(key) = self.choice.raw_key(input)? else { return Ok(()) };
         if let Some(worst) = self.worst() {
             let better = if self.choice.greatest { *key > **worst } else { *key < **worst };
             if !better {
@@ -58,7 +67,7 @@ impl AccumulatorState for Ranking {
             self.forget_worst();
         }
         let key = key.into_owned();
-        let value = Packed::new(self.choice.value(input))?;
+        let value = Packed::of(self.choice.raw_value(input)?)?;
         self.held += key.len() + value.held();
         self.len += 1;
         self.values.entry(key).or_default().push_back(value);
@@ -66,7 +75,12 @@ impl AccumulatorState for Ranking {
     }
 
     fn value(&self) -> Result<Bson, DocumentError> {
-        Ok(self.choice.show(self.values.values().flatten().map(Packed::value)))
+        let values = self.values.values().flatten().map(Packed::value).collect::<Result<Vec<_>, _>>()?;
+        Ok(self.choice.show(values.into_iter()))
+    }
+
+    fn write(&self, name: &[u8], row: &mut Writer<'_>) -> Result<(), DocumentError> {
+        self.choice.write(self.values.values().flatten().map(Packed::raw), name, row)
     }
 
     fn held(&self) -> usize {

@@ -4,10 +4,11 @@ use std::collections::VecDeque;
 
 use bson::Bson;
 
-use super::AccumulatorState;
+use super::{AccumulatorState, state::add_encoded};
 use crate::{
     DocumentError,
-    number::{self, Number, double, int_or_long},
+    number::{self, double, int_or_long},
+    raw::RawValue,
 };
 
 /// A running sum. With `AVERAGE` the result is the average, which is null without numbers.
@@ -28,20 +29,23 @@ impl<const AVERAGE: bool> Default for Sum<AVERAGE> {
 
 impl<const AVERAGE: bool> AccumulatorState for Sum<AVERAGE> {
     fn add(&mut self, input: Option<Bson>) -> Result<(), DocumentError> {
-        let Some(input) = input else { return Ok(()) };
+        add_encoded(self, input)
+    }
+
+    fn add_raw(&mut self, input: RawValue<'_>) -> Result<(), DocumentError> {
         if let Self::Int32s { count, total } = self {
-            if let Bson::Int32(number) = input {
+            if let RawValue::Int32(number) = input {
                 *count += 1;
                 *total += i64::from(number);
                 return Ok(());
             }
-            if Number::of(&input).is_none() {
+            if input.number().is_none() {
                 return Ok(());
             }
             *self = Self::Any(Box::new(number::Sum::of_int32s(*count, *total)));
         }
         if let Self::Any(sum) = self {
-            sum.add(&input);
+            sum.add_raw(input);
         }
         Ok(())
     }

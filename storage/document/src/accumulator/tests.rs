@@ -20,7 +20,7 @@ fn gather(accumulator: &Bson, values: &[Bson]) -> Result<Bson, i32> {
             if !matches!(value, Bson::Symbol(_)) {
                 row.insert("v", value.clone());
             }
-            state.add(accumulator.input(&row, &variables)?)?;
+            state.add_raw(accumulator.input(&crate::raw::Row::new(&row.to_vec().unwrap(), &variables))?)?;
         }
         assert!(state.held() > 0);
         state.value()

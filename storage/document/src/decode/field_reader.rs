@@ -1,48 +1,39 @@
-//! Decodes the same few fields of many stored documents, for scans.
+//! Decodes the same few fields of many stored documents, for their index keys.
 //!
 //! The documents of a collection mostly have the same fields in the same order. So the values of the last result are
 //! overwritten, and nothing is allocated.
 //!
 //! Invariant: the result is that of [`decode_fields`], which decodes whatever is unusual.
 
-use std::{collections::BTreeSet, fmt};
+use std::fmt;
 
-use bson::{Bson, DateTime, Document, RawDocument, oid::ObjectId, spec::ElementType};
+use bson::{Bson, Document, RawDocument};
 
-use super::{Element, Elements, decode_fields, decode_value};
-use crate::{DocumentError, MAX_NESTING};
+use super::{decode_fields, decode_value};
+use crate::{
+    DocumentError, FieldSet, MAX_NESTING,
+    raw::{Element, Elements, RawValue},
+};
 
 /// Larger documents and arrays are left to the decoder, which asks the memory budget.
 const MAX_NESTED_BYTES: usize = 4 << 10;
 
-/// Decodes the same few fields of many stored documents, for scans.
+/// Decodes the same few fields of many stored documents, for their index keys.
 pub struct FieldReader {
-    /// The top-level fields, sorted by [`rank`]; `None` for all.
-    names: Option<Vec<String>>,
+    /// `None` for all.
+    names: Option<FieldSet>,
     last: Document,
 }
 
 impl FieldReader {
     /// Reads the top-level fields in which these dotted paths start.
     pub fn of_paths<'a>(paths: impl IntoIterator<Item = &'a str>) -> Self {
-        let top_level = |path: &'a str| path.split('.').next().unwrap_or_default();
-        let names: BTreeSet<&str> = paths.into_iter().map(top_level).collect();
-        let mut names: Vec<String> = names.into_iter().map(str::to_owned).collect();
-        names.sort_by(|a, b| rank(a.as_bytes()).cmp(&rank(b.as_bytes())));
-        Self { names: Some(names), last: Document::new() }
+        Self { names: Some(FieldSet::of_paths(paths)), last: Document::new() }
     }
 
-    /// Reads the fields of [`crate::Leading::fields`]: all for `None`.
-    pub fn of_needed(paths: Option<&BTreeSet<String>>) -> Self {
-        match paths {
-            Some(paths) => Self::of_paths(paths.iter().map(String::as_str)),
-            None => Self { names: None, last: Document::new() },
-        }
-    }
-
-    /// Whether it reads whole documents.
-    pub(crate) fn reads_all(&self) -> bool {
-        self.names.is_none()
+    /// Reads whole documents.
+    pub(crate) fn of_all() -> Self {
+        Self { names: None, last: Document::new() }
     }
 
     /// The fields of a stored document, until the next call.
@@ -51,20 +42,10 @@ impl FieldReader {
     ///
     /// As [`decode_fields`].
     pub fn read(&mut self, bytes: &[u8]) -> Result<&Document, DocumentError> {
-        self.read_mut(bytes).map(|document| &*document)
-    }
-
-    /// As [`FieldReader::read`]. Changes don't affect later results.
-    pub(crate) fn read_mut(&mut self, bytes: &[u8]) -> Result<&mut Document, DocumentError> {
         if self.overwrite(bytes).is_none() {
             self.last = self.decode(bytes)?;
         }
-        Ok(&mut self.last)
-    }
-
-    /// Frees the last result, which an idle cursor would hold without counting it.
-    pub(crate) fn clear(&mut self) {
-        self.last = Document::new();
+        Ok(&self.last)
     }
 
     /// The fields of a stored document, to keep.
@@ -73,17 +54,18 @@ impl FieldReader {
     ///
     /// As [`decode_fields`].
     pub fn decode(&self, bytes: &[u8]) -> Result<Document, DocumentError> {
-        decode_fields(bytes, |name| self.names.as_ref().is_none_or(|names| has(names, name.as_bytes())))
+        decode_fields(bytes, |name| self.names.as_ref().is_none_or(|names| names.contains(name.as_bytes())))
     }
 
     /// `None` unless `bytes` have the same wanted fields as the last result, with common types.
     fn overwrite(&mut self, bytes: &[u8]) -> Option<()> {
         let names = self.names.as_ref()?;
-        let mut elements = Elements::of(bytes)?;
-        let (mut slots, mut missing) = (self.last.iter_mut(), names.len());
-        while missing > 0 && !elements.is_empty() {
-            let element = elements.take()?;
-            if has(names, element.name) {
+        let mut elements = Elements::of(bytes).ok()?;
+        let (mut slots, mut missing) = (self.last.iter_mut(), names.count());
+        while missing > 0
+            && let Some(element) = elements.take().ok()?
+        {
+            if names.contains(element.name) {
                 let (_, slot) = slots.next().filter(|(before, _)| before.as_bytes() == element.name)?;
                 set(slot, element, 1)?;
                 missing -= 1;
@@ -93,32 +75,23 @@ impl FieldReader {
     }
 }
 
-/// Most names differ in length, which is compared without a call.
-fn rank(name: &[u8]) -> (usize, &[u8]) {
-    (name.len(), name)
-}
-
-fn has(names: &[String], name: &[u8]) -> bool {
-    names.binary_search_by(|known| rank(known.as_bytes()).cmp(&rank(name))).is_ok()
-}
-
 /// Overwrites a document that has the same names.
 fn set_fields(document: &mut Document, bytes: &[u8], level: usize) -> Option<()> {
-    let mut elements = Elements::of(bytes)?;
+    let mut elements = Elements::of(bytes).ok()?;
     for (name, slot) in document.iter_mut() {
-        set(slot, elements.take().filter(|element| element.name == name.as_bytes())?, level)?;
+        set(slot, elements.take().ok()?.filter(|element| element.name == name.as_bytes())?, level)?;
     }
-    elements.is_empty().then_some(())
+    elements.rest().is_empty().then_some(())
 }
 
 fn set_elements(array: &mut Vec<Bson>, bytes: &[u8], level: usize) -> Option<()> {
-    let (mut elements, mut length) = (Elements::of(bytes)?, 0);
-    while !elements.is_empty() {
+    let (mut elements, mut length) = (Elements::of(bytes).ok()?, 0);
+    while let Some(element) = elements.take().ok()? {
         if array.len() == length {
             // The copy of a document has its names hashed already.
             array.push(array.last().cloned().unwrap_or(Bson::Null));
         }
-        set(&mut array[length], elements.take()?, level)?;
+        set(&mut array[length], element, level)?;
         length += 1;
     }
     array.truncate(length);
@@ -126,16 +99,9 @@ fn set_elements(array: &mut Vec<Bson>, bytes: &[u8], level: usize) -> Option<()>
 }
 
 /// Overwrites a value that lies `level` levels deep.
-fn set(slot: &mut Bson, Element { kind, value, .. }: Element<'_>, level: usize) -> Option<()> {
-    *slot = match (kind, value) {
-        (ElementType::Null, _) => Bson::Null,
-        (ElementType::Boolean, [byte @ (0 | 1)]) => Bson::Boolean(*byte == 1),
-        (ElementType::Int32, _) => Bson::Int32(i32::from_le_bytes(*value.as_array()?)),
-        (ElementType::Int64, _) => Bson::Int64(i64::from_le_bytes(*value.as_array()?)),
-        (ElementType::Double, _) => Bson::Double(f64::from_le_bytes(*value.as_array()?)),
-        (ElementType::DateTime, _) => DateTime::from_millis(i64::from_le_bytes(*value.as_array()?)).into(),
-        (ElementType::ObjectId, _) => ObjectId::from_bytes(*value.as_array()?).into(),
-        (ElementType::String, [_, _, _, _, text @ .., 0]) => {
+fn set(slot: &mut Bson, element: Element<'_>, level: usize) -> Option<()> {
+    *slot = match element.read().ok()? {
+        RawValue::Text(text) => {
             let text = str::from_utf8(text).ok()?;
             if let Bson::String(before) = slot {
                 text.clone_into(before);
@@ -143,15 +109,15 @@ fn set(slot: &mut Bson, Element { kind, value, .. }: Element<'_>, level: usize) 
             }
             text.into()
         }
-        _ if value.len() > MAX_NESTED_BYTES || level >= MAX_NESTING => return None,
-        (ElementType::Array, _) => return set_elements(slot.as_array_mut()?, value, level + 1),
-        (ElementType::EmbeddedDocument, _) => {
+        _ if element.value.len() > MAX_NESTED_BYTES || level >= MAX_NESTING => return None,
+        RawValue::Array(value) => return set_elements(slot.as_array_mut()?, value, level + 1),
+        RawValue::Document(value) => {
             if slot.as_document_mut().and_then(|before| set_fields(before, value, level + 1)).is_some() {
                 return Some(());
             }
             decode_value(RawDocument::from_bytes(value).ok()?.into(), level).ok()?
         }
-        _ => return None,
+        other => other.decode().ok()?,
     };
     Some(())
 }
@@ -164,7 +130,7 @@ impl fmt::Debug for FieldReader {
 
 #[cfg(test)]
 mod tests {
-    use bson::{Binary, Decimal128, Timestamp, doc, spec::BinarySubtype};
+    use bson::{Binary, DateTime, Decimal128, Timestamp, doc, oid::ObjectId, spec::BinarySubtype};
 
     use super::*;
     use crate::compare::identical_documents;

@@ -81,10 +81,9 @@ fn measure_value(value: &Bson, level: usize, most: usize) -> Result<usize, Docum
 }
 
 fn check_level(level: usize, most: usize) -> Result<(), DocumentError> {
-    if level > most {
-        return Err(DocumentError::overflow(format!(
-            "the document is nested deeper than {MAX_NESTING} levels"
-        )));
-    }
-    Ok(())
+    if level > most { Err(too_deep()) } else { Ok(()) }
+}
+
+pub(crate) fn too_deep() -> DocumentError {
+    DocumentError::overflow(format!("the document is nested deeper than {MAX_NESTING} levels"))
 }

@@ -7,7 +7,6 @@
 
 mod build;
 mod duplicates;
-mod elements;
 mod field_reader;
 mod measure;
 mod scan;
@@ -16,9 +15,8 @@ mod storable;
 use bson::{Document, RawDocument};
 
 pub(crate) use build::{malformed, value as decode_value};
-pub(crate) use elements::{Element, Elements};
 pub use field_reader::FieldReader;
-pub(crate) use measure::{check_nesting, measure, value_length};
+pub(crate) use measure::{check_nesting, measure, too_deep, value_length};
 pub(crate) use storable::check_storable;
 
 use crate::ErrorCode;

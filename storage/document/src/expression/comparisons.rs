@@ -28,6 +28,28 @@ impl Expression {
         collect(&self.root, variables, most, &mut found);
         found
     }
+
+    /// The paths that must equal a variable for the expression to be true, each with that variable.
+    pub(crate) fn joined_paths(&self) -> Vec<(String, Self)> {
+        let mut found = Vec::new();
+        let mut required = vec![&self.root];
+        while let Some(node) = required.pop() {
+            match node {
+                Node::Lazy(operator) => required.extend(operator.all_true().iter().rev()),
+                Node::Operator(operator, operands, _) if operator.name == "$eq" => {
+                    if let [Node::Path(Root::Document, path), variable @ Node::Path(Root::Variable(_), _)]
+                    | [variable @ Node::Path(Root::Variable(_), _), Node::Path(Root::Document, path)] = &operands[..]
+                        // Such a name is from a `$getField`.
+                        && !path.iter().any(|name| name.contains('.'))
+                    {
+                        found.push((path.join("."), Self { root: variable.clone() }));
+                    }
+                }
+                _ => {}
+            }
+        }
+        found
+    }
 }
 
 /// The recursion is as deep as the expression.
@@ -37,7 +59,7 @@ fn collect<'e>(node: &'e Node, variables: &Variables, most: usize, found: &mut V
         Node::Lazy(operator) => {
             operator.all_true().iter().for_each(|operand| collect(operand, variables, most, found));
         }
-        Node::Operator(operator, operands) => {
+        Node::Operator(operator, operands, _) => {
             let (Some(orders), [left, right]) = (orders(operator.name), operands.as_slice()) else { return };
             let (path, other, is_reversed) = match (left, right) {
                 (Node::Path(Root::Document, path), other) => (path, other, false),

@@ -4,9 +4,15 @@ use std::borrow::Cow;
 
 use bson::Bson;
 
-use super::{Value, environment::Environment, node::Node, operators::Operator};
-use crate::DocumentError;
-use crate::ErrorCode;
+use super::{
+    Value,
+    environment::Environment,
+    in_place::{Bindings, encode, metered},
+    meter::Meter,
+    node::Node,
+    operators::Operator,
+};
+use crate::{DocumentError, ErrorCode, raw::InPlace};
 
 /// The named arguments of an operator, with MongoDB's error codes.
 pub(super) struct Form {
@@ -35,6 +41,13 @@ pub(super) struct Call {
     on_error: Option<Node>,
     /// Its additional cost in steps.
     steps: usize,
+}
+
+/// What a call gives.
+enum Outcome<'c> {
+    Value(Bson),
+    /// That of `onNull` or `onError`.
+    Fallback(&'c Node),
 }
 
 impl Form {
@@ -134,16 +147,37 @@ impl Call {
                 None => None,
             });
         }
-        environment.meter().work(self.steps)?;
-        environment.meter().read(&values)?;
-        match ((self.operator.apply)(&values, environment.meter()), &self.on_null, &self.on_error) {
-            (Ok(Some(value)), _, _) => Ok(Some(Cow::Owned(value))),
-            (Ok(None), Some(fallback), _) => fallback.evaluate(environment),
-            (Ok(None), None, _) => Ok(Some(Cow::Owned(Bson::Null))),
+        match self.apply(&values, environment.meter())? {
+            Outcome::Value(value) => Ok(Some(Cow::Owned(value))),
+            Outcome::Fallback(node) => node.evaluate(environment),
+        }
+    }
+
+    /// As [`Call::evaluate`].
+    #[inline(never)]
+    pub(super) fn in_place<'r>(&'r self, bindings: &Bindings<'r, '_>) -> InPlace<'r> {
+        let mut values = Vec::with_capacity(self.arguments.len());
+        for argument in &self.arguments {
+            values.push(match argument {
+                Some(argument) => Some(argument.decoded(bindings)?.unwrap_or(Cow::Owned(Bson::Null))),
+                None => None,
+            });
+        }
+        match metered(bindings.row, |meter| self.apply(&values, meter))?? {
+            Outcome::Value(value) => encode(&value, bindings.row),
+            Outcome::Fallback(node) => node.in_place(bindings),
+        }
+    }
+
+    fn apply(&self, values: &[Value<'_>], meter: &Meter) -> Result<Outcome<'_>, DocumentError> {
+        meter.work(self.steps)?;
+        meter.read(values)?;
+        match ((self.operator.apply)(values, meter), &self.on_null, &self.on_error) {
+            (Ok(None), Some(fallback), _) => Ok(Outcome::Fallback(fallback)),
             (Err(error), _, Some(fallback)) if error.code == ErrorCode::ConversionFailure => {
-                fallback.evaluate(environment)
+                Ok(Outcome::Fallback(fallback))
             }
-            (Err(error), _, _) => Err(error),
+            (result, _, _) => Ok(Outcome::Value(result?.unwrap_or(Bson::Null))),
         }
     }
 }

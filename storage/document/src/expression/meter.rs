@@ -81,6 +81,11 @@ impl Meter {
         self.steps.get()
     }
 
+    /// The work so far, without compiling the patterns that the thread had.
+    pub(super) fn new_steps(&self) -> usize {
+        self.steps.get().saturating_sub(self.counted.get())
+    }
+
     /// Counts steps; a step is the cost of a simple operator.
     pub(super) fn work(&self, steps: usize) -> Result<(), DocumentError> {
         let steps = self.steps.get().saturating_add(steps);
@@ -168,7 +173,7 @@ impl Meter {
 
 impl Drop for Meter {
     fn drop(&mut self) {
-        work::count(self.steps.get().saturating_sub(self.counted.get()));
+        work::count(self.new_steps());
     }
 }
 

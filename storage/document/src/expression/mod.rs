@@ -13,6 +13,7 @@
 //! | `operators/` | operators with evaluated arguments: one file per family, each with a table |
 //! | `form` | operators with named, partly optional arguments |
 //! | `lazy/` | operators that evaluate their own arguments: conditions, variables, array loops |
+//! | `in_place/` | the evaluation on encoded documents |
 //! | `comparisons` | conditions on single fields that follow from an expression |
 //! | `environment`, `variables` | variables during an evaluation |
 //! | `meter` | the limits of one evaluation |
@@ -22,6 +23,7 @@ mod elements;
 mod environment;
 mod folded;
 mod form;
+mod in_place;
 mod lazy;
 mod meter;
 mod node;

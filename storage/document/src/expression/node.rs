@@ -8,6 +8,7 @@ use super::{
     Value,
     environment::Environment,
     form::Call,
+    in_place::Shortcut,
     lazy::Lazy,
     operators::{MeteredOperator, Operator},
     path,
@@ -39,9 +40,9 @@ pub(super) enum Node {
     /// An array of expressions; missing elements are null.
     Array(Vec<Node>),
     /// An operator with evaluated arguments.
-    Operator(&'static Operator, Vec<Node>),
+    Operator(&'static Operator, Vec<Node>, Option<Shortcut>),
     /// An operator that takes ownership of its arguments.
-    Metered(&'static MeteredOperator, Vec<Node>),
+    Metered(&'static MeteredOperator, Vec<Node>, Option<Shortcut>),
     /// An operator with named arguments.
     Call(Box<Call>),
     /// An operator that evaluates its own arguments.
@@ -77,7 +78,7 @@ impl Node {
                 }
                 Some(Cow::Owned(Bson::Array(array)))
             }
-            Self::Operator(operator, arguments) => {
+            Self::Operator(operator, arguments, _) => {
                 let apply = |values: &[Value<'_>]| {
                     meter.read(values)?;
                     (operator.apply)(values, meter)
@@ -90,7 +91,7 @@ impl Node {
                 };
                 value?.map(Cow::Owned)
             }
-            Self::Metered(operator, arguments) => match arguments.as_slice() {
+            Self::Metered(operator, arguments, _) => match arguments.as_slice() {
                 [one] => (operator.apply)(&mut [one.evaluate(environment)?], meter),
                 [one, two] => {
                     (operator.apply)(&mut [one.evaluate(environment)?, two.evaluate(environment)?], meter)

@@ -14,7 +14,7 @@ use super::{
     search::Search, type_set::TypeSet, value_set::ValueSet,
 };
 use crate::{
-    Collation, FieldReader, Variables,
+    Collation, Variables,
     clause::{Clause, Edge, ElementMatch, FieldClause, Intervals, Values},
     compare::{TypeClass, compare},
     db_pointer, encode_key,
@@ -39,9 +39,23 @@ impl Filter {
         paths_of(&self.root)
     }
 
-    /// A reader of the fields that the filter tests; None if it may need any.
-    pub fn field_reader(&self) -> Option<FieldReader> {
-        Some(FieldReader::of_paths(self.paths()?.into_iter().map(FieldPath::text)))
+    /// Whether it has only conditions on fields: no expression, schema or search.
+    pub fn tests_only_fields(&self) -> bool {
+        self.paths().is_some()
+    }
+
+    /// The paths that an `$expr` requires to equal a variable, each with that variable.
+    pub(crate) fn joined_paths(&self) -> Vec<(String, Expression)> {
+        let mut found = Vec::new();
+        let mut required = vec![&*self.root];
+        while let Some(condition) = required.pop() {
+            match condition {
+                Condition::And(parts) => required.extend(parts.iter().rev()),
+                Condition::Computed(expression) => found.extend(expression.joined_paths()),
+                _ => {}
+            }
+        }
+        found
     }
 
     /// Its required conditions on the top-level field `name` alone, and the others; `None` if there are none on the field,
@@ -55,7 +69,7 @@ impl Filter {
         Some((part, Self::new(Condition::all(rest.cloned().collect()), self.variables.clone())))
     }
 
-    fn required(&self) -> &[Condition] {
+    pub(super) fn required(&self) -> &[Condition] {
         match &*self.root {
             Condition::And(parts) => parts,
             only => std::slice::from_ref(only),

@@ -48,7 +48,8 @@ impl Comparison {
     }
 
     /// Whether a value in this `order` to the operand satisfies the comparison.
-    fn accepts(self, order: Ordering) -> bool {
+    #[inline]
+    pub(super) fn accepts(self, order: Ordering) -> bool {
         match self {
             Self::Equal => order.is_eq(),
             Self::Less => order.is_lt(),

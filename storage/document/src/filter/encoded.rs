@@ -1,70 +1,69 @@
-//! Tests large stored documents in place. Decoded, one with many small values takes up to 60 times its size, so only the
-//! value that a condition looks at is decoded, one at a time.
+//! Tests encoded documents in place. A rare type or operator gets only the value that it looks at decoded.
 //!
 //! Invariant: the result is that of [`Filter::matches`].
 
-use std::ops::ControlFlow;
+use bson::Bson;
 
-use bson::{Bson, RawArray, RawBsonRef, RawDocument};
-
-use super::{Filter, condition::Condition, predicate::Predicate};
+use super::{Filter, comparison::Comparison, condition::Condition, predicate::Predicate};
 use crate::{
-    DocumentError, FieldReader, Variables,
-    decode::{decode_stored, decode_value, malformed},
-    path::{Component, FinalArray, visit_from},
+    DocumentError, Expression, Variables,
+    compare::TypeClass,
+    decode::malformed,
+    path::{Component, FinalArray, Origin},
+    raw::{Declined, EMPTY, InPlace, RawValue, Row},
     work,
 };
 
 impl Filter {
-    /// From this size on, [`Filter::matches_encoded`] is better than decoding the tested fields.
-    pub const LARGE_DOCUMENT_BYTES: usize = 64 << 10;
-
-    /// As [`Filter::matches_encoded`], the quickest way for the document's size. `fields` is [`Filter::field_reader`].
-    ///
-    /// # Errors
-    ///
-    /// Those of the function named above.
-    pub fn matches_stored(&self, bytes: &[u8], fields: &mut FieldReader) -> Result<bool, DocumentError> {
-        match bytes.len() >= Self::LARGE_DOCUMENT_BYTES {
-            true => self.matches_encoded(bytes),
-            false => self.matches(fields.read(bytes)?),
-        }
-    }
-
     /// Whether a stored document matches.
     ///
     /// # Errors
     ///
     /// As [`Filter::matches`]; `InvalidBSON` if the store is corrupted.
     pub fn matches_encoded(&self, bytes: &[u8]) -> Result<bool, DocumentError> {
-        if self.paths().is_none() {
-            return self.matches(&decode_stored(bytes)?);
-        }
-        let document = RawDocument::from_bytes(bytes).map_err(malformed)?;
-        work::for_document(|| holds(&self.root, document, &self.variables))
+        self.matches_row(&Row::new(bytes, &self.variables))
+    }
+
+    /// As [`Filter::matches_encoded`], for a thread that can't wait for memory; `None` if it fails or needs much.
+    pub fn matches_lightly(&self, bytes: &[u8]) -> Option<bool> {
+        self.matches_row(&Row::light(bytes, &self.variables)).ok()
+    }
+
+    /// As [`Filter::matches_encoded`], with the variables of `row`.
+    pub(crate) fn matches_row(&self, row: &Row<'_>) -> Result<bool, DocumentError> {
+        work::for_document(|| holds(&self.root, row))
+    }
+
+    /// For a filter that is one `$elemMatch`: the first element of `array` that it accepts.
+    pub(crate) fn first_element<'r>(&self, array: RawValue<'r>) -> InPlace<'r> {
+        let [Condition::Field { predicate, .. }] = self.required() else { return Err(Declined) };
+        Ok(work::for_document(|| Test { predicate, variables: &self.variables }.first_element(array))?)
     }
 }
 
-fn holds(
-    condition: &Condition,
-    document: &RawDocument,
-    variables: &Variables,
-) -> Result<bool, DocumentError> {
+fn holds(condition: &Condition, row: &Row<'_>) -> Result<bool, DocumentError> {
+    let variables = row.variables();
     match condition {
-        Condition::And(parts) => {
-            any(parts, |part| Ok(!holds(part, document, variables)?)).map(|fails| !fails)
-        }
-        Condition::Or(parts) => any(parts, |part| holds(part, document, variables)),
-        Condition::Not(part) => Ok(!holds(part, document, variables)?),
+        Condition::And(parts) => any(parts, |part| Ok(!holds(part, row)?)).map(|fails| !fails),
+        Condition::Or(parts) => any(parts, |part| holds(part, row)),
+        Condition::Not(part) => Ok(!holds(part, row)?),
         Condition::Field { path, predicate } => match path.components().split_first() {
-            Some((first, rest)) => Test { predicate, variables }.field(document, first, rest),
+            Some((first, rest)) => {
+                Test { predicate, variables }.along(row.field(first.name.as_bytes())?, rest)
+            }
             None => Ok(false),
         },
-        // Such filters have no list of paths.
-        Condition::Computed(_) | Condition::Schema(_) | Condition::Search(_) => Ok(false),
+        Condition::Computed(expression) => match expression.in_place(row) {
+            Ok(value) => Ok(value.is_true()),
+            Err(Declined) => Ok(Expression::is_true(&expression.value(row.document()?, variables)?)),
+        },
+        Condition::Schema(_) | Condition::Search(_) => {
+            condition.matches(Origin::Document(row.document()?), variables, &mut None)
+        }
     }
 }
 
+#[inline]
 fn any<T>(
     items: impl IntoIterator<Item = T>,
     mut test: impl FnMut(T) -> Result<bool, DocumentError>,
@@ -84,56 +83,114 @@ struct Test<'a> {
 }
 
 impl Test<'_> {
-    /// Whether it holds for a value that `rest` reaches from the field `name`.
-    fn field(
-        &self,
-        document: &RawDocument,
-        name: &Component,
-        rest: &[Component],
-    ) -> Result<bool, DocumentError> {
-        match (document.get(&name.name).map_err(malformed)?, rest.split_first()) {
-            (Some(RawBsonRef::Document(inner)), Some((next, rest))) => self.field(inner, next, rest),
-            (Some(RawBsonRef::Array(elements)), Some((next, rest))) if next.index.is_none() => {
-                any(elements, |element| match element.map_err(malformed)? {
-                    RawBsonRef::Document(inner) => self.field(inner, next, rest),
-                    _ => Ok(false),
-                })
-            }
-            (Some(RawBsonRef::Array(elements)), None) if !compares_arrays(self.predicate) => {
-                self.array(elements)
-            }
-            (value, _) => {
-                let value = value.map(|value| decode_value(value, 1)).transpose()?;
-                let mut outcome = Ok(false);
-                let _ = visit_from(value.as_ref(), rest, self.predicate.final_array(), &mut |reached| {
-                    outcome = self.value(reached.value);
-                    if matches!(outcome, Ok(false)) {
-                        ControlFlow::Continue(())
-                    } else {
-                        ControlFlow::Break(())
-                    }
-                });
-                outcome
-            }
-        }
+    /// Whether it holds for a value that `path` reaches from `start`.
+    #[inline]
+    fn along(&self, start: RawValue<'_>, path: &[Component]) -> Result<bool, DocumentError> {
+        if path.is_empty() && !start.is_array() { self.value(start) } else { self.within(start, path) }
     }
 
-    /// For an array at the end of the path.
-    fn array(&self, elements: &RawArray) -> Result<bool, DocumentError> {
-        let decoded = elements.into_iter().map(|element| decode_value(element.map_err(malformed)?, 1));
-        match (self.predicate, self.predicate.final_array()) {
-            (Predicate::Size(size), _) => Ok(elements.iter_elements().count() == *size),
-            (_, FinalArray::Whole) => any(decoded, |element| self.value(Some(&Bson::Array(vec![element?])))),
-            // As a whole, it only counts by its type.
-            (_, FinalArray::Elements) => {
-                any(decoded.chain([Ok(Bson::Array(Vec::new()))]), |value| self.value(Some(&value?)))
-            }
+    fn within(&self, start: RawValue<'_>, path: &[Component]) -> Result<bool, DocumentError> {
+        let Some((next, rest)) = path.split_first() else {
+            let tests_elements = self.predicate.final_array() == FinalArray::Elements;
+            return Ok(tests_elements && any(start.values()?, |element| self.value(element?))?
+                || self.value(start)?);
+        };
+        if !start.is_array() {
+            return self.along(start.field(next.name.as_bytes())?, rest);
         }
+        any(start.values()?.enumerate(), |(index, element)| {
+            let element = element?;
+            if element.is_document() && self.along(element.field(next.name.as_bytes())?, rest)? {
+                return Ok(true);
+            }
+            match element {
+                _ if next.index != Some(index) => Ok(false),
+                _ if rest.is_empty() => self.value(element),
+                RawValue::Document(_) | RawValue::Array(_) => self.within(element, rest),
+                _ => Ok(false),
+            }
+        })
     }
 
-    fn value(&self, value: Option<&Bson>) -> Result<bool, DocumentError> {
+    /// As [`Predicate::matches`].
+    #[inline]
+    fn value(&self, value: RawValue<'_>) -> Result<bool, DocumentError> {
         work::spend(1)?;
-        self.predicate.matches(value, self.variables, &mut None)
+        if let Predicate::Compare(comparison, operand) = self.predicate
+            && let Some(operand) = RawValue::of_scalar(operand)
+            && let Some(order) = value.compare_alike(operand, self.variables.collation())
+        {
+            return Ok(comparison.accepts(order));
+        }
+        self.other_value(value)
+    }
+
+    fn other_value(&self, value: RawValue<'_>) -> Result<bool, DocumentError> {
+        let value = match (self.predicate, value) {
+            (Predicate::Exists, _) => return Ok(!value.is_missing()),
+            (Predicate::In(set), _) if let Some(is_member) = set.contains_raw(value.or_null()) => {
+                return Ok(is_member);
+            }
+            (Predicate::Regex(test), RawValue::Text(text)) => {
+                return test.pattern().is_match(str::from_utf8(text).map_err(malformed)?);
+            }
+            (Predicate::Size(size), _) => return Ok(value.is_array() && value.length()? == *size),
+            (Predicate::ElementWith(_) | Predicate::ElementThat(_), _) => {
+                return Ok(!self.first_element(value)?.is_missing());
+            }
+            (Predicate::Compare(Comparison::Equal, Bson::Array(operand)), RawValue::Array(_))
+                if value.length()? != operand.len() =>
+            {
+                return Ok(false);
+            }
+            (Predicate::Compare(_, operand), _)
+                if !matches!(operand, Bson::MinKey | Bson::MaxKey)
+                    && value.or_null().class().is_some_and(|class| class != TypeClass::of(operand)) =>
+            {
+                return Ok(false);
+            }
+            // These count only by their types.
+            (Predicate::Type(_), RawValue::Document(_)) => RawValue::Document(EMPTY),
+            (_, RawValue::Array(_)) if !compares_arrays(self.predicate) => RawValue::List(&[]),
+            _ => value,
+        };
+        self.predicate.matches(value.decode_optional()?.as_ref(), self.variables, &mut None)
+    }
+
+    /// The first element that an `$elemMatch` accepts, which can be missing.
+    fn first_element<'r>(&self, array: RawValue<'r>) -> Result<RawValue<'r>, DocumentError> {
+        if !array.is_array() {
+            return Ok(RawValue::Missing);
+        }
+        for element in array.values()? {
+            let element = element?;
+            let is_accepted = match (self.predicate, element) {
+                (Predicate::ElementWith(inner), RawValue::Document(bytes)) => {
+                    holds(inner, &Row::new(bytes, self.variables))?
+                }
+                (Predicate::ElementThat(inner), _) => self.holds_for_value(inner, element)?,
+                _ => self.predicate.matches(
+                    Some(&Bson::Array(vec![element.decode()?])),
+                    self.variables,
+                    &mut None,
+                )?,
+            };
+            if is_accepted {
+                return Ok(element);
+            }
+        }
+        Ok(RawValue::Missing)
+    }
+
+    /// As [`Condition::matches_value`].
+    fn holds_for_value(&self, condition: &Condition, value: RawValue<'_>) -> Result<bool, DocumentError> {
+        match condition {
+            Condition::And(parts) => {
+                any(parts, |part| Ok(!self.holds_for_value(part, value)?)).map(|fails| !fails)
+            }
+            Condition::Field { predicate, .. } => Test { predicate, ..*self }.value(value),
+            _ => condition.matches_value(&value.decode()?, self.variables),
+        }
     }
 }
 

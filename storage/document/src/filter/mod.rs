@@ -13,7 +13,7 @@
 //! | `search` | `$text` and `$near`, which depend on an index |
 //! | `schema/` | `$jsonSchema` |
 //! | `id_range`, `equality`, `matched_element`, `explain` | derived from a tree: ranges of `_id`, fields of upserts, the element of `$`, reasons for a mismatch |
-//! | `encoded` | large documents, which are tested without decoding them |
+//! | `encoded` | tests documents without decoding them |
 //! | `element_filter` | the array filters of updates |
 
 mod bit_test;

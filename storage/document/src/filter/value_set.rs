@@ -1,10 +1,10 @@
 //! The values of an `$in`.
 
-use std::sync::Arc;
+use std::{cmp::Ordering, sync::Arc};
 
 use bson::Bson;
 
-use crate::{Collation, compare::TypeClass};
+use crate::{Collation, compare::TypeClass, raw::RawValue};
 
 /// A set of values, with the equality of a collation.
 ///
@@ -27,6 +27,19 @@ impl ValueSet {
 
     pub(crate) fn contains(&self, value: &Bson) -> bool {
         self.ascending.binary_search_by(|member| self.collation.compare(member, value)).is_ok()
+    }
+
+    /// As [`ValueSet::contains`], if that needs no decoding.
+    pub(super) fn contains_raw(&self, value: RawValue<'_>) -> Option<bool> {
+        let mut members = &self.ascending[..];
+        while let (below, [middle, above @ ..]) = members.split_at(members.len() / 2) {
+            members = match value.compare_undecoded(RawValue::of_scalar(middle)?, &self.collation)? {
+                Ordering::Less => below,
+                Ordering::Equal => return Some(true),
+                Ordering::Greater => above,
+            };
+        }
+        Some(false)
     }
 
     pub(super) fn has_arrays(&self) -> bool {

@@ -101,7 +101,7 @@ impl IndexSpec {
         let value = match self.has_plain_values(document, multikey) {
             // One with several keys is looked up instead.
             _ if self.holds_documents => {
-                document.to_vec().ok().filter(|_| keys.len() == 1).unwrap_or_default()
+                crate::raw::encoded(document).ok().filter(|_| keys.len() == 1).unwrap_or_default()
             }
             true => Vec::new(),
             false => self.value_of(document, &[first.as_slice(), &id].concat(), multikey)?,
@@ -116,7 +116,7 @@ impl IndexSpec {
         for index in indexes {
             let tested = index.partial().map_or(Some(Vec::new()), |filter| filter.paths());
             let (Some(own), Some(tested), false) = (index.paths(), tested, index.holds_documents) else {
-                return FieldReader::of_needed(None);
+                return FieldReader::of_all();
             };
             paths.extend(own.into_iter().chain(tested.into_iter().map(|path| path.text())));
         }

@@ -16,7 +16,6 @@ mod writer;
 
 use bson::Bson;
 
-use crate::MAX_EVENT_NESTING;
 use crate::{
     DocumentError,
     compare::TypeClass,
@@ -52,17 +51,6 @@ pub fn encode_key(value: &Bson) -> Result<Vec<u8>, DocumentError> {
 /// The value of a key, with the most common type; `None` for invalid bytes.
 pub fn decode_key(key: &[u8]) -> Option<Bson> {
     KeyReader::new(key).read(false)
-}
-
-/// The key of `value` for use in memory, without the size limit of stored keys.
-///
-/// # Errors
-///
-/// `Overflow` if the value is nested deeper than [`crate::MAX_NESTING`].
-pub(crate) fn unbounded_key(value: &Bson) -> Result<Vec<u8>, DocumentError> {
-    let mut writer = KeyWriter::new(usize::MAX, MAX_EVENT_NESTING);
-    writer.write(value)?;
-    Ok(writer.finish())
 }
 
 /// The first byte of the keys of `class`, a lower bound for all of them.

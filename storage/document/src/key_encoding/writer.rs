@@ -10,6 +10,7 @@ use crate::{
     compare::{TypeClass, binary_length},
     db_pointer,
     number::Number,
+    raw::RawValue,
 };
 
 /// Ends a document or an array; below every tag, so that the shorter one sorts first.
@@ -122,6 +123,43 @@ impl<'c> KeyWriter<'c> {
         }
     }
 
+    /// As the other functions together, for a value that is not decoded.
+    fn write_raw(
+        &mut self,
+        name: Option<&[u8]>,
+        value: RawValue<'_>,
+        depth: usize,
+    ) -> Result<(), DocumentError> {
+        let class = value.class().filter(|class| *class != TypeClass::String || self.collator.is_none());
+        let Some(class) = class else {
+            let value = value.decode()?;
+            self.write_tag(&value)?;
+            name.map_or(Ok(()), |name| self.write_text(name))?;
+            return self.write_body(&value, depth);
+        };
+        self.bytes.push(class.tag());
+        if let Some(name) = name {
+            self.write_text(name)?;
+        }
+        if let Some(number) = value.number() {
+            write_number(&mut self.bytes, number);
+            return Ok(());
+        }
+        match value {
+            RawValue::Missing | RawValue::Null => Ok(()),
+            RawValue::Text(text) => self.write_text(text),
+            _ if value.is_document() || value.is_array() => {
+                self.check_depth(depth)?;
+                for member in value.members()? {
+                    let (name, inner) = member?;
+                    self.write_raw(value.is_document().then_some(name), inner, depth + 1)?;
+                }
+                self.push(&[END])
+            }
+            _ => self.write_body(&value.decode()?, depth),
+        }
+    }
+
     fn write_document(&mut self, document: &Document, depth: usize) -> Result<(), DocumentError> {
         self.check_depth(depth)?;
         for (name, value) in document {
@@ -149,12 +187,14 @@ impl<'c> KeyWriter<'c> {
         self.push(&(length as u32).to_be_bytes())
     }
 
+    #[inline]
     fn push(&mut self, bytes: &[u8]) -> Result<(), DocumentError> {
         self.check_length(bytes.len())?;
         self.bytes.extend(bytes);
         Ok(())
     }
 
+    #[inline]
     fn check_length(&self, more: usize) -> Result<(), DocumentError> {
         if self.bytes.len() + more > self.max_bytes {
             return Err(DocumentError::new(
@@ -176,5 +216,26 @@ impl<'c> KeyWriter<'c> {
             )));
         }
         Ok(())
+    }
+}
+
+impl RawValue<'_> {
+    /// Appends what [`Collation::key`] gives for the decoded value.
+    pub(crate) fn write_key(self, collation: &Collation, key: &mut Vec<u8>) -> Result<(), DocumentError> {
+        let mut writer = KeyWriter {
+            collator: collation.collator(),
+            bytes: std::mem::take(key),
+            max_bytes: usize::MAX,
+            max_nesting: crate::MAX_EVENT_NESTING,
+        };
+        writer.write_raw(None, self, 0)?;
+        *key = writer.bytes;
+        Ok(())
+    }
+
+    /// As [`Collation::key`].
+    pub(crate) fn key(self, collation: &Collation) -> Result<Vec<u8>, DocumentError> {
+        let mut key = Vec::with_capacity(16);
+        self.write_key(collation, &mut key).map(|()| key)
     }
 }

@@ -6,7 +6,7 @@ use dashu_int::UBig;
 use super::{
     Decimal, Number, compensated_sum::CompensatedSum, decimal_sum::DecimalSum, double, specials::Specials,
 };
-use crate::Rules;
+use crate::{Rules, raw::RawValue};
 
 /// A running sum. Integers are added exactly, doubles and decimals with their rounding errors; the result has the
 /// widest type of all inputs, and integers whose sum exceeds an int64 produce a double.
@@ -42,12 +42,26 @@ impl Sum {
 
     /// Adds `value` if it is numeric; ignores others.
     pub(crate) fn add(&mut self, value: &Bson) {
-        let Some(number) = Number::of(value) else { return };
+        if let Some(number) = Number::of(value) {
+            self.add_number(number, matches!(value, Bson::Int64(_)));
+        }
+    }
+
+    /// As [`Sum::add`].
+    #[inline]
+    pub(crate) fn add_raw(&mut self, value: RawValue<'_>) {
+        if let Some(number) = value.number() {
+            self.add_number(number, matches!(value, RawValue::Int64(_)));
+        }
+    }
+
+    #[inline]
+    fn add_number(&mut self, number: Number, is_long: bool) {
         self.count += 1;
         let is_special = self.specials.add(number);
         match number {
             Number::Int(integer) => {
-                self.longs += u64::from(matches!(value, Bson::Int64(_)));
+                self.longs += u64::from(is_long);
                 self.integers += i128::from(integer);
                 self.add_integer(integer, 1.0);
             }

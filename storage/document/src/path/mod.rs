@@ -1,12 +1,14 @@
 //! Dotted paths through documents and arrays.
 
+mod leaves;
 mod used_fields;
 mod visit;
 
 use std::{cmp::Ordering, sync::Arc};
 
+pub(crate) use leaves::each_value;
 pub(crate) use used_fields::UsedFields;
-pub(crate) use visit::{FinalArray, Origin, visit, visit_from};
+pub(crate) use visit::{FinalArray, Origin, visit};
 
 use crate::ErrorCode;
 use crate::{
@@ -113,6 +115,11 @@ impl PartialOrd for Component {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
+}
+
+/// The top-level field in which a dotted path starts.
+pub(crate) fn first_name(path: &str) -> &str {
+    path.split_once('.').map_or(path, |(first, _)| first)
 }
 
 /// Whether the value at `path` is a part of that at `whole`, or all of it.

@@ -6,11 +6,20 @@ use std::collections::BTreeSet;
 
 use bson::{Bson, Document};
 
+use super::{first_name, lies_within};
+use crate::Sort;
+
+/// Of all paths that are followed to their sources, because each stage can make every one longer.
+const MAX_FOLLOWED_BYTES: usize = 512;
+
 /// Fields by their dotted paths.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct UsedFields {
     paths: BTreeSet<String>,
+    /// Fields of which only the position, the type and the number of elements matter.
+    outlines: BTreeSet<String>,
     all: bool,
+    has_expression: bool,
 }
 
 impl UsedFields {
@@ -21,10 +30,15 @@ impl UsedFields {
         used
     }
 
-    /// The fields that a filter reads.
-    pub(crate) fn of_filter(filter: &Document) -> Self {
+    /// Whole documents.
+    pub(crate) fn all() -> Self {
+        Self { all: true, ..Self::default() }
+    }
+
+    /// The fields that one condition of a filter reads.
+    pub(crate) fn of_condition(name: &str, value: &Bson) -> Self {
         let mut used = Self::default();
-        used.add_filter(filter);
+        used.add_condition(name, value);
         used
     }
 
@@ -50,6 +64,10 @@ impl UsedFields {
                         // document.
                         ("$getField" | "$rand", _) => self.all = true,
                         ("$meta", _) => self.add_path(crate::Metadata::FIELD),
+                        ("$size", Bson::String(path)) if path.starts_with('$') && !path.starts_with("$$") => {
+                            self.add_outline(&path[1..]);
+                            continue;
+                        }
                         // Of `$top` and its like.
                         ("sortBy", Bson::Document(sort)) => sort.keys().for_each(|path| self.add_path(path)),
                         _ => {}
@@ -61,18 +79,62 @@ impl UsedFields {
         }
     }
 
+    /// As [`UsedFields::add_expression`], if only `inner` is read of the documents that it gives. Also for an accumulator.
+    pub(crate) fn add_source(&mut self, expression: &Bson, inner: Self) {
+        let operator = expression
+            .as_document()
+            .filter(|fields| fields.len() == 1)
+            .and_then(|fields| fields.iter().next());
+        match (expression.as_str(), operator.map(|(name, argument)| (name.as_str(), argument))) {
+            _ if !inner.is_few() => self.add_expression(expression),
+            (Some("$$ROOT"), _) => {
+                self.paths.extend(inner.paths);
+                self.outlines.extend(inner.outlines);
+            }
+            (Some(text), _)
+                if text.starts_with('$') && !text.starts_with("$$") && text.len() <= MAX_FOLLOWED_BYTES =>
+            {
+                let below = |name| format!("{}.{name}", &text[1..]);
+                self.add_outline(&text[1..]);
+                self.paths.extend(inner.paths.into_iter().map(below));
+                self.outlines.extend(inner.outlines.into_iter().map(below));
+            }
+            (_, Some(("$first" | "$last" | "$push" | "$reverseArray", source))) => {
+                self.add_source(source, inner)
+            }
+            (_, Some(("$arrayElemAt" | "$slice", Bson::Array(arguments)))) if !arguments.is_empty() => {
+                self.add_source(&arguments[0], inner);
+                arguments[1..].iter().for_each(|number| self.add_expression(number));
+            }
+            _ => self.add_expression(expression),
+        }
+    }
+
     /// Adds the fields that a filter reads.
     pub(crate) fn add_filter(&mut self, filter: &Document) {
-        for (name, value) in filter {
-            match (name.as_str(), value) {
-                ("$and" | "$or" | "$nor", Bson::Array(parts)) => {
-                    parts.iter().filter_map(Bson::as_document).for_each(|part| self.add_filter(part));
-                }
-                ("$expr", expression) => self.add_expression(expression),
-                ("$comment", _) => {}
-                (operator, _) if operator.starts_with('$') => self.all = true,
-                (path, _) => self.add_path(path),
+        filter.iter().for_each(|(name, value)| self.add_condition(name, value));
+    }
+
+    fn add_condition(&mut self, name: &str, value: &Bson) {
+        let is_empty_array = |value: &Bson| value.as_array().is_some_and(Vec::is_empty);
+        let counts = |(operator, operand): (&String, &Bson)| {
+            operator == "$size" || operator == "$ne" && is_empty_array(operand)
+        };
+        match (name, value) {
+            ("$and" | "$or" | "$nor", Bson::Array(parts)) => {
+                parts.iter().filter_map(Bson::as_document).for_each(|part| self.add_filter(part));
             }
+            ("$expr", expression) => {
+                self.has_expression = true;
+                self.add_expression(expression);
+            }
+            ("$comment", _) => {}
+            (operator, _) if operator.starts_with('$') => self.all = true,
+            (path, Bson::Document(operators)) if !operators.is_empty() && operators.iter().all(counts) => {
+                self.add_outline(path)
+            }
+            (path, _) if is_empty_array(value) => self.add_outline(path),
+            (path, _) => self.add_path(path),
         }
     }
 
@@ -81,19 +143,73 @@ impl UsedFields {
         self.paths.insert(path.to_owned());
     }
 
+    /// Adds those of [`UsedFields::into_paths`].
+    pub(crate) fn add_paths(&mut self, paths: Option<&BTreeSet<String>>) {
+        self.all |= paths.is_none();
+        self.paths.extend(paths.into_iter().flatten().cloned());
+    }
+
+    pub(crate) fn add_sort(&mut self, sort: &Sort) {
+        sort.fields().for_each(|(path, _)| self.add_path(path.text()));
+    }
+
+    /// Adds a field, but none within it or its elements.
+    pub(crate) fn add_outline(&mut self, path: &str) {
+        self.outlines.insert(path.to_owned());
+    }
+
+    /// Adds a field that is replaced, for its position and that of its parents.
+    pub(crate) fn add_place(&mut self, path: &str) {
+        self.add_outline(path);
+        self.add_outline(first_name(path));
+    }
+
+    /// What it reads of the documents in the array at `path`.
+    pub(crate) fn within(&self, path: &str) -> Self {
+        let below = |paths: &BTreeSet<String>| {
+            paths
+                .iter()
+                .filter_map(|used| Some(used.strip_prefix(path)?.strip_prefix('.')?.to_owned()))
+                .collect()
+        };
+        let inner = Self { paths: below(&self.paths), outlines: below(&self.outlines), ..Self::default() };
+        // A number can select an element, or a field of each.
+        let is_ambiguous = inner.names().any(|name| name.starts_with(|first: char| first.is_ascii_digit()));
+        if self.all || is_ambiguous || self.paths.iter().any(|used| lies_within(path, used)) {
+            Self::all()
+        } else {
+            inner
+        }
+    }
+
+    /// Whether its paths are so few and short that they are followed to their sources.
+    pub(crate) fn is_few(&self) -> bool {
+        let mut paths = self.paths.iter().chain(&self.outlines);
+        !self.all && paths.try_fold(MAX_FOLLOWED_BYTES, |left, path| left.checked_sub(path.len())).is_some()
+    }
+
     /// Whether it reads no fields.
     pub(crate) fn is_empty(&self) -> bool {
-        !self.all && self.paths.is_empty()
+        !self.all && self.names().next().is_none()
+    }
+
+    /// Whether one of its filters has an `$expr`.
+    pub(crate) fn has_expression(&self) -> bool {
+        self.has_expression
     }
 
     /// Whether it reads anything in the top-level field of `path`.
     pub(crate) fn touches(&self, path: &str) -> bool {
-        self.all || self.top_level().contains(first_name(path))
+        self.all || self.names().any(|name| name == first_name(path))
     }
 
     /// The names of the top-level fields; none if it reads all of them.
     pub(crate) fn top_level(&self) -> BTreeSet<&str> {
-        self.paths.iter().map(|path| first_name(path)).collect()
+        self.names().collect()
+    }
+
+    fn names(&self) -> impl Iterator<Item = &str> {
+        self.paths.iter().chain(&self.outlines).map(|path| first_name(path))
     }
 
     /// Whether it reads all fields, or something that can't be determined.
@@ -102,14 +218,11 @@ impl UsedFields {
     }
 
     /// The paths, without those that lie within another; `None` for all.
-    pub(crate) fn into_paths(self) -> Option<BTreeSet<String>> {
+    pub(crate) fn into_paths(mut self) -> Option<BTreeSet<String>> {
+        self.paths.append(&mut self.outlines);
         let within = |path: &str| path.match_indices('.').any(|(dot, _)| self.paths.contains(&path[..dot]));
         (!self.all).then(|| self.paths.iter().filter(|path| !within(path)).cloned().collect())
     }
-}
-
-fn first_name(path: &str) -> &str {
-    path.split_once('.').map_or(path, |(first, _)| first)
 }
 
 #[cfg(test)]
@@ -150,7 +263,9 @@ mod tests {
         ];
         for (filter, expected) in cases {
             let expected = expected.map(|names| names.into_iter().map(str::to_owned).collect());
-            assert_eq!(paths(UsedFields::of_filter(&filter)), expected, "{filter}");
+            let mut used = UsedFields::default();
+            used.add_filter(&filter);
+            assert_eq!(paths(used), expected, "{filter}");
         }
     }
 }

@@ -69,16 +69,6 @@ pub(crate) fn visit<'a>(
     }
 }
 
-/// As [`visit`], from a value that the first names of a path have reached.
-pub(crate) fn visit_from<'a>(
-    value: Option<&'a Bson>,
-    rest: &[Component],
-    end: FinalArray,
-    seen: &mut impl FnMut(Reached<'a>) -> ControlFlow<()>,
-) -> ControlFlow<()> {
-    in_value(value, rest, end, None, seen)
-}
-
 /// Continues from `value` with the rest of the path, if any.
 fn in_value<'a>(
     mut value: Option<&'a Bson>,

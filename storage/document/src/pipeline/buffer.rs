@@ -25,7 +25,7 @@ struct Numbered {
 
 impl Ord for Numbered {
     fn cmp(&self, other: &Self) -> Ordering {
-        self.record.key().cmp(other.record.key()).then(self.number.cmp(&other.number))
+        self.record.compare(&other.record).then(self.number.cmp(&other.number))
     }
 }
 
@@ -79,7 +79,7 @@ impl Buffer {
     pub(super) fn take(&mut self) -> Vec<Record> {
         self.held = 0;
         let mut records = std::mem::take(&mut self.all);
-        records.sort_by(|a, b| a.key().cmp(b.key()));
+        records.sort_by(Record::compare);
         records.extend(std::mem::take(&mut self.first).into_sorted_vec().into_iter().map(|last| last.record));
         records
     }

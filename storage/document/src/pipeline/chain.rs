@@ -4,121 +4,156 @@
 //! - Rows pass without recursion, however many stages there are.
 //! - A stage is dropped, with all its memory, as soon as its last row is out or no more rows are needed from it.
 
-use std::collections::VecDeque;
+use std::{collections::VecDeque, mem};
 
-use bson::Document;
+use super::{
+    Execution, Host, Take,
+    context::Context,
+    operator::{Flow, Operator},
+};
 
-use super::{Host, context::Context, operator::Operator, sink::Sink};
-
-/// The unfinished stages of an execution.
-pub(super) struct Chain<H> {
+/// The unfinished stages of an execution. Its functions give finished rows to `take`, and return whether that wants more.
+pub(super) struct Chain<H: Host> {
     operators: VecDeque<Box<dyn Operator<H>>>,
-    /// Whether the first stage accepts rows.
-    open: bool,
+    input: Input<H>,
+    /// The last row that a stage has written, and the place for the next.
+    written: Vec<u8>,
+    spare: Vec<u8>,
+}
+
+/// Where the first stage gets its rows.
+enum Input<H: Host> {
+    Caller,
+    /// From the [sequel](Operator::sequel) of a stage that is gone; `None` while that runs.
+    Sequel(Option<Box<Execution<H>>>),
+    Ended,
 }
 
 impl<H: Host> Chain<H> {
     pub(super) fn new(operators: impl IntoIterator<Item = Box<dyn Operator<H>>>) -> Self {
-        Self { operators: operators.into_iter().collect(), open: true }
+        Self {
+            operators: operators.into_iter().collect(),
+            input: Input::Caller,
+            written: Vec::new(),
+            spare: Vec::new(),
+        }
     }
 
     /// Whether rows may go in.
     pub(super) fn is_open(&self) -> bool {
-        self.open
+        matches!(self.input, Input::Caller)
     }
 
-    /// Takes a row, only after [`Chain::next`] has returned None, and returns one if it comes out.
-    pub(super) fn push(&mut self, row: Document, context: &Context<H>) -> Result<Option<Document>, H::Error> {
-        self.carry(0, row, context)
+    /// Takes a row for the stage `at`. After a pause, [`Chain::drain`] must come first.
+    pub(super) fn push(
+        &mut self,
+        at: usize,
+        row: &[u8],
+        context: &Context<H>,
+        take: Take<'_, H>,
+    ) -> Result<bool, H::Error> {
+        Ok(self.carry(at, Some(row), context, take)? && self.ready(context, take)?)
     }
 
-    /// The first stage, if it is a [`Sink`].
-    pub(super) fn sink(&mut self) -> Option<&mut dyn Sink<H>> {
-        self.operators.front_mut()?.sink()
-    }
-
-    /// Signals the end of the input.
+    /// Signals the end of the caller's rows.
     pub(super) fn close(&mut self, context: &Context<H>) -> Result<(), H::Error> {
-        if self.open {
-            self.open = false;
-            if let Some(first) = self.operators.front_mut() {
-                first.end(context)?;
-            }
-        }
-        Ok(())
+        if self.is_open() { self.end_input(context) } else { Ok(()) }
     }
 
-    /// The next output row; `None` if another input row is needed, or if [`Chain::is_open`] returns false, at the end.
-    pub(super) fn next(&mut self, context: &Context<H>) -> Result<Option<Document>, H::Error> {
-        loop {
-            if let Some(row) = self.ready(context)? {
-                return Ok(Some(row));
-            }
-            if self.open {
-                return Ok(None);
-            }
-            // The first stage is finished.
-            self.operators.pop_front();
-            match self.operators.front_mut() {
-                Some(next) => next.end(context)?,
-                None => return Ok(None),
-            }
-        }
-    }
-
-    /// The next output row, if it comes from a sort and no later stage would decode it.
-    pub(super) fn next_encoded(&mut self, context: &Context<H>) -> Result<Option<Vec<u8>>, H::Error> {
-        while self.operators.iter().skip(1).all(|operator| operator.is_blind())
-            && let Some(sorted) = self.operators.front_mut().and_then(|first| first.sorted())
-            && let Some(record) = sorted.next_record()?
-        {
-            context.host.check()?;
-            if self.carry(1, Document::new(), context)?.is_some() {
-                return Ok(Some(record.into_encoded()));
+    /// Gives all rows that need no more from the caller.
+    pub(super) fn drain(&mut self, context: &Context<H>, take: Take<'_, H>) -> Result<bool, H::Error> {
+        while self.ready(context, take)? {
+            match &mut self.input {
+                Input::Caller => return Ok(true),
+                Input::Sequel(sequel) => match sequel.take().filter(|sequel| !sequel.is_done()) {
+                    Some(sequel) => {
+                        if !self.follow(sequel, context, take)? {
+                            break;
+                        }
+                    }
+                    None => self.end_input(context)?,
+                },
+                Input::Ended => match self.operators.pop_front() {
+                    Some(finished) => self.input = Input::Sequel(finished.sequel(context)?),
+                    None => return Ok(true),
+                },
             }
         }
-        Ok(None)
+        Ok(false)
     }
 
-    /// Returns the next finished row. Later stages are polled first, so that earlier ones never buffer more than one
+    /// Frees the last rows, which an idle cursor would hold without counting them.
+    pub(super) fn release_buffers(&mut self) {
+        (self.written, self.spare) = Default::default();
+    }
+
+    fn end_input(&mut self, context: &Context<H>) -> Result<(), H::Error> {
+        self.input = Input::Ended;
+        self.operators.front_mut().map_or(Ok(()), |first| first.end(context))
+    }
+
+    fn follow(
+        &mut self,
+        mut sequel: Box<Execution<H>>,
+        context: &Context<H>,
+        take: Take<'_, H>,
+    ) -> Result<bool, H::Error> {
+        let mut wants_more = true;
+        sequel.run(&mut |row| {
+            wants_more = self.push(0, row, context, take)?;
+            Ok(wants_more && matches!(self.input, Input::Sequel(_)))
+        })?;
+        if let Input::Sequel(paused) = &mut self.input {
+            *paused = Some(sequel);
+        }
+        Ok(wants_more)
+    }
+
+    /// Gives the rows that stages have ready. Later stages are polled first, so that earlier ones never buffer more than one
     /// row.
-    fn ready(&mut self, context: &Context<H>) -> Result<Option<Document>, H::Error> {
+    fn ready(&mut self, context: &Context<H>, take: Take<'_, H>) -> Result<bool, H::Error> {
         let mut at = self.operators.len();
         while at > 0 {
             at -= 1;
-            if let Some(row) = self.operators[at].next(context)? {
+            self.written.clear();
+            if self.operators[at].next(&mut self.written, context)? {
                 context.host.check()?;
-                if let Some(row) = self.carry(at + 1, row, context)? {
-                    return Ok(Some(row));
+                if !self.carry(at + 1, None, context, take)? {
+                    return Ok(false);
                 }
                 at = self.operators.len();
             }
         }
-        Ok(None)
+        Ok(true)
     }
 
-    /// Passes a row from stage to stage, starting with `at`, until one keeps it or it is output.
+    /// Passes `row`, or else the written one, from stage to stage until one keeps it or it is output.
     fn carry(
         &mut self,
         mut at: usize,
-        row: Document,
+        mut row: Option<&[u8]>,
         context: &Context<H>,
-    ) -> Result<Option<Document>, H::Error> {
-        let mut row = row;
+        take: Take<'_, H>,
+    ) -> Result<bool, H::Error> {
         while let Some(operator) = self.operators.get_mut(at) {
             crate::memory::check()?;
-            let next = operator.push(row, context)?;
+            self.spare.clear();
+            let flow = operator.push(row.unwrap_or(&self.written), &mut self.spare, context)?;
             if operator.is_done() {
                 self.operators.drain(..at);
-                self.open = false;
+                self.input = Input::Ended;
                 at = 0;
             }
-            match next {
-                Some(next) => row = next,
-                None => return Ok(None),
+            match flow {
+                Flow::Nothing => return Ok(true),
+                Flow::Same => {}
+                Flow::Written => {
+                    mem::swap(&mut self.written, &mut self.spare);
+                    row = None;
+                }
             }
             at += 1;
         }
-        Ok(Some(row))
+        take(row.unwrap_or(&self.written))
     }
 }

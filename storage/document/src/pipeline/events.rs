@@ -6,8 +6,8 @@ use bson::{Bson, Document};
 
 use super::{
     operator::{Transform, transform},
+    optimizer::flag,
     parse::{Written, parse},
-    reorder::flag,
     stages::{PipelineKind, Stage},
 };
 use crate::limits::Limits;

@@ -1,14 +1,20 @@
 //! A pipeline at work.
 
-use std::{fmt, sync::Arc, vec};
+use std::{fmt, vec};
 
 use bson::Document;
 
-use super::{Host, chain::Chain, context::Context, foreign_table::ForeignTable, sink::LentRow};
+use super::{
+    Host, Lent, Preparation, Take,
+    chain::Chain,
+    context::Context,
+    operator::{check_row, set_metadata},
+};
 use crate::{
-    DocumentError, FieldReader, Metadata,
-    decode::measure,
+    DocumentError,
+    decode::decode_own,
     limits::{DEFAULT_PIPELINE_MEMORY_BYTES, MAX_DOCUMENT_BYTES},
+    raw::{RawValue, encoded},
 };
 
 /// The rows of a pipeline, each computed on request. After an error there are no more.
@@ -27,18 +33,22 @@ pub struct Execution<H: Host> {
 /// The source of the rows for the first stage.
 pub(super) enum Feed<H: Host> {
     /// A collection.
-    Rows(H::Rows),
-    /// A collection for a first stage that is a sink, and the reader of the needed fields.
-    Lent(H::Rows, Box<FieldReader>),
+    Rows(H::Rows, Preparation),
     /// `$documents`.
     Documents(vec::IntoIter<Document>),
-    /// Places in a table.
-    Table(Arc<ForeignTable>, vec::IntoIter<u32>),
 }
 
 impl<H: Host> Execution<H> {
     pub(super) fn new(context: Context<H>, feed: Feed<H>, chain: Chain<H>) -> Self {
-        Self { context, feed, chain, limited: false, reads_all: false, hides_metadata: false, ended: false }
+        Self {
+            hides_metadata: context.has_metadata,
+            context,
+            feed,
+            chain,
+            limited: false,
+            reads_all: false,
+            ended: false,
+        }
     }
 
     /// Rejects rows that are larger than a document may be.
@@ -46,7 +56,7 @@ impl<H: Host> Execution<H> {
         Self { limited: true, ..self }
     }
 
-    /// Sets whether [`Metadata::FIELD`] is removed from its rows. A find still needs it for its projection.
+    /// Sets whether [`crate::Metadata::FIELD`] is removed from its rows. A find still needs it for its projection.
     #[must_use]
     pub fn hiding_metadata(self, hides_metadata: bool) -> Self {
         Self { hides_metadata, ..self }
@@ -77,86 +87,103 @@ impl<H: Host> Execution<H> {
         &self.context.host
     }
 
-    /// The next row if it is at hand as BSON; otherwise the iterator has it.
+    /// Whether it has no more rows: known after reaching the end.
+    pub fn is_done(&self) -> bool {
+        self.ended
+    }
+
+    /// Passes the next rows to `take`, until that returns false.
     ///
     /// # Errors
     ///
-    /// Those of the host.
-    pub fn next_encoded(&mut self) -> Result<Option<Vec<u8>>, H::Error> {
-        if self.ended || self.limited || self.hides_metadata {
-            return Ok(None);
-        }
-        self.chain.next_encoded(&self.context).inspect_err(|_| self.ended = true)
-    }
-
-    fn advance(&mut self) -> Result<Option<Document>, H::Error> {
-        loop {
-            if let Some(row) = self.chain.next(&self.context)? {
-                return Ok(Some(row));
-            }
-            if !self.chain.is_open() {
-                return Ok(None);
-            }
-            self.context.host.check()?;
-            let row = match &mut self.feed {
-                Feed::Rows(rows) => rows.next().transpose()?,
-                Feed::Lent(rows, needed) => {
-                    if let Some(sink) = self.chain.sink() {
-                        H::lend(rows, |stored| {
-                            self.context.host.check()?;
-                            sink.take_lent(LentRow { stored, needed }, &self.context)
-                        })?;
-                    }
-                    needed.clear();
-                    None
-                }
-                Feed::Documents(documents) => documents.next(),
-                Feed::Table(table, places) => places.next().map(|place| table.document(place)).transpose()?,
-            };
-            match row {
-                Some(row) => {
-                    if let Some(row) = self.chain.push(row, &self.context)? {
-                        return Ok(Some(row));
-                    }
-                }
-                None => self.chain.close(&self.context)?,
-            }
-        }
-    }
-
-    fn check_size(&self, row: &Document) -> Result<(), DocumentError> {
-        if !self.limited {
+    /// Those of the stages, of the host, and of `take`.
+    pub fn run(&mut self, take: Take<'_, H>) -> Result<(), H::Error> {
+        if self.ended {
             return Ok(());
         }
-        let bytes = measure(row)?;
-        if bytes > MAX_DOCUMENT_BYTES {
-            return Err(DocumentError::bson_object_too_large(format!(
-                "a document of the result has {bytes} bytes; the limit is {MAX_DOCUMENT_BYTES}: $unwind \
-                 long arrays, or $project fewer fields"
-            )));
+        let Self { limited, hides_metadata, .. } = *self;
+        let mut shown = Vec::new();
+        let is_complete = self.advance(&mut |row| {
+            if hides_metadata {
+                shown.clear();
+                set_metadata(row, RawValue::Missing, &mut shown)?;
+            }
+            let row = if hides_metadata { &shown } else { row };
+            if limited && row.len() > MAX_DOCUMENT_BYTES {
+                Err(too_large(row.len()).into())
+            } else {
+                take(row)
+            }
+        });
+        self.ended = !matches!(is_complete, Ok(false));
+        self.chain.release_buffers();
+        is_complete.map(drop)
+    }
+
+    /// Returns false if `take` has paused it.
+    fn advance(&mut self, take: Take<'_, H>) -> Result<bool, H::Error> {
+        if !self.chain.drain(&self.context, take)? || self.chain.is_open() && !self.feed(take)? {
+            return Ok(false);
         }
-        Ok(())
+        self.chain.close(&self.context)?;
+        self.chain.drain(&self.context, take)
+    }
+
+    /// Gives the first stage all rows that it needs. Returns false if `take` has paused that.
+    fn feed(&mut self, take: Take<'_, H>) -> Result<bool, H::Error> {
+        let Self { context, feed, chain, .. } = self;
+        let mut wants_more = true;
+        let mut push = |at: usize, row: &[u8]| {
+            context.host.check()?;
+            wants_more = chain.push(at, row, context, take)?;
+            Ok(wants_more && chain.is_open())
+        };
+        match feed {
+            Feed::Rows(rows, preparation) => {
+                let mut needed = Vec::new();
+                H::lend(rows, preparation, |lent| match (lent, &preparation.fields) {
+                    (Lent::Prepared([]), _) => Ok(true),
+                    (Lent::Prepared(row), _) => push(preparation.stages.len(), row),
+                    (Lent::Stored(document), None) => push(0, document),
+                    (Lent::Stored(document), Some(fields)) => {
+                        needed.clear();
+                        fields.copy(document, &mut needed)?;
+                        push(0, &needed)
+                    }
+                })?;
+            }
+            Feed::Documents(documents) => {
+                for document in documents {
+                    let row = encoded(&document)?;
+                    check_row(&row)?;
+                    if !push(0, &row)? {
+                        break;
+                    }
+                }
+            }
+        }
+        Ok(wants_more)
     }
 }
 
+fn too_large(bytes: usize) -> DocumentError {
+    DocumentError::bson_object_too_large(format!(
+        "a document of the result has {bytes} bytes; the limit is {MAX_DOCUMENT_BYTES}: $unwind long arrays, or \
+         $project fewer fields"
+    ))
+}
+
+/// For a few decoded rows. Each resumes the scan, which [`Execution::run`] does only once.
 impl<H: Host> Iterator for Execution<H> {
     type Item = Result<Document, H::Error>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        if self.ended {
-            return None;
-        }
-        let next = self.advance().and_then(|mut row| {
-            if let Some(row) = &mut row {
-                if self.hides_metadata {
-                    row.remove(Metadata::FIELD);
-                }
-                self.check_size(row)?;
-            }
-            Ok(row)
+        let mut next = None;
+        let ran = self.run(&mut |row| {
+            next = Some(decode_own(row)?);
+            Ok(false)
         });
-        self.ended = !matches!(next, Ok(Some(_)));
-        next.transpose()
+        ran.map(|()| next).transpose()
     }
 }
 

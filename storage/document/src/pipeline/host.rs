@@ -7,16 +7,21 @@ use std::sync::Arc;
 
 use bson::Document;
 
-use super::Leading;
-use crate::{DocumentError, FieldReader, Variables};
+use super::{Leading, Preparation};
+use crate::{Collation, DocumentError, Variables};
+
+/// Gets an encoded row, and returns whether it wants more.
+pub type Take<'t, H> = &'t mut dyn FnMut(&[u8]) -> Result<bool, <H as Host>::Error>;
 
 /// A store as one execution sees it: a snapshot, temporary records, and cancellation. Cheap to clone.
 pub trait Host: Clone + Send + 'static {
     /// The errors of the store, including those of documents.
     type Error: From<DocumentError>;
-    /// Documents in the order in which they are found. They outlive the call: a store whose iterators borrow reads
-    /// batches, each starting after the last document.
-    type Rows: Iterator<Item = Result<Document, Self::Error>> + Send;
+    /// Documents in the order in which they are found. They outlive the call: a store whose iterators borrow goes on
+    /// after the last document.
+    type Rows: Send;
+    /// An index that a join reads.
+    type Index: Send;
     /// Temporary records.
     type Temporary: Temporary<Error = Self::Error> + Send;
 
@@ -33,15 +38,43 @@ pub trait Host: Clone + Send + 'static {
         variables: &Arc<Variables>,
     ) -> Result<ScanRows<Self::Rows>, Self::Error>;
 
-    /// Passes all remaining `rows` to `take`, which keeps none, so they need not be copied or decoded.
+    /// Passes the next `rows` to `take` until that returns false. Other threads may apply the `preparation` to them.
     ///
     /// # Errors
     ///
     /// Those of the rows, and of `take`.
     fn lend(
         rows: &mut Self::Rows,
-        take: impl FnMut(Lent<'_>) -> Result<(), Self::Error>,
+        preparation: &Preparation,
+        take: impl FnMut(Lent<'_>) -> Result<bool, Self::Error>,
     ) -> Result<(), Self::Error>;
+
+    /// An index of `collection` that starts with the ascending values at `field` under `collation`, and has one entry for each
+    /// value that a document has there.
+    ///
+    /// # Errors
+    ///
+    /// Those of the store.
+    fn join_index(
+        &self,
+        collection: &str,
+        field: &str,
+        collation: &Collation,
+    ) -> Result<Option<JoinIndex<Self::Index>>, Self::Error>;
+
+    /// Passes the documents whose entries start with one of the ascending `keys` to `take`, unless there are more than `most`. Returns
+    /// whether it has passed all.
+    ///
+    /// # Errors
+    ///
+    /// Those of the store, and of `take`.
+    fn probe(
+        &self,
+        index: &Self::Index,
+        keys: &[Vec<u8>],
+        most: usize,
+        take: Take<'_, Self>,
+    ) -> Result<bool, Self::Error>;
 
     /// Passes the first `most` of `rows`, from which none was taken yet. Returns how many there were.
     ///
@@ -81,23 +114,22 @@ pub trait Host: Clone + Send + 'static {
 /// A document that stays with its host.
 #[derive(Clone, Copy)]
 pub enum Lent<'a> {
-    /// As it is stored.
-    Encoded(&'a [u8]),
     /// With at least the required fields.
-    Decoded(&'a Document),
+    Stored(&'a [u8]),
+    /// What [`Preparation::apply`] has made of it.
+    Prepared(&'a [u8]),
 }
 
-impl<'a> Lent<'a> {
-    /// The document, with at least the fields of `reader`.
-    pub(super) fn fields<'r>(self, reader: &'r mut FieldReader) -> Result<&'r Document, DocumentError>
-    where
-        'a: 'r,
-    {
-        match self {
-            Self::Encoded(bytes) => reader.read(bytes),
-            Self::Decoded(document) => Ok(document),
-        }
-    }
+/// What [`Host::join_index`] has found.
+pub struct JoinIndex<Index> {
+    /// For [`Host::probe`].
+    pub handle: Index,
+    /// Its fields and their directions.
+    pub key_pattern: Document,
+    /// Whether a document can have several entries.
+    pub is_multikey: bool,
+    /// The size of the collection; `None` if the join must not scan it instead.
+    pub documents: Option<u64>,
 }
 
 /// What a host found.

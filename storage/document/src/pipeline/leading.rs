@@ -1,8 +1,10 @@
 //! The first operations of a pipeline, which the store can do.
 
-use std::{collections::BTreeSet, fmt};
+use std::{collections::BTreeSet, fmt, sync::Arc};
 
-use crate::{Filter, GroupEnds, Metadata, Sort};
+use bson::Document;
+
+use crate::{DocumentError, Filter, GroupEnds, Metadata, Sort, Variables};
 
 /// Allows a store to find the documents of a pipeline faster: its first `$match`es as one filter, and the requirements
 /// of the following stages.
@@ -18,8 +20,25 @@ pub struct Leading {
     pub fields: Option<BTreeSet<String>>,
     /// If only one document of each group is needed. Those can come in any order.
     pub ends: Option<GroupEnds>,
+    /// If so many documents will do, drawn evenly; and what tells this sample from others of the command.
+    pub sample: Option<(u64, u64)>,
     /// What the store must add to each document.
     pub metadata: Metadata,
+}
+
+impl Leading {
+    /// All documents, whole and in any order.
+    pub(super) fn everything(variables: &Arc<Variables>) -> Result<Self, DocumentError> {
+        Ok(Self {
+            filter: Filter::parse_with(&Document::new(), variables.clone())?,
+            sort: Sort::parse(&Document::new())?,
+            rows: None,
+            fields: None,
+            ends: None,
+            sample: None,
+            metadata: Metadata::default(),
+        })
+    }
 }
 
 impl fmt::Debug for Leading {

@@ -46,6 +46,11 @@ impl Memory {
         self.spills
     }
 
+    /// What a stage may take only to be faster: it leaves the others half of the limit.
+    pub(super) fn spare(&self) -> usize {
+        (self.limit / 2).saturating_sub(self.held())
+    }
+
     /// Creates an account for one stage.
     pub(super) fn reserve(&self) -> Reservation {
         Reservation { memory: self.clone(), bytes: 0 }
@@ -61,10 +66,11 @@ pub(super) struct Reservation {
 impl Reservation {
     /// Sets the memory of the stage.
     pub(super) fn set(&mut self, bytes: usize) {
-        // This is only a count, which needs no memory ordering.
-        self.memory.held.fetch_add(bytes, Ordering::Relaxed);
-        self.memory.held.fetch_sub(self.bytes, Ordering::Relaxed);
-        self.bytes = bytes;
+        // This is only a count, which needs no memory ordering. A decrease wraps around.
+        if bytes != self.bytes {
+            self.memory.held.fetch_add(bytes.wrapping_sub(self.bytes), Ordering::Relaxed);
+            self.bytes = bytes;
+        }
     }
 
     /// Increases the memory of the stage.

@@ -9,7 +9,7 @@ use std::{
 use bson::Document;
 
 use super::{Host, Temporary, memory::Reservation, record::Record};
-use crate::DocumentError;
+use crate::decode::decode_own;
 
 type Records<H> = <<H as Host>::Temporary as Temporary>::Records;
 
@@ -39,7 +39,7 @@ struct Head {
 
 impl Ord for Head {
     fn cmp(&self, other: &Self) -> Ordering {
-        self.record.key().cmp(other.record.key()).then(self.source.cmp(&other.source))
+        self.record.compare(&other.record).then(self.source.cmp(&other.source))
     }
 }
 
@@ -103,23 +103,20 @@ impl<H: Host> Merge<H> {
         Ok(Some(record))
     }
 
+    /// The next record, which stays.
+    pub(super) fn peek(&self) -> Option<&Record> {
+        self.heads.peek().filter(|_| self.left > 0).map(|Reverse(head)| &head.record)
+    }
+
     /// The key of the next record.
     pub(super) fn peek_key(&self) -> Option<&[u8]> {
-        if self.left == 0 {
-            return None;
-        }
-        self.heads.peek().map(|Reverse(head)| head.record.key())
+        self.peek().map(Record::key)
     }
 
-    /// The document of the next record, without consuming it; an empty one at the end.
-    pub(super) fn peek_document(&self) -> Result<Document, DocumentError> {
-        self.heads.peek().map_or_else(|| Ok(Document::new()), |Reverse(head)| head.record.document())
-    }
-
-    /// The document of the next record.
+    /// The decoded document of the next record.
     pub(super) fn next_document(&mut self) -> Result<Option<Document>, H::Error> {
         match self.next_record()? {
-            Some(record) => Ok(Some(record.document()?)),
+            Some(record) => Ok(Some(decode_own(record.document())?)),
             None => Ok(None),
         }
     }

@@ -1,6 +1,7 @@
 //! Aggregation pipelines: documents pass through stages that transform them.
 //!
 //! Invariants:
+//! - Rows are encoded BSON, whose nesting and size are within their limits.
 //! - Rows are computed on request, one at a time; the caller can stop at any row.
 //! - The memory of stages is counted, and data beyond a limit is written to temporary records. This doesn't change the
 //!   rows or their order.
@@ -16,12 +17,12 @@
 //!
 //! | file | content |
 //! | --- | --- |
-//! | `parse`, `reorder` | allowed positions of stages, and their optimization |
-//! | `host`, `leading`, `shortcuts` | the interface to a store |
-//! | `execution`, `chain`, `operator`, `sink` | running a pipeline |
+//! | `parse`, `optimizer/` | allowed positions of stages, and their optimization |
+//! | `host`, `leading`, `shortcuts`, `preparation` | the interface to a store |
+//! | `execution`, `chain`, `operator` | running a pipeline |
 //! | `stages/` | one file or more for each stage |
 //! | `memory`, `sorter`, `buffer`, `merge`, `record` | data that exceeds the memory limit |
-//! | `foreign_table` | an in-memory table of another collection |
+//! | `join/` | the documents of another collection |
 //! | `views` | the pipelines behind the names of views |
 //! | `events` | the stages after `$changeStream` |
 //! | `output/` | `$out` and `$merge`, which the caller executes |
@@ -31,20 +32,20 @@ mod chain;
 mod context;
 mod events;
 mod execution;
-mod foreign_table;
 mod host;
+mod join;
 mod leading;
 mod memory;
 mod merge;
 mod operator;
+mod optimizer;
 mod output;
 mod parse;
 mod plain_path;
+mod preparation;
 mod random;
 mod record;
-mod reorder;
 mod shortcuts;
-mod sink;
 mod sorter;
 mod source;
 mod specification;
@@ -58,12 +59,14 @@ use bson::{Bson, Document, doc};
 
 pub use events::EventPipeline;
 pub use execution::{Execution, ExecutionOptions};
-pub use host::{Host, Lent, ScanRows, Temporary};
+pub use host::{Host, JoinIndex, Lent, ScanRows, Take, Temporary};
 pub use leading::Leading;
 pub use output::{MergeStage, Output, Target, WhenMatched, WhenNotMatched};
+pub use preparation::Preparation;
+pub use random::Random;
 pub use views::{View, Views};
 
-use crate::{DocumentError, FieldReader, Filter, Metadata, Sort, Variables};
+use crate::{DocumentError, Filter, Metadata, Variables, path::UsedFields};
 use chain::Chain;
 use context::Context;
 use execution::Feed;
@@ -73,16 +76,20 @@ use parse::{Nested, Written};
 use source::Source;
 use stages::{Match, PipelineKind, Sorting, Stage};
 
+/// A hash table by the keys of values. Its order is that of insertion, whatever the hashes.
+type KeyMap<T> = indexmap::IndexMap<Vec<u8>, T, ahash::RandomState>;
+
 /// A parsed pipeline.
 #[derive(Clone)]
 pub struct Pipeline {
     source: Source,
     leading: Leading,
     /// The filters of `leading`, as written.
-    filters: Vec<Bson>,
-    /// The stages after `leading`, as written.
-    written: Vec<(String, Bson)>,
-    stages: Vec<Stage>,
+    filters: Vec<Arc<Bson>>,
+    /// The stages after `leading`.
+    stages: Vec<Written>,
+    /// All stages, before they were optimized.
+    written: Vec<Written>,
     nested: Nested,
     output: Option<Output>,
 }
@@ -112,7 +119,7 @@ impl Pipeline {
     }
 
     fn check_metadata(&self) -> Result<(), DocumentError> {
-        match self.stages.first() {
+        match self.first_stage() {
             Some(Stage::GeoNear(_)) => {
                 self.leading.metadata.check_within(Metadata::DISTANCE | Metadata::POINT)
             }
@@ -137,53 +144,58 @@ impl Pipeline {
         place: PipelineKind,
         depth: usize,
     ) -> Result<Self, DocumentError> {
-        let mut parsed = parse::parse(stages, known, variables, place, depth)?;
-        reorder::reorder(&mut parsed.stages, variables)?;
+        let parsed = parse::parse(stages, known, variables, place, depth)?;
+        let metadata = stages.iter().map(Metadata::used_by).fold(Metadata::default(), |all, used| all | used);
         let mut pipeline = Self {
             source: parsed.source,
-            leading: Leading {
-                filter: Filter::parse_with(&Document::new(), variables.clone())?,
-                sort: Sort::parse(&Document::new())?,
-                rows: None,
-                fields: None,
-                ends: None,
-                metadata: stages
-                    .iter()
-                    .map(Metadata::used_by)
-                    .fold(Metadata::default(), |all, used| all | used),
-            },
+            leading: Leading { metadata, ..Leading::everything(variables)? },
             filters: Vec::new(),
-            written: Vec::new(),
             stages: Vec::new(),
+            written: parsed.stages,
             nested: parsed.nested,
             output: parsed.output,
         };
-        let mut stages = parsed.stages;
+        pipeline.optimize(place, variables).map(|()| pipeline)
+    }
+
+    /// Derives from the written stages what the store does, and what remains.
+    fn optimize(&mut self, place: PipelineKind, variables: &Arc<Variables>) -> Result<(), DocumentError> {
+        let mut stages = self.written.clone();
+        optimizer::reorder(&mut stages, variables)?;
         // The rows of a facet and of `$documents` don't come from a collection.
-        if place == PipelineKind::Facet {
-            pipeline.leading.fields = reorder::needed_fields(&stages);
-        } else if pipeline.reads_collection() {
-            pipeline.take_leading(&mut stages);
+        if place != PipelineKind::Facet && self.reads_collection() {
+            self.take_leading(&mut stages);
         }
-        // It passes stages that remove all other fields.
-        if let Some(fields) =
-            pipeline.leading.fields.as_mut().filter(|_| !pipeline.leading.metadata.is_empty())
-        {
-            fields.insert(Metadata::FIELD.to_owned());
-        }
-        if let Some(Written { stage: Stage::Match(stage), .. }) = stages.first()
-            && stage.filter().has_text()
-        {
+        self.stages = stages;
+        if matches!(self.first_stage(), Some(Stage::Match(stage)) if stage.filter().has_text()) {
             return Err(DocumentError::location(
                 40218,
                 "$text needs the documents of a collection: move it to the first stage",
             ));
         }
-        for Written { name, argument, stage } in stages {
-            pipeline.written.push((name, argument));
-            pipeline.stages.push(stage);
+        self.narrow(UsedFields::all());
+        Ok(())
+    }
+
+    /// Lets it omit all fields of its rows but those at these paths.
+    pub fn keep_only<'p>(&mut self, paths: impl IntoIterator<Item = &'p str>) {
+        let mut wanted = UsedFields::default();
+        paths.into_iter().for_each(|path| wanted.add_path(path));
+        self.narrow(wanted);
+    }
+
+    fn narrow(&mut self, wanted: UsedFields) {
+        let mut needed = optimizer::narrow(&mut self.stages, wanted);
+        needed.add_sort(&self.leading.sort);
+        // It passes stages that remove all other fields.
+        if !self.leading.metadata.is_empty() {
+            needed.add_path(Metadata::FIELD);
         }
-        Ok(pipeline)
+        self.leading.fields = needed.into_paths();
+    }
+
+    fn first_stage(&self) -> Option<&Stage> {
+        self.stages.first().map(|first| &first.stage)
     }
 
     /// Removes the first stages that a store can execute.
@@ -191,7 +203,7 @@ impl Pipeline {
         if let Some(Written { stage: Stage::GeoNear(stage), .. }) = stages.first() {
             self.leading.filter = stage.query.clone();
             self.leading.metadata = self.leading.metadata | stage.metadata();
-            self.leading.rows = reorder::first_rows(&stages[1..]);
+            self.leading.rows = optimizer::first_rows(&stages[1..]);
             return;
         }
         // Combined, they can exceed the limit on conditions: then the rest remain stages.
@@ -203,12 +215,14 @@ impl Pipeline {
             self.leading.filter = filter;
             self.filters.push(stages.remove(0).argument);
         }
-        self.leading.fields = reorder::needed_fields(stages);
         if let Some(Written { stage: Stage::Sort(sort, _), .. }) = stages.first() {
             self.leading.sort = sort.clone();
             stages.remove(0);
         }
-        self.leading.rows = reorder::first_rows(stages);
+        self.leading.rows = optimizer::first_rows(stages);
+        if let Some(Written { stage: Stage::Sample(size, salt), .. }) = stages.first() {
+            self.leading.sample = Some((*size, *salt));
+        }
         self.leading.ends =
             stages.first().and_then(|first| shortcuts::group_ends(&first.name, &first.argument));
     }
@@ -223,7 +237,7 @@ impl Pipeline {
     /// # Errors
     /// Those of that stage.
     pub fn leading_for(&self, variables: &Arc<Variables>) -> Result<Cow<'_, Leading>, DocumentError> {
-        let Some(Stage::GeoNear(stage)) = self.stages.first() else {
+        let Some(Stage::GeoNear(stage)) = self.first_stage() else {
             return Ok(Cow::Borrowed(&self.leading));
         };
         Ok(Cow::Owned(Leading {
@@ -236,14 +250,14 @@ impl Pipeline {
     pub fn leading_filter(&self) -> Document {
         match self.filters.as_slice() {
             [] => Document::new(),
-            [Bson::Document(only)] => only.clone(),
-            several => doc! {"$and": several.to_vec()},
+            [only] => only.as_document().cloned().unwrap_or_default(),
+            several => doc! {"$and": several.iter().map(|filter| Bson::clone(filter)).collect::<Bson>()},
         }
     }
 
     /// The remaining stages after a store has executed [`Pipeline::leading`], for explanations.
     pub fn later_stages(&self) -> Vec<Document> {
-        self.written.iter().map(|(name, argument)| doc! {name.clone(): argument.clone()}).collect()
+        self.stages.iter().map(Written::to_document).collect()
     }
 
     /// The target of the rows, if the pipeline ends with `$out` or `$merge`.
@@ -275,16 +289,20 @@ impl Pipeline {
         options: ExecutionOptions,
     ) -> Result<Execution<H>, H::Error> {
         let memory = Memory::new(options, self.holders());
-        let execution =
-            self.start(collection, None, Context { host, variables: variables.clone(), memory })?;
+        let execution = self.start(
+            collection,
+            None,
+            Context { host, variables: variables.clone(), memory, has_metadata: false },
+        )?;
         // Rows that no stage has created are stored documents within the size limit.
-        let builds = !self.reads_collection() || self.stages.iter().any(Stage::builds);
+        let builds = !self.reads_collection() || self.stages.iter().any(|written| written.stage.builds());
         Ok(if builds { execution.with_limited_rows() } else { execution })
     }
 
     /// The number of stages that can use much memory at the same time.
     fn holders(&self) -> usize {
-        usize::from(!self.leading.sort.is_empty()) + self.stages.iter().map(Stage::holders).sum::<usize>()
+        usize::from(!self.leading.sort.is_empty())
+            + self.stages.iter().map(|written| written.stage.holders()).sum::<usize>()
     }
 
     /// Starts the pipeline over the documents that also match `filter`.
@@ -292,8 +310,9 @@ impl Pipeline {
         &self,
         collection: &str,
         filter: Option<Filter>,
-        context: Context<H>,
+        mut context: Context<H>,
     ) -> Result<Execution<H>, H::Error> {
+        context.has_metadata = !self.leading.metadata.is_empty();
         let variables = &context.variables;
         let mut operators: Vec<Box<dyn Operator<H>>> = Vec::with_capacity(self.stages.len() + 1);
         let (mut reads_all, mut done) = (false, 0);
@@ -312,28 +331,31 @@ impl Pipeline {
                         (leading.fields, leading.rows, leading.ends) = (None, None, None);
                     }
                 }
-                let scan = context.host.scan(collection, &leading, variables)?;
+                let mut scan = context.host.scan(collection, &leading, variables)?;
                 // A table of the collection could answer no search.
                 reads_all = scan.reads_all && !leading.filter.searches() && leading.metadata.is_empty();
                 if !scan.sorted && !leading.sort.is_empty() {
                     operators.push(Box::new(Sorting::new(leading.sort.clone(), leading.rows, &context)));
                 }
-                let feed;
-                (feed, done) = if operators.is_empty() {
-                    self.pass_unread::<H>(scan.rows)?
-                } else {
-                    (Feed::Rows(scan.rows), 0)
-                };
-                feed
+                let mut counted = None;
+                if operators.is_empty() {
+                    (done, counted) = self.pass_unread::<H>(&mut scan.rows)?;
+                }
+                let first =
+                    if operators.is_empty() && !context.has_metadata { &self.stages[done..] } else { &[] };
+                counted.unwrap_or_else(|| {
+                    Feed::Rows(scan.rows, Preparation::new(leading.fields.as_ref(), first, variables))
+                })
             }
             other => {
                 if let Some(filter) = filter {
                     operators.push(Box::new(Arc::new(Match::from(filter))));
                 }
                 match other {
-                    Source::Statistics(stage, specification) => {
-                        Feed::Rows(context.host.statistics(collection, stage, specification)?)
-                    }
+                    Source::Statistics(stage, specification) => Feed::Rows(
+                        context.host.statistics(collection, stage, specification)?,
+                        Preparation::new(None, &[], variables),
+                    ),
                     Source::Documents(documents) => {
                         Feed::Documents(source::documents(documents, variables)?.into_iter())
                     }
@@ -342,16 +364,7 @@ impl Pipeline {
             }
         };
         operators.extend(Stage::operators(&self.stages[done..], &context));
-        let mut chain = Chain::new(operators);
-        let feed = match feed {
-            Feed::Rows(rows) if chain.sink().is_some() => {
-                Feed::Lent(rows, Box::new(FieldReader::of_needed(self.leading.fields.as_ref())))
-            }
-            other => other,
-        };
-        Ok(Execution::new(context, feed, chain)
-            .reading_all(reads_all)
-            .hiding_metadata(!self.leading.metadata.is_empty()))
+        Ok(Execution::new(context, feed, Chain::new(operators)).reading_all(reads_all))
     }
 }
 

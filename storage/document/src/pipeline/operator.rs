@@ -4,38 +4,47 @@ use std::sync::Arc;
 
 use bson::Document;
 
-use super::{Host, context::Context, merge::Merge, sink::Sink};
-use crate::limits::Limits;
-use crate::{DocumentError, Metadata, Variables};
+use super::{Execution, Host, context::Context};
+use crate::{
+    DocumentError, MAX_COMPUTED_BYTES, MAX_NESTING, Metadata, Variables,
+    decode::decode_own,
+    raw::{RawValue, Row, encoded, set_path},
+};
 
-/// A running stage: rows go in and come out one at a time. The caller takes all finished rows before it adds more, so
-/// that a stage buffers only what its semantics require.
+/// What a stage passes on for a row.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Flow {
+    Nothing,
+    /// That row.
+    Same,
+    /// The row that it has written.
+    Written,
+}
+
+impl Flow {
+    pub(super) fn same_if(passes: bool) -> Self {
+        if passes { Self::Same } else { Self::Nothing }
+    }
+}
+
+/// A running stage: encoded rows go in and come out one at a time. The caller takes all finished rows before it adds more, so
+/// that a stage buffers only what its semantics require. It gets `out` empty, and may use it for anything unless it writes a row.
 pub(super) trait Operator<H: Host>: Send {
-    /// Takes a row, and returns the first output row.
-    fn push(&mut self, row: Document, context: &Context<H>) -> Result<Option<Document>, H::Error>;
-
-    /// The stage as a [`Sink`], if it is one.
-    fn sink(&mut self) -> Option<&mut dyn Sink<H>> {
-        None
-    }
-
-    /// Its remaining output, if it has sorted its input.
-    fn sorted(&mut self) -> Option<&mut Merge<H>> {
-        None
-    }
-
-    /// Whether it passes or drops rows without looking at them.
-    fn is_blind(&self) -> bool {
-        false
-    }
+    /// Takes a row.
+    fn push(&mut self, row: &[u8], out: &mut Vec<u8>, context: &Context<H>) -> Result<Flow, H::Error>;
 
     /// Signals the end of the input.
     fn end(&mut self, _context: &Context<H>) -> Result<(), H::Error> {
         Ok(())
     }
 
-    /// The next output row that needs no further input.
-    fn next(&mut self, _context: &Context<H>) -> Result<Option<Document>, H::Error> {
+    /// Writes the next row that needs no further input; false if there is none.
+    fn next(&mut self, _out: &mut Vec<u8>, _context: &Context<H>) -> Result<bool, H::Error> {
+        Ok(false)
+    }
+
+    /// Starts a pipeline whose rows follow its last one.
+    fn sequel(&self, _context: &Context<H>) -> Result<Option<Box<Execution<H>>>, H::Error> {
         Ok(None)
     }
 
@@ -52,15 +61,42 @@ pub(super) trait Transform: Send + Sync {
 
     /// The output for `row`; `None` if it is removed.
     fn apply(&self, row: Document, variables: &Variables) -> Result<Option<Document>, DocumentError>;
-}
 
-impl<H: Host, T: Transform> Operator<H> for Arc<T> {
-    fn push(&mut self, row: Document, context: &Context<H>) -> Result<Option<Document>, H::Error> {
-        Ok(transform(&**self, row, &context.variables)?)
+    /// The output for an encoded row; `None` leaves it to [`Transform::apply`].
+    fn in_place(&self, _row: &Row<'_>, _out: &mut Vec<u8>) -> Result<Option<Flow>, DocumentError> {
+        Ok(None)
     }
 }
 
-/// Applies `stage` to `row` and checks the result.
+impl<H: Host, T: Transform> Operator<H> for Arc<T> {
+    fn push(&mut self, row: &[u8], out: &mut Vec<u8>, context: &Context<H>) -> Result<Flow, H::Error> {
+        let Some(flow) = self.in_place(&context.row(row), out)? else {
+            let Some(row) = transform(&**self, decode_own(row)?, &context.variables)? else {
+                return Ok(Flow::Nothing);
+            };
+            *out = encoded(&row)?;
+            return Ok(Flow::Written);
+        };
+        if T::BUILDS && context.has_metadata {
+            let metadata =
+                RawValue::Document(row).field(Metadata::FIELD.as_bytes()).map_err(DocumentError::from)?;
+            set_metadata(&std::mem::take(out), metadata, out)?;
+        }
+        check_size(out)?;
+        Ok(flow)
+    }
+}
+
+/// Appends `row` with this [`Metadata::FIELD`], or without one.
+pub(super) fn set_metadata(
+    row: &[u8],
+    metadata: RawValue<'_>,
+    out: &mut Vec<u8>,
+) -> Result<(), DocumentError> {
+    set_path(row, &[Metadata::FIELD.to_owned()], metadata, out)
+}
+
+/// Applies `stage` to a decoded row and checks the result.
 ///
 /// # Errors
 ///
@@ -77,8 +113,9 @@ pub(super) fn transform<T: Transform>(
     }
     if T::BUILDS
         && let Some(row) = &row
+        && variables.limits.measure(row)? > variables.limits.computed_bytes
     {
-        check_row_within(row, variables.limits)?;
+        return Err(too_large(variables.limits.computed_bytes));
     }
     Ok(row)
 }
@@ -87,18 +124,20 @@ pub(super) fn transform<T: Transform>(
 ///
 /// # Errors
 ///
-/// `BSONObjectTooLarge` past [`crate::MAX_COMPUTED_BYTES`]; `Overflow` if it is nested deeper than a document may be.
-pub(super) fn check_row(row: &Document) -> Result<(), DocumentError> {
-    check_row_within(row, Limits::default())
+/// `BSONObjectTooLarge` past [`MAX_COMPUTED_BYTES`]; `Overflow` if it is nested deeper than a document may be.
+pub(super) fn check_row(row: &[u8]) -> Result<(), DocumentError> {
+    RawValue::Document(row).check_nesting(MAX_NESTING)?;
+    check_size(row)
 }
 
-fn check_row_within(row: &Document, limits: Limits) -> Result<(), DocumentError> {
-    let limit = limits.computed_bytes;
-    if limits.measure(row)? > limit {
-        return Err(DocumentError::bson_object_too_large(format!(
-            "a document between two stages exceeds {limit} bytes: use $unwind earlier, or \
-             $project fewer fields"
-        )));
-    }
-    Ok(())
+/// As [`check_row`], for a stage that has checked the nesting of what it added.
+#[inline]
+pub(super) fn check_size(row: &[u8]) -> Result<(), DocumentError> {
+    if row.len() > MAX_COMPUTED_BYTES { Err(too_large(MAX_COMPUTED_BYTES)) } else { Ok(()) }
+}
+
+fn too_large(limit: usize) -> DocumentError {
+    DocumentError::bson_object_too_large(format!(
+        "a document between two stages exceeds {limit} bytes: use $unwind earlier, or $project fewer fields"
+    ))
 }

@@ -22,7 +22,7 @@ use crate::{
 #[derive(Clone)]
 pub(super) struct Written {
     pub(super) name: String,
-    pub(super) argument: Bson,
+    pub(super) argument: Arc<Bson>,
     pub(super) stage: Stage,
 }
 
@@ -86,7 +86,11 @@ pub(super) fn parse(
                     None => Stage::parse(name, argument, &Scope { variables, depth, index })?,
                 };
                 parsed.nested.0.insert(from_end, stage.clone());
-                parsed.stages.push(Written { name: name.clone(), argument: memory::copy(argument)?, stage });
+                parsed.stages.push(Written {
+                    name: name.clone(),
+                    argument: Arc::new(memory::copy(argument)?),
+                    stage,
+                });
             }
             _ => {
                 let scope = Scope { variables, depth, index };
@@ -105,9 +109,13 @@ pub(super) fn parse(
 }
 
 impl Written {
+    pub(super) fn to_document(&self) -> Document {
+        bson::doc! {&self.name: &*self.argument}
+    }
+
     pub(super) fn parse(name: &str, argument: &Bson, scope: &Scope<'_>) -> Result<Self, DocumentError> {
         let stage = Stage::parse(name, argument, scope)?;
-        Ok(Self { name: name.to_owned(), argument: memory::copy(argument)?, stage })
+        Ok(Self { name: name.to_owned(), argument: Arc::new(memory::copy(argument)?), stage })
     }
 }
 

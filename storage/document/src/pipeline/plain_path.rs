@@ -2,7 +2,12 @@
 
 use bson::{Bson, Document};
 
-use crate::{DocumentError, path::check_expression_path};
+use super::operator::check_size;
+use crate::{
+    DocumentError, MAX_NESTING,
+    path::check_expression_path,
+    raw::{RawValue, set_path},
+};
 
 /// A dotted path as a list of names; never empty.
 #[derive(Clone)]
@@ -18,6 +23,12 @@ impl PlainPath {
     ///
     /// Those of a path in a projection.
     pub(super) fn parse(path: &str) -> Result<Self, DocumentError> {
+        if path.contains('\0') {
+            return Err(DocumentError::location(
+                16411,
+                "FieldPath field names may not contain the NUL character",
+            ));
+        }
         let names = check_expression_path(path)?.components().iter().map(|name| name.name.clone()).collect();
         Ok(Self { text: path.to_owned(), names })
     }
@@ -27,10 +38,34 @@ impl PlainPath {
         &self.text
     }
 
-    /// The value there.
-    pub(super) fn get_mut<'d>(&self, document: &'d mut Document) -> Option<&'d mut Bson> {
-        let (last, parents) = self.names.split_last()?;
-        inner(document, parents)?.get_mut(last)
+    /// The value there in an encoded document.
+    pub(super) fn read<'d>(&self, document: &'d [u8]) -> Result<RawValue<'d>, DocumentError> {
+        Ok(self
+            .names
+            .iter()
+            .try_fold(RawValue::Document(document), |value, name| value.field(name.as_bytes()))?)
+    }
+
+    /// Appends an encoded document with the value [set](PlainPath::set), or removed if it is missing.
+    pub(super) fn write(
+        &self,
+        document: &[u8],
+        value: RawValue<'_>,
+        out: &mut Vec<u8>,
+    ) -> Result<(), DocumentError> {
+        set_path(document, &self.names, value, out)
+    }
+
+    /// As [`PlainPath::write`], with the checks of a row that has grown.
+    pub(super) fn add(
+        &self,
+        row: &[u8],
+        value: RawValue<'_>,
+        out: &mut Vec<u8>,
+    ) -> Result<(), DocumentError> {
+        value.check_nesting(MAX_NESTING - self.names.len())?;
+        self.write(row, value, out)?;
+        check_size(out)
     }
 
     /// The value there.
@@ -57,23 +92,6 @@ impl PlainPath {
         }
         document.insert(last.clone(), value);
     }
-
-    /// Takes the value away.
-    pub(super) fn remove(&self, document: &mut Document) {
-        if let Some((last, parents)) = self.names.split_last()
-            && let Some(parent) = inner(document, parents)
-        {
-            parent.remove(last);
-        }
-    }
-}
-
-fn inner<'d>(document: &'d mut Document, names: &[String]) -> Option<&'d mut Document> {
-    let mut document = document;
-    for name in names {
-        document = document.get_mut(name)?.as_document_mut()?;
-    }
-    Some(document)
 }
 
 #[cfg(test)]
@@ -95,8 +113,11 @@ mod tests {
             place.set(&mut document, 1.into());
             assert_eq!(document, after, "{before}");
             assert_eq!(place.get(&document), Some(&Bson::Int32(1)));
-            place.remove(&mut document);
-            assert_eq!(place.get_mut(&mut document), None);
+            let (mut set, mut removed) = (Vec::new(), Vec::new());
+            place.write(&before.to_vec().unwrap(), RawValue::Int32(1), &mut set).unwrap();
+            assert_eq!(set, after.to_vec().unwrap());
+            place.write(&set, RawValue::Missing, &mut removed).unwrap();
+            assert!(place.read(&removed).unwrap().is_missing());
         }
     }
 }

@@ -2,17 +2,18 @@
 
 /// A pseudo-random sequence: SplitMix64 (Steele, Lea and Flood, "Fast Splittable Pseudorandom Number Generators",
 /// 2014).
-pub(super) struct Random(u64);
+#[derive(Debug)]
+pub struct Random(u64);
 
 impl Random {
     /// The sequence for `seed` and a stage.
-    pub(super) fn new(seed: u64, stage: u64) -> Self {
+    pub fn new(seed: u64, stage: u64) -> Self {
         let mut stages = Self(stage);
-        Self(seed ^ stages.next())
+        Self(seed ^ stages.draw())
     }
 
     /// The next number.
-    pub(super) fn next(&mut self) -> u64 {
+    pub fn draw(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9E37_79B9_7F4A_7C15);
         let mut mixed = self.0;
         mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);

@@ -5,45 +5,33 @@
 //! length of the key (4, LE)  key  document as BSON
 //! ```
 
-use bson::Document;
+use std::cmp::Ordering;
 
-use crate::ErrorCode;
-use crate::{DocumentError, decode::decode_own};
+use crate::{DocumentError, ErrorCode};
 
 const LENGTH_BYTES: usize = 4;
 
 /// A document and its key.
 pub(super) struct Record {
-    bytes: Vec<u8>,
-    key_end: usize,
+    bytes: Box<[u8]>,
+    /// The first bytes of the key, padded with zeros. Most comparisons end here, without a look at other memory.
+    start: [u64; 2],
 }
 
 impl Record {
-    /// Encodes a record.
-    ///
-    /// # Errors
-    ///
-    /// `InvalidBSON` for a document that can't be encoded: a stage has created a field name with a NUL.
-    pub(super) fn new(key: &[u8], document: &Document) -> Result<Self, DocumentError> {
-        let document = document.to_vec().map_err(|_| {
-            DocumentError::invalid_bson("a field name of a document in the pipeline contains a NUL character")
-        })?;
-        Self::of_encoded(key, &document)
-    }
-
-    /// The record of a document that is encoded already.
+    /// Copies a key and an encoded document.
     ///
     /// # Errors
     ///
     /// `KeyTooLong` past 4 GiB.
-    pub(super) fn of_encoded(key: &[u8], document: &[u8]) -> Result<Self, DocumentError> {
+    pub(super) fn new(key: &[u8], document: &[u8]) -> Result<Self, DocumentError> {
         let length = u32::try_from(key.len())
             .map_err(|_| DocumentError::new(ErrorCode::KeyTooLong, "a sort key exceeds 4 GiB"))?;
         let mut bytes = Vec::with_capacity(LENGTH_BYTES + key.len() + document.len());
         bytes.extend(length.to_le_bytes());
         bytes.extend(key);
         bytes.extend(document);
-        Ok(Self { bytes, key_end: LENGTH_BYTES + key.len() })
+        Self::from_bytes(bytes)
     }
 
     /// Wraps an encoded record.
@@ -57,7 +45,10 @@ impl Record {
             .map(|length| LENGTH_BYTES + u32::from_le_bytes(*length) as usize)
             .filter(|key_end| *key_end <= bytes.len())
             .ok_or_else(damaged)?;
-        Ok(Self { bytes, key_end })
+        let mut start = [[0; 8]; 2];
+        let key = &bytes[LENGTH_BYTES..key_end.min(LENGTH_BYTES + size_of_val(&start))];
+        start.as_flattened_mut()[..key.len()].copy_from_slice(key);
+        Ok(Self { bytes: bytes.into(), start: start.map(u64::from_be_bytes) })
     }
 
     /// As it is written.
@@ -66,23 +57,26 @@ impl Record {
     }
 
     /// What orders it.
+    #[inline]
     pub(super) fn key(&self) -> &[u8] {
-        &self.bytes[LENGTH_BYTES..self.key_end]
+        &self.bytes[LENGTH_BYTES..self.key_end()]
     }
 
-    /// Reads the document.
-    ///
-    /// # Errors
-    ///
-    /// `InvalidBSON` if the bytes are not a record.
-    pub(super) fn document(&self) -> Result<Document, DocumentError> {
-        decode_own(&self.bytes[self.key_end..])
+    #[inline]
+    pub(super) fn document(&self) -> &[u8] {
+        &self.bytes[self.key_end()..]
     }
 
-    /// The document as BSON.
-    pub(super) fn into_encoded(mut self) -> Vec<u8> {
-        self.bytes.drain(..self.key_end);
-        self.bytes
+    /// The order of the keys.
+    #[inline]
+    pub(super) fn compare(&self, other: &Self) -> Ordering {
+        let start = |record: &Self| u128::from(record.start[0]) << 64 | u128::from(record.start[1]);
+        start(self).cmp(&start(other)).then_with(|| self.key().cmp(other.key()))
+    }
+
+    #[inline]
+    fn key_end(&self) -> usize {
+        LENGTH_BYTES + self.bytes.first_chunk().map_or(0, |length| u32::from_le_bytes(*length) as usize)
     }
 
     /// Its memory in bytes.

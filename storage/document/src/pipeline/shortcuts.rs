@@ -6,27 +6,30 @@ use super::{Host, Pipeline, execution::Feed, stages::Stage};
 use crate::{GroupEnds, int_or_long};
 
 impl Pipeline {
-    /// Lets the store pass the `rows` that are only skipped or counted. Returns what follows, and the number of stages
-    /// that are done.
-    pub(super) fn pass_unread<H: Host>(&self, mut rows: H::Rows) -> Result<(Feed<H>, usize), H::Error> {
-        let (skip, rest) = match &self.stages[..] {
-            [Stage::Skip(skip), rest @ ..] => (*skip, rest),
-            all => (0, all),
+    /// Lets the store pass the `rows` that are only skipped or counted. Returns the number of stages that are done, and after a count
+    /// its result.
+    pub(super) fn pass_unread<H: Host>(
+        &self,
+        rows: &mut H::Rows,
+    ) -> Result<(usize, Option<Feed<H>>), H::Error> {
+        let stage = |index: usize| self.stages.get(index).map(|written| &written.stage);
+        let (skip, skips) = match stage(0) {
+            Some(Stage::Skip(skip)) => (*skip, 1),
+            _ => (0, 0),
         };
-        let skips = self.stages.len() - rest.len();
-        let (limit, place) = match rest {
-            [Stage::Limit(limit), ..] => (*limit, skips + 1),
+        let (limit, place) = match stage(skips) {
+            Some(Stage::Limit(limit)) => (*limit, skips + 1),
             _ => (u64::MAX, skips),
         };
         let Some((mut row, names)) =
-            self.written.get(place).and_then(|(name, argument)| counts(name, argument))
+            self.stages.get(place).and_then(|next| counts(&next.name, &next.argument))
         else {
-            H::pass(&mut rows, skip)?;
-            return Ok((Feed::Rows(rows), skips));
+            H::pass(rows, skip)?;
+            return Ok((skips, None));
         };
-        let count = H::pass(&mut rows, skip.saturating_add(limit))?.saturating_sub(skip);
+        let count = H::pass(rows, skip.saturating_add(limit))?.saturating_sub(skip);
         row.extend(names.into_iter().map(|name| (name.clone(), int_or_long(count.cast_signed()))));
-        Ok((Feed::Documents(Vec::from_iter((count > 0).then_some(row)).into_iter()), place + 1))
+        Ok((place + 1, Some(Feed::Documents(Vec::from_iter((count > 0).then_some(row)).into_iter()))))
     }
 }
 

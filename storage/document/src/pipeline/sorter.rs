@@ -3,8 +3,6 @@
 //!
 //! Invariant: the sort is stable, whether anything was written or not.
 
-use bson::Document;
-
 use super::{
     Host, Temporary,
     buffer::Buffer,
@@ -12,7 +10,6 @@ use super::{
     memory::Reservation,
     merge::{Merge, Source},
     record::Record,
-    sink::LentRow,
 };
 
 /// Number of runs merged at once: the number of their records in memory.
@@ -42,30 +39,8 @@ impl<H: Host> Sorter<H> {
     }
 
     /// Takes a document.
-    pub(super) fn push(
-        &mut self,
-        key: &[u8],
-        document: &Document,
-        context: &Context<H>,
-    ) -> Result<(), H::Error> {
+    pub(super) fn push(&mut self, key: &[u8], document: &[u8], context: &Context<H>) -> Result<(), H::Error> {
         if self.wants(key) { self.add(Record::new(key, document)?, context) } else { Ok(()) }
-    }
-
-    /// As [`Sorter::push`]; a row that is not needed is not decoded.
-    pub(super) fn push_lent(
-        &mut self,
-        key: &[u8],
-        row: LentRow<'_>,
-        context: &Context<H>,
-    ) -> Result<(), H::Error> {
-        if !self.wants(key) {
-            return Ok(());
-        }
-        let record = match row.encoded() {
-            Some(bytes) => Record::of_encoded(key, bytes)?,
-            None => Record::new(key, row.document()?)?,
-        };
-        self.add(record, context)
     }
 
     fn wants(&self, key: &[u8]) -> bool {

@@ -26,8 +26,8 @@ pub struct Matches<'v, V: ReadCollection> {
     view: &'v V,
     filter: &'v Filter,
     candidates: &'v [IndexCandidate<'v>],
-    /// Of the fields that the filter reads; `None` if it can read any.
-    tested: Option<FieldReader>,
+    /// A search decodes the document, which is then kept for its score or distance.
+    tests_in_place: bool,
     /// Of the fields that the scanned indexes read, once it is needed.
     indexed: Option<FieldReader>,
     /// The open scans: all merged ones, otherwise one.
@@ -97,7 +97,7 @@ impl<'v, V: ReadCollection> Matches<'v, V> {
             view,
             filter,
             candidates,
-            tested: if plan.filters { filter.field_reader() } else { None },
+            tests_in_place: !filter.searches(),
             indexed: None,
             open: Vec::new(),
             next_scan: 0,
@@ -327,8 +327,8 @@ impl<'v, V: ReadCollection> Matches<'v, V> {
             }
         }
         if self.plan.filters {
-            let is_match = match (&mut self.tested, document.encoded()) {
-                (Some(fields), Some(bytes)) => self.filter.matches_stored(bytes, fields)?,
+            let is_match = match document.encoded() {
+                Some(bytes) if self.tests_in_place => self.filter.matches_encoded(bytes)?,
                 _ => self.filter.matches(document.document()?)?,
             };
             if !is_match {

@@ -83,7 +83,7 @@ impl Plan {
             plan: plan.clone(),
             scan: self.scans.first()?.clone(),
             filter: filter.clone(),
-            fields: paths.map_or_else(|| FieldReader::of_needed(None), FieldReader::of_paths),
+            fields: paths.map_or_else(FieldReader::of_all, FieldReader::of_paths),
             queue: BinaryHeap::new(),
             seen: self.repeats.then(BTreeSet::new),
             examined: (0, 0),

@@ -56,6 +56,10 @@ pub fn best_by_trial<V: ReadCollection>(
     if let Some(first) = contenders.first_mut()
         && let Some(wanted) = first.wanted
     {
+        // Each key is a match, and opening its merged scans would be most of its work.
+        if first.plan.scans.len() > 1 && first.plan.counts_by_keys() && wanted <= UNSAMPLED {
+            return Ok(0);
+        }
         for _ in 0..wanted.saturating_mul(HEAD_START).min(UNSAMPLED) {
             if !first.advance()? {
                 break;

@@ -9,7 +9,11 @@ use super::{
     shape::Shape,
     tree::{Node, Tree},
 };
-use crate::{DocumentError, Expression, Variables, path::check_expression_path};
+use crate::{
+    DocumentError, Expression, Variables,
+    path::check_expression_path,
+    raw::{Declined, Row},
+};
 
 /// `$addFields` of a pipeline: adds computed fields and keeps all others.
 ///
@@ -58,6 +62,11 @@ impl AddFields {
     /// Those of its expressions; 10334 if they compute more than [`crate::MAX_COMPUTED_BYTES`].
     pub fn apply(&self, document: &Document, variables: &Variables) -> Result<Document, DocumentError> {
         self.shape.apply(document, variables)
+    }
+
+    /// Appends the result for an encoded document.
+    pub(crate) fn write(&self, row: &Row<'_>, out: &mut Vec<u8>) -> Result<(), Declined> {
+        self.shape.apply_in_place(row, out)
     }
 }
 

@@ -1,78 +1,173 @@
-//! Applies inclusions and exclusions to stored documents by copying bytes.
+//! Applies projections to encoded documents, by copying the bytes of what stays.
 //!
-//! Invariant: the result is that of [`Projection::apply`], to which everything else is left.
-
-use bson::spec::ElementType;
+//! Invariant: the result is that of [`Shape::apply`], to which errors and limits are left.
 
 use super::{
     Projection,
+    computed::{Computed, Source},
+    shape::Shape,
     tree::{Node, Tree},
 };
 use crate::{
     MAX_NESTING,
-    decode::{Element, Elements},
-    encode::{header, nested},
+    raw::{Declined, EMPTY, Element, Elements, RawValue, Row, Writer, kind},
 };
 
 impl Projection {
-    /// The projection of a stored document; `None` if that needs it decoded.
+    /// The projection of a stored document; `None` if that needs it decoded, or much memory.
     pub fn apply_encoded(&self, bytes: &[u8]) -> Option<Vec<u8>> {
-        if self.shape.positional.is_some() || self.shape.tree.computes() {
-            return None;
-        }
         let mut shown = Vec::with_capacity(bytes.len().min(128));
-        self.copy_fields(&self.shape.tree, bytes, &mut shown, 0).map(|()| shown)
+        self.shape.apply_in_place(&Row::light(bytes, &self.variables), &mut shown).ok().map(|()| shown)
+    }
+}
+
+impl Shape {
+    /// Appends the projection of `row`.
+    pub(super) fn apply_in_place(&self, row: &Row<'_>, out: &mut Vec<u8>) -> Result<(), Declined> {
+        if self.positional.is_some() {
+            return Err(Declined);
+        }
+        Projecting { row, including: self.including }.document(&self.tree, row.bytes(), MAX_NESTING, out)
+    }
+}
+
+struct Projecting<'r> {
+    row: &'r Row<'r>,
+    including: bool,
+}
+
+impl Projecting<'_> {
+    /// As [`Tree::apply`], for a result that may have this many `levels`.
+    fn document(&self, tree: &Tree, bytes: &[u8], levels: usize, out: &mut Vec<u8>) -> Result<(), Declined> {
+        let below = levels.checked_sub(1).ok_or(Declined)?;
+        let mut elements = Elements::of(bytes)?;
+        let mut shown = Writer::new(out);
+        // The fields that the tree doesn't name are copied in runs.
+        let mut run = elements.rest();
+        let mut unmet = tree.count();
+        while unmet > 0
+            && let Some(element) = elements.take()?
+        {
+            let Some(node) = tree.node(element.name) else { continue };
+            if !self.including {
+                shown.copy(&run[..run.len() - elements.rest().len() - element.whole.len()])?;
+                run = elements.rest();
+            }
+            unmet -= 1;
+            self.present_field(node, element, below, &mut shown)?;
+        }
+        if !self.including {
+            shown.copy(run)?;
+        }
+        if tree.computes() {
+            self.new_fields(tree, if unmet == tree.count() { EMPTY } else { bytes }, below, &mut shown)?;
+        }
+        shown.finish();
+        Ok(())
     }
 
-    fn copy_fields(&self, tree: &Tree, bytes: &[u8], out: &mut Vec<u8>, level: usize) -> Option<()> {
-        let mut elements = Elements::of(bytes)?;
-        nested(out, |out| {
-            while !elements.is_empty() {
-                let element = elements.take()?;
-                let name = str::from_utf8(element.name).ok()?;
-                match tree.node(name) {
-                    Some(Node::Sliced(_) | Node::Computed(_)) => return None,
-                    Some(Node::Part(tree)) if self.keeps_part(element) => {
-                        header(out, element.kind, name)?;
-                        self.copy_part(tree, element, out, level + 1)?;
-                    }
-                    node @ (None | Some(Node::Whole)) if node.is_some() == self.shape.including => {
-                        out.push(element.kind as u8);
-                        out.extend_from_slice(element.name);
-                        out.push(0);
-                        out.extend_from_slice(element.value);
-                    }
-                    _ => {}
+    fn present_field(
+        &self,
+        node: &Node,
+        element: Element<'_>,
+        levels: usize,
+        shown: &mut Writer<'_>,
+    ) -> Result<(), Declined> {
+        match node {
+            Node::Whole if self.including => shown.copy(element.whole)?,
+            Node::Computed(computed) if !self.including => {
+                self.compute(element.name, computed, levels, shown)?
+            }
+            Node::Whole | Node::Computed(_) => {}
+            Node::Sliced(slice) if element.kind == kind::ARRAY => {
+                slice.write(RawValue::Array(element.value), shown.begin_field(kind::ARRAY, element.name))?;
+            }
+            Node::Sliced(_) => shown.copy(element.whole)?,
+            Node::Part(tree) => {
+                if let Some(part) = self.remains(tree, element)? {
+                    self.part(tree, part, levels, shown.begin_field(part.kind(), element.name))?;
                 }
             }
-            Some(())
+        }
+        Ok(())
+    }
+
+    fn new_fields(
+        &self,
+        tree: &Tree,
+        present: &[u8],
+        levels: usize,
+        shown: &mut Writer<'_>,
+    ) -> Result<(), Declined> {
+        let present = RawValue::Document(present);
+        for (name, node) in tree.in_order() {
+            self.row.spend(1 + name.len() / 8)?;
+            let is_new = || self.row.spend_pass(present).and_then(|()| Ok(present.field(name)?.is_missing()));
+            match node {
+                Node::Computed(computed) if self.including || is_new()? => {
+                    self.compute(name, computed, levels, shown)?
+                }
+                Node::Part(tree) if tree.computes() && is_new()? => {
+                    self.document(tree, EMPTY, levels, shown.begin_field(kind::DOCUMENT, name))?;
+                }
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    fn compute(
+        &self,
+        name: &[u8],
+        computed: &Computed,
+        levels: usize,
+        shown: &mut Writer<'_>,
+    ) -> Result<(), Declined> {
+        let value = match &computed.source {
+            Source::Expression(expression) => expression.in_place(self.row)?,
+            Source::ElementMatch { name, filter } => {
+                self.row.spend_pass(RawValue::Document(self.row.bytes()))?;
+                match filter.first_element(self.row.field(name.as_bytes())?)? {
+                    RawValue::Missing => RawValue::Missing,
+                    element => RawValue::List(self.row.keep(&[element])),
+                }
+            }
+        };
+        value.check_nesting(levels)?;
+        Ok(shown.field(name, value)?)
+    }
+
+    /// What the rest of a path applies to; `None` if nothing remains of the element.
+    fn remains<'e>(&self, tree: &Tree, element: Element<'e>) -> Result<Option<RawValue<'e>>, Declined> {
+        Ok(match element.read()? {
+            nested @ (RawValue::Document(_) | RawValue::Array(_)) => Some(nested),
+            _ if tree.computes() => Some(RawValue::Document(EMPTY)),
+            other => Some(other).filter(|_| !self.including),
         })
     }
 
-    /// Whether anything remains of a value in which a path continues.
-    fn keeps_part(&self, element: Element<'_>) -> bool {
-        !self.shape.including || matches!(element.kind, ElementType::EmbeddedDocument | ElementType::Array)
-    }
-
-    fn copy_part(&self, tree: &Tree, part: Element<'_>, out: &mut Vec<u8>, level: usize) -> Option<()> {
-        match part.kind {
-            _ if level > MAX_NESTING => None,
-            ElementType::EmbeddedDocument => self.copy_fields(tree, part.value, out, level),
-            ElementType::Array => nested(out, |out| {
-                let (mut elements, mut positions) = (Elements::of(part.value)?, 0_u32..);
-                while !elements.is_empty() {
-                    let element = elements.take()?;
-                    if self.keeps_part(element) {
-                        header(out, element.kind, positions.next()?)?;
-                        self.copy_part(tree, element, out, level + 1)?;
+    fn part(
+        &self,
+        tree: &Tree,
+        part: RawValue<'_>,
+        levels: usize,
+        out: &mut Vec<u8>,
+    ) -> Result<(), Declined> {
+        match part {
+            RawValue::Document(bytes) => self.document(tree, bytes, levels, out),
+            RawValue::Array(bytes) => {
+                let below = levels.checked_sub(1).ok_or(Declined)?;
+                let mut elements = Elements::of(bytes)?;
+                let mut shown = Writer::new(out);
+                while let Some(element) = elements.take()? {
+                    if let Some(part) = self.remains(tree, element)? {
+                        self.part(tree, part, below, shown.begin_element(part.kind()))?;
                     }
                 }
-                Some(())
-            }),
-            _ => {
-                out.extend_from_slice(part.value);
-                Some(())
+                shown.finish();
+                Ok(())
             }
+            other => Ok(other.write(out)?),
         }
     }
 }
@@ -95,7 +190,12 @@ mod tests {
                 doc! {"a": {"$slice": 1}, "b": flag},
             ]
         };
-        for text in [0, 1].into_iter().flat_map(shapes) {
+        let computing = [
+            doc! {"a": {"$slice": -2}, "b.a": {"$slice": [1, 1]}, "c": {"$slice": [-9, 2]}},
+            doc! {"a": "$b", "b.c": "$a.b", "b.a": 1, "d.e": ["$c"]},
+            doc! {"a": {"$elemMatch": {"$gte": 0}}, "b": {"$elemMatch": {"a": {"$exists": true}}}, "c": 1},
+        ];
+        for text in [0, 1].into_iter().flat_map(shapes).chain(computing) {
             let projection = Projection::parse(&text).unwrap();
             for _ in 0..2000 {
                 let mut document = doc! {"_id": 1};
@@ -110,6 +210,6 @@ mod tests {
                 }
             }
         }
-        assert!(copied > 5000, "{copied}");
+        assert_eq!(copied, 11 * 2000);
     }
 }

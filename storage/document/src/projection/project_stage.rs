@@ -8,7 +8,10 @@ use super::{
     parse::{self, Language, Parser},
     shape::Shape,
 };
-use crate::{DocumentError, Variables};
+use crate::{
+    DocumentError, Variables,
+    raw::{Declined, Row},
+};
 
 /// `$project` of a pipeline: fields included, excluded or computed; and `$unset`, which excludes.
 ///
@@ -85,6 +88,11 @@ impl ProjectStage {
     /// Those of its expressions; 10334 if they compute more than [`crate::MAX_COMPUTED_BYTES`].
     pub fn apply(&self, document: &Document, variables: &Variables) -> Result<Document, DocumentError> {
         self.shape.apply(document, variables)
+    }
+
+    /// Appends the result for an encoded document.
+    pub(crate) fn write(&self, row: &Row<'_>, out: &mut Vec<u8>) -> Result<(), Declined> {
+        self.shape.apply_in_place(row, out)
     }
 }
 

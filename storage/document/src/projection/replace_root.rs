@@ -4,7 +4,11 @@ use std::fmt;
 
 use bson::{Bson, Document};
 
-use crate::{DocumentError, Expression, Variables, compare::type_name};
+use crate::{
+    DocumentError, Expression, Variables,
+    compare::type_name,
+    raw::{Declined, Row},
+};
 
 /// `$replaceRoot` of a pipeline: replaces the document with a computed one.
 #[derive(Clone)]
@@ -72,6 +76,13 @@ impl ReplaceRoot {
                 ),
             )),
         }
+    }
+
+    /// Appends the result for an encoded document.
+    pub(crate) fn write(&self, row: &Row<'_>, out: &mut Vec<u8>) -> Result<(), Declined> {
+        let root = self.new_root.in_place(row)?;
+        root.check_nesting(crate::MAX_NESTING - 1)?;
+        if root.is_document() { Ok(root.write(out)?) } else { Err(Declined) }
     }
 }
 

@@ -2,7 +2,11 @@
 
 use bson::{Bson, Document};
 
-use crate::{DocumentError, number::Number};
+use crate::{
+    DocumentError,
+    number::Number,
+    raw::{RawValue, Writer},
+};
 
 /// A part of an array.
 #[derive(Clone, Copy)]
@@ -46,17 +50,29 @@ impl Slice {
     /// The slice of an array; any other value unchanged.
     pub(super) fn apply(self, value: &Bson) -> Bson {
         let Bson::Array(elements) = value else { return value.clone() };
-        let length = elements.len();
-        let limit = usize::try_from(self.limit.unsigned_abs()).unwrap_or(usize::MAX);
-        let start = match self.skip {
-            None if self.limit < 0 => length.saturating_sub(limit),
-            None => 0,
-            Some(skip) => {
-                let distance = usize::try_from(skip.unsigned_abs()).unwrap_or(usize::MAX);
-                if skip < 0 { length.saturating_sub(distance) } else { distance.min(length) }
-            }
-        };
-        Bson::Array(elements[start..start.saturating_add(limit).min(length)].to_vec())
+        let (start, count) = self.bounds();
+        let distance = usize::try_from(start.unsigned_abs()).unwrap_or(usize::MAX);
+        let skipped = if start < 0 { elements.len().saturating_sub(distance) } else { distance };
+        elements.iter().skip(skipped).take(count).cloned().collect()
+    }
+
+    /// Appends the slice of an encoded array.
+    pub(super) fn write(self, array: RawValue<'_>, out: &mut Vec<u8>) -> Result<(), DocumentError> {
+        let (start, count) = self.bounds();
+        let distance = usize::try_from(start.unsigned_abs()).unwrap_or(usize::MAX);
+        let skipped = if start < 0 { array.length()?.saturating_sub(distance) } else { distance };
+        let mut shown = Writer::new(out);
+        array.values_from(skipped)?.take(count).try_for_each(|element| shown.element(element?))?;
+        shown.finish();
+        Ok(())
+    }
+
+    /// The index of the first element, from the end if it is negative, and the number of elements.
+    fn bounds(self) -> (i64, usize) {
+        (
+            self.skip.unwrap_or(self.limit.min(0)),
+            usize::try_from(self.limit.unsigned_abs()).unwrap_or(usize::MAX),
+        )
     }
 }
 

@@ -5,12 +5,18 @@ use std::collections::BTreeMap;
 use bson::{Bson, Document};
 
 use super::{computed::Computed, evaluation::Evaluation, slice::Slice};
-use crate::{DocumentError, memory, path::Component};
+use crate::{
+    DocumentError, memory,
+    path::Component,
+    raw::{name_bit, same_name},
+};
 
 /// The names of a projection at one level of a document; only the root can be empty.
 #[derive(Clone, Default)]
 pub(super) struct Tree {
     names: BTreeMap<String, Node>,
+    /// The [bits](name_bit) of all names.
+    mask: u64,
     /// The names in their original order, which is that of new fields; after [`Tree::settle`] only those that can be
     /// new.
     order: Vec<String>,
@@ -56,6 +62,7 @@ impl Tree {
             tree.add(rest, node)?;
             Node::Part(tree)
         };
+        self.mask |= name_bit(first.name.as_bytes());
         self.order.push(first.name.clone());
         self.names.insert(first.name.clone(), node);
         Ok(())
@@ -87,8 +94,25 @@ impl Tree {
     }
 
     /// The specification of the top-level `name`.
-    pub(super) fn node(&self, name: &str) -> Option<&Node> {
-        self.names.get(name)
+    #[inline]
+    pub(super) fn node(&self, name: &[u8]) -> Option<&Node> {
+        match self.names.len() {
+            _ if self.mask & name_bit(name) == 0 => None,
+            ..=8 => {
+                self.names.iter().find(|(known, _)| same_name(known.as_bytes(), name)).map(|(_, node)| node)
+            }
+            _ => self.names.get(str::from_utf8(name).ok()?),
+        }
+    }
+
+    /// The number of its top-level names.
+    pub(super) fn count(&self) -> usize {
+        self.names.len()
+    }
+
+    /// The fields that can be new, in their order.
+    pub(super) fn in_order(&self) -> impl Iterator<Item = (&[u8], &Node)> {
+        self.order.iter().filter_map(|name| Some((name.as_bytes(), self.node(name.as_bytes())?)))
     }
 
     /// Whether it contains computed fields.

@@ -2,6 +2,7 @@
 //!
 //! Invariant: [`Sort::compare`] and the order of [`Sort::key`]s are the same.
 
+mod encoded;
 mod keys;
 mod sort_key;
 

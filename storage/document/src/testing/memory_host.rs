@@ -11,7 +11,10 @@ use std::{
 
 use bson::{Bson, Document};
 
-use crate::{DocumentError, Host, Leading, Lent, Projection, ScanRows, Temporary, Variables};
+use crate::{
+    Collation, DocumentError, Host, IndexSpec, JoinIndex, Leading, Lent, Preparation, Projection, ScanRows,
+    Take, Temporary, Variables, raw::encoded,
+};
 
 /// Collections in memory. Clones share them, and the counts.
 #[derive(Clone, Default)]
@@ -55,6 +58,8 @@ impl MemoryHost {
 impl Host for MemoryHost {
     type Error = DocumentError;
     type Rows = vec::IntoIter<Result<Document, DocumentError>>;
+    /// Each document after its keys.
+    type Index = Vec<(Vec<Vec<u8>>, Vec<u8>)>;
     type Temporary = MemoryRecords;
 
     fn scan(
@@ -86,17 +91,59 @@ impl Host for MemoryHost {
 
     fn lend(
         rows: &mut Self::Rows,
-        mut take: impl FnMut(Lent<'_>) -> Result<(), DocumentError>,
+        preparation: &Preparation,
+        mut take: impl FnMut(Lent<'_>) -> Result<bool, DocumentError>,
     ) -> Result<(), DocumentError> {
-        // Both forms in turns, as a store may mix them.
-        for (number, row) in rows.enumerate() {
-            let row = row?;
-            match row.to_vec() {
-                Ok(bytes) if number % 3 != 2 => take(Lent::Encoded(&bytes))?,
-                _ => take(Lent::Decoded(&row))?,
+        let mut prepared = Vec::new();
+        while let Some(row) = rows.next() {
+            let row = encoded(&row?)?;
+            // Both forms in turns, as a store mixes them.
+            let is_prepared = rows.len() % 3 == 1 && preparation.apply(&row, &mut prepared);
+            if !take(if is_prepared { Lent::Prepared(&prepared) } else { Lent::Stored(&row) })? {
+                break;
             }
         }
         Ok(())
+    }
+
+    fn join_index(
+        &self,
+        collection: &str,
+        field: &str,
+        collation: &Collation,
+    ) -> Result<Option<JoinIndex<Self::Index>>, DocumentError> {
+        let Some(documents) = self.collections.get(collection).filter(|_| self.sorts) else {
+            return Ok(None);
+        };
+        let key_pattern = bson::doc! {field: 1};
+        let Ok(spec) = IndexSpec::parse_in(&bson::doc! {"key": &key_pattern}, collation) else {
+            return Ok(None);
+        };
+        let mut handle = Vec::new();
+        for document in documents {
+            let Ok(entries) = spec.entries(document) else { return Ok(None) };
+            handle.push((entries.keys, encoded(document)?));
+        }
+        // Several values then take a search, whose order is the same as without an index here.
+        Ok(Some(JoinIndex {
+            handle,
+            key_pattern,
+            is_multikey: true,
+            documents: Some(documents.len() as u64),
+        }))
+    }
+
+    fn probe(
+        &self,
+        index: &Self::Index,
+        keys: &[Vec<u8>],
+        most: usize,
+        take: Take<'_, Self>,
+    ) -> Result<bool, DocumentError> {
+        let mut found =
+            keys.iter().flat_map(|key| index.iter().filter(move |(entries, _)| entries.contains(key)));
+        let is_few = found.clone().count() <= most;
+        found.try_fold(is_few, |goes_on, (_, document)| Ok(goes_on && take(document)?))
     }
 
     fn pass(rows: &mut Self::Rows, most: u64) -> Result<u64, DocumentError> {

@@ -26,14 +26,16 @@ pub fn next_place(
     from: &ScanPlace,
 ) -> Result<Option<ScanPlace>, StorageError> {
     // Empty ranges take time too, which only a window counts.
-    let Some(mut fields) = filter.field_reader().filter(|_| scan.ranges.len() == 1) else { return Ok(None) };
+    if !filter.tests_only_fields() || scan.ranges.len() != 1 {
+        return Ok(None);
+    }
     let (mut last, mut documents, mut bytes, last_step) = (Vec::new(), 0, 0, steps_taken() + MAX_STEPS);
     let view = || CollectionReader::new(state, collection, Vec::new());
     scan_documents(view, scan, &position::progress(from), |key, document| {
         key.clone_into(&mut last);
         (documents, bytes) = (documents + 1, bytes + document.len());
         let has_room = documents < MAX_DOCUMENTS && bytes < MAX_BYTES && steps_taken() < last_step;
-        Ok(has_room && matches!(filter.matches_stored(document, &mut fields), Ok(false)))
+        Ok(has_room && matches!(filter.matches_encoded(document), Ok(false)))
     })?;
     // The last one is read again.
     crate::meter::examined(0, documents.saturating_sub(1));

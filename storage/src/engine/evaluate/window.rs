@@ -4,8 +4,7 @@ use std::cell::{Cell, RefCell};
 
 use bson::Document;
 use coffer_document::{
-    Direction, DocumentError, FieldReader, Filter, KeyRange, Plan, ReadCollection, Scan, Source, Stream,
-    steps_taken,
+    Direction, DocumentError, Filter, KeyRange, Plan, ReadCollection, Scan, Source, Stream, steps_taken,
 };
 use coffer_proto::internal::v1::{ScanPlace, ScanPosition, ScanWindow};
 
@@ -72,7 +71,7 @@ pub struct Window<'a> {
     /// Index entries and documents that were read.
     examined: [Cell<u64>; 2],
     /// See [`Window::test_in_place`].
-    filter: Option<(&'a Filter, RefCell<FieldReader>)>,
+    filter: Option<&'a Filter>,
 }
 
 struct ScanState {
@@ -124,7 +123,7 @@ impl<'a> Window<'a> {
 
     /// Passes the documents that `filter` rejects where RocksDB has them, without a copy. Only for a scan of documents.
     pub fn test_in_place(&mut self, filter: &'a Filter) {
-        self.filter = filter.field_reader().map(|fields| (filter, RefCell::new(fields)));
+        self.filter = filter.tests_only_fields().then_some(filter);
     }
 
     /// Counts the bytes written for a document.
@@ -196,11 +195,10 @@ impl<'a> Window<'a> {
 
     /// The next key of a range.
     fn next<T>(&self, scan: &ScanState, range: &mut Entries<'_, T>) -> Result<Option<(Vec<u8>, T)>, Pause> {
-        if let Some((filter, fields)) = &self.filter {
-            let fields = &mut *fields.borrow_mut();
+        if let Some(filter) = self.filter {
             let passed = range.pass_while(|document| {
                 // The plan meets an error again, and reports it.
-                let passes = !self.is_over() && matches!(filter.matches_stored(document, fields), Ok(false));
+                let passes = !self.is_over() && matches!(filter.matches_encoded(document), Ok(false));
                 passes.then(|| self.examine(scan)).is_some()
             });
             passed.map_err(Pause::Failed)?.into_iter().for_each(|key| scan.reach(key));

@@ -53,7 +53,6 @@ impl Queries {
             spill: Arc::new(Spill::new(&self.spill)),
             name: self.databases.name(query.database).unwrap_or_default().into(),
             observer: query.observer.clone(),
-            demand: Arc::default(),
         }
     }
 }

@@ -163,11 +163,6 @@ pub(super) struct Batch {
 }
 
 impl Batch {
-    /// The remaining documents and bytes of the batch.
-    pub(super) fn room(&self) -> (usize, usize) {
-        (self.max_documents.saturating_sub(self.documents.len()), self.max_bytes.saturating_sub(self.bytes))
-    }
-
     /// Adds a document. False if the batch is full.
     pub(super) fn push(&mut self, document: Bytes) -> bool {
         self.bytes += document.len();

@@ -7,13 +7,13 @@ use std::{
 
 use bson::{Bson, Document, doc};
 use coffer_document::{
-    Direction, DistinctValues, Filter, IndexCandidate, KeyRange, Plan, ReadCollection, Scan, Sort, Source,
-    Stored as _, Stream,
+    Direction, DistinctValues, FieldSet, Filter, IndexCandidate, KeyRange, Plan, ReadCollection, Scan, Sort,
+    Source, Stream,
 };
 
 use super::{
     FindQuery, Queries,
-    search::{Reader, Search, SearchRequest},
+    search::{Found, Reader, Search, SearchRequest},
     views::ViewRead,
 };
 use crate::engine::state::State;
@@ -43,6 +43,7 @@ impl Queries {
 pub(super) struct DistinctSearch {
     search: Search,
     values: DistinctValues,
+    field: FieldSet,
     /// Whether an index can skip from each value to the next.
     skips: bool,
 }
@@ -58,6 +59,7 @@ impl DistinctSearch {
         let filter = Filter::parse_query(&query.filter, query.variables.clone())?;
         let values = DistinctValues::new(key)?.with_collation(filter.collation().clone());
         let needed = [key.to_owned()];
+        let field = FieldSet::of_paths([key]);
         let search = |sort: Option<&Sort>| {
             let wanted = SearchRequest {
                 sort,
@@ -72,9 +74,9 @@ impl DistinctSearch {
             && let Some(search) = search(Some(&sort))?
             && leads_to_next(&search, &values)
         {
-            return Ok(Some(Self { search, values, skips: true }));
+            return Ok(Some(Self { search, values, field, skips: true }));
         }
-        Ok(search(None)?.map(|search| Self { skips: leads_to_next(&search, &values), search, values }))
+        Ok(search(None)?.map(|search| Self { skips: leads_to_next(&search, &values), search, values, field }))
     }
 
     /// The stages of its plan.
@@ -87,7 +89,30 @@ impl DistinctSearch {
     }
 
     /// Gathers the values.
-    pub(super) fn run(self) -> Result<Vec<Bson>, StorageError> {
+    pub(super) fn run(mut self) -> Result<Vec<Bson>, StorageError> {
+        let plan = self.search.plan();
+        let is_plain = plan.collection_scan().is_some()
+            || plan.fetching_scan(&self.search.view().candidates()).is_some();
+        if self.skips || !is_plain {
+            return self.follow_entries();
+        }
+        let prepare = |document: &[u8], out: &mut Vec<u8>| {
+            out.clear();
+            self.field.copy(document, out).is_ok()
+        };
+        let ran = self.search.run(&prepare, |found| {
+            match found {
+                Found::Stored(document) => self.values.add_encoded(&document.into_encoded()?)?,
+                Found::Prepared(document) => self.values.add_encoded(document)?,
+            }
+            Ok(true)
+        });
+        ran.map_err(|error| self.search.damaged(error))?;
+        Ok(self.values.into_values())
+    }
+
+    /// For a plan that can skip entries, or need not care whether it finds a document twice.
+    fn follow_entries(self) -> Result<Vec<Bson>, StorageError> {
         let values = RefCell::new(self.values);
         let view = self.search.view();
         view.count_usage(self.search.plan());
@@ -103,8 +128,8 @@ impl DistinctSearch {
         let plan: Plan = self.search.plan().clone().with_repetitions();
         let mut matches = plan.matches(&skipping, self.search.filter(), &candidates);
         let result = matches.by_ref().try_for_each(|found| {
-            let mut document = found?.document;
-            Ok(values.borrow_mut().add(document.document()?)?)
+            let document = found?.document.into_encoded()?;
+            Ok(values.borrow_mut().add_encoded(&document)?)
         });
         self.search
             .reader()

@@ -28,6 +28,9 @@ use crate::{
     instance::{CollectionId, Key},
 };
 
+/// From this size on, a document is left to a thread that may block.
+const LARGE_DOCUMENT_BYTES: usize = 64 << 10;
+
 /// A parsed find.
 pub(super) struct ParsedFind {
     pub(super) filter: Filter,
@@ -35,7 +38,7 @@ pub(super) struct ParsedFind {
     pub(super) sort: Option<Sort>,
     pub(super) hint: Option<Hint>,
     /// The returned fields, if an index can cover them.
-    needed: Option<Vec<String>>,
+    pub(super) needed: Option<Vec<String>>,
     limit: Option<u64>,
     metadata: Metadata,
 }
@@ -123,7 +126,7 @@ impl Queries {
         let Some(instance) = slot.used_instance() else { return Ok(None) };
         let state = self.databases.published(instance);
         // A large document takes long to project, and may have to wait for memory.
-        let is_quick = |bytes: &Vec<u8>| bytes.len() < Filter::LARGE_DOCUMENT_BYTES;
+        let is_quick = |bytes: &Vec<u8>| bytes.len() < LARGE_DOCUMENT_BYTES;
         let get = |key: &[u8]| Ok(state.get_in_memory(key)?.filter(|found| found.iter().all(is_quick)));
         find_by_id(&state, query, &id, get)
     }
@@ -152,11 +155,13 @@ impl Queries {
             spill: Arc::new(Spill::new(&self.spill)),
             name: Arc::from(""),
             observer: None,
-            demand: Arc::default(),
         };
         let options = self.execution_options(query.allow_disk_use);
-        let execution = Pipeline::parse_after_search(&sorting_stages(query, &parsed), &query.variables)?
-            .execute(host, &query.collection, &query.variables, options)?;
+        let mut pipeline = Pipeline::parse_after_search(&sorting_stages(query, &parsed), &query.variables)?;
+        if let Some(needed) = &parsed.needed {
+            pipeline.keep_only(needed.iter().map(String::as_str).chain(["_id", Metadata::FIELD]));
+        }
+        let execution = pipeline.execute(host, &query.collection, &query.variables, options)?;
         let rows = PipelineRows::new(execution.hiding_metadata(false), shape).with_limit(query.limit);
         Ok(Some(Rows::Pipeline(Box::new(rows))))
     }

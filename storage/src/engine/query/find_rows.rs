@@ -1,6 +1,10 @@
 //! The results of a find.
 
-use super::{cursor::Batch, find_shape::FindShape, search::Search};
+use super::{
+    cursor::Batch,
+    find_shape::FindShape,
+    search::{Found, Search},
+};
 use crate::engine::state::State;
 use crate::error::StorageError;
 
@@ -39,11 +43,15 @@ impl FindRows {
         }
         let Self { search, shape, skip, left } = self;
         search.pass(std::mem::take(skip))?;
-        search.run(|mut found| {
-            // Without a projection, the stored bytes are returned unchanged.
-            let shown = match shape {
-                Some(shape) => shape.apply_stored(&mut found)?,
-                None => found.into_bytes()?,
+        let shape = shape.as_ref();
+        let prepare = |document: &[u8], out: &mut Vec<u8>| {
+            shape.and_then(|shape| shape.apply_lightly(document)).map(|shown| *out = shown).is_some()
+        };
+        search.run(&prepare, |found| {
+            let shown = match (found, shape) {
+                (Found::Prepared(shown), _) => shown.to_vec().into(),
+                (Found::Stored(mut document), Some(shape)) => shape.apply_stored(&mut document)?,
+                (Found::Stored(document), None) => document.into_bytes()?,
             };
             let wants_more = batch.push(shown);
             if let Some(left) = left {

@@ -50,11 +50,19 @@ impl FindShape {
     /// # Errors
     /// Those of the projection.
     pub fn apply_stored(&self, found: &mut StoredDocument<'_>) -> Result<Bytes, DocumentError> {
+        match found.encoded().and_then(|bytes| self.apply_lightly(bytes)) {
+            Some(shown) => Ok(shown.into()),
+            None => Ok(to_bytes(&self.apply(found.document()?)?)?.into()),
+        }
+    }
+
+    /// The result for a match, unless that takes decoding it.
+    pub fn apply_lightly(&self, document: &[u8]) -> Option<Vec<u8>> {
         match &self.fields {
-            Fields::Projected(projection, filter) if !self.show_record_id && !self.hides_metadata => {
-                project(projection, filter, found)
+            Fields::Projected(projection, _) if !self.show_record_id && !self.hides_metadata => {
+                projection.apply_encoded(document)
             }
-            _ => Ok(to_bytes(&self.apply(found.document()?)?)?.into()),
+            _ => None,
         }
     }
 

@@ -52,16 +52,7 @@ impl PipelineRows {
     /// # Errors
     /// Those of the stages.
     pub fn fill(&mut self, batch: &mut Batch) -> Result<(), StorageError> {
-        loop {
-            if let Some(execution) = &self.execution {
-                let (rows, bytes) = batch.room();
-                execution.host().demand.set(rows, bytes);
-            }
-            let Some(row) = self.next_row()? else { return Ok(()) };
-            if !batch.push(row) {
-                return Ok(());
-            }
-        }
+        self.run(|row| batch.push(row))
     }
 
     /// The next row.
@@ -69,22 +60,29 @@ impl PipelineRows {
     /// # Errors
     /// Those of the stages.
     pub fn next_row(&mut self) -> Result<Option<Bytes>, StorageError> {
-        let Some(execution) = &mut self.execution else { return Ok(None) };
-        let row = match execution.next_encoded()? {
-            Some(bytes) => Some(StoredDocument::new(bytes)),
-            None => execution.next().transpose()?.map(StoredDocument::from),
-        };
-        let Some(mut row) = row else {
-            self.execution = None;
-            return Ok(None);
-        };
-        self.left = self.left.map(|left| left.saturating_sub(1));
-        if self.left == Some(0) {
+        let mut next = None;
+        self.run(|row| {
+            next = Some(row);
+            false
+        })?;
+        Ok(next)
+    }
+
+    /// Passes rows to `take` until it returns false.
+    fn run(&mut self, mut take: impl FnMut(Bytes) -> bool) -> Result<(), StorageError> {
+        let Self { execution: Some(execution), shape, left } = self else { return Ok(()) };
+        execution.run(&mut |row| {
+            *left = left.map(|left| left.saturating_sub(1));
+            coffer_memory::reserve(row.len())?;
+            let shown = match shape {
+                Some(shape) => shape.apply_stored(&mut StoredDocument::new(row))?,
+                None => Bytes::copy_from_slice(row),
+            };
+            Ok(take(shown) && *left != Some(0))
+        })?;
+        if execution.is_done() || *left == Some(0) {
             self.execution = None;
         }
-        Ok(Some(match &self.shape {
-            Some(shape) => shape.apply_stored(&mut row)?,
-            None => row.into_bytes()?,
-        }))
+        Ok(())
     }
 }

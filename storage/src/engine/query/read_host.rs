@@ -3,16 +3,19 @@
 use std::sync::Arc;
 
 use bson::{Document, doc};
-use coffer_document::{Hint, Host, Leading, Lent, ScanRows, Sort, Variables};
+use coffer_document::{
+    Collation, Hint, Host, JoinIndex, Leading, Lent, Preparation, Random, ScanRows, Sort, Take, Variables,
+};
 use parking_lot::Mutex;
 
 use super::{
-    demand::Demand,
     host_rows::HostRows,
+    probe::Probe,
+    sample::draw,
     search::{Reader, Search, SearchRequest},
     statistics::{Observer, Statistics},
 };
-use crate::engine::state::State;
+use crate::engine::state::{State, to_bytes};
 use crate::{
     engine::query::spill::{Spill, SpilledRecords},
     error::StorageError,
@@ -33,8 +36,6 @@ pub struct ReadHost {
     pub name: Arc<str>,
     /// For statistics.
     pub observer: Option<Arc<dyn Observer>>,
-    /// The pipeline's current demand.
-    pub demand: Arc<Demand>,
 }
 
 /// The settings of the pipeline's own scan, which don't apply to its joins.
@@ -92,6 +93,7 @@ impl ReadHost {
 impl Host for ReadHost {
     type Error = StorageError;
     type Rows = HostRows;
+    type Index = Probe;
     type Temporary = SpilledRecords;
 
     fn scan(
@@ -114,16 +116,40 @@ impl Host for ReadHost {
             return Ok(ScanRows { rows, sorted: true, reads_all: false });
         };
         let (sorted, reads_all) = (!search.plan().needs_sort(), search.plan().reads_all());
-        let wanted = leading.rows.filter(|_| sorted);
-        let rows = HostRows::new(search, leading.fields.as_ref(), wanted, &self.demand);
+        let sample = leading.sample.filter(|_| leading.sort.is_empty() && leading.metadata.is_empty());
+        let drawn = sample.map(|(size, salt)| draw(&search, size, Random::new(variables.seed(), !salt)));
+        let rows = match drawn.transpose()?.flatten() {
+            Some(documents) => HostRows::Ready(documents.into_iter()),
+            None => HostRows::Search(Box::new(search)),
+        };
         Ok(ScanRows { rows, sorted, reads_all })
     }
 
     fn lend(
         rows: &mut HostRows,
-        take: impl FnMut(Lent<'_>) -> Result<(), StorageError>,
+        preparation: &Preparation,
+        take: impl FnMut(Lent<'_>) -> Result<bool, StorageError>,
     ) -> Result<(), StorageError> {
-        rows.lend(take)
+        rows.lend(preparation, take)
+    }
+
+    fn join_index(
+        &self,
+        collection: &str,
+        field: &str,
+        collation: &Collation,
+    ) -> Result<Option<JoinIndex<Probe>>, StorageError> {
+        Probe::choose(&self.database, collection, field, collation)
+    }
+
+    fn probe(
+        &self,
+        index: &Probe,
+        keys: &[Vec<u8>],
+        most: usize,
+        take: Take<'_, Self>,
+    ) -> Result<bool, StorageError> {
+        index.read(self, keys, most, take)
     }
 
     fn pass(rows: &mut HostRows, most: u64) -> Result<u64, StorageError> {
@@ -139,7 +165,7 @@ impl Host for ReadHost {
         let (database, cancel, observer) = (&self.database, &self.reader.cancel, self.observer.as_deref());
         let rows = Statistics { database, name: &self.name, collection, observer, cancel }
             .rows(stage, specification)?;
-        Ok(HostRows::Ready(rows.into_iter()))
+        Ok(HostRows::Ready(rows.iter().map(to_bytes).collect::<Result<Vec<_>, _>>()?.into_iter()))
     }
 
     fn temporary(&self) -> Result<SpilledRecords, StorageError> {

@@ -1,12 +1,12 @@
-//! Draws documents from all over a collection, to try indexes on them.
+//! Draws documents from all over a collection, for `$sample` and to try indexes on them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bson::Document;
-use coffer_document::{Collation, Direction, IndexSpec, KeyRange, Source, sequence_key, split_record_key};
+use coffer_document::{Collation, Direction, IndexSpec, KeyRange, Random, Source, sequence_key, sequence_of};
 use coffer_keyring::DatabaseId;
 
-use super::Statistics;
+use super::{Statistics, search::Search};
 use crate::engine::state::CollectionReader;
 use crate::error::StorageError;
 use crate::instance::CollectionId;
@@ -14,6 +14,12 @@ use crate::instance::CollectionId;
 /// Without sequence numbers, documents can only be passed one by one. This limits how many, and their bytes.
 const MAX_PASSED: u64 = 100_000;
 const MAX_PASSED_BYTES: u64 = 256 << 20;
+
+/// A seek takes as long as a scan of this many documents.
+const SEEK_COST: u64 = 20;
+
+/// A larger `$sample` is left to a scan, whose sort can spill.
+const MAX_DRAWN_BYTES: usize = 16 << 20;
 
 /// Some documents of a collection, and what a planner knows of it.
 pub struct Sample {
@@ -80,12 +86,7 @@ impl Drawn {
 
     /// Takes the documents at `count` sequence numbers below `end`.
     fn by_seeks(&mut self, reader: &CollectionReader<'_>, end: u64, count: u64) -> Result<(), StorageError> {
-        let mut first = 0;
-        reader.each_key(Source::Collection, &reader.records(), Direction::Forward, |key, _| {
-            let digits = split_record_key(key).0.iter().skip(1);
-            first = digits.fold(0, |number, digit| number << 8 | u64::from(*digit));
-            Ok(false)
-        })?;
+        let first = first_sequence(reader)?;
         for draw in 0..count {
             let lower = sequence_key(first + spread(draw, end.saturating_sub(first)));
             let range = KeyRange { lower, ..reader.records() };
@@ -117,4 +118,58 @@ impl Drawn {
 /// A number below `end` for each `draw`. Multiples of the golden ratio are spread evenly wherever they stop.
 fn spread(draw: u64, end: u64) -> u64 {
     ((u128::from(draw.wrapping_mul(0x9E37_79B9_7F4A_7C15)) * u128::from(end)) >> 64) as u64
+}
+
+/// `size` matches of a search, each as likely as any other; `None` if it takes a scan.
+///
+/// # Errors
+/// The read was cancelled, the database was dropped, or the disk fails.
+pub(super) fn draw(
+    search: &Search,
+    size: u64,
+    mut random: Random,
+) -> Result<Option<Vec<Vec<u8>>>, StorageError> {
+    let record = search.collection();
+    let max_seeks = record.documents / SEEK_COST;
+    if !search.filter().is_empty()
+        || search.plan().collection_scan().is_none()
+        || record.next_sequence == 0
+        || size > max_seeks
+    {
+        return Ok(None);
+    }
+    let reader = search.view();
+    let first = first_sequence(&reader)?;
+    let mut tried = BTreeSet::new();
+    let mut drawn = Drawn { documents: BTreeMap::new(), room: MAX_DRAWN_BYTES };
+    for _ in 0..2 * max_seeks {
+        let sequence = first + random.draw() % record.next_sequence.saturating_sub(first).max(1);
+        if !tried.insert(sequence) {
+            continue;
+        }
+        // A deleted document is drawn again: taking the next one would favour those behind gaps.
+        let range = KeyRange { lower: sequence_key(sequence), upper: sequence_key(sequence + 1) };
+        reader.each_key(Source::Collection, &range, Direction::Forward, |key, value| {
+            drawn.add(key, value);
+            Ok(false)
+        })?;
+        if drawn.documents.len() as u64 == size {
+            search.reader().examined.add(0, size);
+            search.reader().examined.found(size);
+            return Ok(Some(drawn.documents.into_values().collect()));
+        }
+        if drawn.room == 0 {
+            break;
+        }
+    }
+    Ok(None)
+}
+
+fn first_sequence(reader: &CollectionReader<'_>) -> Result<u64, StorageError> {
+    let mut first = 0;
+    reader.each_key(Source::Collection, &reader.records(), Direction::Forward, |key, _| {
+        first = sequence_of(key);
+        Ok(false)
+    })?;
+    Ok(first)
 }

@@ -2,13 +2,13 @@
 //!
 //! Invariant: all matches are from one snapshot, each is returned once, and they follow the order of the plan.
 
-use std::{borrow::Cow, sync::Arc};
+use std::sync::Arc;
 
 use bson::Document;
 use coffer_document::ErrorCode;
 use coffer_document::{
-    Direction, FieldReader, Filter, GroupEnds, Hint, IndexCandidate, IndexSpec, Match, Metadata, Nearest,
-    Plan, PlanRequest, Scan, Sort, Source,
+    Direction, Filter, GroupEnds, Hint, IndexCandidate, IndexSpec, KeyRange, Match, Metadata, Nearest, Plan,
+    PlanRequest, Scan, Sort, Source,
 };
 use coffer_proto::internal::v1::CollectionRecord;
 
@@ -20,7 +20,8 @@ use super::{
 use crate::engine::state::{Cancel, State};
 use crate::{
     engine::state::{
-        CollectionReader, Effort, Progress, StoredDocument, Undecoded, scan_documents, scan_index,
+        CollectionReader, Effort, ParallelScan, Prepare, Progress, Scanned, StoredDocument, Undecoded,
+        scan_documents, scan_index,
     },
     error::StorageError,
     instance::{CollectionId, Index, Key},
@@ -74,6 +75,13 @@ pub struct Reader {
     pub cancel: Cancel,
     /// What it has looked at.
     pub examined: Arc<Examined>,
+}
+
+/// A match.
+pub enum Found<'a> {
+    Stored(StoredDocument<'a>),
+    /// What another thread has [made](Prepare) of it.
+    Prepared(&'a [u8]),
 }
 
 /// Finds the matches of a filter by a plan, in parts.
@@ -158,6 +166,11 @@ impl Search {
         view(&self.database, &self.collection, &self.indexes, &self.reader)
     }
 
+    /// The record of the collection.
+    pub fn collection(&self) -> &CollectionRecord {
+        &self.collection
+    }
+
     /// The searched state.
     pub fn database(&self) -> &State {
         &self.database
@@ -197,13 +210,14 @@ impl Search {
     /// search can't continue then.
     pub fn run(
         &mut self,
-        take: impl FnMut(StoredDocument<'_>) -> Result<bool, StorageError>,
+        prepare: Prepare<'_>,
+        mut take: impl FnMut(Found<'_>) -> Result<bool, StorageError>,
     ) -> Result<(), StorageError> {
         if self.is_done {
             return Ok(());
         }
         if let Some(mut nearest) = self.nearest.take() {
-            let result = self.follow_distances(&mut nearest, take);
+            let result = self.follow_distances(&mut nearest, |document| take(Found::Stored(document)));
             (self.is_done, self.nearest) = (result.is_err() || nearest.is_done(), Some(nearest));
             return result;
         }
@@ -216,9 +230,11 @@ impl Search {
             Some(scan) => Some((scan, None)),
             None => self.plan.fetching_scan(&candidates).map(|(scan, index)| (scan, Some(index))),
         };
-        let paused = match plain.map(|scan| (scan, self.filter.field_reader())) {
-            Some((scan, Some(tested))) if self.metadata.is_empty() => self.scan_in_place(scan, tested, take),
-            _ => self.follow_plan(&view, &candidates, take),
+        let paused = match plain {
+            Some(scan) if self.metadata.is_empty() && !self.filter.searches() => {
+                self.scan_in_place(scan, prepare, take)
+            }
+            _ => self.follow_plan(&view, &candidates, |document| take(Found::Stored(document))),
         };
         self.is_done = !matches!(paused, Ok(Some(_)));
         self.progress = paused?.unwrap_or_default();
@@ -230,24 +246,42 @@ impl Search {
     fn scan_in_place(
         &self,
         (scan, index): (&Scan, Option<&IndexSpec>),
-        mut tested: FieldReader,
-        mut take: impl FnMut(StoredDocument<'_>) -> Result<bool, StorageError>,
+        prepare: Prepare<'_>,
+        mut take: impl FnMut(Found<'_>) -> Result<bool, StorageError>,
     ) -> Result<Option<Vec<Progress>>, StorageError> {
-        let (filters, mut examined) = (self.plan.needs_filter(), 0);
+        let filter = self.plan.needs_filter().then_some(&*self.filter);
         let progress = self.progress.first().unwrap_or(&Progress::Beginning);
         let count = |documents| self.reader.examined.add(index.map_or(0, |_| documents), documents);
-        let mut examine = |bytes: Cow<'_, [u8]>| {
-            examined += 1;
-            if examined == COUNTED_TOGETHER {
+        let matches = |bytes: &[u8]| {
+            filter.map_or(Ok(true), |filter| {
+                filter.matches_encoded(bytes).map_err(|error| self.damaged(error.into()))
+            })
+        };
+        let mut examined = 0;
+        let mut examine = |scanned: Scanned<'_>| {
+            examined += if let Scanned::Rejected(documents) = scanned { documents } else { 1 };
+            if examined >= COUNTED_TOGETHER {
                 count(std::mem::take(&mut examined));
             }
-            let is_match = if filters { self.filter.matches_stored(&bytes, &mut tested) } else { Ok(true) };
-            let is_match = is_match.map_err(|error| self.damaged(error.into()))?;
-            Ok(!is_match || take(StoredDocument::new(bytes))?)
+            match scanned {
+                Scanned::Rejected(_) => Ok(true),
+                Scanned::Untested(bytes) if !matches(bytes)? => Ok(true),
+                Scanned::Untested(bytes) | Scanned::Matching(bytes) => {
+                    take(Found::Stored(StoredDocument::new(bytes)))
+                }
+                Scanned::Prepared(row) => take(Found::Prepared(row)),
+            }
         };
+        let view = &|| self.view();
         let paused = match index {
-            Some(index) => scan_index(|| self.view(), (scan, index), progress, examine),
-            None => scan_documents(|| self.view(), scan, progress, |_, bytes| examine(bytes.into())),
+            Some(index) => {
+                scan_index(view, (scan, index), progress, |bytes| examine(Scanned::Untested(&bytes)))
+            }
+            None if scan.direction == Direction::Forward && scan.ranges == [KeyRange::insertion_order()] => {
+                ParallelScan { view, collection: &self.collection, filter, prepare }
+                    .run(progress, &mut examine)
+            }
+            None => scan_documents(view, scan, progress, |_, bytes| examine(Scanned::Untested(bytes))),
         };
         count(examined);
         Ok(paused?.map(|progress| vec![progress]))
@@ -330,7 +364,8 @@ impl Search {
             return Ok(0);
         }
         if !self.plan.counts_by_keys() || self.plan.is_merged() {
-            self.run(|_| {
+            // Other threads pass on nothing of a match.
+            self.run(&|_, _| true, |_| {
                 passed += 1;
                 Ok(passed < most)
             })?;

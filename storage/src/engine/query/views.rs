@@ -108,32 +108,36 @@ pub(super) struct ViewRead<'q>(pub &'q Queries, pub State, pub AggregateQuery);
 
 impl ViewRead<'_> {
     pub(super) fn find(self, query: &FindQuery) -> Result<Rows, StorageError> {
-        let shape = FindShape::projecting(ParsedFind::new(query)?);
-        Ok(Rows::Pipeline(Box::new(PipelineRows::new(self.run(None)?, shape).with_limit(query.limit))))
+        let parsed = ParsedFind::new(query)?;
+        let execution = self.run(None, parsed.needed.as_deref())?;
+        let shape = FindShape::projecting(parsed);
+        Ok(Rows::Pipeline(Box::new(PipelineRows::new(execution, shape).with_limit(query.limit))))
     }
 
     pub(super) fn count(self) -> Result<u64, StorageError> {
-        let row = self.run(Some(doc! { "$count": "n" }))?.next().transpose()?.unwrap_or_default();
+        let row = self.run(Some(doc! { "$count": "n" }), None)?.next().transpose()?.unwrap_or_default();
         Ok(row.get_i64("n").or_else(|_| row.get_i32("n").map(i64::from)).unwrap_or(0).cast_unsigned())
     }
 
     pub(super) fn distinct(self, key: &str) -> Result<Vec<Bson>, StorageError> {
         let mut values = DistinctValues::new(key)?.with_collation(self.2.variables.collation().clone());
-        for row in self.run(None)? {
-            values.add(&row?)?;
-        }
+        self.run(None, Some(&[key.to_owned()]))?
+            .run(&mut |row| Ok(values.add_encoded(row).map(|()| true)?))?;
         Ok(values.into_values())
     }
 
-    fn run(self, last_stage: Option<Document>) -> Result<Execution<ReadHost>, StorageError> {
+    fn run(
+        self,
+        last_stage: Option<Document>,
+        needed: Option<&[String]>,
+    ) -> Result<Execution<ReadHost>, StorageError> {
         let Self(queries, state, mut query) = self;
         query.pipeline.extend(last_stage);
         let host = queries.host(state, &query, &Reader { cancel: query.cancel.clone(), ..Reader::default() });
-        execute(
-            &Pipeline::parse(&query.pipeline, &query.variables)?,
-            &query,
-            host,
-            queries.execution_options(query.allow_disk_use),
-        )
+        let mut pipeline = Pipeline::parse(&query.pipeline, &query.variables)?;
+        if let Some(needed) = needed {
+            pipeline.keep_only(needed.iter().map(String::as_str));
+        }
+        execute(&pipeline, &query, host, queries.execution_options(query.allow_disk_use))
     }
 }

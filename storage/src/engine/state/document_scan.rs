@@ -1,5 +1,6 @@
 //! Lends the documents of a collection scan to a reader. Once a scan proves long, a second thread reads ahead, because
-//! reading takes about as long as filtering, sorting or grouping.
+//! reading takes about as long as filtering, sorting or grouping. It serves writes, and
+//! the scans that [`super::ParallelScan`] can't divide.
 //!
 //! Invariant: the reader sees the same documents and errors in the same order either way.
 
@@ -10,7 +11,7 @@ use std::{
     thread,
 };
 
-use coffer_document::{KeyRange, Scan, Source};
+use coffer_document::{Direction, KeyRange, Scan, Source};
 
 use super::{CollectionReader, Progress, as_it_is, byte_list::ByteList};
 use crate::error::StorageError;
@@ -37,7 +38,7 @@ pub fn scan_documents<'a>(
 ) -> Result<Option<Progress>, StorageError> {
     let (own, rest) = (view(), |progress: &Progress| progress.rest_of(&scan.ranges, scan.direction));
     let (mut read, mut pauses) = (0, false);
-    let last = each(&own, scan, rest(progress), |key, document| {
+    let last = each(&own, scan.direction, rest(progress), |key, document| {
         (read, pauses) = (read + 1, !take(key, document)?);
         Ok(!pauses && read < LONG)
     })?;
@@ -47,7 +48,7 @@ pub fn scan_documents<'a>(
         let (view, ranges) = (&view, rest(progress));
         let reader = move || read_ahead(&view(), scan, ranges, &sender);
         if thread::Builder::new().name("read-ahead".to_owned()).spawn_scoped(scope, reader).is_err() {
-            return each(&own, scan, rest(progress), take);
+            return each(&own, scan.direction, rest(progress), take);
         }
         for block in blocks {
             let block: Block = block?;
@@ -73,7 +74,7 @@ fn read_ahead(
     sender: &SyncSender<Result<Block, StorageError>>,
 ) {
     let mut block = Block::default();
-    let ended = each(view, scan, ranges, |key, document| {
+    let ended = each(view, scan.direction, ranges, |key, document| {
         let size = key.len() + document.len();
         if size > block.room() {
             let next = Block::with_capacity(block.len(), BLOCK_BYTES.max(size));
@@ -93,13 +94,13 @@ fn read_ahead(
 }
 
 /// As [`scan_documents`] on this thread.
-fn each(
+pub(super) fn each(
     view: &CollectionReader<'_>,
-    scan: &Scan,
+    direction: Direction,
     ranges: Vec<KeyRange>,
     mut take: impl FnMut(&[u8], &[u8]) -> Result<bool, StorageError>,
 ) -> Result<Option<Progress>, StorageError> {
-    let mut documents = view.read(Source::Collection, ranges, scan.direction, as_it_is);
+    let mut documents = view.read(Source::Collection, ranges, direction, as_it_is);
     let mut lend = |key: &[u8], document: &[u8]| {
         Ok(if take(key, document)? { ControlFlow::Continue(()) } else { ControlFlow::Break(key.to_vec()) })
     };

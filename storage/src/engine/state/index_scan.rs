@@ -59,7 +59,7 @@ pub fn scan_index<'a>(
             }
         }
         // A serializable transaction would conflict over documents that were only fetched ahead.
-        if own.state.reads.is_some() {
+        if own.state.notes_reads() {
             continue;
         }
         // `done` outlives the thread, so that unused shares are freed by the one that was charged for them.

@@ -5,7 +5,7 @@
 
 use std::borrow::Cow;
 
-use coffer_document::Direction;
+use coffer_document::{Direction, sequence_of};
 
 use super::{KeyScan, State, scan::STEPS_IN_SEEK};
 use crate::{
@@ -48,7 +48,7 @@ impl<'a> Lookup<'a> {
         {
             return Ok(document.map(Cow::Owned));
         }
-        let number = sequence.iter().skip(1).fold(0, |number, byte| number << 8 | u64::from(*byte));
+        let number = sequence_of(sequence);
         let step = number.wrapping_sub(std::mem::replace(&mut self.last_sequence, number)).cast_signed();
         let is_near = step.unsigned_abs() <= STEPS_IN_SEEK;
         self.jumps = if is_near { 0 } else { self.jumps.saturating_add(1) };

@@ -10,6 +10,7 @@ mod collection;
 mod document_scan;
 mod index_scan;
 mod lookup;
+mod parallel_scan;
 mod planning;
 mod presence;
 mod progress;
@@ -37,6 +38,7 @@ pub use self::{
     document_scan::scan_documents,
     index_scan::scan_index,
     lookup::Lookup,
+    parallel_scan::{ParallelScan, Prepare, Scanned},
     planning::{Effort, Undecoded},
     progress::Progress,
     read_set::ReadSet,
@@ -316,6 +318,11 @@ impl State {
 
     fn changed(&self, key: &[u8]) -> Option<Option<&Bytes>> {
         self.overlay.as_ref()?.get(key)
+    }
+
+    /// Whether it is that of a serializable transaction, which should read no more than it needs.
+    pub fn notes_reads(&self) -> bool {
+        self.reads.is_some()
     }
 }
 

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use bson::{Document, doc};
 use bytes::Bytes;
-use coffer_document::{DocumentError, FieldReader, Lent, Metadata, Stored, decode_stored};
+use coffer_document::{DocumentError, Metadata, Stored, decode_stored};
 
 use super::to_bytes;
 use crate::{error::StorageError, instance::DatabaseInstance};
@@ -51,36 +51,24 @@ impl<'a> StoredDocument<'a> {
         Ok(self)
     }
 
-    /// The document in the form that it has.
-    pub fn lent(&self) -> Lent<'_> {
-        match &self.decoded {
-            Some(document) => Lent::Decoded(document),
-            None => Lent::Encoded(self.bytes.as_deref().unwrap_or_default()),
-        }
-    }
-
-    /// Its stored length; 0 if it comes from an index.
-    pub fn len(&self) -> usize {
-        self.bytes.as_ref().map_or(0, |bytes| bytes.len())
-    }
-
     /// The document as BSON.
     ///
     /// # Errors
     /// None for documents that come from the store.
-    pub fn into_bytes(self) -> Result<Bytes, DocumentError> {
+    #[inline]
+    pub fn into_encoded(self) -> Result<Cow<'a, [u8]>, DocumentError> {
         match self.bytes {
-            Some(bytes) => Ok(bytes.into_owned().into()),
-            None => Ok(to_bytes(&self.decoded.unwrap_or_default())?.into()),
+            Some(bytes) => Ok(bytes),
+            None => to_bytes(&self.decoded.unwrap_or_default()).map(Cow::Owned),
         }
     }
 
-    /// The document, with at least the fields of `reader`.
+    /// The document as BSON of its own.
     ///
     /// # Errors
-    /// As [`Stored::document`].
-    pub fn into_document(self, reader: &FieldReader) -> Result<Document, DocumentError> {
-        self.decoded.map_or_else(|| reader.decode(self.bytes.as_deref().unwrap_or_default()), Ok)
+    /// None for documents that come from the store.
+    pub fn into_bytes(self) -> Result<Bytes, DocumentError> {
+        Ok(self.into_encoded()?.into_owned().into())
     }
 }
 

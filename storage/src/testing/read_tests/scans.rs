@@ -1,9 +1,14 @@
 //! Scans return the same whether or not a thread reads ahead, wherever their batches end.
 
-use bson::{Document, doc};
+use std::sync::Arc;
 
-use super::Reads;
-use crate::FindQuery;
+use bson::{DateTime, Document, doc};
+use coffer_document::Variables;
+use coffer_keyring::DatabaseId;
+use coffer_proto::internal::v1::command::Action;
+
+use super::{Reads, drain};
+use crate::{AggregateQuery, FindQuery, meter::Meter, testing::commands::delete};
 
 /// Some are larger than what the threads hand over at once.
 fn documents() -> Vec<Document> {
@@ -57,4 +62,75 @@ fn a_sort_with_a_limit_returns_the_first_of_equal_documents_whole() {
     reads.insert("c", &documents());
     let found = reads.aggregate("c", &[doc! {"$sort": {"n": -1}}, doc! {"$limit": 20}]).unwrap();
     assert!(found == documents().into_iter().skip(6).step_by(7).take(20).collect::<Vec<_>>());
+}
+
+/// In the order of insertion, with a long gap and short ones.
+fn with_gaps() -> (Reads, Vec<Document>) {
+    let mut reads = Reads::new();
+    reads.insert("c", &documents());
+    let deleted = Vec::from_iter((0..600).filter(|id| (100..300).contains(id) || id % 11 == 0));
+    reads.run(Action::Delete(delete(reads.db, "c", doc! {"_id": {"$in": &deleted}})));
+    let mut left = documents();
+    left.retain(|document| !deleted.contains(&document.get_i32("_id").unwrap()));
+    (reads, left)
+}
+
+#[test]
+fn a_divided_scan_has_the_rows_and_the_counts_of_a_whole_one() {
+    let (reads, all) = with_gaps();
+    let is_match = |document: &&Document| document.get_i32("n").unwrap() < 3;
+    let expected =
+        Vec::from_iter(all.iter().filter(is_match).map(|document| doc! {"_id": document.get("_id")}));
+    // Helpers leave a schema to the reader.
+    let schema = doc! {"$jsonSchema": {"properties": {"n": {"maximum": 2}}}};
+    for filter in [doc! {"n": {"$lt": 3}}, doc! {"$or": [{"n": {"$lt": 2}}, schema]}] {
+        for batch in (1..50).chain([usize::MAX]) {
+            let query =
+                FindQuery { filter: filter.clone(), projection: Some(doc! {"_id": 1}), ..reads.query("c") };
+            let meter = Meter::start();
+            assert!(
+                meter.clone().during(|| reads.find(query, batch)).unwrap() == expected,
+                "{filter} by {batch}"
+            );
+            assert_eq!(meter.read().documents, all.len() as u64);
+            let stages = vec![
+                doc! {"$set": {"n": {"$abs": "$n"}}},
+                doc! {"$match": &filter},
+                doc! {"$project": {"_id": 1}},
+            ];
+            let cursor =
+                reads.node.engine.queries().aggregate(AggregateQuery::new(DatabaseId(reads.db), "c", stages));
+            assert!(drain(cursor, batch).unwrap() == expected, "{filter} by {batch}");
+        }
+    }
+}
+
+#[test]
+fn an_error_in_a_divided_scan_counts_only_if_the_reader_gets_there() {
+    let (reads, all) = with_gaps();
+    for before in 50..80 {
+        let filter = doc! {"$expr": {"$divide": [1, {"$subtract": ["$_id", all[before].get("_id")]}]}};
+        let find = |limit: usize| {
+            reads.find(FindQuery { filter: filter.clone(), limit: limit as u64, ..reads.query("c") }, 1000)
+        };
+        assert!(find(before).unwrap() == all[..before]);
+        assert_eq!(find(before + 1), Err(2));
+    }
+}
+
+#[test]
+fn a_small_sample_reads_few_documents_and_favours_none() {
+    let (reads, all) = with_gaps();
+    let (meter, mut times) = (Meter::start(), [0; 600]);
+    for seed in 0..2000 {
+        let mut query = AggregateQuery::new(DatabaseId(reads.db), "c", vec![doc! {"$sample": {"size": 4}}]);
+        query.variables = Arc::new(Variables::new(DateTime::from_millis(0), seed));
+        let sample =
+            meter.clone().during(|| drain(reads.node.engine.queries().aggregate(query), 10)).unwrap();
+        assert_eq!(all.iter().filter(|document| sample.contains(document)).count(), 4);
+        sample.iter().for_each(|document| times[document.get_i32("_id").unwrap() as usize] += 1);
+    }
+    assert_eq!(meter.read().documents, 4 * 2000);
+    // Each is expected 22 times.
+    assert_eq!(times.iter().filter(|times| (4..50).contains(*times)).count(), all.len(), "{times:?}");
 }

@@ -10,9 +10,11 @@ use crate::{
     expression::{
         Value,
         environment::Environment,
+        in_place::Bindings,
         node::Node,
         parse::{self, Named, Scope},
     },
+    raw::InPlace,
 };
 
 /// One of two values; only that one is evaluated.
@@ -43,5 +45,10 @@ impl Lazy for Conditional {
     fn evaluate<'e>(&'e self, environment: &Environment<'e, '_>) -> Result<Value<'e>, DocumentError> {
         let chosen = if self.condition.is_true(environment)? { &self.then } else { &self.otherwise };
         chosen.evaluate(environment)
+    }
+
+    fn in_place<'r>(&'r self, bindings: &Bindings<'r, '_>) -> InPlace<'r> {
+        let chosen = if self.condition.in_place(bindings)?.is_true() { &self.then } else { &self.otherwise };
+        chosen.in_place(bindings)
     }
 }

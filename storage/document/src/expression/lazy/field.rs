@@ -11,10 +11,12 @@ use crate::{
     expression::{
         Value,
         environment::Environment,
+        in_place::Bindings,
         node::{Node, Root},
         parse::{self, Named, Scope},
         value::{is_nullish, null, type_of},
     },
+    raw::{Declined, InPlace, RawValue},
 };
 
 /// A field of a document.
@@ -107,6 +109,13 @@ impl Lazy for GetField {
             value if is_nullish(&value) => null(),
             _ => None,
         })
+    }
+
+    fn in_place<'r>(&'r self, bindings: &Bindings<'r, '_>) -> InPlace<'r> {
+        let RawValue::Text(name) = self.field.in_place(bindings)? else { return Err(Declined) };
+        let input = self.input.in_place(bindings)?;
+        bindings.row.spend_pass(input)?;
+        Ok(if input.is_nullish() && !input.is_missing() { RawValue::Null } else { input.field(name)? })
     }
 }
 

@@ -10,10 +10,12 @@ use crate::{
     expression::{
         Value,
         environment::Environment,
+        in_place::Bindings,
         node::Node,
         parse::{self, Named, Scope},
         value::{array, int32, is_nullish, null, type_of},
     },
+    raw::{Declined, InPlace, RawValue},
 };
 
 /// The elements of an array that satisfy a condition.
@@ -75,5 +77,26 @@ impl Lazy for Filter {
             }
         }
         Ok(Some(Cow::Owned(Bson::Array(kept))))
+    }
+
+    fn in_place<'r>(&'r self, bindings: &Bindings<'r, '_>) -> InPlace<'r> {
+        let Some(input) = self.input.array_in_place(bindings)? else { return Ok(RawValue::Null) };
+        let limit = match self.limit.as_ref().map(|limit| limit.in_place(bindings)).transpose()? {
+            None => usize::MAX,
+            Some(RawValue::Int32(limit @ 1..)) => limit as usize,
+            Some(_) => return Err(Declined),
+        };
+        let mut kept = bindings.row.list(8);
+        for element in input.values()? {
+            let element = element?;
+            if self.condition.in_place(&bindings.with(&[element]))?.is_true() {
+                bindings.row.spend(2)?;
+                kept.push(element);
+                if kept.len() == limit {
+                    break;
+                }
+            }
+        }
+        Ok(RawValue::List(kept.into_bump_slice()))
     }
 }

@@ -10,10 +10,12 @@ use crate::{
     expression::{
         Value,
         environment::Environment,
+        in_place::Bindings,
         node::Node,
         parse::{self, Scope},
         value::is_nullish,
     },
+    raw::InPlace,
 };
 
 /// The first value that is neither null nor missing, otherwise the last one.
@@ -39,5 +41,15 @@ impl Lazy for IfNull {
             }
         }
         self.last.evaluate(environment)
+    }
+
+    fn in_place<'r>(&'r self, bindings: &Bindings<'r, '_>) -> InPlace<'r> {
+        for candidate in &self.candidates {
+            let value = candidate.in_place(bindings)?;
+            if !value.is_nullish() {
+                return Ok(value);
+            }
+        }
+        self.last.in_place(bindings)
     }
 }

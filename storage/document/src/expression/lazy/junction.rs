@@ -10,9 +10,11 @@ use crate::{
     expression::{
         Value,
         environment::Environment,
+        in_place::Bindings,
         node::Node,
         parse::{self, Scope},
     },
+    raw::{InPlace, RawValue},
 };
 
 /// Operands, evaluated until one decides the result.
@@ -41,5 +43,14 @@ impl Lazy for Junction {
 
     fn all_true(&self) -> &[Node] {
         if self.settles { &[] } else { &self.operands }
+    }
+
+    fn in_place<'r>(&'r self, bindings: &Bindings<'r, '_>) -> InPlace<'r> {
+        for operand in &self.operands {
+            if operand.in_place(bindings)?.is_true() == self.settles {
+                return Ok(RawValue::Boolean(self.settles));
+            }
+        }
+        Ok(RawValue::Boolean(!self.settles))
     }
 }

@@ -11,9 +11,11 @@ use crate::{
     expression::{
         Value,
         environment::Environment,
+        in_place::{Bindings, all_in_place},
         node::{Node, evaluate_all},
         parse::{self, Named, Scope, check_variable_name},
     },
+    raw::InPlace,
 };
 
 /// An expression with additional variables.
@@ -55,5 +57,9 @@ impl Lazy for Let {
             Some(value) => Ok(Some(Cow::Owned(environment.meter().own(value)?))),
             None => Ok(None),
         }
+    }
+
+    fn in_place<'r>(&'r self, bindings: &Bindings<'r, '_>) -> InPlace<'r> {
+        self.body.in_place(&bindings.with(all_in_place(&self.values, bindings)?))
     }
 }

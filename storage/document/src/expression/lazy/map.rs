@@ -11,10 +11,12 @@ use crate::{
     expression::{
         Value,
         environment::Environment,
+        in_place::Bindings,
         node::Node,
         parse::{self, Named, Scope, check_variable_name},
         value::{array, null},
     },
+    raw::{InPlace, RawValue},
 };
 
 /// An expression for each element of an array.
@@ -57,5 +59,13 @@ impl Lazy for Map {
             mapped.push(self.body.evaluate_or_null(&environment.within(&frame))?);
         }
         Ok(Some(Cow::Owned(Bson::Array(mapped))))
+    }
+
+    fn in_place<'r>(&'r self, bindings: &Bindings<'r, '_>) -> InPlace<'r> {
+        let Some(input) = self.input.array_in_place(bindings)? else { return Ok(RawValue::Null) };
+        let mapped = input
+            .values()?
+            .map(|element| self.body.in_place(&bindings.with(&[element?])).map(RawValue::or_null));
+        bindings.row.collect(mapped)
     }
 }

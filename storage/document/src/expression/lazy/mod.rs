@@ -15,12 +15,20 @@ mod zip;
 
 use bson::Bson;
 
-use super::{Value, environment::Environment, node::Node, parse::Scope};
-use crate::DocumentError;
+use super::{Value, environment::Environment, in_place::Bindings, node::Node, parse::Scope};
+use crate::{
+    DocumentError,
+    raw::{Declined, InPlace},
+};
 
 /// An operator that evaluates its arguments itself.
 pub(super) trait Lazy: Send + Sync {
     fn evaluate<'e>(&'e self, environment: &Environment<'e, '_>) -> Result<Value<'e>, DocumentError>;
+
+    /// As [`Lazy::evaluate`], on an encoded document.
+    fn in_place<'r>(&'r self, _: &Bindings<'r, '_>) -> InPlace<'r> {
+        Err(Declined)
+    }
 
     /// Operands that are true whenever the operator is.
     fn all_true(&self) -> &[Node] {

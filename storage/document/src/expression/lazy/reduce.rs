@@ -10,10 +10,12 @@ use crate::{
     expression::{
         Value,
         environment::Environment,
+        in_place::Bindings,
         node::Node,
         parse::{self, Named, Scope},
         value::{array, null},
     },
+    raw::{InPlace, RawValue},
 };
 
 /// Reduces an array to one value.
@@ -55,5 +57,13 @@ impl Lazy for Reduce {
             value = meter.keep(mark, next)?;
         }
         Ok(value)
+    }
+
+    fn in_place<'r>(&'r self, bindings: &Bindings<'r, '_>) -> InPlace<'r> {
+        let Some(input) = self.input.array_in_place(bindings)? else { return Ok(RawValue::Null) };
+        let initial = self.initial.in_place(bindings)?;
+        input
+            .values()?
+            .try_fold(initial, |value, element| self.body.in_place(&bindings.with(&[element?, value])))
     }
 }

@@ -11,11 +11,13 @@ use crate::{
     expression::{
         Value,
         environment::Environment,
+        in_place::Bindings,
         node::Node,
         parse::{self, Named, Scope},
         value::{array, null},
     },
     number::Number,
+    raw::{Declined, InPlace, RawValue},
     sort::Sort,
 };
 
@@ -90,5 +92,33 @@ impl Lazy for SortArray {
             }
         }
         Ok(Some(Cow::Owned(Bson::Array(sorted))))
+    }
+
+    fn in_place<'r>(&'r self, bindings: &Bindings<'r, '_>) -> InPlace<'r> {
+        let Some(input) = self.input.array_in_place(bindings)? else { return Ok(RawValue::Null) };
+        let row = bindings.row;
+        if row.variables().rules().sorts_arrays_by_extremes() {
+            return Err(Declined);
+        }
+        row.spend_copy(input)?;
+        let mut key = Vec::new();
+        let mut keyed = row.list(8);
+        for element in input.values()? {
+            let element = element?;
+            key.clear();
+            match &self.order {
+                Order::Fields(sort) => sort.write_element_key(element, &mut key)?,
+                Order::Ascending | Order::Descending => {
+                    element.write_key(row.variables().collation(), &mut key)?
+                }
+            }
+            row.spend_bytes(128 + key.len())?;
+            keyed.push((row.keep(&key), element));
+        }
+        match self.order {
+            Order::Descending => keyed.sort_by_key(|(key, _)| std::cmp::Reverse(*key)),
+            Order::Ascending | Order::Fields(_) => keyed.sort_by_key(|(key, _)| *key),
+        }
+        row.collect(keyed.iter().map(|(_, element)| InPlace::Ok(*element)))
     }
 }

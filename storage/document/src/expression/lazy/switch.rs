@@ -11,9 +11,11 @@ use crate::{
     expression::{
         Value,
         environment::Environment,
+        in_place::Bindings,
         node::Node,
         parse::{self, Named, Scope},
     },
+    raw::{Declined, InPlace},
 };
 
 /// The value of the first branch whose case is true.
@@ -64,5 +66,14 @@ impl Lazy for Switch {
                 "$switch could not find a matching branch for an input, and no default was specified",
             )),
         }
+    }
+
+    fn in_place<'r>(&'r self, bindings: &Bindings<'r, '_>) -> InPlace<'r> {
+        for (case, then) in &self.branches {
+            if case.in_place(bindings)?.is_true() {
+                return then.in_place(bindings);
+            }
+        }
+        self.default.as_ref().ok_or(Declined)?.in_place(bindings)
     }
 }

@@ -13,7 +13,9 @@ pub(super) use scope::Scope;
 pub(super) use variable::check_variable_name;
 
 use super::{
-    Variables, lazy,
+    Variables,
+    in_place::shortcut,
+    lazy,
     node::{Node, Root},
     operators::{self, Arguments},
 };
@@ -195,9 +197,9 @@ fn operator(
             Arguments::Form(form) => {
                 Node::Call(Box::new(form.parse(operator, argument, &mut |part| node(part, scope))?))
             }
-            listed => Node::Operator(operator, arguments(listed)?),
+            listed => Node::Operator(operator, arguments(listed)?, shortcut(name)),
         },
-        (None, Some(operator)) => Node::Metered(operator, arguments(operator.arguments)?),
+        (None, Some(operator)) => Node::Metered(operator, arguments(operator.arguments)?, shortcut(name)),
         (None, None) => return Err(unknown()),
     };
     // MongoDB ignores a `startOfWeek` for other units, except for a null that is written next to a variable date.

@@ -65,9 +65,9 @@ impl<'s> Scope<'s> {
             Node::Array(elements) => is_constant(elements),
             Node::Document(fields) => fields.iter().all(|(_, node)| matches!(node, Node::Constant(_))),
             // Without arguments it returns a random number or the time.
-            Node::Operator(_, arguments) => !arguments.is_empty() && is_constant(arguments),
+            Node::Operator(_, arguments, _) => !arguments.is_empty() && is_constant(arguments),
             Node::Call(call) => call.is_constant(),
-            Node::Metered(_, arguments) => !arguments.is_empty() && is_constant(arguments),
+            Node::Metered(_, arguments, _) => !arguments.is_empty() && is_constant(arguments),
             _ => false,
         };
         if !foldable {

@@ -7,6 +7,7 @@ mod edges;
 mod every_operator;
 mod forms;
 mod functions;
+mod in_place;
 mod limits;
 mod objects;
 mod parsing;
@@ -50,6 +51,7 @@ fn evaluate(expression: &Bson) -> Result<Bson, i32> {
 /// Checks values bit by bit, including types.
 fn check(cases: impl IntoIterator<Item = (Bson, Bson)>) {
     for (expression, expected) in cases {
+        in_place::agrees(&expression, &document(), &variables());
         match evaluate(&expression) {
             Ok(value) => assert!(identical(&value, &expected), "{expression} is {value:?}, not {expected:?}"),
             Err(code) => panic!("{expression} fails with {code}"),

@@ -39,7 +39,11 @@ fn chance_follows_from_seed_and_document() {
 }
 
 /// A random expression, with suitable and unsuitable literals.
-fn random_expression(random: &mut impl RngExt, operators: &[(&str, Arguments)], depth: usize) -> Bson {
+pub(super) fn random_expression(
+    random: &mut impl RngExt,
+    operators: &[(&str, Arguments)],
+    depth: usize,
+) -> Bson {
     if depth == 0 || random.random_range(0..4) == 0 {
         let paths = ["$a", "$b", "$c.a", "$$ROOT", "$$CURRENT.b", "$$this", "$a.b.c"];
         let texts = [

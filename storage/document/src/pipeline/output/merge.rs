@@ -134,7 +134,8 @@ impl MergeStage {
     ///
     /// Those of the expressions of `let`.
     pub fn variables(&self, row: &Document, variables: &Variables) -> Result<Variables, DocumentError> {
-        Ok(self.definitions.define(row, variables)?.with("new", Some(Bson::Document(row.clone()))))
+        let defined = self.definitions.define(variables, |value| value.evaluate(row, variables))?;
+        Ok(defined.with("new", Some(Bson::Document(row.clone()))))
     }
 
     /// The same variables as a `let`, for an update that is evaluated elsewhere: [`Variables::define`] converts it

@@ -2,18 +2,18 @@
 
 use bson::{Bson, Document};
 
-use super::grouping::fields_of_id;
 use crate::{
     DocumentError, Variables,
-    accumulator::{Accumulator, AccumulatorState, check_held, footprint},
+    accumulator::{Accumulator, AccumulatorState, check_held},
     pipeline::operator::check_row,
+    raw::{RawValue, Row, Writer},
 };
 
 /// The operator to which the limit of one accumulator applies.
 const TOGETHER: &str = "the accumulators of one group together";
 
-/// The inputs of all accumulators from a row.
-pub(super) type Inputs = Vec<Option<Bson>>;
+/// In a record of inputs, the name of one that is missing. Others have none.
+const MISSING: &[u8] = b"?";
 
 /// The states of one group's accumulators.
 pub(super) struct Accumulation {
@@ -21,61 +21,71 @@ pub(super) struct Accumulation {
 }
 
 impl Accumulation {
-    /// Starts with the group of `id`.
+    /// Starts with the group of `id`, whose fields `n` of an accumulator can read.
     pub(super) fn start(
         fields: &[(String, Accumulator)],
-        id: &Bson,
+        id: RawValue<'_>,
         variables: &Variables,
     ) -> Result<Self, DocumentError> {
-        let group = match fields.iter().any(|(_, accumulator)| accumulator.depends_on_group()) {
-            true => fields_of_id(id),
-            false => Document::new(),
+        let is_read = fields.iter().any(|(_, accumulator)| accumulator.depends_on_group());
+        let group = match is_read.then(|| id.decode()).transpose()? {
+            Some(Bson::Document(group)) => group,
+            _ => Document::new(),
         };
-        let states = fields
-            .iter()
-            .map(|(_, accumulator)| accumulator.start(&group, variables))
-            .collect::<Result<_, _>>()?;
-        Ok(Self { states })
-    }
-
-    /// The accumulators' inputs from `row`.
-    pub(super) fn inputs(
-        fields: &[(String, Accumulator)],
-        row: &Document,
-        variables: &Variables,
-    ) -> Result<Inputs, DocumentError> {
-        let (mut held, mut inputs) = (0, Vec::with_capacity(fields.len()));
+        let mut states = Vec::with_capacity(fields.len());
         for (_, accumulator) in fields {
-            let input = accumulator.input(row, variables)?;
-            held += input.as_ref().map_or(0, footprint);
-            check_held(TOGETHER, held)?;
-            inputs.push(input);
+            states.push(accumulator.start(&group, variables)?);
         }
-        Ok(inputs)
+        Ok(Self { states: states.into() })
     }
 
     /// Takes a row.
     pub(super) fn take(
         &mut self,
         fields: &[(String, Accumulator)],
-        row: &Document,
-        variables: &Variables,
+        row: &Row<'_>,
     ) -> Result<(), DocumentError> {
-        self.add_each(fields.iter().map(|(_, accumulator)| accumulator.input(row, variables)))
+        self.add_each(fields.iter().map(|(_, accumulator)| accumulator.input(row)))
     }
 
-    /// Adds the inputs of a row.
-    pub(super) fn add(&mut self, inputs: Inputs) -> Result<(), DocumentError> {
-        self.add_each(inputs.into_iter().map(Ok))
+    /// Appends `id` and the inputs from `row`, which wait in a sort.
+    pub(super) fn record(
+        fields: &[(String, Accumulator)],
+        id: RawValue<'_>,
+        row: &Row<'_>,
+        out: &mut Vec<u8>,
+    ) -> Result<(), DocumentError> {
+        let mut record = Writer::new(out);
+        record.field(b"", id)?;
+        for (_, accumulator) in fields {
+            let input = accumulator.input(row)?;
+            record.field(if input.is_missing() { MISSING } else { b"" }, input.or_null())?;
+            check_held(TOGETHER, record.size())?;
+        }
+        record.finish();
+        Ok(())
     }
 
-    fn add_each(
+    /// The `id` in a [record](Accumulation::record).
+    pub(super) fn id_of(record: &[u8]) -> Result<RawValue<'_>, DocumentError> {
+        Ok(RawValue::Array(record).at(0)?)
+    }
+
+    /// Takes the inputs in a [record](Accumulation::record).
+    pub(super) fn take_record(&mut self, record: &[u8]) -> Result<(), DocumentError> {
+        self.add_each(RawValue::Document(record).members()?.skip(1).map(|member| {
+            let (name, input) = member?;
+            Ok(if name == MISSING { RawValue::Missing } else { input })
+        }))
+    }
+
+    fn add_each<'r>(
         &mut self,
-        inputs: impl Iterator<Item = Result<Option<Bson>, DocumentError>>,
+        inputs: impl Iterator<Item = Result<RawValue<'r>, DocumentError>>,
     ) -> Result<(), DocumentError> {
         let mut held = 0;
         for (state, input) in self.states.iter_mut().zip(inputs) {
-            state.add(input?)?;
+            state.add_raw(input?)?;
             held += state.held();
             check_held(TOGETHER, held)?;
         }
@@ -87,39 +97,24 @@ impl Accumulation {
         self.states.iter().map(|state| size_of::<Box<dyn AccumulatorState>>() + state.held()).sum()
     }
 
-    /// Appends the results to the fields of `row`.
+    /// Writes the row of the group.
     pub(super) fn finish(
         &self,
         fields: &[(String, Accumulator)],
-        row: &mut Document,
+        id: RawValue<'_>,
+        out: &mut Vec<u8>,
     ) -> Result<(), DocumentError> {
-        for ((name, _), state) in fields.iter().zip(&self.states) {
-            row.insert(name.clone(), state.value()?);
+        let results = fields.iter().map(|(name, _)| name).zip(&self.states);
+        let mut row = Writer::new(out);
+        // The output of a bucket can replace it.
+        match results.clone().find(|(name, _)| *name == "_id") {
+            Some((_, state)) => state.write(b"_id", &mut row)?,
+            None => row.field(b"_id", id)?,
         }
-        check_row(row)
-    }
-
-    /// Inputs and the `_id` of their group as a document, for a temporary record.
-    pub(super) fn to_document(id: Bson, inputs: Inputs) -> Document {
-        let mut document = Document::new();
-        document.insert("_id", id);
-        for (index, input) in inputs.into_iter().enumerate() {
-            if let Some(input) = input {
-                document.insert(index.to_string(), input);
-            }
+        for (name, state) in results.filter(|(name, _)| *name != "_id") {
+            state.write(name.as_bytes(), &mut row)?;
         }
-        document
-    }
-
-    /// The inverse of [`Accumulation::to_document`].
-    pub(super) fn of_document(document: Document, fields: usize) -> (Bson, Inputs) {
-        let (mut id, mut inputs) = (Bson::Null, vec![None; fields]);
-        for (name, value) in document {
-            match name.parse().ok().and_then(|index: usize| inputs.get_mut(index)) {
-                Some(input) => *input = Some(value),
-                None => id = value,
-            }
-        }
-        (id, inputs)
+        row.finish();
+        check_row(out)
     }
 }

@@ -2,14 +2,10 @@
 
 use std::sync::Arc;
 
-use bson::{Bson, Document};
+use bson::{Bson, doc};
 
 use super::{
-    Scope,
-    accumulation::{Accumulation, Inputs},
-    bucket::is_computed,
-    granularity::Granularity,
-    group_syntax::Group,
+    Scope, accumulation::Accumulation, bucket::is_computed, granularity::Granularity, group_syntax::Group,
 };
 use crate::{
     DocumentError,
@@ -17,7 +13,15 @@ use crate::{
     compare::{compare, type_name},
     expression::Expression,
     number::Number,
-    pipeline::{Host, context::Context, merge::Merge, operator::Operator, sorter::Sorter},
+    pipeline::{
+        Host,
+        context::Context,
+        merge::Merge,
+        operator::{Flow, Operator},
+        record::Record,
+        sorter::Sorter,
+    },
+    raw::{RawValue, encoded},
 };
 
 /// Divides rows into buckets of about equal size.
@@ -113,8 +117,6 @@ enum BucketPhase<H: Host> {
 /// The remaining buckets.
 struct Giving<H: Host> {
     rows: Merge<H>,
-    /// The first row of the next bucket: its value, and the accumulators' inputs.
-    next: Option<(Bson, Inputs)>,
     /// Rows per bucket, without those that equal its last one.
     size: u64,
     /// The number of further buckets allowed.
@@ -130,81 +132,84 @@ impl<H: Host> Bucketing<H> {
 }
 
 impl<H: Host> Giving<H> {
-    /// Returns the next row and reads the one after it.
-    fn take(&mut self, stage: &BucketAuto) -> Result<Option<(Bson, Inputs)>, H::Error> {
-        let following = self.rows.next_document()?;
-        let following = following.map(|document| Accumulation::of_document(document, stage.fields.len()));
-        Ok(std::mem::replace(&mut self.next, following))
+    /// The value of the next row.
+    fn next_value(&self) -> Result<Option<Bson>, DocumentError> {
+        self.rows.peek().map(value_of).transpose()
     }
 
-    fn next_is(&self, test: impl Fn(&Bson) -> bool) -> bool {
-        self.next.as_ref().is_some_and(|(value, _)| test(value))
-    }
-
-    fn bucket(&mut self, stage: &BucketAuto, context: &Context<H>) -> Result<Option<Document>, H::Error> {
-        let Some((first, inputs)) = self.take(stage)? else { return Ok(None) };
-        let mut values = Accumulation::start(&stage.fields, &Bson::Null, &context.variables)?;
-        values.add(inputs)?;
+    fn bucket(
+        &mut self,
+        stage: &BucketAuto,
+        out: &mut Vec<u8>,
+        context: &Context<H>,
+    ) -> Result<bool, H::Error> {
+        let Some(mut last) = self.rows.next_record()? else { return Ok(false) };
+        let mut least = value_of(&last)?;
+        let mut values = Accumulation::start(&stage.fields, RawValue::Null, &context.variables)?;
+        values.take_record(last.document())?;
         self.left -= 1;
-        let (mut last, mut rows) = (first.clone(), 1);
+        let mut rows = 1;
         // The last bucket takes all remaining rows; the others their share and all rows equal to its last one.
-        while (rows < self.size
-            || self.left == 0
-            || self.next_is(|next| context.variables.collation().compare(next, &last).is_eq()))
-            && let Some((value, inputs)) = self.take(stage)?
+        while (rows < self.size || self.left == 0 || self.rows.peek_key() == Some(last.key()))
+            && let Some(next) = self.rows.next_record()?
         {
             context.host.check()?;
-            values.add(inputs)?;
-            last = value;
+            values.take_record(next.document())?;
+            last = next;
             rows += 1;
         }
-        let (mut least, mut greatest) = (first, last);
+        let mut greatest = value_of(&last)?;
         if let Some(granularity) = &stage.granularity {
             least = match self.boundary.take() {
                 Some(boundary) => boundary,
                 None => granularity.below(&least)?,
             };
             greatest = granularity.above(&greatest)?;
-            while self.next_is(|next| compare(next, &greatest).is_lt())
-                && let Some((_, inputs)) = self.take(stage)?
+            while self.next_value()?.is_some_and(|next| compare(&next, &greatest).is_lt())
+                && let Some(next) = self.rows.next_record()?
             {
                 context.host.check()?;
-                values.add(inputs)?;
+                values.take_record(next.document())?;
             }
             // No series contains zero. If all values are zero, the bucket ends below the next one.
             if Number::of(&greatest).is_some_and(Number::is_zero)
-                && let Some((next, _)) = &self.next
+                && let Some(next) = self.next_value()?
             {
-                greatest = granularity.below(next)?;
+                greatest = granularity.below(&next)?;
             }
             self.boundary = Some(greatest.clone());
-        } else if let Some((next, _)) = &self.next {
-            greatest = next.clone();
+        } else if let Some(next) = self.next_value()? {
+            greatest = next;
         }
-        let mut id = Document::new();
-        id.insert("min", least);
-        id.insert("max", greatest);
-        let mut row = Document::new();
-        row.insert("_id", id);
-        values.finish(&stage.fields, &mut row)?;
-        Ok(Some(row))
+        values.finish(
+            &stage.fields,
+            RawValue::Document(&encoded(&doc! {"min": least, "max": greatest})?),
+            out,
+        )?;
+        Ok(true)
     }
 }
 
+fn value_of(record: &Record) -> Result<Bson, DocumentError> {
+    Accumulation::id_of(record.document())?.decode()
+}
+
 impl<H: Host> Operator<H> for Bucketing<H> {
-    fn push(&mut self, row: Document, context: &Context<H>) -> Result<Option<Document>, H::Error> {
-        let stage = &self.stage;
-        let value = stage.value.evaluate(&row, &context.variables)?.unwrap_or(Bson::Null);
-        if let Some(granularity) = &stage.granularity {
-            granularity.check(&value)?;
+    fn push(&mut self, row: &[u8], out: &mut Vec<u8>, context: &Context<H>) -> Result<Flow, H::Error> {
+        let row = context.row(row);
+        let value = self.stage.value.of_row(&row)?.or_null();
+        if let Some(granularity) = &self.stage.granularity {
+            granularity.check(&value.decode()?)?;
         }
-        let inputs = Accumulation::inputs(&stage.fields, &row, &context.variables)?;
+        Accumulation::record(&self.stage.fields, value, &row, out)?;
+        let length = out.len();
+        value.write_key(context.variables.collation(), out)?;
         if let BucketPhase::Taking(sorter) = &mut self.state {
-            let key = context.variables.collation().key(&value)?;
-            sorter.push(&key, &Accumulation::to_document(value, inputs), context)?;
+            let (record, key) = out.split_at(length);
+            sorter.push(key, record, context)?;
             self.rows += 1;
         }
-        Ok(None)
+        Ok(Flow::Nothing)
     }
 
     fn end(&mut self, _: &Context<H>) -> Result<(), H::Error> {
@@ -212,18 +217,16 @@ impl<H: Host> Operator<H> for Bucketing<H> {
             let buckets = u64::from(self.stage.buckets);
             // Rounded to the nearest, halves up.
             let size = ((2 * self.rows + buckets) / (2 * buckets)).max(1);
-            let mut giving =
-                Giving { rows: sorter.finish()?, next: None, size, left: self.stage.buckets, boundary: None };
-            giving.take(&self.stage)?;
+            let giving = Giving { rows: sorter.finish()?, size, left: self.stage.buckets, boundary: None };
             self.state = BucketPhase::Giving(Box::new(giving));
         }
         Ok(())
     }
 
-    fn next(&mut self, context: &Context<H>) -> Result<Option<Document>, H::Error> {
+    fn next(&mut self, out: &mut Vec<u8>, context: &Context<H>) -> Result<bool, H::Error> {
         match &mut self.state {
-            BucketPhase::Giving(giving) => giving.bucket(&self.stage, context),
-            _ => Ok(None),
+            BucketPhase::Giving(giving) => giving.bucket(&self.stage, out, context),
+            _ => Ok(false),
         }
     }
 }

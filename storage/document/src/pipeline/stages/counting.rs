@@ -1,16 +1,16 @@
 //! `$limit`, `$skip` and `$count`.
 
-use bson::{Bson, Document};
+use bson::Bson;
 
 use crate::{
     DocumentError, int_or_long,
     pipeline::{
         Host,
         context::Context,
-        operator::Operator,
-        sink::{LentRow, Sink},
+        operator::{Flow, Operator},
         specification::whole_number,
     },
+    raw::Writer,
 };
 
 /// Reads the argument of `$limit`.
@@ -47,16 +47,10 @@ pub(super) fn parse_count(argument: &Bson) -> Result<String, DocumentError> {
 pub(super) struct Limit(pub(super) u64);
 
 impl<H: Host> Operator<H> for Limit {
-    fn is_blind(&self) -> bool {
-        true
-    }
-
-    fn push(&mut self, row: Document, _: &Context<H>) -> Result<Option<Document>, H::Error> {
-        if self.0 == 0 {
-            return Ok(None);
-        }
-        self.0 -= 1;
-        Ok(Some(row))
+    fn push(&mut self, _: &[u8], _: &mut Vec<u8>, _: &Context<H>) -> Result<Flow, H::Error> {
+        let passes = self.0 > 0;
+        self.0 = self.0.saturating_sub(1);
+        Ok(Flow::same_if(passes))
     }
 
     fn is_done(&self) -> bool {
@@ -68,16 +62,10 @@ impl<H: Host> Operator<H> for Limit {
 pub(super) struct Skip(pub(super) u64);
 
 impl<H: Host> Operator<H> for Skip {
-    fn is_blind(&self) -> bool {
-        true
-    }
-
-    fn push(&mut self, row: Document, _: &Context<H>) -> Result<Option<Document>, H::Error> {
-        if self.0 == 0 {
-            return Ok(Some(row));
-        }
-        self.0 -= 1;
-        Ok(None)
+    fn push(&mut self, _: &[u8], _: &mut Vec<u8>, _: &Context<H>) -> Result<Flow, H::Error> {
+        let passes = self.0 == 0;
+        self.0 = self.0.saturating_sub(1);
+        Ok(Flow::same_if(passes))
     }
 }
 
@@ -94,21 +82,10 @@ impl Count {
     }
 }
 
-impl<H: Host> Sink<H> for Count {
-    fn take_lent(&mut self, _: LentRow<'_>, _: &Context<H>) -> Result<(), H::Error> {
-        self.rows += 1;
-        Ok(())
-    }
-}
-
 impl<H: Host> Operator<H> for Count {
-    fn push(&mut self, _: Document, _: &Context<H>) -> Result<Option<Document>, H::Error> {
+    fn push(&mut self, _: &[u8], _: &mut Vec<u8>, _: &Context<H>) -> Result<Flow, H::Error> {
         self.rows += 1;
-        Ok(None)
-    }
-
-    fn sink(&mut self) -> Option<&mut dyn Sink<H>> {
-        Some(self)
+        Ok(Flow::Nothing)
     }
 
     fn end(&mut self, _: &Context<H>) -> Result<(), H::Error> {
@@ -116,13 +93,13 @@ impl<H: Host> Operator<H> for Count {
         Ok(())
     }
 
-    fn next(&mut self, _: &Context<H>) -> Result<Option<Document>, H::Error> {
+    fn next(&mut self, out: &mut Vec<u8>, _: &Context<H>) -> Result<bool, H::Error> {
         if !self.ended || self.rows == 0 {
-            return Ok(None);
+            return Ok(false);
         }
-        let rows = std::mem::take(&mut self.rows);
-        let mut row = Document::new();
-        row.insert(self.name.clone(), int_or_long(rows));
-        Ok(Some(row))
+        let mut row = Writer::new(out);
+        row.decoded_field(self.name.as_bytes(), &int_or_long(std::mem::take(&mut self.rows)))?;
+        row.finish();
+        Ok(true)
     }
 }

@@ -8,8 +8,16 @@ use super::densify_syntax::{Densify, Range, partition_values};
 use crate::{
     Collation, DocumentError,
     compare::compare,
+    decode::decode_own,
     limits::MAX_DENSIFIED_DOCUMENTS,
-    pipeline::{Host, context::Context, merge::Merge, operator::Operator, sorter::Sorter},
+    pipeline::{
+        Host,
+        context::Context,
+        merge::Merge,
+        operator::{Flow, Operator},
+        sorter::Sorter,
+    },
+    raw::encoded,
 };
 
 /// [`Densify`] at work.
@@ -158,10 +166,11 @@ impl<H: Host> Densifying<H> {
 }
 
 impl<H: Host> Operator<H> for Densifying<H> {
-    fn push(&mut self, row: Document, context: &Context<H>) -> Result<Option<Document>, H::Error> {
+    fn push(&mut self, bytes: &[u8], _: &mut Vec<u8>, context: &Context<H>) -> Result<Flow, H::Error> {
+        let row = decode_own(bytes)?;
         let value = match self.stage.field.get(&row) {
             // Documents without a value aren't part of a sequence.
-            None | Some(Bson::Null | Bson::Undefined) => return Ok(Some(row)),
+            None | Some(Bson::Null | Bson::Undefined) => return Ok(Flow::Same),
             Some(value) => value,
         };
         self.stage.step.check(value)?;
@@ -174,9 +183,9 @@ impl<H: Host> Operator<H> for Densifying<H> {
         let mut key = self.partition_key(&row)?;
         key.extend(self.collation.key(value)?);
         if let DensifyPhase::Taking(sorter) = &mut self.state {
-            sorter.push(&key, &row, context)?;
+            sorter.push(&key, bytes, context)?;
         }
-        Ok(None)
+        Ok(Flow::Nothing)
     }
 
     fn end(&mut self, _: &Context<H>) -> Result<(), H::Error> {
@@ -193,16 +202,18 @@ impl<H: Host> Operator<H> for Densifying<H> {
         Ok(())
     }
 
-    fn next(&mut self, _: &Context<H>) -> Result<Option<Document>, H::Error> {
+    fn next(&mut self, out: &mut Vec<u8>, _: &Context<H>) -> Result<bool, H::Error> {
         match std::mem::replace(&mut self.state, DensifyPhase::Turning) {
             DensifyPhase::Giving(mut left) => {
                 let given = self.advance(&mut left)?;
                 self.state = DensifyPhase::Giving(left);
-                Ok(given)
+                let Some(given) = given else { return Ok(false) };
+                *out = encoded(&given)?;
+                Ok(true)
             }
             other => {
                 self.state = other;
-                Ok(None)
+                Ok(false)
             }
         }
     }

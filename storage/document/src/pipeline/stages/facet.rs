@@ -2,24 +2,21 @@
 
 use std::sync::Arc;
 
-use bson::{Bson, Document};
+use bson::Bson;
 
 use super::{PipelineKind, Scope, Stage};
 use crate::{
-    DocumentError, FieldReader,
-    accumulator::Packed,
+    DocumentError, encode,
     limits::MAX_COMPUTED_BYTES,
-    memory::copy_document,
     path::check_field_name,
     pipeline::{
-        Host, Lent, Pipeline,
+        Host, Pipeline,
         chain::Chain,
         context::Context,
-        operator::Operator,
-        operator::check_row,
-        sink::{LentRow, Sink},
+        operator::{Flow, Operator, check_row, set_metadata},
         specification::stages,
     },
+    raw::{RawValue, Writer, append, kind},
 };
 
 /// Passes each row through several pipelines, and returns one row with all their results.
@@ -69,30 +66,35 @@ pub(super) struct Faceting<H: Host> {
 /// One of the pipelines with its results.
 struct Branch<H: Host> {
     chain: Chain<H>,
-    needed: FieldReader,
-    rows: Vec<Packed>,
+    /// Its rows, as the elements of an array.
+    elements: Vec<u8>,
+    count: usize,
 }
 
 impl<H: Host> Branch<H> {
-    /// Collects finished rows. `bytes` is the size of the results of all pipelines.
-    fn gather(
-        &mut self,
-        mut first: Option<Document>,
-        bytes: &mut usize,
-        context: &Context<H>,
-    ) -> Result<(), H::Error> {
-        loop {
-            let next = match first.take() {
-                None => self.chain.next(context)?,
-                row => row,
-            };
-            let Some(mut row) = next else { return Ok(()) };
-            row.remove(crate::Metadata::FIELD);
-            let row = Packed::new(Bson::Document(row))?;
-            *bytes += row.held();
+    /// Takes a row, or the end of them. `bytes` is the size of the results of all pipelines.
+    fn take(&mut self, row: Option<&[u8]>, bytes: &mut usize, context: &Context<H>) -> Result<(), H::Error> {
+        let Self { chain, elements, count } = self;
+        let mut gather = |row: &[u8]| {
+            *bytes += row.len();
             check_results(*bytes)?;
-            self.rows.push(row);
+            encode::element_header(elements, kind::DOCUMENT, *count);
+            *count += 1;
+            if context.has_metadata {
+                set_metadata(row, RawValue::Missing, elements)?
+            } else {
+                append(elements, row)?
+            }
+            Ok(true)
+        };
+        match row {
+            Some(row) => chain.push(0, row, context, &mut gather).map(drop)?,
+            None => chain.close(context)?,
         }
+        if !chain.is_open() {
+            chain.drain(context, &mut gather)?;
+        }
+        Ok(())
     }
 }
 
@@ -113,72 +115,42 @@ impl<H: Host> Faceting<H> {
             .iter()
             .map(|(_, pipeline)| Branch {
                 chain: Chain::new(Stage::operators(&pipeline.stages, context)),
-                needed: FieldReader::of_needed(pipeline.leading.fields.as_ref()),
-                rows: Vec::new(),
+                elements: Vec::new(),
+                count: 0,
             })
             .collect();
         Self { stage, branches, bytes: 0, given: false }
     }
-}
 
-impl<H: Host> Sink<H> for Faceting<H> {
-    fn take_lent(
-        &mut self,
-        LentRow { stored, .. }: LentRow<'_>,
-        context: &Context<H>,
-    ) -> Result<(), H::Error> {
-        for branch in self.branches.iter_mut().filter(|branch| branch.chain.is_open()) {
-            let row = match (branch.chain.sink(), stored) {
-                (Some(sink), _) => {
-                    sink.take_lent(LentRow { stored, needed: &mut branch.needed }, context)?;
-                    continue;
-                }
-                (None, Lent::Encoded(bytes)) => branch.needed.decode(bytes)?,
-                (None, Lent::Decoded(row)) => copy_document(row)?,
-            };
-            let first = branch.chain.push(row, context)?;
-            branch.gather(first, &mut self.bytes, context)?;
-        }
-        Ok(())
+    fn take(&mut self, row: Option<&[u8]>, context: &Context<H>) -> Result<(), H::Error> {
+        let mut open = self.branches.iter_mut().filter(|branch| branch.chain.is_open());
+        open.try_for_each(|branch| branch.take(row, &mut self.bytes, context))
     }
 }
 
 impl<H: Host> Operator<H> for Faceting<H> {
-    fn sink(&mut self) -> Option<&mut dyn Sink<H>> {
-        // Otherwise all of its pipelines may end early.
-        let reads_all = self.branches.iter_mut().any(|branch| branch.chain.sink().is_some());
-        if reads_all { Some(self) } else { None }
-    }
-
-    fn push(&mut self, row: Document, context: &Context<H>) -> Result<Option<Document>, H::Error> {
-        for branch in &mut self.branches {
-            if branch.chain.is_open() {
-                let first = branch.chain.push(copy_document(&row)?, context)?;
-                branch.gather(first, &mut self.bytes, context)?;
-            }
-        }
-        Ok(None)
+    fn push(&mut self, row: &[u8], _: &mut Vec<u8>, context: &Context<H>) -> Result<Flow, H::Error> {
+        self.take(Some(row), context).map(|()| Flow::Nothing)
     }
 
     fn end(&mut self, context: &Context<H>) -> Result<(), H::Error> {
-        for branch in &mut self.branches {
-            branch.chain.close(context)?;
-            branch.gather(None, &mut self.bytes, context)?;
-        }
-        Ok(())
+        self.take(None, context)
     }
 
-    fn next(&mut self, _: &Context<H>) -> Result<Option<Document>, H::Error> {
-        if self.given || self.branches.iter().any(|branch| branch.chain.is_open()) {
-            return Ok(None);
+    fn next(&mut self, out: &mut Vec<u8>, _: &Context<H>) -> Result<bool, H::Error> {
+        if self.given || !self.is_done() {
+            return Ok(false);
         }
         self.given = true;
-        let mut result = Document::new();
+        let mut row = Writer::new(out);
         for ((name, _), branch) in self.stage.pipelines.iter().zip(self.branches.drain(..)) {
-            result.insert(name.clone(), branch.rows.iter().map(Packed::value).collect::<Vec<_>>());
+            let mut array = Writer::new(row.begin_field(kind::ARRAY, name.as_bytes()));
+            array.copy(&branch.elements)?;
+            array.finish();
         }
-        check_row(&result)?;
-        Ok(Some(result))
+        row.finish();
+        check_row(out)?;
+        Ok(true)
     }
 
     fn is_done(&self) -> bool {

@@ -3,7 +3,12 @@
 use bson::{Bson, Document};
 
 use super::Scope;
-use crate::{DocumentError, Filter, Variables, compare::type_name, pipeline::operator::Transform};
+use crate::{
+    DocumentError, Filter, Variables,
+    compare::type_name,
+    pipeline::operator::{Flow, Transform},
+    raw::Row,
+};
 
 /// Passes the matching rows.
 pub(in crate::pipeline) struct Match {
@@ -48,5 +53,9 @@ impl From<Filter> for Match {
 impl Transform for Match {
     fn apply(&self, row: Document, variables: &Variables) -> Result<Option<Document>, DocumentError> {
         Ok(self.filter.matches_with(&row, variables)?.then_some(row))
+    }
+
+    fn in_place(&self, row: &Row<'_>, _: &mut Vec<u8>) -> Result<Option<Flow>, DocumentError> {
+        Ok(Some(Flow::same_if(self.filter.matches_row(row)?)))
     }
 }

@@ -1,35 +1,39 @@
 //! `$graphLookup`: a breadth-first search over documents that refer to each other.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::{mem, sync::Arc};
 
 use bson::{Bson, Document, bson};
 
-use super::{PipelineKind, Scope, finder::Finder, joined_values::values, sub_pipeline::SubPipeline};
+use super::{PipelineKind, Scope};
 use crate::{
-    DocumentError, Filter,
+    Collation, DocumentError, Filter,
+    accumulator::Packed,
     compare::type_name,
-    decode::measure,
     expression::Expression,
-    key_encoding::unbounded_key,
     limits::MAX_COMPUTED_BYTES,
     number::Number,
-    path::{FieldPath, check_expression_path},
-    pipeline::{Host, context::Context, operator::Operator, plain_path},
+    path::{FieldPath, check_expression_path, each_value},
+    pipeline::{
+        Host, KeyMap,
+        context::Context,
+        join::{Finder, SubPipeline},
+        operator::{Flow, Operator},
+        plain_path,
+    },
+    raw::{RawValue, Writer, kind},
 };
 
 /// Adds an array of the documents that can be reached from a row, in the order of the search.
+#[derive(Clone)]
 pub(in crate::pipeline) struct GraphLookup {
     /// The documents to search.
-    other: SubPipeline,
+    pub(in crate::pipeline) other: SubPipeline,
     start: Expression,
     /// The outgoing values of a document.
     from: FieldPath,
     /// The field that they refer to.
     to: FieldPath,
-    result: plain_path::PlainPath,
+    pub(in crate::pipeline) result: plain_path::PlainPath,
     max_depth: u64,
     depth: Option<plain_path::PlainPath>,
 }
@@ -113,59 +117,83 @@ impl GraphLookup {
         })
     }
 
-    /// The documents that can be reached from `row`.
+    /// The array of the documents that can be reached from `row`.
     fn search<H: Host>(
         &self,
-        row: &Document,
-        finder: &mut Finder,
+        row: &[u8],
+        finder: &mut Finder<H>,
         context: &Context<H>,
-    ) -> Result<Vec<Bson>, H::Error> {
-        // Values by key: those to follow next, and those already followed.
-        let mut frontier = BTreeMap::new();
-        match self.start.evaluate(row, &context.variables)? {
-            Some(Bson::Array(values)) => {
-                for value in values {
-                    frontier.insert(context.variables.collation().key(&value)?, value);
-                }
-            }
-            Some(value) => {
-                frontier.insert(context.variables.collation().key(&value)?, value);
-            }
-            None => {}
-        }
-        let mut followed: BTreeSet<Vec<u8>> = frontier.keys().cloned().collect();
-        let mut seen: BTreeSet<Vec<u8>> = BTreeSet::new();
-        let (mut found, mut bytes) = (Vec::new(), 0);
+    ) -> Result<Vec<u8>, H::Error> {
+        let context = &context.with(context.variables.clone());
+        let mut found = Vec::new();
+        let mut walk = Walk {
+            collation: context.variables.collation(),
+            frontier: Vec::new(),
+            followed: KeyMap::default(),
+            seen: KeyMap::default(),
+            key_bytes: 0,
+            found: Writer::new(&mut found),
+        };
+        each_value(self.start.of_row(&context.row(row))?, &[], &mut |value| walk.follow(value))?;
         let mut level = 0;
-        while !frontier.is_empty() && level <= self.max_depth {
-            let wanted = std::mem::take(&mut frontier).into_values().collect();
-            for document in finder.find(&self.other, &self.to, wanted, context.clone())? {
-                let mut document = document?;
-                let id = unbounded_key(document.get("_id").unwrap_or(&Bson::Null))?;
-                if !seen.insert(id.clone()) {
-                    continue;
-                }
-                for value in values(&document, &self.from) {
-                    let key = context.variables.collation().key(&value)?;
-                    if followed.insert(key.clone()) {
-                        bytes += 2 * key.len();
-                        frontier.insert(key, value);
-                    }
-                }
-                if let Some(depth) = &self.depth {
-                    depth.set(&mut document, Bson::Int64(i64::try_from(level).unwrap_or(i64::MAX)));
-                }
-                bytes += id.len() + measure(&document)?;
-                if bytes > MAX_COMPUTED_BYTES {
-                    return Err(
-                        wrong(40099, "$graphLookup reached maximum memory consumption".to_owned()).into()
-                    );
-                }
-                found.push(Bson::Document(document));
-            }
+        while !walk.frontier.is_empty() && level <= self.max_depth {
+            let frontier = mem::take(&mut walk.frontier);
+            let wanted = Vec::from_iter(frontier.iter().map(Packed::raw));
+            finder.find_equal(&self.other, &self.to, &wanted, context, &mut |document| {
+                walk.reach(self, document, level)?;
+                Ok(true)
+            })?;
             level += 1;
         }
+        walk.found.finish();
         Ok(found)
+    }
+}
+
+/// The search for one row.
+struct Walk<'a> {
+    collation: &'a Collation,
+    /// The values of the next level.
+    frontier: Vec<Packed>,
+    followed: KeyMap<()>,
+    /// The `_id`s of the found documents.
+    seen: KeyMap<()>,
+    key_bytes: usize,
+    found: Writer<'a>,
+}
+
+impl Walk<'_> {
+    fn follow(&mut self, value: RawValue<'_>) -> Result<(), DocumentError> {
+        let key = value.key(self.collation)?;
+        let length = key.len();
+        if self.followed.insert(key, ()).is_none() {
+            self.key_bytes += 2 * length;
+            self.frontier.push(Packed::of(value)?);
+        }
+        crate::memory::check()
+    }
+
+    fn reach(&mut self, stage: &GraphLookup, bytes: &[u8], level: u64) -> Result<(), DocumentError> {
+        let document = RawValue::Document(bytes);
+        let id = document.field(b"_id")?.or_null().key(Collation::SIMPLE)?;
+        let length = id.len();
+        if self.seen.insert(id, ()).is_some() {
+            return Ok(());
+        }
+        self.key_bytes += length;
+        each_value(document, stage.from.components(), &mut |value| self.follow(value))?;
+        match &stage.depth {
+            Some(depth) => depth.write(
+                bytes,
+                RawValue::Int64(level.cast_signed()),
+                self.found.begin_element(kind::DOCUMENT),
+            )?,
+            None => self.found.element(document)?,
+        }
+        if self.key_bytes + self.found.size() > MAX_COMPUTED_BYTES {
+            return Err(wrong(40099, "$graphLookup reached maximum memory consumption".to_owned()));
+        }
+        Ok(())
     }
 }
 
@@ -185,22 +213,21 @@ fn wrong(code: i32, text: String) -> DocumentError {
 }
 
 /// [`GraphLookup`] at work.
-pub(super) struct Searching {
+pub(super) struct Searching<H: Host> {
     stage: Arc<GraphLookup>,
-    finder: Finder,
+    finder: Finder<H>,
 }
 
-impl Searching {
+impl<H: Host> Searching<H> {
     pub(super) fn new(stage: Arc<GraphLookup>) -> Self {
         Self { stage, finder: Finder::new(true) }
     }
 }
 
-impl<H: Host> Operator<H> for Searching {
-    fn push(&mut self, mut row: Document, context: &Context<H>) -> Result<Option<Document>, H::Error> {
-        let found = self.stage.search(&row, &mut self.finder, context)?;
-        self.stage.result.set(&mut row, Bson::Array(found));
-        crate::pipeline::operator::check_row(&row)?;
-        Ok(Some(row))
+impl<H: Host> Operator<H> for Searching<H> {
+    fn push(&mut self, row: &[u8], out: &mut Vec<u8>, context: &Context<H>) -> Result<Flow, H::Error> {
+        let found = self.stage.search(row, &mut self.finder, context)?;
+        self.stage.result.add(row, RawValue::Array(&found), out)?;
+        Ok(Flow::Written)
     }
 }

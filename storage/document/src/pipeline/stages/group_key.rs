@@ -1,8 +1,12 @@
 //! The key of a group.
 
-use bson::{Bson, Document};
+use bson::Bson;
 
-use crate::{DocumentError, Variables, expression::Expression};
+use crate::{
+    DocumentError,
+    expression::Expression,
+    raw::{EMPTY, RawValue, Row},
+};
 
 /// The key of a group.
 #[derive(Clone)]
@@ -27,32 +31,28 @@ pub(super) enum GroupKey {
 
 impl GroupKey {
     /// The `_id` of the group of `row`.
-    pub(super) fn of(&self, row: &Document, variables: &Variables) -> Result<Bson, DocumentError> {
+    pub(super) fn of<'r>(&'r self, row: &'r Row<'r>) -> Result<RawValue<'r>, DocumentError> {
         match self {
-            Self::Value { value, only } => {
-                let mut id = value.evaluate(row, variables)?.unwrap_or(Bson::Null);
-                if let (Some(only), Bson::Document(fields)) = (only, &mut id)
-                    && fields.is_empty()
-                {
-                    fields.insert(only.clone(), Bson::Null);
+            Self::Value { value, only } => Ok(match (value.of_row(row)?, only) {
+                (RawValue::Fields([]) | RawValue::Document(EMPTY), Some(only)) => {
+                    RawValue::Fields(row.keep(&[(only.as_bytes(), RawValue::Null)]))
                 }
-                Ok(id)
-            }
+                (id, _) => id.or_null(),
+            }),
             Self::Bucket { value, boundaries, default } => {
-                let value = value.evaluate(row, variables)?;
                 // A missing value sorts before null, as in comparisons.
-                let key = variables.collation().key(value.as_ref().unwrap_or(&Bson::Undefined))?;
+                let key = value.of_row(row)?.key(row.variables().collation())?;
                 let above = boundaries.partition_point(|(boundary, _)| *boundary <= key);
                 if above > 0 && above < boundaries.len() {
-                    return Ok(boundaries[above - 1].1.clone());
+                    return row.encode(&boundaries[above - 1].1);
                 }
-                default.clone().ok_or_else(|| {
+                row.encode(default.as_ref().ok_or_else(|| {
                     DocumentError::location(
                         40066,
                         "$bucket could not find a matching branch for an input, and no default was specified: the value of \
                          'groupBy' is outside of all boundaries",
                     )
-                })
+                })?)
             }
         }
     }

@@ -4,40 +4,29 @@
 //! available memory. When the memory limit is reached, existing groups stay in memory; inputs of new groups, and of
 //! groups that would grow, are written sorted by key. At the end both are merged.
 
-use std::{
-    collections::{
-        BTreeMap,
-        btree_map::{self, Entry},
-    },
-    iter::Peekable,
-    sync::Arc,
-};
+use std::{iter::Peekable, sync::Arc};
 
-use bson::{Bson, Document};
+use indexmap::map::IntoIter;
 
-use super::{accumulation::Accumulation, group_syntax::Group, unwind::Unwind};
+use super::{accumulation::Accumulation, group_syntax::Group};
 use crate::{
     accumulator::Packed,
-    memory::copy_document,
     pipeline::{
-        Host, Lent,
+        Host, KeyMap,
         context::Context,
         memory::Reservation,
         merge::Merge,
-        operator::Operator,
-        sink::{LentRow, Sink},
+        operator::{Flow, Operator},
         sorter::Sorter,
     },
 };
 
 /// Memory per group in the map besides its key, its `_id` and its accumulators: pointers, and free slots of the map.
-const GROUP_BYTES: usize = 64;
+const GROUP_BYTES: usize = 96;
 
 /// [`Group`] at work.
 pub(super) struct Grouping<H: Host> {
     stage: Arc<Group>,
-    /// The stage before it, whose rows are then never copied.
-    unwind: Option<Arc<Unwind>>,
     held: Reservation,
     /// Whether accumulators can grow after their first input.
     grows: bool,
@@ -46,9 +35,9 @@ pub(super) struct Grouping<H: Host> {
 
 enum GroupPhase<H: Host> {
     /// The groups by the keys of their `_id`s, and the inputs that exceeded the memory.
-    Taking(BTreeMap<Box<[u8]>, Gathered>, Option<Sorter<H>>),
+    Taking(KeyMap<Gathered>, Option<Sorter<H>>),
     /// The remaining ones.
-    Giving(Peekable<btree_map::IntoIter<Box<[u8]>, Gathered>>, Option<Merge<H>>),
+    Giving(Peekable<IntoIter<Vec<u8>, Gathered>>, Option<Merge<H>>),
     /// Between the two.
     Turning,
 }
@@ -69,67 +58,59 @@ impl Gathered {
 impl<H: Host> Grouping<H> {
     pub(super) fn new(stage: Arc<Group>, context: &Context<H>) -> Self {
         let grows = stage.fields.iter().any(|(_, accumulator)| accumulator.grows());
-        let state = GroupPhase::Taking(BTreeMap::new(), None);
-        Self { stage, unwind: None, held: context.memory.reserve(), grows, state }
+        let state = GroupPhase::Taking(KeyMap::default(), None);
+        Self { stage, held: context.memory.reserve(), grows, state }
     }
+}
 
-    /// The same, which also does the work of an `$unwind` without options.
-    pub(super) fn after(self, unwind: Arc<Unwind>) -> Self {
-        Self { unwind: Some(unwind), ..self }
-    }
-
-    fn take_unwound(&mut self, row: &mut Document, context: &Context<H>) -> Result<(), H::Error> {
-        match self.unwind.clone() {
-            Some(unwind) => {
-                unwind.lend(row, |row| context.host.check().and_then(|()| self.take(row, context)))
+impl<H: Host> Operator<H> for Grouping<H> {
+    fn push(&mut self, row: &[u8], key: &mut Vec<u8>, context: &Context<H>) -> Result<Flow, H::Error> {
+        let GroupPhase::Taking(groups, written) = &mut self.state else { return Ok(Flow::Nothing) };
+        let fields = &self.stage.fields;
+        let row = context.row(row);
+        let id = self.stage.key.of(&row)?;
+        id.write_key(context.variables.collation(), key)?;
+        match (groups.get_mut(key), written.as_mut()) {
+            (Some(group), _) if !self.grows => {
+                return Ok(group.values.take(fields, &row).map(|()| Flow::Nothing)?);
             }
-            None => self.take(row, context),
-        }
-    }
-
-    fn take(&mut self, row: &Document, context: &Context<H>) -> Result<(), H::Error> {
-        let GroupPhase::Taking(groups, written) = &mut self.state else { return Ok(()) };
-        let (fields, variables) = (&self.stage.fields, &context.variables);
-        let id = self.stage.key.of(row, variables)?;
-        let key = variables.collation().key(&id)?;
-        if !self.grows
-            && let Some(group) = groups.get_mut(key.as_slice())
-        {
-            return Ok(group.values.take(fields, row, variables)?);
-        }
-        let added = match (groups.entry(key.into_boxed_slice()), written.as_mut()) {
-            (group, Some(written)) => {
-                let inputs = Accumulation::inputs(fields, row, variables)?;
-                return written.push(group.key(), &Accumulation::to_document(id, inputs), context);
+            (_, Some(written)) => {
+                let mut record = Vec::with_capacity(64);
+                Accumulation::record(fields, id, &row, &mut record)?;
+                return written.push(key, &record, context).map(|()| Flow::Nothing);
             }
-            (Entry::Occupied(mut group), None) => {
-                let values = &mut group.get_mut().values;
-                let before = values.held();
-                values.take(fields, row, variables)?;
-                values.held() as isize - before as isize
+            (Some(group), None) => {
+                let before = group.values.held();
+                group.values.take(fields, &row)?;
+                let after = group.values.held();
+                self.held.add(after.saturating_sub(before));
+                self.held.release(before.saturating_sub(after));
             }
-            (Entry::Vacant(place), None) => {
-                let mut values = Accumulation::start(fields, &id, variables)?;
-                values.take(fields, row, variables)?;
-                let group = Gathered { id: Packed::new(id)?, values };
-                let added = group.held(place.key());
-                place.insert(group);
-                added as isize
+            (None, None) => {
+                let mut values = Accumulation::start(fields, id, &context.variables)?;
+                values.take(fields, &row)?;
+                let group = Gathered { id: Packed::of(id)?, values };
+                self.held.add(group.held(key));
+                groups.insert(key.clone(), group);
             }
-        };
-        match usize::try_from(added) {
-            Ok(added) => self.held.add(added),
-            Err(_) => self.held.release(added.unsigned_abs()),
         }
         if self.held.must_spill("$group")? {
             *written = Some(Sorter::new("$group", None, context));
+        }
+        Ok(Flow::Nothing)
+    }
+
+    fn end(&mut self, _: &Context<H>) -> Result<(), H::Error> {
+        if let GroupPhase::Taking(groups, written) = std::mem::replace(&mut self.state, GroupPhase::Turning) {
+            let groups = groups.sorted_unstable_by(|a, _, b, _| a.cmp(b));
+            self.state = GroupPhase::Giving(groups.peekable(), written.map(Sorter::finish).transpose()?);
         }
         Ok(())
     }
 
     /// The group with the least key, with its written inputs.
-    fn give(&mut self, context: &Context<H>) -> Result<Option<Document>, H::Error> {
-        let GroupPhase::Giving(groups, written) = &mut self.state else { return Ok(None) };
+    fn next(&mut self, out: &mut Vec<u8>, context: &Context<H>) -> Result<bool, H::Error> {
+        let GroupPhase::Giving(groups, written) = &mut self.state else { return Ok(false) };
         let fields = &self.stage.fields;
         let held_first = match (groups.peek(), written.as_ref().and_then(Merge::peek_key)) {
             (Some((held, _)), Some(written)) => **held <= *written,
@@ -137,64 +118,21 @@ impl<H: Host> Grouping<H> {
         };
         let (key, id, mut values) = if held_first && let Some((key, group)) = groups.next() {
             self.held.release(group.held(&key));
-            (key, group.id.value(), group.values)
+            (key, group.id, group.values)
         } else {
-            let first = written.as_mut().map(Merge::next_record).transpose()?.flatten();
-            let Some(first) = first else { return Ok(None) };
-            let (id, inputs) = Accumulation::of_document(first.document()?, fields.len());
-            let mut values = Accumulation::start(fields, &id, &context.variables)?;
-            values.add(inputs)?;
-            (first.key().into(), id, values)
+            let Some(first) = written.as_ref().and_then(Merge::peek) else { return Ok(false) };
+            let id = Accumulation::id_of(first.document())?;
+            (first.key().to_vec(), Packed::of(id)?, Accumulation::start(fields, id, &context.variables)?)
         };
         if let Some(written) = written {
-            while written.peek_key() == Some(&*key)
-                && let Some(next) = written.next_document()?
+            while written.peek_key() == Some(&key)
+                && let Some(next) = written.next_record()?
             {
                 context.host.check()?;
-                values.add(Accumulation::of_document(next, fields.len()).1)?;
+                values.take_record(next.document())?;
             }
         }
-        let mut row = Document::new();
-        row.insert("_id", id);
-        values.finish(fields, &mut row)?;
-        Ok(Some(row))
+        values.finish(fields, id.raw(), out)?;
+        Ok(true)
     }
-}
-
-impl<H: Host> Sink<H> for Grouping<H> {
-    fn take_lent(&mut self, row: LentRow<'_>, context: &Context<H>) -> Result<(), H::Error> {
-        match row.stored {
-            Lent::Encoded(bytes) => self.take_unwound(row.needed.read_mut(bytes)?, context),
-            Lent::Decoded(row) if self.unwind.is_none() => self.take(row, context),
-            Lent::Decoded(row) => self.take_unwound(&mut copy_document(row)?, context),
-        }
-    }
-}
-
-impl<H: Host> Operator<H> for Grouping<H> {
-    fn push(&mut self, mut row: Document, context: &Context<H>) -> Result<Option<Document>, H::Error> {
-        self.take_unwound(&mut row, context)?;
-        Ok(None)
-    }
-
-    fn sink(&mut self) -> Option<&mut dyn Sink<H>> {
-        Some(self)
-    }
-
-    fn end(&mut self, _: &Context<H>) -> Result<(), H::Error> {
-        if let GroupPhase::Taking(groups, written) = std::mem::replace(&mut self.state, GroupPhase::Turning) {
-            let written = written.map(Sorter::finish).transpose()?;
-            self.state = GroupPhase::Giving(groups.into_iter().peekable(), written);
-        }
-        Ok(())
-    }
-
-    fn next(&mut self, context: &Context<H>) -> Result<Option<Document>, H::Error> {
-        self.give(context)
-    }
-}
-
-/// The `_id` of a group as a document, whose fields `n` of an accumulator can read.
-pub(super) fn fields_of_id(id: &Bson) -> Document {
-    id.as_document().cloned().unwrap_or_default()
 }

@@ -2,29 +2,33 @@
 
 use std::sync::Arc;
 
-use bson::{Bson, Document};
+use bson::Bson;
 
-use super::{
-    PipelineKind, Scope, finder::Finder, joined_values::values, sub_pipeline::SubPipeline,
-    variables::Definitions,
-};
+use super::{PipelineKind, Scope, variables::Definitions};
 use crate::{
-    DocumentError,
-    accumulator::footprint,
+    DocumentError, Expression,
     compare::type_name,
-    decode::measure,
     limits::MAX_COMPUTED_BYTES,
-    path::{FieldPath, check_expression_path},
-    pipeline::{Host, context::Context, memory::Reservation, operator::Operator, plain_path},
+    path::{FieldPath, check_expression_path, each_value},
+    pipeline::{
+        Host,
+        context::Context,
+        join::{Finder, SubPipeline},
+        memory::Reservation,
+        operator::{Flow, Operator},
+        plain_path,
+    },
+    raw::{RawValue, Writer},
 };
 
 /// Adds an array of the matching documents of another collection to a row.
+#[derive(Clone)]
 pub(in crate::pipeline) struct Lookup {
-    other: SubPipeline,
+    pub(in crate::pipeline) other: SubPipeline,
     /// The local and the foreign field that must be equal.
     equal: Option<(FieldPath, FieldPath)>,
     definitions: Definitions,
-    result: plain_path::PlainPath,
+    pub(in crate::pipeline) result: plain_path::PlainPath,
 }
 
 impl Lookup {
@@ -90,36 +94,29 @@ impl Lookup {
     /// The number of stages that can use much memory at the same time: those of its pipeline, and itself for a table or
     /// a shared result.
     pub(super) fn holders(&self) -> usize {
-        self.other.holders() + usize::from(self.equal.is_some() || self.is_constant())
+        self.other.holders()
+            + usize::from(self.equal.is_some() || self.is_constant() || !self.other.correlations.is_empty())
     }
 
-    /// The matching documents for `row`.
+    /// The array of the matching documents for `row`.
     fn find<H: Host>(
         &self,
-        row: &Document,
-        finder: &mut Finder,
+        row: &[u8],
+        finder: &mut Finder<H>,
         context: &Context<H>,
-    ) -> Result<Vec<Bson>, H::Error> {
-        let variables = match self.definitions.is_empty() {
-            true => context.variables.clone(),
-            false => Arc::new(self.definitions.define(row, &context.variables)?),
+    ) -> Result<Vec<u8>, H::Error> {
+        let fields = context.row(row);
+        let evaluate = |value: &Expression| value.of_row(&fields)?.decode_optional();
+        let context = match self.definitions.is_empty() {
+            true if context.has_metadata => &context.with(context.variables.clone()),
+            true => context,
+            false => &context.with(Arc::new(self.definitions.define(&context.variables, evaluate)?)),
         };
-        let context = context.with(variables);
-        let documents = match &self.equal {
-            None => self.other.start(None, context)?,
-            Some((local, foreign)) => {
-                let mut wanted = values(row, local);
-                if wanted.is_empty() {
-                    wanted.push(Bson::Null);
-                }
-                finder.find(&self.other, foreign, wanted, context)?
-            }
-        };
-        let mut found = Vec::new();
+        let mut found = Vec::with_capacity(256);
+        let mut array = Writer::new(&mut found);
         let mut bytes = 0;
-        for document in documents {
-            let document = document?;
-            bytes += measure(&document)?;
+        let mut take = |document: &[u8]| {
+            bytes += document.len();
             if bytes > MAX_COMPUTED_BYTES {
                 return Err(DocumentError::location(
                     4568,
@@ -129,8 +126,24 @@ impl Lookup {
                 )
                 .into());
             }
-            found.push(Bson::Document(document));
+            array.element(RawValue::Document(document))?;
+            Ok(true)
+        };
+        match &self.equal {
+            None => finder.find_correlated(&self.other, context, &mut take)?,
+            Some((local, foreign)) => {
+                let mut wanted = Vec::new();
+                each_value(RawValue::Document(row), local.components(), &mut |value| {
+                    wanted.push(value);
+                    crate::memory::check()
+                })?;
+                if wanted.is_empty() {
+                    wanted.push(RawValue::Null);
+                }
+                finder.find_equal(&self.other, foreign, &wanted, context, &mut take)?;
+            }
         }
+        array.finish();
         Ok(found)
     }
 
@@ -145,38 +158,33 @@ fn failed(text: String) -> DocumentError {
 }
 
 /// [`Lookup`] at work.
-pub(super) struct LookingUp {
+pub(super) struct LookingUp<H: Host> {
     stage: Arc<Lookup>,
-    finder: Finder,
+    finder: Finder<H>,
     /// The result, if it is the same for all rows and fits into memory.
-    constant: Option<(Vec<Bson>, Reservation)>,
+    constant: Option<(Vec<u8>, Reservation)>,
 }
 
-impl LookingUp {
+impl<H: Host> LookingUp<H> {
     pub(super) fn new(stage: Arc<Lookup>) -> Self {
         let finder = Finder::new(stage.definitions.is_empty());
         Self { stage, finder, constant: None }
     }
 }
 
-impl<H: Host> Operator<H> for LookingUp {
-    fn push(&mut self, mut row: Document, context: &Context<H>) -> Result<Option<Document>, H::Error> {
-        let found = match &self.constant {
-            Some((found, _)) => found.clone(),
-            None => {
-                let found = self.stage.find(&row, &mut self.finder, context)?;
-                if self.stage.is_constant() {
-                    let mut held = context.memory.reserve();
-                    held.add(found.iter().map(footprint).sum());
-                    if held.is_within_share() {
-                        self.constant = Some((found.clone(), held));
-                    }
-                }
-                found
-            }
-        };
-        self.stage.result.set(&mut row, Bson::Array(found));
-        crate::pipeline::operator::check_row(&row)?;
-        Ok(Some(row))
+impl<H: Host> Operator<H> for LookingUp<H> {
+    fn push(&mut self, row: &[u8], out: &mut Vec<u8>, context: &Context<H>) -> Result<Flow, H::Error> {
+        if let Some((found, _)) = &self.constant {
+            self.stage.result.add(row, RawValue::Array(found), out)?;
+            return Ok(Flow::Written);
+        }
+        let found = self.stage.find(row, &mut self.finder, context)?;
+        self.stage.result.add(row, RawValue::Array(&found), out)?;
+        if self.stage.is_constant() {
+            let mut held = context.memory.reserve();
+            held.add(found.capacity());
+            self.constant = held.is_within_share().then_some((found, held));
+        }
+        Ok(Flow::Written)
     }
 }

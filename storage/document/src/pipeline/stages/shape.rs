@@ -5,8 +5,10 @@ use bson::{Bson, Document};
 
 use super::Scope;
 use crate::{
-    AddFields, DocumentError, ProjectStage, ReplaceRoot, Variables, compare::type_name,
-    pipeline::operator::Transform,
+    AddFields, DocumentError, ProjectStage, ReplaceRoot, Variables,
+    compare::type_name,
+    pipeline::operator::{Flow, Transform},
+    raw::Row,
 };
 
 /// Reads the argument of `$project`.
@@ -41,6 +43,10 @@ impl Transform for ProjectStage {
     fn apply(&self, row: Document, variables: &Variables) -> Result<Option<Document>, DocumentError> {
         self.apply(&row, variables).map(Some)
     }
+
+    fn in_place(&self, row: &Row<'_>, out: &mut Vec<u8>) -> Result<Option<Flow>, DocumentError> {
+        Ok(self.write(row, out).ok().map(|()| Flow::Written))
+    }
 }
 
 impl Transform for AddFields {
@@ -49,6 +55,10 @@ impl Transform for AddFields {
     fn apply(&self, row: Document, variables: &Variables) -> Result<Option<Document>, DocumentError> {
         self.apply(&row, variables).map(Some)
     }
+
+    fn in_place(&self, row: &Row<'_>, out: &mut Vec<u8>) -> Result<Option<Flow>, DocumentError> {
+        Ok(self.write(row, out).ok().map(|()| Flow::Written))
+    }
 }
 
 impl Transform for ReplaceRoot {
@@ -56,5 +66,9 @@ impl Transform for ReplaceRoot {
 
     fn apply(&self, row: Document, variables: &Variables) -> Result<Option<Document>, DocumentError> {
         self.apply(&row, variables).map(Some)
+    }
+
+    fn in_place(&self, row: &Row<'_>, out: &mut Vec<u8>) -> Result<Option<Flow>, DocumentError> {
+        Ok(self.write(row, out).ok().map(|()| Flow::Written))
     }
 }

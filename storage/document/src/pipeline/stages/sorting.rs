@@ -1,21 +1,21 @@
 //! `$sort` and `$sample`, which is a sort by random numbers.
 
-use bson::{Bson, Document};
+use bson::Bson;
 
 use crate::{
-    Collation, DocumentError, FieldReader, Sort,
+    Collation, DocumentError, Sort,
     compare::type_name,
     number::Number,
     pipeline::{
         Host,
         context::Context,
         merge::Merge,
-        operator::Operator,
+        operator::{Flow, Operator},
         random::Random,
-        sink::{LentRow, Sink},
         sorter::Sorter,
         specification::Specification,
     },
+    raw::append,
 };
 
 /// Reads the argument of `$sort`.
@@ -53,8 +53,7 @@ pub(super) fn parse_sample(argument: &Bson) -> Result<u64, DocumentError> {
 
 /// The sort criterion.
 enum Order {
-    /// With the reader of its fields.
-    Sort(Sort, Box<FieldReader>),
+    Sort(Sort),
     Chance(Random),
 }
 
@@ -74,11 +73,7 @@ enum SortPhase<H: Host> {
 impl<H: Host> Sorting<H> {
     /// By `sort`; `wanted` is the number of first rows needed.
     pub(in crate::pipeline) fn new(sort: Sort, wanted: Option<u64>, context: &Context<H>) -> Self {
-        let fields = Box::new(FieldReader::of_paths(sort.fields().map(|(path, _)| path.text())));
-        Self {
-            order: Order::Sort(sort, fields),
-            state: SortPhase::Taking(Sorter::new("$sort", wanted, context)),
-        }
+        Self { order: Order::Sort(sort), state: SortPhase::Taking(Sorter::new("$sort", wanted, context)) }
     }
 
     /// `size` random rows; `stage` makes the samples of one pipeline independent.
@@ -91,51 +86,29 @@ impl<H: Host> Sorting<H> {
     }
 }
 
-impl<H: Host> Sink<H> for Sorting<H> {
-    fn take_lent(&mut self, row: LentRow<'_>, context: &Context<H>) -> Result<(), H::Error> {
-        let SortPhase::Taking(sorter) = &mut self.state else { return Ok(()) };
-        match &mut self.order {
-            Order::Sort(sort, fields) => {
-                sorter.push_lent(sort.key(row.stored.fields(fields)?).as_bytes(), row, context)
-            }
-            Order::Chance(random) => sorter.push_lent(&random.next().to_be_bytes(), row, context),
-        }
-    }
-}
-
 impl<H: Host> Operator<H> for Sorting<H> {
-    fn push(&mut self, row: Document, context: &Context<H>) -> Result<Option<Document>, H::Error> {
+    fn push(&mut self, row: &[u8], key: &mut Vec<u8>, context: &Context<H>) -> Result<Flow, H::Error> {
         if let SortPhase::Taking(sorter) = &mut self.state {
             match &mut self.order {
-                Order::Sort(sort, _) => sorter.push(sort.stage_key(&row).as_bytes(), &row, context)?,
-                Order::Chance(random) => sorter.push(&random.next().to_be_bytes(), &row, context)?,
+                Order::Sort(sort) => sort.write_key(&context.row(row), Sort::stage_key, key)?,
+                Order::Chance(random) => key.extend(random.draw().to_be_bytes()),
             }
+            sorter.push(key, row, context)?;
         }
-        Ok(None)
-    }
-
-    fn sink(&mut self) -> Option<&mut dyn Sink<H>> {
-        Some(self)
-    }
-
-    fn sorted(&mut self) -> Option<&mut Merge<H>> {
-        if let SortPhase::Giving(rows) = &mut self.state { Some(rows) } else { None }
+        Ok(Flow::Nothing)
     }
 
     fn end(&mut self, _: &Context<H>) -> Result<(), H::Error> {
-        if let Order::Sort(_, fields) = &mut self.order {
-            fields.clear();
-        }
         if let SortPhase::Taking(sorter) = std::mem::replace(&mut self.state, SortPhase::Turning) {
             self.state = SortPhase::Giving(sorter.finish()?);
         }
         Ok(())
     }
 
-    fn next(&mut self, _: &Context<H>) -> Result<Option<Document>, H::Error> {
-        match &mut self.state {
-            SortPhase::Giving(rows) => rows.next_document(),
-            _ => Ok(None),
-        }
+    fn next(&mut self, out: &mut Vec<u8>, _: &Context<H>) -> Result<bool, H::Error> {
+        let SortPhase::Giving(rows) = &mut self.state else { return Ok(false) };
+        let Some(record) = rows.next_record()? else { return Ok(false) };
+        append(out, record.document())?;
+        Ok(true)
     }
 }

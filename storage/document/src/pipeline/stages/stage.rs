@@ -25,7 +25,13 @@ use super::{
 };
 use crate::{
     AddFields, DocumentError, ProjectStage, ReplaceRoot, Sort,
-    pipeline::{Host, context::Context, operator::Operator},
+    pipeline::{
+        Host,
+        context::Context,
+        operator::{Flow, Operator, Transform},
+        parse::Written,
+    },
+    raw::Row,
 };
 
 /// A parsed stage. Cheap to clone.
@@ -170,23 +176,27 @@ impl Stage {
 
     /// Begins the work of consecutive stages.
     pub(in crate::pipeline) fn operators<H: Host>(
-        mut stages: &[Self],
+        stages: &[Written],
         context: &Context<H>,
-    ) -> Vec<Box<dyn Operator<H>>> {
-        let mut operators: Vec<Box<dyn Operator<H>>> = Vec::with_capacity(stages.len());
-        loop {
-            stages = match stages {
-                [] => return operators,
-                [Self::Unwind(unwind), Self::Group(group), rest @ ..] if unwind.has_no_options() => {
-                    operators.push(Box::new(Grouping::new(group.clone(), context).after(unwind.clone())));
-                    rest
-                }
-                [first, rest @ ..] => {
-                    operators.push(first.operator(context));
-                    rest
-                }
-            };
-        }
+    ) -> impl Iterator<Item = Box<dyn Operator<H>>> {
+        stages.iter().map(|written| written.stage.operator(context))
+    }
+
+    /// Whether [`Stage::in_place`] can apply it.
+    pub(in crate::pipeline) fn works_in_place(&self) -> bool {
+        matches!(self, Self::Match(_) | Self::Project(_) | Self::AddFields(_) | Self::ReplaceRoot(_))
+    }
+
+    /// Applies a stage without a state; `None` leaves the row to its operator.
+    pub(in crate::pipeline) fn in_place(&self, row: &Row<'_>, out: &mut Vec<u8>) -> Option<Flow> {
+        let flow = match self {
+            Self::Match(stage) => stage.in_place(row, out),
+            Self::Project(stage) => stage.in_place(row, out),
+            Self::AddFields(stage) => stage.in_place(row, out),
+            Self::ReplaceRoot(stage) => stage.in_place(row, out),
+            _ => return None,
+        };
+        flow.ok()?
     }
 
     /// Begins to work.
@@ -208,7 +218,7 @@ impl Stage {
             Self::BucketAuto(stage) => Box::new(Bucketing::new(stage.clone(), context)),
             Self::Lookup(stage) => Box::new(LookingUp::new(stage.clone())),
             Self::GraphLookup(stage) => Box::new(Searching::new(stage.clone())),
-            Self::UnionWith(stage) => Box::new(Uniting::new(stage.clone())),
+            Self::UnionWith(stage) => Box::new(Uniting(stage.clone())),
             Self::Facet(stage) => Box::new(Faceting::new(stage.clone(), context)),
             Self::WindowFields(stage) => Box::new(Windowing::new(stage.clone(), context)),
             Self::Densify(stage) => Box::new(Densifying::new(stage.clone(), context)),

@@ -2,17 +2,26 @@
 
 use std::sync::Arc;
 
-use bson::{Bson, Document};
+use bson::Bson;
 
-use super::{PipelineKind, Scope, sub_pipeline::SubPipeline};
+use super::{PipelineKind, Scope};
 use crate::{
     DocumentError,
-    pipeline::{Execution, Host, context::Context, operator::Operator, specification::Specification},
+    pipeline::{
+        Execution, Host,
+        context::Context,
+        join::SubPipeline,
+        operator::{Flow, Operator},
+        specification::Specification,
+    },
 };
 
 /// Appends the rows of another collection.
+#[derive(Clone)]
 pub(in crate::pipeline) struct UnionWith {
-    pub(super) other: SubPipeline,
+    pub(in crate::pipeline) other: SubPipeline,
+    /// Whether both sides have got the sort and the limit that follow it.
+    pub(in crate::pipeline) is_limited: bool,
 }
 
 impl UnionWith {
@@ -27,33 +36,19 @@ impl UnionWith {
         let variables = scope.variables;
         let other =
             SubPipeline::parse("$unionWith", collection, pipeline, PipelineKind::Union, variables, scope)?;
-        Ok(Self { other })
+        Ok(Self { other, is_limited: false })
     }
 }
 
 /// [`UnionWith`] at work.
-pub(super) struct Uniting<H: Host> {
-    stage: Arc<UnionWith>,
-    other: Option<Box<Execution<H>>>,
-}
+pub(super) struct Uniting(pub(super) Arc<UnionWith>);
 
-impl<H: Host> Uniting<H> {
-    pub(super) fn new(stage: Arc<UnionWith>) -> Self {
-        Self { stage, other: None }
-    }
-}
-
-impl<H: Host> Operator<H> for Uniting<H> {
-    fn push(&mut self, row: Document, _: &Context<H>) -> Result<Option<Document>, H::Error> {
-        Ok(Some(row))
+impl<H: Host> Operator<H> for Uniting {
+    fn push(&mut self, _: &[u8], _: &mut Vec<u8>, _: &Context<H>) -> Result<Flow, H::Error> {
+        Ok(Flow::Same)
     }
 
-    fn end(&mut self, context: &Context<H>) -> Result<(), H::Error> {
-        self.other = Some(Box::new(self.stage.other.start(None, context.clone())?));
-        Ok(())
-    }
-
-    fn next(&mut self, _: &Context<H>) -> Result<Option<Document>, H::Error> {
-        self.other.as_mut().and_then(Iterator::next).transpose()
+    fn sequel(&self, context: &Context<H>) -> Result<Option<Box<Execution<H>>>, H::Error> {
+        Ok(Some(Box::new(self.0.other.start(None, context.clone())?)))
     }
 }

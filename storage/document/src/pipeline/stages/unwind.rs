@@ -1,19 +1,25 @@
 //! `$unwind`.
 
-use std::{sync::Arc, vec};
+use std::{mem, sync::Arc};
 
-use bson::{Bson, Document};
+use bson::Bson;
 
 use crate::{
     DocumentError,
     compare::type_name,
-    pipeline::{Host, context::Context, operator::Operator, plain_path::PlainPath},
+    pipeline::{
+        Host,
+        context::Context,
+        operator::{Flow, Operator},
+        plain_path::PlainPath,
+    },
+    raw::{Elements, RawValue, append},
 };
 
 /// Outputs a row for each element of an array.
 pub(in crate::pipeline) struct Unwind {
-    path: PlainPath,
-    index: Option<PlainPath>,
+    pub(in crate::pipeline) path: PlainPath,
+    pub(in crate::pipeline) index: Option<PlainPath>,
     preserve: bool,
 }
 
@@ -77,40 +83,16 @@ impl Unwind {
         Ok(Self { path: PlainPath::parse(path)?, index, preserve })
     }
 
-    pub(super) fn has_no_options(&self) -> bool {
-        self.index.is_none() && !self.preserve
-    }
-
-    /// Shows each output row of a stage without options to `take`, by swapping the elements into `row`.
-    pub(super) fn lend<E>(
+    /// Writes `row` with `value` in place of its array, and with the index of that element.
+    fn write(
         &self,
-        row: &mut Document,
-        mut take: impl FnMut(&Document) -> Result<(), E>,
-    ) -> Result<(), E> {
-        let mut elements = match self.path.get_mut(row) {
-            Some(Bson::Array(elements)) => std::mem::take(elements),
-            None | Some(Bson::Null | Bson::Undefined) => return Ok(()),
-            Some(_) => return take(row),
-        };
-        let swap = |row: &mut Document, value: &mut Bson| {
-            self.path.get_mut(row).into_iter().for_each(|place| std::mem::swap(place, value));
-        };
-        for element in &mut elements {
-            swap(row, element);
-            take(row)?;
-            swap(row, element);
-        }
-        // The reader of the next document reuses their memory.
-        swap(row, &mut Bson::Array(elements));
-        Ok(())
-    }
-
-    /// Creates an output row from `row`, with the index of its element if it has one.
-    fn row(&self, mut row: Document, index: Option<usize>) -> Document {
-        if let Some(place) = &self.index {
-            place.set(&mut row, index.map_or(Bson::Null, |index| Bson::Int64(index as i64)));
-        }
-        row
+        row: &[u8],
+        value: RawValue<'_>,
+        index: RawValue<'_>,
+        out: &mut Vec<u8>,
+    ) -> Result<(), DocumentError> {
+        self.path.write(row, value, out)?;
+        self.index.as_ref().map_or(Ok(()), |path| path.write(&mem::take(out), index, out))
     }
 }
 
@@ -134,53 +116,61 @@ fn index_path(value: &Bson) -> Result<PlainPath, DocumentError> {
 /// [`Unwind`] at work.
 pub(super) struct Unwinding {
     stage: Arc<Unwind>,
-    /// The current input row, without its array; the remaining elements; the index of the next one.
-    present: Option<(Document, vec::IntoIter<Bson>, usize)>,
+    /// The current input row without its elements, and those after the first. Both are empty between rows.
+    row: Vec<u8>,
+    elements: Vec<u8>,
+    /// The position and the index of the next element.
+    position: usize,
+    index: i64,
 }
 
 impl Unwinding {
     pub(super) fn new(stage: Arc<Unwind>) -> Self {
-        Self { stage, present: None }
+        Self { stage, row: Vec::new(), elements: Vec::new(), position: 0, index: 0 }
     }
 
-    fn advance(&mut self) -> Option<Document> {
-        let (row, elements, index) = self.present.as_mut()?;
-        let element = elements.next();
-        let number = *index;
-        *index += 1;
-        // The last element reuses the row itself.
-        let row = if elements.len() == 0 { self.present.take()?.0 } else { row.clone() };
-        let mut row = row;
-        *self.stage.path.get_mut(&mut row)? = element?;
-        Some(self.stage.row(row, Some(number)))
+    fn begin(&mut self, row: &[u8], out: &mut Vec<u8>) -> Result<Flow, DocumentError> {
+        let stage = &self.stage;
+        let mut elements = match (stage.path.read(row)?, &stage.index) {
+            (RawValue::Array(bytes), _) => Elements::of(bytes)?,
+            (value, _) if value.is_nullish() && !stage.preserve => return Ok(Flow::Nothing),
+            (_, Some(index)) => return index.write(row, RawValue::Null, out).map(|()| Flow::Written),
+            (_, None) => return Ok(Flow::Same),
+        };
+        match elements.take()? {
+            Some(first) => stage.write(row, first.read()?, RawValue::Int64(0), out)?,
+            None if stage.preserve => stage.write(row, RawValue::Missing, RawValue::Null, out)?,
+            None => return Ok(Flow::Nothing),
+        }
+        if !elements.rest().is_empty() {
+            self.row.reserve(row.len() - elements.rest().len());
+            stage.path.write(row, RawValue::Null, &mut self.row)?;
+            append(&mut self.elements, elements.rest())?;
+            self.index = 1;
+        }
+        Ok(Flow::Written)
+    }
+
+    fn advance(&mut self, out: &mut Vec<u8>) -> Result<bool, DocumentError> {
+        let Some(element) = Elements::resume(&self.elements[self.position..]).take()? else {
+            return Ok(false);
+        };
+        self.stage.write(&self.row, element.read()?, RawValue::Int64(self.index), out)?;
+        self.position += element.whole.len();
+        self.index += 1;
+        if self.position == self.elements.len() {
+            (self.row, self.elements, self.position) = Default::default();
+        }
+        Ok(true)
     }
 }
 
 impl<H: Host> Operator<H> for Unwinding {
-    fn push(&mut self, mut row: Document, _: &Context<H>) -> Result<Option<Document>, H::Error> {
-        let stage = &self.stage;
-        match stage.path.get_mut(&mut row) {
-            Some(Bson::Array(elements)) if elements.is_empty() => {
-                if !stage.preserve {
-                    return Ok(None);
-                }
-                stage.path.remove(&mut row);
-                Ok(Some(stage.row(row, None)))
-            }
-            Some(Bson::Array(elements)) => {
-                let elements = std::mem::take(elements).into_iter();
-                self.present = Some((row, elements, 0));
-                Ok(self.advance())
-            }
-            None | Some(Bson::Null | Bson::Undefined) if !stage.preserve => Ok(None),
-            _ => Ok(Some(stage.row(row, None))),
-        }
+    fn push(&mut self, row: &[u8], out: &mut Vec<u8>, _: &Context<H>) -> Result<Flow, H::Error> {
+        Ok(self.begin(row, out)?)
     }
 
-    fn next(&mut self, _: &Context<H>) -> Result<Option<Document>, H::Error> {
-        if let Some((row, ..)) = &self.present {
-            crate::memory::reserve_copy(row)?;
-        }
-        Ok(self.advance())
+    fn next(&mut self, out: &mut Vec<u8>, _: &Context<H>) -> Result<bool, H::Error> {
+        Ok(!self.elements.is_empty() && self.advance(out)?)
     }
 }

@@ -36,14 +36,14 @@ impl Definitions {
         self.0.iter().fold(variables.clone(), |variables, (name, _)| variables.with(name.as_str(), None))
     }
 
-    /// `variables` with the names and their values for `row`.
+    /// `variables` with the names and their values.
     pub(in crate::pipeline) fn define(
         &self,
-        row: &Document,
         variables: &Variables,
+        evaluate: impl Fn(&Expression) -> Result<Option<Bson>, DocumentError>,
     ) -> Result<Variables, DocumentError> {
         let mut defined = variables.clone();
-        for value in self.values(row, variables) {
+        for value in self.values(evaluate) {
             let (name, value) = value?;
             defined = defined.with(name, value);
         }
@@ -61,18 +61,17 @@ impl Definitions {
             let literal = value.map_or_else(|| "$$REMOVE".into(), |value| doc! { "$literal": value }.into());
             Ok((name.to_owned(), literal))
         };
-        self.values(row, variables).map(literal).collect()
+        self.values(|expression| expression.evaluate(row, variables)).map(literal).collect()
     }
 
-    /// The names with their values for `row`, limited in total size.
-    fn values<'a>(
-        &'a self,
-        row: &'a Document,
-        variables: &'a Variables,
-    ) -> impl Iterator<Item = Result<(&'a str, Option<Bson>), DocumentError>> {
+    /// The names with their values, limited in total size.
+    fn values(
+        &self,
+        evaluate: impl Fn(&Expression) -> Result<Option<Bson>, DocumentError>,
+    ) -> impl Iterator<Item = Result<(&str, Option<Bson>), DocumentError>> {
         let mut held = 0;
         self.0.iter().map(move |(name, expression)| {
-            let value = expression.evaluate(row, variables)?;
+            let value = evaluate(expression)?;
             held += value.as_ref().map_or(0, footprint);
             check_held("the variables of 'let' together", held)?;
             Ok((name.as_str(), value))

@@ -6,7 +6,7 @@ use rand::{RngExt, seq::IndexedRandom};
 
 use super::{Pipeline, documents, same, variables};
 use crate::{
-    ExecutionOptions, Filter, Sort,
+    ExecutionOptions,
     pipeline::{Leading, parse::parse, stages::PipelineKind},
     testing::{MemoryHost, random_document, random_filter, random_value},
 };
@@ -86,22 +86,14 @@ fn pipeline(random: &mut impl RngExt, depth: usize) -> Bson {
 }
 
 /// The pipeline without optimization, and with no operations passed to the store.
-fn verbatim(stages: &[Document]) -> Pipeline {
+pub(super) fn verbatim(stages: &[Document]) -> Pipeline {
     let parsed = parse(stages, &Default::default(), &variables(), PipelineKind::Top, 0).unwrap();
-    let everything = Leading {
-        metadata: Default::default(),
-        filter: Filter::parse(&doc! {}).unwrap(),
-        sort: Sort::parse(&doc! {}).unwrap(),
-        rows: None,
-        fields: None,
-        ends: None,
-    };
     Pipeline {
         source: parsed.source,
-        leading: everything,
+        leading: Leading::everything(&variables()).unwrap(),
         filters: Vec::new(),
         written: Vec::new(),
-        stages: parsed.stages.into_iter().map(|stage| stage.stage).collect(),
+        stages: parsed.stages,
         nested: parsed.nested,
         output: None,
     }

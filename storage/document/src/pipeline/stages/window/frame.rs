@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use bson::{Bson, Document};
+use bson::Bson;
 
 use super::{
     bounds::{Bound, Bounds, check_ordered, is_ordered, shifted},
@@ -11,6 +11,7 @@ use super::{
     partition::Reader,
 };
 use crate::{
+    DocumentError,
     compare::compare,
     pipeline::{Host, context::Context, memory::Reservation, plain_path::PlainPath},
 };
@@ -37,13 +38,16 @@ pub(super) struct Position<'a> {
     /// The number of rows in the partition.
     pub(super) len: u64,
     /// The present row.
-    pub(super) row: &'a Document,
+    pub(super) row: &'a [u8],
     /// The sort field.
     pub(super) sort_field: Option<&'a PlainPath>,
 }
 
-fn order_of(row: &Document, field: Option<&PlainPath>) -> Bson {
-    field.and_then(|field| field.get(row)).cloned().unwrap_or(Bson::Null)
+impl Position<'_> {
+    /// The value of the sort field in a row.
+    pub(super) fn order_of(&self, row: &[u8]) -> Result<Bson, DocumentError> {
+        self.sort_field.map_or(Ok(Bson::Null), |field| field.read(row)?.or_null().decode())
+    }
 }
 
 impl<H: Host> Frame<H> {
@@ -97,7 +101,7 @@ impl<H: Host> Frame<H> {
             }
             Bounds::Range(ends, unit) => {
                 let [lower, upper] = ends.as_ref();
-                let here = order_of(position.row, position.sort_field);
+                let here = position.order_of(position.row)?;
                 check_ordered(&here, *unit)?;
                 let limit = |bound: &Bound<Bson>| match bound {
                     Bound::At(distance) => shifted(&here, distance, *unit).map(Some),
@@ -152,8 +156,8 @@ impl<H: Host> Frame<H> {
             None => {
                 context.host.check()?;
                 let Some(row) = self.reader.next()? else { return Ok(false) };
-                let order = order_of(&row, position.sort_field);
-                (gather.input(&row, &order, &context.variables)?, order)
+                let order = position.order_of(row.document())?;
+                (gather.input(&context.row(row.document()), &order)?, order)
             }
         };
         if !fits(&order) {

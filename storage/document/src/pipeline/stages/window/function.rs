@@ -22,6 +22,7 @@ use crate::{
         stages::Scope,
         time_unit::{millis, parse_unit},
     },
+    raw::Row,
 };
 
 /// The definition of a computed field.
@@ -54,20 +55,15 @@ pub(super) enum Gather {
 
 impl Gather {
     /// The input from a row with the sort value `order`.
-    pub(super) fn input(
-        &self,
-        row: &Document,
-        order: &Bson,
-        variables: &Variables,
-    ) -> Result<Option<Bson>, DocumentError> {
+    pub(super) fn input(&self, row: &Row<'_>, order: &Bson) -> Result<Option<Bson>, DocumentError> {
         match self {
-            Self::Accumulator(accumulator) => accumulator.input(row, variables),
+            Self::Accumulator(accumulator) => accumulator.input(row)?.decode_optional(),
             Self::Shift(expression, _)
             | Self::MovingAverage(expression, _)
             | Self::Carried(expression)
-            | Self::Covariance(expression, _) => expression.evaluate(row, variables),
+            | Self::Covariance(expression, _) => expression.of_row(row)?.decode_optional(),
             Self::Slope(expression, _) | Self::Area(expression, _) => {
-                Ok(Some(point(order, expression.evaluate(row, variables)?)))
+                Ok(Some(point(order, expression.of_row(row)?.decode_optional()?)))
             }
         }
     }

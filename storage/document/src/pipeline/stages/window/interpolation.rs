@@ -1,6 +1,6 @@
 //! `$linearFill`: linear interpolation between the previous and the next known value.
 
-use bson::{Bson, Document};
+use bson::Bson;
 
 use super::{frame::Position, partition::Reader};
 use crate::{
@@ -47,8 +47,8 @@ impl<H: Host> Interpolation<H> {
         while self.after.is_none() && self.read < position.len {
             context.host.check()?;
             let Some(row) = self.reader.next()? else { break };
-            let order = self.order(&row, position)?;
-            let value = expression.evaluate(&row, &context.variables)?.unwrap_or(Bson::Null);
+            let order = Self::order(position.order_of(row.document())?, &mut self.last_order)?;
+            let value = expression.of_row(&context.row(row.document()))?.decode()?;
             match value {
                 Bson::Null | Bson::Undefined => {}
                 value if Number::of(&value).is_some() => {
@@ -67,16 +67,14 @@ impl<H: Host> Interpolation<H> {
         Ok(match (&self.before, &self.after) {
             (_, Some(after)) if after.index == position.index => after.value.clone(),
             (Some(before), Some(after)) => {
-                let order = position.sort_field.and_then(|field| field.get(position.row)).cloned();
-                between(before, after, &plain(order.unwrap_or(Bson::Null))).unwrap_or(Bson::Null)
+                between(before, after, &plain(position.order_of(position.row)?)).unwrap_or(Bson::Null)
             }
             _ => Bson::Null,
         })
     }
 
     /// A row's position: a number, or a date in milliseconds, that no other row has.
-    fn order(&mut self, row: &Document, position: &Position<'_>) -> Result<Bson, DocumentError> {
-        let order = position.sort_field.and_then(|field| field.get(row)).cloned().unwrap_or(Bson::Null);
+    fn order(order: Bson, last_order: &mut Option<Bson>) -> Result<Bson, DocumentError> {
         let is_date = |order: &Bson| matches!(order, Bson::DateTime(_));
         if Number::of(&order).is_none() && !is_date(&order) {
             return Err(DocumentError::type_mismatch(format!(
@@ -84,7 +82,7 @@ impl<H: Host> Interpolation<H> {
                 type_name(&order)
             )));
         }
-        if let Some(last) = &self.last_order {
+        if let Some(last) = last_order {
             if is_date(last) != is_date(&order) {
                 return Err(DocumentError::type_mismatch(
                     "Conflicting sort value types, previous and current type don't match",
@@ -97,7 +95,7 @@ impl<H: Host> Interpolation<H> {
                 ));
             }
         }
-        self.last_order = Some(order.clone());
+        *last_order = Some(order.clone());
         Ok(plain(order))
     }
 }

@@ -2,8 +2,6 @@
 
 use std::sync::Arc;
 
-use bson::Document;
-
 use crate::pipeline::{Host, Temporary, context::Context, memory::Reservation, merge::Merge, record::Record};
 
 /// The sorted rows of one partition.
@@ -61,7 +59,7 @@ impl<H: Host> Partition<H> {
     pub(super) fn reader(&mut self) -> Result<Reader<H>, H::Error> {
         Ok(match &mut self.rows {
             Rows::Memory(rows) => Reader::Memory(rows.clone(), 0),
-            Rows::Temporary(rows) => Reader::Temporary(rows.records()?),
+            Rows::Temporary(rows) => Reader::Temporary(rows.records()?, None),
         })
     }
 }
@@ -69,20 +67,21 @@ impl<H: Host> Partition<H> {
 /// An iterator over the rows of a partition.
 pub(super) enum Reader<H: Host> {
     Memory(Arc<Vec<Record>>, usize),
-    Temporary(<H::Temporary as Temporary>::Records),
+    /// With the last one that was read.
+    Temporary(<H::Temporary as Temporary>::Records, Option<Record>),
 }
 
 impl<H: Host> Reader<H> {
-    pub(super) fn next(&mut self) -> Result<Option<Document>, H::Error> {
+    pub(super) fn next(&mut self) -> Result<Option<&Record>, H::Error> {
         match self {
             Self::Memory(rows, next) => {
                 *next += 1;
-                Ok(rows.get(*next - 1).map(Record::document).transpose()?)
+                Ok(rows.get(*next - 1))
             }
-            Self::Temporary(records) => match records.next() {
-                Some(bytes) => Ok(Some(Record::from_bytes(bytes?)?.document()?)),
-                None => Ok(None),
-            },
+            Self::Temporary(records, last) => {
+                *last = records.next().transpose()?.map(Record::from_bytes).transpose()?;
+                Ok(last.as_ref())
+            }
         }
     }
 }

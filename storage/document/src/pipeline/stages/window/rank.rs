@@ -31,7 +31,7 @@ impl Places {
         if self.key.as_deref() != Some(key) {
             self.with_gaps = self.number;
             self.dense += 1;
-            self.key = Some(key.to_vec());
+            key.clone_into(self.key.get_or_insert_default());
         }
     }
 

@@ -2,7 +2,13 @@
 
 use bson::{Bson, Document};
 
-use crate::{DocumentError, path::check_expression_path};
+use crate::{
+    DocumentError,
+    accumulator::Packed,
+    decode::decode_own,
+    path::check_expression_path,
+    raw::{RawValue, encoded, set_path},
+};
 
 /// Where a field is set.
 #[derive(Clone)]
@@ -13,8 +19,22 @@ impl Spread {
         Ok(Self(check_expression_path(path)?.components().iter().map(|name| name.name.clone()).collect()))
     }
 
+    /// Writes an encoded row with the field set.
+    pub(super) fn write(&self, row: &[u8], value: Bson, out: &mut Vec<u8>) -> Result<(), DocumentError> {
+        let mut parent = RawValue::Document(row);
+        for name in &self.0[..self.0.len() - 1] {
+            parent = parent.field(name.as_bytes())?;
+            if parent.is_array() {
+                let mut document = decode_own(row)?;
+                self.set(&mut document, value);
+                return encoded(&document).map(|bytes| *out = bytes);
+            }
+        }
+        set_path(row, &self.0, Packed::new(value)?.raw(), out)
+    }
+
     /// Sets the field.
-    pub(super) fn set(&self, document: &mut Document, value: Bson) {
+    fn set(&self, document: &mut Document, value: Bson) {
         set(document, &self.0, value);
     }
 }

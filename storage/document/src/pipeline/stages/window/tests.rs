@@ -7,7 +7,7 @@ use coffer_testkit::seeded;
 use rand::{RngExt, seq::IndexedRandom};
 
 use super::{function::Gather, gathered::Gathered};
-use crate::{Variables, accumulator::Accumulator, compare::identical};
+use crate::{Variables, accumulator::Accumulator, compare::identical, raw::Row};
 
 /// All kinds of accumulators over `v`. Ranking ones return the number `i` of a row, which identifies it among equal
 /// ones.
@@ -78,7 +78,9 @@ fn moving_gives_what_gathering_anew_gives() {
                 if random.random_range(0..10) > 0 {
                     row.insert("v", values.choose(&mut random).unwrap().clone());
                 }
-                moving.add(gather.input(&row, &Bson::Null, &variables).unwrap()).unwrap();
+                moving
+                    .add(gather.input(&Row::new(&row.to_vec().unwrap(), &variables), &Bson::Null).unwrap())
+                    .unwrap();
                 rows.push_back(row);
                 let leave = *[0, 0, 1, 1, 2, rows.len()].choose(&mut random).unwrap();
                 for _ in 0..leave.min(rows.len()) {
@@ -88,7 +90,10 @@ fn moving_gives_what_gathering_anew_gives() {
                 moving.restore(&gather, &variables).unwrap();
                 let mut anew = Gathered::new(&gather, false, &variables).unwrap();
                 for row in &rows {
-                    anew.add(gather.input(row, &Bson::Null, &variables).unwrap()).unwrap();
+                    anew.add(
+                        gather.input(&Row::new(&row.to_vec().unwrap(), &variables), &Bson::Null).unwrap(),
+                    )
+                    .unwrap();
                 }
                 let (moving, anew) = (moving.value().unwrap(), anew.value().unwrap());
                 assert!(same(&moving, &anew), "{accumulator} over {rows:?}: {moving}, not {anew}");
@@ -128,7 +133,9 @@ fn wide_windows_cost_no_more_than_narrow_ones() {
             let mut moving = Gathered::new(&gather, true, &variables).unwrap();
             for i in 0..2 * width {
                 let row = doc! {"i": i, "v": value(i)};
-                moving.add(gather.input(&row, &Bson::Null, &variables).unwrap()).unwrap();
+                moving
+                    .add(gather.input(&Row::new(&row.to_vec().unwrap(), &variables), &Bson::Null).unwrap())
+                    .unwrap();
                 if i >= width {
                     moving.remove_first();
                 }

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use bson::{Bson, Document};
+use bson::Bson;
 
 use super::{
     WindowFields,
@@ -14,11 +14,16 @@ use super::{
     rank::Places,
 };
 use crate::{
-    DocumentError,
+    DocumentError, Sort,
     accumulator::check_held,
     pipeline::{
-        Host, context::Context, merge::Merge, operator::Operator, operator::check_row, sorter::Sorter,
+        Host,
+        context::Context,
+        merge::Merge,
+        operator::{Flow, Operator, check_row, check_size},
+        sorter::Sorter,
     },
+    raw::{Row, append},
 };
 
 /// A running [`WindowFields`].
@@ -57,14 +62,14 @@ impl<H: Host> Windowing<H> {
 }
 
 impl WindowFields {
-    /// The key of `row`'s partition; empty without partitions.
-    fn partition_key<H: Host>(&self, row: &Document, context: &Context<H>) -> Result<Vec<u8>, DocumentError> {
-        let Some(partition) = &self.partition else { return Ok(Vec::new()) };
-        match partition.evaluate(row, &context.variables)?.unwrap_or(Bson::Null) {
-            Bson::Array(_) => Err(DocumentError::type_mismatch(
+    /// Appends the key of `row`'s partition; nothing without partitions.
+    fn write_partition_key(&self, row: &Row<'_>, key: &mut Vec<u8>) -> Result<(), DocumentError> {
+        let Some(partition) = &self.partition else { return Ok(()) };
+        match partition.of_row(row)? {
+            value if value.is_array() => Err(DocumentError::type_mismatch(
                 "An expression used to partition cannot evaluate to value of type array",
             )),
-            value => context.variables.collation().key(&value),
+            value => value.or_null().write_key(row.variables().collation(), key),
         }
     }
 
@@ -90,25 +95,26 @@ impl WindowFields {
         Ok(Present { partition, rows, index: 0, places: Places::default(), functions })
     }
 
-    /// The next row of a partition with its fields.
+    /// Writes the next row of a partition with its fields; false at its end.
     fn row<H: Host>(
         &self,
         present: &mut Present<H>,
+        out: &mut Vec<u8>,
         context: &Context<H>,
-    ) -> Result<Option<Document>, H::Error> {
-        let Some(mut row) = present.rows.next()? else { return Ok(None) };
-        if let Some(sort) = &self.sort {
-            present.places.advance(sort.key(&row).as_bytes());
-        }
+    ) -> Result<bool, H::Error> {
+        let Some(record) = present.rows.next()? else { return Ok(false) };
+        present.places.advance(record.key());
         let position = Position {
             index: present.index,
             len: present.partition.len(),
-            row: &row,
+            row: record.document(),
             sort_field: self.sort_field.as_ref(),
         };
-        let (mut values, mut held) = (Vec::with_capacity(self.output.len()), 0);
-        for ((_, function), working) in self.output.iter().zip(&mut present.functions) {
-            values.push(match (function, working) {
+        append(out, record.document())?;
+        let mut before = Vec::with_capacity(out.len() + 128);
+        let mut held = 0;
+        for ((field, function), working) in self.output.iter().zip(&mut present.functions) {
+            let value = match (function, working) {
                 (Function::Frame(gather, bounds), Working::Frame(frame)) => {
                     let value = frame.value(gather, bounds, &position, context)?;
                     held += frame.held();
@@ -121,27 +127,29 @@ impl WindowFields {
                 (Function::Rank(ranking), _) => present.places.of(*ranking),
                 // Each function has its own execution.
                 _ => Bson::Null,
-            });
+            };
+            std::mem::swap(out, &mut before);
+            out.clear();
+            field.write(&before, value, out)?;
+            check_size(out)?;
         }
         present.index += 1;
-        for ((place, _), value) in self.output.iter().zip(values) {
-            place.set(&mut row, value);
-        }
-        check_row(&row)?;
-        Ok(Some(row))
+        check_row(out)?;
+        Ok(true)
     }
 }
 
 impl<H: Host> Operator<H> for Windowing<H> {
-    fn push(&mut self, row: Document, context: &Context<H>) -> Result<Option<Document>, H::Error> {
-        let mut key = self.stage.partition_key(&row, context)?;
+    fn push(&mut self, row: &[u8], key: &mut Vec<u8>, context: &Context<H>) -> Result<Flow, H::Error> {
+        let row = context.row(row);
+        self.stage.write_partition_key(&row, key)?;
         if let Some(sort) = &self.stage.sort {
-            key.extend(sort.key(&row).as_bytes());
+            sort.write_key(&row, Sort::key, key)?;
         }
         if let WindowPhase::Taking(sorter) = &mut self.state {
-            sorter.push(&key, &row, context)?;
+            sorter.push(key, row.bytes(), context)?;
         }
-        Ok(None)
+        Ok(Flow::Nothing)
     }
 
     fn end(&mut self, _: &Context<H>) -> Result<(), H::Error> {
@@ -151,21 +159,19 @@ impl<H: Host> Operator<H> for Windowing<H> {
         Ok(())
     }
 
-    fn next(&mut self, context: &Context<H>) -> Result<Option<Document>, H::Error> {
-        let WindowPhase::Giving(rows, present) = &mut self.state else { return Ok(None) };
+    fn next(&mut self, out: &mut Vec<u8>, context: &Context<H>) -> Result<bool, H::Error> {
+        let WindowPhase::Giving(rows, present) = &mut self.state else { return Ok(false) };
         loop {
             if let Some(partition) = present {
-                if let Some(row) = self.stage.row(partition, context)? {
-                    return Ok(Some(row));
+                if self.stage.row(partition, out, context)? {
+                    return Ok(true);
                 }
                 *present = None;
             }
+            let Some(first) = rows.peek() else { return Ok(false) };
             // The key of a partition is a prefix of its rows' keys.
-            let prefix = match (rows.peek_key(), &self.stage.partition) {
-                (None, _) => return Ok(None),
-                (Some(_), None) => Vec::new(),
-                (Some(_), Some(_)) => self.stage.partition_key(&rows.peek_document()?, context)?,
-            };
+            let mut prefix = Vec::new();
+            self.stage.write_partition_key(&context.row(first.document()), &mut prefix)?;
             *present = Some(self.stage.begin(Partition::gather(rows, &prefix, context)?, context)?);
         }
     }

@@ -1,0 +1,105 @@
+//! Follows the needed fields from the last stage to the first.
+
+use std::{mem, sync::Arc};
+
+use bson::{Bson, Document};
+
+use super::origin::{flag, includes};
+use crate::{
+    path::{UsedFields, first_name},
+    pipeline::{parse::Written, stages::Stage},
+};
+
+/// The fields that `stages` need to give the `wanted` ones. Joins and unions learn which of their fields are read, and a join
+/// without a pipeline goes if none is.
+pub(in crate::pipeline) fn narrow(stages: &mut Vec<Written>, wanted: UsedFields) -> UsedFields {
+    let mut needed = wanted;
+    for at in (0..stages.len()).rev() {
+        match &stages[at].stage {
+            Stage::Lookup(lookup) if lookup.other.is_plain() && !needed.touches(lookup.result.text()) => {
+                stages.remove(at);
+            }
+            _ => needed = before(&mut stages[at], needed),
+        }
+    }
+    needed
+}
+
+/// The fields that a stage needs to give the `used` ones.
+fn before(Written { name, argument, stage }: &mut Written, mut used: UsedFields) -> UsedFields {
+    let options = argument.as_document();
+    let option = |name: &str| options.and_then(|options| options.get(name));
+    match stage {
+        Stage::Limit(_) | Stage::Skip(_) | Stage::Sample(..) => {}
+        Stage::Match(_) => options.into_iter().for_each(|filter| used.add_filter(filter)),
+        Stage::Sort(sort, _) => used.add_sort(sort),
+        Stage::Unwind(unwind) => {
+            used.add_outline(unwind.path.text());
+            // A field that is set takes the position of the present one, and keeps the other fields of its parents.
+            unwind.index.iter().for_each(|index| used.add_path(first_name(index.text())));
+        }
+        Stage::AddFields(_) | Stage::WindowFields(_) => {
+            let set = if name == "$setWindowFields" {
+                option("output").and_then(Bson::as_document)
+            } else {
+                options
+            };
+            set.into_iter().flatten().for_each(|(path, _)| used.add_path(first_name(path)));
+            used.add_expression(argument);
+        }
+        Stage::Project(_) => {
+            if let Some(fields) = options.filter(|fields| includes(fields)) {
+                used = sources(fields, &used);
+                for (path, value) in fields {
+                    used.add_path(if flag(value).is_some() { path } else { first_name(path) });
+                }
+                used.add_path("_id");
+            }
+        }
+        Stage::Count(_) => used = UsedFields::default(),
+        Stage::Group(_) if let ("$group", Some(fields)) = (name.as_str(), options) => {
+            // All of the key decides the group.
+            used.add_path("_id");
+            used = sources(fields, &used);
+        }
+        Stage::Group(_) | Stage::BucketAuto(_) => used = UsedFields::of_expression(argument),
+        Stage::ReplaceRoot(_) => {
+            let inner = mem::take(&mut used);
+            used.add_source(option("newRoot").filter(|_| name == "$replaceRoot").unwrap_or(argument), inner);
+        }
+        Stage::Facet(facet) => {
+            used = UsedFields::default();
+            facet.pipelines.iter().for_each(|(_, pipeline)| used.add_paths(pipeline.leading.fields.as_ref()));
+        }
+        Stage::Lookup(_) | Stage::GraphLookup(_) | Stage::UnionWith(_) if used.is_all() => {}
+        Stage::Lookup(lookup) => {
+            let joined = used.within(lookup.result.text());
+            Arc::make_mut(lookup).other.narrow(joined);
+            used.add_place(lookup.result.text());
+            option("localField").and_then(Bson::as_str).into_iter().for_each(|path| used.add_path(path));
+            option("let").into_iter().for_each(|definitions| used.add_expression(definitions));
+        }
+        Stage::GraphLookup(lookup) => {
+            let mut joined = used.within(lookup.result.text());
+            let own =
+                ["connectFromField", "depthField"].into_iter().filter_map(|name| option(name)?.as_str());
+            own.chain(["_id"]).for_each(|path| joined.add_path(first_name(path)));
+            Arc::make_mut(lookup).other.narrow(joined);
+            used.add_place(lookup.result.text());
+            option("startWith").into_iter().for_each(|start| used.add_expression(start));
+        }
+        Stage::UnionWith(union) => Arc::make_mut(union).other.narrow(used.clone()),
+        Stage::GeoNear(_) | Stage::Redact(_) | Stage::Densify(_) => used = UsedFields::all(),
+    }
+    used
+}
+
+/// What the computed `fields` read to give the `used` parts of them.
+fn sources(fields: &Document, used: &UsedFields) -> UsedFields {
+    let mut read = UsedFields::default();
+    for (name, value) in fields {
+        let is_followed = used.is_few() && !name.contains('.');
+        read.add_source(value, if is_followed { used.within(name) } else { UsedFields::all() });
+    }
+    read
+}

@@ -1,0 +1,63 @@
+//! The first steps of a pipeline that look at one document at a time, so that any thread of a scan can take them.
+
+use std::{collections::BTreeSet, fmt, mem, sync::Arc};
+
+use super::{operator::Flow, parse::Written, stages::Stage};
+use crate::{FieldSet, Variables, raw::Row};
+
+/// Selects the needed fields of a document, and applies the stages that filter or reshape it.
+pub struct Preparation {
+    pub(super) fields: Option<FieldSet>,
+    pub(super) stages: Vec<Stage>,
+    variables: Arc<Variables>,
+}
+
+impl Preparation {
+    /// For a pipeline that needs these `fields`, and starts with these `stages`.
+    pub(super) fn new(
+        fields: Option<&BTreeSet<String>>,
+        stages: &[Written],
+        variables: &Arc<Variables>,
+    ) -> Self {
+        let stages = stages.iter().map(|written| &written.stage).take_while(|stage| stage.works_in_place());
+        Self {
+            fields: fields.map(FieldSet::of_paths),
+            stages: stages.cloned().collect(),
+            variables: variables.clone(),
+        }
+    }
+
+    /// Replaces `out` by the result for a document, which is empty if a stage has removed it. Returns false if the pipeline must get
+    /// the document itself. Takes little memory.
+    pub fn apply(&self, document: &[u8], out: &mut Vec<u8>) -> bool {
+        out.clear();
+        if self.fields.as_ref().is_some_and(|fields| fields.copy(document, out).is_err()) {
+            return false;
+        }
+        let mut spare = Vec::new();
+        for stage in &self.stages {
+            spare.clear();
+            spare.reserve(out.capacity());
+            let flow = stage.in_place(
+                &Row::light(if out.is_empty() { document } else { out }, &self.variables),
+                &mut spare,
+            );
+            match flow {
+                Some(Flow::Written) if spare.len() <= crate::MAX_DOCUMENT_BYTES => mem::swap(out, &mut spare),
+                Some(Flow::Same) => {}
+                Some(Flow::Nothing) => {
+                    out.clear();
+                    return true;
+                }
+                Some(Flow::Written) | None => return false,
+            }
+        }
+        !out.is_empty()
+    }
+}
+
+impl fmt::Debug for Preparation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Preparation").field("stages", &self.stages.len()).finish_non_exhaustive()
+    }
+}

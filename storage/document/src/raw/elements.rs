@@ -1,0 +1,160 @@
+//! Walks the fields of an encoded document (bsonspec.org/spec.html). Unlike the `bson` crate, it doesn't validate names again.
+
+use super::{Damaged, RawValue};
+
+/// The bytes that stand for types.
+pub(crate) mod kind {
+    use bson::spec::ElementType;
+
+    pub(crate) const DOUBLE: u8 = ElementType::Double as u8;
+    pub(crate) const STRING: u8 = ElementType::String as u8;
+    pub(crate) const DOCUMENT: u8 = ElementType::EmbeddedDocument as u8;
+    pub(crate) const ARRAY: u8 = ElementType::Array as u8;
+    pub(crate) const BINARY: u8 = ElementType::Binary as u8;
+    pub(crate) const UNDEFINED: u8 = ElementType::Undefined as u8;
+    pub(crate) const OBJECT_ID: u8 = ElementType::ObjectId as u8;
+    pub(crate) const BOOLEAN: u8 = ElementType::Boolean as u8;
+    pub(crate) const DATE: u8 = ElementType::DateTime as u8;
+    pub(crate) const NULL: u8 = ElementType::Null as u8;
+    pub(crate) const INT32: u8 = ElementType::Int32 as u8;
+    pub(crate) const INT64: u8 = ElementType::Int64 as u8;
+    pub(crate) const DECIMAL: u8 = ElementType::Decimal128 as u8;
+}
+
+/// The fields of a document or an array that were not yet taken, without the terminator.
+#[derive(Clone, Copy)]
+pub(crate) struct Elements<'a>(pub(super) &'a [u8]);
+
+/// A field, in bytes.
+#[derive(Clone, Copy)]
+pub(crate) struct Element<'a> {
+    pub(crate) kind: u8,
+    pub(crate) name: &'a [u8],
+    pub(crate) value: &'a [u8],
+    /// All three, as they are encoded.
+    pub(crate) whole: &'a [u8],
+}
+
+impl<'a> Element<'a> {
+    #[inline(always)]
+    pub(crate) fn read(self) -> Result<RawValue<'a>, Damaged> {
+        RawValue::read(self.kind, self.value)
+    }
+}
+
+impl<'a> Elements<'a> {
+    #[inline]
+    pub(crate) fn of(bytes: &'a [u8]) -> Result<Self, Damaged> {
+        match bytes {
+            [_, _, _, _, fields @ .., 0] if length(bytes) == Some(bytes.len()) => Ok(Self(fields)),
+            _ => Err(Damaged),
+        }
+    }
+
+    /// Goes on with bytes from [`Elements::rest`].
+    pub(crate) fn resume(rest: &'a [u8]) -> Self {
+        Self(rest)
+    }
+
+    #[inline]
+    pub(crate) fn rest(self) -> &'a [u8] {
+        self.0
+    }
+
+    /// The next field; `None` at the end.
+    #[inline(always)]
+    pub(crate) fn take(&mut self) -> Result<Option<Element<'a>>, Damaged> {
+        let Some((&kind, named)) = self.0.split_first() else { return Ok(None) };
+        let Some((name, [_, after @ ..])) = named.split_at_checked(text_length(named)) else {
+            return Err(Damaged);
+        };
+        let (value, rest) =
+            value_length(kind, after).and_then(|length| after.split_at_checked(length)).ok_or(Damaged)?;
+        let whole = &self.0[..self.0.len().wrapping_sub(rest.len())];
+        self.0 = rest;
+        Ok(Some(Element { kind, name, value, whole }))
+    }
+
+    /// Takes the fields up to the one with this name.
+    #[inline(always)]
+    pub(crate) fn find(&mut self, name: &[u8]) -> Result<Option<Element<'a>>, Damaged> {
+        while let Some(element) = self.take()? {
+            if same_name(element.name, name) {
+                return Ok(Some(element));
+            }
+        }
+        Ok(None)
+    }
+}
+
+/// Names are short, and most differ in their length or their end. That is found without a call.
+#[inline(always)]
+pub(crate) fn same_name(a: &[u8], b: &[u8]) -> bool {
+    a.len() == b.len() && a.last() == b.last() && a == b
+}
+
+/// One of 64 bits. A mask of these rejects most names that are not in a set.
+#[inline(always)]
+pub(crate) fn name_bit(name: &[u8]) -> u64 {
+    let mixed = match *name {
+        [.., before, last] => u32::from(before) * 10 + u32::from(last),
+        [only] => u32::from(only),
+        [] => 0,
+    };
+    1u64.wrapping_shl(mixed.wrapping_add((name.len() as u32).wrapping_mul(23)))
+}
+
+/// The bytes before the first NUL, or all. It tests eight at once (Warren, "Hacker's Delight", 6-1).
+#[inline(always)]
+fn text_length(bytes: &[u8]) -> usize {
+    let (mut rest, mut passed) = (bytes, 0usize);
+    while let Some((word, after)) = rest.split_first_chunk() {
+        let word = u64::from_le_bytes(*word);
+        let zeros = word.wrapping_sub(0x0101_0101_0101_0101) & !word & 0x8080_8080_8080_8080;
+        if zeros != 0 {
+            return passed.wrapping_add(zeros.trailing_zeros() as usize / 8);
+        }
+        (rest, passed) = (after, passed.wrapping_add(8));
+    }
+    passed + rest.iter().take_while(|byte| **byte != 0).count()
+}
+
+/// The length at the start of `bytes`.
+#[inline(always)]
+fn length(bytes: &[u8]) -> Option<usize> {
+    Some(u32::from_le_bytes(*bytes.first_chunk()?) as usize)
+}
+
+/// The bytes of the value at the start of `bytes`.
+#[inline(always)]
+fn value_length(kind: u8, bytes: &[u8]) -> Option<usize> {
+    Some(match kind {
+        kind::NULL | kind::UNDEFINED => 0,
+        kind::BOOLEAN => 1,
+        kind::INT32 => 4,
+        kind::DOUBLE | kind::INT64 | kind::DATE => 8,
+        kind::OBJECT_ID => 12,
+        kind::DECIMAL => 16,
+        kind::STRING => 4 + length(bytes)?,
+        kind::BINARY => 5 + length(bytes)?,
+        kind::DOCUMENT | kind::ARRAY => length(bytes)?,
+        _ => rare_length(kind, bytes)?,
+    })
+}
+
+#[cold]
+fn rare_length(kind: u8, bytes: &[u8]) -> Option<usize> {
+    use bson::spec::ElementType;
+    Some(match ElementType::from(kind)? {
+        ElementType::MinKey | ElementType::MaxKey => 0,
+        ElementType::Timestamp => 8,
+        ElementType::Symbol | ElementType::JavaScriptCode => 4 + length(bytes)?,
+        ElementType::DbPointer => 16 + length(bytes)?,
+        ElementType::JavaScriptCodeWithScope => length(bytes)?,
+        ElementType::RegularExpression => {
+            let pattern = text_length(bytes) + 1;
+            pattern + text_length(bytes.get(pattern..)?) + 1
+        }
+        _ => return None,
+    })
+}
