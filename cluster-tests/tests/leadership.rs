@@ -8,7 +8,9 @@ use coffer_client::{CountOptions, FindOptions};
 use coffer_cluster_tests::write_load::{Load, LoadOptions};
 use coffer_cluster_tests::{Cluster, ClusterBuilder, invariants, wait_for};
 use coffer_proto::v1::documents_client::DocumentsClient;
-use coffer_proto::v1::{InsertRequest, RaftRole, RetryToken, UpdateRequest, UpdateResponse};
+use coffer_proto::v1::{
+    CountRequest, InsertRequest, RaftRole, ReadConcern, RetryToken, UpdateRequest, UpdateResponse,
+};
 use coffer_proto::wire::{error_metadata, reason};
 use coffer_testkit::seeded;
 use tonic::{Code, Status};
@@ -233,6 +235,58 @@ async fn a_leader_whose_process_has_died_is_replaced_before_the_election_timeout
     // Not within the lease, which is half of the timeout.
     ensure!((Duration::from_secs(3)..Duration::from_secs(7)).contains(&took), "it took {took:?}");
     cluster.member_mut(leader).start()?;
+    cluster.wait_serving(SOON).await?;
+    cluster.finish()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_lease_serves_reads_without_the_followers_and_ends_before_another_member_leads()
+-> anyhow::Result<()> {
+    let builder = ClusterBuilder::new("lease").settings(|settings| {
+        settings.text("raft.election_timeout", "3s").raw("raft.lease_reads", true);
+    });
+    let mut cluster = builder.start().await?;
+    let documents = cluster.client()?.database("db").collection("c");
+    documents.insert_one(doc! { "_id": 1 }).await?;
+    let request = CountRequest {
+        database: "db".to_owned(),
+        collection: "c".to_owned(),
+        read_concern: ReadConcern::Linearizable.into(),
+        ..CountRequest::default()
+    };
+    let mut read_alone = async || {
+        let leader = cluster.leader().await?;
+        let mut direct = DocumentsClient::new(cluster.member(leader).connect().await?);
+        let followers = Vec::from_iter(cluster.ids().into_iter().filter(|id| *id != leader));
+        followers.iter().try_for_each(|id| cluster.member_mut(*id).freeze())?;
+        let counted = direct.count(request.clone()).await;
+        followers.iter().try_for_each(|id| cluster.member_mut(*id).thaw())?;
+        anyhow::Ok((leader, direct, counted?.into_inner().count))
+    };
+    let (leader, mut direct, count) = wait_for("a read within the lease", SOON, async || {
+        read_alone().await.map_err(|error| error.to_string())
+    })
+    .await?;
+    assert_eq!(count, 1);
+
+    // When it wakes, nobody tells it of the election: only its clock does.
+    let others = Vec::from_iter(cluster.ids().into_iter().filter(|id| *id != leader));
+    cluster.member_mut(leader).freeze()?;
+    let successor = wait_for("another leader", SOON, async || {
+        for id in &others {
+            if cluster.member(*id).status().await.is_ok_and(|status| status.role() == RaftRole::Leader) {
+                return Ok(*id);
+            }
+        }
+        Err("neither leads".to_owned())
+    })
+    .await?;
+    cluster.member(successor).client()?.database("db").collection("c").insert_one(doc! { "_id": 2 }).await?;
+    others.iter().try_for_each(|id| cluster.member_mut(*id).freeze())?;
+    cluster.member_mut(leader).thaw()?;
+    let stale = direct.count(request).await;
+    others.iter().try_for_each(|id| cluster.member_mut(*id).thaw())?;
+    ensure!(stale.is_err(), "a deposed leader has answered {stale:?}");
     cluster.wait_serving(SOON).await?;
     cluster.finish()
 }

@@ -2,13 +2,14 @@
 //! followed by a wait until it has applied everything committed at that moment (Raft dissertation, section 6.4).
 
 use std::cmp::min;
+use std::time::Duration;
 
 use coffer_keyring::planted;
 use coffer_storage::Engine;
 use coffer_storage::raft::{Raft, TypeConfig};
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{LinearizableReadError, RaftError};
-use openraft::{Instant as _, LinearizerOption, RaftMetrics, ReadPolicy};
+use openraft::{Instant as _, LinearizerOption, RaftMetrics};
 use tokio::time::timeout_at;
 
 use crate::error::{LeaderHint, ServiceError};
@@ -20,10 +21,10 @@ pub fn leads(metrics: &RaftMetrics<TypeConfig>) -> bool {
 }
 
 /// On a leader, how long ago a majority last confirmed it; `None` before that, and on other members.
-pub fn majority_silence(metrics: &RaftMetrics<TypeConfig>) -> Option<std::time::Duration> {
+pub fn majority_silence(metrics: &RaftMetrics<TypeConfig>) -> Option<Duration> {
     // The only voter is its own majority: no heartbeat ever renews openraft's time.
     if metrics.state.is_leader() && metrics.membership_config.voter_ids().eq([metrics.id]) {
-        return Some(std::time::Duration::ZERO);
+        return Some(Duration::ZERO);
     }
     metrics.last_quorum_acked.map(|at| at.elapsed())
 }
@@ -43,6 +44,15 @@ pub fn refuse_unless_leader(raft: &Raft) -> Result<(), ServiceError> {
 /// # Errors
 /// It does not lead, no majority answers, or the deadline came first.
 pub fn linearize<'a>(raft: &'a Raft, deadline: &'a Deadline) -> crate::Boxed<'a, Result<(), ServiceError>> {
+    confirm(raft, Duration::ZERO, deadline)
+}
+
+/// As [`linearize`], where an answer of the majority to a message that is younger than `lease` will do.
+pub(crate) fn confirm<'a>(
+    raft: &'a Raft,
+    lease: Duration,
+    deadline: &'a Deadline,
+) -> crate::Boxed<'a, Result<(), ServiceError>> {
     Box::pin(async move {
         // Planted: a member that was once elected believes that there was no later election.
         if planted!(StaleRead) && raft.metrics().borrow_watched().state.is_leader() {
@@ -50,9 +60,9 @@ pub fn linearize<'a>(raft: &'a Raft, deadline: &'a Deadline) -> crate::Boxed<'a,
         }
         // After this time other members have started an election: openraft's own lease and timeout, each at most
         // `election_timeout_max`.
-        let silence = std::time::Duration::from_millis(2 * raft.config().election_timeout_max);
+        let silence = Duration::from_millis(2 * raft.config().election_timeout_max);
         let option =
-            LinearizerOption::from(ReadPolicy::ReadIndex).with_wait_timeout(min(silence, deadline.left()));
+            LinearizerOption::new(Some(lease), true).with_wait_timeout(min(silence, deadline.left()));
         let linearizer = match timeout_at(deadline.at(), raft.get_read_linearizer(option)).await {
             Err(_) => return Err(ServiceError::Deadline("a majority of the members answered")),
             Ok(Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward)))) => {

@@ -430,6 +430,7 @@ pub struct Serving {
     pub log_clock: LogClock,
     /// The start of Raft.
     pub since: Instant,
+    read_lease: std::time::Duration,
     pub(crate) proposals: ProposalQueue,
     pub(crate) sequencers: Arc<Sequencers>,
 }
@@ -445,7 +446,35 @@ impl Serving {
     ) -> Self {
         let proposals = ProposalQueue::start(raft.clone());
         let sequencers = Sequencers::new(raft.clone(), engine.clone(), proposals.clone());
-        Self { raft, engine, log, keyring, log_clock, since: Instant::now(), proposals, sequencers }
+        let read_lease = std::time::Duration::ZERO;
+        Self {
+            raft,
+            engine,
+            log,
+            keyring,
+            log_clock,
+            since: Instant::now(),
+            read_lease,
+            proposals,
+            sequencers,
+        }
+    }
+
+    /// Lets clients' reads rely for so long on a majority's confirmation of this leader.
+    #[must_use]
+    pub fn with_read_lease(self, read_lease: std::time::Duration) -> Self {
+        Self { read_lease, ..self }
+    }
+
+    /// As [`crate::linearize`], for a client's read. Nothing else uses the lease, so that no write or key depends on a clock.
+    ///
+    /// # Errors
+    /// Those of that function.
+    pub fn linearize_read<'a>(
+        &'a self,
+        deadline: &'a crate::Deadline,
+    ) -> crate::Boxed<'a, Result<(), crate::ServiceError>> {
+        crate::leadership::confirm(&self.raft, self.read_lease, deadline)
     }
 }
 

@@ -141,7 +141,7 @@ pub(crate) async fn bring_up(
     coffer_backup::hold_log(&engine, &(&config.backup).into());
     // Steps 15 and 16.
     let raft = raft::build(&keys.member, &config.cluster, &config.raft, log.clone(), engine.clone()).await?;
-    raft::run(&keys.member, &raft, engine.clone(), log.clone(), keyring);
+    raft::run(&keys.member, &config.raft, &raft, engine.clone(), log.clone(), keyring);
     let checkpointer = Checkpointer::spawn(engine.clone(), log.clone(), raft.clone());
     // Step 17.
     if starts_set {

@@ -33,16 +33,30 @@ pub(crate) async fn build(
     let id = member.identity().member_id.0;
     let options =
         raft_options(&cluster.id, &times(section, id)).map_err(|error| BootError::Raft(error.to_string()))?;
+    if section.lease_reads {
+        // Before its restart, this member may have promised a leader not to vote. openraft forgets that.
+        tokio::time::sleep(2 * section.read_lease()).await;
+    }
     set_up_raft(member.clone(), options, log, engine)
         .await
         .map_err(|error| BootError::Raft(error.to_string()))
 }
 
 /// Services are ready before Raft starts, so that vote requests can be answered.
-pub(crate) fn run(member: &Arc<Member>, raft: &Raft, engine: Arc<Engine>, log: LogStore, keyring: Keyring) {
+pub(crate) fn run(
+    member: &Arc<Member>,
+    section: &RaftSection,
+    raft: &Raft,
+    engine: Arc<Engine>,
+    log: LogStore,
+    keyring: Keyring,
+) {
     raft.run();
     tokio::spawn(elect_early(member.clone(), raft.clone()));
-    member.serve(Serving::new(raft.clone(), engine, log, keyring, LogClock::default()));
+    member.serve(
+        Serving::new(raft.clone(), engine, log, keyring, LogClock::default())
+            .with_read_lease(section.read_lease()),
+    );
 }
 
 /// Starts the replica set from the configured members.
@@ -72,10 +86,12 @@ mod tests {
             let section = RaftSection {
                 heartbeat_interval: Span::millis(heartbeat),
                 election_timeout: Span::millis(timeout),
+                lease_reads: true,
                 ..RaftSection::default()
             };
             for id in 0..16 {
-                raft_options("", &times(&section, id)).unwrap();
+                let promise = raft_options("", &times(&section, id)).unwrap().election_timeout_max;
+                assert!(2 * section.read_lease().as_millis() <= promise.into());
             }
         }
     }

@@ -14,6 +14,8 @@ pub struct RaftSection {
     /// The time without a heartbeat after which a member starts an election. Members do so at different times, the last
     /// one a third later.
     pub election_timeout: Span,
+    /// Whether a leader answers linearizable reads by itself while its followers have promised not to vote.
+    pub lease_reads: bool,
     /// How long the sender of a snapshot waits for the receiver to take what was sent.
     pub snapshot_timeout: Span,
     /// How long a starting member waits in each round for its peers' memory of it.
@@ -25,6 +27,7 @@ impl Default for RaftSection {
         Self {
             heartbeat_interval: Span::millis(200),
             election_timeout: Span::millis(1500),
+            lease_reads: false,
             snapshot_timeout: Span::secs(60),
             recall_timeout: Span::secs(2),
         }
@@ -32,6 +35,11 @@ impl Default for RaftSection {
 }
 
 impl RaftSection {
+    /// Half of the time for which a follower refuses votes, so one clock may run twice as fast as another.
+    pub(crate) fn read_lease(&self) -> std::time::Duration {
+        if self.lease_reads { self.election_timeout.0 / 4 } else { std::time::Duration::ZERO }
+    }
+
     /// Notes what is wrong.
     pub(super) fn check(&self, problems: &mut Problems) {
         problems.unless(

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use coffer_document::ErrorCode;
 use coffer_document::{DocumentError, RESERVED_DATABASES, validate_database_name, validate_namespace};
 use coffer_proto::v1::ReadConcern;
-use coffer_replica::{Deadline, Permit, ServiceError, Serving, blocking, linearize};
+use coffer_replica::{Deadline, Permit, ServiceError, Serving, blocking};
 use coffer_storage::DatabaseSummary;
 
 use crate::services::Services;
@@ -45,7 +45,7 @@ pub async fn begin(
     let serving = services.serving()?;
     let place = services.reads.enter(0, deadline).await?;
     match concern {
-        ReadConcern::Linearizable => linearize(&serving.raft, deadline).await?,
+        ReadConcern::Linearizable => serving.linearize_read(deadline).await?,
         ReadConcern::Local => {}
     }
     Ok((serving, place))
