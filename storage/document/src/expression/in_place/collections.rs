@@ -51,7 +51,7 @@ pub(super) const SHORTCUTS: &[(&str, Shortcut)] = &[
     }),
 ];
 
-fn array<'r>(value: RawValue<'r>, row: &Row<'_>) -> InPlace<'r> {
+pub(super) fn array<'r>(value: RawValue<'r>, row: &Row<'_>) -> InPlace<'r> {
     if value.is_array() { row.spend_pass(value).map(|()| value) } else { Err(Declined) }
 }
 

@@ -5,6 +5,7 @@
 
 mod collections;
 mod scalars;
+mod sets;
 
 use std::borrow::Cow;
 
@@ -33,7 +34,7 @@ pub(super) fn shortcut(name: &str) -> Option<Shortcut> {
 }
 
 pub(super) fn shortcuts() -> impl Iterator<Item = &'static (&'static str, Shortcut)> {
-    scalars::SHORTCUTS.iter().chain(collections::SHORTCUTS)
+    scalars::SHORTCUTS.iter().chain(collections::SHORTCUTS).chain(sets::SHORTCUTS)
 }
 
 /// A row, and the values that enclosing operators have bound.
