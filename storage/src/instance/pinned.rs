@@ -3,7 +3,7 @@
 
 use std::{ops::Range, sync::Arc};
 
-use rocksdb::{DBRawIterator, ReadOptions, ReadTier, Snapshot};
+use rocksdb::{DBPinnableSlice, DBRawIterator, ReadOptions, ReadTier, Snapshot};
 
 use super::OpenDb;
 
@@ -33,6 +33,14 @@ impl Pinned {
     /// RocksDB's.
     pub fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, rocksdb::Error> {
         self.snapshot.get(key)
+    }
+
+    /// As [`Pinned::get`], without a copy of a value that is in the block cache.
+    ///
+    /// # Errors
+    /// RocksDB's.
+    pub fn get_in_place(&self, key: &[u8]) -> Result<Option<DBPinnableSlice<'_>>, rocksdb::Error> {
+        self.snapshot.get_pinned(key)
     }
 
     /// As [`Pinned::get`], without reading from the disk.

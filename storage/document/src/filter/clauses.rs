@@ -46,13 +46,20 @@ impl Filter {
 
     /// The paths that an `$expr` requires to equal a variable, each with that variable.
     pub(crate) fn joined_paths(&self) -> Vec<(String, Expression)> {
-        let mut found = Vec::new();
-        let mut required = vec![&*self.root];
-        while let Some(condition) = required.pop() {
+        let paths = |condition: &Condition| match condition {
+            Condition::Computed(expression) => expression.joined_paths(),
+            _ => Vec::new(),
+        };
+        self.conjuncts().into_iter().flat_map(paths).collect()
+    }
+
+    /// Its required conditions in their order, also from nested `$and`s.
+    pub(super) fn conjuncts(&self) -> Vec<&Condition> {
+        let (mut found, mut open) = (Vec::new(), vec![&*self.root]);
+        while let Some(condition) = open.pop() {
             match condition {
-                Condition::And(parts) => required.extend(parts.iter().rev()),
-                Condition::Computed(expression) => found.extend(expression.joined_paths()),
-                _ => {}
+                Condition::And(parts) => open.extend(parts.iter().rev()),
+                _ => found.push(condition),
             }
         }
         found

@@ -148,6 +148,19 @@ impl Filter {
         Ok(Self::new(root, self.variables.clone()))
     }
 
+    /// The same conditions with each required `$expr` behind the others, which cost less; `None` if they are. Only for reads:
+    /// it can fail for fewer documents, and all members must agree on a write.
+    pub fn with_expressions_last(&self) -> Option<Self> {
+        let mut required = equality::computes(&self.root).then(|| self.conjuncts())?;
+        // An `$or` can have an expression too, which an earlier one may guard.
+        let computes = |part: &&Condition| equality::computes(part);
+        if required.iter().is_sorted_by_key(computes) {
+            return None;
+        }
+        required.sort_by_key(computes);
+        Some(Self::new(Condition::And(required.into_iter().cloned().collect()), self.variables.clone()))
+    }
+
     /// The same filter with other values for its variables.
     #[must_use]
     pub fn with_variables(&self, variables: &Arc<Variables>) -> Self {

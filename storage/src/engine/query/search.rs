@@ -21,7 +21,7 @@ use crate::engine::state::{Cancel, State};
 use crate::{
     engine::state::{
         CollectionReader, Effort, ParallelScan, Prepare, Progress, Scanned, StoredDocument, Undecoded,
-        scan_documents, scan_index,
+        scan_documents,
     },
     error::StorageError,
     instance::{CollectionId, Index, Key},
@@ -90,6 +90,8 @@ pub struct Search {
     collection: CollectionRecord,
     indexes: Vec<Arc<Index>>,
     filter: Arc<Filter>,
+    /// The same conditions, if another order is quicker to test.
+    reordered: Option<Filter>,
     plan: Plan,
     metadata: Metadata,
     progress: Vec<Progress>,
@@ -136,6 +138,7 @@ impl Search {
             database: database.clone(),
             collection: record,
             indexes,
+            reordered: wanted.filter.with_expressions_last(),
             filter: Arc::new(wanted.filter),
             nearest: plan.nearest().map(Box::new),
             metadata: wanted.metadata,
@@ -198,6 +201,10 @@ impl Search {
         &self.filter
     }
 
+    fn tested(&self) -> &Filter {
+        self.reordered.as_ref().unwrap_or(&self.filter)
+    }
+
     /// Whether there are no more matches: known after reaching the end.
     pub fn is_done(&self) -> bool {
         self.is_done
@@ -249,7 +256,7 @@ impl Search {
         prepare: Prepare<'_>,
         mut take: impl FnMut(Found<'_>) -> Result<bool, StorageError>,
     ) -> Result<Option<Vec<Progress>>, StorageError> {
-        let filter = self.plan.needs_filter().then_some(&*self.filter);
+        let filter = self.plan.needs_filter().then_some(self.tested());
         let progress = self.progress.first().unwrap_or(&Progress::Beginning);
         let count = |documents| self.reader.examined.add(index.map_or(0, |_| documents), documents);
         let matches = |bytes: &[u8]| {
@@ -273,13 +280,11 @@ impl Search {
             }
         };
         let view = &|| self.view();
+        let parallel = ParallelScan { view, filter, prepare };
         let paused = match index {
-            Some(index) => {
-                scan_index(view, (scan, index), progress, |bytes| examine(Scanned::Untested(&bytes)))
-            }
+            Some(index) => parallel.by_index(scan, index, progress, &mut examine),
             None if scan.direction == Direction::Forward && scan.ranges == [KeyRange::insertion_order()] => {
-                ParallelScan { view, collection: &self.collection, filter, prepare }
-                    .run(progress, &mut examine)
+                parallel.by_sequence(&self.collection, progress, &mut examine)
             }
             None => scan_documents(view, scan, progress, |_, bytes| examine(Scanned::Untested(bytes))),
         };
@@ -298,7 +303,7 @@ impl Search {
             return scan_copies(view, scan, &self.progress, &self.reader.examined, take);
         }
         let resumed = ResumedReader::new(view, &self.plan, &self.progress);
-        let mut matches = self.plan.matches(&resumed, &self.filter, candidates);
+        let mut matches = self.plan.matches(&resumed, self.tested(), candidates);
         let result = loop {
             match matches.next() {
                 None => break Ok(true),

@@ -6,6 +6,7 @@
 use std::borrow::Cow;
 
 use coffer_document::{Direction, sequence_of};
+use rocksdb::DBPinnableSlice;
 
 use super::{KeyScan, State, scan::STEPS_IN_SEEK};
 use crate::{
@@ -25,6 +26,8 @@ pub struct Lookup<'a> {
     collection: CollectionId,
     /// At the last document.
     neighbours: Option<KeyScan<'a>>,
+    /// The last document, if it was looked up alone.
+    single: Option<DBPinnableSlice<'a>>,
     last_sequence: u64,
     /// How many documents in a row were near; negative while they descend.
     run: i64,
@@ -33,7 +36,7 @@ pub struct Lookup<'a> {
 
 impl<'a> Lookup<'a> {
     pub fn new(state: &'a State, collection: CollectionId) -> Self {
-        Self { state, collection, neighbours: None, last_sequence: 0, run: 0, jumps: 0 }
+        Self { state, collection, neighbours: None, single: None, last_sequence: 0, run: 0, jumps: 0 }
     }
 
     /// The document whose record key has these two parts.
@@ -43,9 +46,8 @@ impl<'a> Lookup<'a> {
     pub fn document(&mut self, sequence: &[u8], id: &[u8]) -> Result<Option<Cow<'_, [u8]>>, StorageError> {
         let mut key = Key::document(self.collection, sequence);
         key.extend_from_slice(id);
-        if self.neighbours.is_none()
-            && let Some(document) = self.state.cached(&key)
-        {
+        let asks_cache = self.neighbours.is_none();
+        if asks_cache && let Some(document) = self.state.cached(&key) {
             return Ok(document.map(Cow::Owned));
         }
         let number = sequence_of(sequence);
@@ -58,7 +60,11 @@ impl<'a> Lookup<'a> {
         }
         self.run += step.signum();
         if self.run.abs() <= RUN {
-            return Ok(self.state.get(&key)?.map(Cow::Owned));
+            if !asks_cache {
+                return Ok(self.state.get(&key)?.map(Cow::Owned));
+            }
+            self.single = self.state.stored_in_place(&key)?;
+            return Ok(self.single.as_deref().map(Cow::Borrowed));
         }
         self.state.note_key(&key);
         let (state, collection) = (self.state, self.collection);

@@ -18,6 +18,7 @@ mod read_set;
 mod requested_sort;
 mod scan;
 mod seek;
+mod sequence_scan;
 mod stored_document;
 mod stored_keys;
 
@@ -29,14 +30,13 @@ use coffer_document::ErrorCode;
 use coffer_document::{Direction, DocumentError, View};
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::{CollectionKind, CollectionRecord, RetryRecord};
-use rocksdb::ErrorKind;
+use rocksdb::{DBPinnableSlice, ErrorKind};
 
 use self::stored_keys::{SharedIterator, StoredKeys};
 pub use self::{
     cancel::Cancel,
     collection::{CollectionReader, Entries, as_it_is},
     document_scan::scan_documents,
-    index_scan::scan_index,
     lookup::Lookup,
     parallel_scan::{ParallelScan, Prepare, Scanned},
     planning::{Effort, Undecoded},
@@ -191,6 +191,15 @@ impl State {
     fn stored(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
         self.note_key(key);
         self.version.data.get(key).map_err(|error| self.instance.engine(error))
+    }
+
+    /// As [`State::get`] without a copy, for a key that is not [cached](State::cached).
+    fn stored_in_place(&self, key: &[u8]) -> Result<Option<DBPinnableSlice<'_>>, StorageError> {
+        self.instance.check_open()?;
+        self.note_key(key);
+        let stored = self.version.data.get_in_place(key).map_err(|error| self.instance.engine(error))?;
+        self.instance.records().fill(key, stored.as_deref(), self.version.writes_end);
+        Ok(stored)
     }
 
     /// The answer of the overlay or of the cache, if one has it.

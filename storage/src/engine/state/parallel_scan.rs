@@ -1,4 +1,4 @@
-//! Scans a collection on all idle processors. Its sequence numbers are cut into *morsels* (Leis and others, "Morsel-Driven
+//! Runs a scan on all idle processors. It is cut into *morsels* (Leis and others, "Morsel-Driven
 //! Parallelism", 2014). Helpers filter and prepare those ahead of the reader, which does the same instead of waiting.
 //!
 //! Invariants:
@@ -7,34 +7,30 @@
 //! - Helpers work on the request's account, and a member has fewer of them than processors.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, VecDeque},
     num::NonZero,
     sync::{
-        LazyLock,
+        Arc, LazyLock,
         atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed},
     },
     thread,
     time::Duration,
 };
 
-use coffer_document::{Direction, Filter, KeyRange, Source, sequence_key, sequence_of};
+use coffer_document::Filter;
 use coffer_memory::Mode;
-use coffer_proto::internal::v1::CollectionRecord;
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
 use super::{CollectionReader, Progress, byte_list::ByteList};
 use crate::error::StorageError;
 
 /// A morsel has about this many documents, or this many bytes. Starting a thread takes less time than either.
-const MORSEL_DOCUMENTS: u64 = if cfg!(test) { 8 } else { 1024 };
-const MORSEL_BYTES: usize = 2 << 20;
-
-/// Fewer morsels are not worth a thread.
-const MIN_MORSELS: u64 = 3;
+pub(super) const MORSEL_DOCUMENTS: u64 = if cfg!(test) { 8 } else { 1024 };
+pub(super) const MORSEL_BYTES: usize = 2 << 20;
 
 /// The morsels that can be ahead of the reader, and the bytes of rows that each may keep.
-static WINDOW: LazyLock<u64> = LazyLock::new(|| (2 * *HELPERS as u64 + 2).min(16));
-const BLOCK_BYTES: usize = if cfg!(test) { 300 } else { 512 << 10 };
+static WINDOW: LazyLock<usize> = LazyLock::new(|| (2 * *HELPERS + 2).min(16));
+pub(super) const BLOCK_BYTES: usize = if cfg!(test) { 300 } else { 512 << 10 };
 
 /// A helper leaves larger documents, whose values could take much memory, and larger rows, whose copies cost more than they save.
 const MAX_DOCUMENT_BYTES: usize = 256 << 10;
@@ -62,50 +58,43 @@ pub enum Scanned<'a> {
     Prepared(&'a [u8]),
 }
 
-/// A forward scan of all documents, in a collection with sequence numbers.
+/// What the threads of a scan do with its documents.
 pub struct ParallelScan<'a> {
     /// Returns views of one state.
     pub view: &'a (dyn Fn() -> CollectionReader<'a> + Sync),
-    pub collection: &'a CollectionRecord,
     pub filter: Option<&'a Filter>,
     pub prepare: Prepare<'a>,
 }
 
 /// Where to continue; `None` at the end.
-type Paused = Result<Option<Progress>, StorageError>;
-type Take<'t> = &'t mut dyn FnMut(Scanned<'_>) -> Result<bool, StorageError>;
+pub(super) type Paused = Result<Option<Progress>, StorageError>;
+pub(super) type Take<'t> = &'t mut dyn FnMut(Scanned<'_>) -> Result<bool, StorageError>;
+
+/// A part of a scan that any thread can read.
+pub(super) trait Morsel: Send + Sync {
+    /// Passes keys and their documents to `each` until it returns false. `from` is one of those keys.
+    fn read(
+        &self,
+        view: &CollectionReader<'_>,
+        from: Option<&[u8]>,
+        each: impl FnMut(&[u8], &[u8]) -> Result<bool, StorageError>,
+    ) -> Paused;
+}
+
+/// Whether helpers can work on documents of this mean size now.
+pub(super) fn can_help(document_bytes: usize) -> bool {
+    document_bytes <= MAX_DOCUMENT_BYTES && !coffer_memory::is_scarce()
+}
 
 impl ParallelScan<'_> {
-    /// Passes the documents after `progress` to `take` until it returns false.
-    ///
-    /// # Errors
-    /// Those of `take`; the read was cancelled, the database was dropped, or the disk fails.
-    pub fn run(&self, progress: &Progress, take: Take<'_>) -> Paused {
-        let rest =
-            |progress: &Progress| progress.rest_of(&[KeyRange::insertion_order()], Direction::Forward).pop();
-        let Some(range) = rest(progress) else { return Ok(None) };
-        let (mut documents, mut bytes, mut wants_more) = (0, 0, true);
-        let paused = self.read(&range, |document| {
-            documents += 1;
-            bytes += document.len();
-            wants_more = take(Scanned::Untested(document))?;
-            Ok(wants_more && documents < MORSEL_DOCUMENTS && bytes < MORSEL_BYTES)
-        })?;
-        let Some(range) = paused.as_ref().filter(|_| wants_more).and_then(rest) else { return Ok(paused) };
-        let span = self.collection.next_sequence.saturating_sub(sequence_of(&range.lower));
-        // Deleted documents have left numbers unused.
-        let step = documents * (span / self.collection.documents.max(1)).max(1);
-        if span / step < MIN_MORSELS
-            || bytes / documents as usize > MAX_DOCUMENT_BYTES
-            || coffer_memory::is_scarce()
-        {
-            return self.read(&range, |document| take(Scanned::Untested(document)));
-        }
+    /// Passes the documents of `parts` to `take` until it returns false.
+    pub(super) fn in_morsels<M: Morsel>(
+        &self,
+        parts: impl Iterator<Item = Result<M, StorageError>>,
+        take: Take<'_>,
+    ) -> Paused {
         let morsels = Morsels {
-            range,
-            step,
-            count: span / step,
-            queue: Mutex::default(),
+            queue: Mutex::new(Queue { waiting: VecDeque::new(), blocks: BTreeMap::new() }),
             changed: Condvar::new(),
             is_stopped: AtomicBool::new(false),
         };
@@ -118,7 +107,7 @@ impl ParallelScan<'_> {
         };
         thread::scope(|scope| {
             let _stop = StopOnDrop(&morsels, || true);
-            self.read_in_order(&morsels, take, || {
+            self.read_in_order(&morsels, parts, take, || {
                 if let Some(permit) = Permit::take() {
                     // Without a thread, the reader does the work.
                     let _ = thread::Builder::new().name("scan-helper".to_owned()).spawn_scoped(
@@ -133,84 +122,100 @@ impl ParallelScan<'_> {
         })
     }
 
-    fn read_in_order(&self, morsels: &Morsels, take: Take<'_>, add_helper: impl Fn()) -> Paused {
-        for number in 0..morsels.count {
-            let mut range = morsels.range_of(number);
+    fn read_in_order<M: Morsel>(
+        &self,
+        morsels: &Morsels<M>,
+        parts: impl Iterator<Item = Result<M, StorageError>>,
+        take: Take<'_>,
+        add_helper: impl Fn(),
+    ) -> Paused {
+        let (mut parts, mut ahead, view) = (parts.fuse().enumerate(), VecDeque::new(), (self.view)());
+        loop {
+            // The window opens gradually, so that an early pause wastes little.
+            for (number, part) in parts.by_ref().take((*WINDOW - ahead.len()).min(2)) {
+                let part = Arc::new(part?);
+                ahead.push_back((number, part.clone()));
+                morsels.queue.lock().waiting.push_back((number, part));
+            }
+            let Some((number, part)) = ahead.pop_front() else { return Ok(None) };
+            let mut from = None;
             if let Some(block) = self.await_block(morsels, number, &add_helper)? {
-                (self.view)().check()?;
+                view.check()?;
                 if let Some(paused) = block.lend(take)? {
                     return Ok(Some(paused));
                 }
                 let Some(left) = block.left else { continue };
-                range.lower = left;
+                from = Some(left);
             }
-            if let Some(paused) = self.read(&range, |document| take(Scanned::Untested(document)))? {
+            if let Some(paused) =
+                part.read(&view, from.as_deref(), |_, document| take(Scanned::Untested(document)))?
+            {
                 return Ok(Some(paused));
             }
         }
-        Ok(None)
     }
 
-    /// The block of the reader's next morsel; `None` if nobody has begun it.
-    fn await_block(
+    /// The block of the reader's next morsel; `None` if it must read all of that itself.
+    fn await_block<M: Morsel>(
         &self,
-        morsels: &Morsels,
-        number: u64,
+        morsels: &Morsels<M>,
+        number: usize,
         add_helper: &impl Fn(),
     ) -> Result<Option<Block>, StorageError> {
         let mut queue = morsels.queue.lock();
-        queue.reading = number;
         morsels.changed.notify_all();
         loop {
             if let Some(block) = queue.blocks.remove(&number) {
-                return Ok(Some(block));
+                return Ok(block);
             }
             // A helper has panicked, which its scope passes on.
             if morsels.is_stopped.load(Relaxed) {
                 return Err(StorageError::Cancelled);
             }
-            let Some(claimed) = morsels.claim(&mut queue) else {
+            let Some(claimed) = queue.waiting.pop_front() else {
                 morsels.changed.wait(&mut queue);
                 continue;
             };
-            if claimed + 1 < morsels.count {
+            if !queue.waiting.is_empty() {
                 MutexGuard::unlocked(&mut queue, add_helper);
             }
-            if claimed == number {
+            if claimed.0 == number {
                 return Ok(None);
             }
             self.prepare_block(morsels, claimed, &mut queue);
         }
     }
 
-    fn help(&self, morsels: &Morsels) {
+    fn help<M: Morsel>(&self, morsels: &Morsels<M>) {
         let _stop = StopOnDrop(morsels, thread::panicking);
         let mut queue = morsels.queue.lock();
-        while !morsels.is_stopped.load(Relaxed) && queue.next < morsels.count {
-            if let Some(number) = morsels.claim(&mut queue) {
-                self.prepare_block(morsels, number, &mut queue);
+        while !morsels.is_stopped.load(Relaxed) {
+            if let Some(claimed) = queue.waiting.pop_front() {
+                self.prepare_block(morsels, claimed, &mut queue);
             } else if morsels.changed.wait_for(&mut queue, IDLE_LIMIT).timed_out() {
                 return;
             }
         }
     }
 
-    fn prepare_block(&self, morsels: &Morsels, number: u64, queue: &mut MutexGuard<'_, Queue>) {
-        let block = MutexGuard::unlocked(queue, || {
-            let range = morsels.range_of(number);
-            let mut block = Block::default();
-            let mut prepared = Vec::new();
-            let read =
-                (self.view)().each_key(Source::Collection, &range, Direction::Forward, |key, document| {
-                    if morsels.is_stopped.load(Relaxed)
-                        || self.add(&mut block, key, document, &mut prepared).is_none()
-                    {
-                        block.left = Some(key.to_vec());
-                    }
-                    Ok(block.left.is_none())
-                });
+    fn prepare_block<M: Morsel>(
+        &self,
+        morsels: &Morsels<M>,
+        (number, part): (usize, Arc<M>),
+        queue: &mut MutexGuard<'_, Queue<M>>,
+    ) {
+        let block = MutexGuard::unlocked(queue, move || {
+            let (mut block, mut prepared) = (Block::default(), Vec::new());
+            let read = part.read(&(self.view)(), None, |key, document| {
+                if morsels.is_stopped.load(Relaxed)
+                    || self.add(&mut block, key, document, &mut prepared).is_none()
+                {
+                    block.left = Some(key.to_vec());
+                }
+                Ok(block.left.is_none())
+            });
             // The reader meets the error again.
-            if read.is_ok() { block } else { Block { left: Some(range.lower), ..Block::default() } }
+            read.is_ok().then_some(block)
         });
         queue.blocks.insert(number, block);
         morsels.changed.notify_all();
@@ -233,48 +238,20 @@ impl ParallelScan<'_> {
         block.notes.push((std::mem::take(&mut block.rejected), is_prepared));
         Some(())
     }
-
-    fn read(&self, range: &KeyRange, mut take: impl FnMut(&[u8]) -> Result<bool, StorageError>) -> Paused {
-        super::document_scan::each(&(self.view)(), Direction::Forward, vec![range.clone()], |_, document| {
-            take(document)
-        })
-    }
 }
 
 /// What the threads of one scan share.
-struct Morsels {
-    range: KeyRange,
-    /// The sequence numbers of each.
-    step: u64,
-    count: u64,
-    queue: Mutex<Queue>,
+struct Morsels<M> {
+    queue: Mutex<Queue<M>>,
     changed: Condvar,
     is_stopped: AtomicBool,
 }
 
-#[derive(Default)]
-struct Queue {
-    /// The morsel that the reader is at, and the first that nobody has begun.
-    reading: u64,
-    next: u64,
-    blocks: BTreeMap<u64, Block>,
-}
-
-impl Morsels {
-    fn claim(&self, queue: &mut Queue) -> Option<u64> {
-        let number = Some(queue.next).filter(|next| *next < self.count.min(queue.reading + *WINDOW))?;
-        queue.next += 1;
-        Some(number)
-    }
-
-    fn range_of(&self, number: u64) -> KeyRange {
-        let start = |number: u64| match number {
-            0 => self.range.lower.clone(),
-            _ if number == self.count => self.range.upper.clone(),
-            _ => sequence_key(sequence_of(&self.range.lower) + number * self.step),
-        };
-        KeyRange { lower: start(number), upper: start(number + 1) }
-    }
+/// Morsels by their numbers.
+struct Queue<M> {
+    /// Those that nobody has begun.
+    waiting: VecDeque<(usize, Arc<M>)>,
+    blocks: BTreeMap<usize, Option<Block>>,
 }
 
 /// The matches of a morsel.
@@ -307,9 +284,9 @@ impl Block {
 }
 
 /// Ends the scan for all threads, if its condition holds then.
-struct StopOnDrop<'m>(&'m Morsels, fn() -> bool);
+struct StopOnDrop<'m, M>(&'m Morsels<M>, fn() -> bool);
 
-impl Drop for StopOnDrop<'_> {
+impl<M> Drop for StopOnDrop<'_, M> {
     fn drop(&mut self) {
         if self.1() {
             let _queue = self.0.queue.lock();

@@ -45,7 +45,7 @@ fn an_index_scan_keeps_its_order_whichever_thread_fetches() {
         let mut expected: Vec<_> = documents().into_iter().step_by(step).collect();
         expected.sort_by_key(|document| document.get_i32("n").unwrap());
         for direction in [1, -1] {
-            // Batches end, and the last one runs out, at each place of a round.
+            // Batches end, and the last one runs out, at each place of a morsel.
             for batch in (39..60).chain(540..562).chain([1, usize::MAX]) {
                 let sort = Some(doc! {"n": direction});
                 let query = FindQuery { filter: filter.clone(), sort, ..reads.query("c") };
@@ -115,6 +115,19 @@ fn an_error_in_a_divided_scan_counts_only_if_the_reader_gets_there() {
         };
         assert!(find(before).unwrap() == all[..before]);
         assert_eq!(find(before + 1), Err(2));
+    }
+}
+
+#[test]
+fn an_expression_sees_only_what_plain_conditions_and_earlier_expressions_accept() {
+    let (reads, all) = with_gaps();
+    let divides = doc! {"$expr": {"$divide": [1, "$n"]}};
+    let expected = Vec::from_iter(all.into_iter().filter(|document| document.get_i32("n").unwrap() > 0));
+    for filter in [
+        doc! {"$and": [&divides, {"n": {"$gt": 0}}]},
+        doc! {"$expr": "$n", "$or": [&divides, {"n": 9}], "text": {"$exists": true}},
+    ] {
+        assert!(reads.find(FindQuery { filter, ..reads.query("c") }, 1000).unwrap() == expected);
     }
 }
 
