@@ -176,6 +176,13 @@ async fn imports_tell_files_apart_and_have_the_modes_of_mongoimport() -> anyhow:
     assert_eq!(stored().await?, "jam2 rye5 tea1 tea1 ");
 
     import("\"open\n", &["--drop"]).await?.ended_with(USAGE)?;
+    let cut_off = tempfile::NamedTempFile::new()?;
+    std::fs::write(&cut_off, format!("item,qty\n{}\"open\n", "tea,1\n".repeat(20_000)))?;
+    let path = cut_off.path().to_string_lossy();
+    cluster
+        .coffer(&["import", "shop.sales", &path, "--type=csv", "--headerline", "--drop"])
+        .await?
+        .ended_with(USAGE)?;
     assert_eq!(stored().await?, "jam2 rye5 tea1 tea1 ");
     import("tea,1\nbroken\njam,2\nrye,3\n", &["--drop"]).await?.ended_with(REFUSED)?;
     let edited = import("tea,1\njam,2\nrye,3\n", &[]).await?.ended_with(REFUSED)?;

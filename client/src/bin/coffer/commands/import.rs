@@ -173,6 +173,10 @@ async fn import(
 ) -> Result<(), Failure> {
     let (mut entries, mut mistake) = reader.head(2 * HEAD as usize).await;
     if args.drop {
+        // A pipe can be read only once.
+        if mistake.is_none() && reader.size.is_some() {
+            mistake = Reader::open(&args.file, form(args)?, args.encoding, usize::MAX)?.mistake().await;
+        }
         let is_readable = entries.iter().any(|entry| entry.document().is_some());
         match (&mistake, entries.iter().find(|entry| matches!(entry, Entry::Refused { .. }))) {
             (Some(why), _) => return Err(not_dropped(&args.file, why)),
@@ -211,7 +215,6 @@ async fn import(
     mistake.map_or(Ok(()), |error| Err(broken_file(&args.file, batch.position, &error, tally)))
 }
 
-/// A file that is wrong from its start is likely the wrong file.
 fn not_dropped(file: &Path, why: &str) -> Failure {
     Failure::Usage(format!("cannot read {}: {why}; nothing was dropped or imported", file.display()))
 }

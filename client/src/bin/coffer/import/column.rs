@@ -174,6 +174,10 @@ pub fn auto(text: &str) -> Bson {
 /// numbers) and too many digits stay strings.
 fn number(text: &str) -> Option<Bson> {
     let digits = text.strip_prefix('-').unwrap_or(text);
+    // As programs write them: "Nan" is a name.
+    if matches!(digits, "NaN" | "nan" | "inf" | "Inf" | "+Inf" | "Infinity") {
+        return text.parse().ok().map(Bson::Double);
+    }
     let (whole, rest) =
         digits.split_at(digits.find(|letter: char| !letter.is_ascii_digit()).unwrap_or(digits.len()));
     if whole.is_empty() && !rest.starts_with('.') || whole.len() > 1 && whole.starts_with('0') {
@@ -229,6 +233,7 @@ mod tests {
             ("2147483648", Bson::Int64(1 << 31)),
             ("1.50", Bson::Double(1.5)),
             ("0.5", Bson::Double(0.5)),
+            ("-inf", Bson::Double(f64::NEG_INFINITY)),
             ("1e3", Bson::Double(1000.0)),
             (".5", Bson::Double(0.5)),
             ("-.5", Bson::Double(-0.5)),
@@ -250,8 +255,7 @@ mod tests {
             "1.234.567",
             "12-3",
             "0x10",
-            "NaN",
-            "inf",
+            "Nan",
             "1e999",
             "92233720368547758080",
             "0.12345678901234567890",

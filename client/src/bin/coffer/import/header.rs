@@ -11,12 +11,17 @@ const MAX_COMMENTS: usize = 1000;
 /// Returns the number of comment lines.
 ///
 /// # Errors
-/// The text can't be read.
+/// The text can't be read, or is no table.
 pub fn prepare(
     records: &mut Records<impl Read>,
     delimiter: Option<u8>,
     has_header: bool,
 ) -> Result<usize, String> {
+    let start =
+        records.peek_lines(MAX_COMMENTS, |line| line.trim_ascii().is_empty())?.pop().unwrap_or_default();
+    if start.trim_ascii_start().starts_with(b"```") {
+        return Err("the table is in a Markdown code fence: remove the lines with ```".to_owned());
+    }
     // A line that tells Excel the separator.
     let first = records.peek_lines(1, |_| false)?.pop().unwrap_or_default();
     let told = first.strip_prefix(b"sep=").and_then(|rest| rest.first().copied());

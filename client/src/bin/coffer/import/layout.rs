@@ -35,6 +35,9 @@ const GO: &[(&str, &str)] = &[
     ("Z0700", "[first [Z] [[offset_hour sign:mandatory][offset_minute]]]"),
     ("-07:00", OFFSET),
     ("-0700", SHORT_OFFSET),
+    // PostgreSQL adds the minutes only where a zone has some.
+    ("Z07", "[first [Z] [[offset_hour sign:mandatory][optional [:[offset_minute]]]]]"),
+    ("-07", "[offset_hour sign:mandatory][optional [:[offset_minute]]]"),
     ("01", "[month]"),
     ("02", "[day]"),
     ("03", "[hour repr:12]"),
@@ -204,6 +207,13 @@ mod tests {
             (Dialect::Go, "02-Jan-2006", "29-FEB-2024", day),
             (Dialect::Go, "2006-01-02 15:04 MST", "2024-02-29 3:14 UTC", "2024-02-29T03:14:00Z"),
             (Dialect::Go, "200601021504", "202402290314", "2024-02-29T03:14:00Z"),
+            (
+                Dialect::Go,
+                "2006-01-02 15:04:05-07",
+                "2021-03-04 05:06:07.123456+02",
+                "2021-03-04T03:06:07.123Z",
+            ),
+            (Dialect::Go, "2006-01-02 15:04Z07", "2021-03-04 05:06-03:30", "2021-03-04T08:36:00Z"),
             (Dialect::Go, "06-01-02", "69-01-01", "1969-01-01T00:00:00Z"),
         ] {
             let found = Layout::new(layout, dialect).unwrap().parse(text);

@@ -153,6 +153,15 @@ impl Reader {
         (entries, None)
     }
 
+    /// Reads to the end. Returns the error that ends the file before.
+    pub async fn mistake(mut self) -> Option<String> {
+        loop {
+            if let Err(error) = self.groups.recv().await? {
+                return Some(error);
+            }
+        }
+    }
+
     /// Bytes read so far.
     pub fn bytes_read(&self) -> u64 {
         self.read.load(Ordering::Relaxed)

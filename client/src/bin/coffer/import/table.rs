@@ -53,12 +53,31 @@ pub fn read(source: impl Read, form: &TableForm, take: Take<'_>) -> Result<(), S
         },
     };
     let mut columns = columns(&names, form.typed)?;
+    let has_one_name = form.names.is_none() && columns.iter().flatten().count() == 1;
+    if has_one_name
+        && let Some(other) = names[0]
+            .chars()
+            .find(|letter| [',', ';', '\t'].contains(letter) && *letter != char::from(records.delimiter))
+    {
+        take(Entry::Note(format!(
+            "the table has the single column '{}': if {other:?} separates its columns, import it again with --drop and that --delimiter",
+            names[0]
+        )))?;
+    }
+    let mut is_first = true;
     let is_taken = columns.iter().flatten().any(|column| column.name.split('.').next() == Some(ROW_LABELS));
     let mut may_have_labels = columns[0].is_none() && !is_taken;
     let mut mixtures = vec![Mixture::default(); columns.len()];
     while let Some(row) = records.next()? {
         if row.cells.iter().all(|cell| cell.trim().is_empty()) {
             continue;
+        }
+        let has_several = || row.cells.iter().filter(|cell| !cell.trim().is_empty()).count() > 1;
+        if std::mem::take(&mut is_first) && has_one_name && !may_have_labels && has_several() {
+            return Err(format!(
+                "line {} has several values, but the header has one name: if that is a title above the header, remove it; otherwise put the value in quotes",
+                row.line
+            ));
         }
         if may_have_labels && !row.cells[0].trim().is_empty() {
             (names[0], columns[0], may_have_labels) =
@@ -88,6 +107,12 @@ pub fn read(source: impl Read, form: &TableForm, take: Take<'_>) -> Result<(), S
                  again with --columns-have-types and the type string()"
             )))?;
         }
+        if mixture.has_number_with_comma && (mixture.has_number || !mixture.has_words) {
+            take(Entry::Note(format!(
+                "in the column '{name}', cells like 4,5 or 1,400 stayed text: if they are numbers, save the table with a \
+                 decimal point and no separator of thousands, and import it again with --drop"
+            )))?;
+        }
         if mixture.has_three_decimals && has_commas {
             take(Entry::Note(format!(
                 "the table has numbers like 0,25, but in the column '{name}' cells like 1.200 became 1.2: if the \
@@ -111,6 +136,10 @@ struct Mixture {
     /// A number that was written with a letter and without a point.
     has_exponent: bool,
     has_text: bool,
+    has_number: bool,
+    /// Text of digits with commas between them, and any other text.
+    has_number_with_comma: bool,
+    has_words: bool,
     /// A number whose point may separate thousands.
     has_three_decimals: bool,
     /// Text like `0,25`, whose comma can't.
@@ -124,13 +153,18 @@ impl Mixture {
             let (whole, rest) = cell.trim().trim_start_matches('-').split_once(mark)?;
             (is_digits(whole) && is_digits(rest)).then_some(rest.len())
         };
+        self.has_number |= value.as_str().is_none();
         match value {
-            Bson::Double(_) => {
+            Bson::Double(number) if number.is_finite() => {
                 self.has_exponent |= cell.trim().bytes().all(|byte| byte.is_ascii_alphanumeric());
                 self.has_three_decimals |= digits_after('.') == Some(3);
             }
             Bson::String(text) => {
                 self.has_text |= !text.trim().is_empty();
+                let is_number = text.contains(',')
+                    && text.trim().trim_start_matches('-').split([',', '.']).all(is_digits);
+                self.has_number_with_comma |= is_number;
+                self.has_words |= !is_number && !text.trim().is_empty();
                 self.has_decimal_comma |= digits_after(',').is_some_and(|digits| digits != 3);
             }
             _ => {}
@@ -263,6 +297,26 @@ mod tests {
     }
 
     #[test]
+    fn what_is_likely_misread_is_named() {
+        let (csv, tsv) = (TableForm::default(), TableForm { delimiter: Some(b'\t'), ..TableForm::default() });
+        for (text, form, note) in [
+            ("item;cost\nx;2,5\ny;3\n", &csv, "in the column 'cost', cells like 4,5"),
+            ("item,stock\nx,80\ny,\"2,100.5\"\n", &csv, "in the column 'stock'"),
+            ("item,stock\nx,80\n", &tsv, "the single column 'item,stock'"),
+        ] {
+            let notes = read_all(text, form).unwrap().1;
+            assert!(matches!(&notes[..], [only] if only.contains(note)), "{notes:?}");
+        }
+        for (text, why) in [
+            ("\n```csv\na,b\n1,2\n```\n", "fence"),
+            ("Stock\na,b\n1,2\n", "title"),
+            ("Stock,\na,b\n1,2\n", "title"),
+        ] {
+            assert!(read_all(text, &csv).unwrap_err().contains(why), "{text}");
+        }
+    }
+
+    #[test]
     fn names_types_and_blanks_are_as_they_were_told() {
         let form = TableForm {
             names: Some(vec!["a.int64()".into(), "b.string()".into()]),
@@ -322,8 +376,11 @@ mod tests {
             (",name\n0,Ada\n", doc! { "index": 0, "name": "Ada" }, Some("stored as 'index'")),
             (",name\n,Ada\n", doc! { "name": "Ada" }, None),
             ("code\n7E2\n7A2\n", doc! { "code": 700.0 }, Some("the column 'code' has text")),
-            ("n;m\n1.200;0,5\n", doc! { "n": 1.2, "m": "0,5" }, Some("in the column 'n' cells like 1.200")),
-            ("n;m\n1.200;1,500\n", doc! { "n": 1.2, "m": "1,500" }, None),
+            (
+                "n;m\n1.200;1,500\n",
+                doc! { "n": 1.2, "m": "1,500" },
+                Some("in the column 'm', cells like 4,5"),
+            ),
         ] {
             let (found, said) = read_all(text, &TableForm::default()).unwrap();
             assert_eq!(found[0], document, "{text}");
@@ -332,6 +389,8 @@ mod tests {
                 "{said:?}"
             );
         }
+        let (_, said) = read_all("n;m\n1.200;0,5\n", &TableForm::default()).unwrap();
+        assert!(said[0].contains("in the column 'n' cells like 1.200"), "{said:?}");
     }
 
     #[test]
