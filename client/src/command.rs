@@ -15,6 +15,7 @@ const READS: &[&str] = &[
     "aggregate",
     "buildInfo",
     "collStats",
+    "connPoolStats",
     "connectionStatus",
     "count",
     "currentOp",
@@ -28,6 +29,7 @@ const READS: &[&str] = &[
     "find",
     "getClusterParameter",
     "getCmdLineOpts",
+    "getDefaultRWConcern",
     "getLog",
     "getParameter",
     "hello",
@@ -42,6 +44,7 @@ const READS: &[&str] = &[
     "listDatabases",
     "listIndexes",
     "ping",
+    "planCacheListFilters",
     "refreshSessions",
     "replSetGetConfig",
     "replSetGetStatus",
@@ -51,6 +54,7 @@ const READS: &[&str] = &[
     "top",
     "usersInfo",
     "validate",
+    "validateDBMetadata",
     "whatsmyuri",
 ];
 
@@ -82,7 +86,7 @@ impl Kind {
                 .is_some_and(|stage| stage.contains_key("$out") || stage.contains_key("$merge"))
         };
         match command.keys().next().map(String::as_str) {
-            Some("getMore" | "createUser" | "dropUser") => Self::Once,
+            Some("getMore" | "cloneCollectionAsCapped" | "createUser" | "dropUser") => Self::Once,
             // The caller runs a transaction by itself: only its end can be repeated.
             Some("commitTransaction" | "abortTransaction") => Self::Write,
             _ if command.contains_key("autocommit") => Self::Once,

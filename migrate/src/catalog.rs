@@ -148,7 +148,9 @@ impl Server {
         let mut listed = Vec::new();
         // The others may be thousands of tenants, some of them locked.
         for database in databases.iter().filter(|database| selection.reaches(database)) {
-            for entry in self.list(database, doc! { "listCollections": 1 }).await? {
+            // A server has nothing under a name that it refuses.
+            let entries = self.list(database, doc! { "listCollections": 1 }).await;
+            for entry in unless(&[ErrorCode::InvalidNamespace], entries)?.unwrap_or_default() {
                 let name =
                     Namespace { database: database.clone(), collection: entry.get_str("name")?.to_owned() };
                 listed.extend(selection.contains(&name).then(|| (name, Definition::of_listing(&entry))));

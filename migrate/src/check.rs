@@ -267,7 +267,7 @@ impl Plan<'_> {
             ..item(kind_name(definition), name, remark)
         }];
         for (index, specification) in &definition.indexes {
-            let error = IndexSpec::parse(specification).err().filter(|_| self.is_to_coffer());
+            let error = check_index(specification, definition.kind(), self.is_to_coffer()).err();
             items.push(item(
                 "index",
                 format!("{name}: {index}"),
@@ -284,6 +284,10 @@ impl Plan<'_> {
                     format!("{name}: {which}"),
                     blocks(format!("{why}; change it in the source")),
                 ));
+            }
+            if obstacles.without_id > 0 {
+                let note = format!("those without an _id get one: {}", obstacles.without_id);
+                items.push(item("documents", name, Some((Verdict::Changes, note))));
             }
             if obstacles.further > 0 {
                 items.push(item("documents", name, blocks(format!("{} more can't move", obstacles.further))));
@@ -361,6 +365,21 @@ fn check_collection(name: &Namespace, definition: &Definition) -> Result<(), Doc
     Pipeline::parse(&documents_in(options, "pipeline").cloned().collect::<Vec<_>>(), &variables).map(drop)
 }
 
+fn check_index(index: &Document, of: Kind, is_to_coffer: bool) -> Result<(), DocumentError> {
+    let refuse = |why: &str| Err(DocumentError::invalid_options(why));
+    match IndexSpec::parse(index) {
+        Err(error) if is_to_coffer => Err(error),
+        Ok(spec) if is_to_coffer && of == Kind::TimeSeries && spec.refuses_duplicates() => {
+            refuse("an index of a time series can't be made unique")
+        }
+        // It lists one with two fields, and then takes it for a compound index.
+        Ok(spec) if !is_to_coffer && spec.is_text() && spec.expire_after_seconds().is_some() => {
+            refuse("MongoDB can't restore a text index with a TTL")
+        }
+        _ => Ok(()),
+    }
+}
+
 fn remark_on(entry: &Document, is_to_coffer: bool) -> Remark {
     let text = |field| entry.get_str(field).unwrap_or_default();
     let is_one_of = |role: &Document, names: &[&str]| {
@@ -396,4 +415,20 @@ fn remark_on(entry: &Document, is_to_coffer: bool) -> Remark {
     ];
     notes.extend(further.into_iter().filter(|(applies, _)| *applies).map(|(_, note)| note.to_owned()));
     (!notes.is_empty()).then(|| (Verdict::Changes, notes.join("; ")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_index_blocks_only_the_way_to_the_server_that_refuses_it() {
+        let converting = doc! { "key": { "a": 1 }, "name": "a", "prepareUnique": true };
+        let expiring = doc! { "key": { "a": "text" }, "name": "a", "expireAfterSeconds": 1 };
+        let blocked =
+            |index, kind| [true, false].map(|is_to_coffer| check_index(index, kind, is_to_coffer).is_err());
+        assert_eq!(blocked(&converting, Kind::Collection), [false, false]);
+        assert_eq!(blocked(&converting, Kind::TimeSeries), [true, false]);
+        assert_eq!(blocked(&expiring, Kind::Collection), [false, true]);
+    }
 }

@@ -2,7 +2,9 @@
 
 use bson::{RawDocument, doc};
 use coffer_document::ErrorCode;
-use coffer_document::{DocumentError, IndexSpec, MAX_KEY_BYTES, MAX_NESTING, encode_key, validate_document};
+use coffer_document::{
+    DocumentError, IndexSpec, MAX_KEY_BYTES, MAX_STORED_NESTING, encode_key, validate_document,
+};
 
 use crate::catalog::{Namespace, Size};
 use crate::definition::Definition;
@@ -18,6 +20,8 @@ pub struct Obstacles {
     /// Which document, and why.
     pub named: Vec<(String, String)>,
     pub further: u64,
+    /// Measurements that can move, but get an `_id`.
+    pub without_id: u64,
 }
 
 impl Server {
@@ -36,6 +40,7 @@ impl Server {
         while let Some(batch) = batches.next().await? {
             for document in batch.documents()? {
                 number += 1;
+                obstacles.without_id += u64::from(matches!(document.get("_id"), Ok(None)));
                 match obstacle(document, &indexes) {
                     None => {}
                     Some(_) if obstacles.named.len() == MAX_NAMED => obstacles.further += 1,
@@ -69,7 +74,7 @@ fn obstacle(document: &RawDocument, indexes: &[IndexSpec]) -> Option<String> {
 /// The error's own message can quote the document.
 fn describe(error: &DocumentError) -> String {
     match ErrorCode::of(error.code) {
-        Some(ErrorCode::Overflow) => format!("more than {MAX_NESTING} levels"),
+        Some(ErrorCode::Overflow) => format!("more than {MAX_STORED_NESTING} levels"),
         Some(ErrorCode::InvalidBSON) => {
             "a name twice, text that is not UTF-8, or other invalid BSON".to_owned()
         }
@@ -92,9 +97,9 @@ mod tests {
         let mut not_utf8 = rawdoc! { "b": "secret" }.into_bytes();
         not_utf8[12] = 0xff;
         for (document, expected) in [
-            (nested(MAX_NESTING), None),
+            (nested(MAX_STORED_NESTING), None),
             (rawdoc! { "b": long.as_str() }, None),
-            (nested(MAX_NESTING + 1), Some("more than 100 levels")),
+            (nested(MAX_STORED_NESTING + 1), Some("more than 180 levels")),
             (rawdoc! { "secret": 1, "secret": 2 }, Some("a name twice")),
             (RawDocumentBuf::from_bytes(not_utf8).unwrap(), Some("not UTF-8")),
             (rawdoc! { "_id": long.as_str() }, Some("it has a key of more than 1 MiB")),

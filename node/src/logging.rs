@@ -9,9 +9,10 @@
 use std::io;
 use std::io::IsTerminal;
 
-use tracing_subscriber::EnvFilter;
+use tracing_subscriber::prelude::*;
+use tracing_subscriber::{EnvFilter, reload};
 
-use crate::config::{LogFormat, LogSection};
+use crate::config::{LogFormat, LogLevel, LogSection};
 
 /// Targets are matched by prefix, so `coffer` covers all of our crates.
 fn filter(level: &str) -> EnvFilter {
@@ -24,15 +25,31 @@ fn filter(level: &str) -> EnvFilter {
 
 /// Starts the logs, once in a process; a second call changes nothing.
 pub fn start(log: &LogSection) {
-    let filter = filter(log.level.name());
-    let builder = tracing_subscriber::fmt().with_env_filter(filter).with_writer(io::stderr);
+    let (own, handle) = reload::Layer::new(filter(log.level.name()));
+    let (registry, lines) =
+        (tracing_subscriber::registry().with(own), tracing_subscriber::fmt::layer().with_writer(io::stderr));
     let started = match log.format {
-        LogFormat::Text => builder.with_ansi(io::stderr().is_terminal()).with_target(false).try_init(),
-        LogFormat::Json => builder.json().with_current_span(false).with_span_list(false).try_init(),
+        LogFormat::Text => {
+            registry.with(lines.with_ansi(io::stderr().is_terminal()).with_target(false)).try_init()
+        }
+        LogFormat::Json => {
+            registry.with(lines.json().with_current_span(false).with_span_list(false)).try_init()
+        }
     };
     if let Err(error) = started {
-        tracing::debug!(%error, "logging is already initialized");
+        return tracing::debug!(%error, "logging is already initialized");
     }
+    let (number, normal) = match log.level {
+        LogLevel::Trace => (2, LogLevel::Info),
+        LogLevel::Debug => (1, LogLevel::Info),
+        level => (0, level),
+    };
+    coffer_commands::log_level::offer(number, move |number| {
+        let level = [normal, LogLevel::Debug, LogLevel::Trace][number.clamp(0, 2) as usize].name();
+        if handle.reload(filter(level)).is_ok() {
+            tracing::info!(to = level, "the log level was changed");
+        }
+    });
 }
 
 #[cfg(test)]

@@ -18,6 +18,9 @@ use crate::{init_config, lifecycle, logging, manual, process, restore, test_paus
 /// never delays heartbeats.
 const MIN_WORKERS: usize = 2;
 
+/// For the deepest documents and expressions, also without the optimiser. Only what is used takes memory.
+const STACK_BYTES: usize = 8 << 20;
+
 /// What reads, writes or closes at a second signal gets this long.
 const KILLED_GRACE: Duration = Duration::from_secs(1);
 
@@ -71,7 +74,11 @@ fn run(args: &RunArgs) -> Exit {
         return refuse(&error);
     }
     let workers = std::thread::available_parallelism().map_or(MIN_WORKERS, |n| n.get().max(MIN_WORKERS));
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(workers).enable_all().build();
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(workers)
+        .thread_stack_size(STACK_BYTES)
+        .enable_all()
+        .build();
     let runtime = match runtime {
         Ok(runtime) => runtime,
         Err(error) => {

@@ -18,7 +18,7 @@
 
 mod blocking;
 mod checkpoint;
-pub mod cluster_time;
+mod cluster_time;
 mod engine;
 mod error;
 mod instance;
@@ -53,8 +53,9 @@ pub mod raft {
 
 pub use blocking::blocking;
 pub use checkpoint::{Checkpointer, CheckpointerHandle};
+pub use cluster_time::ClusterTime;
 pub use engine::{
-    ADMIN, AggregateQuery, BuildProgress, Cancel, Catalogs, CollectionHash, CollectionStats,
+    ADMIN, AggregateQuery, BuildProgress, Cancel, Catalogs, ClusterClock, CollectionHash, CollectionStats,
     CollectionSummary, Cursor, DatabaseKeyProgress, DatabaseLoader, DatabaseStats, DatabaseSummary,
     Databases, DropState, Engine, FindQuery, IndexStats, IndexSummary, Integrity, LogArchive, LogHold,
     OPENING_LIMIT, Observer, Operation, Queries, RESTORED_BUCKETS_PREFIX, ReadSnapshot, ReadState,
@@ -64,7 +65,7 @@ pub use engine::{
 };
 pub use engine::{sequencer, streams, transaction};
 pub use error::StorageError;
-pub use legacy::required_feature;
+pub use legacy::{needs_wider_limits, required_feature};
 pub use log::{LogStore, PeerMemory, WallClock, went_back};
 pub use options::StorageOptions;
 pub use panics::{contain_panic, panic_is_contained};

@@ -1,13 +1,14 @@
 """The commands that drivers, shells, GUIs and monitors send around their work, and the fields they read."""
 
+import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime
+from typing import Any
 
 import bson
 from pymongo import MongoClient
 from pymongo.errors import NotPrimaryError
-
 from support import URI, Case, Document, readings, wait_for
 
 HOSTS = URI.removeprefix("mongodb://").rstrip("/").split(",")
@@ -150,6 +151,77 @@ class Administration(Case):
                 self.assertIsNone(database[collection].find_one())
                 self.assertEqual(database[collection].count_documents({}), 0)
                 self.assert_has(database.command("dbStats"), db=name)
+
+    def test_every_member_tells_the_date_of_the_last_write(self) -> None:
+        before = int(time.time())
+        written = self.db.command("insert", self.collection.name, documents=[{}])["operationTime"]
+        self.assertTrue(before <= written.time <= time.time(), written)
+        members = [self.member(host).admin for host in HOSTS]
+        wait_for("its time", lambda: all(one.command("hello")["operationTime"] >= written for one in members))
+        self.assertGreaterEqual(self.admin.command("hello")["$clusterTime"]["clusterTime"], written)
+        status = self.admin.command("replSetGetStatus")
+        self.assertGreaterEqual(status["optimes"]["appliedOpTime"]["ts"], written)
+        for member in status["members"]:
+            self.assertIsInstance(member["optimeDate"], datetime)
+
+    def test_counters_for_monitors_follow_the_work(self) -> None:
+        before = self.admin.command("serverStatus")
+        self.collection.insert_many(readings(3))
+        with self.refused(2):
+            self.collection.find_one({"$unknown": 1})
+        after = self.admin.command("serverStatus")
+        for path, least in {
+            "metrics.document.inserted": 3,
+            "metrics.commands.find.failed": 1,
+            "asserts.user": 1,
+            "opLatencies.writes.ops": 1,
+        }.items():
+            old: Any = before
+            new: Any = after
+            for name in path.split("."):
+                old, new = old[name], new[name]
+            self.assertGreaterEqual(new - old, least, path)
+        self.assertEqual(self.admin.command("connPoolStats")["totalInUse"], len(HOSTS) - 1)
+
+    def test_the_log_level_is_the_only_parameter_to_set(self) -> None:
+        before = self.admin.command("setParameter", logLevel=1)["was"]
+        self.assert_has(self.admin.command("getParameter", logLevel=1), logLevel=1)
+        self.assert_has(self.admin.command("setParameter", logLevel=before), was=1)
+        with self.refused(72):
+            self.admin.command("setParameter", notablescan=True)
+
+    def test_durability_cannot_be_weakened_or_writes_locked(self) -> None:
+        concern = self.admin.command("getDefaultRWConcern")["defaultWriteConcern"]
+        self.assertEqual(concern["w"], "majority")
+        self.assert_has(
+            self.admin.command("setDefaultRWConcern", defaultWriteConcern=concern),
+            defaultWriteConcern=concern,
+        )
+        with self.refused(72):
+            self.admin.command("setDefaultRWConcern", defaultWriteConcern={"w": 1})
+        self.assert_has(self.admin.command("fsync"), numFiles=1)
+        with self.refused(72):
+            self.admin.command("fsync", lock=True)
+
+    def test_definitions_outside_the_stable_api_are_listed(self) -> None:
+        self.collection.create_index("a")
+        self.collection.create_index("b", sparse=True)
+        api = {"version": "1", "strict": True}
+        reply = self.db.command(
+            "validateDBMetadata", db=self.db.name, collection=self.collection.name, apiParameters=api
+        )
+        (finding,) = reply["apiVersionErrors"]
+        self.assertIn("b_1", finding["errmsg"])
+
+    def test_commands_without_a_meaning_name_what_to_use(self) -> None:
+        for command, code, advice in [
+            ("logRotate", 115, "journald"),
+            ("replSetFreeze", 115, "transfer-leader"),
+            ("createSearchIndexes", 31082, "$text"),
+        ]:
+            with self.refused(code) as error:
+                self.admin.command(command)
+            self.assertIn(advice, error["errmsg"])
 
     def test_probes_for_features_are_refused(self) -> None:
         for command in ["atlasVersion", "isdbgrid"]:

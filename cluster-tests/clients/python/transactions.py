@@ -5,7 +5,6 @@ from concurrent.futures import ThreadPoolExecutor
 
 from pymongo import DeleteOne, InsertOne, UpdateOne
 from pymongo.client_session import ClientSession
-
 from support import Case, Document, ids, readings
 
 
@@ -38,6 +37,13 @@ class Transactions(Case):
         self.assertEqual(after["count"] - before["count"], 1)
         self.assertEqual(self.counter(), 1)
         return len(attempts)
+
+    def test_the_fail_point_gives_the_name_and_labels_of_a_real_error(self) -> None:
+        data = {"failCommands": ["find"], "errorCode": 112}
+        self.client.admin.command("configureFailPoint", "failCommand", mode={"times": 1}, data=data)
+        with self.refused(112) as error, self.session.start_transaction():
+            self.counter(self.session)
+        self.assert_has(error, codeName="WriteConflict", errorLabels=["TransientTransactionError"])
 
     def test_writes_are_private_until_the_commit(self) -> None:
         with self.session.start_transaction():

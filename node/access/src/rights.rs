@@ -63,6 +63,8 @@ rights! {
         Insert = "insert",
         ListCollections = "listCollections",
         ListIndexes = "listIndexes",
+        PlanCacheIndexFilter = "planCacheIndexFilter",
+        PlanCacheWrite = "planCacheWrite",
         Remove = "remove",
         RenameCollection = "renameCollectionSameDB",
         RevokeRole = "revokeRole",
@@ -73,8 +75,11 @@ rights! {
         ViewUser = "viewUser",
     }
     on_the_set {
+        ConnPoolStats = "connPoolStats",
+        Fsync = "fsync",
         GetClusterParameter = "getClusterParameter",
         GetCmdLineOpts = "getCmdLineOpts",
+        GetDefaultRwConcern = "getDefaultRWConcern",
         GetLog = "getLog",
         GetParameter = "getParameter",
         HostInfo = "hostInfo",
@@ -87,6 +92,8 @@ rights! {
         ReplSetGetStatus = "replSetGetStatus",
         ServerStatus = "serverStatus",
         SetClusterParameter = "setClusterParameter",
+        SetDefaultRwConcern = "setDefaultRWConcern",
+        SetParameter = "setParameter",
         Top = "top",
     }
     own {
@@ -136,15 +143,15 @@ const OTHER_ACTIONS: &str = "\
     addShard allCollectionStats analyze analyzeShardKey appendOplogNote applicationMessage applyOps \
     auditConfigure authSchemaUpgrade bypassDefaultMaxTimeMS bypassWriteBlockingMode changeOwnPassword \
     checkMetadataConsistency cleanupOrphaned cleanupStructuredEncryptionData clearJumboFlag \
-    compactStructuredEncryptionData configureQueryAnalyzer connPoolStats connPoolSync cpuProfiler \
+    compactStructuredEncryptionData configureQueryAnalyzer connPoolSync cpuProfiler \
     createSearchIndexes dbCheck dropConnections dropSearchIndex enableSharding \
-    flushRouterConfig forceUUID fsync getDatabaseVersion getDefaultRWConcern getShardMap getShardVersion \
+    flushRouterConfig forceUUID getDatabaseVersion getShardMap getShardVersion \
     impersonate internal invalidateUserCache killAnyCursor killCursors listCachedAndActiveUsers \
     listClusterCatalog listSampledQueries listSearchIndexes listShards logRotate moveChunk moveCollection \
-    netstat oidReset performRawDataOperations planCacheIndexFilter planCacheRead planCacheWrite \
+    netstat oidReset performRawDataOperations planCacheRead \
     querySettings queryStatsRead queryStatsReadTransformed reIndex refineCollectionShardKey removeShard \
     replSetConfigure replSetHeartbeat replSetResizeOplog replSetStateChange reshardCollection resync \
-    rewriteCollection rotateCertificates setDefaultRWConcern setFeatureCompatibilityVersion setParameter \
+    rewriteCollection rotateCertificates setFeatureCompatibilityVersion \
     setUserWriteBlockMode shardedDataDistribution shardingState shutdown splitChunk splitVector \
     storageDetails touch unlock unshardCollection updateSearchIndex useUUID";
 

@@ -32,8 +32,17 @@ const WRITE: &[Right] = &[Insert, Update, Remove];
 const DEFINE: &[Right] = &[CreateCollection, CreateIndex, DropCollection, DropIndex, RenameCollection];
 const CAP: &[Right] = &[ConvertToCapped];
 const PROFILES: &[Right] = &[ReadProfile];
-const ADMINISTER: &[Right] =
-    &[BypassDocumentValidation, CollMod, Compact, ConvertToCapped, DropDatabase, EnableProfiler, Validate];
+const ADMINISTER: &[Right] = &[
+    BypassDocumentValidation,
+    CollMod,
+    Compact,
+    ConvertToCapped,
+    DropDatabase,
+    EnableProfiler,
+    PlanCacheIndexFilter,
+    PlanCacheWrite,
+    Validate,
+];
 const VIEW_USERS: &[Right] = &[ViewUser, ViewRole];
 const MANAGE_USERS: &[Right] = &[
     ChangeCustomData,
@@ -50,8 +59,10 @@ pub(crate) const MONITOR: &[Right] = &[
     CollStats,
     DbStats,
     IndexStats,
+    ConnPoolStats,
     GetClusterParameter,
     GetCmdLineOpts,
+    GetDefaultRwConcern,
     GetLog,
     GetParameter,
     HostInfo,
@@ -64,7 +75,8 @@ pub(crate) const MONITOR: &[Right] = &[
     Top,
     Status,
 ];
-pub(crate) const OPERATE: &[Right] = &[Operate, KillAnySession, KillOp, SetClusterParameter];
+pub(crate) const OPERATE: &[Right] =
+    &[Operate, Fsync, KillAnySession, KillOp, SetClusterParameter, SetDefaultRwConcern, SetParameter];
 const OWNER: &[Right] = &[Audit, Acknowledge];
 const BACKUPS: &[Right] = &[BackUp, ManageBackups];
 

@@ -45,6 +45,13 @@ pub struct Traffic {
 /// The number and duration of operations, indexed by [`OpClass`].
 pub(crate) type Usage = [(u64, Duration); 6];
 
+/// How often a command has ended.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Outcomes {
+    pub total: u64,
+    pub failed: u64,
+}
+
 /// A running command.
 pub(crate) struct RunningCommand {
     pub spec: &'static Spec,
@@ -63,6 +70,8 @@ struct Ledger {
     last_id: i32,
     running: BTreeMap<i32, Arc<RunningCommand>>,
     total: Usage,
+    latencies: Latencies,
+    by_command: BTreeMap<&'static str, Outcomes>,
     by_namespace: HashMap<String, (Usage, Box<Latencies>)>,
 }
 
@@ -93,6 +102,14 @@ impl Activity {
         self.ledger().total
     }
 
+    pub(crate) fn total_latencies(&self) -> Latencies {
+        self.ledger().latencies.clone()
+    }
+
+    pub(crate) fn by_command(&self) -> BTreeMap<&'static str, Outcomes> {
+        self.ledger().by_command.clone()
+    }
+
     pub(crate) fn by_namespace(&self) -> HashMap<String, Usage> {
         self.ledger().by_namespace.iter().map(|(namespace, (usage, _))| (namespace.clone(), *usage)).collect()
     }
@@ -118,6 +135,10 @@ impl Drop for Registration<'_> {
         let mut ledger = self.activity.ledger();
         ledger.running.remove(&self.id);
         add(&mut ledger.total);
+        ledger.latencies.add(spec, elapsed);
+        let outcomes = ledger.by_command.entry(spec.name).or_default();
+        outcomes.total += 1;
+        outcomes.failed += u64::from(!self.succeeded);
         let usage = &mut ledger.by_namespace;
         match (spec.name, namespace.strip_suffix("$cmd")) {
             _ if !self.succeeded => {}

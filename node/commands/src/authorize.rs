@@ -179,7 +179,8 @@ fn documents(arguments: &Arguments<'_>, field: &str) -> Result<Vec<Bytes>, Refus
     Ok(arguments.only(field).documents(field)?.unwrap_or_default())
 }
 
-fn is_set(arguments: &Arguments<'_>, flag: &str) -> bool {
+/// Any value but false, zero and null sets a flag.
+pub fn is_set(arguments: &Arguments<'_>, flag: &str) -> bool {
     arguments.peek(flag).is_some() && arguments.only(flag).flag(flag).unwrap_or(true)
 }
 

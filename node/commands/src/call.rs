@@ -33,7 +33,7 @@ use crate::timestamps::EmptyTimestamps;
 use crate::transactions::{Start, Statement, Step};
 use crate::write::Write;
 use crate::write_concern::WriteConcern;
-use crate::{cluster_time, read, stable_api, write};
+use crate::{read, stable_api, write};
 
 /// Arguments without effect.
 const IGNORED: [&str; 11] = [
@@ -275,6 +275,11 @@ impl Call {
         self.consistency.has_other_level
     }
 
+    /// Whether its `readConcern` has the level `linearizable`.
+    pub fn names_linearizable(&self) -> bool {
+        self.consistency.names_linearizable
+    }
+
     /// What its queries read.
     pub fn scope(&self) -> Scope {
         self.scope.get().cloned().unwrap_or_default()
@@ -283,7 +288,7 @@ impl Call {
     /// The field by which a reply names the snapshot of a snapshot session.
     pub fn at_cluster_time(&self) -> Option<Timestamp> {
         if let Some(Scope::Snapshot(snapshot)) = self.scope.get() {
-            Some(cluster_time::of_index(snapshot.index()))
+            Some(self.context.time_of(snapshot.index()))
         } else {
             None
         }

@@ -119,6 +119,11 @@ pub fn read_bucketing(mut fields: Arguments<'_>) -> Result<Option<Bucketing>, Re
         fields.number("bucketRoundingSeconds")?,
     );
     fields.finish()?;
+    if span.into_iter().chain(rounding).any(|seconds| !(1..=31_536_000).contains(&seconds)) {
+        return Err(Refusal::argument(
+            "the span and the rounding of buckets must be from a second to a year",
+        ));
+    }
     let known = |name| {
         GRANULARITIES
             .into_iter()
@@ -128,10 +133,10 @@ pub fn read_bucketing(mut fields: Arguments<'_>) -> Result<Option<Bucketing>, Re
     let (granularity, span_seconds) = match (granularity.map(known).transpose()?, span) {
         (None, None) if rounding.is_none() => return Ok(None),
         (Some(known), span) if span.is_none_or(|span| span == i64::from(known.1)) => known,
-        (None, Some(span @ 1..=31_536_000)) if rounding == Some(span) => ("", span as i32),
+        (None, Some(span)) if rounding == Some(span) => ("", span as i32),
         _ => {
             return Err(invalid(
-                "give a granularity, or equal bucketMaxSpanSeconds and bucketRoundingSeconds of at most a year",
+                "give a granularity, or equal bucketMaxSpanSeconds and bucketRoundingSeconds",
             ));
         }
     };
@@ -141,7 +146,7 @@ pub fn read_bucketing(mut fields: Arguments<'_>) -> Result<Option<Bucketing>, Re
 /// The name of the `clusteredIndex`.
 fn read_clustered(arguments: &mut Arguments<'_>) -> Result<Option<String>, Refusal> {
     const FORM: &str = "write clusteredIndex: {key: {_id: 1}, unique: true}";
-    if let Some(RawBsonRef::Boolean(is_clustered)) = arguments.peek("clusteredIndex") {
+    if let Ok(Some(is_clustered)) = arguments.only("clusteredIndex").optional_flag("clusteredIndex") {
         arguments.ignore(&["clusteredIndex"]);
         return if is_clustered { Err(DocumentError::location(5979703, FORM).into()) } else { Ok(None) };
     }
@@ -149,7 +154,9 @@ fn read_clustered(arguments: &mut Arguments<'_>) -> Result<Option<String>, Refus
     let (mut fields, of_id) = (Arguments::read("create.clusteredIndex", &index)?, IndexSpec::id_index());
     let (key, unique, name) = (fields.decoded("key")?, fields.optional_flag("unique")?, fields.text("name")?);
     let (key, unique): (Document, _) = (fields.required("key", key)?, fields.required("unique", unique)?);
-    fields.ignore(&["v"]);
+    if fields.number("v")?.is_some_and(|version| version != 2) {
+        return Err(DocumentError::location(5979704, FORM).into());
+    }
     fields.finish()?;
     match (of_id.has_keys(&key) && name != Some(""), unique) {
         (true, true) => Ok(Some(name.unwrap_or(of_id.name()).to_owned())),

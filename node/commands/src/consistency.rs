@@ -6,11 +6,10 @@ use bson::raw::RawBsonRef;
 use coffer_document::DocumentError;
 use coffer_proto::v1::ReadConcern;
 use coffer_replica::{Deadline, Member, Refusal, ServiceError, linearize, wait_applied};
-use coffer_storage::ReadSnapshot;
 use coffer_storage::transaction::Isolation;
+use coffer_storage::{ClusterTime, ReadSnapshot};
 
 use crate::arguments::Arguments;
-use crate::cluster_time;
 use crate::context::Context;
 use crate::topology::{Standing, standing};
 
@@ -20,14 +19,16 @@ pub struct Consistency {
     pub concern: ReadConcern,
     /// Whether only the primary may serve it, although it is local.
     primary_only: bool,
-    /// The log index that this member must have applied.
-    pub after: u64,
+    /// What this member must have applied.
+    pub after: ClusterTime,
     /// Whether the client has asked for a snapshot that it can name later.
     pub is_snapshot: bool,
     /// Whether it has asked for another level than `majority`.
     pub has_other_level: bool,
-    /// The log index that it names.
-    pub at: Option<u64>,
+    /// Whether it has named the level `linearizable`.
+    pub names_linearizable: bool,
+    /// The time that it names.
+    pub at: Option<ClusterTime>,
     /// For the first command of a transaction.
     pub isolation: Isolation,
 }
@@ -67,9 +68,13 @@ impl Consistency {
             // Members apply only committed entries, so local reads meet `majority`.
             _ => ReadConcern::Local,
         };
-        let (own, is_local) = (Self::new(concern, &requested)?, concern == ReadConcern::Local);
+        let (own, is_local) = (Self::new(concern, &requested), concern == ReadConcern::Local);
         // A linearizable read sees all acknowledged writes anyway.
-        Ok(Self { primary_only: primary && is_local, after: if is_local { own.after } else { 0 }, ..own })
+        Ok(Self {
+            primary_only: primary && is_local,
+            after: if is_local { own.after } else { ClusterTime(0) },
+            ..own
+        })
     }
 
     /// Takes the arguments of a call that has its own read concern, and no read preferences.
@@ -85,7 +90,7 @@ impl Consistency {
             Requested { level: Some(Level::Local | Level::Available), after: None, .. } => ReadConcern::Local,
             Requested { .. } => ReadConcern::Linearizable,
         };
-        Self::new(concern, &Requested { after: None, ..requested })
+        Ok(Self::new(concern, &Requested { after: None, ..requested }))
     }
 
     /// Takes the arguments of a command in a transaction, which always runs on the leader and reads a snapshot.
@@ -103,25 +108,20 @@ impl Consistency {
             Some(Level::Serializable) => Isolation::Serializable,
             None | Some(Level::Local | Level::Majority | Level::Snapshot) => Isolation::Snapshot,
         };
-        Ok(Self { isolation, is_snapshot: false, ..Self::new(ReadConcern::Local, &requested)? })
+        Ok(Self { isolation, is_snapshot: false, ..Self::new(ReadConcern::Local, &requested) })
     }
 
-    fn new(concern: ReadConcern, requested: &Requested) -> Result<Self, Refusal> {
-        let index = |time: Option<bson::Timestamp>, name: &str| {
-            let foreign = || {
-                DocumentError::invalid_options(format!("'{name}' is not a cluster time of this replica set"))
-            };
-            time.map(|time| cluster_time::to_index(time).ok_or_else(foreign)).transpose()
-        };
-        Ok(Self {
+    fn new(concern: ReadConcern, requested: &Requested) -> Self {
+        Self {
             concern,
             primary_only: false,
-            after: index(requested.after, "afterClusterTime")?.unwrap_or(0),
+            after: requested.after.map(Into::into).unwrap_or_default(),
             is_snapshot: requested.level == Some(Level::Snapshot),
+            names_linearizable: requested.level == Some(Level::Linearizable),
             has_other_level: requested.level.is_some_and(|level| level != Level::Majority),
-            at: index(requested.at, "atClusterTime")?,
+            at: requested.at.map(Into::into),
             isolation: Isolation::Snapshot,
-        })
+        }
     }
 
     /// The snapshot that was asked for.
@@ -134,7 +134,9 @@ impl Consistency {
         deadline: &Deadline,
     ) -> Result<Arc<ReadSnapshot>, ServiceError> {
         let serving = context.serving()?;
-        let is_ahead = || self.at.is_some_and(|at| at > serving.engine.databases().published_index());
+        let databases = serving.engine.databases();
+        let at = self.at.map(|at| at.index(databases.published_index()));
+        let is_ahead = || at.is_some_and(|at| at > databases.published_index());
         // A follower may not have heard of the time yet. A leader knows all that exist.
         let leads = standing(&serving) == Standing::Primary;
         let after = self.at.filter(|_| !leads).unwrap_or(self.after);
@@ -146,7 +148,15 @@ impl Consistency {
             let message = "'atClusterTime' must not be greater than the current cluster time";
             return Err(DocumentError::invalid_options(message).into());
         }
-        Ok(context.snapshots.get(&serving.engine, self.at))
+        if self
+            .at
+            .zip(at)
+            .is_some_and(|(time, index)| time.is_dated() && time != databases.clock().time_of(index))
+        {
+            let message = "'atClusterTime' must be a time that this replica set has returned";
+            return Err(DocumentError::invalid_options(message).into());
+        }
+        Ok(context.snapshots.get(&serving.engine, at))
     }
 
     /// Waits until `member` may serve a local read.
@@ -154,7 +164,7 @@ impl Consistency {
     /// # Errors
     /// It is not the primary, or lags behind the session for too long.
     pub async fn admit(&self, member: &Member, deadline: &Deadline) -> Result<(), ServiceError> {
-        if !self.primary_only && self.after == 0 {
+        if !self.primary_only && self.after == ClusterTime(0) {
             return Ok(());
         }
         let serving = member.serving()?;
@@ -163,7 +173,8 @@ impl Consistency {
         }
         // A member that is cut off never catches up, and the driver can try another one.
         let deadline = deadline.within(member.limits().default_deadline);
-        let applied = wait_applied(&serving.engine, self.after, &deadline);
+        let after = self.after.index(serving.engine.databases().published_index());
+        let applied = wait_applied(&serving.engine, after, &deadline);
         let applied = member.draining().run_until_cancelled(applied).await;
         applied.unwrap_or(Err(ServiceError::ReadNotConfirmed("this member is stopping")))
     }
@@ -185,7 +196,7 @@ fn read_concern(arguments: &mut Arguments<'_>) -> Result<Requested, Refusal> {
         Some("snapshot") => Some(Level::Snapshot),
         Some(_) => {
             let message = "'readConcern.level' must be local, available, majority, linearizable, snapshot or serializable";
-            return Err(DocumentError::failed_to_parse(message).into());
+            return Err(DocumentError::bad_value(message).into());
         }
     };
     fields.finish()?;
@@ -226,8 +237,8 @@ mod tests {
 
     #[test]
     fn drivers_and_calls_get_the_consistency_that_they_ask_for() {
-        let after = cluster_time::of_index(7);
-        let foreign = Timestamp { time: 1_800_000_000, increment: 1 };
+        let after = ClusterTime(7).timestamp();
+        let dated = Timestamp { time: 1_800_000_000, increment: 9 };
         let cases: [(&str, Document, Result<_, i32>, Result<_, i32>); 11] = [
             ("primary", doc! {}, Ok((Linearizable, false, 0)), Ok(Linearizable)),
             ("primary", doc! { "level": "local" }, Ok((Local, true, 0)), Ok(Local)),
@@ -235,7 +246,7 @@ mod tests {
             ("nearest", doc! {}, Ok((Local, false, 0)), Ok(Linearizable)),
             ("secondary", doc! { "level": "majority" }, Ok((Local, false, 0)), Ok(Linearizable)),
             ("secondary", doc! { "afterClusterTime": after }, Ok((Local, false, 7)), Ok(Linearizable)),
-            ("secondary", doc! { "afterClusterTime": foreign }, Err(72), Ok(Linearizable)),
+            ("secondary", doc! { "afterClusterTime": dated }, Ok((Local, false, 9)), Ok(Linearizable)),
             ("secondary", doc! { "level": "linearizable" }, Ok((Linearizable, false, 0)), Ok(Linearizable)),
             ("primary", doc! { "level": "snapshot" }, Ok((Linearizable, false, 0)), Ok(Linearizable)),
             ("primary", doc! { "atClusterTime": after }, Err(72), Err(72)),
@@ -247,7 +258,7 @@ mod tests {
             let arguments = || crate::table::read(&bytes, Vec::new()).unwrap().1;
             let found = Consistency::of_driver(&mut arguments()).map_err(|refusal| refusal.code);
             assert_eq!(
-                found.map(|found| (found.concern, found.primary_only, found.after)),
+                found.map(|found| (found.concern, found.primary_only, found.after.index(0))),
                 of_driver,
                 "{command}"
             );

@@ -37,6 +37,8 @@ pub const SHARED: Fields = &[
     (MIGRATION_OWNER, Any),
 ];
 
+const SESSION_LIST: Fields = &[("allUsers", Flag), ("users", Any)];
+
 /// The documents within commands, by what messages call them.
 pub const PARTS: &[(&str, Fields)] = &[
     (
@@ -57,6 +59,24 @@ pub const PARTS: &[(&str, Fields)] = &[
             ("version", Text),
         ],
     ),
+    (
+        "$currentOp",
+        &[
+            ("allUsers", GivenFlag),
+            ("idleConnections", GivenFlag),
+            ("idleCursors", GivenFlag),
+            ("idleSessions", GivenFlag),
+            ("localOps", GivenFlag),
+            ("truncateOps", GivenFlag),
+            ("backtrace", GivenFlag),
+            ("targetAllNodes", GivenFlag),
+        ],
+    ),
+    ("$listLocalSessions", SESSION_LIST),
+    ("$listSessions", SESSION_LIST),
+    ("apiParameters", &[("version", Text), ("strict", GivenFlag), ("deprecationErrors", GivenFlag)]),
+    ("create.clusteredIndex", &[("key", Object), ("unique", LooseFlag), ("name", Text), ("v", Number)]),
+    ("getParameter", &[("allParameters", LooseFlag), ("showDetails", LooseFlag), ("setAt", Text)]),
     ("changeStreamPreAndPostImages", &[("enabled", Flag)]),
     ("changeStreamRetention", &[("seconds", Number), ("bytes", Number)]),
     (

@@ -11,6 +11,9 @@ pub const ADMIN_COLLECTIONS: [&str; 3] = [ADMIN_ROLES, ADMIN_USERS, "system.vers
 pub const STAGED_USERS: &str = "tempusers";
 pub const STAGED_ROLES: &str = "temproles";
 
+/// Where MongoDB keeps the definitions of views.
+pub const VIEWS: &str = "system.views";
+
 /// Before the name of a time series.
 pub const BUCKETS: &str = "system.buckets.";
 
@@ -25,6 +28,7 @@ pub enum Request<'a> {
     SchemaVersion,
     System(&'a str),
     Profile,
+    DropViews,
     Staging(&'a str),
     Buckets(&'a str),
 }
@@ -42,6 +46,8 @@ impl<'a> Request<'a> {
                 Some(Self::System(collection))
             }
             ("create" | "drop", _) if collection == profiler::COLLECTION => Some(Self::Profile),
+            ("listIndexes", _) if collection == VIEWS => Some(Self::System(collection)),
+            ("drop", _) if collection == VIEWS => Some(Self::DropViews),
             ("drop" | "insert", "admin") => {
                 [STAGED_USERS, STAGED_ROLES].contains(&collection).then_some(Self::Staging(collection))
             }

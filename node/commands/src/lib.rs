@@ -30,6 +30,7 @@ mod index_builds;
 mod internal_collections;
 mod kinds;
 mod latency;
+pub mod log_level;
 pub mod maintenance;
 pub mod monitor;
 pub mod needs;
@@ -57,7 +58,6 @@ pub mod write;
 mod write_concern;
 
 pub use activity::{Activity, Traffic};
-pub use coffer_storage::cluster_time;
 pub use command::{Caller, Command, DriverConnection, Sequence};
 pub use context::Context;
 pub use reply::Reply;

@@ -28,7 +28,7 @@ use crate::monitor::{Observation, Operation, Query};
 use crate::reply::{Reply, encode};
 use crate::spec::Spec;
 use crate::spec::Trait;
-use crate::table::{self, Row};
+use crate::table::{self, Row, unknown_command};
 use crate::tenants::await_opening;
 use crate::weight;
 
@@ -93,6 +93,11 @@ async fn run_listed(row: &Row, call: &Call, arguments: Arguments<'_>) -> Result<
         false => own_collection(call.spec, &arguments),
     };
     let mut namespace = call.namespace(collection.unwrap_or("$cmd"));
+    // It becomes the name of a field in `top`. MongoDB takes every command's own text for a part of it.
+    let own = arguments.peek(call.spec.name).and_then(RawBsonRef::as_str);
+    if namespace.contains('\0') || own.is_some_and(|text| text.contains('\0')) {
+        return Err(DocumentError::invalid_namespace("a namespace must not contain '\\0'").into());
+    }
     namespace.truncate(namespace.floor_char_boundary(MAX_NAMESPACE_BYTES));
     let mut listed = call.context.activity.register(RunningCommand {
         spec: call.spec,
@@ -204,17 +209,6 @@ impl Table for AllCommands {
             outer.note_writes_of(&call);
             Ok(decode_stored(&reply?.bytes)?)
         })
-    }
-}
-
-fn unknown_command(name: &str) -> Refusal {
-    match name {
-        "" => Refusal::argument("the command is empty: the first field must be the command name"),
-        "mapReduce" | "mapreduce" => Refusal::new(
-            ErrorCode::CommandNotFound,
-            "mapReduce is not supported: Coffer runs no JavaScript; use aggregate",
-        ),
-        _ => Refusal::new(ErrorCode::CommandNotFound, format!("no such command: '{name}'")),
     }
 }
 

@@ -1,9 +1,10 @@
 //! What reads, writes and transactions need of their member.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use coffer_access::Access;
 use coffer_replica::{Gate, Member, NotServing, Serving};
+use coffer_storage::{ClusterClock, ClusterTime};
 use tokio::sync::Mutex;
 
 /// The member, its rights and its gates.
@@ -19,6 +20,8 @@ pub struct Services {
     pub reads: Gate,
     /// Held while a new database is entered: its name depends on those that there are.
     pub new_databases: Arc<Mutex<()>>,
+    /// Kept for the replies of a member that has stopped serving.
+    pub(crate) clock: Arc<OnceLock<Arc<ClusterClock>>>,
 }
 
 impl Services {
@@ -27,6 +30,13 @@ impl Services {
     /// # Errors
     /// It does not serve.
     pub fn serving(&self) -> Result<Arc<Serving>, NotServing> {
-        self.member.serving()
+        self.member.serving().inspect(|serving| {
+            self.clock.get_or_init(|| serving.engine.databases().clock().clone());
+        })
+    }
+
+    /// The cluster time of a log entry.
+    pub fn time_of(&self, index: u64) -> bson::Timestamp {
+        self.clock.get().map_or(ClusterTime(index), |clock| clock.time_of(index)).timestamp()
     }
 }

@@ -11,8 +11,8 @@ use crate::arguments::Arguments;
 use crate::spec::Spec;
 use crate::spec::Trait;
 
-/// The stages that Coffer has and version 1 doesn't. Both must be the first of their pipeline.
-const OTHER_STAGES: [&str; 2] = ["$currentOp", "$indexStats"];
+/// The stages that Coffer has and version 1 doesn't. Each must be the first of their pipeline.
+pub const OTHER_STAGES: [&str; 4] = ["$currentOp", "$indexStats", "$listLocalSessions", "$listSessions"];
 
 /// Takes the arguments of the Stable API, and checks the command against them.
 ///

@@ -28,7 +28,14 @@ pub fn qualified_names<'a>(
     kind: &str,
     value: RawBsonRef<'a>,
 ) -> Result<Vec<(&'a str, &'a str)>, Refusal> {
-    list(argument, &format!("names, or documents with '{kind}' and 'db'"), value, |value| match value {
+    let wrong = || {
+        let message = format!("'{argument}' must contain names, or documents with '{kind}' and 'db'");
+        match argument {
+            "killAllSessions" => DocumentError::type_mismatch(message),
+            _ => DocumentError::bad_value(message),
+        }
+    };
+    list(argument, wrong, value, |value| match value {
         RawBsonRef::Document(fields) => Some((fields.get_str("db").ok()?, fields.get_str(kind).ok()?)),
         other => Some((database, other.as_str()?)),
     })
@@ -38,13 +45,20 @@ pub fn qualified_names<'a>(
 pub fn read_texts(arguments: &mut Arguments<'_>, field: &str) -> Result<Option<Vec<String>>, Refusal> {
     arguments
         .take(field)
-        .map(|value| list(field, "strings", value, |one| one.as_str().map(str::to_owned)))
+        .map(|value| {
+            list(
+                field,
+                || DocumentError::type_mismatch(format!("'{field}' must contain strings")),
+                value,
+                |one| one.as_str().map(str::to_owned),
+            )
+        })
         .transpose()
 }
 
 fn list<'a, T>(
     argument: &str,
-    expected: &str,
+    wrong: impl FnOnce() -> DocumentError,
     value: RawBsonRef<'a>,
     one: impl Fn(RawBsonRef<'a>) -> Option<T>,
 ) -> Result<Vec<T>, Refusal> {
@@ -57,7 +71,7 @@ fn list<'a, T>(
             Err(Refusal::argument(format!("'{argument}' can have {MAX_NAMES} entries")))
         }
         Some(entries) => Ok(entries),
-        None => Err(DocumentError::type_mismatch(format!("'{argument}' must contain {expected}")).into()),
+        None => Err(wrong().into()),
     }
 }
 

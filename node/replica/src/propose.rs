@@ -17,7 +17,7 @@ use coffer_storage::meter::Meter;
 use coffer_storage::raft::wire::FORMAT;
 use coffer_storage::raft::{Proposal, Raft};
 use coffer_storage::sequencer::{Continuation, Grouping, Request, window_of};
-use coffer_storage::{StorageError, required_feature};
+use coffer_storage::{StorageError, needs_wider_limits, required_feature};
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::RaftError;
 use prost::Message as _;
@@ -42,8 +42,8 @@ pub struct Proposer {
     /// The timestamp and the random seed of evaluations.
     now_ms: i64,
     seed: u64,
-    /// See `Command::cluster_index`.
-    cluster_index: u64,
+    /// See `Command::cluster_time`.
+    cluster_time: u64,
     /// Its place among the writes.
     pub(crate) permit: Permit,
     /// The term outside of which nothing is proposed.
@@ -82,7 +82,7 @@ impl Proposer {
     /// The commands of a call.
     pub fn new(serving: Arc<Serving>, deadline: Deadline, token: Option<RetryToken>, permit: Permit) -> Self {
         let (now_ms, seed) = (serving.log.wall_clock().now_ms(), rand::random());
-        let (cluster_index, begun) = (serving.engine.databases().visible_index(), PartialEffect::default());
+        let (cluster_time, begun) = (serving.engine.databases().cluster_time().0, PartialEffect::default());
         let continuation = Continuation::default();
         Self {
             serving,
@@ -91,7 +91,7 @@ impl Proposer {
             part: 0,
             now_ms,
             seed,
-            cluster_index,
+            cluster_time,
             permit,
             term: None,
             begun,
@@ -109,10 +109,10 @@ impl Proposer {
     }
 
     fn stamped(&self, command: Command) -> Command {
-        let cluster_index =
-            if Features::of(command.feature).has(Feature::Transactions) { self.cluster_index } else { 0 };
+        let cluster_time =
+            if Features::of(command.feature).has(Feature::Transactions) { self.cluster_time } else { 0 };
         let skips_events = skips_events(&self.serving);
-        Command { now_ms: self.now_ms, seed: self.seed, cluster_index, skips_events, ..command }
+        Command { now_ms: self.now_ms, seed: self.seed, cluster_time, skips_events, ..command }
     }
 
     /// See [`Permit::release_while`].
@@ -319,6 +319,9 @@ fn skips_events(serving: &Serving) -> bool {
 
 /// A command by the newest rules that all members know.
 fn agreed_command(action: Action, in_force: Features) -> Result<Command, Refusal> {
+    if !in_force.has(Feature::WiderLimits) && needs_wider_limits(&action) {
+        require_version(in_force, Feature::WiderLimits.since())?;
+    }
     let command = command(action);
     require_version(in_force, command.feature)?;
     Ok(Command { feature: in_force.version(), ..command })

@@ -102,7 +102,14 @@ impl Refusal {
 
     /// Whether a transaction that has failed with it can succeed when it runs again.
     pub fn is_transient(&self) -> bool {
-        let transient = [ErrorCode::WriteConflict, ErrorCode::SnapshotTooOld, ErrorCode::NoSuchTransaction];
+        let transient = [
+            ErrorCode::LockTimeout,
+            ErrorCode::WriteConflict,
+            ErrorCode::SnapshotTooOld,
+            ErrorCode::SnapshotUnavailable,
+            ErrorCode::NoSuchTransaction,
+            ErrorCode::PreparedTransactionInProgress,
+        ];
         ErrorCode::is_among(self.code, &transient)
     }
 

@@ -24,6 +24,7 @@ const COMMANDS: &[&[&str]] = &[
         "command",
         "index_builds",
         "kinds",
+        "log_level",
         "needs",
         "nested",
         "services",

@@ -6,6 +6,14 @@
 //!
 //! Invariant: the content of indexes doesn't depend on rules. Keys, and the filters of partial indexes, are written once and read forever.
 
+/// The levels that programs before version 12 can decode.
+pub(crate) const EARLIER_NESTING: usize = 100;
+
+/// Whether those programs would refuse this document for its levels.
+pub fn nests_deeply(bytes: &[u8]) -> bool {
+    crate::decode::scan(bytes, EARLIER_NESTING).is_err_and(|error| error.code == crate::ErrorCode::Overflow)
+}
+
 /// The rules of a feature version. Code asks for one of their switches, never for the version.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Rules {
@@ -15,9 +23,11 @@ pub enum Rules {
     Feature5,
     /// Those of versions 6 to 9.
     Feature6,
-    /// Those since version 10.
-    #[default]
+    /// Those of versions 10 and 11.
     Feature10,
+    /// Those since version 12.
+    #[default]
+    Feature12,
 }
 
 macro_rules! switches {
@@ -82,11 +92,26 @@ switches! {
         /// `$sigmoid`, `$toArray`, `$toObject`, `$toHashedIndexKey` and the conversions of documents and arrays are unknown.
         lacks_conversions,
     }
+    before Feature12 {
+        /// Documents have at most [`EARLIER_NESTING`] levels, and no DBRef in their `_id`.
+        stores_less,
+        /// The filter of a partial index has no `$all`, no area, and no regular expression.
+        lacks_partial_operators,
+        /// String operators take all digits of a double, and truncate a decimal position.
+        coerces_numbers_exactly,
+        /// An update adds the field `1` before `01` and `-1`.
+        adds_numbers_first,
+        /// The text of a date has no line breaks.
+        refuses_lines_in_dates,
+        /// `CURRENT` in the `let` of a command has no effect.
+        ignores_given_current,
+    }
 }
 
 impl Rules {
     /// All of them, in ascending order.
-    pub const ALL: [Self; 4] = [Self::Feature4, Self::Feature5, Self::Feature6, Self::Feature10];
+    pub const ALL: [Self; 5] =
+        [Self::Feature4, Self::Feature5, Self::Feature6, Self::Feature10, Self::Feature12];
 
     /// The rules for an entry's feature version.
     pub fn of_feature(feature: u32) -> Self {
@@ -94,14 +119,20 @@ impl Rules {
             ..5 => Self::Feature4,
             5 => Self::Feature5,
             6..10 => Self::Feature6,
-            10.. => Self::Feature10,
+            10..12 => Self::Feature10,
+            12.. => Self::Feature12,
         }
+    }
+
+    /// The [version of the keys](crate::INDEX_KEY_VERSION) for new indexes.
+    pub fn key_version(self) -> u32 {
+        if (self as u8) < Self::Feature12 as u8 { 1 } else { 2 }
     }
 
     /// The version of the collation data for new indexes, and for commands that specify a collation.
     pub fn collation_version(self) -> u32 {
         match self {
-            Self::Feature4 | Self::Feature5 | Self::Feature6 | Self::Feature10 => 1,
+            Self::Feature4 | Self::Feature5 | Self::Feature6 | Self::Feature10 | Self::Feature12 => 1,
         }
     }
 }

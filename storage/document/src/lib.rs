@@ -80,7 +80,8 @@ pub use coffer_codes::ErrorCode;
 pub use collation::Collation;
 pub use compare::{compare, element_type_name};
 pub use decode::{
-    FieldReader, decode_argument, decode_document, decode_fields, decode_stored, validate_document,
+    FieldReader, decode_argument, decode_document, decode_fields, decode_stored, is_surely_storable,
+    validate_document,
 };
 pub use distinct::DistinctValues;
 pub use error::DocumentError;
@@ -89,7 +90,7 @@ pub use filter::{ElementFilter, Filter, IdRange};
 pub use index::{INDEX_KEY_VERSION, IndexEntries, IndexSpec};
 pub use insert::prepare_insert;
 pub use key_encoding::{decode_key, encode_key};
-pub use legacy::Rules;
+pub use legacy::{Rules, nests_deeply};
 pub use limits::{
     DEFAULT_PIPELINE_MEMORY_BYTES, MAX_ACCUMULATED_BYTES, MAX_ARRAY_PADDING, MAX_BACKTRACKED_BYTES,
     MAX_BACKTRACKS, MAX_COMPUTED_BYTES, MAX_DATABASE_NAME_BYTES, MAX_DENSIFIED_DOCUMENTS, MAX_DOCUMENT_BYTES,
@@ -97,7 +98,7 @@ pub use limits::{
     MAX_FILTER_CONDITIONS, MAX_FILTER_PATTERNS, MAX_INDEX_BYTES, MAX_INDEX_FIELDS, MAX_INDEX_KEYS,
     MAX_INDEX_SPEC_BYTES, MAX_INDEXES, MAX_KEY_BYTES, MAX_NAMESPACE_BYTES, MAX_NESTING,
     MAX_PARTIAL_CONDITIONS, MAX_PATH_INDEXES, MAX_PATTERN_BYTES, MAX_PATTERN_STEPS, MAX_PIPELINE_DEPTH,
-    MAX_PIPELINE_STAGES, MAX_SORT_FIELDS, MAX_UPDATE_STEPS, MAX_WRITE_ERROR_BYTES,
+    MAX_PIPELINE_STAGES, MAX_SORT_FIELDS, MAX_STORED_NESTING, MAX_UPDATE_STEPS, MAX_WRITE_ERROR_BYTES,
 };
 pub use metadata::Metadata;
 pub use names::{RESERVED_DATABASES, validate_collection_name, validate_database_name, validate_namespace};

@@ -3,9 +3,12 @@
 /// Largest document, in bytes of BSON: 16 MiB, MongoDB's "BSON Document Size" limit.
 pub const MAX_DOCUMENT_BYTES: usize = 16 * 1024 * 1024;
 
-/// Maximum nesting of documents and arrays, the document itself being the first level: MongoDB's "Nested Depth for BSON
-/// Documents". It limits every recursion in this crate.
-pub const MAX_NESTING: usize = 100;
+/// Maximum nesting of documents and arrays in requests and results, the document itself being the first level, as in MongoDB.
+/// It limits every recursion in this crate.
+pub const MAX_NESTING: usize = 200;
+
+/// The same for stored documents. MongoDB's manual says 100, but its servers take this many.
+pub const MAX_STORED_NESTING: usize = 180;
 
 /// Largest change event in bytes of BSON: it can hold two documents and the description of an update.
 pub const MAX_EVENT_BYTES: usize = 4 * MAX_DOCUMENT_BYTES;

@@ -1,7 +1,7 @@
 //! Validates names of databases and collections by MongoDB's rules.
 //!
-//! Source: "MongoDB Limits and Thresholds", naming restrictions. The stricter rules, those of Windows, apply on every
-//! system, so that data can move between members without renaming.
+//! Source: "MongoDB Limits and Thresholds", naming restrictions. Those of Linux apply, since no file has a database's name.
+//! Only `*` is kept for the patterns of tenants.
 
 use crate::{
     DocumentError,
@@ -29,9 +29,9 @@ pub fn validate_database_name(name: &str) -> Result<(), DocumentError> {
             name.len()
         )));
     }
-    if let Some(character) = name.chars().find(|character| "/\\. \"$*<>:|?\0".contains(*character)) {
+    if let Some(character) = name.chars().find(|character| "/\\. \"$*\0".contains(*character)) {
         return Err(DocumentError::invalid_namespace(format!(
-            "the database name must not contain {character:?}; / \\ . \" $ * < > : | ?, space and NUL are \
+            "the database name must not contain {character:?}; / \\ . \" $ *, space and NUL are \
              not allowed"
         )));
     }
@@ -108,7 +108,9 @@ mod tests {
 
     #[test]
     fn databases() {
-        for good in ["a", "Test", "with-dash_and_1", "ünïcode", "administration", &"x".repeat(63)] {
+        for good in
+            ["a", "Test", "<shop:eu|?>", "with-dash_and_1", "ünïcode", "administration", &"x".repeat(63)]
+        {
             assert_eq!(database_code(good), None, "{good}");
         }
         assert_eq!(database_code(""), Some(ErrorCode::InvalidNamespace.number()));
@@ -118,7 +120,7 @@ mod tests {
             Some(ErrorCode::InvalidNamespace.number()),
             "bytes are counted"
         );
-        for character in "/\\. \"$*<>:|?\0".chars() {
+        for character in "/\\. \"$*\0".chars() {
             for bad in [format!("{character}"), format!("a{character}"), format!("{character}a")] {
                 assert_eq!(database_code(&bad), Some(ErrorCode::InvalidNamespace.number()), "{bad:?}");
             }

@@ -51,8 +51,8 @@ pub use query::{
     StateHash, Statistics, TailableCursor, TtlIndex, Verbosity,
 };
 pub use records::{
-    ADMIN, CollectionSummary, RESTORED_BUCKETS_PREFIX, SystemKind, SystemRecord, TEMPORARY_PREFIX,
-    TenantRecords, catalog_entry, options_document, read_catalog, stored_membership,
+    ADMIN, ClusterClock, CollectionSummary, RESTORED_BUCKETS_PREFIX, SystemKind, SystemRecord,
+    TEMPORARY_PREFIX, TenantRecords, catalog_entry, options_document, read_catalog, stored_membership,
 };
 pub use restoration::{DatabaseLoader, Restoration};
 pub use sessions::Sessions;

@@ -53,6 +53,7 @@ impl Recovery<'_> {
         self.databases.log().use_checkpoint(&checkpoint);
         self.databases.log().forget_checkpoints_except(generation)?;
         let membership = stored_membership(&*self.databases.admin()?)?;
+        self.databases.clock().load(&self.databases.admin()?)?;
         self.databases.publish(through, Some(membership), &[]);
         self.replay(through)?;
         // Planted: a snapshot from before the drop takes the database for one that never was.

@@ -22,6 +22,8 @@
 //! 'u' collection id (4, BE) key         SharedRun that ends with this record key
 //! 'v' collection id (4, BE) key         a shared document as it was inserted, once it has changed
 //! 'x' collection id (4, BE) index id (4, BE)   IndexRecord
+//! 'C' [place (8, BE)]                   the last tick of the clock, or one of its ring: number, log index and
+//!                                       cluster time (8, BE each)     (admin database only)
 //! 'D' name                              DatabaseRecord                (admin database only)
 //! 'E'                                   EventLogRecord
 //! 'F'                                   LostEvents: those that were trimmed
@@ -58,6 +60,8 @@ impl Key {
     pub const COLLECTIONS: &'static [u8] = b"c";
     /// Prefix of all database records.
     pub const DATABASES: &'static [u8] = b"D";
+    /// The last tick of the clock.
+    pub const LAST_TICK: &'static [u8] = b"C";
     /// The last drop of a database.
     pub const LAST_DROP: &'static [u8] = b"L";
     /// The last change of a tenant's record.
@@ -110,6 +114,11 @@ impl Key {
     /// A piece of an effect that spans entries.
     pub fn piece(number: u32) -> Vec<u8> {
         [Self::PIECES, &number.to_be_bytes()].concat()
+    }
+
+    /// A place in the ring of ticks.
+    pub fn tick(place: u64) -> Vec<u8> {
+        [Self::LAST_TICK, &place.to_be_bytes()].concat()
     }
 
     /// A collection's record.

@@ -31,4 +31,5 @@ pub use loader::Loader;
 pub use open_db::{OpenDb, Remains};
 pub use opener::{OpenKind, Opener};
 pub use pinned::Pinned;
+pub use record_cache::CachedValue;
 pub use tenant_key::{DatabaseKeys, HeldKey, TenantHalf, half_version};

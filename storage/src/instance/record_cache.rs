@@ -58,7 +58,18 @@ struct Record {
     since: u64,
     exists: bool,
     key_len: usize,
-    key_and_value: Box<[u8]>,
+    key_and_value: Arc<[u8]>,
+}
+
+/// A value that the cache has lent.
+pub struct CachedValue(Arc<[u8]>, usize);
+
+impl std::ops::Deref for CachedValue {
+    type Target = [u8];
+
+    fn deref(&self) -> &[u8] {
+        &self.0[self.1..]
+    }
 }
 
 struct ByBytes;
@@ -121,13 +132,18 @@ impl CachedRecords {
 
     /// The value of `key` in `version`, if it is cached.
     pub fn get(&self, key: &[u8], version: u64) -> Option<Option<Vec<u8>>> {
+        Some(self.lend(key, version)?.map(|value| value.to_vec()))
+    }
+
+    /// The same without a copy.
+    pub fn lend(&self, key: &[u8], version: u64) -> Option<Option<CachedValue>> {
         let cleared = self.cleared[kind_of(key)?].load(Ordering::Acquire);
         let (hash, shard) = self.locate(key);
         let record = shard.get(&hash)?;
-        let (cached, value) = record.key_and_value.split_at(record.key_len);
+        let cached = &record.key_and_value[..record.key_len];
         let is_valid =
             (cleared..=version).contains(&record.since) && record.owner == self.owner && cached == key;
-        is_valid.then(|| record.exists.then(|| value.to_vec()))
+        is_valid.then(|| record.exists.then(|| CachedValue(record.key_and_value.clone(), record.key_len)))
     }
 
     /// Keeps the value that `key` has in `version`, unless it may have changed since.

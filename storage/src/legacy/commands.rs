@@ -51,6 +51,27 @@ pub fn required_feature(action: &Action) -> u32 {
     }
 }
 
+/// Whether it needs [`Feature::WiderLimits`]. This reads all its documents, so it is asked only while that is not in force.
+pub fn needs_wider_limits(action: &Action) -> bool {
+    let documents: Vec<_> = match action {
+        Action::CreateDatabase(action) => return action.name.contains(['<', '>', ':', '|', '?']),
+        Action::Insert(action) => action.documents.iter().collect(),
+        Action::Update(action) => {
+            [&action.filter, &action.update, &action.r#let].into_iter().chain(&action.array_filters).collect()
+        }
+        Action::Delete(action) => vec![&action.filter, &action.r#let],
+        Action::CreateIndexes(action) => action.specifications.iter().collect(),
+        Action::ModifyCollection(action) => action.validator.iter().chain(&action.view_pipeline).collect(),
+        Action::CreateCollection(action) => action
+            .options
+            .iter()
+            .flat_map(|options| options.view.iter().map(|view| &view.pipeline).chain([&options.validator]))
+            .collect(),
+        _ => return false,
+    };
+    documents.into_iter().any(|bytes| coffer_document::nests_deeply(bytes))
+}
+
 fn needs_dumps(action: &Action) -> bool {
     match action {
         Action::CreateCollection(action) => !action.uuid.is_empty(),
@@ -117,5 +138,26 @@ fn needs_collations(action: &Action) -> bool {
         }),
         Action::BuildIndex(action) => action.rebuild_index_id != 0,
         _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bson::doc;
+
+    use super::*;
+    use crate::testing::commands::{create_database, delete, insert};
+
+    #[test]
+    fn what_older_members_cannot_read_waits_for_them() {
+        for (levels, name, expected) in [(100, "shop", false), (101, "shop:eu", true)] {
+            let deep = (1..levels).fold(doc! {}, |inner, _| doc! {"a": inner});
+            let actions = [
+                create_database(name),
+                Action::Delete(delete(1, "c", deep.clone())),
+                insert(1, "c", &[deep]),
+            ];
+            assert_eq!(actions.each_ref().map(needs_wider_limits), [expected; 3]);
+        }
     }
 }

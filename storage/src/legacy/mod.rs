@@ -6,4 +6,4 @@ mod commands;
 pub(crate) mod log;
 pub(crate) mod snapshots;
 
-pub use commands::required_feature;
+pub use commands::{needs_wider_limits, required_feature};

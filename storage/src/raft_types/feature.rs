@@ -51,6 +51,10 @@ pub enum Feature {
     KeyServices,
     /// Tenants: sealed sections, and images in snapshots and backups.
     Tenants,
+    /// Cluster times have the seconds of the wall clock.
+    ClusterClock,
+    /// Documents of more than 100 levels, and `<>:|?` in the names of databases.
+    WiderLimits,
 }
 
 impl Feature {
@@ -67,7 +71,9 @@ impl Feature {
             | Self::BackupDeletion
             | Self::SpanningEffects
             | Self::KeyServices
-            | Self::Tenants => 12,
+            | Self::Tenants
+            | Self::ClusterClock
+            | Self::WiderLimits => 12,
         }
     }
 }

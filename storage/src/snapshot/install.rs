@@ -52,6 +52,7 @@ pub fn install(engine: &Engine, meta: &SnapshotMeta, staged: &StagedGeneration) 
     }
     let admin = databases.get(ADMIN)?.instance().ok_or(StorageError::DatabaseNotFound(ADMIN))?;
     databases.enter_all(read_catalog(&admin)?);
+    live.clock().load(&admin)?;
     live.note_name_change(last.index);
     let replaced = std::mem::replace(&mut *live.map_mut(), databases);
     let remains = Remains::new(live.opener().disk().clone(), live.options().generation_dir(old));

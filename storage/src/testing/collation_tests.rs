@@ -1,11 +1,11 @@
-//! Default collations, and rebuilds of indexes with newer collation data.
+//! Default collations, and rebuilds of indexes with newer collation data or keys.
 
 use std::collections::BTreeMap;
 
 use bson::{Document, doc};
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::{
-    CollectionOptions, CreateCollection, DeleteDocuments, IndexRecord, RecordVote, UpdateDocuments,
+    CollectionOptions, Command, CreateCollection, DeleteDocuments, IndexRecord, RecordVote, UpdateDocuments,
     command::Action, snapshot_message::Body,
 };
 use openraft::{BasicNode, EntryPayload};
@@ -78,7 +78,7 @@ fn versions(node: &TestNode, db: u64) -> Vec<u32> {
 }
 
 fn start_rebuild(node: &mut TestNode) {
-    let start = node.engine.catalogs().next_rebuild(1).unwrap();
+    let start = node.engine.catalogs().next_rebuild(1, 1).unwrap();
     // As after a change of leader.
     for _ in 0..2 {
         assert_eq!(code(&node.run(Action::BuildIndex(start))), 0);
@@ -120,7 +120,7 @@ fn an_index_stays_unique_and_answers_stay_right_during_a_rebuild() {
     for id in ["a", "b", "c"] {
         assert!(add(&mut node, db, id, id));
     }
-    assert!(node.engine.catalogs().next_rebuild(0).is_none(), "not before all members have the data");
+    assert!(node.engine.catalogs().next_rebuild(0, 1).is_none(), "not before all members have the data");
     start_rebuild(&mut node);
     build_all(&mut node, 1);
     start_rebuild(&mut node);
@@ -135,7 +135,7 @@ fn an_index_stays_unique_and_answers_stay_right_during_a_rebuild() {
     assert!(!add(&mut node, db, "d", "c"), "only the old index has this key yet");
     assert!(add(&mut node, db, "d", "d"));
     assert_eq!(code(&build_all(&mut node, 1)), 0);
-    assert_eq!((versions(&node, db), node.engine.catalogs().next_rebuild(1)), (vec![1, 1], None));
+    assert_eq!((versions(&node, db), node.engine.catalogs().next_rebuild(1, 1)), (vec![1, 1], None));
     assert!(!add(&mut node, db, "e", "C"));
 }
 
@@ -147,7 +147,7 @@ fn a_failed_rebuild_keeps_the_old_index_and_is_reported() {
         start_rebuild(&mut node);
         assert_eq!(code(&build_all(&mut node, 1)), expected);
     }
-    assert_eq!((versions(&node, db), node.engine.catalogs().next_rebuild(1)), (vec![0, 1], None));
+    assert_eq!((versions(&node, db), node.engine.catalogs().next_rebuild(1, 1)), (vec![0, 1], None));
     assert_eq!(count(&node, db, "c", doc! {"s": "x"}, 0, 0), 2);
     let report = node.engine.integrity().validate(DatabaseId(db), "c", &Cancel::default()).unwrap().unwrap();
     assert_eq!((report.get_array("warnings").unwrap().len(), report.get_i32("nIndexes").unwrap()), (1, 2));
@@ -197,4 +197,24 @@ fn snapshots_require_feature_version_five_once_all_members_have_it() {
         });
         assert!(sent.is_ok() && matches!(first, Some(Body::Header(header)) if header.feature == feature));
     }
+}
+
+#[test]
+fn a_2dsphere_index_keeps_its_first_keys_until_it_is_rebuilt() {
+    let (_dir, mut node, db) = node(1);
+    let action = Some(create_indexes(db, "places", &[doc! {"key": {"at": "2dsphere"}}]));
+    node.run_command(Command { format: wire::FORMAT, feature: 11, action, ..Command::default() });
+    let at = doc! {"floor": 3, "room": 12, "type": "Point", "coordinates": [13, 52]};
+    node.run(insert(db, "places", &[1, 2].map(|id| doc! {"_id": id, "at": &at})));
+    let near = |node: &TestNode| {
+        find(node, db, "places", doc! {"at": {"$nearSphere": [13, 52], "$maxDistance": 0.01}}, |_| {})
+            .unwrap()
+            .len()
+    };
+    assert_eq!((near(&node), node.engine.catalogs().next_rebuild(1, 1)), (0, None));
+    node.run(Action::BuildIndex(node.engine.catalogs().next_rebuild(1, 2).unwrap()));
+    node.run(Action::Delete(delete(db, "places", doc! {"_id": 1})));
+    compare_indexes(&node.engine).unwrap();
+    assert_eq!(code(&build_all(&mut node, 1)), 0);
+    assert_eq!((near(&node), node.engine.catalogs().next_rebuild(1, 2)), (1, None));
 }

@@ -1,6 +1,7 @@
 //! Change streams on one member: which events they have, where they resume, and when they must refuse to.
 
 mod capped;
+mod clock;
 mod scopes;
 mod shared;
 
@@ -22,7 +23,7 @@ use super::{
 };
 use crate::Feature;
 use crate::{
-    Cancel, StorageError, SystemKind, cluster_time,
+    Cancel, ClusterTime, StorageError, SystemKind,
     raft_types::{FEATURE, wire},
     streams::{
         ChangeStream, FullDocument, Image, Namespaces, RETENTION_PARAMETER, Retention, Shape, Start,
@@ -68,7 +69,7 @@ fn token(event: &Document) -> Document {
 }
 
 fn from_the_start() -> Start {
-    Start::At(cluster_time::of_index(0))
+    Start::At(ClusterTime(0).timestamp())
 }
 
 impl Member {
@@ -79,6 +80,12 @@ impl Member {
         node.engine.applier().apply(&blank).unwrap();
         let [a, b] = ["a", "b"].map(|name| node.run(create_database(name)).database_id);
         Self { node, a, b, visible: Namespaces::all(), dir }
+    }
+
+    fn after_crash(mut self) -> Self {
+        self.node.commit();
+        self.node.crash();
+        Self { node: TestNode::open(self.dir.path(), 1), ..self }
     }
 
     fn insert(&mut self, database: u64, collection: &str, ids: impl IntoIterator<Item = i32>) -> u64 {
@@ -159,10 +166,7 @@ fn a_stream_resumes_after_every_event_also_after_a_crash() {
     assert_eq!(told(&all), "insert 1, insert 2, insert 3, insert 4, insert 5, update 1, replace 3, delete 2");
     assert_eq!(all[2].get_document("fullDocument").unwrap(), &large[0]);
 
-    member.node.commit();
-    let Member { node, visible, dir, .. } = member;
-    node.crash();
-    let member = Member { node: TestNode::open(dir.path(), 1), a, b, visible, dir };
+    let member = member.after_crash();
     for (seen, event) in (1..).zip(&all) {
         assert_eq!(member.events(Watched::Set, Start::ResumeAfter(token(event))).unwrap(), all[seen..]);
     }
@@ -262,7 +266,7 @@ fn an_event_that_a_wrong_clock_has_dated_keeps_no_other_beyond_its_time() {
         member.events(collection(), Start::ResumeAfter(tokens[0].clone())),
         Err(ErrorCode::ChangeStreamHistoryLost.number())
     );
-    let last = Start::At(cluster_time::of_index(member.node.engine.databases().published_index() - 1));
+    let last = Start::At(ClusterTime(member.node.engine.databases().published_index() - 1).timestamp());
     assert_eq!(told(&member.events(collection(), last).unwrap()), "insert 3");
 }
 
@@ -334,7 +338,7 @@ fn a_large_event_comes_in_fragments_that_can_be_resumed_or_not_at_all() {
         ..Default::default()
     };
     let since =
-        Start::At(cluster_time::of_index(member.node.run(Action::ModifyCollection(images)).applied_index));
+        Start::At(ClusterTime(member.node.run(Action::ModifyCollection(images)).applied_index).timestamp());
     member.node.run(Action::Update(update(
         database_id,
         "c",

@@ -24,7 +24,7 @@ use super::{
     node::proposed,
 };
 use crate::{
-    Cancel, FEATURE, FindQuery, StorageError, SystemKind, cluster_time,
+    Cancel, ClusterTime, FEATURE, FindQuery, StorageError, SystemKind,
     raft_types::{Entry, wire},
     sealed_fs::{KeySource, SealingKey, check_header, sealed_files},
     sequencer::{Grouping, Request, Sequencer},
@@ -93,7 +93,7 @@ fn removal(name: &str) -> Action {
 fn events(node: &TestNode) -> Result<usize, i32> {
     let (streams, visible) = (node.engine.streams(), Namespaces::all());
     let read = || {
-        let request = super::stream_tests::request(Watched::Set, Start::At(cluster_time::of_index(0)));
+        let request = super::stream_tests::request(Watched::Set, Start::At(ClusterTime(0).timestamp()));
         let (through, cancel) = (node.engine.databases().published_index(), &Cancel::default());
         let wanted = Wanted { documents: 1000, bytes: 1 << 20, visible: &visible, through, cancel };
         ChangeStream::open(streams, request, &visible)?.next_batch(streams, &wanted)

@@ -153,9 +153,9 @@ fn id_of(event: &Document) -> Option<i64> {
     event.get_document("documentKey").ok()?.get_i64("_id").ok()
 }
 
-/// The log index of a cluster time, whose seconds start at 1.
+/// The log index of a cluster time in a log of less than four billion entries.
 fn index_of(time: Timestamp) -> i64 {
-    ((i64::from(time.time) - 1) << 32) | i64::from(time.increment)
+    time.increment.into()
 }
 
 #[async_trait]

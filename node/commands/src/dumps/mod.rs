@@ -19,7 +19,7 @@ use coffer_replica::ServiceError;
 
 use crate::arguments::Arguments;
 use crate::call::Call;
-use crate::handlers::{profile, system_collections};
+use crate::handlers::{drop, profile, system_collections};
 use crate::internal_collections::Request;
 use crate::reply::Reply;
 
@@ -34,6 +34,7 @@ pub async fn run(request: Request<'_>, call: &Call, arguments: Arguments<'_>) ->
     match request {
         Request::SchemaVersion => staging::announce(call, arguments),
         Request::Profile => profile::define(call, arguments).await,
+        Request::DropViews => drop::views(call).await,
         Request::System(collection) => system_collections::run(call, collection, arguments).await,
         Request::Staging(collection) => staging::run(call, collection, arguments).await,
         Request::Buckets(series) => buckets::run(call, series, arguments).await,

@@ -52,9 +52,14 @@ pub fn read(call: &Call, mut arguments: Arguments<'_>) -> Result<Aggregation, Se
     let mut collection = match arguments.take("aggregate") {
         Some(RawBsonRef::String(name)) => Some(name.to_owned()),
         Some(other) if whole(other) == Some(1) => None,
-        _ => {
+        other => {
             let message = "'aggregate' must be a collection name, or 1 for a pipeline without a collection";
-            return Err(Refusal::from(DocumentError::invalid_namespace(message)).into());
+            let code = if other.and_then(whole).is_some() {
+                ErrorCode::BadValue
+            } else {
+                ErrorCode::InvalidNamespace
+            };
+            return Err(Refusal::new(code, message).into());
         }
     };
     validate_names(&call.database, collection.as_deref())?;
@@ -115,6 +120,12 @@ pub async fn run(call: &Call, arguments: Arguments<'_>) -> Result<Reply, Service
         return reply(call, query, first, namespace).await;
     }
     let (database, scope) = (call.database.clone(), call.scope());
+    if call.names_linearizable() {
+        return Err(DocumentError::invalid_options(
+            "$out and $merge can't have the readConcern level linearizable",
+        )
+        .into());
+    }
     if call.token.is_some() {
         let message = "$out and $merge don't support retryable writes, because a retry would write again";
         return Err(Refusal::new(ErrorCode::NotARetryableWriteCommand, message).into());

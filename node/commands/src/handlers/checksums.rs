@@ -21,7 +21,7 @@ const BATCH: (usize, usize) = (10_000, 1 << 20);
 pub async fn db_hash(call: &Call, arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
     let wanted = arguments.rest()?.get_array("collections").cloned().unwrap_or_default();
     if !wanted.iter().all(|name| matches!(name, Bson::String(_))) {
-        return Err(DocumentError::type_mismatch("'dbHash.collections' must contain strings").into());
+        return Err(DocumentError::bad_value("'dbHash.collections' must contain strings").into());
     }
     validate_names(&call.database, None)?;
     let (database, started, given_up) = (call.database.clone(), Instant::now(), GivenUp::default());

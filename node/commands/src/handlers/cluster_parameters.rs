@@ -19,6 +19,9 @@ use crate::transactions::{ISOLATION_PARAMETER, level_name, stored_isolation};
 
 const NAMES: [&str; 2] = [RETENTION_PARAMETER, ISOLATION_PARAMETER];
 
+/// MongoDB's parameter, which can only be read: images expire with their events.
+const STREAM_OPTIONS: &str = "changeStreamOptions";
+
 /// Less would lose the events of ordinary writes before anybody can read them.
 const MIN_RETAINED_BYTES: u64 = 64 << 10;
 
@@ -80,7 +83,15 @@ pub async fn get(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
         None => vec![None],
     };
     arguments.finish()?;
-    if !asked.iter().all(|name| name.is_some_and(|name| name == "*" || NAMES.contains(&name))) {
+    if asked.contains(&None) {
+        return Err(
+            DocumentError::type_mismatch("'getClusterParameter' takes a name, or an array of names").into()
+        );
+    }
+    if !asked
+        .iter()
+        .all(|name| name.is_some_and(|name| name == "*" || name == STREAM_OPTIONS || NAMES.contains(&name)))
+    {
         let message = format!("the cluster parameters are {}", NAMES.join(" and "));
         return Err(DocumentError::new(ErrorCode::NoSuchKey, message).into());
     }
@@ -90,10 +101,11 @@ pub async fn get(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
     Reply::new(doc! { "clusterParameters": shown }, 0)
 }
 
-fn values(serving: &Serving) -> Result<[Document; 2], ServiceError> {
+fn values(serving: &Serving) -> Result<[Document; 3], ServiceError> {
     let Retention { seconds, bytes } = serving.engine.system().retention().map_err(failed)?;
     Ok([
         doc! { "_id": RETENTION_PARAMETER, "seconds": long(seconds), "bytes": long(bytes) },
         doc! { "_id": ISOLATION_PARAMETER, "level": level_name(stored_isolation(serving)?) },
+        doc! { "_id": STREAM_OPTIONS, "preAndPostImages": { "expireAfterSeconds": "off" } },
     ])
 }

@@ -113,8 +113,13 @@ fn read_index(index: &Bytes) -> Result<(IndexReference, Document), Refusal> {
     let mut fields = Arguments::read("collMod.index", index)?;
     let (name, keys) = (fields.text("name")?, fields.document("keyPattern")?);
     let mut options = Document::new();
-    if fields.number("expireAfterSeconds")?.is_some() {
-        options.insert("expireAfterSeconds", decode_document(index)?.remove("expireAfterSeconds"));
+    match fields.number("expireAfterSeconds")? {
+        Some(..0) => {
+            return Err(DocumentError::invalid_options("'expireAfterSeconds' cannot be less than 0").into());
+        }
+        // As in MongoDB, more than 68 years become 68.
+        Some(seconds) => _ = options.insert("expireAfterSeconds", i32::try_from(seconds).unwrap_or(i32::MAX)),
+        None => {}
     }
     for option in ["hidden", "prepareUnique", "unique", "forceNonUnique"] {
         // Members keep a truth value, and refuse a number.

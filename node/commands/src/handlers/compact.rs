@@ -12,8 +12,11 @@ use crate::reply::{Reply, long};
 /// Compacts a collection on the member that answers, as in MongoDB. Reads and writes go on.
 pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
     let (collection, database) = (collection(call, &mut arguments)?, call.database.clone());
-    arguments.ignore(&["force", "freeSpaceTargetMB"]);
-    arguments.refuse("dryRun", "the space that a compaction frees is not known before it")?;
+    arguments.ignore(&["force"]);
+    if arguments.count("freeSpaceTargetMB")? == Some(0) {
+        return Err(Refusal::argument("'freeSpaceTargetMB' must be at least 1").into());
+    }
+    let is_dry_run = arguments.flag("dryRun")?;
     arguments.finish()?;
     let freed = read::run(
         &call.context,
@@ -22,10 +25,20 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
         "the collection was compacted",
         move |serving| {
             in_database(serving, &database, "compact a collection", |database| {
-                serving.engine.databases().compact(database, &collection)
+                if !is_dry_run {
+                    return serving.engine.databases().compact(database, &collection);
+                }
+                // What its documents take beyond their own size.
+                let stats = serving.engine.statistics().collection_stats(
+                    database,
+                    &collection,
+                    &Default::default(),
+                )?;
+                Ok(stats.map(|stats| stats.storage_size.saturating_sub(stats.size)))
             })
         },
     );
     let freed = freed.await?.ok_or_else(|| Refusal::namespace_not_found("collection does not exist"))?;
-    Reply::new(doc! { "bytesFreed": long(freed) }, 0)
+    let field = if is_dry_run { "estimatedBytesFreed" } else { "bytesFreed" };
+    Reply::new(doc! { field: long(freed) }, 0)
 }

@@ -1,24 +1,23 @@
-//! `convertToCapped`.
+//! `convertToCapped` and `cloneCollectionAsCapped`.
 
 use bson::Document;
-use coffer_document::DocumentError;
+use coffer_access::Right;
+use coffer_document::{DocumentError, validate_namespace};
 use coffer_proto::internal::v1::command::Action;
-use coffer_proto::internal::v1::{EvictDocuments, ModifyCollection};
+use coffer_proto::internal::v1::{Cap, EvictDocuments, ModifyCollection};
 use coffer_replica::ServiceError;
 
 use crate::arguments::Arguments;
 use crate::call::{Call, collection};
 use crate::capped::read_bytes;
+use crate::output::{CappedCopy, Namespace};
 use crate::reply::Reply;
 
 /// Caps a collection, and answers when only the newest documents that fit are left. If it is interrupted, the leader
 /// evicts the rest.
 pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
     let name = collection(call, &mut arguments)?;
-    let cap_bytes = read_bytes(&mut arguments, "size").ok().flatten();
-    if cap_bytes.is_none() {
-        return Err(DocumentError::invalid_options("convertToCapped needs a positive 'size' in bytes").into());
-    }
+    let cap_bytes = Some(read_size(&mut arguments)?);
     arguments.ignore(&["max"]);
     arguments.finish()?;
     let database = call.database.clone();
@@ -36,4 +35,43 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
         }
     });
     Reply::new(Document::new(), converted.await?)
+}
+
+/// Copies the newest documents that fit into a new collection.
+pub async fn clone(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
+    let (name, target) = (collection(call, &mut arguments)?, arguments.text("toCollection")?);
+    let target = arguments.required("toCollection", target)?.to_owned();
+    validate_namespace(&call.database, &target)?;
+    call.require(Right::Find, call.resource(&name)).await?;
+    call.require_write(
+        &[Right::Insert, Right::CreateIndex, Right::ConvertToCapped],
+        call.resource(&target),
+        false,
+    )
+    .await?;
+    if call.token.is_some() {
+        return Err(DocumentError::new(
+            coffer_document::ErrorCode::NotARetryableWriteCommand,
+            "a copy can't be retried",
+        )
+        .into());
+    }
+    let copy = CappedCopy {
+        source: Namespace { database: call.database.clone(), collection: name },
+        target,
+        cap: Cap { bytes: read_size(&mut arguments)?, documents: 0 },
+        context: call.context.clone(),
+        deadline: call.deadline,
+    };
+    Reply::new(
+        Document::new(),
+        call.write(0, move |mut write| async move { copy.run(&mut write).await }).await?,
+    )
+}
+
+fn read_size(arguments: &mut Arguments<'_>) -> Result<u64, DocumentError> {
+    read_bytes(arguments, "size")
+        .ok()
+        .flatten()
+        .ok_or_else(|| DocumentError::invalid_options("a capped collection needs a positive 'size' in bytes"))
 }

@@ -26,6 +26,7 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
     });
     let (stats, tenant, applied_index) = told.await?;
     let size = |bytes: u64| count(bytes / scale);
+    let disk = call.context.monitor.usage().totals;
     let mut reply = doc! {
         "db": call.database.as_str(),
         "collections": count(stats.collections),
@@ -38,6 +39,8 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
         "indexSize": size(stats.index_size),
         "totalSize": size(stats.storage_size + stats.index_size),
         "scaleFactor": count(scale),
+        "fsUsedSize": size(disk.disk_bytes.saturating_sub(disk.free_disk_bytes)),
+        "fsTotalSize": size(disk.disk_bytes),
     };
     reply.extend(
         tenant.map(|tenant| ("tenant".to_owned(), doc! { "name": tenant.name, "key": tenant.key }.into())),

@@ -1,6 +1,7 @@
 //! `drop`.
 
 use bson::{Document, doc};
+use coffer_access::Right;
 use coffer_document::ErrorCode;
 use coffer_proto::internal::v1::DropCollection;
 use coffer_proto::internal::v1::command::Action;
@@ -8,6 +9,7 @@ use coffer_replica::ServiceError;
 
 use crate::arguments::Arguments;
 use crate::call::{Call, collection};
+use crate::read::in_database;
 use crate::reply::{Reply, count};
 
 /// Drops a collection with its documents and indexes. As in MongoDB since 7.0, one that does not exist is dropped already.
@@ -30,4 +32,21 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
         }
         Err(error) => Err(error),
     }
+}
+
+/// Drops `system.views`, and so every view of the database.
+pub async fn views(call: &Call) -> Result<Reply, ServiceError> {
+    let database = call.database.clone();
+    let listed = call.read("the views were listed", move |serving| {
+        in_database(serving, &database, "list views", |id| serving.engine.catalogs().list_collections(id))
+    });
+    let mut views = listed.await?;
+    views.retain(|collection| collection.options.view.is_some());
+    for view in &views {
+        call.require(Right::DropCollection, call.resource(&view.name)).await?;
+    }
+    for view in views {
+        call.run_inner(&call.database, doc! { "drop": view.name }, None).await?;
+    }
+    Reply::new(Document::new(), 0)
 }

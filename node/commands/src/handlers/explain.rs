@@ -59,7 +59,7 @@ fn written(action: Action) -> Operation {
     // Any time defines `$$CLUSTER_TIME`.
     let command = Command {
         feature: FEATURE,
-        cluster_index: 1,
+        cluster_time: 1,
         now_ms: now_ms(),
         action: Some(action),
         ..Command::default()

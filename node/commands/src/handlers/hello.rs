@@ -11,7 +11,6 @@ use tokio::time::timeout_at;
 
 use crate::arguments::Arguments;
 use crate::call::Call;
-use crate::cluster_time;
 use crate::read::applied_index;
 use crate::reply::{Reply, long};
 use crate::topology::{SetView, Standing};
@@ -121,12 +120,12 @@ pub fn last_write(call: &Call, view: &SetView) -> (Document, DateTime) {
         Standing::Primary => DateTime::now(),
         _ => DateTime::from_millis(call.context.member.freshness().current_at_ms(applied)),
     };
-    (op_time(applied, view), date)
+    (op_time(call, applied, view), date)
 }
 
 /// A position in the log.
-pub fn op_time(index: u64, view: &SetView) -> Document {
-    doc! { "ts": cluster_time::of_index(index), "t": long(view.term) }
+pub fn op_time(call: &Call, index: u64, view: &SetView) -> Document {
+    doc! { "ts": call.context.time_of(index), "t": long(view.term) }
 }
 
 /// Drivers compare these as bytes, to recognize a former primary.

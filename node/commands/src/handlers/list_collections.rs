@@ -10,6 +10,7 @@ use super::admin_collections;
 use crate::arguments::Arguments;
 use crate::call::Call;
 use crate::first_batch::First;
+use crate::internal_collections::VIEWS;
 use crate::read::{applied_index, in_database, optional, validate_names};
 use crate::reply::{Reply, encode, only};
 
@@ -40,11 +41,15 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
     });
     let (collections, applied_index) = listed.await?;
     let own = collections.iter().filter(|collection| sees_all || has_privilege(&collection.name)).map(show);
+    let has_views = sees_all && collections.iter().any(|collection| collection.options.view.is_some());
+    let views = has_views
+        .then(|| doc! { "name": VIEWS, "type": "collection", "options": {}, "info": { "readOnly": true } });
     let (mut documents, name_of) = (Vec::new(), |shown| only(shown, &["name", "type"]));
     for shown in own.chain(
         admin_collections::listing(call)?
             .into_iter()
             .chain(super::profile::listing(call).filter(|_| sees_all || has_privilege(PROFILE)))
+            .chain(views)
             .map(Ok),
     ) {
         let shown = if sees_all { shown? } else { name_of(shown?) };

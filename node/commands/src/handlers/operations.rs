@@ -6,11 +6,12 @@ use std::time::SystemTime;
 use bson::spec::BinarySubtype;
 use bson::{Binary, DateTime, Document, doc};
 use coffer_access::{Resource, Right};
-use coffer_document::{DocumentError, Filter, decode_document};
+use coffer_document::{DocumentError, ErrorCode, Filter, decode_document};
 use coffer_replica::{Refusal, ServiceError};
 
 use crate::activity::{RunningCommand, Usage};
 use crate::arguments::Arguments;
+use crate::authorize::is_set;
 use crate::call::Call;
 use crate::cursors::Client;
 use crate::reply::{Reply, long};
@@ -26,8 +27,8 @@ const MAX_LISTED: usize = 5000;
 
 /// `currentOp`: the running commands and idle transactions that match its other fields.
 pub fn current(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
-    let of_all_users = !arguments.flag("$ownOps")?;
-    arguments.ignore(&["currentOp", "$all"]);
+    let of_all_users = !is_set(&arguments, "$ownOps");
+    arguments.ignore(&["currentOp", "$all", "$ownOps"]);
     let filter = Filter::parse(&arguments.rest()?)?;
     let mut matching = Vec::new();
     for command in running(call, of_all_users, true) {
@@ -52,14 +53,11 @@ pub fn expand_stage(call: &Call, pipeline: &mut [Document]) -> Result<(), Refusa
         let message = "$currentOp must be run against the 'admin' database with {aggregate: 1}";
         return Err(DocumentError::invalid_namespace(message).into());
     }
-    let option =
-        |name: &str| match stage.get_document("$currentOp").ok().and_then(|options| options.get(name)) {
-            None => Ok(None),
-            Some(value) => value.as_bool().map(Some).ok_or_else(|| {
-                DocumentError::type_mismatch(format!("'$currentOp.{name}' must be true or false"))
-            }),
-        };
-    let listed = running(call, option("allUsers")?.unwrap_or(false), option("idleSessions")?.unwrap_or(true));
+    let options = stage.get_document("$currentOp").ok().and_then(|options| options.to_vec().ok());
+    let options = options.ok_or_else(|| DocumentError::type_mismatch("$currentOp takes an object"))?.into();
+    let mut options = Arguments::read("$currentOp", &options)?;
+    let listed =
+        running(call, options.flag("allUsers")?, options.optional_flag("idleSessions")?.unwrap_or(true));
     *stage = doc! { "$documents": { "$literal": listed } };
     Ok(())
 }
@@ -149,6 +147,13 @@ fn show(call: &Call, id: i32, command: &RunningCommand) -> Document {
 
 /// `killOp`: interrupts a read. A write runs to its end.
 pub fn kill(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
+    if call.caller.driver.is_some() && call.database != "admin" {
+        return Err(Refusal::new(
+            ErrorCode::Unauthorized,
+            "killOp may only be run against the admin database.",
+        )
+        .into());
+    }
     let id = arguments.integer("op")?;
     let id = i32::try_from(arguments.required("op", id)?).unwrap_or(0);
     if let Some(command) = call.context.activity.running().get(&id) {

@@ -19,6 +19,8 @@ pub async fn run(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Ser
     let (database, name) = split(arguments.required("renameCollection", from)?)?;
     let (target, to) = split(arguments.required("to", to)?)?;
     let drop_target = arguments.flag("dropTarget")?;
+    // No collection of a client is temporary.
+    arguments.ignore(&["stayTemp"]);
     arguments.finish()?;
     authorize(
         call,

@@ -1,4 +1,4 @@
-//! `replSetGetStatus` and `replSetGetConfig`.
+//! `replSetGetStatus`, `replSetGetConfig` and `connPoolStats`.
 
 use bson::{DateTime, Document, doc};
 use coffer_replica::ServiceError;
@@ -40,8 +40,15 @@ pub fn status(call: &Call) -> Result<Reply, ServiceError> {
             member
                 .extend(doc! { "uptime": uptime, "optime": &own_time, "optimeDate": own_date, "self": true });
         } else if let Some(matched) = raft.matched(*id) {
-            member.insert("optime", op_time(matched, &view));
+            // Monitors subtract these dates: it has all writes before the first that it lacks.
+            let databases = serving.engine.databases();
+            let lacked = Some(databases.clock().time_of(matched + 1)).filter(|time| time.is_dated() && matched < databases.published_index());
+            let date = lacked.map_or(own_date, |time| own_date.min(DateTime::from_millis(i64::from(time.timestamp().time) * 1000)));
+            member.extend(doc! { "optime": op_time(call, matched, &view), "optimeDate": date });
+        } else if state(*id) == PRIMARY {
+            member.extend(doc! { "optime": op_time(call, raft.committed_index().unwrap_or(0), &view), "optimeDate": DateTime::now() });
         }
+        member.extend(doc! { "configVersion": SET_VERSION, "configTerm": long(view.term) });
         member
     });
     let voters = view.hosts.values().filter(|host| host.votes).count() as u64;
@@ -54,6 +61,14 @@ pub fn status(call: &Call) -> Result<Reply, ServiceError> {
         "votingMembersCount": count(voters),
         "majorityVoteCount": count(voters / 2 + 1),
         "writeMajorityCount": count(voters / 2 + 1),
+        "writableVotingMembersCount": count(voters),
+        // Members apply only what is committed and durable.
+        "optimes": {
+            "lastCommittedOpTime": &own_time,
+            "readConcernMajorityOpTime": &own_time,
+            "appliedOpTime": &own_time,
+            "durableOpTime": &own_time,
+        },
         "members": members.collect::<Vec<_>>(),
     };
     Reply::new(reply, 0)
@@ -85,4 +100,16 @@ pub fn config(call: &Call) -> Result<Reply, ServiceError> {
         "settings": { "heartbeatIntervalMillis": count(serving.heartbeat_interval().as_millis() as u64) },
     };
     Reply::new(doc! { "config": config }, 0)
+}
+
+/// The members that this one replicates with now. It has no pools, so each counts as one connection in use.
+pub fn contacts(call: &Call) -> Result<Reply, ServiceError> {
+    let (raft, view) = (call.context.serving()?.view(), call.context.topology.current());
+    let others = view.hosts.iter().filter(|(id, _)| **id != raft.id());
+    let in_use = |id: u64| i32::from(raft.answers(id) || view.primary == Some(id));
+    let total: i32 = others.clone().map(|(id, _)| in_use(*id)).sum();
+    let hosts: Document = others
+        .map(|(id, host)| (host.address.clone(), doc! { "inUse": in_use(*id), "available": 0 }.into()))
+        .collect();
+    Reply::new(doc! { "totalInUse": total, "totalAvailable": 0, "hosts": hosts }, 0)
 }

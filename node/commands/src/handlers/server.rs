@@ -12,6 +12,7 @@ use super::build_info::version;
 use super::hello::SESSION_MINUTES;
 use crate::arguments::Arguments;
 use crate::call::Call;
+use crate::log_level;
 use crate::reply::{Reply, count, long};
 use crate::spec::Spec;
 use crate::spec::Trait;
@@ -81,12 +82,15 @@ pub fn parameters(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Se
         "cursorTimeoutMillis": long(call.context.member.limits().cursor_timeout.as_millis()),
         "featureCompatibilityVersion": { "version": version(2) },
         "localLogicalSessionTimeoutMinutes": SESSION_MINUTES,
+        "logLevel": log_level::get(),
+        "transactionLifetimeLimitSeconds": count(call.context.member.limits().transaction_lifetime.as_secs()),
     };
     let (all, details) = match arguments.take("getParameter") {
         Some(RawBsonRef::String("*")) => (true, false),
         Some(RawBsonRef::Document(options)) => {
-            let is_set = |option| options.get_bool(option).unwrap_or(false);
-            (is_set("allParameters"), is_set("showDetails"))
+            let options = arguments.bytes_of(options.as_bytes());
+            let mut options = Arguments::read("getParameter", &options)?;
+            (options.flag("allParameters")?, options.flag("showDetails")?)
         }
         _ => (false, false),
     };
@@ -96,12 +100,28 @@ pub fn parameters(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Se
         return Err(DocumentError::invalid_options("no option found to get").into());
     }
     if details {
-        for (_, value) in reply.iter_mut() {
-            *value = doc! { "value": value.clone(), "settableAtRuntime": false, "settableAtStartup": false }
-                .into();
+        for (name, value) in reply.iter_mut() {
+            let is_settable = name == "logLevel";
+            *value =
+                doc! { "value": value.clone(), "settableAtRuntime": is_settable, "settableAtStartup": false }
+                    .into();
         }
     }
     Reply::new(reply, 0)
+}
+
+/// `setParameter`, until this member restarts.
+pub fn set_parameter(mut arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
+    arguments.ignore(&["setParameter"]);
+    let level = arguments.count("logLevel")?.filter(|_| arguments.first().is_none());
+    // MongoDB's highest.
+    let before = level.and_then(|level| log_level::set(level.min(5) as i32));
+    let refusal = || {
+        DocumentError::invalid_options(
+            "only logLevel can be set: other options are in the member's configuration file",
+        )
+    };
+    Reply::new(doc! { "was": before.ok_or_else(refusal)? }, 0)
 }
 
 /// `listCommands`.

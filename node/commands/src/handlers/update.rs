@@ -58,7 +58,15 @@ pub async fn run(call: &Call, arguments: Arguments<'_>) -> Result<Reply, Service
             .map(|action| UpdateDocuments { update: timestamps.fill(action.update), ..action })
     };
     for update in &updates {
-        statement(update)?;
+        let action = statement(update)?;
+        // MongoDB knows the names of all stages before it runs a statement.
+        if action.is_pipeline
+            && has_unusual_stage(&action.update)
+            && let Err(error) = coffer_storage::check_update(&action)
+            && matches!(error.code, 40323 | 40324)
+        {
+            return Err(error.into());
+        }
     }
     let database = call.database.clone();
     let bytes = updates.iter().map(Bytes::len).sum();
@@ -82,6 +90,14 @@ pub async fn run(call: &Call, arguments: Arguments<'_>) -> Result<Reply, Service
         reply.insert("writeErrors", write_errors(&errors));
     }
     Reply::new(reply, applied_index)
+}
+
+fn has_unusual_stage(stages: &[u8]) -> bool {
+    const USUAL: [&str; 6] = ["$addFields", "$project", "$replaceRoot", "$replaceWith", "$set", "$unset"];
+    let stages = bson::RawDocument::from_bytes(stages).into_iter().flatten().map_while(Result::ok);
+    stages
+        .filter_map(|(_, stage)| stage.as_document()?.iter().next()?.ok())
+        .any(|(name, _)| !USUAL.contains(&name.as_str()))
 }
 
 /// What was refused of a batch.

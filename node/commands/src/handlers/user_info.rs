@@ -26,7 +26,7 @@ pub async fn users(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, S
         Some(RawBsonRef::Document(all)) if all.get_bool("forAllDBs").unwrap_or(false) => {
             [(None, None)].into()
         }
-        Some(names) if whole(names).is_none() => {
+        Some(names) if whole(names) != Some(1) => {
             let names = qualified_names(&call.database, "usersInfo", "user", names)?;
             names.into_iter().map(|(database, name)| (Some(database), Some(name))).collect()
         }
@@ -67,7 +67,9 @@ pub async fn roles(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, S
     let granted =
         |(database, role): (&str, &str)| GrantedRole { role: role.to_owned(), database: database.to_owned() };
     let names = match arguments.take("rolesInfo") {
-        Some(names) if whole(names).is_none() => qualified_names(&call.database, "rolesInfo", "role", names)?,
+        Some(names) if whole(names) != Some(1) => {
+            qualified_names(&call.database, "rolesInfo", "role", names)?
+        }
         _ => {
             let with_built_in = arguments.flag("showBuiltinRoles")?;
             let built_in = ROLES

@@ -29,10 +29,8 @@ pub(super) async fn build_indexes(builds: &IndexBuilds, serving: &Serving) -> In
         let (mut last_index, mut others_wrote) = (0, Instant::now());
         while let Some(mut stretch) = serving.engine.catalogs().next_build_stretch().or_else(|| {
             // Only with collation data that all members have.
-            serving
-                .engine
-                .catalogs()
-                .next_rebuild(Rules::of_feature(serving.features().version()).collation_version())
+            let rules = Rules::of_feature(serving.features().version());
+            serving.engine.catalogs().next_rebuild(rules.collation_version(), rules.key_version())
         }) {
             let (began, is_alone) = (Instant::now(), others_wrote.elapsed() >= QUIET);
             if is_alone {

@@ -71,6 +71,21 @@ pub struct Usage {
     pub read_latencies: Vec<u64>,
     /// A histogram of the same kind.
     pub write_latencies: Vec<u64>,
+    /// What the operations have touched.
+    pub work: Work,
+}
+
+/// Totals of the costs of operations.
+#[derive(Clone, Copy, Default)]
+pub struct Work {
+    pub(crate) returned: u64,
+    pub(crate) inserted: u64,
+    pub(crate) updated: u64,
+    pub(crate) deleted: u64,
+    pub(crate) keys_examined: u64,
+    pub(crate) documents_examined: u64,
+    pub(crate) collection_scans: u64,
+    pub(crate) sorts: u64,
 }
 
 /// When the present second began, and its lines.

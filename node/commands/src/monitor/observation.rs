@@ -9,12 +9,12 @@ use coffer_replica::ServiceError;
 use coffer_storage::meter::{AccessPath, Meter, Reading};
 use metrics::counter;
 
-use super::Usage;
 use super::{Monitor, Query, SLOW_OPERATIONS, lock};
+use super::{Usage, Work};
 use crate::reply::Reply;
 use crate::shape_id::ShapeId;
-use crate::spec::Spec;
 use crate::spec::Trait;
+use crate::spec::{OpClass, Spec};
 
 /// What is done, and where.
 #[derive(Clone, Copy)]
@@ -32,6 +32,28 @@ pub(super) struct Cost {
     pub micros: u64,
     pub read: Reading,
     pub returned: u64,
+}
+
+impl Cost {
+    fn add_to(&self, work: &mut Work, command: &Spec) {
+        match command.class {
+            OpClass::Insert => work.inserted += self.returned,
+            OpClass::Update => work.updated += self.returned,
+            OpClass::Remove => work.deleted += self.returned,
+            _ if command.has(Trait::ReadsDocuments)
+                && (command.has(Trait::OpensCursor) || command.has(Trait::Continues)) =>
+            {
+                work.returned += self.returned
+            }
+            _ => {}
+        }
+        work.keys_examined += self.read.keys;
+        work.documents_examined += self.read.documents;
+        if let Some(plan) = &self.read.plan {
+            work.collection_scans += u64::from(plan.path == AccessPath::Collection);
+            work.sorts += u64::from(plan.sorts);
+        }
+    }
 }
 
 /// Records its operation when it is dropped.
@@ -142,7 +164,9 @@ impl Drop for Observation<'_> {
         };
         let (monitor, elapsed) = (self.monitor, self.started.elapsed());
         let mut cost = Cost { micros: elapsed.as_micros() as u64, read: self.meter.read(), returned };
-        match (self.operation.command, &mut *lock(&monitor.usage)) {
+        let mut usage = lock(&monitor.usage);
+        cost.add_to(&mut usage.work, self.operation.command);
+        match (self.operation.command, &mut *usage) {
             (command, Usage { totals: usage, read_latencies, .. }) if command.has(Trait::ReadsDocuments) => {
                 latency::count(read_latencies, cost.micros);
                 (usage.reads, usage.read_micros) = (usage.reads + 1, usage.read_micros + cost.micros);
@@ -155,6 +179,7 @@ impl Drop for Observation<'_> {
             }
             _ => {}
         }
+        drop(usage);
         if let Some(id) = self.shape {
             let database = || monitor.member.serving().ok()?.engine.databases().id(self.operation.database);
             let plan = monitor.shapes.add(id, &self.operation, self.query.as_ref(), &cost, database);

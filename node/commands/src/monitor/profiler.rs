@@ -214,7 +214,12 @@ fn entry(seen: &Observation<'_>, cost: &Cost) -> Document {
         entry.insert("planSummary", plan_text(plan));
         entry.extend(plan.sorts.then(|| ("hasSortStage".to_owned(), true.into())));
     }
-    entry.extend(seen.shape.map(|id| ("queryHash".to_owned(), id.to_string().into())));
+    if let Some(id) = seen.shape {
+        entry.extend(doc! { "planCacheShapeHash": id.to_string(), "queryHash": id.to_string() });
+    }
+    if replied("cursor").and_then(|cursor| cursor.as_document()?.get_i64("id").ok()) == Some(0) {
+        entry.insert("cursorExhausted", true);
+    }
     let user = seen.who.login.as_ref().map(|login| &login.name);
     entry.extend(doc! {
         "responseLength": count(seen.reply.len() as u64),

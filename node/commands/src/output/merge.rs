@@ -98,11 +98,22 @@ pub(super) async fn run(
             let mut actions = Vec::with_capacity(rows_at_once.len());
             for (row, _) in rows_at_once {
                 let row = decode_document(row)?;
-                actions.push(UpdateDocuments {
+                let action = UpdateDocuments {
                     database_id,
                     filter: encode(&same(stage, &row, takes_null)?)?,
-                    r#let: encode(&stage.definitions(&row, &rows.variables)?)?,
                     ..update.clone()
+                };
+                let plain = |update| UpdateDocuments { update, is_pipeline: false, ..action.clone() };
+                // These give MongoDB's events. Only a pipeline takes other names literally.
+                let has_plain_names =
+                    row.keys().all(|name| !name.is_empty() && !name.starts_with('$') && !name.contains('.'));
+                actions.push(match stage.when_matched {
+                    WhenMatched::Merge if has_plain_names => plain(encode(&doc! { "$set": row })?),
+                    WhenMatched::Replace if has_plain_names => plain(encode(&row)?),
+                    _ => UpdateDocuments {
+                        r#let: encode(&stage.definitions(&row, &rows.variables)?)?,
+                        ..action
+                    },
                 });
             }
             for (result, (_, refusal)) in

@@ -6,6 +6,7 @@
 //!   unchanged. All entries have the same term; the remains of an interrupted `$out` are recognized by an older term.
 //! - `$merge` writes row by row. An error stops it, and earlier writes remain, as in MongoDB.
 
+mod capped_copy;
 mod merge;
 mod relocate;
 mod replace;
@@ -17,6 +18,7 @@ use coffer_replica::ServiceError;
 
 use crate::write::{Write, in_collection};
 
+pub use capped_copy::CappedCopy;
 pub use relocate::Relocation;
 pub use rows::OutputRows;
 

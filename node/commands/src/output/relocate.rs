@@ -8,8 +8,7 @@ use coffer_document::ErrorCode;
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::command::Action;
 use coffer_proto::internal::v1::{ModifyCollection, MoveLease};
-use coffer_replica::{Deadline, GivenUp, ServiceError, now_ms, propose_system};
-use coffer_storage::FindQuery;
+use coffer_replica::{Deadline, ServiceError, now_ms, propose_system};
 
 use super::staging::{Staging, UNDO_LIMIT, definition};
 use super::{Namespace, OutputRows};
@@ -95,23 +94,16 @@ impl Relocation {
     ) -> Result<u64, ServiceError> {
         let (source, replaced) =
             (DatabaseId(lease.database_id), definition(write, staging.database, &self.target.collection)?);
-        if replaced.exists && !self.drop_target {
+        let is_series = replaced.options.as_ref().is_some_and(|options| options.time_series.is_some());
+        if replaced.exists && (!self.drop_target || is_series) {
             return Err(DocumentError::new(
                 ErrorCode::NamespaceExists,
-                "target namespace exists: drop it first, or rename with dropTarget",
+                "target namespace exists: drop it first, or rename with dropTarget unless it is a time series",
             )
             .into());
         }
         staging.create(write, definition(write, source, &lease.name)?).await?;
-        let cursor = write.serving().engine.queries().find(FindQuery::new(source, &lease.name));
-        let mut rows = OutputRows {
-            cursor: Some(cursor.map_err(|error| ServiceError::from_storage("read a collection", &error))?),
-            context: self.context.clone(),
-            deadline: self.deadline,
-            variables: Default::default(),
-            memory: self.context.member.requests().memory().hold(0),
-            _given_up: GivenUp::default(),
-        };
+        let mut rows = OutputRows::of_collection(&self.context, self.deadline, source, &lease.name)?;
         loop {
             let documents = rows.next().await?;
             if documents.is_empty() || lease.until_ms - now_ms() < LEASE_MS / 2 {

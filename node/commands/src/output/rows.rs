@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use coffer_document::Variables;
+use coffer_keyring::DatabaseId;
 use coffer_memory::Account;
 use coffer_proto::wire::ENTRY_TARGET_BYTES;
 use coffer_replica::{Deadline, GivenUp, ServiceError, blocking};
-use coffer_storage::Cursor;
+use coffer_storage::{Cursor, FindQuery};
 
 use crate::context::Context;
 use crate::cursors::Rows;
@@ -32,6 +33,24 @@ pub struct OutputRows {
 }
 
 impl OutputRows {
+    /// All documents of a collection.
+    pub(super) fn of_collection(
+        context: &Context,
+        deadline: Deadline,
+        database: DatabaseId,
+        name: &str,
+    ) -> Result<Self, ServiceError> {
+        let cursor = context.serving()?.engine.queries().find(FindQuery::new(database, name));
+        Ok(Self {
+            cursor: Some(cursor.map_err(|error| ServiceError::from_storage("read a collection", &error))?),
+            context: context.clone(),
+            deadline,
+            variables: Default::default(),
+            memory: context.member.requests().memory().hold(0),
+            _given_up: GivenUp::default(),
+        })
+    }
+
     /// The next rows; none at the end.
     ///
     /// # Errors

@@ -7,7 +7,7 @@ use coffer_document::{DocumentError, Hint, Variables, decode_argument, decode_do
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::IndexReference;
 use coffer_replica::{Refusal, ServiceError, Serving};
-use coffer_storage::{ADMIN, StorageError, cluster_time};
+use coffer_storage::{ADMIN, StorageError};
 
 use crate::services::Services;
 
@@ -43,8 +43,9 @@ pub fn read_error(what: &'static str, error: StorageError) -> ServiceError {
 /// # Errors
 /// Those of the definitions.
 pub fn variables(services: &Services, definitions: &[u8]) -> Result<Arc<Variables>, Refusal> {
-    let index = services.serving().map_or(0, |serving| serving.engine.databases().visible_index());
-    let variables = cluster_time::define(Variables::new(DateTime::now(), rand::random()), index);
+    let time =
+        services.serving().map(|serving| serving.engine.databases().cluster_time()).unwrap_or_default();
+    let variables = time.define(Variables::new(DateTime::now(), rand::random()));
     match definitions.is_empty() {
         true => Ok(Arc::new(variables)),
         false => Ok(Arc::new(variables.define(&decode_document(definitions)?)?)),

@@ -1,5 +1,6 @@
 //! The table of all commands.
 
+mod refused;
 mod rows;
 #[cfg(test)]
 mod tests;
@@ -7,6 +8,7 @@ mod tests;
 use bytes::Bytes;
 use coffer_replica::{Boxed, Refusal, ServiceError};
 
+pub(crate) use self::refused::unknown_command;
 use self::rows::ROWS;
 use crate::arguments::Arguments;
 use crate::call::Call;

@@ -3,7 +3,7 @@
 //! The arguments are those of MongoDB's manual, and others are rejected. Which types a server accepts for them is recorded in
 //! `cluster-tests/compare/cases/arguments.jsonl`.
 
-use bson::Document;
+use bson::{Document, doc};
 use coffer_access::Right;
 
 use super::Handler::{Later, Now};
@@ -13,9 +13,10 @@ use crate::fields::Fields;
 use crate::handlers::{
     aggregate, build_info, bulk_write, checksums, cluster_parameters, coll_mod, coll_stats, compact,
     convert_to_capped, count, create, create_indexes, db_stats, delete, distinct, drop, drop_database,
-    drop_indexes, end_transaction, explain, find, find_and_modify, get_more, hello, insert, kill_cursors,
-    list_collections, list_databases, list_indexes, logins, operations, profile, rename_collection,
-    replica_set, server, server_status, sessions, update, user_info, users, validate,
+    drop_indexes, durability, end_transaction, explain, find, find_and_modify, get_more, hello, insert,
+    kill_cursors, list_collections, list_databases, list_indexes, logins, operations, plan_cache, profile,
+    rename_collection, replica_set, server, server_status, sessions, update, user_info, users, validate,
+    validate_metadata,
 };
 use crate::kinds::Kind::{
     Any, Array, Binary, Change, Collection, CountLimit, Flag, GivenFlag, GivenObject, Hint, Indexes, Long,
@@ -101,6 +102,10 @@ pub(super) static ROWS: &[Row] = &[
         ])
         .with(&[Writes, ChecksRights, Statement, WritesDocuments, Stable])
         .runs(later!(bulk_write::run)),
+    Spec::new("cloneCollectionAsCapped", Text, Right::Insert)
+        .takes(&[("toCollection", Text), ("size", Any)])
+        .with(&[Writes, ChecksRights])
+        .runs(later!(convert_to_capped::clone)),
     Spec::new("collMod", Collection, Right::CollMod)
         .takes(&[
             ("validator", Object),
@@ -128,8 +133,9 @@ pub(super) static ROWS: &[Row] = &[
         .form(Form::Plain)
         .runs(later!(end_transaction::commit)),
     Spec::new("compact", Collection, Right::Compact)
-        .takes(&[("force", LooseFlag), ("dryRun", LooseFlag), ("freeSpaceTargetMB", Number)])
+        .takes(&[("force", Flag), ("dryRun", Flag), ("freeSpaceTargetMB", Number)])
         .runs(later!(compact::run)),
+    Spec::new("connPoolStats", Any, Right::ConnPoolStats).runs(Now(|call, _| replica_set::contacts(call))),
     Spec::new("connectionStatus", Any, Right::Anyone)
         .takes(&[("showPrivileges", LooseFlag)])
         .runs(Now(user_info::connection_status)),
@@ -196,7 +202,7 @@ pub(super) static ROWS: &[Row] = &[
         .with(&[Writes, ChecksRights, HasPasswords])
         .runs(later!(users::run)),
     Spec::new("currentOp", Any, Right::Inprog)
-        .takes(&[("$all", LooseFlag), ("$ownOps", LooseFlag)])
+        .takes(&[("$all", Any), ("$ownOps", Any)])
         .with(&[AnyFields])
         .runs(Now(operations::current)),
     Spec::new("dataSize", Text, Right::Find)
@@ -206,7 +212,7 @@ pub(super) static ROWS: &[Row] = &[
         .runs(later!(checksums::data_size)),
     Spec::new("dbHash", Any, Right::DbHash)
         .alias("dbhash")
-        .takes(&[("collections", Array)])
+        .takes(&[("collections", Any)])
         .runs(later!(checksums::db_hash)),
     Spec::new("dbStats", Any, Right::DbStats)
         .alias("dbstats")
@@ -277,7 +283,7 @@ pub(super) static ROWS: &[Row] = &[
             ("min", GivenObject),
             ("max", GivenObject),
             ("allowPartialResults", GivenFlag),
-            ("oplogReplay", Any),
+            ("oplogReplay", GivenFlag),
         ])
         .with(&[OpensCursor, Statement, TakesSnapshot, Explainable, ReadsDocuments, Stable])
         .unstable(&[
@@ -312,8 +318,14 @@ pub(super) static ROWS: &[Row] = &[
         .with(&[Writes, Statement, Explainable, WritesDocuments, Stable])
         .form(Form::Modification)
         .runs(later!(find_and_modify::run)),
+    Spec::new("fsync", Any, Right::Fsync)
+        .takes(&[("lock", LooseFlag), ("fsyncLockAcquisitionTimeoutMillis", Number)])
+        .runs(later!(durability::fsync)),
     Spec::new("getClusterParameter", Any, Right::GetClusterParameter).runs(later!(cluster_parameters::get)),
     Spec::new("getCmdLineOpts", Any, Right::GetCmdLineOpts).runs(Now(|call, _| server::options(call))),
+    Spec::new("getDefaultRWConcern", Any, Right::GetDefaultRwConcern)
+        .takes(&[("inMemory", Flag)])
+        .runs(Now(|_, _| durability::default_concerns())),
     Spec::new("getLog", Text, Right::GetLog).runs(Now(server::log)),
     Spec::new("getMore", Long, Right::Login)
         .takes(&[("collection", Text), ("batchSize", Number)])
@@ -379,12 +391,20 @@ pub(super) static ROWS: &[Row] = &[
         .with(&[Stable])
         .form(Form::Plain)
         .runs(Now(|_, _| Reply::new(Document::new(), 0))),
+    Spec::new("planCacheClear", Collection, Right::PlanCacheWrite)
+        .takes(&[("query", Object), ("sort", Object), ("projection", Object), ("collation", Object)])
+        .runs(Later(|call, arguments| Box::pin(plan_cache::run(call, arguments, doc! {})))),
+    Spec::new("planCacheClearFilters", Collection, Right::PlanCacheIndexFilter)
+        .takes(&[("query", Any), ("sort", Any), ("projection", Any), ("collation", Any)])
+        .runs(Later(|call, arguments| Box::pin(plan_cache::run(call, arguments, doc! {})))),
+    Spec::new("planCacheListFilters", Collection, Right::PlanCacheIndexFilter)
+        .runs(Later(|call, arguments| Box::pin(plan_cache::run(call, arguments, doc! { "filters": [] })))),
     Spec::new("profile", Number, Right::EnableProfiler)
         .takes(&[("slowms", Number), ("sampleRate", Number), ("filter", Any)])
         .runs(Now(profile::run)),
     Spec::new("refreshSessions", Array, Right::Login).with(&[Stable]).runs(Now(sessions::refresh)),
     Spec::new("renameCollection", Text, Right::RenameCollection)
-        .takes(&[("to", Text), ("dropTarget", Flag)])
+        .takes(&[("to", Text), ("dropTarget", Flag), ("stayTemp", Flag)])
         .with(&[Writes, ChecksRights])
         .runs(later!(rename_collection::run)),
     Spec::new("replSetGetConfig", Any, Right::ReplSetGetConfig)
@@ -423,6 +443,12 @@ pub(super) static ROWS: &[Row] = &[
     Spec::new("setClusterParameter", GivenObject, Right::SetClusterParameter)
         .with(&[Writes])
         .runs(later!(cluster_parameters::set)),
+    Spec::new("setDefaultRWConcern", Any, Right::SetDefaultRwConcern)
+        .takes(&[("defaultReadConcern", Object), ("defaultWriteConcern", Object)])
+        .runs(Now(|_, arguments| durability::set_default_concerns(arguments))),
+    Spec::new("setParameter", Any, Right::SetParameter)
+        .with(&[AnyFields])
+        .runs(Now(|_, arguments| server::set_parameter(arguments))),
     Spec::new("startSession", Any, Right::Login).runs(Now(|_, arguments| sessions::start(arguments))),
     Spec::new("top", Any, Right::Top).runs(Now(|call, _| operations::top(call))),
     Spec::new("update", Collection, Right::Update)
@@ -456,14 +482,18 @@ pub(super) static ROWS: &[Row] = &[
         .runs(later!(user_info::users)),
     Spec::new("validate", Collection, Right::Validate)
         .takes(&[
-            ("repair", LooseFlag),
-            ("full", LooseFlag),
-            ("metadata", LooseFlag),
-            ("background", LooseFlag),
-            ("checkBSONConformance", LooseFlag),
+            ("repair", Any),
+            ("full", Any),
+            ("metadata", Any),
+            ("background", Any),
+            ("checkBSONConformance", Any),
             ("enforceFastCount", LooseFlag),
             ("scandata", LooseFlag),
         ])
         .runs(later!(validate::run)),
+    Spec::new("validateDBMetadata", Any, Right::Validate)
+        .takes(&[("db", Text), ("collection", Text), ("apiParameters", Object)])
+        .with(&[ChecksRights])
+        .runs(later!(validate_metadata::run)),
     Spec::new("whatsmyuri", Any, Right::Anyone).runs(Now(|call, _| server::client_address(call))),
 ];

@@ -64,8 +64,8 @@ const START_WAIT: Duration = Duration::from_millis(100);
 pub struct Start {
     /// The level, unless the replica set requires a higher one.
     pub isolation: Isolation,
-    /// The log index that its snapshot must include.
-    pub after: u64,
+    /// What its snapshot must include.
+    pub after: coffer_storage::ClusterTime,
     /// Its snapshot, instead of a new one.
     pub at: Option<Arc<ReadSnapshot>>,
     /// The id of the session as its client knows it.
@@ -125,9 +125,10 @@ impl Transactions {
     ) -> Result<Statement, ServiceError> {
         let (serving, term) = leading(services, deadline).await?;
         require(serving.features(), Feature::Transactions)?;
-        if start.after > serving.engine.databases().published_index() {
+        let published = serving.engine.databases().published_index();
+        if start.after.index(published) > published {
             let deadline = deadline.within(services.member.limits().default_deadline);
-            wait_applied(&serving.engine, start.after, &deadline).await?;
+            wait_applied(&serving.engine, start.after.index(published), &deadline).await?;
         }
         let isolation = match self.default_isolation.get(&serving)? {
             Isolation::Snapshot => start.isolation,

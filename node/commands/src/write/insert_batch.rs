@@ -4,9 +4,10 @@ use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bson::oid::ObjectId;
-use bson::{Bson, Document, doc};
+use bson::raw::cstr;
+use bson::{Bson, Document, RawDocument, RawDocumentBuf, doc};
 use bytes::Bytes;
-use coffer_document::{DocumentError, prepare_insert, validate_document};
+use coffer_document::{DocumentError, is_surely_storable, prepare_insert, validate_document};
 use coffer_proto::wire::{ENTRY_TARGET_BYTES, MAX_BATCH_BYTES, MAX_BATCH_DOCUMENTS};
 use coffer_replica::{Refusal, RetryToken};
 use sha2::{Digest, Sha256};
@@ -113,6 +114,9 @@ impl InsertBatch {
 }
 
 fn prepare_one(bytes: Bytes, position: usize, ids: &IdSource) -> Result<(Bytes, Bytes), DocumentError> {
+    if let Some(prepared) = without_decoding(&bytes, || ids.id(position)) {
+        return Ok(prepared);
+    }
     let document = validate_document(&bytes)?;
     let first_is_id = document.keys().next().is_some_and(|name| name == "_id");
     let (stored, id) = if first_is_id {
@@ -124,6 +128,27 @@ fn prepare_one(bytes: Bytes, position: usize, ids: &IdSource) -> Result<(Bytes, 
         (encode(&document)?, id)
     };
     Ok((stored, encode(&doc! { "_id": id })?))
+}
+
+/// As [`prepare_one`], for an ordinary document whose `_id` is first or missing.
+fn without_decoding(bytes: &Bytes, new_id: impl FnOnce() -> ObjectId) -> Option<(Bytes, Bytes)> {
+    let document = RawDocument::from_bytes(bytes).ok().filter(|_| is_surely_storable(bytes))?;
+    let mut id = RawDocumentBuf::new();
+    let stored = match document.iter().next()?.ok()? {
+        (name, value) if name.as_str() == "_id" => {
+            id.append(name, value);
+            bytes.clone()
+        }
+        _ if document.get("_id").ok()?.is_some() => return None,
+        _ => {
+            id.append(cstr!("_id"), new_id());
+            let field = &id.as_bytes()[4..id.as_bytes().len() - 1];
+            [&u32::try_from(bytes.len() + field.len()).ok()?.to_le_bytes(), field, &bytes[4..]]
+                .concat()
+                .into()
+        }
+    };
+    Some((stored, id.into_bytes().into()))
 }
 
 fn encode(document: &Document) -> Result<Bytes, DocumentError> {

@@ -12,7 +12,7 @@ use bson::raw::{RawBinaryRef, RawBsonRef, cstr};
 use bson::spec::BinarySubtype;
 use bson::{RawArrayBuf, RawDocument, RawDocumentBuf, rawdoc};
 use bytes::Bytes;
-use coffer_commands::{Caller, Context, Reply, cluster_time};
+use coffer_commands::{Caller, Context, Reply};
 use coffer_commands::{Trait, has_trait};
 use coffer_memory::Consumer;
 use coffer_replica::ServiceError;
@@ -134,9 +134,9 @@ impl<'a> Conversation<'a> {
                 error = self.socket.closed(), if !has_trait(request.name(), Trait::Writes) => return Err(error),
             };
             let reply = result.unwrap_or_else(|error| error_reply(self.context, &request, error));
-            let times = (!is_hello(&request)).then(|| self.times(&request, &reply));
+            let times = self.times(&request, &reply);
             let bytes = reply.bytes;
-            if let Some(times) = times {
+            if !is_hello(&request) {
                 if self.streams_cursor(&request, &bytes, began) {
                     responder = self.reply(responder, bytes, times, true).await?;
                     continue;
@@ -146,9 +146,12 @@ impl<'a> Conversation<'a> {
                 return self.reply(responder, bytes, times, false).await.map(drop);
             }
             let Some(next) = self.next_hello(&request, &bytes) else {
-                return self.reply(responder, bytes, compression(&request), false).await.map(drop);
+                return self
+                    .reply(responder, bytes, with_compression(times, &request), false)
+                    .await
+                    .map(drop);
             };
-            responder = self.reply(responder, bytes, RawDocumentBuf::new(), true).await?;
+            responder = self.reply(responder, bytes, times, true).await?;
             request.command = next;
         }
     }
@@ -228,11 +231,11 @@ impl<'a> Conversation<'a> {
     /// which for a write is that of its last change. The signature is empty, because members take no time from clients.
     fn times(&self, request: &Request, reply: &Reply) -> RawDocumentBuf {
         let applied = self.context.serving().map_or(0, |serving| serving.engine.databases().visible_index());
-        let time = cluster_time::of_index(applied.max(reply.applied_index));
+        let time = self.context.time_of(applied.max(reply.applied_index));
         // A change stream that starts at the time of a write must have it, whatever others have written since.
         let has_own =
             has_trait(request.name(), Trait::Writes) && reply.applied_index > 0 && !reply.has_write_errors();
-        let operation = if has_own { cluster_time::of_index(reply.applied_index) } else { time };
+        let operation = if has_own { self.context.time_of(reply.applied_index) } else { time };
         let mut signature = rawdoc! {};
         signature.append(cstr!("hash"), RawBinaryRef { subtype: BinarySubtype::Generic, bytes: &[0; 20] });
         signature.append(cstr!("keyId"), 0_i64);
@@ -249,12 +252,13 @@ fn is_hello(request: &Request) -> bool {
     has_trait(request.name(), Trait::Hello)
 }
 
-/// The field of `hello` that names the client's compressors that are supported.
-fn compression(hello: &Request) -> RawDocumentBuf {
+/// Adds the field of `hello` that names the client's compressors that are supported.
+fn with_compression(mut fields: RawDocumentBuf, hello: &Request) -> RawDocumentBuf {
     let offered = argument(hello, "compression").and_then(RawBsonRef::as_array).into_iter().flatten();
     let common = Compressor::common(offered.map_while(|name| name.ok()?.as_str()));
-    match common.is_empty() {
-        true => rawdoc! {},
-        false => rawdoc! { "compression": common.into_iter().map(Compressor::name).collect::<RawArrayBuf>() },
+    if !common.is_empty() {
+        fields
+            .append(cstr!("compression"), common.into_iter().map(Compressor::name).collect::<RawArrayBuf>());
     }
+    fields
 }

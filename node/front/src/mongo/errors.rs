@@ -49,6 +49,28 @@ struct Attempt {
     continues: bool,
 }
 
+impl Attempt {
+    fn of(request: &Request, leads: bool) -> Self {
+        let (is_in_transaction, is_end) =
+            (argument(request, "autocommit").is_some(), has_trait(request.name(), Trait::EndsTransaction));
+        Self {
+            is_statement: is_in_transaction && !is_end,
+            is_end,
+            continues: has_trait(request.name(), Trait::Continues),
+            writes: has_trait(request.name(), Trait::Writes) || is_in_transaction,
+            is_retryable: argument(request, "txnNumber").is_some(),
+            is_limited: argument(request, "maxTimeMS").is_some(),
+            leads,
+        }
+    }
+}
+
+/// The labels that `error` would have as the answer to `request`.
+#[cfg(feature = "chaos")]
+pub fn labels(request: &Request, error: &ServiceError) -> &'static [&'static str] {
+    classify(error, Attempt::of(request, false)).2
+}
+
 /// The reply to a request that failed.
 pub fn error_reply(context: &Context, request: &Request, error: ServiceError) -> Reply {
     reply(context, request, error, true)
@@ -67,17 +89,7 @@ fn reply(context: &Context, request: &Request, error: ServiceError, with_topolog
     };
     let error = context.access.redact(error);
     let view = context.topology.current();
-    let (is_in_transaction, is_end) =
-        (argument(request, "autocommit").is_some(), has_trait(request.name(), Trait::EndsTransaction));
-    let attempt = Attempt {
-        is_statement: is_in_transaction && !is_end,
-        is_end,
-        continues: has_trait(request.name(), Trait::Continues),
-        writes: has_trait(request.name(), Trait::Writes) || is_in_transaction,
-        is_retryable: argument(request, "txnNumber").is_some(),
-        is_limited: argument(request, "maxTimeMS").is_some(),
-        leads: view.standing.leads(),
-    };
+    let attempt = Attempt::of(request, view.standing.leads());
     let (code, name, labels) = classify(&error, attempt);
     let mut reply = rawdoc! { "ok": 0.0, "errmsg": cut(&error.to_string()), "code": code, "codeName": name };
     if let ServiceError::Refused(refusal) = &error

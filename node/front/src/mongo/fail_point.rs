@@ -9,19 +9,18 @@ use bson::raw::RawBsonRef;
 use bson::{Bson, Document, doc};
 use coffer_access::{Resource, Right};
 use coffer_commands::{Caller, Context, Reply};
-use coffer_commands::{Trait, has_trait};
 use coffer_document::ErrorCode;
-use coffer_document::decode_document;
-use coffer_replica::{Refusal, ServiceError};
+use coffer_document::{DocumentError, decode_document};
+use coffer_replica::{LeaderHint, Refusal, ServiceError, interrupted};
 use coffer_wire::Request;
 use parking_lot::{Mutex, MutexGuard};
 
+use super::errors::labels;
 use super::execute::argument;
 use super::forward::execute_or_forward;
 
-/// The codes after which drivers retry a write, and those that only end a transaction.
+/// The codes after which drivers retry a write.
 const RETRYABLE: [i64; 13] = [6, 7, 89, 91, 134, 189, 262, 9001, 10107, 11600, 11602, 13435, 13436];
-const TRANSIENT: [i64; 6] = [24, 112, 239, 246, 251, 267];
 
 static FAIL_POINT: Mutex<FailPoint> = Mutex::new(FailPoint { mode: Mode::Times(0), data: None, count: 0 });
 
@@ -74,8 +73,9 @@ pub async fn execute(
         return Err(io::Error::other("the fail point has closed it"));
     }
     if let Some(code) = number(&data, "errorCode") {
+        let error = DocumentError::location(code as i32, "Failing command via 'failCommand' failpoint");
         let reply =
-            doc! { "ok": 0.0, "errmsg": "Failing command via 'failCommand' failpoint", "code": code as i32 };
+            doc! { "ok": 0.0, "errmsg": error.message, "code": error.code, "codeName": &*error.code_name };
         return Ok(labelled(reply, code, &data, request, 0));
     }
     let result = execute_or_forward(context, caller, request).await;
@@ -137,7 +137,7 @@ fn activate(request: &Request, application: &Application) -> Option<Document> {
     Some(data.clone())
 }
 
-/// Adds the labels that the fail point names, or else those that a server gives to `code`.
+/// Adds the labels that the fail point names, or else those that this member gives to `code`.
 fn labelled(
     mut reply: Document,
     code: i64,
@@ -145,21 +145,25 @@ fn labelled(
     request: &Request,
     applied_index: u64,
 ) -> Result<Reply, ServiceError> {
-    let is_in_transaction = argument(request, "autocommit").is_some();
-    let is_statement = is_in_transaction && !has_trait(request.name(), Trait::EndsTransaction);
-    let is_retryable = RETRYABLE.contains(&code) && argument(request, "txnNumber").is_some();
     let labels = match data.get_array("errorLabels") {
         Ok(labels) => labels.clone(),
-        Err(_) if (is_in_transaction && TRANSIENT.contains(&code)) || (is_statement && is_retryable) => {
-            vec!["TransientTransactionError".into()]
-        }
-        Err(_) => is_retryable.then(|| "RetryableWriteError".into()).into_iter().collect(),
+        Err(_) => labels(request, &own_error(code, request)).iter().map(|label| (*label).into()).collect(),
     };
     if !labels.is_empty() {
         reply.insert("errorLabels", labels);
     }
     let bytes = reply.to_vec().map_err(|error| ServiceError::internal("write a reply", &error))?;
     Ok(Reply { bytes: bytes.into(), applied_index, documents: 0 })
+}
+
+/// The error of Coffer's that a code stands for.
+fn own_error(code: i64, request: &Request) -> ServiceError {
+    let refusal = DocumentError::location(code as i32, "").into();
+    match argument(request, "autocommit") {
+        _ if RETRYABLE.contains(&code) => interrupted(LeaderHint::default()),
+        Some(_) => ServiceError::Transaction(refusal),
+        None => ServiceError::Refused(refusal),
+    }
 }
 
 fn number(document: &Document, field: &str) -> Option<i64> {

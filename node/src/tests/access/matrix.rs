@@ -14,7 +14,7 @@ use openraft::ChangeMembers;
 
 use super::visitor::Visitor;
 use super::{PASSWORD, Secured, granted, member_tls};
-use crate::tests::commands::samples;
+use crate::tests::commands::{as_of_driver, samples};
 
 type Calls = BTreeSet<String>;
 
@@ -74,7 +74,7 @@ async fn over_wire(visitor: Visitor, login: Option<(&str, &str)>, x509: bool) ->
     } else if x509 {
         wire.x509().await;
     }
-    for command in commands() {
+    for command in commands().into_iter().map(as_of_driver) {
         if !matches!(wire.code(command.clone()).await, 13 | 18) {
             passed.insert(command_name(&command));
         }

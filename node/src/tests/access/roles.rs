@@ -6,7 +6,7 @@ use coffer_proto::v1::{AggregateRequest, UpdateRequest};
 
 use super::visitor::SecureWire;
 use super::{PASSWORD, Secured, granted};
-use crate::tests::commands::{batch, samples};
+use crate::tests::commands::{as_of_driver, batch, samples};
 
 pub fn on(collection: &str, actions: &[&str]) -> Document {
     doc! { "resource": { "db": "shop", "collection": collection }, "actions": actions }
@@ -41,13 +41,14 @@ async fn each_command_needs_the_action_of_its_row() {
         .collect();
     let mut commands = samples();
     commands.dedup_by_key(|command| command.keys().next().cloned());
-    for command in commands {
+    for command in commands.into_iter().map(as_of_driver) {
         let name = command.keys().next().unwrap().as_str();
         let Some(own) = coffer_commands::spec_of(name).unwrap().right.action() else { continue };
         // What it needs besides, and what could stand in for its own.
         let (further, alternative): (&[&str], _) = match name {
             "_mergeAuthzCollections" => (&["createRole", "setAuthenticationRestriction"], ""),
             "createRole" => (&["grantRole"], ""),
+            "cloneCollectionAsCapped" => (&["convertToCapped", "createIndex", "find"], ""),
             "updateRole" => (&["revokeRole"], ""),
             "findAndModify" => (&["update"], ""),
             "create" | "renameCollection" => (&[], "insert"),

@@ -62,7 +62,7 @@ impl Takes {
         let (number, text, array): (Bson, Bson, Bson) = (1.into(), "yes".into(), vec![doc! {}].into());
         // More levels than there may be, a text that is none, and more bytes than a document has.
         let hostile = || {
-            let deep = (0..120).fold(doc! {}, |inner, _| doc! { "a": inner });
+            let deep = (0..210).fold(doc! {}, |inner, _| doc! { "a": inner });
             documents(vec![
                 (deep, 15),
                 (doc! { "a": { "b": [NO_TEXT] } }, 22),
@@ -396,7 +396,7 @@ fn commands() -> Vec<(Document, Vec<(&'static str, Takes)>)> {
         (explain(&modify), vec![("explain.query", Filter), ("explain.update", Change)]),
         (doc! { "collStats": "rows" }, vec![("collStats", Collection), ("scale", Number)]),
         (doc! { "dbStats": 1 }, vec![("scale", Number)]),
-        (doc! { "compact": "rows" }, vec![("compact", Collection)]),
+        (doc! { "compact": "rows" }, vec![("compact", Collection), ("force", Flag)]),
         (doc! { "validate": "rows" }, vec![("validate", Collection)]),
         (doc! { "ping": 1 }, vec![]),
         (doc! { "profile": 0 }, vec![("slowms", Number), ("sampleRate", Number)]),
@@ -404,13 +404,29 @@ fn commands() -> Vec<(Document, Vec<(&'static str, Takes)>)> {
         (doc! { "isMaster": 1 }, vec![]),
         (doc! { "buildInfo": 1 }, vec![]),
         (doc! { "connectionStatus": 1 }, vec![("showPrivileges", LooseFlag)]),
-        (doc! { "currentOp": 1 }, vec![("$all", LooseFlag)]),
+        (doc! { "currentOp": 1 }, vec![]),
         (doc! { "dataSize": "shop.rows" }, vec![("dataSize", Text), ("estimate", LooseFlag)]),
-        (doc! { "dbHash": 1 }, vec![("collections", Documents)]),
+        (doc! { "dbHash": 1 }, vec![]),
         (doc! { "filemd5": 1 }, vec![]),
         (doc! { "getLog": "global" }, vec![("getLog", Text)]),
         (doc! { "killOp": 1, "op": 0 }, vec![("op", Number)]),
         (doc! { "usersInfo": 1 }, vec![("showPrivileges", LooseFlag)]),
+        (
+            doc! { "cloneCollectionAsCapped": "absent", "toCollection": "copy", "size": 9 },
+            vec![("toCollection", Text)],
+        ),
+        (doc! { "connPoolStats": 1 }, vec![]),
+        (doc! { "fsync": 1 }, vec![("lock", LooseFlag)]),
+        (doc! { "getDefaultRWConcern": 1 }, vec![("inMemory", Flag)]),
+        (doc! { "setDefaultRWConcern": 1 }, vec![]),
+        (doc! { "setParameter": 1 }, vec![]),
+        (doc! { "planCacheClear": "rows" }, vec![]),
+        (doc! { "planCacheClearFilters": "rows" }, vec![]),
+        (doc! { "planCacheListFilters": "rows" }, vec![]),
+        (
+            doc! { "validateDBMetadata": 1, "db": "shop", "apiParameters": { "version": "1" } },
+            vec![("db", Text)],
+        ),
         (doc! { "getCmdLineOpts": 1 }, vec![]),
         (doc! { "getParameter": 1 }, vec![]),
         (doc! { "hostInfo": 1 }, vec![]),
@@ -452,6 +468,14 @@ fn commands() -> Vec<(Document, Vec<(&'static str, Takes)>)> {
         // Last, for tests that send all samples as one user.
         (doc! { "logout": 1 }, vec![]),
     ]
+}
+
+/// With the database on which a driver must run it.
+pub fn as_of_driver(mut command: Document) -> Document {
+    if command.contains_key("killOp") {
+        command.insert("$db", "admin");
+    }
+    command
 }
 
 /// Valid commands, at least one of each name.
@@ -516,7 +540,10 @@ async fn every_argument_refuses_what_it_does_not_take() {
     let mut wrong = Vec::new();
     for (command, arguments) in &commands {
         let name = command.keys().next().unwrap().as_str();
-        let takes_any = matches!(name, "currentOp" | "getParameter" | "hello" | "isMaster" | "serverStatus");
+        let takes_any = matches!(
+            name,
+            "currentOp" | "getParameter" | "hello" | "isMaster" | "serverStatus" | "setParameter"
+        );
         let mut cases = if takes_any { vec![] } else { vec![("extra", 1.into(), 40415)] };
         if has_trait(name, Trait::Writes) && matches!(arguments.first(), Some((_, Collection))) {
             cases.push((name, "system.a".into(), 73));

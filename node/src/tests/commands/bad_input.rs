@@ -8,7 +8,7 @@ use super::{Commands, ReplicaSet, SHOP, code, everything, limits, refusal};
 
 /// Documents in each other, more than there may be.
 fn deep() -> Document {
-    (0..120).fold(doc! {}, |inner, _| doc! { "a": inner })
+    (0..220).fold(doc! {}, |inner, _| doc! { "a": inner })
 }
 
 /// Commands and the codes with which they are refused: as a whole, or as their first statement.
@@ -32,7 +32,7 @@ fn wrong() -> Vec<(Document, i32)> {
         (doc! { "ping": 1, "autocommit": false }, 72),
         (doc! { "ping": 1, "maxTimeMS": -1 }, 2),
         (doc! { "ping": 1, "maxTimeMS": "1" }, 14),
-        (doc! { "ping": 1, "readConcern": { "level": "best" } }, 9),
+        (doc! { "ping": 1, "readConcern": { "level": "best" } }, 2),
         (doc! { "ping": 1, "maxTimeMS": 1.5 }, 9),
         (doc! { "ping": 1, "maxTimeMS": f64::NAN }, 9),
         (doc! { "ping": 1, "maxTimeMS": true }, 14),

@@ -28,7 +28,7 @@ use coffer_proto::wire::error_metadata;
 use tonic::Status;
 use tonic::transport::Channel;
 
-pub use self::arguments::samples;
+pub use self::arguments::{as_of_driver, samples};
 use super::{ReplicaSet, TestMember, bson, document, limits, reason, token, until};
 
 /// The database of these tests.

@@ -3,7 +3,7 @@
 use bson::{Document, Timestamp, doc};
 
 use super::{Wire, session};
-use crate::tests::commands::{Commands, batch, code, samples};
+use crate::tests::commands::{Commands, as_of_driver, batch, code, samples};
 use crate::tests::{ReplicaSet, limits, until};
 
 async fn one_member() -> (ReplicaSet, Wire) {
@@ -27,8 +27,8 @@ async fn every_command_answers_alike_over_both_protocols() {
     let of_connection =
         |command: &Document| command.contains_key("saslContinue") || command.contains_key("logout");
     for command in samples().into_iter().filter(|command| !of_connection(command)) {
-        let reply = wire.run(command.clone()).await;
-        assert_ne!(reply.contains_key("operationTime"), reply.contains_key("helloOk"), "{command}");
+        let reply = wire.run(as_of_driver(command.clone())).await;
+        assert!(reply.contains_key("operationTime"), "{command}");
         let over_wire = reply.get_i32("code").map_or_else(|_| Ok(fields(reply.clone())), Err);
         assert_ne!(over_wire, Err(59), "{command}");
         assert_eq!(
@@ -101,7 +101,7 @@ async fn a_read_is_listed_until_it_is_killed_or_its_client_leaves() {
         let id = found.get_array("inprog").unwrap()[0].as_document().unwrap().get("opid");
         if way != "disconnect" {
             wire.ok(if way == "killOp" {
-                doc! { way: 1, "op": id }
+                doc! { way: 1, "op": id, "$db": "admin" }
             } else {
                 doc! { way: [session(1)] }
             })

@@ -1,7 +1,6 @@
 //! What drivers see of changes in the replica set.
 
 use bson::{Document, bson, doc};
-use coffer_commands::cluster_time;
 use coffer_proto::v1::TransferLeaderRequest;
 
 use super::{EXHAUST_ALLOWED, MORE_TO_COME, Wire, session};
@@ -85,7 +84,7 @@ async fn followers_serve_reads_that_prefer_them_once_they_have_the_sessions_writ
     let time = leader.ok(insert(1)).await.get_timestamp("operationTime").unwrap();
     assert_eq!(follower.code(doc! { "count": "rows" }).await, 13435);
     assert_eq!(follower.code(doc! { "count": "rows", "readConcern": { "level": "local" } }).await, 13435);
-    let next = cluster_time::of_index(cluster_time::to_index(time).unwrap() + 1);
+    let next = bson::Timestamp { increment: time.increment + 1, ..time };
     let count = |limit: i32| {
         doc! {
             "count": "rows", "$readPreference": { "mode": "secondary" }, "readConcern": { "afterClusterTime": next },

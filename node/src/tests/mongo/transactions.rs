@@ -135,7 +135,10 @@ async fn an_operator_sees_an_idle_transaction_and_ends_it_with_its_cursor() {
     assert_eq!(wire.code(commit(1, 3)).await, 251);
     let status = wire.ok(doc! { "serverStatus": 1 }).await;
     assert_eq!(status.get_document("transactions").unwrap().get_i64("totalAborted").unwrap(), 1);
-    assert_eq!(status.get_document("metrics").unwrap(), &doc! { "cursor": { "open": { "total": 0_i64 } } });
+    assert_eq!(
+        status.get_document("metrics").unwrap().get_document("cursor").unwrap(),
+        &doc! { "open": { "total": 0_i64 } }
+    );
     set.stop().await;
 }
 

@@ -29,8 +29,6 @@ pub(super) struct Definition {
     pub(super) form: Form,
     /// Whether its state can grow much after the first input.
     pub(super) grows: bool,
-    /// Whether `$setWindowFields` supports it too.
-    pub(super) windows: bool,
     /// Its initial state.
     pub(super) start: Start<dyn AccumulatorState>,
     /// The same for a window that rows leave, where [`AccumulatorState::remove`] is not enough.
@@ -63,7 +61,7 @@ pub(super) enum Form {
 }
 
 const fn of(name: &'static str, form: Form, grows: bool, start: Start<dyn AccumulatorState>) -> Definition {
-    Definition { name, form, grows, windows: true, start, slide: None }
+    Definition { name, form, grows, start, slide: None }
 }
 
 /// All of them.
@@ -84,14 +82,7 @@ pub(super) const DEFINITIONS: &[Definition] = &[
         .sliding(|settings| Box::new(SlidingSet::new(&settings.collation))),
     of("$concatArrays", Form::Single, true, |_| Box::new(Flattened(Pushed::default()))),
     of("$setUnion", Form::Single, true, |settings| Box::new(Flattened(Set::new(&settings.collation)))),
-    Definition {
-        name: "$mergeObjects",
-        form: Form::Single,
-        grows: true,
-        windows: false,
-        start: |_| Box::<Merged>::default(),
-        slide: None,
-    },
+    of("$mergeObjects", Form::Single, true, |_| Box::<Merged>::default()),
     of("$firstN", Form::Many, true, |settings| Box::new(FirstMany::new(settings.count))),
     of("$lastN", Form::Many, true, |settings| Box::new(LastMany::new(settings.count))),
     of("$minN", Form::Many, true, |settings| Box::new(Ranking::new(Choice::least(settings))))

@@ -134,7 +134,7 @@ impl Accumulator {
 
     /// Whether `$setWindowFields` has an accumulator with this name.
     pub(crate) fn is_window_function(operator: &str) -> bool {
-        definition::find(operator).is_some_and(|definition| definition.windows)
+        definition::find(operator).is_some()
     }
 }
 

@@ -156,7 +156,7 @@ fn reads_what_is_written_in_many_ways() {
         ("tomorrow", None),
     ] {
         assert_eq!(
-            parse(text, &Zone::UTC).map_err(|error| error.code),
+            parse(text, &Zone::UTC, Default::default()).map_err(|error| error.code),
             expected.map(date).ok_or(241),
             "{text}"
         );
@@ -171,7 +171,7 @@ fn reads_anything_without_a_panic() {
     for _ in 0..50_000 {
         let text: String =
             (0..random.random_range(1..9)).map(|_| pieces[random.random_range(0..pieces.len())]).collect();
-        let _ = parse(&text, &Zone::UTC);
+        let _ = parse(&text, &Zone::UTC, Default::default());
         let _ = parse_as(&text, "%Y-%m-%dT%H:%M:%S.%L%z", &Zone::UTC);
         let _ = parse_as("2017-07-04T12", &text, &Zone::UTC);
     }

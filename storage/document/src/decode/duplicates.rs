@@ -2,9 +2,33 @@
 
 use std::collections::BTreeSet;
 
-use bson::{Bson, Document, RawBsonRef, RawDocument};
+use bson::{Bson, Document, RawBsonRef, RawDocument, spec::ElementType};
 
-use crate::DocumentError;
+use crate::{DocumentError, raw::Elements};
+
+/// Whether a scanned document is known to have none without decoding it.
+pub(super) fn has_surely_none(bytes: &[u8]) -> bool {
+    check(bytes, false, &mut Vec::with_capacity(32)).is_some()
+}
+
+/// `names` has those of the enclosing documents.
+fn check<'b>(bytes: &'b [u8], is_array: bool, names: &mut Vec<&'b [u8]>) -> Option<()> {
+    let (mut elements, first) = (Elements::of(bytes).ok()?, names.len());
+    while let Some(element) = elements.take().ok()? {
+        match ElementType::from(element.kind)? {
+            kind @ (ElementType::EmbeddedDocument | ElementType::Array) => {
+                check(element.value, kind == ElementType::Array, names)?
+            }
+            ElementType::JavaScriptCodeWithScope => return None,
+            _ => {}
+        }
+        names.extend((!is_array).then_some(element.name));
+    }
+    names[first..].sort_unstable_by_key(|name| (name.len(), *name));
+    let differ = names[first..].windows(2).all(|pair| pair[0] != pair[1]);
+    names.truncate(first);
+    differ.then_some(())
+}
 
 /// The number of fields in `document` and all nested ones, without elements of arrays. The scan has limited the
 /// nesting.

@@ -17,12 +17,14 @@ use bson::{Document, RawDocument};
 pub(crate) use build::{malformed, value as decode_value};
 pub use field_reader::FieldReader;
 pub(crate) use measure::{check_nesting, measure, too_deep, value_length};
+pub(crate) use scan::scan;
 pub(crate) use storable::check_storable;
+pub use storable::is_surely_storable;
 
 use crate::ErrorCode;
 use crate::{
     DocumentError,
-    limits::{MAX_DOCUMENT_BYTES, MAX_NESTING},
+    limits::{MAX_DOCUMENT_BYTES, MAX_NESTING, MAX_STORED_NESTING},
 };
 
 /// Decodes `bytes`, exactly one BSON document, which need not be storable.
@@ -32,7 +34,7 @@ use crate::{
 /// `BSONObjectTooLarge` past [`crate::MAX_DOCUMENT_BYTES`]; `Overflow` if nested deeper than [`crate::MAX_NESTING`];
 /// `InvalidBSON` if the bytes are not well-formed or a document holds a field name twice.
 pub fn decode_document(bytes: &[u8]) -> Result<Document, DocumentError> {
-    decode_within(bytes, MAX_DOCUMENT_BYTES)
+    decode_within(bytes, MAX_DOCUMENT_BYTES, MAX_NESTING)
 }
 
 /// Decodes a filter, an update or a stage. These can be 16 KiB larger than a document, so that they can contain the largest.
@@ -41,17 +43,17 @@ pub fn decode_document(bytes: &[u8]) -> Result<Document, DocumentError> {
 ///
 /// As [`decode_document`].
 pub fn decode_argument(bytes: &[u8]) -> Result<Document, DocumentError> {
-    decode_within(bytes, MAX_DOCUMENT_BYTES + (16 << 10))
+    decode_within(bytes, MAX_DOCUMENT_BYTES + (16 << 10), MAX_NESTING)
 }
 
-fn decode_within(bytes: &[u8], limit: usize) -> Result<Document, DocumentError> {
+fn decode_within(bytes: &[u8], limit: usize, levels: usize) -> Result<Document, DocumentError> {
     if bytes.len() > limit {
         return Err(DocumentError::bson_object_too_large(format!(
             "the document has {} bytes; at most {limit} are allowed",
             bytes.len()
         )));
     }
-    let fields = scan::scan(bytes, MAX_NESTING)?;
+    let fields = scan(bytes, levels)?;
     let decoding = |_| DocumentError::invalid_bson("invalid BSON document");
     let raw = RawDocument::from_bytes(bytes).map_err(decoding)?;
     let document = build::build(raw, |_| true)?;
@@ -100,11 +102,11 @@ pub(crate) fn decode_own(bytes: &[u8]) -> Result<Document, DocumentError> {
 ///
 /// # Errors
 ///
-/// Those of [`decode_document`]; `DollarPrefixedFieldName` if a field within `_id` starts with `$`;
+/// Those of [`decode_document`]; `DollarPrefixedFieldName` if a field within `_id` starts with `$` and is no DBRef's;
 /// `InvalidIdField` if `_id` is an array, a regular expression or undefined.
 pub fn validate_document(bytes: &[u8]) -> Result<Document, DocumentError> {
-    let document = decode_document(bytes)?;
-    storable::check_names_and_id(&document, |_, _| true)?;
+    let document = decode_within(bytes, MAX_DOCUMENT_BYTES, MAX_STORED_NESTING)?;
+    storable::check_names_and_id(&document, crate::Rules::default(), |_, _| true)?;
     Ok(document)
 }
 

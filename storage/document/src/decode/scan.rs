@@ -14,7 +14,7 @@ struct Level {
 
 /// Checks that `bytes` are one well-formed document of at most `max_nesting` levels. Returns the number of fields in
 /// all its documents, without elements of arrays.
-pub(super) fn scan(bytes: &[u8], max_nesting: usize) -> Result<usize, DocumentError> {
+pub(crate) fn scan(bytes: &[u8], max_nesting: usize) -> Result<usize, DocumentError> {
     let mut cursor = Cursor { bytes, position: 0 };
     let end = cursor.open(bytes.len())?;
     if end != bytes.len() {

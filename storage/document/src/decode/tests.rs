@@ -78,6 +78,7 @@ fn hostile_bytes_are_refused_or_read_faithfully() {
                 }
             }
         }
+        assert!(!crate::is_surely_storable(&bytes) || crate::validate_document(&bytes).is_ok(), "{bytes:?}");
         match decode_document(&bytes) {
             Ok(document) => {
                 assert_eq!(measure(&document).unwrap(), document.to_vec().unwrap().len());
@@ -232,5 +233,22 @@ fn a_stored_document_is_read_as_a_whole_and_in_part() {
     for kind in [0x03, 0x04] {
         let deep = decode_stored(&nested(20_000, kind));
         assert_eq!(code_of(deep), Some(ErrorCode::InvalidBSON.number()), "nothing recurses without bound");
+    }
+}
+
+#[test]
+fn ordinary_documents_are_checked_without_decoding() {
+    let levels = crate::MAX_STORED_NESTING;
+    for (bytes, expected) in [
+        (bson::rawdoc! {"_id": 1, "a": [{"a": 1}, {"a": 2}], "b": {"b": 1}}.into_bytes(), true),
+        (bson::rawdoc! {"a": [{"b": 1, "c": {}, "b": 2}]}.into_bytes(), false),
+        (bson::rawdoc! {"a": 1, "_id": [1]}.into_bytes(), false),
+        (nested(levels, 0x03), true),
+        (nested(levels + 1, 0x03), false),
+    ] {
+        assert_eq!(
+            [crate::is_surely_storable(&bytes), crate::validate_document(&bytes).is_ok()],
+            [expected; 2]
+        );
     }
 }

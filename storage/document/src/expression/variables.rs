@@ -103,6 +103,11 @@ impl Variables {
         Ok(variables)
     }
 
+    /// Whether paths start in a variable instead of the document.
+    pub(crate) fn has_current(&self) -> bool {
+        self.has("CURRENT") && !self.rules.ignores_given_current()
+    }
+
     /// The time of the command; the epoch if not set.
     pub fn now(&self) -> DateTime {
         self.now.unwrap_or(DateTime::from_millis(0))

@@ -28,22 +28,34 @@ impl Geometry {
 
     /// Only that of a query may have strict winding.
     pub(super) fn parse(value: &Bson, is_query: bool) -> Result<Self, Invalid> {
-        let is_pair = members(value).take(2).filter_map(number).count() == 2;
-        match value {
-            Bson::Document(object) if !is_pair => {
-                let mut reader = Reader { shapes: Vec::new(), vertices: 0, index_entries: 0, is_query };
-                let position = reader.object(object, true)?;
-                Ok(Self { shapes: reader.shapes, position })
-            }
-            pair => {
-                let position = Position::parse(pair)?;
-                Ok(Self {
-                    shapes: position.on_sphere().into_iter().map(Shape::Point).collect(),
-                    position: Some(position),
-                })
-            }
+        let is_pair = starts_as_pair(value);
+        let Some(object) = value.as_document().filter(|object| !is_pair || object.contains_key("type"))
+        else {
+            return Self::pair(value);
+        };
+        let mut reader = Reader { shapes: Vec::new(), vertices: 0, index_entries: 0, is_query };
+        match reader.object(object, true) {
+            Err(_) if is_pair && memory::check().is_ok() => Self::pair(value),
+            position => Ok(Self { position: position?, shapes: reader.shapes }),
         }
     }
+
+    /// Of a document, for an index with keys of this version. In the first, two leading numbers hide GeoJSON behind them.
+    pub(super) fn indexed(value: &Bson, key_version: u32) -> Result<Self, Invalid> {
+        if key_version == 1 && starts_as_pair(value) { Self::pair(value) } else { Self::stored(value) }
+    }
+
+    fn pair(value: &Bson) -> Result<Self, Invalid> {
+        let position = Position::parse(value)?;
+        Ok(Self {
+            shapes: position.on_sphere().into_iter().map(Shape::Point).collect(),
+            position: Some(position),
+        })
+    }
+}
+
+fn starts_as_pair(value: &Bson) -> bool {
+    members(value).take(2).filter_map(number).count() == 2
 }
 
 struct Reader {

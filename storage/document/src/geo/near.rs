@@ -42,6 +42,12 @@ impl Near {
         path: Option<FieldPath>,
     ) -> Result<Self, DocumentError> {
         let invalid = |why| DocumentError::bad_value(format!("invalid point in a geo near query: {why}"));
+        if point.as_document().is_some_and(|object| {
+            object.contains_key("coordinates")
+                && object.get("type").is_some_and(|kind| kind.as_str() != Some("Point"))
+        }) {
+            return Err(invalid("its type must be Point"));
+        }
         let coordinates = point.as_document().and_then(|object| object.get("coordinates"));
         let (center, is_geojson) =
             (Position::parse(coordinates.unwrap_or(point)).map_err(invalid)?, coordinates.is_some());
@@ -82,7 +88,7 @@ impl Near {
             let (bound, code) = match name.as_str() {
                 "$minDistance" => (&mut near.min, 16893),
                 "$maxDistance" => (&mut near.max, 16895),
-                name if name == operator || name == "$geometry" => continue,
+                name if name == operator || matches!(name, "$geometry" | "$uniqueDocs") => continue,
                 _ => return Err(wrong(34413, format!("invalid argument in geo near query: {name}"))),
             };
             let distance = number(value).ok_or_else(|| wrong(code, format!("{name} must be a number")))?;
@@ -117,7 +123,12 @@ impl Near {
     pub(crate) fn nearest<'d>(&self, document: &'d Document) -> Option<(f64, &'d Bson)> {
         let measured =
             self.surface.locations(document, self.path.as_ref()?).into_iter().filter_map(|location| {
-                let geometry = Geometry::stored(location).ok()?;
+                let geometry = if self.surface == Surface::Sphere {
+                    Geometry::stored(location)
+                } else {
+                    Geometry::indexed(location, 1)
+                }
+                .ok()?;
                 let distance = match self.direction {
                     Some(from) => {
                         geometry.shapes.iter().map(|shape| shape.distance(from)).reduce(f64::min)?

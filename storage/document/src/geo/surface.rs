@@ -45,14 +45,19 @@ impl Surface {
     }
 
     /// The cells of the geometries at `path`.
-    pub(crate) fn cells(self, document: &Document, path: &FieldPath) -> Result<Vec<CellId>, DocumentError> {
+    pub(crate) fn cells(
+        self,
+        document: &Document,
+        path: &FieldPath,
+        key_version: u32,
+    ) -> Result<Vec<CellId>, DocumentError> {
         let refused = |code, why: &str| {
             DocumentError::location(code, format!("Can't extract geo keys from '{}': {why}", path.text()))
         };
         let mut cells = Vec::new();
         for location in self.locations(document, path) {
             let Self::Plane { min, max } = self else {
-                let geometry = Geometry::stored(location).map_err(|why| refused(16755, why))?;
+                let geometry = Geometry::indexed(location, key_version).map_err(|why| refused(16755, why))?;
                 if geometry.shapes.is_empty() {
                     return Err(refused(
                         16755,

@@ -47,7 +47,7 @@ impl IndexSpec {
         for (position, field) in self.fields.iter().enumerate() {
             let (mut parts, fields) = (Vec::new(), std::slice::from_ref(field));
             let has_many = if field.kind == FieldKind::Cell {
-                let cells = surface.cells(document, &field.path)?;
+                let cells = surface.cells(document, &field.path, self.key_version)?;
                 has_geometry |= !cells.is_empty();
                 for key in
                     cells.iter().map(|cell| cell_key(*cell)).chain(cells.is_empty().then_some(Bson::Null))

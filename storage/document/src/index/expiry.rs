@@ -87,8 +87,8 @@ impl IndexSpec {
                     ));
                 }
                 ("forceNonUnique", Bson::Boolean(true)) if self.is_plain() => changed.unique = false,
-                ("expireAfterSeconds", _) if self.fields.len() > 1 => {
-                    return Err(DocumentError::cannot_create_index(
+                ("expireAfterSeconds", _) if self.fields.len() > 1 || self.is_text() => {
+                    return Err(DocumentError::invalid_options(
                         "TTL indexes are single-field indexes, compound indexes do not support TTL",
                     ));
                 }

@@ -24,6 +24,7 @@ static ID_INDEX: LazyLock<IndexSpec> = LazyLock::new(|| {
         options: Document::new(),
         prepare_unique: false,
         holds_documents: false,
+        key_version: 0,
         background: None,
         unique: false,
         sparse: false,

@@ -30,8 +30,8 @@ pub(crate) use kind::IndexKind;
 pub use spec::IndexSpec;
 pub(crate) use wildcard::Wildcard;
 
-/// The version of the keys of text, geospatial and wildcard indexes, which their records store.
-pub const INDEX_KEY_VERSION: u32 = 1;
+/// The version of the keys of text, geospatial and wildcard indexes, which their records store. The second differs only for `2dsphere`.
+pub const INDEX_KEY_VERSION: u32 = 2;
 
 /// In a key pattern, it stands for all fields.
 pub(crate) const WILDCARD: &str = "$**";

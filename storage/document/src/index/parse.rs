@@ -47,7 +47,12 @@ pub(super) fn parse(spec: &Document, default: &Collation, rules: Rules) -> Resul
              filter"
         )));
     }
-    read(spec, default, rules)
+    let parsed = read(spec, default, rules)?;
+    // Not in `read`: stored indexes can have it.
+    if parsed.is_text() && spec.contains_key("wildcardProjection") {
+        return Err(DocumentError::bad_value("only wildcard indexes have a 'wildcardProjection'"));
+    }
+    Ok(parsed)
 }
 
 /// As [`parse`], without the size limit: the generated name has made the specification longer than the request.
@@ -62,6 +67,11 @@ pub(super) fn read(spec: &Document, default: &Collation, rules: Rules) -> Result
         }
     };
     check_count(key_pattern.len())?;
+    if let Some(version) = spec.get("textIndexVersion").filter(|version| Number::of(version).is_none())
+        && key_pattern.values().any(|kind| kind.as_str() == Some("text"))
+    {
+        return Err(wrong_type("textIndexVersion", "a number", version));
+    }
     let Keys { kind, fields, pattern, options } = Keys::parse(key_pattern, spec)?;
     check_count(fields.len())?;
     let is_id_index = id_index::is_asked_for(key_pattern)?;
@@ -73,6 +83,7 @@ pub(super) fn read(spec: &Document, default: &Collation, rules: Rules) -> Result
         options,
         prepare_unique: false,
         holds_documents: false,
+        key_version: rules.key_version(),
         background: None,
         unique: false,
         sparse: false,

@@ -29,7 +29,7 @@ impl PartialFilter {
             document,
             Variables::default().with_rules(rules).with_collation(collation.clone()).into(),
         )?;
-        check(document)?;
+        check(document, rules)?;
         if filter.conditions() > MAX_PARTIAL_CONDITIONS {
             return Err(DocumentError::cannot_create_index(format!(
                 "the filter of a partial index can have at most {MAX_PARTIAL_CONDITIONS} conditions; use \
@@ -40,21 +40,20 @@ impl PartialFilter {
     }
 }
 
-/// Checks the operators ("Partial Indexes" in MongoDB's manual): only those are allowed for which the planner can
-/// decide whether a query selects a subset. The parser has limited the nesting.
-fn check(filter: &Document) -> Result<(), DocumentError> {
+/// Checks the operators against those that MongoDB takes. The parser has limited the nesting.
+fn check(filter: &Document, rules: Rules) -> Result<(), DocumentError> {
     for (name, value) in filter {
         match (name.as_str(), value) {
             ("$and" | "$or", Bson::Array(parts)) => {
                 for part in parts {
                     if let Bson::Document(part) = part {
-                        check(part)?;
+                        check(part, rules)?;
                     }
                 }
             }
             ("$comment", _) => {}
             (operator, _) if operator.starts_with('$') => return Err(unsupported(operator)),
-            (_, Bson::Document(operators)) => check_operators(operators)?,
+            (_, Bson::Document(operators)) => check_operators(operators, rules)?,
             (_, Bson::RegularExpression(_)) => return Err(unsupported("$regex")),
             _ => {}
         }
@@ -63,13 +62,17 @@ fn check(filter: &Document) -> Result<(), DocumentError> {
 }
 
 /// Checks the value of a field, which is a value to compare with unless its first name is an operator.
-fn check_operators(operators: &Document) -> Result<(), DocumentError> {
+fn check_operators(operators: &Document, rules: Rules) -> Result<(), DocumentError> {
     let first = operators.keys().next().map_or("", String::as_str);
     if !first.starts_with('$') || matches!(first, "$ref" | "$id" | "$db") {
         return Ok(());
     }
     for (operator, value) in operators {
         match (operator.as_str(), value) {
+            ("$in" | "$geoWithin" | "$within" | "$geoIntersects", _) if !rules.lacks_partial_operators() => {}
+            ("$all", Bson::Array(members)) if !rules.lacks_partial_operators() && !members.is_empty() => {
+                members.iter().try_for_each(|member| check(&bson::doc! { "member": member }, rules))?;
+            }
             ("$in", Bson::Array(members))
                 if members.iter().any(|member| matches!(member, Bson::RegularExpression(_))) =>
             {
@@ -87,6 +90,6 @@ fn check_operators(operators: &Document) -> Result<(), DocumentError> {
 fn unsupported(operator: &str) -> DocumentError {
     DocumentError::cannot_create_index(format!(
         "Expression not supported in partial index: {operator}; use equality, $exists: true, $gt, $gte, $lt, $lte, $in, \
-         $type, $and and $or"
+         $all, $type, $geoWithin, $geoIntersects, $and and $or"
     ))
 }

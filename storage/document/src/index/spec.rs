@@ -35,6 +35,7 @@ pub struct IndexSpec {
     /// Whether writes may add no duplicates, while older ones remain.
     pub(super) prepare_unique: bool,
     pub(super) holds_documents: bool,
+    pub(super) key_version: u32,
     /// Only shown: libraries compare it with what they have asked for.
     pub(super) background: Option<bool>,
     pub(super) unique: bool,
@@ -108,6 +109,26 @@ impl IndexSpec {
             }
         }
         Ok(self)
+    }
+
+    /// The same with keys of this [version](super::INDEX_KEY_VERSION).
+    #[must_use]
+    pub fn with_key_version(self, key_version: u32) -> Self {
+        Self { key_version, ..self }
+    }
+
+    /// The first version that has its keys; 0 if they have none.
+    pub fn key_version(&self) -> u32 {
+        self.key_version_within(self.key_version)
+    }
+
+    /// The same if it were built anew with `version`.
+    pub fn key_version_within(&self, version: u32) -> u32 {
+        match self.kind {
+            IndexKind::Plain => 0,
+            IndexKind::Geo(crate::geo::Surface::Sphere) => version,
+            _ => 1,
+        }
     }
 
     /// How its keys and its partial filter compare strings.
@@ -264,7 +285,7 @@ impl IndexSpec {
     }
 
     /// The documents in a partial index.
-    pub(crate) fn partial(&self) -> Option<&Filter> {
+    pub fn partial(&self) -> Option<&Filter> {
         self.partial.as_ref().map(|partial| &partial.filter)
     }
 }

@@ -168,6 +168,6 @@ fn length_and_depth_are_limited() {
     assert_eq!(encode_key(&many).unwrap_err().code, ErrorCode::KeyTooLong);
 
     let nested = |levels| (0..levels).fold(Bson::Int32(1), |inner, _| Bson::Array(vec![inner]));
-    assert!(encode_key(&nested(100)).is_ok());
-    assert_eq!(encode_key(&nested(101)).unwrap_err().code, ErrorCode::Overflow);
+    assert!(encode_key(&nested(200)).is_ok());
+    assert_eq!(encode_key(&nested(201)).unwrap_err().code, ErrorCode::Overflow);
 }

@@ -27,6 +27,7 @@
 //! | `events` | the stages after `$changeStream` |
 //! | `output/` | `$out` and `$merge`, which the caller executes |
 
+mod argument_types;
 mod buffer;
 mod chain;
 mod context;
@@ -161,7 +162,10 @@ impl Pipeline {
     /// Derives from the written stages what the store does, and what remains.
     fn optimize(&mut self, place: PipelineKind, variables: &Arc<Variables>) -> Result<(), DocumentError> {
         let mut stages = self.written.clone();
-        optimizer::reorder(&mut stages, variables)?;
+        // The rules take paths for those of the rows.
+        if !variables.has_current() {
+            optimizer::reorder(&mut stages, variables)?;
+        }
         // The rows of a facet and of `$documents` don't come from a collection.
         if place != PipelineKind::Facet && self.reads_collection() {
             self.take_leading(&mut stages);

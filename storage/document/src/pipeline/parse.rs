@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use bson::{Bson, Document};
 
 use super::{
-    events,
+    argument_types, events,
     output::{MergeStage, Output, parse_out},
     source::Source,
     stages::{PipelineKind, Scope, Stage},
@@ -61,6 +61,14 @@ pub(super) fn parse(
     }
     let mut parsed =
         Parsed { source: Source::Collection, stages: Vec::new(), output: None, nested: Nested::default() };
+    // Builders of pipelines begin with an empty filter, which MongoDB removes.
+    let documents = match documents
+        .iter()
+        .position(|stage| stage.len() != 1 || !stage.get_document("$match").is_ok_and(Document::is_empty))
+    {
+        Some(first) if documents[first].contains_key("$geoNear") => &documents[first..],
+        _ => documents,
+    };
     for (index, document) in documents.iter().enumerate() {
         measure(document)?;
         let (name, argument) = match (document.len(), document.iter().next()) {
@@ -73,6 +81,7 @@ pub(super) fn parse(
             }
         };
         check_place(name, place, index, documents.len())?;
+        let argument = &*argument_types::checked(name, argument)?;
         match name.as_str() {
             "$documents" | "$collStats" | "$indexStats" => {
                 parsed.source = Source::parse(name, argument, variables)?;

@@ -70,9 +70,18 @@ fn select(
     {
         return Ok(vec![plan]);
     }
+    let first = sources[0].spec;
     let mut sources: Vec<_> = sources.into_iter().flat_map(|index| index.for_each_leaf(&clause)).collect();
     if request.hint.is_some() {
         sources.retain(|index| index.leaf.is_none() || index.has_derived_entries(&conjunction));
+    }
+    if sources.is_empty()
+        && first.derived_position() > 0
+        && !first.is_partial()
+        && conjunction.on(&first.fields()[0].path).is_some()
+    {
+        // MongoDB's compound wildcard indexes also have the documents without any of their paths.
+        return select(&PlanRequest { hint: None, ..request.clone() }, candidates, for_trial);
     }
     if sources.is_empty() {
         return Err(DocumentError::new(

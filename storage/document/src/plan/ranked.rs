@@ -145,7 +145,7 @@ impl Plan {
             Some(distance) => doc! { Metadata::DISTANCE.name(): distance },
             None => filter.metadata(found.document.document()?, wanted),
         };
-        if wanted.has_any(Metadata::INDEX_KEY) {
+        if wanted.has_any(Metadata::INDEX_KEY) && !filter.has_text() {
             let key = self.returned_key(found.document.document()?, candidates)?;
             metadata.extend((!key.is_empty()).then(|| (Metadata::INDEX_KEY.name().to_owned(), key.into())));
         }

@@ -99,6 +99,9 @@ impl Sort {
                 continue;
             }
             let path = check_expression_path(name)?;
+            if value.as_document().is_some() && !rules.lacks_searches() {
+                return Err(DocumentError::location(17312, "$meta is the only expression that a sort takes"));
+            }
             fields.push(SortField { path, ascending: is_ascending(name, value)?, rules });
         }
         Ok(Self { fields, collation: collation.clone() })

@@ -71,7 +71,7 @@ impl TextQuery {
         Ok(query)
     }
 
-    /// Splits it into terms and phrases. A minus after a space negates everything up to the next space.
+    /// Splits it into terms and phrases. A minus after a space or a line break negates everything up to the next space.
     pub(crate) fn for_index(&self, fields: &Arc<TextFields>) -> Result<TextSearch, DocumentError> {
         let (language, sensitivity) = (self.language.unwrap_or(fields.language), self.sensitivity);
         let (mut terms, mut wanted, mut negated) = (BTreeSet::new(), Parts::default(), Parts::default());
@@ -81,7 +81,7 @@ impl TextQuery {
             if is_phrase && pieces.peek().is_some() {
                 if is_negated { &mut negated } else { &mut wanted }.phrases.push(piece.to_owned());
             }
-            for (place, word) in piece.split(' ').enumerate() {
+            for (place, word) in piece.split([' ', '\n', '\r', '\x0b', '\x0c']).enumerate() {
                 if !is_phrase && (place > 0 || number == 0) {
                     is_negated = word.starts_with('-');
                 }

@@ -249,7 +249,7 @@ impl Update {
                 && (matches!(self.kind, Kind::Pipeline(_))
                     || document.get(name).is_some_and(|old| identical(old, value)))
         };
-        check_storable(&updated, allows_dollar, DocumentError::updated_too_large)?;
+        check_storable(&updated, self.rules, allows_dollar, DocumentError::updated_too_large)?;
         if describes && matches!(self.kind, Kind::Pipeline(_)) {
             delta = diff::diff(document, &updated, id_position);
         }
@@ -274,6 +274,7 @@ impl Update {
         let document = crate::prepare_insert(document, generated_id);
         check_storable(
             &document,
+            self.rules,
             |_, _| !self.rules.refuses_dollar_names(),
             |message| DocumentError::location(17420, message),
         )?;

@@ -100,7 +100,7 @@ impl Operators {
     ) -> Result<(bool, Option<Delta<'a>>), DocumentError> {
         let renamed =
             self.renames.iter().map(|rename| rename.value(document)).collect::<Result<Vec<_>, _>>()?;
-        let mut walk = Walk::new(&self.filters, matched, renamed, inserting, describes);
+        let mut walk = Walk::new(&self.filters, matched, renamed, inserting, describes, self.rules);
         let delta = walk.document(document, &[&self.root])?;
         Ok((walk.counts, delta))
     }

@@ -28,6 +28,7 @@ pub(super) struct Walk<'a> {
     /// The values moved by renames.
     renamed: Vec<Option<Bson>>,
     inserting: bool,
+    rules: crate::Rules,
     /// Whether changes are reported. If not, the only [`Delta`] is `Removed`.
     describes: bool,
     place: CurrentPath<'a>,
@@ -43,12 +44,14 @@ impl<'a> Walk<'a> {
         renamed: Vec<Option<Bson>>,
         inserting: bool,
         describes: bool,
+        rules: crate::Rules,
     ) -> Self {
         Self {
             filters,
             matched,
             renamed,
             inserting,
+            rules,
             describes,
             place: CurrentPath::root(),
             budget: Budget::new(),
@@ -110,7 +113,9 @@ impl<'a> Walk<'a> {
         nodes: &[&'a Node],
         mut visit: impl FnMut(&mut Self, &'a Component, &[&'a Node]) -> Result<(), DocumentError>,
     ) -> Result<(), DocumentError> {
-        if let [Node::Names(Names { named, matched: None })] = nodes {
+        if let [Node::Names(Names { named, matched: None })] = nodes
+            && (named.len() == 1 || named.keys().next().is_none_or(|first| first.index.is_none()))
+        {
             for (component, node) in named {
                 self.budget.work(1)?;
                 visit(self, component, &[node])?;
@@ -132,6 +137,11 @@ impl<'a> Walk<'a> {
                 })?;
                 merged.entry(component).or_default().push(node);
             }
+        }
+        let mut merged = Vec::from_iter(merged);
+        if !self.rules.adds_numbers_first() {
+            // MongoDB compares a number and another name as texts.
+            merged.sort_by_key(|&(component, _)| component.name.as_str().min("1"));
         }
         for (component, nodes) in merged {
             self.budget.work(1)?;

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use coffer_keyring::DatabaseId;
-use coffer_proto::internal::v1::{CommandResult, Events};
+use coffer_proto::internal::v1::{Command, CommandResult, Events};
 use prost::Message;
 
 use crate::{
@@ -33,6 +33,8 @@ pub struct Batch<'a> {
     unpublished: Vec<Arc<DatabaseInstance>>,
     /// What waiting readers are told when it is published.
     pub touched: Touched,
+    /// That of the current entry, until it joins its changes to the admin database, which takes an entry only once.
+    tick: Option<Changes>,
 }
 
 struct Unwritten {
@@ -50,7 +52,30 @@ impl<'a> Batch<'a> {
             unwritten: Vec::new(),
             unpublished: Vec::new(),
             touched: Touched::default(),
+            tick: None,
         }
+    }
+
+    /// Gives an entry its cluster time, and has `apply` add its changes.
+    ///
+    /// # Errors
+    /// Those of `apply`; the disk fails.
+    pub fn dated<T>(
+        &mut self,
+        log_id: &LogId,
+        command: &Command,
+        apply: impl FnOnce(&mut Self) -> Result<T, StorageError>,
+    ) -> Result<T, StorageError> {
+        self.tick = self.databases.clock().advance(log_id.index, command)?;
+        let result = apply(self)?;
+        if let Some(tick) = self.tick.take()
+            && self.state_before(ADMIN, log_id)?.is_some()
+            && let Some(admin) = self.unwritten.last_mut()
+        {
+            admin.state.add(Arc::new(tick));
+            admin.through = Some(*log_id);
+        }
+        Ok(result)
     }
 
     /// Lets [`Batch::state_before`] find a locked database, until the next write.
@@ -105,6 +130,9 @@ impl<'a> Batch<'a> {
         // Every commit of a transaction writes there, and must not wake all who watch the system records.
         if state.instance.id() == ADMIN && changes.get(Key::LAST_COMMIT).is_none() {
             self.databases.note_system_change();
+        }
+        if let Some(tick) = self.tick.take_if(|_| state.instance.id() == ADMIN) {
+            changes.append(tick);
         }
         if changes.size_in_bytes() <= SMALL_BYTES && !changes.is_barrier() {
             state.add(Arc::new(changes));

@@ -87,7 +87,9 @@ impl Applier {
                     membership = Some(apply_membership(&mut batch, &log_id, new)?);
                     CommandResult::default()
                 }
-                Content::Command(command) => apply_command(&mut batch, &log_id, &command)?,
+                Content::Command(command) => {
+                    batch.dated(&log_id, &command, |batch| apply_command(batch, &log_id, &command))?
+                }
             };
             waiting.push((caller, Outcome(result)));
             if !joins_next {

@@ -13,7 +13,11 @@ use tokio::sync::watch;
 
 use super::{Databases, ReadSnapshot, snapshot::ReadSnapshots};
 use crate::{
-    engine::state::{ReadState, State},
+    ClusterTime,
+    engine::{
+        records::ClusterClock,
+        state::{ReadState, State},
+    },
     error::StorageError,
     instance::DatabaseInstance,
     raft_types::{LogId, StoredMembership},
@@ -32,6 +36,7 @@ pub struct Applied {
 pub(super) struct Publication {
     applied: Mutex<Applied>,
     applied_index: watch::Sender<u64>,
+    clock: Arc<ClusterClock>,
     /// Locked after `applied`.
     snapshots: Mutex<ReadSnapshots>,
     /// The last entry that has begun to create or drop databases; after a start, at least the last that has dropped one.
@@ -52,6 +57,16 @@ impl Databases {
     /// shows before its entry is published.
     pub fn visible_index(&self) -> u64 {
         self.publication.names_index.load(Ordering::Acquire).max(self.published_index())
+    }
+
+    /// The cluster times of entries.
+    pub fn clock(&self) -> &Arc<ClusterClock> {
+        &self.publication.clock
+    }
+
+    /// That of [`Self::visible_index`].
+    pub fn cluster_time(&self) -> ClusterTime {
+        self.clock().time_of(self.visible_index())
     }
 
     /// The index of [`Self::applied`]; 0 for none.

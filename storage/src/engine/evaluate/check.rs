@@ -9,7 +9,7 @@ use coffer_document::{DocumentError, Variables, decode_document};
 use coffer_proto::internal::v1::{DeleteDocuments, UpdateDocuments};
 
 use super::{delete, update};
-use crate::cluster_time;
+use crate::ClusterTime;
 
 /// Parses an update.
 ///
@@ -41,7 +41,7 @@ pub fn check_delete(action: &DeleteDocuments) -> Result<(), DocumentError> {
 }
 
 fn define(definitions: &[u8]) -> Result<Arc<Variables>, DocumentError> {
-    let variables = cluster_time::define(Variables::default(), 0);
+    let variables = ClusterTime::default().define(Variables::default());
     match definitions.is_empty() {
         true => Ok(Arc::new(variables)),
         false => Ok(Arc::new(variables.define(&decode_document(definitions)?)?)),

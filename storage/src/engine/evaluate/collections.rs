@@ -113,10 +113,14 @@ pub fn rename_collection(
     }
     let (mut result, mut description) = (CommandResult::default(), Document::new());
     if let Some(target) = evaluation.state.collection_or_view(&action.to)? {
-        if !action.drop_target || target.kind() == CollectionKind::View {
+        // Only `$out` and restores replace a time series.
+        if !action.drop_target
+            || target.kind() == CollectionKind::View
+            || (target.kind() == CollectionKind::TimeSeries && !action.name.starts_with(TEMPORARY_PREFIX))
+        {
             return Err(DocumentError::new(
                 ErrorCode::NamespaceExists,
-                "target namespace exists: drop it first, or rename with dropTarget",
+                "target namespace exists: drop it first, or rename with dropTarget unless it is a view or a time series",
             )
             .into());
         }

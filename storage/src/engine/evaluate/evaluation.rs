@@ -17,7 +17,7 @@ use super::{Evaluator, Leading, Worklist};
 use crate::Feature;
 use crate::Features;
 use crate::{
-    cluster_time,
+    ClusterTime,
     engine::state::{Changes, State},
     error::StorageError,
     instance::{CollectionId, IndexId, Key},
@@ -54,8 +54,8 @@ impl<'a> Evaluation<'a> {
         count_patterns_anew();
         let mut variables = Variables::new(DateTime::from_millis(command.now_ms), command.seed)
             .with_rules(Rules::of_feature(command.feature));
-        if command.cluster_index > 0 {
-            variables = cluster_time::define(variables, command.cluster_index);
+        if command.cluster_time > 0 {
+            variables = ClusterTime(command.cluster_time).define(variables);
         }
         if let Some(current_ms) = leading.current_ms {
             variables = variables.with_current_date(DateTime::from_millis(current_ms));

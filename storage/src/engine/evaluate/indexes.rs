@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bson::{Bson, Document};
-use coffer_document::{DocumentError, INDEX_KEY_VERSION, IndexSpec, decode_document};
+use coffer_document::{DocumentError, IndexSpec, decode_document};
 use coffer_proto::internal::v1::{
     CollectionRecord, CommandResult, CreateIndexes, DropIndexes, EventKind, IndexBuild, IndexRecord,
     IndexReference, IndexesResult,
@@ -50,7 +50,9 @@ pub fn create_indexes(
             .into());
         }
         let spec = match &catalog.options.time_series {
-            Some(series) => time_series::index_of(series, spec)?,
+            Some(series) => {
+                time_series::check_new(series, &spec).and_then(|()| time_series::index_of(series, spec))?
+            }
             None => spec,
         };
         if !spec.is_new(specs.iter())? {
@@ -87,7 +89,7 @@ pub fn add_index(
         specification: to_bytes(&spec.to_document())?.into(),
         build,
         collation_version: spec.collation().version().unwrap_or(0),
-        key_version: if spec.is_plain() { 0 } else { INDEX_KEY_VERSION },
+        key_version: spec.key_version(),
         holds_documents: spec.holds_documents(),
         ..IndexRecord::default()
     };
@@ -133,6 +135,9 @@ pub fn modify_index(
     let spec = index.with_options(&options)?;
     if let Some(series) = &catalog.options.time_series {
         time_series::index_of(series, spec.clone())?;
+        if options.contains_key("expireAfterSeconds") {
+            time_series::check_new(series, &spec)?;
+        }
     }
     let (before, after) = (index.spec.to_document(), spec.to_document());
     let mut answer = Document::new();

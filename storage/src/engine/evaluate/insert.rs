@@ -3,16 +3,20 @@
 use coffer_document::ErrorCode;
 use coffer_document::{MAX_WRITE_ERROR_BYTES, decode_document};
 use coffer_keyring::planted;
-use coffer_proto::internal::v1::{CommandResult, DocumentFailure, InsertDocuments};
+use coffer_proto::internal::v1::{CollectionRecord, CommandResult, DocumentFailure, InsertDocuments};
 
 use super::{
     Evaluation,
     explanation::explain_failures,
     prepared::{self, MIN_DOCUMENTS},
     refusal::{command_error, separate},
+    time_series::by_time,
     writer::Writer,
 };
-use crate::{error::StorageError, instance::CollectionId};
+use crate::{
+    error::StorageError,
+    instance::{CollectionCatalog, CollectionId},
+};
 
 pub fn insert(
     evaluation: &mut Evaluation<'_>,
@@ -34,8 +38,32 @@ pub fn insert(
         }
         record => record?,
     };
-    let collection = CollectionId(record.id);
-    let catalog = evaluation.state.catalog().collection(collection);
+    let catalog = evaluation.state.catalog().collection(CollectionId(record.id));
+    if let Some(documents) =
+        catalog.options.time_series.as_ref().and_then(|series| by_time(series, &action.documents))
+    {
+        let result = insert_in_order(
+            evaluation,
+            record.clone(),
+            &catalog,
+            &InsertDocuments { documents, ..action.clone() },
+        )?;
+        if result.failures.is_empty() {
+            return Ok(result);
+        }
+        // Failures are told by the order of the call, and can end it.
+        evaluation.revert();
+    }
+    insert_in_order(evaluation, record, &catalog, action)
+}
+
+fn insert_in_order(
+    evaluation: &mut Evaluation<'_>,
+    record: CollectionRecord,
+    catalog: &CollectionCatalog,
+    action: &InsertDocuments,
+) -> Result<CommandResult, StorageError> {
+    let mut result = CommandResult::default();
     // The work of a validator is limited over all documents, in their order.
     let is_bulk = action.documents.len() >= MIN_DOCUMENTS
         && record.capped.is_none()

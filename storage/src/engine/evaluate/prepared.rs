@@ -11,7 +11,9 @@ use std::{
 
 use bson::{Bson, Document};
 use bytes::Bytes;
-use coffer_document::{DocumentError, IndexEntries, IndexSpec, decode_document, encode_key};
+use coffer_document::{
+    DocumentError, IndexEntries, IndexSpec, decode_document, encode_key, is_surely_storable,
+};
 use coffer_proto::internal::v1::{CollectionRecord, TimeSeries};
 
 use super::time_series::normalized;
@@ -57,12 +59,17 @@ pub fn for_insert(
 ) -> Vec<Option<NewDocument>> {
     in_parts(documents, |part| {
         let mut room = MAX_BYTES;
+        let mut fields = IndexSpec::field_reader(indexes.iter().map(|index| &index.spec));
         let mut prepare = |bytes: &Bytes| {
-            let (id, document) = read(bytes).ok()?;
-            if series.is_some_and(|series| !matches!(normalized(series, &document), Ok(None))) {
+            let document = match series.is_none() && is_surely_storable(bytes) {
+                true => fields.read(bytes).ok()?,
+                false => &decode_document(bytes).ok()?,
+            };
+            let id = encode_key(document.get("_id").unwrap_or(&Bson::Null)).ok()?;
+            if series.is_some_and(|series| !matches!(normalized(series, document), Ok(None))) {
                 return None;
             }
-            Some(NewDocument { id, entries: entries(indexes, &document, &mut room)? })
+            Some(NewDocument { id, entries: entries(indexes, document, &mut room)? })
         };
         let mut new: Vec<_> = part.iter().map_while(|bytes| prepare(bytes).map(Some)).collect();
         let key = |document: &NewDocument| Key::by_id(collection, &document.id);
@@ -71,7 +78,7 @@ pub fn for_insert(
         let are_free = ids().min().zip(ids().max()).is_some_and(|(first, last)| {
             state.has_surely_none(Key::by_id(collection, first), Key::by_id(collection, last))
         });
-        if !are_free {
+        if !are_free && series.is_none() {
             for slot in &mut new {
                 slot.take_if(|document| !matches!(state.get(&key(document)), Ok(None)));
             }

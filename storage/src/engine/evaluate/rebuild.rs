@@ -1,4 +1,4 @@
-//! Rebuilds an index with a newer version of the collation data.
+//! Rebuilds an index with a newer version of the collation data, or of its keys.
 //!
 //! The new index is built beside the old one, which stays complete and unique until one entry swaps them. If the build
 //! fails, for example because two keys have become equal, the old index remains.
@@ -19,11 +19,16 @@ pub fn start_rebuild(
 ) -> Result<CommandResult, StorageError> {
     let collection = CollectionId(action.collection_id);
     let catalog = evaluation.state.catalog().collection(collection);
+    let key_version = evaluation.variables.rules().key_version();
     if let Some(old) = catalog.indexes.iter().find(|index| index.id.0 == action.rebuild_index_id)
-        && old.is_outdated(action.collation_version)
+        && old.is_outdated(action.collation_version, key_version)
         && catalog.oldest_build().is_none()
     {
-        let spec = old.spec.clone().with_collation_version(action.collation_version)?;
+        let spec = old
+            .spec
+            .clone()
+            .with_key_version(key_version)
+            .with_collation_version(action.collation_version)?;
         let build = IndexBuild { id: log_index, replaces: old.id.0, ..IndexBuild::default() };
         add_index(evaluation, collection, &spec, Some(build))?;
     }
@@ -34,8 +39,11 @@ pub fn start_rebuild(
 pub fn note_failed_rebuild(evaluation: &mut Evaluation<'_>, collection: CollectionId, new: &Index) {
     let catalog = evaluation.state.catalog().collection(collection);
     if let Some(old) = catalog.indexes.iter().find(|old| Some(old.id) == new.replaces()) {
-        let record =
-            IndexRecord { failed_collation_version: new.record.collation_version, ..old.record.clone() };
+        let record = IndexRecord {
+            failed_collation_version: new.record.collation_version,
+            failed_key_version: new.record.key_version,
+            ..old.record.clone()
+        };
         evaluation.save_index(collection, old.id, &record);
     }
 }

@@ -3,7 +3,8 @@
 //! Measurements are stored in the order of insertion, without an index of `_id`. An unlisted index of their times takes
 //! its place. The default index on the meta field and the time holds copies of them, so that a series is read in one piece.
 
-use bson::{Bson, Document, doc};
+use bson::{Bson, Document, RawDocument, doc};
+use bytes::Bytes;
 use coffer_document::{Collation, DocumentError, IndexSpec, decode_argument, sorted_meta};
 use coffer_proto::internal::v1::{ModifyCollection, TimeSeries, UpdateDocuments};
 
@@ -38,6 +39,32 @@ pub fn index_of(series: &TimeSeries, spec: IndexSpec) -> Result<IndexSpec, Docum
     let is_default =
         spec.has_keys(&doc! { &series.meta_field: 1, &series.time_field: 1 }) && !spec.is_partial();
     Ok(spec.holding_documents(is_default))
+}
+
+/// Refuses what MongoDB allows only on the meta field.
+pub fn check_new(series: &TimeSeries, spec: &IndexSpec) -> Result<(), DocumentError> {
+    if spec.expire_after_seconds().is_some()
+        && spec.partial().is_some_and(|filter| !filter.reads_only(&series.meta_field))
+    {
+        return Err(DocumentError::invalid_options(
+            "the filter of a time series' TTL index can name only the metaField",
+        ));
+    }
+    let is_meta = |path: &str| path.split('.').next() == Some(&series.meta_field);
+    if spec.key_pattern().iter().any(|(path, kind)| kind.as_str() == Some("2d") && !is_meta(path)) {
+        return Err(DocumentError::cannot_create_index(
+            "a time series can have a 2d index only on its metaField: use 2dsphere",
+        ));
+    }
+    Ok(())
+}
+
+/// The measurements of one insert in the order of time, as MongoDB stores them; `None` if they have it.
+pub fn by_time(series: &TimeSeries, measurements: &[Bytes]) -> Option<Vec<Bytes>> {
+    let time = |bytes: &Bytes| RawDocument::from_bytes(bytes).ok()?.get_datetime(&series.time_field).ok();
+    let mut sorted = (!measurements.iter().map(time).is_sorted()).then(|| measurements.to_vec())?;
+    sorted.sort_by_cached_key(time);
+    Some(sorted)
 }
 
 /// Checks a measurement. Returns it with the fields of its meta value sorted, unless they are: their order makes no other series.

@@ -233,9 +233,6 @@ impl<'a, 's> Writer<'a, 's> {
         bytes: Bytes,
         description: Option<Vec<u8>>,
     ) -> Result<usize, StorageError> {
-        if let Some(sorted) = self.normalized(after)? {
-            return self.replace(id, before, &sorted, to_bytes(&sorted)?.into(), description);
-        }
         let warned = self.validate(Some(before), after)?;
         let id = &self.record_key(id)?;
         let written = self.change_indexes(id, Some(before), Some(after))? + bytes.len();

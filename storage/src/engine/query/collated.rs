@@ -26,6 +26,7 @@ impl AggregateQuery {
             select(&database, self.collection.as_deref().unwrap_or_default(), self.collation.as_ref())?;
         set(&mut self.variables, collation, &self.definitions)?;
         self.resolve_views(databases, &database)?;
+        super::series::measure_without_index(self, &database)?;
         Ok(database)
     }
 }

@@ -35,14 +35,15 @@ impl Catalogs {
         })
     }
 
-    /// The proposal that starts to rebuild an index whose collation data is older than `version`, if there is one. A
+    /// The proposal that starts to rebuild an index whose collation data is older than `version`, or its keys than `key_version`, if there is one. A
     /// duplicate proposal is harmless. Closed databases have their turn when they are used again.
-    pub fn next_rebuild(&self, version: u32) -> Option<BuildIndex> {
+    pub fn next_rebuild(&self, version: u32, key_version: u32) -> Option<BuildIndex> {
         self.databases.open_instances().iter().find_map(|instance| {
             let catalog = instance.catalog();
             let mut idle = catalog.iter().filter(|(_, collection)| collection.oldest_build().is_none());
             idle.find_map(|(id, collection)| {
-                let index = collection.indexes.iter().find(|index| index.is_outdated(version))?;
+                let index =
+                    collection.indexes.iter().find(|index| index.is_outdated(version, key_version))?;
                 Some(BuildIndex {
                     database_id: instance.id().0,
                     collection_id: id.0,

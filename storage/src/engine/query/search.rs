@@ -119,7 +119,18 @@ impl Search {
         let indexes: Vec<Arc<Index>> =
             catalog.indexes.iter().filter(|index| index.is_ready()).cloned().collect();
         let view = view(database, &record, &indexes, reader);
-        wanted.filter = wanted.filter.for_indexes(catalog.ready_specs())?;
+        // As `measure_without_index` asks for it.
+        let may_scan = catalog.options.time_series.is_some()
+            && wanted.filter.orders_by_distance()
+            && !wanted.metadata.is_empty()
+            && matches!(wanted.hint, Some(Hint::Natural(_)));
+        let mut ranks = true;
+        match wanted.filter.for_indexes(catalog.ready_specs()) {
+            Err(error) if may_scan && error.code == coffer_document::ErrorCode::NoQueryExecutionPlans => {
+                ranks = false
+            }
+            bound => wanted.filter = bound?,
+        }
         let is_clustered = matches!(wanted.hint, Some(Hint::Name(name)) if catalog.options.clustered_index.as_ref() == Some(name));
         let mut hint = is_clustered.then(|| Hint::Keys(bson::doc! { "_id": 1 }));
         if let Some(series) = &catalog.options.time_series
@@ -130,6 +141,7 @@ impl Search {
         }
         let request = PlanRequest {
             hint: hint.as_ref().or(wanted.hint),
+            ranks,
             ..wanted.request(&wanted.filter, record.documents)
         };
         let plan = view.best_plan(&request, Effort::Read)?;

@@ -7,10 +7,11 @@ use bson::{Bson, doc};
 use coffer_document::{Direction, Filter, Hint, KeyRange, PlanRequest, Scan, Sort, Source, encode_key};
 use coffer_proto::internal::v1::TimeSeries;
 
-use super::examined::Examined;
+use super::{AggregateQuery, examined::Examined};
 use crate::{
-    engine::state::{CollectionReader, Progress, StoredDocument, as_it_is},
+    engine::state::{CollectionReader, Progress, State, StoredDocument, as_it_is},
     error::StorageError,
+    instance::CollectionId,
 };
 
 /// Each takes a seek. With more, the filter needs an index of its own.
@@ -35,6 +36,30 @@ pub fn for_series(
     let is_best = candidates.len() == 2 && request.sort.is_none_or(Sort::is_empty);
     let hint = is_best.then(|| Hint::Keys(doc! { meta: 1, &series.time_field: 1 }));
     Ok(with_listed_series(view, meta, request.filter)?.map(|filter| (filter, hint)))
+}
+
+/// Lets a `$geoNear` with a key scan a time series that has no index for it, and sort what it finds.
+///
+/// # Errors
+/// The disk fails.
+pub(super) fn measure_without_index(query: &mut AggregateQuery, state: &State) -> Result<(), StorageError> {
+    const DISTANCE: &str = "_distance of $geoNear";
+    let key =
+        query.pipeline.first().and_then(|stage| stage.get_document("$geoNear").ok()?.get_str("key").ok());
+    let Some((key, name)) = key.zip(query.collection.as_ref()) else { return Ok(()) };
+    let Some(record) = state.collection(name)? else { return Ok(()) };
+    let catalog = state.catalog().collection(CollectionId(record.id));
+    let is_indexed = catalog
+        .ready_specs()
+        .any(|index| !index.is_plain() && !index.is_hidden() && index.key_pattern().contains_key(key));
+    if catalog.options.time_series.is_some() && !is_indexed {
+        query.hint = Some(Hint::Natural(Direction::Forward));
+        let measure = doc! { "$set": { DISTANCE: { "$meta": "geoNearDistance" } } };
+        query
+            .pipeline
+            .splice(1..1, [measure, doc! { "$sort": { DISTANCE: 1 } }, doc! { "$unset": DISTANCE }]);
+    }
+    Ok(())
 }
 
 /// `filter` with a list of the meta values that can match, for the default index; `None` if that doesn't help.

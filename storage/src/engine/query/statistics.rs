@@ -36,8 +36,15 @@ impl Statistics<'_> {
     /// # Errors
     /// 40415 for an unknown part of the specification; `NamespaceNotFound` for a count of a missing collection.
     pub fn rows(&self, stage: &str, specification: &Document) -> Result<Vec<Document>, StorageError> {
-        let record = self.database.collection(self.collection)?;
+        // A view has latencies too.
+        let needs_data = stage == "$indexStats" || specification.keys().any(|part| part != "latencyStats");
+        let record = if needs_data { self.database.collection(self.collection)? } else { None };
         let stats = record.map(|record| collection_stats(self.database, &record, self.cancel)).transpose()?;
+        // Monitors ask for all that is listed, also for what is made on request and takes no space.
+        let stats = stats.or_else(|| {
+            (self.collection.starts_with("system.") || self.collection == "oplog.rs")
+                .then(CollectionStats::default)
+        });
         match stage {
             "$indexStats" => {
                 check_fields(stage, specification, &[])?;
@@ -72,18 +79,17 @@ impl Statistics<'_> {
             let latencies = self.observer.map(|observer| observer.latencies(&namespace, with_histograms));
             row.insert("latencyStats", latencies.unwrap_or_default());
         }
+        let existing = || {
+            let message = "$collStats has no counts or sizes of a collection that does not exist";
+            stats.as_ref().ok_or_else(|| DocumentError::namespace_not_found(message))
+        };
         if let Some(storage) = specification.get("storageStats") {
             let scale = match storage.as_document().and_then(|storage| storage.get("scale")) {
                 None => 1,
                 Some(scale) => scale_of(scale)?,
             };
-            let none = CollectionStats::default();
-            row.insert("storageStats", stats.as_ref().unwrap_or(&none).to_document(scale));
+            row.insert("storageStats", existing()?.to_document(scale));
         }
-        let existing = || {
-            let message = "$collStats has no counts of a collection that does not exist";
-            stats.as_ref().ok_or_else(|| DocumentError::namespace_not_found(message))
-        };
         if specification.contains_key("count") {
             row.insert("count", i64::try_from(existing()?.documents).unwrap_or(i64::MAX));
         }

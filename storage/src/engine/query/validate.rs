@@ -99,9 +99,13 @@ impl<'a> Validation<'a> {
             let name = index.spec.name();
             validation.warnings.push(format!("the index '{name}' is being built and was not checked"));
         }
-        for index in catalog.indexes.iter().filter(|index| index.record.failed_collation_version > 0) {
+        for index in catalog
+            .indexes
+            .iter()
+            .filter(|index| index.record.failed_collation_version.max(index.record.failed_key_version) > 0)
+        {
             validation.warnings.push(format!(
-"the index '{}' could not be rebuilt with newer collation data: create it again to see the error", index.spec.name()));
+"the index '{}' could not be rebuilt with newer collation data or keys: create it again to see the error", index.spec.name()));
         }
         validation.read_documents()?;
         if validation.documents.cast_unsigned() != record.documents {

@@ -38,7 +38,9 @@ impl AggregateQuery {
         let views =
             Views::resolve(&name, &self.pipeline, self.variables.collation(), &|name| state.view(name))?;
         views.check_not_bypassed()?;
-        if name == DEFINITIONS {
+        let is_statistic =
+            |stage: &Document| stage.contains_key("$collStats") || stage.contains_key("$indexStats");
+        if name == DEFINITIONS && !self.pipeline.first().is_some_and(is_statistic) {
             self.collection = None;
             self.pipeline.insert(0, doc! { "$documents": { "$literal": definitions(databases, state)? } });
         } else if let Some(view) = views.get(&name)

@@ -1,6 +1,7 @@
 //! What a database stores besides documents and index entries, as functions of a state.
 
 mod admin;
+mod cluster_clock;
 mod collections;
 mod commits;
 mod event_log;
@@ -16,6 +17,7 @@ pub use self::{
     admin::{
         ADMIN, catalog_entry, database_record, dropped_session, last_drop, read_catalog, stored_membership,
     },
+    cluster_clock::ClusterClock,
     collections::{
         CollectionSummary, RESTORED_BUCKETS_PREFIX, TEMPORARY_PREFIX, action_name, collection_definition,
         collections_of, is_listed, level_name, options_document, overfull_collections, summary, type_name,

@@ -11,11 +11,14 @@ use rocksdb::DBPinnableSlice;
 use super::{KeyScan, State, scan::STEPS_IN_SEEK};
 use crate::{
     error::StorageError,
-    instance::{CollectionId, Key},
+    instance::{CachedValue, CollectionId, Key},
 };
 
 /// Near documents in a row after which an iterator is opened, which costs some lookups.
 const RUN: i64 = 3;
+
+/// Steps over so many bytes open as many blocks as a seek.
+const BYTES_IN_SEEK: usize = 24 << 10;
 
 /// Far ones in a row after which it is closed.
 const MAX_JUMPS: u32 = 8;
@@ -28,7 +31,9 @@ pub struct Lookup<'a> {
     neighbours: Option<KeyScan<'a>>,
     /// The last document, if it was looked up alone.
     single: Option<DBPinnableSlice<'a>>,
+    cached: Option<CachedValue>,
     last_sequence: u64,
+    last_bytes: usize,
     /// How many documents in a row were near; negative while they descend.
     run: i64,
     jumps: u32,
@@ -36,7 +41,17 @@ pub struct Lookup<'a> {
 
 impl<'a> Lookup<'a> {
     pub fn new(state: &'a State, collection: CollectionId) -> Self {
-        Self { state, collection, neighbours: None, single: None, last_sequence: 0, run: 0, jumps: 0 }
+        Self {
+            state,
+            collection,
+            neighbours: None,
+            single: None,
+            cached: None,
+            last_sequence: 0,
+            last_bytes: 0,
+            run: 0,
+            jumps: 0,
+        }
     }
 
     /// The document whose record key has these two parts.
@@ -47,12 +62,19 @@ impl<'a> Lookup<'a> {
         let mut key = Key::document(self.collection, sequence);
         key.extend_from_slice(id);
         let asks_cache = self.neighbours.is_none();
-        if asks_cache && let Some(document) = self.state.cached(&key) {
-            return Ok(document.map(Cow::Owned));
+        let state = self.state;
+        state.note_key(&key);
+        if let Some(changed) = state.changed(&key) {
+            return Ok(changed.map(|document| Cow::Borrowed(&document[..])));
+        }
+        if asks_cache && let Some(cached) = state.instance.records().lend(&key, state.writes_end()) {
+            self.cached = cached;
+            return Ok(self.cached.as_deref().map(Cow::Borrowed));
         }
         let number = sequence_of(sequence);
         let step = number.wrapping_sub(std::mem::replace(&mut self.last_sequence, number)).cast_signed();
-        let is_near = step.unsigned_abs() <= STEPS_IN_SEEK;
+        let is_near = step.unsigned_abs()
+            <= (BYTES_IN_SEEK / self.last_bytes.max(1)).clamp(2, STEPS_IN_SEEK as usize) as u64;
         self.jumps = if is_near { 0 } else { self.jumps.saturating_add(1) };
         let allowed_jumps = if self.neighbours.is_some() { MAX_JUMPS } else { 0 };
         if step.signum() != self.run.signum() || self.jumps > allowed_jumps {
@@ -64,10 +86,10 @@ impl<'a> Lookup<'a> {
                 return Ok(self.state.get(&key)?.map(Cow::Owned));
             }
             self.single = self.state.stored_in_place(&key)?;
+            self.last_bytes = self.single.as_deref().map_or(0, <[u8]>::len);
             return Ok(self.single.as_deref().map(Cow::Borrowed));
         }
-        self.state.note_key(&key);
-        let (state, collection) = (self.state, self.collection);
+        let collection = self.collection;
         let neighbours = self.neighbours.get_or_insert_with(|| scan_from(state, collection, &key, step > 0));
         if is_near {
             neighbours.move_to(&key)?

@@ -16,10 +16,11 @@ use super::{
     required::RequiredImages,
     show::invalidate,
     split::{MAX_SENT_BYTES, split, too_large},
+    start::Origin,
     token::Tokens,
 };
 use crate::Feature;
-use crate::{cluster_time, engine::records::ADMIN, error::StorageError};
+use crate::{ClusterTime, engine::records::ADMIN, error::StorageError};
 
 /// What a client asks for.
 pub struct StreamRequest {
@@ -71,7 +72,8 @@ impl ChangeStream {
         visible: &Namespaces,
     ) -> Result<Self, StorageError> {
         let StreamRequest { watched, start, shape, pipeline: stages, variables, splits, cluster } = request;
-        let (pipeline, tokens) = (EventPipeline::parse(&stages, &variables)?, Tokens(cluster));
+        let pipeline = EventPipeline::parse(&stages, &variables)?;
+        let tokens = Tokens { cluster, clock: streams.databases.clock().clone(), earliest: ClusterTime(0) };
         let required = RequiredImages::new(shape, &stages, &variables)?;
         // A stream of one database ends with it, whatever it filters for.
         let databases =
@@ -80,7 +82,7 @@ impl ChangeStream {
         let covered = || {
             Covered::new(&streams.databases, &watched, &is_wanted, 0..=streams.databases.published_index())
         };
-        let mut position = start.position(streams, tokens, covered)?;
+        let Origin { mut position, passed, not_before_ms } = start.origin(streams, &tokens, covered)?;
         let is_at_event =
             matches!(start, Start::ResumeAfter(_) | Start::After(_)) && position.number < u32::MAX;
         let unchecked_token = (is_at_event && watched != Watched::Set).then_some(position);
@@ -93,8 +95,11 @@ impl ChangeStream {
                 position.part = 0;
             }
         }
-        let (watcher, not_before_ms) = (Watcher::new(streams, &watched, position), start.wall_ms());
-        let started_at = if let Start::At(time) = start { cluster_time::to_index(time) } else { None };
+        let watcher = Watcher::new(streams, &watched, position);
+        let started_at = match start {
+            Start::At(time) if not_before_ms.is_none() => Some(ClusterTime::from(time).index(position.index)),
+            _ => None,
+        };
         let mut stream = Self {
             watched,
             watcher,
@@ -103,7 +108,7 @@ impl ChangeStream {
             required,
             databases,
             splits,
-            tokens,
+            tokens: Tokens { earliest: passed, ..tokens },
             not_before_ms,
             started_at,
             unchecked_token,
@@ -175,6 +180,10 @@ impl ChangeStream {
         visible: &Namespaces,
         batch: &mut Batch<'_>,
     ) -> Result<bool, StorageError> {
+        let (index, time) = (found.position.index, self.tokens.clock.time_of(found.position.index));
+        if index > self.watcher.position.index && time.is_dated() && time <= self.tokens.earliest {
+            self.watcher.position = Position::end_of(index);
+        }
         self.not_before_ms.take_if(|wall_ms| found.wall_ms >= *wall_ms);
         let is_own = self.not_before_ms.is_none() && self.covers(found) && is_visible(found, visible);
         if found.position > self.watcher.position {
@@ -193,7 +202,7 @@ impl ChangeStream {
         }
         let end = found.position.with_part(Position::INVALIDATED);
         if is_own && end > self.watcher.position && self.ends_with(found) {
-            if self.deliver(invalidate(found, &self.tokens.of(end)), end, batch)? {
+            if self.deliver(invalidate(&streams.databases, found, &self.tokens.of(end)), end, batch)? {
                 (self.watcher.position, self.is_invalidated) = (end, true);
             }
             return Ok(false);
@@ -239,7 +248,7 @@ impl ChangeStream {
         if !self.splits || position.part != Position::WHOLE {
             return Err(too_large(event.as_bytes().len()).into());
         }
-        for (position, fragment) in split(&event, position, self.tokens)? {
+        for (position, fragment) in split(&event, position, &self.tokens)? {
             if position > self.watcher.position {
                 if !batch.add(fragment.into_bytes().into()) {
                     return Ok(false);

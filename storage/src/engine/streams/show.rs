@@ -10,7 +10,6 @@ use coffer_proto::internal::v1::{Event, EventKind};
 
 use super::merge::Found;
 use crate::{
-    cluster_time,
     engine::{databases::Databases, records::uuid, state::CollectionReader},
     error::StorageError,
     instance::CollectionId,
@@ -72,7 +71,7 @@ impl Shape {
         append_all(&mut shown, &found.transaction)?;
         shown.append(cstr!("_id"), token);
         shown.append(cstr!("operationType"), name_of(kind));
-        shown.append(cstr!("clusterTime"), cluster_time::of_index(found.position.index));
+        shown.append(cstr!("clusterTime"), databases.clock().time_of(found.position.index).timestamp());
         if self.is_expanded && event.collection_id != 0 && !event.is_of_view {
             shown.append(
                 cstr!("collectionUUID"),
@@ -148,11 +147,11 @@ impl Shape {
 }
 
 /// The event that ends a stream after `cause`.
-pub fn invalidate(cause: &Found, token: &RawDocument) -> RawDocumentBuf {
+pub fn invalidate(databases: &Databases, cause: &Found, token: &RawDocument) -> RawDocumentBuf {
     rawdoc! {
         "_id": token.to_owned(),
         "operationType": "invalidate",
-        "clusterTime": cluster_time::of_index(cause.position.index),
+        "clusterTime": databases.clock().time_of(cause.position.index).timestamp(),
         "wallTime": DateTime::from_millis(cause.wall_ms),
     }
 }

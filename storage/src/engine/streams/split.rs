@@ -25,7 +25,7 @@ pub fn too_large(bytes: usize) -> DocumentError {
 pub fn split(
     event: &RawDocument,
     position: Position,
-    tokens: Tokens,
+    tokens: &Tokens,
 ) -> Result<Vec<(Position, RawDocumentBuf)>, DocumentError> {
     let mut fields = Vec::new();
     for element in event.iter_elements() {

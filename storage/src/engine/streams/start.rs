@@ -5,7 +5,7 @@ use coffer_document::DocumentError;
 use coffer_document::ErrorCode;
 
 use super::{Position, Streams, history_lost, merge::Covered, token::Tokens};
-use crate::{cluster_time, engine::records::EventLog, error::StorageError};
+use crate::{ClusterTime, engine::records::EventLog, error::StorageError};
 
 /// Where a change stream begins.
 #[derive(Clone)]
@@ -20,41 +20,64 @@ pub enum Start {
     At(Timestamp),
 }
 
-impl Start {
-    /// The wall time in milliseconds, if it is one.
-    pub(super) fn wall_ms(&self) -> Option<i64> {
-        match self {
-            Self::At(time) if cluster_time::to_index(*time).is_none() => Some(i64::from(time.time) * 1000),
-            _ => None,
-        }
-    }
+/// A start in the terms of the log.
+pub(super) struct Origin {
+    /// Before the first event.
+    pub position: Position,
+    /// Later entries up to this time are left out too.
+    pub passed: ClusterTime,
+    /// The same for events before this wall time.
+    pub not_before_ms: Option<i64>,
+}
 
-    /// The position before the first event. `covered` opens all databases of the stream.
+impl Start {
+    /// `covered` opens all databases of the stream.
     ///
     /// # Errors
     /// The token is refused; `ChangeStreamHistoryLost`; those of `covered`.
-    pub(super) fn position<'a>(
+    pub(super) fn origin<'a>(
         &self,
         streams: &Streams,
-        tokens: Tokens,
+        tokens: &Tokens,
         covered: impl FnOnce() -> Result<Covered<'a>, StorageError>,
-    ) -> Result<Position, StorageError> {
-        if let Some(wall_ms) = self.wall_ms() {
-            return before_wall_time(streams, &covered()?, wall_ms).map(Position::end_of);
-        }
-        Ok(match self {
-            // Including a drop that the client may have seen before it is published.
-            Self::Now => Position::end_of(streams.databases.visible_index()),
-            Self::At(time) => Position::end_of(cluster_time::to_index(*time).unwrap_or(0).saturating_sub(1)),
-            Self::After(token) => tokens.position(token)?,
-            Self::ResumeAfter(token) => match tokens.position(token)? {
-                Position { part: Position::INVALIDATED, .. } => {
+    ) -> Result<Origin, StorageError> {
+        // Including a drop that the client may have seen before it is published.
+        let last = streams.databases.visible_index();
+        let after =
+            |index| Origin { position: Position::end_of(index), passed: ClusterTime(0), not_before_ms: None };
+        match self {
+            Self::Now => Ok(after(last)),
+            Self::At(timestamp) => {
+                let (time, clock) = (ClusterTime::from(*timestamp), &tokens.clock);
+                let (before, passed) =
+                    (time.index(last).saturating_sub(1), ClusterTime(time.0.saturating_sub(1)));
+                let now = clock.time_of(last);
+                // Tools also start right behind a time that they were given.
+                let is_own = || {
+                    before < last && (clock.time_of(before + 1) == time || clock.time_of(before) == passed)
+                };
+                if !time.is_dated() || is_own() {
+                    return Ok(after(before));
+                }
+                // That of an entry which this member has yet to apply.
+                if now.is_dated() && time > now && before >= last {
+                    return Ok(Origin { passed, ..after(last) });
+                }
+                let wall_ms = i64::from(timestamp.time) * 1000;
+                Ok(Origin {
+                    not_before_ms: Some(wall_ms),
+                    ..after(before_wall_time(streams, &covered()?, wall_ms)?)
+                })
+            }
+            Self::After(token) | Self::ResumeAfter(token) => {
+                let (position, passed) = tokens.read(token)?;
+                if position.part == Position::INVALIDATED && matches!(self, Self::ResumeAfter(_)) {
                     let message = "resumeAfter can't continue after an invalidate event: use startAfter";
                     return Err(DocumentError::new(ErrorCode::InvalidResumeToken, message).into());
                 }
-                position => position,
-            },
-        })
+                Ok(Origin { position, passed, not_before_ms: None })
+            }
+        }
     }
 }
 

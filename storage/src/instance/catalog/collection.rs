@@ -45,7 +45,9 @@ impl CollectionCatalog {
             let mut index =
                 Index::decode(key.as_ref(), value.as_ref()).map_err(|error| instance.record(error))?;
             let known = before.and_then(|before| before.indexes.iter().find(|known| known.id == index.id));
-            if let Some(known) = known {
+            if let Some(known) =
+                known.filter(|known| known.record.specification == index.record.specification)
+            {
                 index.usage = known.usage.clone();
             }
             indexes.push(Arc::new(index));

@@ -34,6 +34,7 @@ impl Index {
         let spec = IndexSpec::parse_stored(&specification)
             .and_then(|spec| spec.with_collation_version(record.collation_version))
             .map_err(refused)?
+            .with_key_version(record.key_version)
             .holding_documents(record.holds_documents);
         if record.key_version > INDEX_KEY_VERSION {
             return Err(WireError::Inconsistent {
@@ -73,11 +74,14 @@ impl Index {
         self.record.build.as_ref().filter(|build| build.replaces != 0).map(|build| IndexId(build.replaces))
     }
 
-    /// Whether a rebuild with `version` of the collation data is due.
-    pub fn is_outdated(&self, version: u32) -> bool {
-        self.spec
-            .collation()
-            .version()
-            .is_some_and(|own| own.max(self.record.failed_collation_version) < version)
+    /// Whether a rebuild is due, with `version` of the collation data and keys of `key_version`.
+    pub fn is_outdated(&self, version: u32, key_version: u32) -> bool {
+        self.record.key_version.max(self.record.failed_key_version)
+            < self.spec.key_version_within(key_version)
+            || self
+                .spec
+                .collation()
+                .version()
+                .is_some_and(|own| own.max(self.record.failed_collation_version) < version)
     }
 }

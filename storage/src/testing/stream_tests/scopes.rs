@@ -13,7 +13,7 @@ use crate::{
 };
 
 impl Member {
-    fn record_feature(&mut self) {
+    pub(super) fn record_feature(&mut self) {
         let id = Features::OWN.record_id().unwrap();
         self.node.run(Action::PutSystemRecord(put_system(SystemKind::Parameter, &id, 0, &[])));
     }

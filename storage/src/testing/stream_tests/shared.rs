@@ -60,7 +60,7 @@ fn inserts_keep_their_documents_through_changes_and_drops_until_they_are_trimmed
             }
         }
         saved += stored_bytes(&member, Key::ORIGINALS);
-        let events = member.events(Watched::Set, Start::At(cluster_time::of_index(trimmed + 1))).unwrap();
+        let events = member.events(Watched::Set, Start::At(ClusterTime(trimmed + 1).timestamp())).unwrap();
         let documents = events.iter().filter_map(|event| event.get_document("fullDocument").ok());
         assert!(documents.eq(inserted.iter().map(|(_, document)| document)));
     }

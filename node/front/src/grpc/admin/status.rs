@@ -14,7 +14,7 @@ use coffer_replica::membership::members;
 
 /// The status; answered in every state of the member.
 pub fn status(rotator: &Rotator, usage: Usage) -> v1::StatusResponse {
-    let Usage { totals: mut usage, read_latencies, write_latencies } = usage;
+    let Usage { totals: mut usage, read_latencies, write_latencies, .. } = usage;
     let keys = &rotator.keys;
     let member = &keys.member;
     let condition = member.condition();

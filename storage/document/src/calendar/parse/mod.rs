@@ -13,17 +13,20 @@ use super::Zone;
 use crate::DocumentError;
 use crate::ErrorCode;
 
+const LINE_BREAKS: [char; 4] = ['\n', '\r', '\x0b', '\x0c'];
+
 /// Parses a date in any common notation. A time without an offset is in `zone`.
 ///
 /// # Errors
 ///
 /// `ConversionFailure` if it is not a complete date, or has an offset although `zone` is not UTC.
-pub(crate) fn parse(text: &str, zone: &Zone) -> Result<i64, DocumentError> {
-    free::read(text)
-        .ok_or_else(|| {
-            failure("unknown date format; specify a format, or use the form 2017-07-04T11:56:02Z")
-        })?
-        .resolve(zone)
+pub(crate) fn parse(text: &str, zone: &Zone, rules: crate::Rules) -> Result<i64, DocumentError> {
+    let has_lines = text.contains(LINE_BREAKS) && !rules.refuses_lines_in_dates();
+    let read = if has_lines { free::read(&text.replace(LINE_BREAKS, " ")) } else { free::read(text) };
+    read.ok_or_else(|| {
+        failure("unknown date format; specify a format, or use the form 2017-07-04T11:56:02Z")
+    })?
+    .resolve(zone)
 }
 
 /// Parses a date with a format.

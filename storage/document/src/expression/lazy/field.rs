@@ -53,7 +53,7 @@ pub(super) fn parse_get(name: &str, argument: &Bson, scope: &Scope<'_>) -> Resul
             Ok(Node::Path(root, vec![field]))
         }
         (_, Node::Constant(field)) if !matches!(field, Some(Bson::String(_))) => {
-            Err(not_a_name(name, 5_654_602, field.as_ref().map_or("missing", type_name)))
+            Err(not_a_name(name, 3_041_704, field.as_ref().map_or("missing", type_name)))
         }
         (input, field) => Ok(Node::Lazy(Arc::new(GetField { input, field }))),
     }

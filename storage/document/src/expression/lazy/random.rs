@@ -25,7 +25,7 @@ pub(super) fn parse(name: &str, argument: &Bson, scope: &Scope<'_>) -> Result<No
     let has_arguments = match argument {
         Bson::Document(arguments) => !arguments.is_empty(),
         Bson::Array(arguments) => !arguments.is_empty(),
-        _ => true,
+        _ => return Err(DocumentError::location(10065, format!("{name} takes an empty object"))),
     };
     if has_arguments {
         return Err(DocumentError::location(

@@ -67,7 +67,8 @@ fn to_place(name: &str, values: &[Value<'_>], rounding: Rounding) -> Result<Opti
     let place = match values.get(1) {
         Some(place) if is_nullish(place) => return Ok(Some(Bson::Null)),
         Some(place) => int32(place).ok_or_else(|| {
-            DocumentError::location(51082, format!("precision argument to {name} must be an integral value"))
+            let code = if self::number(place).is_some() { 51082 } else { 16004 };
+            DocumentError::location(code, format!("precision argument to {name} must be an integral value"))
         })?,
         None => 0,
     };

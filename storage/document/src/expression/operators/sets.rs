@@ -189,7 +189,7 @@ fn index_of(collation: &Collation, values: &[Value<'_>]) -> Result<Option<Bson>,
         let Some(value) = values.get(index) else { return Ok(default) };
         let Some(number) = int32(value) else {
             return Err(DocumentError::location(
-                40096,
+                9_711_600,
                 format!(
                     "$indexOfArray requires an integral {role} index, found a value of type: {}",
                     type_of(value)
@@ -197,7 +197,7 @@ fn index_of(collation: &Collation, values: &[Value<'_>]) -> Result<Option<Bson>,
             ));
         };
         usize::try_from(number).map_err(|_| {
-            DocumentError::location(40097, format!("$indexOfArray requires a nonnegative {role} index"))
+            DocumentError::location(9_711_601, format!("$indexOfArray requires a nonnegative {role} index"))
         })
     };
     let start = bound(2, "starting", 0)?;

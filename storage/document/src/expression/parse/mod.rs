@@ -108,7 +108,7 @@ fn fields(document: &Document, scope: &Scope<'_>) -> Result<Node, DocumentError>
 fn field(text: &str, scope: &Scope<'_>) -> Result<Node, DocumentError> {
     let Some(text) = text.strip_prefix('$') else {
         // An operator may have bound another document as the start of paths.
-        return Ok(Node::Path(scope.find("CURRENT").unwrap_or_else(|| scope.document()), names(text)?));
+        return Ok(Node::Path(scope.find("CURRENT").unwrap_or_else(|| scope.current()), names(text)?));
     };
     let (name, path) = text.split_once('.').map_or((text, None), |(name, path)| (name, Some(path)));
     variable::check_used_name(name)?;
@@ -117,7 +117,8 @@ fn field(text: &str, scope: &Scope<'_>) -> Result<Node, DocumentError> {
         return Ok(Node::Path(root, path));
     }
     match name {
-        "ROOT" | "CURRENT" => Ok(Node::Path(scope.document(), path)),
+        "ROOT" => Ok(Node::Path(scope.document(), path)),
+        "CURRENT" => Ok(Node::Path(scope.current(), path)),
         "NOW" if path.is_empty() => Ok(Node::Now),
         // A time has no fields.
         "NOW" | "REMOVE" => Ok(Node::Constant(None)),

@@ -43,6 +43,11 @@ impl<'s> Scope<'s> {
         Root::Document
     }
 
+    /// The same, unless the command has given another.
+    pub(super) fn current(&self) -> Root {
+        if self.variables.has_current() { Root::Variable("CURRENT".to_owned()) } else { self.document() }
+    }
+
     /// The future location of `name`'s value, if an enclosing operator binds it.
     pub(super) fn find(&self, name: &str) -> Option<Root> {
         let mut scope = self;

@@ -183,11 +183,11 @@ fn families() -> Vec<(&'static [&'static str], [Outcome; 6])> {
         // Dates.
         (
             &["$dateAdd", "$dateSubtract"],
-            [null(), null(), Err(9), Err(5_166_404), Err(5_166_404), Err(5_166_404)],
+            [null(), null(), Err(9), Err(5_439_013), Err(5_439_013), Err(5_439_013)],
         ),
         (
             &["$dateDiff", "$dateTrunc"],
-            [null(), null(), Err(5_439_014), Err(5_439_013), Err(5_439_013), Err(5_439_013)],
+            [null(), null(), Err(9), Err(5_439_013), Err(5_439_013), Err(5_439_013)],
         ),
         (
             &[
@@ -229,7 +229,7 @@ fn families() -> Vec<(&'static [&'static str], [Outcome; 6])> {
         ),
         (&["$substrCP"], [Err(34450), Err(34450), Err(34450), Err(16007), Err(16007), Err(16007)]),
         (&["$trim", "$ltrim", "$rtrim"], of_text(50699, bson!("x"))),
-        (&["$replaceOne", "$replaceAll"], of_text(51746, bson!("x"))),
+        (&["$replaceOne", "$replaceAll"], of_text(10_503_904, bson!("x"))),
         (&["$regexFind"], of_text(51104, found())),
         (
             &["$regexFindAll"],
@@ -294,7 +294,7 @@ fn families() -> Vec<(&'static [&'static str], [Outcome; 6])> {
             [ok(Bson::Undefined), null(), ok("x".into()), ok(true.into()), ok(array()), ok(object())],
         ),
         (&["$switch"], [Err(40066), Err(40066), ok(1.into()), ok(1.into()), ok(1.into()), ok(1.into())]),
-        (&["$rand"], always(Err(3_040_501))),
+        (&["$rand"], always(Err(10065))),
     ]
 }
 

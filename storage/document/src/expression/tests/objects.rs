@@ -56,7 +56,7 @@ fn objects() {
         (bson!({"$getField": {"field": "a"}}), 3_041_703),
         (bson!({"$getField": "$none"}), 3_041_704),
         (bson!({"$getField": {"$first": "$array"}}), 3_041_704),
-        (bson!({"$getField": 1}), 5_654_602),
+        (bson!({"$getField": 1}), 3_041_704),
         (bson!({"$setField": 1}), 4_161_100),
         (bson!({"$unsetField": {"field": "a", "input": 1, "value": 1}}), 4_161_101),
         (bson!({"$setField": {}}), 4_161_102),

@@ -35,7 +35,7 @@ fn chance_follows_from_seed_and_document() {
     all.sort_by(f64::total_cmp);
     all.dedup();
     assert_eq!(all.len(), 20 * 20 * 3);
-    check_errors([(bson!({"$rand": 1}), 3_040_501)]);
+    check_errors([(bson!({"$rand": 1}), 10065)]);
 }
 
 /// A random expression, with suitable and unsuitable literals.

@@ -48,5 +48,5 @@ fn keys_are_those_of_their_version() {
         (703, 959021773),
         (7, 3907316841),
     ];
-    assert_eq!((INDEX_KEY_VERSION, all), (1, golden));
+    assert_eq!((INDEX_KEY_VERSION, all), (2, golden));
 }

@@ -65,10 +65,10 @@ impl MergeStage {
                 &whole
             }
             other => {
-                return Err(DocumentError::location(
-                    51178,
-                    format!("$merge requires a string or object argument, but found {}", type_name(other)),
-                ));
+                return Err(DocumentError::type_mismatch(format!(
+                    "$merge requires a string or object argument, but found {}",
+                    type_name(other)
+                )));
             }
         };
         let stage =

@@ -7,7 +7,6 @@ use bson::Bson;
 use super::{PipelineKind, Scope, variables::Definitions};
 use crate::{
     DocumentError, Expression,
-    compare::type_name,
     limits::MAX_COMPUTED_BYTES,
     path::{FieldPath, check_expression_path, each_value},
     pipeline::{
@@ -17,6 +16,7 @@ use crate::{
         memory::Reservation,
         operator::{Flow, Operator},
         plain_path,
+        specification::Specification,
     },
     raw::{RawValue, Writer},
 };
@@ -36,23 +36,10 @@ impl Lookup {
         let Bson::Document(fields) = argument else {
             return Err(DocumentError::failed_to_parse("the $lookup specification must be an Object"));
         };
-        let (mut local, mut foreign, mut result) = (None, None, None);
-        for (name, value) in fields {
-            let text = match name.as_str() {
-                "from" | "let" | "pipeline" => continue,
-                "localField" => &mut local,
-                "foreignField" => &mut foreign,
-                "as" => &mut result,
-                _ => return Err(failed(format!("unknown argument to $lookup: {name}"))),
-            };
-            let Bson::String(value) = value else {
-                return Err(failed(format!(
-                    "$lookup argument '{name}' must be a string, found type {}",
-                    type_name(value)
-                )));
-            };
-            *text = Some(value);
-        }
+        let known = ["from", "let", "pipeline", "localField", "foreignField", "as"];
+        let stage = Specification::of("$lookup", fields, &known)?;
+        let (local, foreign, result) =
+            (stage.text("localField")?, stage.text("foreignField")?, stage.text("as")?);
         let result = result.ok_or_else(|| failed("must specify 'as' field for a $lookup".to_owned()))?;
         let equal = match (local, foreign) {
             (Some(local), Some(foreign)) => {
@@ -75,14 +62,8 @@ impl Lookup {
         if fields.contains_key("let") && !fields.contains_key("pipeline") {
             return Err(failed("$lookup with a 'let' argument must also specify 'pipeline'".to_owned()));
         }
-        let definitions = match fields.get("let") {
-            Some(Bson::Document(definitions)) => Definitions::parse(definitions, scope.variables)?,
-            Some(other) => {
-                return Err(failed(format!(
-                    "$lookup argument 'let' must be an object, is type {}",
-                    type_name(other)
-                )));
-            }
+        let definitions = match stage.document("let")? {
+            Some(definitions) => Definitions::parse(definitions, scope.variables)?,
             None => Definitions::default(),
         };
         let variables = Arc::new(definitions.declare(scope.variables));

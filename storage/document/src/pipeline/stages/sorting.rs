@@ -45,8 +45,8 @@ pub(super) fn parse_sample(argument: &Bson) -> Result<u64, DocumentError> {
         .ok_or_else(|| DocumentError::location(28749, "$sample stage must specify a size"))?;
     let number = Number::of(size)
         .ok_or_else(|| DocumentError::location(28746, "size argument to $sample must be a number"))?;
-    match number.to_integer().map(u64::try_from) {
-        Some(Ok(size)) if size > 0 => Ok(size),
+    match u64::try_from(number.truncated()) {
+        Ok(size) if size > 0 => Ok(size),
         _ => Err(DocumentError::location(28747, "size argument to $sample must be a positive integer")),
     }
 }

@@ -45,7 +45,7 @@ fn long_and_deep_pipelines() {
     // Each level has three documents and arrays.
     assert_eq!(code(nested(20)), None);
     assert_eq!(code(nested(21)), Some(232));
-    assert_eq!(code(nested(60)), Some(15));
+    assert_eq!(code(nested(70)), Some(15));
     // Rows pass many stages without recursion.
     let mut many = vec![bson!({"$set": {"a": 1}}); MAX_PIPELINE_STAGES - 1];
     many.push(bson!({"$skip": 0}));

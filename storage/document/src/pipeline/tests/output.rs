@@ -57,7 +57,7 @@ fn merge() {
         bson!({"$merge": stage})
     };
     refused([
-        (bson!({"$merge": 1}), 51178),
+        (bson!({"$merge": 1}), 14),
         (bson!({"$merge": {}}), 40414),
         (with("into", bson!(1)), 51178),
         (with("other", bson!(1)), 40415),

@@ -375,7 +375,6 @@ fn wrong_specifications() {
         (bson!({"$setWindowFields": {"output": {"a": {"$sum": 1}, "a.b": {"$sum": 1}}}}), 6307900),
         (with(bson!({"abcde": 1})), 9),
         (with(bson!({})), 9),
-        (with(bson!({"$mergeObjects": "$a"})), 9),
         (with(bson!({"$sum": "$a", "$avg": "$a"})), 9),
         (window(bson!({"documents": [{"$literal": "current"}, 3]})), 9),
         (window(bson!({"documents": [1.5, 3]})), 9),

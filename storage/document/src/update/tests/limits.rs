@@ -4,7 +4,7 @@ use bson::{Bson, Document, doc, oid::ObjectId};
 
 use super::{Update, Updated, apply, check_all};
 use crate::ErrorCode;
-use crate::{Filter, MAX_ARRAY_PADDING, MAX_DOCUMENT_BYTES, MAX_FILTER_PATTERNS, MAX_NESTING};
+use crate::{Filter, MAX_ARRAY_PADDING, MAX_DOCUMENT_BYTES, MAX_FILTER_PATTERNS, MAX_STORED_NESTING};
 
 #[test]
 fn padding() {
@@ -44,8 +44,8 @@ fn many_unsets_take_no_square_of_time() {
 fn results() {
     let large = "x".repeat(MAX_DOCUMENT_BYTES / 2);
     let nest = |levels| (1..levels).fold(doc! {}, |inner, _| doc! {"a": inner});
-    let deep = doc! {"_id": 1, "a": nest(MAX_NESTING - 1)};
-    let path = "a.".repeat(MAX_NESTING - 1);
+    let deep = doc! {"_id": 1, "a": nest(MAX_STORED_NESTING - 1)};
+    let path = "a.".repeat(MAX_STORED_NESTING - 1);
     check_all([
         (
             doc! {"a": large.clone()},

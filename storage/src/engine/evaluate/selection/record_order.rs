@@ -81,7 +81,8 @@ impl WriteTarget<'_> {
         let is_changed = plan.scans().iter().any(
             |scan| matches!(scan.source, Source::Index(place) if !has_only(indexes[place], &|path| !changes(path))),
         );
-        Ok((!plan.reads_all() && (is_changed || plan.scans().len() > 1)).then_some(plan))
+        let selects = !plan.reads_all() || omits_documents(&plan, &self.with_all_indexes(catalog));
+        Ok((selects && (is_changed || plan.scans().len() > 1)).then_some(plan))
     }
 
     pub(super) fn with_all_indexes<'c>(&'c self, catalog: &'c CollectionCatalog) -> CollectionReader<'c> {
@@ -94,9 +95,11 @@ fn at(place: Option<&ScanPlace>) -> ScanPosition {
     ScanPosition { scans, in_record_order: true, ..ScanPosition::default() }
 }
 
-/// Whether a plan has a sparse or partial index.
+/// Whether a plan has a sparse or partial index. Those with derived keys are sparse.
 fn omits_documents(plan: &Plan, view: &CollectionReader<'_>) -> bool {
     let indexes = view.candidates();
-    let omits = |place: usize| indexes[place].spec.is_sparse() || indexes[place].spec.is_partial();
+    let omits = |place: usize| {
+        indexes[place].spec.is_sparse() || indexes[place].spec.is_partial() || !indexes[place].spec.is_plain()
+    };
     plan.scans().iter().any(|scan| matches!(scan.source, Source::Index(place) if omits(place)))
 }

@@ -138,7 +138,7 @@ impl Conversion {
 
     fn to_date(&self, value: &Bson) -> Result<i64, DocumentError> {
         match value {
-            Bson::String(text) => calendar::parse(text, &Zone::UTC),
+            Bson::String(text) => calendar::parse(text, &Zone::UTC, self.rules),
             Bson::Int64(_) | Bson::Double(_) | Bson::Decimal128(_) => self.to_long(value),
             _ => date_of(value).ok_or_else(|| self.unsupported(value)),
         }

@@ -82,7 +82,7 @@ fn add(values: &[Value<'_>], name: &str, sign: i64, rules: Rules) -> Result<Opti
         })?,
         other => {
             return Err(DocumentError::location(
-                5_166_404,
+                5_439_013,
                 format!("{name} expects string defining the time unit, found {}", type_name(other)),
             ));
         }
@@ -90,7 +90,7 @@ fn add(values: &[Value<'_>], name: &str, sign: i64, rules: Rules) -> Result<Opti
     let amount = Number::of(argument(values, 2)).and_then(Number::to_integer).ok_or_else(|| {
         DocumentError::location(5_166_405, format!("{name} expects integer amount of time units"))
     })?;
-    let zone = zone(&values[3], 40517)?;
+    let zone = zone(&values[3])?;
     let start = date(argument(values, 0), name, 5_166_403)?;
     let refuse = |code| DocumentError::location(code, format!("invalid {name} 'amount' parameter value"));
     let amount = amount.checked_mul(sign).ok_or_else(|| refuse(6_045_000))?;
@@ -120,10 +120,9 @@ fn unit(value: &Bson, name: &str) -> Result<Unit, DocumentError> {
         ));
     };
     Unit::parse(unit).ok_or_else(|| {
-        DocumentError::location(
-            5_439_014,
-            format!("{name} parameter 'unit' value cannot be recognized as a time unit; {UNITS}"),
-        )
+        DocumentError::failed_to_parse(format!(
+            "{name} parameter 'unit' value cannot be recognized as a time unit; {UNITS}"
+        ))
     })
 }
 
@@ -158,7 +157,7 @@ fn difference(values: &[Value<'_>]) -> Result<Option<Bson>, DocumentError> {
         return Ok(None);
     }
     let first_day = if has_weeks { start_of_week(&values[4], NAME)? } else { 0 };
-    let zone = zone(&values[3], 40517)?;
+    let zone = zone(&values[3])?;
     let start = date(argument(values, 0), NAME, 5_166_307)?;
     let end = date(argument(values, 1), NAME, 5_166_307)?;
     unit.difference(start, end, &zone, first_day)
@@ -191,9 +190,9 @@ fn truncate(values: &[Value<'_>]) -> Result<Option<Bson>, DocumentError> {
             format!("{NAME} requires 'binSize' to be greater than 0"),
         ));
     }
-    let zone = zone(&values[3], 40517)?;
+    let zone = zone(&values[3])?;
     let first_day = if has_weeks { start_of_week(&values[4], NAME)? } else { 0 };
-    let date = date(argument(values, 0), NAME, 5_439_012)?;
+    let date = date(argument(values, 0), NAME, 5_166_307)?;
     unit.truncate(date, size, &zone, first_day)
         .map(|date| Some(DateTime::from_millis(date).into()))
         .ok_or_else(|| {

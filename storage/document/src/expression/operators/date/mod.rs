@@ -27,13 +27,13 @@ fn date(value: &Bson) -> Result<i64, DocumentError> {
     })
 }
 
-/// The time zone of an argument; UTC if omitted. `code` is the error if it isn't a string.
-fn zone(value: &Value<'_>, code: i32) -> Result<Zone, DocumentError> {
+/// The time zone of an argument; UTC if omitted.
+fn zone(value: &Value<'_>) -> Result<Zone, DocumentError> {
     match value.as_deref() {
         None => Ok(Zone::UTC),
         Some(Bson::String(name)) => Zone::parse(name),
         Some(other) => Err(DocumentError::location(
-            code,
+            40517,
             format!("timezone must evaluate to a string, found {}", type_name(other)),
         )),
     }

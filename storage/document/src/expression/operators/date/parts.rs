@@ -94,7 +94,7 @@ fn civil(values: &[Value<'_>]) -> Result<Option<Civil>, DocumentError> {
         return Ok(None);
     }
     let date = date(argument(values, 0))?;
-    Ok(Some(zone(&values[1], 40533)?.civil(date)))
+    Ok(Some(zone(&values[1])?.civil(date)))
 }
 
 fn to_parts(values: &[Value<'_>]) -> Result<Option<Bson>, DocumentError> {
@@ -102,7 +102,7 @@ fn to_parts(values: &[Value<'_>]) -> Result<Option<Bson>, DocumentError> {
     if is_given_null(&values[1]) {
         return Ok(None);
     }
-    let zone = zone(&values[1], 40517)?;
+    let zone = zone(&values[1])?;
     let is_iso = match values[2].as_deref() {
         None => false,
         Some(Bson::Boolean(is_iso)) => *is_iso,
@@ -158,7 +158,7 @@ fn from_parts(values: &[Value<'_>]) -> Result<Option<Bson>, DocumentError> {
     };
     let minutes = small(values, 6, 0)? * 60 + small(values, 7, 0)?;
     let (seconds, millis) = (integer(values, 8, 0)?, integer(values, 9, 0)?);
-    let zone = zone(&values[10], 40517)?;
+    let zone = zone(&values[10])?;
     // MongoDB computes in microseconds, which limits the range.
     const LAST: i64 = i64::MAX / 1000;
     seconds

@@ -37,7 +37,7 @@ pub(in super::super) const OPERATORS: &[Operator] = &[
     Operator {
         name: "$dateFromString",
         arguments: Arguments::Form(&FROM_STRING),
-        apply: |values, _| from_string(values),
+        apply: |values, meter| from_string(values, meter.rules()),
     },
 ];
 
@@ -61,7 +61,7 @@ fn settings<'v>(values: &'v [Value<'_>], name: &str, code: i32) -> Result<Settin
             ));
         }
     };
-    let zone = if is_given_null(&values[2]) { Zone::UTC } else { zone(&values[2], 40517)? };
+    let zone = if is_given_null(&values[2]) { Zone::UTC } else { zone(&values[2])? };
     Ok(Settings { format, zone, is_null: values[1..].iter().any(is_given_null) })
 }
 
@@ -78,7 +78,7 @@ fn to_string(values: &[Value<'_>]) -> Result<Option<Bson>, DocumentError> {
     calendar::format(settings.format.unwrap_or(default), date, &settings.zone).map(|text| Some(text.into()))
 }
 
-fn from_string(values: &[Value<'_>]) -> Result<Option<Bson>, DocumentError> {
+fn from_string(values: &[Value<'_>], rules: crate::Rules) -> Result<Option<Bson>, DocumentError> {
     let settings = settings(values, "$dateFromString", 40684)?;
     let text = match argument(values, 0) {
         value if is_null(value) => return Ok(None),
@@ -98,7 +98,7 @@ fn from_string(values: &[Value<'_>]) -> Result<Option<Bson>, DocumentError> {
     }
     let date = match settings.format {
         Some(format) => calendar::parse_as(text, format, &settings.zone)?,
-        None => calendar::parse(text, &settings.zone)?,
+        None => calendar::parse(text, &settings.zone, rules)?,
     };
     Ok(Some(DateTime::from_millis(date).into()))
 }

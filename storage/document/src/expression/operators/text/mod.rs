@@ -14,7 +14,7 @@ use bson::Bson;
 
 use super::{Arguments, Operator, Value, argument, convert::number_text, is_null};
 use crate::{
-    DocumentError,
+    DocumentError, Rules,
     calendar::{Civil, ISO, MONTHS, Zone, format},
     compare::type_name,
     limits::MAX_DOCUMENT_BYTES,
@@ -45,8 +45,9 @@ pub(super) const OPERATORS: &[Operator] = &[
     Operator {
         name: "$strcasecmp",
         arguments: Arguments::Listed(2, 2),
-        apply: |values, _| {
-            let (a, b) = (coerce(argument(values, 0))?, coerce(argument(values, 1))?);
+        apply: |values, meter| {
+            let (a, b) =
+                (coerce(argument(values, 0), meter.rules())?, coerce(argument(values, 1), meter.rules())?);
             let order = a.to_ascii_uppercase().cmp(&b.to_ascii_uppercase());
             Ok(Some(Bson::Int32(order as i32)))
         },
@@ -54,12 +55,16 @@ pub(super) const OPERATORS: &[Operator] = &[
     Operator {
         name: "$toLower",
         arguments: Arguments::Listed(1, 1),
-        apply: |values, _| Ok(Some(coerce(argument(values, 0))?.to_ascii_lowercase().into())),
+        apply: |values, meter| {
+            Ok(Some(coerce(argument(values, 0), meter.rules())?.to_ascii_lowercase().into()))
+        },
     },
     Operator {
         name: "$toUpper",
         arguments: Arguments::Listed(1, 1),
-        apply: |values, _| Ok(Some(coerce(argument(values, 0))?.to_ascii_uppercase().into())),
+        apply: |values, meter| {
+            Ok(Some(coerce(argument(values, 0), meter.rules())?.to_ascii_uppercase().into()))
+        },
     },
 ];
 
@@ -79,10 +84,11 @@ fn append(text: &mut String, part: &str) -> Result<(), DocumentError> {
 /// # Errors
 ///
 /// 16007 for a type without one.
-fn coerce(value: &Bson) -> Result<Cow<'_, str>, DocumentError> {
+fn coerce(value: &Bson, rules: Rules) -> Result<Cow<'_, str>, DocumentError> {
     Ok(match value {
         Bson::String(text) | Bson::Symbol(text) | Bson::JavaScriptCode(text) => Cow::Borrowed(text),
         Bson::Null | Bson::Undefined => Cow::Borrowed(""),
+        Bson::Double(number) if !rules.coerces_numbers_exactly() => Cow::Owned(six_digits(*number)),
         Bson::DateTime(date) => Cow::Owned(format(ISO, date.timestamp_millis(), &Zone::UTC)?),
         Bson::Timestamp(timestamp) => {
             let civil: Civil = Zone::UTC.civil(i64::from(timestamp.time) * 1000);
@@ -103,6 +109,18 @@ fn coerce(value: &Bson) -> Result<Cow<'_, str>, DocumentError> {
             )
         })?),
     })
+}
+
+/// As C's `%g`.
+fn six_digits(number: f64) -> String {
+    let scientific = format!("{number:.5e}");
+    let Some((digits, exponent)) = scientific.split_once('e') else { return scientific.to_lowercase() };
+    // The shortest text of the rounded number has no trailing zeros.
+    let shortest = |text: &str| text.parse::<f64>().unwrap_or(number).to_string();
+    match exponent.parse::<i32>().unwrap_or(0) {
+        -4..6 => shortest(&scientific),
+        exponent => format!("{}e{exponent:+03}", shortest(digits)),
+    }
 }
 
 fn concat(values: &[Value<'_>]) -> Result<Bson, DocumentError> {

@@ -5,7 +5,7 @@ use std::ops::Range;
 use bson::Bson;
 
 use super::{Arguments, Operator, Value, argument, coerce, is_null};
-use crate::{DocumentError, compare::type_name, number::Number};
+use crate::{DocumentError, Rules, compare::type_name, number::Number};
 
 /// The operators of this family.
 pub(in super::super) const OPERATORS: &[Operator] = &[
@@ -29,17 +29,17 @@ pub(in super::super) const OPERATORS: &[Operator] = &[
     Operator {
         name: "$substr",
         arguments: Arguments::Listed(3, 3),
-        apply: |values, _| substring_of_bytes(values),
+        apply: |values, meter| substring_of_bytes(values, meter.rules()),
     },
     Operator {
         name: "$substrBytes",
         arguments: Arguments::Listed(3, 3),
-        apply: |values, _| substring_of_bytes(values),
+        apply: |values, meter| substring_of_bytes(values, meter.rules()),
     },
     Operator {
         name: "$substrCP",
         arguments: Arguments::Listed(3, 3),
-        apply: |values, _| substring_of_code_points(values),
+        apply: |values, meter| substring_of_code_points(values, meter.rules()),
     },
 ];
 
@@ -118,11 +118,16 @@ fn int32(value: &Bson) -> Option<i32> {
     Number::of(value)?.to_integer()?.try_into().ok()
 }
 
-fn substring_of_bytes(values: &[Value<'_>]) -> Result<Option<Bson>, DocumentError> {
-    let text = coerce(argument(values, 0))?;
+fn substring_of_bytes(values: &[Value<'_>], rules: Rules) -> Result<Option<Bson>, DocumentError> {
+    let text = coerce(argument(values, 0), rules)?;
     let number = |index: usize, code: i32, what: &str| {
-        // Other numbers are truncated.
-        Number::of(argument(values, index)).map(|number| number.to_double() as i64).ok_or_else(|| {
+        let whole = |number: Number| match number {
+            Number::Decimal(_) if !rules.coerces_numbers_exactly() => {
+                number.to_double().round_ties_even() as i64
+            }
+            _ => number.to_double() as i64,
+        };
+        Number::of(argument(values, index)).map(whole).ok_or_else(|| {
             let found = type_name(argument(values, index));
             DocumentError::location(
                 code,
@@ -154,8 +159,8 @@ fn substring_of_bytes(values: &[Value<'_>]) -> Result<Option<Bson>, DocumentErro
     })
 }
 
-fn substring_of_code_points(values: &[Value<'_>]) -> Result<Option<Bson>, DocumentError> {
-    let text = coerce(argument(values, 0))?;
+fn substring_of_code_points(values: &[Value<'_>], rules: Rules) -> Result<Option<Bson>, DocumentError> {
+    let text = coerce(argument(values, 0), rules)?;
     let number = |index: usize, codes: [i32; 3], what: &str| {
         let value = argument(values, index);
         let refuse = |code, must: &str| DocumentError::location(code, format!("$substrCP: {what} {must}"));

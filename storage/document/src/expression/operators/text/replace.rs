@@ -33,7 +33,7 @@ fn replace(values: &[Value<'_>], name: &str, most: usize) -> Result<Option<Bson>
         Bson::String(text) => Ok(Some(text)),
         value if is_null(value) => Ok(None),
         other => Err(DocumentError::location(
-            51746 - index as i32,
+            10_503_904 - index as i32,
             format!("{name} requires that '{}' be a string, found: {}", FORM.names[index], type_name(other)),
         )),
     };

@@ -154,6 +154,9 @@ impl Function {
         let Some((name, argument)) = function else {
             return Err(failed("Expected a $-prefixed window function".to_owned()));
         };
+        if name == "$count" && !argument.as_document().is_some_and(bson::Document::is_empty) {
+            return Err(failed("$count only accepts an empty object as input".to_owned()));
+        }
         let reader = Reader { name, sort_by, scope };
         if !reader.takes_window() && window.is_some() {
             return Err(failed(format!("'window' field is not allowed in {name}")));
