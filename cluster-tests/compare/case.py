@@ -79,12 +79,14 @@ class Server:
         # The message of the last error, which is not compared.
         self.message = ""
 
-    def send(self, command: Document) -> Document:
+    def send(self, command: Document, *, drains: bool = True) -> Document:
         """The reply without what differs between any two servers. Of an error, only the code counts."""
         self.message = ""
+        command = dict(command)
+        database = self._client[command.pop("$db", DATABASE)]
         try:
-            reply = self._database.command(command, codec_options=CODEC)
-            if "cursor" in reply:
+            reply = database.command(command, codec_options=CODEC)
+            if "cursor" in reply and drains:
                 return {"documents": self._drain(reply["cursor"])}
         except OperationFailure as error:
             self.message = str((error.details or {}).get("errmsg"))
@@ -93,6 +95,8 @@ class Server:
         if "writeErrors" in reply:
             self.message = reply["writeErrors"][0]["errmsg"]
             answer["writeErrors"] = [error["code"] for error in reply["writeErrors"]]
+        elif reply.get("nErrors"):
+            answer["writeErrors"] = [one["code"] for one in reply["cursor"]["firstBatch"] if not one["ok"]]
         return answer
 
     def examined(self, command: Document) -> int:

@@ -12,14 +12,14 @@ from dataclasses import replace
 from pathlib import Path
 from random import Random
 
-from pymongo import MongoClient
-
 import servers
+from arguments import compare_arguments
 from case import Case, Document, Server, text
 from generate.commands import Commands
 from interleaving import Sessions
 from known import Difference, explain
 from plans import PlanComparison
+from pymongo import MongoClient
 from rights import compare_rights
 from searches import SearchComparison
 from shrink import shrink
@@ -102,6 +102,7 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument(
         "--searches", type=int, help="of text, places and series; default: one per 20 commands"
     )
+    parser.add_argument("--arguments", action="store_true", help="also give every argument wrong values")
     parser.add_argument("--seeds", nargs="+", default=["1", "2", "3"])
     parser.add_argument("--mongod", default="mongod", help="the program, or the URI of a running server")
     parser.add_argument("--coffer", default="bin", help="the directory of the programs, or a URI")
@@ -210,13 +211,15 @@ def main() -> int:
             with mongodb(replica_set=False) as uri:
                 found += compare_commands(uri, coffer, arguments) + compare_plans(uri, coffer, arguments)
                 found += compare_searches(uri, coffer, arguments)
-        if arguments.interleavings or arguments.histories:
+        if arguments.interleavings or arguments.histories or arguments.arguments:
             # Only replica sets have transactions and streams, but their writes wait for the disk.
             with mongodb(replica_set=True) as uri:
                 if arguments.interleavings:
                     found += compare_transactions(uri, coffer, arguments)
                 if arguments.histories:
                     found += compare_streams(uri, coffer, arguments)
+                if arguments.arguments:
+                    found += compare_arguments(Server(uri), Server(coffer))
         # It needs servers of its own, with logins.
         if "://" not in arguments.mongod + arguments.coffer:
             found += compare_rights(arguments.mongod, Path(arguments.coffer), directory)

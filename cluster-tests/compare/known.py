@@ -9,7 +9,6 @@ from decimal import Decimal
 from typing import TypeGuard
 
 from bson import Decimal128, ObjectId
-
 from case import Case, Document, text
 
 Number = int | float | Decimal128
@@ -89,7 +88,16 @@ def _same_data(difference: Difference) -> bool:
 
 
 def _expression_codes(difference: Difference) -> bool:
-    return all(difference.outcomes()) and _same_data(difference) and _is_of_evaluation(difference)
+    # An error of parsing is the same in both engines, and so is one that has a name.
+    is_late = (
+        "xecutor error" in difference.mongodb_message or "Failed to optimize" in difference.mongodb_message
+    )
+    return (
+        is_late
+        and min(difference.outcomes()) > 0
+        and max(difference.outcomes()) > 10_000
+        and _same_data(difference)
+    )
 
 
 def _failed_projection(difference: Difference) -> bool:
@@ -112,7 +120,8 @@ def _upsert_with_repeated_value(difference: Difference) -> bool:
 
 def _two_faults(difference: Difference) -> bool:
     # A conflict of paths, a path that an upsert's filter has twice, and `$expr` there.
-    return all(difference.outcomes()) and bool({40, 54, 224} & {*difference.outcomes()})
+    fails = difference.case.writes and all(difference.outcomes()) and _same_data(difference)
+    return fails and bool({40, 54, 224} & {*difference.outcomes()})
 
 
 def _numbers(value: object) -> Iterator[Decimal]:
@@ -153,7 +162,15 @@ def _null_at_position(difference: Difference) -> bool:
 def _unused_constant(difference: Difference) -> bool:
     mongodb, coffer = difference.outcomes()
     is_early = "Failed to optimize" in difference.mongodb_message or not difference.case.setup
-    return bool(mongodb) and not coffer and is_early and "$" in difference.mongodb_message
+    is_empty = not any(difference.got.get(part) for part in ("nModified", "upserted"))
+    return (
+        bool(mongodb)
+        and not coffer
+        and is_early
+        and is_empty
+        and _is_shrunk(difference, 1)
+        and "$" in difference.mongodb_message
+    )
 
 
 def _only_order_of_fields(difference: Difference) -> bool:
@@ -192,7 +209,12 @@ def _distinct_with_index(difference: Difference) -> bool:
 def _upsert_that_cannot_match(difference: Difference) -> bool:
     new_ids = [document["_id"] for document in difference.case.expected.get("afterwards", [])]
     is_void = _mentions(difference, '"$all": []', '"$in": []', '"$nin": []', '"$nor"')
-    return is_void and any(isinstance(new_id, ObjectId) for new_id in new_ids)
+    return (
+        is_void
+        and _mentions(difference, '"upsert": true')
+        and not difference.outcomes()[0]
+        and any(isinstance(new_id, ObjectId) for new_id in new_ids)
+    )
 
 
 def _sort_before_projection(difference: Difference) -> bool:
@@ -204,10 +226,31 @@ def _sort_before_projection(difference: Difference) -> bool:
     return projects and _is_shrunk(difference, 6) and not any(difference.outcomes())
 
 
+def _top_through_empty_array(difference: Difference) -> bool:
+    parents = re.findall(r'"sortBy": \{[^}]*?"(\w+)\.', text(difference.case.command))
+    is_empty = any(f'"{parent}": []' in text(difference.case.setup) for parent in parents)
+    return (
+        is_empty
+        and _mentions(difference, '"$top', '"$bottom')
+        and _is_shrunk(difference, 4)
+        and not any(difference.outcomes())
+    )
+
+
 def _partly_updated(difference: Difference) -> bool:
     mongodb, coffer = difference.outcomes()
     is_indexed = any("createIndexes" in command for command in difference.case.setup)
-    return bool(mongodb) and mongodb == coffer and is_indexed and _mentions(difference, '"multi": true')
+    ids = [
+        text([one["_id"] for one in answer.get("afterwards", [])])
+        for answer in (difference.case.expected, difference.got)
+    ]
+    return (
+        bool(mongodb)
+        and mongodb == coffer
+        and is_indexed
+        and ids[0] == ids[1]
+        and _mentions(difference, '"multi": true')
+    )
 
 
 def _error_in_unused_value(difference: Difference) -> bool:
@@ -240,6 +283,7 @@ KNOWN: dict[str, Callable[[Difference], bool]] = {
     "`$unset` of an array element that is null": _unset_null,
     "an upsert with `$in` of one value, repeated": _upsert_with_repeated_value,
     "a sort by a path into an array, before a projection": _sort_before_projection,
+    "`$top` and `$bottom` by a path through an empty array": _top_through_empty_array,
 }
 
 

@@ -8,7 +8,7 @@ import traceback
 from functools import partial
 from pathlib import Path
 
-from moving import dumps, endings, live, pauses, sets, shop, speed
+from moving import connector, dumps, endings, generated, live, pauses, sets, shop, speed
 
 # For which writers may have to stop.
 MAX_PAUSE_SECONDS = 10
@@ -16,15 +16,19 @@ MAX_PAUSE_SECONDS = 10
 
 def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("parts", nargs="+", choices=["dumps", "live", "schedules", "speed"])
+    parser.add_argument(
+        "parts", nargs="+", choices=["connector", "dumps", "generated", "live", "schedules", "speed"]
+    )
     parser.add_argument("--mongod", help="the program")
     parser.add_argument("--mongodump", default="mongodump", help="the program, with mongorestore beside it")
     parser.add_argument("--coffer", type=Path, default=Path("bin"), help="the directory of the programs")
+    parser.add_argument("--tap", type=Path, default=Path("tap-mongodb"), help="the connector")
+    parser.add_argument("--collections", type=int, default=2000, help="generated ones")
     parser.add_argument("--orders", type=int, default=1_000_000)
     parser.add_argument(
         "--pauses", type=int, default=200, help="of `run` at random moments, in each direction"
     )
-    parser.add_argument("--seed", type=int, default=1, help="for these moments")
+    parser.add_argument("--seed", type=int, default=1, help="for these moments, and for the collections")
     parser.add_argument("--only", nargs="+", default=[], metavar="SCHEDULE")
     arguments = parser.parse_args()
     needed = (
@@ -67,8 +71,12 @@ def try_schedules(migration: live.Migration, arguments: argparse.Namespace) -> l
 def run(part: str, arguments: argparse.Namespace, directory: Path) -> None:
     programs, mongod, orders = arguments.coffer, arguments.mongod, arguments.orders
     tools = dumps.Tools(Path(shutil.which(arguments.mongodump) or "").parent)
-    # No schedule has an election.
-    size = 1 if part == "schedules" else 3
+    if part == "connector":
+        with sets.coffer(programs, directory / "source") as source:
+            connector.follow(arguments.tap, source, directory)
+        return
+    # These have no election.
+    size = 1 if part in {"schedules", "generated"} else 3
     first = (
         sets.mongodb(mongod, programs, directory / "first", size)
         if mongod
@@ -80,6 +88,8 @@ def run(part: str, arguments: argparse.Namespace, directory: Path) -> None:
         back = there.reversed()
         if part == "dumps":
             dumps.there_and_back(tools, source, target, directory)
+        elif part == "generated":
+            generated.there_and_back(there, arguments.collections, arguments.seed)
         elif part == "schedules":
             failed = [
                 name for way in [there, back][: 2 if mongod else 1] for name in try_schedules(way, arguments)

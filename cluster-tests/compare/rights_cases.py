@@ -4,7 +4,6 @@ from dataclasses import dataclass
 from uuid import UUID
 
 from bson import Binary, Int64
-
 from case import Document
 
 # Roles of one database are granted here.
@@ -154,6 +153,14 @@ DEFINITIONS = [
     Attempt({"dropIndexes": "rows", "index": "a_1"}, undo=(INDEX,)),
     Attempt({"compact": "spare", "force": True}),
     Attempt({"validate": "spare"}),
+    Attempt({"validateDBMetadata": 1, "db": SHOP, "apiParameters": {"version": "1"}}),
+    *(
+        Attempt({name: "rows"})
+        for name in ("planCacheClear", "planCacheClearFilters", "planCacheListFilters")
+    ),
+    Attempt(
+        {"cloneCollectionAsCapped": "spare", "toCollection": "new", "size": 4096}, undo=({"drop": "new"},)
+    ),
     Attempt({"convertToCapped": "spare", "size": 4096}, undo=({"drop": "spare"}, SPARE)),
     admin({"renameCollection": "shop.spare", "to": "shop.new"}, "", {"drop": "new"}, SPARE),
     admin(
@@ -226,6 +233,9 @@ SERVER = [
     *(admin({name: 1}) for name in ("buildInfo", "connectionStatus", "hello", "isMaster", "ping")),
     *(admin({name: 1}) for name in ("getCmdLineOpts", "hostInfo", "listCommands", "whatsmyuri")),
     *(admin({name: 1}) for name in ("replSetGetConfig", "replSetGetStatus", "serverStatus", "top")),
+    *(admin({name: 1}) for name in ("connPoolStats", "fsync", "getDefaultRWConcern")),
+    admin({"setDefaultRWConcern": 1, "defaultWriteConcern": {"w": "majority"}}),
+    admin({"setParameter": 1, "logLevel": 0}),
     admin({"getLog": "startupWarnings"}),
     admin({"getParameter": 1, "featureCompatibilityVersion": 1}),
     admin({"getParameter": 1, "authSchemaVersion": 1}, "authSchemaVersion"),

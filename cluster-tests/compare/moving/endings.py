@@ -6,8 +6,8 @@ from datetime import UTC, datetime
 
 import bson
 from bson.raw_bson import RawBSONDocument
-
 from case import Document
+
 from moving.live import READER, Migration
 from moving.sets import MOVER, PASSWORD, ReplicaSet, wait_for
 
@@ -230,16 +230,15 @@ def unfit_documents(migration: Migration) -> None:
     orders.create_index("name")
     orders.insert_many(
         [
-            {"_id": "deep", **_nested(101)},
             RawBSONDocument(bson.encode({"_id": "bytes", "text": "????"}).replace(b"????", b"\xff" * 4)),
             RawBSONDocument(bson.encode({"_id": "twice", "one": 1, "two": 2}).replace(b"two", b"one")),
             {"_id": "key", "name": long},
             {"_id": long},
-            {"_id": "fits", "text": long, **_nested(100)},
+            {"_id": "fits", "text": long, **_nested(180)},
         ]
     )
-    found = migration.step("check", status=1, says="5 objects can't move")
-    assert all(f'_id "{name}' in found for name in ("deep", "bytes", "twice", "key", "xxx")), found
+    found = migration.step("check", status=1, says="4 objects can't move")
+    assert all(f'_id "{name}' in found for name in ("bytes", "twice", "key", "xxx")), found
     migration.step("check", "--skip-documents")
     migration.refuse_run(says="`coffer migrate check` finds all")
     orders.delete_many({"_id": {"$ne": "fits"}})

@@ -6,13 +6,13 @@ from itertools import islice
 from random import Random
 
 import bson
-from bson import Code, DatetimeMS, Decimal128, Timestamp
+from bson import Code, DatetimeMS, DBRef, Decimal128, Timestamp
 from bson.raw_bson import DEFAULT_RAW_BSON_OPTIONS
+from case import Document, text
+from generate.measurements import START_MS, measurements
 from gridfs import GridFSBucket
 from pymongo.errors import OperationFailure
 
-from case import Document, text
-from generate.measurements import START_MS, measurements
 from moving.sets import MOVER, ReplicaSet
 
 GERMAN = {"locale": "de", "strength": 2}
@@ -150,14 +150,27 @@ def _digest(documents: Iterable[bytes | memoryview]) -> str:
     return f"{len(hashes)} documents, {sum(hashes):x}"
 
 
+def _sorted(value: object) -> object:
+    if isinstance(value, DBRef):
+        value = value.as_doc()
+    if isinstance(value, dict):
+        return {name: _sorted(value[name]) for name in sorted(value)}
+    return [*map(_sorted, value)] if isinstance(value, list) else value
+
+
 def _measurement(fields: Document) -> bytes:
     """The order of its fields, and of those of its meta value, has no meaning."""
-    return bson.encode(dict(sorted(fields.items())) | {"of": sorted(fields["of"].items())})
+    return bson.encode({"": _sorted(fields)})
 
 
 def _meaning(options: Document) -> Document:
     """Without how a server stores it, and without defaults."""
-    defaults = {"collation": {"locale": "simple"}, "validationAction": "error", "validationLevel": "strict"}
+    defaults = {
+        "collation": {"locale": "simple"},
+        "validationAction": "error",
+        "validationLevel": "strict",
+        "max": 2**31 - 1,
+    }
     if "collation" in options:
         # mongorestore shuffles its fields, and each build of MongoDB has its own version.
         options["collation"] = {
@@ -169,7 +182,7 @@ def _meaning(options: Document) -> Document:
     }
 
 
-def describe(replica_set: ReplicaSet, *, uuids: bool = False) -> dict[str, object]:
+def describe(replica_set: ReplicaSet, *, uuids: bool = False, reads_views: bool = True) -> dict[str, object]:
     """Everything that it has, read without `coffer migrate`."""
     client, found = replica_set.client, dict[str, object]()
     for database in (client[name] for name in replica_set.databases() if name != "coffer_migration"):
@@ -186,7 +199,7 @@ def describe(replica_set: ReplicaSet, *, uuids: bool = False) -> dict[str, objec
                 found[name] = _digest(map(_measurement, collection.find()))
             elif "capped" in entry["options"]:
                 found[name] = text(list(collection.find()))
-            else:
+            elif reads_views or entry["type"] != "view":
                 found[name] = _digest(
                     one.raw for one in collection.with_options(DEFAULT_RAW_BSON_OPTIONS).find()
                 )
