@@ -12,6 +12,8 @@ from dataclasses import replace
 from pathlib import Path
 from random import Random
 
+from pymongo import MongoClient
+
 import servers
 from arguments import compare_arguments
 from case import Case, Document, Server, text
@@ -19,7 +21,6 @@ from generate.commands import Commands
 from interleaving import Sessions
 from known import Difference, explain
 from plans import PlanComparison
-from pymongo import MongoClient
 from rights import compare_rights
 from searches import SearchComparison
 from shrink import shrink

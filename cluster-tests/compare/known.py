@@ -9,6 +9,7 @@ from decimal import Decimal
 from typing import TypeGuard
 
 from bson import Decimal128, ObjectId
+
 from case import Case, Document, text
 
 Number = int | float | Decimal128
@@ -92,6 +93,8 @@ def _expression_codes(difference: Difference) -> bool:
     is_late = (
         "xecutor error" in difference.mongodb_message or "Failed to optimize" in difference.mongodb_message
     )
+    # Its optimizer has codes of its own for the constant operands of sets.
+    is_late |= difference.outcomes() in {(5887502, 17044), (17311, 17042)}
     return (
         is_late
         and min(difference.outcomes()) > 0

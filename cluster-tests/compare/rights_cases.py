@@ -4,6 +4,7 @@ from dataclasses import dataclass
 from uuid import UUID
 
 from bson import Binary, Int64
+
 from case import Document
 
 # Roles of one database are granted here.

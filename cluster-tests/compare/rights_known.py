@@ -36,8 +36,9 @@ ON_DATA = (
     "explain find, explain find of a view, explain count, explain distinct, explain aggregate, "
     "explain $collStats, explain $out, explain update, explain delete, explain findAndModify, "
     "update, update upsert, delete, findAndModify, findAndModify remove, bulkWrite update, bulkWrite delete, "
-    "planCacheClear, planCacheClearFilters, planCacheListFilters, validateDBMetadata, cloneCollectionAsCapped, "
-    "compact, dropIndexes, dropDatabase, renameCollection, renameCollection to another database, "
+    "planCacheClear, planCacheClearFilters, planCacheListFilters, validateDBMetadata, "
+    "cloneCollectionAsCapped, compact, dropIndexes, dropDatabase, "
+    "renameCollection, renameCollection to another database, "
     "profile, create system.profile, drop system.profile"
 )
 ON_USERS = (

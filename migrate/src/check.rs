@@ -372,9 +372,9 @@ fn check_index(index: &Document, of: Kind, is_to_coffer: bool) -> Result<(), Doc
         Ok(spec) if is_to_coffer && of == Kind::TimeSeries && spec.refuses_duplicates() => {
             refuse("an index of a time series can't be made unique")
         }
-        // It lists one with two fields, and then takes it for a compound index.
-        Ok(spec) if !is_to_coffer && spec.is_text() && spec.expire_after_seconds().is_some() => {
-            refuse("MongoDB can't restore a text index with a TTL")
+        // Servers list one with two fields, and then take it for a compound index.
+        Ok(spec) if spec.is_text() && spec.expire_after_seconds().is_some() => {
+            refuse("the TTL of a text index can't be restored")
         }
         _ => Ok(()),
     }
@@ -429,6 +429,6 @@ mod tests {
             |index, kind| [true, false].map(|is_to_coffer| check_index(index, kind, is_to_coffer).is_err());
         assert_eq!(blocked(&converting, Kind::Collection), [false, false]);
         assert_eq!(blocked(&converting, Kind::TimeSeries), [true, false]);
-        assert_eq!(blocked(&expiring, Kind::Collection), [false, true]);
+        assert_eq!(blocked(&expiring, Kind::Collection), [true, true]);
     }
 }

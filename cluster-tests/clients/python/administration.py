@@ -9,6 +9,7 @@ from typing import Any
 import bson
 from pymongo import MongoClient
 from pymongo.errors import NotPrimaryError
+
 from support import URI, Case, Document, readings, wait_for
 
 HOSTS = URI.removeprefix("mongodb://").rstrip("/").split(",")

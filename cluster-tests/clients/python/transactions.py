@@ -5,6 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from pymongo import DeleteOne, InsertOne, UpdateOne
 from pymongo.client_session import ClientSession
+
 from support import Case, Document, ids, readings
 
 

@@ -4,11 +4,11 @@ from random import Random
 from typing import Any
 
 from bson import Code, DatetimeMS, DBRef, Int64, Regex, Timestamp
+
 from case import Document
+from generate.values import Values
 from wrong import language
 from wrong.variants import VALUES
-
-from generate.values import Values
 
 NAMES = ["a", "b", "c", "a.b", "0", "", "$x", "ü", "two words", "language"]
 PATHS = ["a", "b", "c", "a.b", "a.0", "0", "ü", "a.$id", "_id", "at", "place"]

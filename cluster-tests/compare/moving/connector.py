@@ -6,9 +6,8 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 from case import Document
-from servers import environment
-
 from moving.sets import ReplicaSet
+from servers import environment
 
 USER, PASSWORD = "tap", "only-reads-the-shop"
 ORDERS = 1000
@@ -74,7 +73,7 @@ def follow(program: Path, source: ReplicaSet, directory: Path) -> None:
     run = tap.start()
     for number in range(3):
         orders.insert_one({"_id": ORDERS + number, "paid": 0})
-        # It also ends when its driver resumes without an event. A scheduler starts it again from its bookmark.
+        # It also ends when its driver resumes without an event. A scheduler restarts it from its bookmark.
         if not tap.take(run, until=ORDERS + number):
             run = tap.start()
             assert tap.take(run, until=ORDERS + number)

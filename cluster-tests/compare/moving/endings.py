@@ -6,8 +6,8 @@ from datetime import UTC, datetime
 
 import bson
 from bson.raw_bson import RawBSONDocument
-from case import Document
 
+from case import Document
 from moving.live import READER, Migration
 from moving.sets import MOVER, PASSWORD, ReplicaSet, wait_for
 

@@ -4,9 +4,9 @@ import json
 from collections import Counter
 from contextlib import suppress
 
-from generate.definitions import Definitions
 from pymongo.errors import OperationFailure
 
+from generate.definitions import Definitions
 from moving.live import Migration
 from moving.sets import ReplicaSet
 from moving.shop import check_equal, describe

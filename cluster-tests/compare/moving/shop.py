@@ -8,11 +8,11 @@ from random import Random
 import bson
 from bson import Code, DatetimeMS, DBRef, Decimal128, Timestamp
 from bson.raw_bson import DEFAULT_RAW_BSON_OPTIONS
-from case import Document, text
-from generate.measurements import START_MS, measurements
 from gridfs import GridFSBucket
 from pymongo.errors import OperationFailure
 
+from case import Document, text
+from generate.measurements import START_MS, measurements
 from moving.sets import MOVER, ReplicaSet
 
 GERMAN = {"locale": "de", "strength": 2}
@@ -165,6 +165,8 @@ def _measurement(fields: Document) -> bytes:
 
 def _meaning(options: Document) -> Document:
     """Without how a server stores it, and without defaults."""
+    # PyMongo decodes the dates of a listing's first batch to another type than those of later ones.
+    options = bson.decode(bson.encode(options))
     defaults = {
         "collation": {"locale": "simple"},
         "validationAction": "error",

@@ -1,10 +1,10 @@
-"""Valid commands, with their arguments. Those of logins and transactions need a state, and have other tests."""
+"""Valid commands with all their arguments, which `variants` makes wrong."""
 
 from uuid import UUID
 
 from bson import Binary, Int64
-from case import Document
 
+from case import Document
 from wrong.language import DATE, POINT
 
 DOCUMENT = {"_id": 1, "n": 1, "text": "ab", "list": [1, 2], "part": {"a": 1}, "at": DATE, "place": POINT}

@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from datetime import UTC, datetime
 
 from bson import Timestamp
+
 from case import Document
 
 DATE = datetime(2024, 5, 1, 12, tzinfo=UTC)

@@ -6,8 +6,8 @@ from dataclasses import dataclass
 from math import inf, nan
 
 from bson import Binary, Code, DatetimeMS, Decimal128, Int64, MaxKey, MinKey, ObjectId, Regex, Timestamp
-from case import Document, text
 
+from case import Document, text
 from wrong import commands, language
 from wrong.language import uses
 

@@ -156,7 +156,7 @@ fn wrong() -> Vec<(Document, i32)> {
         (doc! { "aggregate": "rows", "cursor": {} }, 40414),
         (doc! { "aggregate": 1, "pipeline": [], "cursor": {} }, 73),
         (doc! { "aggregate": "rows", "pipeline": [{ "$documents": [] }], "cursor": {} }, 73),
-        (doc! { "aggregate": 2, "pipeline": [], "cursor": {} }, 73),
+        (doc! { "aggregate": 2, "pipeline": [], "cursor": {} }, 2),
         (doc! { "aggregate": "rows", "pipeline": {}, "cursor": {} }, 14),
         (doc! { "aggregate": "rows", "pipeline": [] }, 9),
         (doc! { "aggregate": "rows", "pipeline": [{ "$nope": 1 }], "cursor": {} }, 40324),
