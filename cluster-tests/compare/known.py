@@ -80,7 +80,7 @@ def _equal_numbers(difference: Difference) -> bool:
 
 def _is_of_evaluation(difference: Difference) -> bool:
     return "xecutor error" in difference.mongodb_message or bool(
-        re.match(r"(input to )?\$", difference.coffer_message)
+        re.match(r"(input to )?\$|can't convert from", difference.coffer_message)
     )
 
 
@@ -156,6 +156,14 @@ def _null_before_error(difference: Difference) -> bool:
     return fails_alone and _is_shrunk(difference, 1) and "null" in text(difference.case.expected)
 
 
+def _decided_by_constant(difference: Difference) -> bool:
+    mongodb, coffer = difference.outcomes()
+    # An operand without the path of a field.
+    is_constant = re.search(r'"\$(and|or)": \[.*, ((?!"\$[\w.$]+"[^:]).)*\]\}', text(difference.case.command))
+    fails_alone = not mongodb and bool(coffer) and _is_of_evaluation(difference)
+    return fails_alone and bool(is_constant) and _is_shrunk(difference, 1)
+
+
 def _null_at_position(difference: Difference) -> bool:
     indexes = text([command for command in difference.case.setup if "createIndexes" in command])
     paths = re.findall(r'"\w+\.\d\.\w+"', indexes)
@@ -226,7 +234,8 @@ def _sort_before_projection(difference: Difference) -> bool:
     sorts = [n for n, stage in enumerate(stages) if re.search(r"\.\d|items\.", text(stage.get("$sort")))]
     projections = {"projection", "$unset", "$project", "$replaceRoot", "$replaceWith", "$group"}
     projects = bool(sorts) and any(projections & set(part) for part in [command, *stages[sorts[0] :]])
-    return projects and _is_shrunk(difference, 6) and not any(difference.outcomes())
+    skipped = sum(stage.get("$skip", 0) for stage in stages)
+    return projects and _is_shrunk(difference, 6 + skipped) and not any(difference.outcomes())
 
 
 def _top_through_empty_array(difference: Difference) -> bool:
@@ -273,6 +282,7 @@ KNOWN: dict[str, Callable[[Difference], bool]] = {
     "an update with two faults": _two_faults,
     "a sliding sum after a huge number has left": _sliding_sum,
     "a null argument beside an invalid one": _null_before_error,
+    "a constant that decides `$and` or `$or`, after an invalid operand": _decided_by_constant,
     "null at a path with a position, such as `items.0.qty`": _null_at_position,
     "an invalid constant expression": _unused_constant,
     "place of a field that `$set` overwrites": _overwritten_field,

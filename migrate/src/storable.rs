@@ -1,6 +1,6 @@
 //! Finds the documents that MongoDB stores and Coffer refuses, with the code that a member uses.
 
-use bson::{RawDocument, doc};
+use bson::{Bson, Document, RawDocument, doc};
 use coffer_document::ErrorCode;
 use coffer_document::{
     DocumentError, IndexSpec, MAX_KEY_BYTES, MAX_STORED_NESTING, encode_key, validate_document,
@@ -65,10 +65,33 @@ fn obstacle(document: &RawDocument, indexes: &[IndexSpec]) -> Option<String> {
     match decoded {
         Err(error) => Some(format!("it has {}", describe(&error))),
         Ok(decoded) => indexes.iter().find_map(|index| {
-            let error = index.entries(&decoded).err()?;
-            Some(format!("the index {} can't hold it, as it has {}", index.name(), describe(&error)))
+            let name = index.name();
+            match index.entries(&decoded) {
+                Err(error) => Some(format!("the index {name} can't hold it, as it has {}", describe(&error))),
+                Ok(entries) => {
+                    let may_collide = index.is_text()
+                        && index.is_unique()
+                        && index.entries(&as_searched(&decoded)).ok() != Some(entries);
+                    may_collide.then(|| {
+                        format!("the unique index {name} would also get its text under names with '$' or '.'")
+                    })
+                }
+            }
         }),
     }
+}
+
+/// Without the fields that MongoDB's text indexes skip.
+fn as_searched(document: &Document) -> Document {
+    fn within(value: &Bson) -> Bson {
+        match value {
+            Bson::Document(inner) => as_searched(inner).into(),
+            Bson::Array(elements) => elements.iter().map(within).collect(),
+            other => other.clone(),
+        }
+    }
+    let searched = document.iter().filter(|(name, _)| !name.starts_with('$') && !name.contains('.'));
+    searched.map(|(name, value)| (name.clone(), within(value))).collect()
 }
 
 /// The error's own message can quote the document.
@@ -88,6 +111,18 @@ mod tests {
     use bson::{RawDocumentBuf, rawdoc};
 
     use super::*;
+
+    #[test]
+    fn text_that_only_coffer_indexes_blocks_a_unique_index() {
+        for (name, unique, blocks) in
+            [("a.b", true, true), ("$a", true, true), ("a", true, false), ("$a", false, false)]
+        {
+            let index = IndexSpec::parse(&doc! { "key": { "$**": "text" }, "unique": unique }).unwrap();
+            let document =
+                RawDocumentBuf::from_bytes(doc! { "in": [{ name: "word" }] }.to_vec().unwrap()).unwrap();
+            assert_eq!(obstacle(&document, &[index]).is_some(), blocks, "{name}");
+        }
+    }
 
     #[test]
     fn what_a_member_would_refuse_is_found_and_not_quoted() {

@@ -95,6 +95,8 @@ switches! {
     before Feature12 {
         /// Documents have at most [`EARLIER_NESTING`] levels, and no DBRef in their `_id`.
         stores_less,
+        /// An upsert of a replacement fails if its filter has two values for a field besides `_id`.
+        infers_unused_fields,
         /// The filter of a partial index has no `$all`, no area, and no regular expression.
         lacks_partial_operators,
         /// String operators take all digits of a double, and truncate a decimal position.

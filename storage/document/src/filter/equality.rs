@@ -8,9 +8,10 @@ use crate::{DocumentError, path::FieldPath};
 
 /// Collects equalities from the root, through `$and` and through an `$or` of one branch, as MongoDB's upsert does. An
 /// `$all` and an `$in` of one value are equalities too; the parser has converted them.
-pub(super) fn fields(root: &Condition) -> Result<Vec<(String, Bson)>, DocumentError> {
+pub(super) fn fields(root: &Condition, only_id: bool) -> Result<Vec<(String, Bson)>, DocumentError> {
     let mut found: Vec<(&FieldPath, &Bson)> = Vec::new();
     collect(root, &mut found);
+    found.retain(|(path, _)| !only_id || path.text().split('.').next() == Some("_id"));
     let mut ordered: Vec<&FieldPath> = found.iter().map(|(path, _)| *path).collect();
     ordered.sort_by(|a, b| a.update_order(b));
     for pair in ordered.windows(2) {

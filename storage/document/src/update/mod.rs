@@ -267,7 +267,7 @@ impl Update {
     /// [`Filter::check_upsert`].
     pub fn upsert(&self, filter: &Filter, generated_id: ObjectId) -> Result<Document, DocumentError> {
         let document = match &self.kind {
-            Kind::Replacement(replacement) => upsert::by_replacement(replacement, filter)?,
+            Kind::Replacement(replacement) => upsert::by_replacement(replacement, filter, self.rules)?,
             Kind::Operators(operators) => upsert::by_operators(operators, filter)?,
             Kind::Pipeline(pipeline) => upsert::by_pipeline(pipeline, filter)?,
         };

@@ -10,12 +10,18 @@ use super::{
     check_id_kept, operators::Operators, pipeline::UpdatePipeline, replace, update_path::parse_plain,
 };
 use crate::ErrorCode;
-use crate::{DocumentError, Filter};
+use crate::{DocumentError, Filter, Rules};
 
 /// The replacement, with the `_id` that the filter defines.
-pub(super) fn by_replacement(replacement: &Document, filter: &Filter) -> Result<Document, DocumentError> {
+pub(super) fn by_replacement(
+    replacement: &Document,
+    filter: &Filter,
+    rules: Rules,
+) -> Result<Document, DocumentError> {
     let mut fixed = Document::new();
-    for (path, value) in filter.equality_fields()? {
+    let fields =
+        if rules.infers_unused_fields() { filter.equality_fields() } else { filter.equality_fields_of_id() };
+    for (path, value) in fields? {
         if path == "_id" {
             fixed.insert(path, value);
         } else if path.starts_with("_id.") {
