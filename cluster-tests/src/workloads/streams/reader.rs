@@ -179,8 +179,7 @@ impl Reader {
     /// Applies an event. Returns its change, and `[change time token]` with `nil` for what it lacks.
     fn receive(&mut self, event: &Document) -> (Option<i64>, Value) {
         let change = self.mirror.apply(event);
-        let time = event.get_timestamp("clusterTime").ok();
-        let time = time.map(|time| (i64::from(time.time) << 32) | i64::from(time.increment));
+        let time = event.get_timestamp("clusterTime").ok().map(ordinal);
         let token = event.get_document("_id").and_then(|token| token.get_str("_data"));
         self.event_token = token.ok().map(str::to_owned);
         let token = self.event_token.clone().map_or(Value::Nil, Value::Text);
@@ -188,5 +187,23 @@ impl Reader {
             change,
             Value::list([change.map_or(Value::Nil, Value::Int), time.map_or(Value::Nil, Value::Int), token]),
         )
+    }
+}
+
+/// A number of the history in the order of timestamps, which are unsigned.
+fn ordinal(time: Timestamp) -> i64 {
+    i64::MIN.wrapping_add_unsigned(u64::from(time.time) << 32 | u64::from(time.increment))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn times_keep_their_order_beyond_2038() {
+        let times = [(1, 7), ((1 << 31) - 1, u32::MAX), (1 << 31, 0), (u32::MAX, u32::MAX)];
+        assert!(
+            times.map(|(time, increment)| ordinal(Timestamp { time, increment })).is_sorted_by(|a, b| a < b)
+        );
     }
 }
