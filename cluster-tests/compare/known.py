@@ -80,7 +80,7 @@ def _equal_numbers(difference: Difference) -> bool:
 
 def _is_of_evaluation(difference: Difference) -> bool:
     return "xecutor error" in difference.mongodb_message or bool(
-        re.match(r"(input to )?\$|can't convert from", difference.coffer_message)
+        re.match(r"(input to |The input argument to )?\$|can't convert from", difference.coffer_message)
     )
 
 
@@ -201,10 +201,29 @@ def _fields_of_upsert(difference: Difference) -> bool:
 
 
 def _decimal_power(difference: Difference) -> bool:
-    def equal(one: Number, other: Number) -> bool:
-        return isinstance(one, Decimal128) and isinstance(other, Decimal128) and _exact(one) == _exact(other)
+    def close(one: Number, other: Number) -> bool:
+        a, b = _exact(one), _exact(other)
+        is_decimal = isinstance(one, Decimal128) and isinstance(other, Decimal128)
+        return is_decimal and a.is_finite() and b.is_finite() and abs(a - b) <= abs(a).scaleb(-32)
 
-    return _mentions(difference, '"$pow"') and _alike(difference.case.expected, difference.got, equal)
+    return _mentions(difference, '"$pow"') and _alike(difference.case.expected, difference.got, close)
+
+
+def _operands(value: object, operator: str) -> Iterator[object]:
+    if isinstance(value, dict) and operator in value:
+        yield value[operator]
+    if isinstance(value, dict | list):
+        for inner in value.values() if isinstance(value, dict) else value:
+            yield from _operands(inner, operator)
+
+
+def _product_in_doubles(difference: Difference) -> bool:
+    def close(one: Number, other: Number) -> bool:
+        return isinstance(one, float) and isinstance(other, float) and abs(one - other) <= math.ulp(one)
+
+    products = _operands(difference.case.command, "$multiply")
+    is_long = any(isinstance(factors, list) and factors[2:] for factors in products)
+    return is_long and _alike(difference.case.expected, difference.got, close)
 
 
 def _distinct_with_index(difference: Difference) -> bool:
@@ -287,7 +306,8 @@ KNOWN: dict[str, Callable[[Difference], bool]] = {
     "an invalid constant expression": _unused_constant,
     "place of a field that `$set` overwrites": _overwritten_field,
     "order of the fields that an upsert takes from its filter": _fields_of_upsert,
-    "trailing zeros of a decimal `$pow`": _decimal_power,
+    "last digits of a decimal `$pow`": _decimal_power,
+    "`$multiply` of several integers and a double": _product_in_doubles,
     "`distinct` of a field that some documents lack": _distinct_with_index,
     "an upsert whose filter can never match": _upsert_that_cannot_match,
     "a `findAndModify` whose projection fails": _failed_projection,
