@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use bson::{Bson, doc};
-use coffer_document::ErrorCode;
+use coffer_document::{ErrorCode, validate_database_name};
 use futures::{StreamExt, TryStreamExt, stream};
 use serde::{Deserialize, Serialize};
 use wildmatch::WildMatch;
@@ -148,9 +148,14 @@ impl Server {
         let mut listed = Vec::new();
         // The others may be thousands of tenants, some of them locked.
         for database in databases.iter().filter(|database| selection.reaches(database)) {
-            // A server has nothing under a name that it refuses.
-            let entries = self.list(database, doc! { "listCollections": 1 }).await;
-            for entry in unless(&[ErrorCode::InvalidNamespace], entries)?.unwrap_or_default() {
+            // Such a name comes from the other side.
+            if self.is_coffer
+                && validate_database_name(database)
+                    .is_err_and(|error| error.code == ErrorCode::InvalidNamespace)
+            {
+                continue;
+            }
+            for entry in self.list(database, doc! { "listCollections": 1 }).await? {
                 let name =
                     Namespace { database: database.clone(), collection: entry.get_str("name")?.to_owned() };
                 listed.extend(selection.contains(&name).then(|| (name, Definition::of_listing(&entry))));

@@ -366,15 +366,12 @@ fn check_collection(name: &Namespace, definition: &Definition) -> Result<(), Doc
 }
 
 fn check_index(index: &Document, of: Kind, is_to_coffer: bool) -> Result<(), DocumentError> {
-    let refuse = |why: &str| Err(DocumentError::invalid_options(why));
     match IndexSpec::parse(index) {
         Err(error) if is_to_coffer => Err(error),
-        Ok(spec) if is_to_coffer && of == Kind::TimeSeries && spec.refuses_duplicates() => {
-            refuse("an index of a time series can't be made unique")
-        }
+        Ok(spec) if is_to_coffer && of == Kind::TimeSeries => spec.check_for_time_series(),
         // Servers list one with two fields, and then take it for a compound index.
         Ok(spec) if spec.is_text() && spec.expire_after_seconds().is_some() => {
-            refuse("the TTL of a text index can't be restored")
+            Err(DocumentError::invalid_options("the TTL of a text index can't be restored"))
         }
         _ => Ok(()),
     }

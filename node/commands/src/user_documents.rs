@@ -6,7 +6,7 @@ use bson::spec::BinarySubtype;
 use bson::{Binary, Document, doc};
 use bytes::Bytes;
 use coffer_access::{EXTERNAL, Mechanism};
-use coffer_document::{DocumentError, decode_document};
+use coffer_document::{DocumentError, ErrorCode, decode_document};
 use coffer_proto::internal::v1::{
     AddressRanges, GrantedRole, Privilege, ResourceKind, Restriction, RoleRecord, ScramKeys, UserRecord,
 };
@@ -21,19 +21,19 @@ const MAX_NAMES: usize = 4096;
 pub const RESTRICTIONS: &str = "authenticationRestrictions";
 
 /// Databases and names of the users or roles in `argument`: one or an array, each `{<kind>: name, db}` or a name in
-/// `database`.
+/// `database`. Anything else is refused with `code`.
 pub fn qualified_names<'a>(
     database: &'a str,
     argument: &str,
     kind: &str,
     value: RawBsonRef<'a>,
+    code: ErrorCode,
 ) -> Result<Vec<(&'a str, &'a str)>, Refusal> {
     let wrong = || {
-        let message = format!("'{argument}' must contain names, or documents with '{kind}' and 'db'");
-        match argument {
-            "killAllSessions" => DocumentError::type_mismatch(message),
-            _ => DocumentError::bad_value(message),
-        }
+        DocumentError::new(
+            code,
+            format!("'{argument}' must contain names, or documents with '{kind}' and 'db'"),
+        )
     };
     list(argument, wrong, value, |value| match value {
         RawBsonRef::Document(fields) => Some((fields.get_str("db").ok()?, fields.get_str(kind).ok()?)),
@@ -89,7 +89,12 @@ pub fn read_roles(
         validate_names(database, None)?;
         Ok(GrantedRole { role: role.to_owned(), database: database.to_owned() })
     };
-    let read = |roles| qualified_names(database, "roles", "role", roles)?.into_iter().map(granted).collect();
+    let read = |roles| {
+        qualified_names(database, "roles", "role", roles, ErrorCode::BadValue)?
+            .into_iter()
+            .map(granted)
+            .collect()
+    };
     arguments.take("roles").map(read).transpose()
 }
 

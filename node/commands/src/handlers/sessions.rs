@@ -65,6 +65,7 @@ pub fn kill_all(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, Serv
         "killAllSessions",
         "user",
         arguments.required("killAllSessions", users)?,
+        ErrorCode::TypeMismatch,
     )?;
     arguments.finish()?;
     let users: HashSet<_> =
@@ -103,7 +104,7 @@ pub fn expand_stage(
     let mut options = Arguments::read(name, &options)?;
     let named = options
         .take("users")
-        .map(|users| qualified_names(&call.database, "users", "user", users))
+        .map(|users| qualified_names(&call.database, "users", "user", users, ErrorCode::BadValue))
         .transpose()?;
     let mut users: Vec<_> = named
         .into_iter()

@@ -6,7 +6,7 @@ use bson::raw::RawBsonRef;
 use bson::{Document, doc};
 use coffer_access::manage::{self, add_privileges};
 use coffer_access::{CustomRoles, EXTERNAL, Mechanism, PROFILE, ROLES, Resource, Right, Role, UserName};
-use coffer_document::{DocumentError, Filter, MAX_DOCUMENT_BYTES};
+use coffer_document::{DocumentError, ErrorCode, Filter, MAX_DOCUMENT_BYTES};
 use coffer_proto::internal::v1::{GrantedRole, Privilege, ResourceKind, UserRecord};
 use coffer_replica::ServiceError;
 
@@ -27,7 +27,7 @@ pub async fn users(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, S
             [(None, None)].into()
         }
         Some(names) if whole(names) != Some(1) => {
-            let names = qualified_names(&call.database, "usersInfo", "user", names)?;
+            let names = qualified_names(&call.database, "usersInfo", "user", names, ErrorCode::BadValue)?;
             names.into_iter().map(|(database, name)| (Some(database), Some(name))).collect()
         }
         _ => [(Some(call.database.as_str()), None)].into(),
@@ -68,7 +68,7 @@ pub async fn roles(call: &Call, mut arguments: Arguments<'_>) -> Result<Reply, S
         |(database, role): (&str, &str)| GrantedRole { role: role.to_owned(), database: database.to_owned() };
     let names = match arguments.take("rolesInfo") {
         Some(names) if whole(names) != Some(1) => {
-            qualified_names(&call.database, "rolesInfo", "role", names)?
+            qualified_names(&call.database, "rolesInfo", "role", names, ErrorCode::BadValue)?
         }
         _ => {
             let with_built_in = arguments.flag("showBuiltinRoles")?;

@@ -215,6 +215,22 @@ impl IndexSpec {
         self.unique || self.prepare_unique
     }
 
+    /// Checks that a time series can have it.
+    ///
+    /// # Errors
+    /// `InvalidOptions`.
+    pub fn check_for_time_series(&self) -> Result<(), DocumentError> {
+        if self.refuses_duplicates()
+            || self.is_text()
+            || (self.expire_after_seconds().is_some() && !self.is_partial())
+        {
+            return Err(DocumentError::invalid_options(
+                "a time series can have no unique or text index, and a TTL index only with a partial filter",
+            ));
+        }
+        Ok(())
+    }
+
     /// Whether members before feature version 10 couldn't read it.
     pub fn needs_searches(&self) -> bool {
         !self.is_plain() || !self.options.is_empty() || self.prepare_unique

@@ -27,14 +27,11 @@ pub fn first_indexes(series: &TimeSeries, collation: &Collation) -> Result<Vec<I
 
 /// `spec` as an index of a time series.
 pub fn index_of(series: &TimeSeries, spec: IndexSpec) -> Result<IndexSpec, DocumentError> {
-    if spec.refuses_duplicates()
-        || spec.is_text()
-        || spec.name() == TIME_INDEX
-        || (spec.expire_after_seconds().is_some() && !spec.is_partial())
-    {
-        return Err(DocumentError::invalid_options(
-            "a time series can have no unique or text index, and a TTL index only with a partial filter",
-        ));
+    spec.check_for_time_series()?;
+    if spec.name() == TIME_INDEX {
+        return Err(DocumentError::invalid_options(format!(
+            "the name {TIME_INDEX} is reserved: choose another"
+        )));
     }
     let is_default =
         spec.has_keys(&doc! { &series.meta_field: 1, &series.time_field: 1 }) && !spec.is_partial();
