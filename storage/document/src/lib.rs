@@ -87,7 +87,7 @@ pub use distinct::DistinctValues;
 pub use error::DocumentError;
 pub use expression::{Expression, Variables};
 pub use filter::{ElementFilter, Filter, IdRange};
-pub use index::{INDEX_KEY_VERSION, IndexEntries, IndexSpec};
+pub use index::{INDEX_KEY_VERSION, IndexEntries, IndexSpec, write_id_key};
 pub use insert::prepare_insert;
 pub use key_encoding::{decode_key, encode_key};
 pub use legacy::{Rules, nests_deeply};

@@ -15,6 +15,9 @@ use super::{CollectionId, Key};
 /// The size of an empty batch of RocksDB.
 const EMPTY_BYTES: usize = 12;
 
+/// Fewer are quicker to insert one by one.
+const MANY_KEYS: usize = 64;
+
 /// Room in a batch for the applied record.
 const SPARE_BYTES: usize = 64;
 
@@ -72,9 +75,13 @@ impl Changes {
         Arc::make_mut(earlier).append(Arc::unwrap_or_clone(later));
     }
 
-    pub fn append(&mut self, later: Self) {
+    pub fn append(&mut self, mut later: Self) {
         later.ranges.into_iter().for_each(|range| self.remove_range(range));
-        self.keys.extend(later.keys);
+        // Building the tree anew takes a step for each key of both; inserting takes a search for each later one.
+        match later.keys.len() >= MANY_KEYS.max(self.keys.len() / 4) {
+            true => self.keys.append(&mut later.keys),
+            false => self.keys.extend(later.keys),
+        }
         self.bytes += later.bytes;
     }
 

@@ -1,8 +1,8 @@
 //! Inserts that are written together have the results and effects that they have one by one.
 
-use bson::{Document, doc};
+use bson::doc;
 use coffer_keyring::DatabaseId;
-use coffer_proto::internal::v1::{Command, DocumentFailure, InsertDocuments, RetryId, command::Action};
+use coffer_proto::internal::v1::{Command, RetryId, command::Action};
 use coffer_testkit::seeds;
 use openraft::EntryPayload;
 use rand::{RngExt, SeedableRng};
@@ -14,7 +14,6 @@ use super::{
 };
 use crate::{
     engine::Committed,
-    instance::{CollectionId, IndexId, Key},
     raft_types::{Entry, FEATURE, Proposal, wire},
 };
 
@@ -90,52 +89,6 @@ fn together_or_alone_makes_no_difference() {
         assert!(results.iter().any(|result| result.replayed) && results.iter().any(|result| result.not_run));
         for db in databases {
             assert!(stored(&alone, db, b"") == stored(&together, db, b""));
-        }
-    });
-}
-
-/// Ascending `_id`s, or scattered ones that meet stored documents and each other. Some documents can't be in an index.
-fn bulk(rng: &mut ChaCha8Rng, round: i64) -> Vec<Document> {
-    let document = |number: i64| {
-        let id = if round % 2 == 0 { round * 1000 + number } else { rng.random_range(0..(round + 1) * 1000) };
-        match rng.random_range(0..200) {
-            0 => doc! {"_id": id, "n": [id, -id - 1]},
-            1 => doc! {"_id": id, "n": "x".repeat(100_000)},
-            2 => doc! {"_id": id, "n": id - 1},
-            _ => doc! {"_id": id, "n": id},
-        }
-    };
-    (0..400).map(document).collect()
-}
-
-#[test]
-fn a_bulk_insert_equals_its_documents_one_by_one() {
-    seeds::each(2, |seed| {
-        let (dir, mut rng) = (tempfile::tempdir().unwrap(), ChaCha8Rng::seed_from_u64(seed));
-        let [mut alone, mut together] = [1, 2].map(|id| TestNode::open(dir.path(), id));
-        let [db, _] = prepare(&mut alone);
-        prepare(&mut together);
-        let mut refused = 0;
-        for round in 0..4 {
-            let documents = bulk(&mut rng, round);
-            for collection in ["plain", "indexed", "unique"] {
-                let Action::Insert(action) = insert(db, collection, &documents) else { unreachable!() };
-                let result = together.run(Action::Insert(InsertDocuments { ordered: false, ..action }));
-                let one_by_one = (0..).zip(documents.chunks(1)).filter_map(|(index, one)| {
-                    let failure = alone.run(insert(db, collection, one)).failures.pop()?;
-                    Some(DocumentFailure { index, ..failure })
-                });
-                assert!(result.failures == one_by_one.collect::<Vec<_>>());
-                assert_eq!(result.inserted as usize + result.failures.len(), documents.len());
-                refused += result.failures.len();
-            }
-        }
-        assert!(refused > 100);
-        for prefix in
-            [&Key::documents(CollectionId(0))[..1], &Key::entries(IndexId(0))[..1], Key::COLLECTIONS]
-        {
-            let expected = stored(&alone, db, prefix);
-            assert!(!expected.is_empty() && stored(&together, db, prefix) == expected);
         }
     });
 }

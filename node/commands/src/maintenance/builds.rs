@@ -26,20 +26,22 @@ const QUIET: Duration = Duration::from_millis(50);
 
 pub(super) async fn build_indexes(builds: &IndexBuilds, serving: &Serving) -> Infallible {
     loop {
-        let (mut last_index, mut others_wrote) = (0, Instant::now());
+        let mut last_index = serving.engine.databases().published_index();
+        // The first step is short, and shows whether others write.
+        let (mut is_alone, mut others_wrote) = (false, None);
         while let Some(mut stretch) = serving.engine.catalogs().next_build_stretch().or_else(|| {
             // Only with collation data that all members have.
             let rules = Rules::of_feature(serving.features().version());
             serving.engine.catalogs().next_rebuild(rules.collation_version(), rules.key_version())
         }) {
-            let (began, is_alone) = (Instant::now(), others_wrote.elapsed() >= QUIET);
+            let began = Instant::now();
             if is_alone {
                 (stretch.max_documents, stretch.max_bytes) = LONG_STEP;
             }
             match propose_system(serving, Action::BuildIndex(stretch), ENTRY_LIMIT).await {
                 Ok(result) => {
                     if std::mem::replace(&mut last_index, result.applied_index) + 1 != result.applied_index {
-                        others_wrote = Instant::now();
+                        others_wrote = Some(Instant::now());
                     }
                     builds.note(result);
                 }
@@ -48,6 +50,7 @@ pub(super) async fn build_indexes(builds: &IndexBuilds, serving: &Serving) -> In
                     break;
                 }
             }
+            is_alone = others_wrote.is_none_or(|then| then.elapsed() >= QUIET);
             if !is_alone {
                 rest(began.elapsed()).await;
             }

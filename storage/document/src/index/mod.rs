@@ -15,6 +15,7 @@ mod entries;
 mod expiry;
 mod field;
 mod id_index;
+mod in_place;
 mod kind;
 pub(crate) mod multikey;
 mod parse;
@@ -26,6 +27,7 @@ mod wildcard;
 
 pub use entries::IndexEntries;
 pub(crate) use field::{FieldKind, IndexField, hash_of_key};
+pub use in_place::write_id_key;
 pub(crate) use kind::IndexKind;
 pub use spec::IndexSpec;
 pub(crate) use wildcard::Wildcard;

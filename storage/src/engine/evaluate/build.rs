@@ -11,9 +11,8 @@ use coffer_proto::internal::v1::{
 };
 
 use super::{
-    Evaluation,
+    Evaluation, Evaluator, bulk,
     index_changes::IndexChanges,
-    prepared,
     rebuild::note_failed_rebuild,
     refusal::{command_error, separate},
 };
@@ -80,40 +79,42 @@ fn enter_stretch(
         rest.lower = [&build.built_through[..], &[0]].concat();
     }
     let mut found = view.read(Source::Collection, vec![rest], Direction::Forward, as_it_is);
-    // All that the part can have if nothing is written: each `_id` with the bytes read up to it, and the documents.
-    let (mut ids, mut stored) = (Vec::new(), Vec::new());
-    while (ids.len() as u64) < max_documents
+    // All that the part can have if nothing is written, and the bytes read up to each.
+    let (mut stored, mut read) = (Vec::new(), Vec::new());
+    while (stored.len() as u64) < max_documents
         && view.bytes_read() < max_bytes
-        && let Some((id, bytes)) = found.next().transpose()?
+        && let Some(document) = found.next().transpose()?
     {
-        ids.push((id, view.bytes_read()));
-        stored.push(bytes);
+        stored.push(document);
+        read.push(view.bytes_read());
     }
-    let mut ahead = ids.into_iter().zip(prepared::for_build(indexes, &stored)).zip(&stored);
     let mut changes = IndexChanges::new(indexes);
-    let (mut documents, mut read, mut written, mut through) = (0, 0, 0, Vec::new());
-    let is_done = loop {
-        if documents == max_documents || read + written >= max_bytes {
-            break false;
-        }
-        let Some(((next, entries), bytes)) = ahead.next() else { break true };
-        (through, read) = next;
-        let batch = &mut evaluation.changes;
-        let added = entries.map(|entries| separate(changes.add(state, batch, indexes, &through, entries)));
-        written += match added.transpose()? {
-            Some(Ok(added)) => added,
-            // The error names the values of the document.
-            _ => {
-                let document = state.instance.decode_document(bytes)?;
-                changes.apply(state, batch, indexes, &through, None, Some(&document))?
+    let (mut documents, mut written) = (0, 0);
+    // Members must end a part exactly where all earlier versions do.
+    if evaluation.evaluator != Evaluator::Members {
+        let new = bulk::for_build(evaluation, indexes, &stored, max_bytes as usize)?;
+        documents = new.documents;
+        changes.add(&mut evaluation.changes, new);
+    }
+    if documents == 0 {
+        for ((record_key, bytes), read) in stored.iter().zip(read) {
+            let document = state.instance.decode_document(bytes)?;
+            written +=
+                changes.apply(state, &mut evaluation.changes, indexes, record_key, None, Some(&document))?
+                    as u64;
+            documents += 1;
+            if read + written >= max_bytes {
+                break;
             }
-        } as u64;
-        documents += 1;
-    };
+        }
+    }
+    let is_done = documents == stored.len()
+        && (documents as u64) < max_documents
+        && view.bytes_read() + written < max_bytes;
     let further = (!is_done).then(|| IndexBuild {
         id: build.id,
-        built_through: through.into(),
-        documents: build.documents + documents,
+        built_through: stored.swap_remove(documents - 1).0.into(),
+        documents: build.documents + documents as u64,
         replaces: build.replaces,
     });
     for (index, multikey) in indexes.iter().zip(changes.multikey()) {

@@ -9,15 +9,12 @@ use bson::Document;
 use coffer_document::{DocumentError, IndexEntries, MAX_INDEX_BYTES};
 use coffer_proto::internal::v1::IndexRecord;
 
-use super::refusal::duplicate;
+use super::{bulk::Bulk, refusal::duplicate};
 use crate::{
     engine::state::{Changes, State},
     error::StorageError,
     instance::{Index, IndexId, Key},
 };
-
-/// The entries of a document in an index, or why it can't have any.
-type Computed = Result<IndexEntries, DocumentError>;
 
 /// The changes of one command to the indexes of a collection.
 pub struct IndexChanges {
@@ -46,50 +43,18 @@ impl IndexChanges {
         before: Option<&Document>,
         after: Option<&Document>,
     ) -> Result<usize, StorageError> {
-        let entries = indexes.iter().map(|index| {
-            let of = |document: Option<&Document>| {
-                document.map_or_else(|| Ok(IndexEntries::default()), |document| index.spec.entries(document))
-            };
-            match before.zip(after) {
-                Some((before, after)) if index.is_ready() && index.spec.ignores_change(before, after) => {
-                    (index, of(None), of(None))
-                }
-                _ => (index, of(before), of(after)),
-            }
-        });
-        self.change(state, batch, id, entries, after)
-    }
-
-    /// As [`IndexChanges::apply`] for a new document, whose entries for each index are known.
-    ///
-    /// # Errors
-    /// The same, but without the values of a duplicate key that can't be decoded.
-    pub fn add(
-        &mut self,
-        state: &State,
-        batch: &mut Changes,
-        indexes: &[Arc<Index>],
-        id: &[u8],
-        entries: Vec<IndexEntries>,
-    ) -> Result<usize, StorageError> {
-        let entries =
-            indexes.iter().zip(entries).map(|(index, new)| (index, Ok(IndexEntries::default()), Ok(new)));
-        self.change(state, batch, id, entries, None)
-    }
-
-    /// `entries` has each index with the document's entries before and after.
-    fn change<'i>(
-        &mut self,
-        state: &State,
-        batch: &mut Changes,
-        id: &[u8],
-        entries: impl Iterator<Item = (&'i Arc<Index>, Computed, Computed)>,
-        after: Option<&Document>,
-    ) -> Result<usize, StorageError> {
         let mut changes = Vec::new();
         let mut multikey = Vec::new();
         let mut bytes = 0;
-        for (place, (index, old, new)) in entries.enumerate() {
+        for (place, index) in indexes.iter().enumerate() {
+            if index.is_ready()
+                && before.zip(after).is_some_and(|(before, after)| index.spec.ignores_change(before, after))
+            {
+                continue;
+            }
+            let [old, new] = [before, after].map(|document| {
+                document.map_or_else(|| Ok(IndexEntries::default()), |document| index.spec.entries(document))
+            });
             let new = match new {
                 Ok(new) => new,
                 // This was already violated before: the build of this index has yet to reach it, and will fail there.
@@ -136,6 +101,12 @@ impl IndexChanges {
             }
         }
         Ok(written)
+    }
+
+    /// Adds the changes of many new documents to `batch`.
+    pub fn add(&mut self, batch: &mut Changes, new: Bulk) {
+        self.multikey.iter_mut().zip(new.multikey).for_each(|(fields, more)| *fields |= more);
+        batch.append(new.changes);
     }
 
     /// The multikey fields of each index, including those in its record.

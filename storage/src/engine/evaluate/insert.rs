@@ -1,14 +1,13 @@
 //! Inserts documents that the leader has prepared: each has an `_id`.
 
-use coffer_document::ErrorCode;
-use coffer_document::{MAX_WRITE_ERROR_BYTES, decode_document};
+use bson::Bson;
+use coffer_document::{ErrorCode, MAX_WRITE_ERROR_BYTES, decode_document, encode_key};
 use coffer_keyring::planted;
 use coffer_proto::internal::v1::{CollectionRecord, CommandResult, DocumentFailure, InsertDocuments};
 
 use super::{
     Evaluation,
     explanation::explain_failures,
-    prepared::{self, MIN_DOCUMENTS},
     refusal::{command_error, separate},
     time_series::by_time,
     writer::Writer,
@@ -64,37 +63,22 @@ fn insert_in_order(
     action: &InsertDocuments,
 ) -> Result<CommandResult, StorageError> {
     let mut result = CommandResult::default();
-    // The work of a validator is limited over all documents, in their order.
-    let is_bulk = action.documents.len() >= MIN_DOCUMENTS
-        && record.capped.is_none()
-        && (action.bypass_validation || catalog.validator.is_none());
-    let mut prepared = match is_bulk {
-        true => prepared::for_insert(
-            evaluation.state,
-            &record,
-            &catalog.indexes,
-            catalog.options.time_series.as_ref(),
-            &action.documents,
-        ),
-        false => Vec::new(),
+    // Planted: log output for debugging.
+    if planted!(DocumentInLog) {
+        action
+            .documents
+            .iter()
+            .for_each(|bytes| tracing::info!(document = ?decode_document(bytes), "inserting"));
     }
-    .into_iter();
     let mut told = 0;
     let mut writer = Writer::new(evaluation, record, action.bypass_validation);
-    for (index, bytes) in (0..).zip(&action.documents) {
-        // Planted: log output for debugging.
-        if planted!(DocumentInLog) {
-            tracing::info!(document = ?decode_document(bytes), "inserting");
-        }
-        if let Some(new) = prepared.next().flatten()
-            && writer.insert_prepared(new, bytes)?
-        {
-            result.inserted += 1;
-            continue;
-        }
-        let inserted = prepared::read(bytes)
-            .map_err(StorageError::from)
-            .and_then(|(id, document)| writer.insert(&id, &document, bytes.clone()));
+    let in_bulk = writer.insert_bulk(&action.documents)?;
+    result.inserted = in_bulk as u64;
+    for (index, bytes) in (0..).zip(&action.documents).skip(in_bulk) {
+        let inserted = decode_document(bytes).map_err(StorageError::from).and_then(|document| {
+            let id = encode_key(document.get("_id").unwrap_or(&Bson::Null))?;
+            writer.insert(&id, &document, bytes.clone())
+        });
         match separate(inserted)? {
             Ok(()) => result.inserted += 1,
             Err(error) => {

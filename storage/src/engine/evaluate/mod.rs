@@ -8,6 +8,7 @@
 //! the whole command.
 
 mod build;
+mod bulk;
 mod capped;
 mod check;
 mod collections;
@@ -21,7 +22,6 @@ mod index_changes;
 mod indexes;
 mod insert;
 mod position;
-mod prepared;
 mod prescan;
 mod rebase;
 mod rebuild;

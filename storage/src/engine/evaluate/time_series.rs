@@ -3,7 +3,7 @@
 //! Measurements are stored in the order of insertion, without an index of `_id`. An unlisted index of their times takes
 //! its place. The default index on the meta field and the time holds copies of them, so that a series is read in one piece.
 
-use bson::{Bson, Document, RawDocument, doc};
+use bson::{Bson, Document, RawBsonRef, RawDocument, doc};
 use bytes::Bytes;
 use coffer_document::{Collation, DocumentError, IndexSpec, decode_argument, sorted_meta};
 use coffer_proto::internal::v1::{ModifyCollection, TimeSeries, UpdateDocuments};
@@ -79,6 +79,24 @@ pub fn normalized(series: &TimeSeries, measurement: &Document) -> Result<Option<
         copy.insert(&series.meta_field, sorted_meta(meta));
         copy
     }))
+}
+
+/// Whether a look at its bytes shows that [`normalized`] accepts a measurement as it is.
+pub fn is_surely_normal(series: &TimeSeries, measurement: &[u8]) -> bool {
+    RawDocument::from_bytes(measurement).is_ok_and(|fields| {
+        fields.get_datetime(&series.time_field).is_ok()
+            && fields.get(&series.meta_field).is_ok_and(|meta| meta.is_none_or(is_surely_sorted))
+    })
+}
+
+fn is_surely_sorted(value: RawBsonRef<'_>) -> bool {
+    let RawBsonRef::Document(fields) = value else { return value.as_array().is_none() };
+    let mut last = "";
+    fields.iter().all(|field| {
+        field.is_ok_and(|(name, value)| {
+            std::mem::replace(&mut last, name.as_str()) <= name.as_str() && is_surely_sorted(value)
+        })
+    })
 }
 
 fn is_sorted(value: &Bson) -> bool {

@@ -14,13 +14,12 @@ use coffer_document::{
 use coffer_proto::internal::v1::{CappedState, CollectionRecord, Event, EventKind};
 
 use super::{
-    Evaluation,
+    Evaluation, bulk,
     capped::{self, DOCUMENT_COST, EVICTION_BYTES},
     events::{event_of, key_of},
     explanation::explained,
     index_changes::IndexChanges,
-    prepared::NewDocument,
-    refusal::{duplicate, separate},
+    refusal::duplicate,
     time_series,
 };
 use crate::{
@@ -135,21 +134,25 @@ impl<'a, 's> Writer<'a, 's> {
             .map_or(Ok(None), |series| time_series::normalized(series, document))
     }
 
-    /// Inserts a document that needs no validation. False if it is refused: [`Writer::insert`] says why.
+    /// Inserts as many of the first `documents` as it can do together, and returns their number. The others are left to [`Writer::insert`].
     ///
     /// # Errors
     /// The disk fails.
-    pub fn insert_prepared(&mut self, new: NewDocument, bytes: &Bytes) -> Result<bool, StorageError> {
-        let (key, record_key) = (Key::by_id(&self.record, &new.id), self.new_record_key(&new.id));
-        let Evaluation { state, changes: batch, .. } = &mut *self.evaluation;
-        let is_accepted = batch.size_in_bytes() <= MAX_INDEX_BYTES
-            && batch.get(&key).is_none()
-            && separate(self.indexes.add(state, batch, &self.catalog.indexes, &record_key, new.entries))?
-                .is_ok();
-        if is_accepted {
-            self.put_new(&record_key, bytes.clone())?;
+    pub fn insert_bulk(&mut self, documents: &[Bytes]) -> Result<usize, StorageError> {
+        let mut rest = documents;
+        // Evictions, and the limit of a validator's work, depend on the order of the documents.
+        while rest.len() >= bulk::MIN_DOCUMENTS && self.record.capped.is_none() && !self.validates {
+            let new = bulk::for_insert(self.evaluation, &self.record, &self.catalog, rest)?;
+            if new.documents == 0
+                || self.evaluation.changes.size_in_bytes() + new.changes.size_in_bytes() > MAX_INDEX_BYTES
+            {
+                break;
+            }
+            rest[..new.documents].iter().try_for_each(|bytes| self.count_new(bytes))?;
+            rest = &rest[new.documents..];
+            self.indexes.add(&mut self.evaluation.changes, new);
         }
-        Ok(is_accepted)
+        Ok(documents.len() - rest.len())
     }
 
     fn new_record_key(&self, id: &[u8]) -> Vec<u8> {
@@ -169,20 +172,24 @@ impl<'a, 's> Writer<'a, 's> {
     }
 
     fn put_new(&mut self, record_key: &[u8], bytes: Bytes) -> Result<(), StorageError> {
+        self.count_new(&bytes)?;
+        self.evaluation.changes.put(self.key(record_key), bytes);
+        if self.record.next_sequence > 0 && !self.is_time_series() {
+            let (sequence, id) = split_record_key(record_key);
+            self.evaluation.changes.put(Key::by_id(&self.record, id), sequence.to_vec());
+        }
+        Ok(())
+    }
+
+    /// Adds a new document to the events and to the collection's record.
+    fn count_new(&mut self, bytes: &Bytes) -> Result<(), StorageError> {
         if self.records_events() {
             self.evaluation.record(|| {
                 Ok(Event { document: bytes.clone(), ..event_of(&self.record, EventKind::Insert) })
             })?;
         }
         self.record.capped.iter_mut().for_each(|capped| capped.bytes += bytes.len() as u64);
-        self.evaluation.changes.put(self.key(record_key), bytes);
-        if self.record.next_sequence > 0 {
-            let (sequence, id) = split_record_key(record_key);
-            if !self.is_time_series() {
-                self.evaluation.changes.put(Key::by_id(&self.record, id), sequence.to_vec());
-            }
-            self.record.next_sequence += 1;
-        }
+        self.record.next_sequence += u64::from(self.record.next_sequence > 0);
         self.record.documents += 1;
         Ok(())
     }

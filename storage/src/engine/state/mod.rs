@@ -254,6 +254,32 @@ impl State {
         self.scan(prefix.to_vec()..Key::after_prefix(prefix), Direction::Forward, false)
     }
 
+    /// Whether one of the prefixes, which lie in `span`, starts another key than the one beside it.
+    ///
+    /// # Errors
+    /// The disk fails.
+    pub fn has_other_key<'k>(
+        &self,
+        span: Range<Vec<u8>>,
+        prefixes: impl Iterator<Item = (&'k [u8], &'k [u8])>,
+    ) -> Result<bool, StorageError> {
+        let mut shared = Some(SharedIterator::new(self, span, Direction::Forward));
+        for (prefix, own) in prefixes {
+            let mut keys = match shared {
+                Some(shared) => self.scan_with(shared, prefix.to_vec()..Key::after_prefix(prefix)),
+                None => self.with_prefix(prefix),
+            };
+            while let Some((key, _)) = keys.item()? {
+                if key != own {
+                    return Ok(true);
+                }
+                keys.advance();
+            }
+            shared = keys.into_shared();
+        }
+        Ok(false)
+    }
+
     /// Whether one quick search shows that there is no key from `first` to `last`.
     pub fn has_surely_none(&self, first: Vec<u8>, mut last: Vec<u8>) -> bool {
         last.push(0);
