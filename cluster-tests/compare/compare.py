@@ -19,7 +19,7 @@ from arguments import compare_arguments
 from case import Case, Document, Server, text
 from generate.commands import Commands
 from interleaving import Sessions
-from known import Difference, explain
+from known import Difference, explain, expressions
 from plans import PlanComparison
 from rights import compare_rights
 from searches import SearchComparison
@@ -68,6 +68,17 @@ class Comparison:
     def _run(self, case: Case) -> Difference | None:
         return self._difference(case, self.mongodb.run(case), self.coffer.run(case))
 
+    def _confirmed(self, difference: Difference) -> Difference:
+        case, code = difference.case, difference.outcomes()[1]
+        self.mongodb.set_up(case.setup)
+
+        def fails(expression: Document) -> bool:
+            stages = [{"$project": {"value": expression}}]
+            command = {"aggregate": case.command[case.verb], "pipeline": stages, "cursor": {}}
+            return self.mongodb.answer(replace(case, command=command)).get("code") == code
+
+        return replace(difference, is_error_confirmed=any(map(fails, expressions(case.command))))
+
     def _report(self, difference: Difference) -> bool:
         """Returns whether the servers still have the data of the round."""
         if kind := explain(difference):
@@ -84,7 +95,7 @@ class Comparison:
             return True
 
         shrink(difference.case, still_differs)
-        if kind := explain(smallest):
+        if kind := explain(smallest) or explain(self._confirmed(smallest)):
             self.known[kind] += 1
             return False
         self.unexplained += 1

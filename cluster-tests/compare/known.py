@@ -22,6 +22,8 @@ class Difference:
     got: Document
     mongodb_message: str
     coffer_message: str
+    # Whether MongoDB has Coffer's error too when it evaluates an expression of the command by itself.
+    is_error_confirmed: bool = False
 
     def outcomes(self) -> tuple[int, int]:
         """The error codes of MongoDB and of Coffer; 0 for success."""
@@ -79,8 +81,10 @@ def _equal_numbers(difference: Difference) -> bool:
 
 
 def _is_of_evaluation(difference: Difference) -> bool:
-    return "xecutor error" in difference.mongodb_message or bool(
-        re.match(r"(input to |The input argument to )?\$|can't convert from", difference.coffer_message)
+    return (
+        difference.is_error_confirmed
+        or "xecutor error" in difference.mongodb_message
+        or bool(re.match(r"(input to )?\$|can't convert from", difference.coffer_message))
     )
 
 
@@ -209,19 +213,20 @@ def _decimal_power(difference: Difference) -> bool:
     return _mentions(difference, '"$pow"') and _alike(difference.case.expected, difference.got, close)
 
 
-def _operands(value: object, operator: str) -> Iterator[object]:
-    if isinstance(value, dict) and operator in value:
-        yield value[operator]
+def expressions(value: object) -> Iterator[Document]:
+    """All parts that have the form of an operator with its arguments."""
+    if isinstance(value, dict) and len(value) == 1 and next(iter(value)).startswith("$"):
+        yield value
     if isinstance(value, dict | list):
         for inner in value.values() if isinstance(value, dict) else value:
-            yield from _operands(inner, operator)
+            yield from expressions(inner)
 
 
 def _product_in_doubles(difference: Difference) -> bool:
     def close(one: Number, other: Number) -> bool:
         return isinstance(one, float) and isinstance(other, float) and abs(one - other) <= math.ulp(one)
 
-    products = _operands(difference.case.command, "$multiply")
+    products = (part.get("$multiply") for part in expressions(difference.case.command))
     is_long = any(isinstance(factors, list) and factors[2:] for factors in products)
     return is_long and _alike(difference.case.expected, difference.got, close)
 
@@ -293,6 +298,16 @@ def _error_in_unused_value(difference: Difference) -> bool:
     )
 
 
+def _error_in_dropped_row(difference: Difference) -> bool:
+    mongodb, coffer = difference.outcomes()
+    stages = " ".join(name for stage in difference.case.command.get("pipeline", []) for name in stage)
+    drops = re.search(r"\$(addFields|set|project|lookup) .*\$(match|limit|skip)", stages)
+    is_late = bool(mongodb) and not coffer and "xecutor error" in difference.mongodb_message
+    stored = sum(len(command.get("documents", [])) for command in difference.case.setup)
+    returned = len(difference.got.get("documents", []))
+    return is_late and bool(drops) and returned < stored and _is_shrunk(difference, returned + 1)
+
+
 # By the first column of their row.
 KNOWN: dict[str, Callable[[Difference], bool]] = {
     "last digits of sums, averages and deviations": _rounding,
@@ -313,6 +328,7 @@ KNOWN: dict[str, Callable[[Difference], bool]] = {
     "a `findAndModify` whose projection fails": _failed_projection,
     "an `updateMany` that fails part way": _partly_updated,
     "an error in a value that a later stage drops": _error_in_unused_value,
+    "an error in a row that a later stage drops": _error_in_dropped_row,
     "`$unset` of an array element that is null": _unset_null,
     "an upsert with `$in` of one value, repeated": _upsert_with_repeated_value,
     "a sort by a path into an array, before a projection": _sort_before_projection,
