@@ -93,7 +93,7 @@ impl ClusterClock {
         Ok(())
     }
 
-    /// The time of an entry that this member has begun to apply. A later one gets the last known second.
+    /// The time of an entry that this member shows. A later one can get an earlier second than its own.
     pub fn time_of(&self, index: u64) -> ClusterTime {
         let known = self.0.read();
         let cached = || known.spans.iter().find(|(entries, _)| entries.contains(&index)).map(|span| span.1);
@@ -104,10 +104,13 @@ impl ClusterClock {
         let admin = known.admin.upgrade();
         drop(known);
         // Only a member that stops can't read them, and the undated time names the same entry.
-        let Some((entries, tick)) = admin.and_then(|admin| search(&admin, index)) else {
+        let Some((tick, end)) = admin.and_then(|admin| search(&admin, index)) else {
             return ClusterTime(index);
         };
-        self.0.write().remember(entries, tick);
+        // Behind the last stored tick, there can be others that are not written yet.
+        if let Some(end) = end {
+            self.0.write().remember(tick.index..end, tick);
+        }
         tick.time_of(index)
     }
 
@@ -141,11 +144,11 @@ fn all_members_tick(admin: &DatabaseInstance, command: &Command) -> Result<bool,
         || admin.get(&Key::system(SystemKind::Parameter.number(), &record))?.is_some())
 }
 
-/// The last stored tick up to `index`, and entries that are known to have it.
-fn search(admin: &DatabaseInstance, index: u64) -> Option<(Range<u64>, Tick)> {
+/// The last stored tick up to `index`, and the index of the next one if that is stored.
+fn search(admin: &DatabaseInstance, index: u64) -> Option<(Tick, Option<u64>)> {
     let count = Tick::read(admin, Key::LAST_TICK).ok()??.number + 1;
     let (mut numbers, mut found, mut end) =
-        (count.saturating_sub(STORED_TICKS)..count, Tick::default(), index + 1);
+        (count.saturating_sub(STORED_TICKS)..count, Tick::default(), None);
     while !numbers.is_empty() {
         let middle = numbers.start.midpoint(numbers.end);
         let tick = Tick::read(admin, &Key::tick(middle % STORED_TICKS)).ok()??;
@@ -153,8 +156,8 @@ fn search(admin: &DatabaseInstance, index: u64) -> Option<(Range<u64>, Tick)> {
             // Overwritten meanwhile.
             _ if tick.number != middle => numbers.start = middle + 1,
             true => (found, numbers.start) = (tick, middle + 1),
-            false => (end, numbers.end) = (tick.index, middle),
+            false => (end, numbers.end) = (Some(tick.index), middle),
         }
     }
-    Some((found.index..end, found))
+    Some((found, end))
 }

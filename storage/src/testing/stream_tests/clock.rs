@@ -1,6 +1,7 @@
 //! Cluster times follow the wall clock, and name their entries.
 
 use super::*;
+use crate::{engine::Committed, raft_types::Proposal};
 
 const NOON: u32 = 1_800_000_000;
 
@@ -63,6 +64,39 @@ fn a_start_that_this_member_has_not_reached_stays_in_its_tokens() {
     (3..=5).for_each(|id| member.insert_at(NOON + 2, id));
     assert_eq!(told(&member.read(&mut stream).unwrap()), "insert 4, insert 5");
     assert_eq!(told(&member.events(collection(), resumed).unwrap()), "insert 4, insert 5");
+}
+
+#[test]
+fn a_question_in_the_middle_of_a_batch_spoils_no_later_answer() {
+    let mut member = Member::with_clock();
+    member.insert_at(NOON, 0);
+    let first = member.node.engine.databases().published_index() + 1;
+    let entries = Vec::from_iter((1..=50).map(|id| {
+        let (action, now_ms) =
+            (Some(insert(member.a, "c", &[doc! {"_id": id}])), (i64::from(NOON) + id) * 1000);
+        let command = Command {
+            format: wire::FORMAT,
+            feature: member.node.feature,
+            now_ms,
+            action,
+            ..Command::default()
+        };
+        member.node.append(EntryPayload::Normal(Proposal::new(&command)))
+    }));
+    let clock = member.node.engine.databases().clock();
+    // As a stream that resumes on a member which catches up.
+    let asking = entries.iter().inspect(|entry| {
+        if entry.log_id.index == first + 45 {
+            clock.time_of(first + 3);
+        }
+    });
+    member
+        .node
+        .engine
+        .applier()
+        .apply_all(asking.map(|entry| (Committed::new(entry), ())), |(), _| ())
+        .unwrap();
+    assert_eq!(clock.time_of(first + 3).timestamp().time, NOON + 4);
 }
 
 #[test]
