@@ -53,6 +53,25 @@ impl Choice<'_> {
         self.accesses.len() > 1 || self.accesses.iter().any(|(access, _)| access.repeats())
     }
 
+    /// Whether it reads all that `single` does and more, without saving a sort. That is so for an `$or` with a branch that only
+    /// the conditions beside the `$or` narrow.
+    pub(super) fn contains(&self, single: &Self, request: &PlanRequest<'_>) -> bool {
+        let [(only, _)] = single.accesses.as_slice() else { return false };
+        let is_same = |access: &Access<'_>| {
+            access.index.source == only.index.source
+                && access.jumps.is_none()
+                && access
+                    .bounds
+                    .iter()
+                    .map(|bound| &bound.keys.intervals)
+                    .eq(only.bounds.iter().map(|bound| &bound.keys.intervals))
+        };
+        self.accesses.len() > 1
+            && !self.is_exact()
+            && (self.sorts(request) || !single.sorts(request))
+            && self.accesses.iter().any(|(access, _)| is_same(access))
+    }
+
     /// Whether index entries suffice.
     pub(super) fn is_covered(&self, request: &PlanRequest<'_>) -> bool {
         let Some(needed) = request.needed else { return false };
@@ -112,4 +131,26 @@ pub(super) fn counted(access: &Access<'_>, count: &CountKeys<'_>, limit: usize) 
     ranges(access, 0).iter().flat_map(|(_, ranges)| ranges).try_fold(0, |seen, range| {
         Some(seen + count(access.index.source, range, limit - seen)).filter(|seen| *seen < limit)
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use bson::doc;
+
+    use crate::{Filter, IndexCandidate, IndexSpec, PlanRequest, plans};
+
+    #[test]
+    fn a_union_is_tried_only_if_each_branch_reads_less_than_a_single_scan() {
+        let specs = [doc! {"a": 1}, doc! {"b": 1}].map(|key| IndexSpec::parse(&doc! {"key": key}).unwrap());
+        let candidates = specs.each_ref().map(|spec| IndexCandidate { spec, multikey: 0 });
+        for (branches, has_union) in [
+            ([doc! {"c": 1}, doc! {"d": 1}], false),
+            ([doc! {"b": 1}, doc! {"d": 1}], false),
+            ([doc! {"b": 1}, doc! {"a": 7, "d": 1}], true),
+        ] {
+            let filter = Filter::parse(&doc! {"a": {"$gt": 1}, "$or": branches.to_vec()}).unwrap();
+            let plans = plans(&PlanRequest::new(&filter, 1000), &candidates).unwrap();
+            assert_eq!(plans.iter().any(|plan| plan.scans().len() > 1), has_union, "{branches:?}");
+        }
+    }
 }

@@ -238,7 +238,12 @@ impl<'c> Planner<'_, 'c> {
             for branches in &conjunction.alternatives {
                 let orders = if self.sort.is_empty() { &[false][..] } else { &[true, false] };
                 let unions = orders.iter().filter_map(|ordered| self.union(conjunction, branches, *ordered));
-                choices.extend(unions.map(|accesses| Choice { accesses }));
+                for union in unions.map(|accesses| Choice { accesses }) {
+                    // Without a trial, all versions must choose the same.
+                    if !self.for_trial || !choices.iter().any(|single| union.contains(single, self.request)) {
+                        choices.push(union);
+                    }
+                }
             }
         }
         Some(choices)

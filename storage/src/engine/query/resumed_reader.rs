@@ -13,7 +13,7 @@ use coffer_document::{Direction, KeyRange, Plan, ReadCollection, Scan, Source, S
 use crate::{
     engine::{
         state::Progress,
-        state::{CollectionReader, Lookup, StoredDocument, as_it_is},
+        state::{CollectionReader, Head, Heads, Lookup, MANY_RANGES, StoredDocument, as_it_is},
     },
     error::StorageError,
     instance::DatabaseInstance,
@@ -24,6 +24,7 @@ pub struct ResumedReader<'a> {
     view: &'a CollectionReader<'a>,
     plan: &'a Plan,
     lookup: RefCell<Lookup<'a>>,
+    heads: RefCell<Heads<'a>>,
     /// Whether the rest of the last entry's group must be passed.
     ends_group: Cell<bool>,
     begun: &'a [Progress],
@@ -47,7 +48,16 @@ impl<'a> ResumedReader<'a> {
     pub fn new(view: &'a CollectionReader<'a>, plan: &'a Plan, begun: &'a [Progress]) -> Self {
         let scans = plan.scans().iter().map(|_| ScanState::default()).collect();
         let lookup = RefCell::new(view.lookup());
-        Self { view, plan, lookup, ends_group: Cell::new(false), begun, scans, next_scan: Cell::new(0) }
+        Self {
+            view,
+            plan,
+            lookup,
+            heads: RefCell::default(),
+            ends_group: Cell::new(false),
+            begun,
+            scans,
+            next_scan: Cell::new(0),
+        }
     }
 
     /// Notes that the last entry was a match.
@@ -77,6 +87,19 @@ impl<'a> ResumedReader<'a> {
         self.scans.iter().enumerate().map(of_scan).collect()
     }
 
+    /// `None` also after an error, which the scan meets again if it gets that far.
+    fn head(&self, scan: &Scan, rest: &[KeyRange]) -> Option<Head> {
+        let is_one_of_many = self.plan.is_merged() && self.scans.len() >= MANY_RANGES;
+        match (scan.source, rest) {
+            (Source::Index(_), [range])
+                if is_one_of_many && !scan.has_jumps() && !self.plan.passes_groups() =>
+            {
+                self.heads.borrow_mut().read(self.view, scan.source, range, scan.direction).ok()
+            }
+            _ => None,
+        }
+    }
+
     fn open<'v, T: 'v>(
         &'v self,
         source: Source,
@@ -89,8 +112,14 @@ impl<'a> ResumedReader<'a> {
             Some(progress) => progress.rest_of(ranges, direction),
             None => ranges.to_vec(),
         };
-        let scan = &self.scans[number];
-        let mut entries = self.view.read(source, rest, direction, decode).jumping(&self.plan.scans()[number]);
+        let (scan, planned) = (&self.scans[number], &self.plan.scans()[number]);
+        let (head, rest) = match self.head(planned, &rest) {
+            Some(head) => (head.entries, head.progress.rest_of(&rest, direction)),
+            None => (Vec::new(), rest),
+        };
+        let mut head =
+            head.into_iter().map(move |(key, value)| Ok((key, decode(self.view.instance(), &value)?)));
+        let mut entries = self.view.read(source, rest, direction, decode).jumping(planned);
         Box::new(iter::from_fn(move || {
             if self.ends_group.take()
                 && let Some(Err(error)) =
@@ -98,7 +127,7 @@ impl<'a> ResumedReader<'a> {
             {
                 return Some(Err(error));
             }
-            let next = entries.next();
+            let next = head.next().or_else(|| entries.next());
             match &next {
                 Some(Ok((key, _))) => {
                     let mut last = scan.last.borrow_mut();

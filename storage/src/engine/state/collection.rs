@@ -22,7 +22,7 @@ use crate::{
 const KEYS_A_LOOK: u32 = 1024;
 
 /// The ranges of an index from which they share an iterator. Fewer are often long, and sharing slows each step.
-const MANY_RANGES: usize = if cfg!(test) { 2 } else { 8 };
+pub const MANY_RANGES: usize = if cfg!(test) { 2 } else { 8 };
 
 /// A snapshot of a collection and its indexes, for query plans.
 pub struct CollectionReader<'a> {
@@ -59,6 +59,11 @@ impl<'a> CollectionReader<'a> {
         'a: 's,
     {
         CollectionReader { state, indexes: self.indexes.clone(), bytes_read: Cell::new(0), ..*self }
+    }
+
+    /// The database, which names itself in errors.
+    pub fn instance(&self) -> &DatabaseInstance {
+        &self.state.instance
     }
 
     /// For the documents of many index entries.
@@ -223,7 +228,7 @@ impl<'a> CollectionReader<'a> {
         self.is_sequenced && source == Source::Collection && !range.is_in_insertion_order()
     }
 
-    fn key(&self, source: Source, is_indirect: bool, rest: &[u8]) -> Vec<u8> {
+    pub(super) fn key(&self, source: Source, is_indirect: bool, rest: &[u8]) -> Vec<u8> {
         match source {
             Source::Collection if is_indirect => Key::sequence(self.collection, rest),
             Source::Collection => Key::document(self.collection, rest),

@@ -8,6 +8,7 @@ mod byte_list;
 mod cancel;
 mod collection;
 mod document_scan;
+mod heads;
 mod index_scan;
 mod lookup;
 mod parallel_scan;
@@ -35,8 +36,9 @@ use rocksdb::{DBPinnableSlice, ErrorKind};
 use self::stored_keys::{SharedIterator, StoredKeys};
 pub use self::{
     cancel::Cancel,
-    collection::{CollectionReader, Entries, as_it_is},
+    collection::{CollectionReader, Entries, MANY_RANGES, as_it_is},
     document_scan::scan_documents,
+    heads::{Head, Heads},
     lookup::Lookup,
     parallel_scan::{ParallelScan, Prepare, Scanned},
     planning::{Effort, Undecoded},

@@ -57,6 +57,31 @@ fn an_index_scan_keeps_its_order_whichever_thread_fetches() {
 }
 
 #[test]
+fn merged_scans_continue_behind_their_heads() {
+    let mut reads = Reads::new();
+    // The scans have from no entry to far more than a head. Some entries are too long for one.
+    let document = |id: i32| {
+        doc! {"_id": id, "n": id.isqrt(), "at": id * 37 % 100, "text": "x".repeat(if id % 7 == 3 { 2000 } else { 1 })}
+    };
+    reads.insert("c", &Vec::from_iter((0..100).map(document)));
+    reads.index("c", &[doc! {"n": 1, "at": 1, "text": 1}]);
+    reads.run(Action::Delete(delete(reads.db, "c", doc! {"_id": {"$gte": 25, "$lt": 45}})));
+    let mut expected = Vec::from_iter((0..25).chain(45..81).map(document));
+    expected.sort_by_key(|document| document.get_i32("at").unwrap());
+    for direction in [1, -1] {
+        for batch in [1, 2, 7, usize::MAX] {
+            let (filter, sort) = (doc! {"n": {"$in": Vec::from_iter(-1..9)}}, Some(doc! {"at": direction}));
+            let meter = Meter::start();
+            let found =
+                meter.clone().during(|| reads.find(FindQuery { filter, sort, ..reads.query("c") }, batch));
+            assert!(found.unwrap() == expected, "{direction}, by {batch}");
+            assert!(!meter.read().plan.unwrap().sorts);
+        }
+        expected.reverse();
+    }
+}
+
+#[test]
 fn a_sort_with_a_limit_returns_the_first_of_equal_documents_whole() {
     let mut reads = Reads::new();
     reads.insert("c", &documents());

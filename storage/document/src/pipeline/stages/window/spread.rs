@@ -19,6 +19,11 @@ impl Spread {
         Ok(Self(check_expression_path(path)?.components().iter().map(|name| name.name.clone()).collect()))
     }
 
+    /// Whether setting it to `value` can give a row more levels.
+    pub(super) fn can_deepen(&self, value: &Bson) -> bool {
+        self.0.len() > 1 || RawValue::of_scalar(value).is_none()
+    }
+
     /// Writes an encoded row with the field set.
     pub(super) fn write(&self, row: &[u8], value: Bson, out: &mut Vec<u8>) -> Result<(), DocumentError> {
         let mut parent = RawValue::Document(row);

@@ -112,7 +112,7 @@ impl WindowFields {
         };
         append(out, record.document())?;
         let mut before = Vec::with_capacity(out.len() + 128);
-        let mut held = 0;
+        let (mut held, mut may_be_deeper) = (0, false);
         for ((field, function), working) in self.output.iter().zip(&mut present.functions) {
             let value = match (function, working) {
                 (Function::Frame(gather, bounds), Working::Frame(frame)) => {
@@ -130,11 +130,14 @@ impl WindowFields {
             };
             std::mem::swap(out, &mut before);
             out.clear();
+            may_be_deeper |= field.can_deepen(&value);
             field.write(&before, value, out)?;
             check_size(out)?;
         }
         present.index += 1;
-        check_row(out)?;
+        if may_be_deeper {
+            check_row(out)?;
+        }
         Ok(true)
     }
 }
