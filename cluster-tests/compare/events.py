@@ -42,10 +42,10 @@ def _masked(value: object) -> object:
 
 
 def in_defined_order(events: list[Document]) -> list[Document]:
-    """Without two orders that MongoDB leaves open: of one write's deletions, and of a new image's fields."""
+    """Without the orders of one write's deletions, of a new image's fields, and of removed fields."""
     ordered: list[Document] = []
     for is_deletion, run in groupby(events, lambda event: event.get("operationType") == "delete"):
-        shown = [_with_sorted_image(event) for event in run]
+        shown = [_with_sorted_removals(_with_sorted_image(event)) for event in run]
         ordered += sorted(shown, key=text) if is_deletion else shown
     return ordered
 
@@ -54,6 +54,13 @@ def _with_sorted_image(event: Document) -> Document:
     if event.get("operationType") not in ("update", "replace") or not event.get("fullDocument"):
         return event
     return event | {"fullDocument": dict(sorted(event["fullDocument"].items()))}
+
+
+def _with_sorted_removals(event: Document) -> Document:
+    changes = event.get("updateDescription", {})
+    if "removedFields" not in changes:
+        return event
+    return event | {"updateDescription": changes | {"removedFields": sorted(changes["removedFields"])}}
 
 
 def has_images(event: Document) -> bool:

@@ -177,6 +177,8 @@ def _null_at_position(difference: Difference) -> bool:
 def _unused_constant(difference: Difference) -> bool:
     mongodb, coffer = difference.outcomes()
     is_early = "Failed to optimize" in difference.mongodb_message or not difference.case.setup
+    # Without a match, it has projected nothing.
+    is_early |= "fields" in difference.case.command and difference.got.get("lastErrorObject", {}).get("n") == 0
     is_empty = not any(difference.got.get(part) for part in ("nModified", "upserted"))
     return (
         bool(mongodb)
@@ -308,6 +310,10 @@ def _error_in_dropped_row(difference: Difference) -> bool:
     return is_late and bool(drops) and returned < stored and _is_shrunk(difference, returned + 1)
 
 
+def _sort_by_two_arrays(difference: Difference) -> bool:
+    return not difference.outcomes()[1] and "keys that are parallel arrays" in difference.mongodb_message
+
+
 # By the first column of their row.
 KNOWN: dict[str, Callable[[Difference], bool]] = {
     "last digits of sums, averages and deviations": _rounding,
@@ -331,6 +337,7 @@ KNOWN: dict[str, Callable[[Difference], bool]] = {
     "an error in a row that a later stage drops": _error_in_dropped_row,
     "`$unset` of an array element that is null": _unset_null,
     "an upsert with `$in` of one value, repeated": _upsert_with_repeated_value,
+    "sort by fields in two different arrays": _sort_by_two_arrays,
     "a sort by a path into an array, before a projection": _sort_before_projection,
     "`$top` and `$bottom` by a path through an empty array": _top_through_empty_array,
 }
