@@ -178,7 +178,8 @@ def _unused_constant(difference: Difference) -> bool:
     mongodb, coffer = difference.outcomes()
     is_early = "Failed to optimize" in difference.mongodb_message or not difference.case.setup
     # Without a match, it has projected nothing.
-    is_early |= "fields" in difference.case.command and difference.got.get("lastErrorObject", {}).get("n") == 0
+    matches = difference.got.get("lastErrorObject", {}).get("n")
+    is_early |= "fields" in difference.case.command and matches == 0
     is_empty = not any(difference.got.get(part) for part in ("nModified", "upserted"))
     return (
         bool(mongodb)
