@@ -39,8 +39,12 @@ async fn stand_if_silent(member: &Member, raft: &Raft) -> Option<()> {
         if member.is_stopping() || raft.metrics().borrow_watched().running_state.is_err() {
             return None;
         }
-        let heard =
-            raft.with_raft_state(|state| state.vote_last_modified().filter(|_| state.vote_ref().committed));
+        // A leader never hears from itself. It would stand against its successor, just after voting for it.
+        let heard = raft.with_raft_state(|state| {
+            state
+                .vote_last_modified()
+                .filter(|_| state.vote_ref().committed && !state.server_state.is_leader())
+        });
         heard.await.ok()
     };
     let Some(heard) = last_heard().await? else { return Some(()) };
