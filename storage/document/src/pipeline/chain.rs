@@ -10,6 +10,7 @@ use super::{
     Execution, Host, Take,
     context::Context,
     operator::{Flow, Operator},
+    sink::Sink,
 };
 
 /// The unfinished stages of an execution. Its functions give finished rows to `take`, and return whether that wants more.
@@ -53,6 +54,11 @@ impl<H: Host> Chain<H> {
         take: Take<'_, H>,
     ) -> Result<bool, H::Error> {
         Ok(self.carry(at, Some(row), context, take)? && self.ready(context, take)?)
+    }
+
+    /// The stage `at`, if it keeps its input by a key.
+    pub(super) fn sink(&mut self, at: usize) -> Option<&mut dyn Sink<H>> {
+        self.operators.get_mut(at)?.sink()
     }
 
     /// Signals the end of the caller's rows.

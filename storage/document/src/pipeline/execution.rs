@@ -39,7 +39,10 @@ pub(super) enum Feed<H: Host> {
 }
 
 impl<H: Host> Execution<H> {
-    pub(super) fn new(context: Context<H>, feed: Feed<H>, chain: Chain<H>) -> Self {
+    pub(super) fn new(context: Context<H>, mut feed: Feed<H>, mut chain: Chain<H>) -> Self {
+        if let Feed::Rows(_, preparation) = &mut feed {
+            preparation.keying = chain.sink(preparation.stages.len()).and_then(|sink| sink.keying());
+        }
         Self {
             hides_metadata: context.has_metadata,
             context,
@@ -133,22 +136,28 @@ impl<H: Host> Execution<H> {
     fn feed(&mut self, take: Take<'_, H>) -> Result<bool, H::Error> {
         let Self { context, feed, chain, .. } = self;
         let mut wants_more = true;
-        let mut push = |at: usize, row: &[u8]| {
+        let mut push = |chain: &mut Chain<H>, at: usize, row: &[u8]| {
             context.host.check()?;
             wants_more = chain.push(at, row, context, take)?;
             Ok(wants_more && chain.is_open())
         };
         match feed {
             Feed::Rows(rows, preparation) => {
-                let mut needed = Vec::new();
+                let (mut needed, at) = (Vec::new(), preparation.stages.len());
                 H::lend(rows, preparation, |lent| match (lent, &preparation.fields) {
                     (Lent::Prepared([]), _) => Ok(true),
-                    (Lent::Prepared(row), _) => push(preparation.stages.len(), row),
-                    (Lent::Stored(document), None) => push(0, document),
+                    (Lent::Prepared(row), _) => match preparation.split_keyed(row).zip(chain.sink(at)) {
+                        Some(((key, record), sink)) => {
+                            crate::memory::check()?;
+                            sink.push_keyed(key, record, context).map(|()| true)
+                        }
+                        None => push(chain, at, row),
+                    },
+                    (Lent::Stored(document), None) => push(chain, 0, document),
                     (Lent::Stored(document), Some(fields)) => {
                         needed.clear();
                         fields.copy(document, &mut needed)?;
-                        push(0, &needed)
+                        push(chain, 0, &needed)
                     }
                 })?;
             }
@@ -156,7 +165,7 @@ impl<H: Host> Execution<H> {
                 for document in documents {
                     let row = encoded(&document)?;
                     check_row(&row)?;
-                    if !push(0, &row)? {
+                    if !push(chain, 0, &row)? {
                         break;
                     }
                 }

@@ -21,6 +21,7 @@
 //! | `host`, `leading`, `shortcuts`, `preparation` | the interface to a store |
 //! | `execution`, `chain`, `operator` | running a pipeline |
 //! | `stages/` | one file or more for each stage |
+//! | `sink` | the keys of sorts and groups, computed by any thread |
 //! | `memory`, `sorter`, `buffer`, `merge`, `record` | data that exceeds the memory limit |
 //! | `join/` | the documents of another collection |
 //! | `views` | the pipelines behind the names of views |
@@ -47,6 +48,7 @@ mod preparation;
 mod random;
 mod record;
 mod shortcuts;
+mod sink;
 mod sorter;
 mod source;
 mod specification;

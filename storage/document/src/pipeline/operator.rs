@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bson::Document;
 
-use super::{Execution, Host, context::Context};
+use super::{Execution, Host, context::Context, sink::Sink};
 use crate::{
     DocumentError, MAX_COMPUTED_BYTES, MAX_NESTING, Metadata, Variables,
     decode::decode_own,
@@ -32,6 +32,11 @@ impl Flow {
 pub(super) trait Operator<H: Host>: Send {
     /// Takes a row.
     fn push(&mut self, row: &[u8], out: &mut Vec<u8>, context: &Context<H>) -> Result<Flow, H::Error>;
+
+    /// Itself, if it keeps its input by a key.
+    fn sink(&mut self) -> Option<&mut dyn Sink<H>> {
+        None
+    }
 
     /// Signals the end of the input.
     fn end(&mut self, _context: &Context<H>) -> Result<(), H::Error> {

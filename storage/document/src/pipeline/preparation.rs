@@ -2,13 +2,17 @@
 
 use std::{collections::BTreeSet, fmt, mem, sync::Arc};
 
-use super::{operator::Flow, parse::Written, stages::Stage};
+use super::{operator::Flow, parse::Written, sink::Keying, stages::Stage};
 use crate::{FieldSet, Variables, raw::Row};
 
-/// Selects the needed fields of a document, and applies the stages that filter or reshape it.
+/// Room for what a stage adds to a row.
+const SPARE_BYTES: usize = 128;
+
+/// Selects the needed fields of a document, applies the stages that filter or reshape it, and computes its key in the next one.
 pub struct Preparation {
     pub(super) fields: Option<FieldSet>,
     pub(super) stages: Vec<Stage>,
+    pub(super) keying: Option<Arc<dyn Keying>>,
     variables: Arc<Variables>,
 }
 
@@ -23,6 +27,7 @@ impl Preparation {
         Self {
             fields: fields.map(FieldSet::of_paths),
             stages: stages.cloned().collect(),
+            keying: None,
             variables: variables.clone(),
         }
     }
@@ -37,7 +42,7 @@ impl Preparation {
         let mut spare = Vec::new();
         for stage in &self.stages {
             spare.clear();
-            spare.reserve(out.capacity());
+            spare.reserve(out.len() + SPARE_BYTES);
             let flow = stage.in_place(
                 &Row::light(if out.is_empty() { document } else { out }, &self.variables),
                 &mut spare,
@@ -52,7 +57,26 @@ impl Preparation {
                 Some(Flow::Written) | None => return false,
             }
         }
-        !out.is_empty()
+        let Some(keying) = &self.keying else { return !out.is_empty() };
+        spare.clear();
+        spare.reserve(out.len() + SPARE_BYTES);
+        let keyed = keying.write_keyed(
+            &Row::light(if out.is_empty() { document } else { out }, &self.variables),
+            &mut spare,
+        );
+        out.clear();
+        if let Ok(Some(key_length)) = keyed {
+            spare.extend_from_slice(&key_length.to_ne_bytes());
+            *out = spare;
+        }
+        keyed.is_ok()
+    }
+
+    /// The key and the record in a result of [`Preparation::apply`]; `None` if results are rows.
+    #[inline]
+    pub(super) fn split_keyed<'p>(&self, prepared: &'p [u8]) -> Option<(&'p [u8], &'p [u8])> {
+        let (both, key_length) = self.keying.as_ref().and(prepared.split_last_chunk())?;
+        Some(both.split_at(usize::from_ne_bytes(*key_length)))
     }
 }
 

@@ -43,9 +43,15 @@ impl<H: Host> Sorter<H> {
         if self.wants(key) { self.add(Record::new(key, document)?, context) } else { Ok(()) }
     }
 
-    fn wants(&self, key: &[u8]) -> bool {
+    /// Whether it would keep a document with this key.
+    pub(super) fn wants(&self, key: &[u8]) -> bool {
         // Equal ones after the last needed one are never needed.
-        [self.end.as_deref(), self.buffer.end()].into_iter().flatten().all(|end| key < end)
+        self.end().is_none_or(|end| key < end)
+    }
+
+    /// The key from which later documents are not needed. It never rises.
+    pub(super) fn end(&self) -> Option<&[u8]> {
+        self.buffer.end().or(self.end.as_deref())
     }
 
     fn add(&mut self, record: Record, context: &Context<H>) -> Result<(), H::Error> {

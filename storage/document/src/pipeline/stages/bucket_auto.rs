@@ -19,9 +19,10 @@ use crate::{
         merge::Merge,
         operator::{Flow, Operator},
         record::Record,
+        sink::{Keying, Sink},
         sorter::Sorter,
     },
-    raw::{RawValue, encoded},
+    raw::{RawValue, Row, encoded},
 };
 
 /// Divides rows into buckets of about equal size.
@@ -194,22 +195,40 @@ fn value_of(record: &Record) -> Result<Bson, DocumentError> {
     Accumulation::id_of(record.document())?.decode()
 }
 
-impl<H: Host> Operator<H> for Bucketing<H> {
-    fn push(&mut self, row: &[u8], out: &mut Vec<u8>, context: &Context<H>) -> Result<Flow, H::Error> {
-        let row = context.row(row);
-        let value = self.stage.value.of_row(&row)?.or_null();
-        if let Some(granularity) = &self.stage.granularity {
+impl Keying for BucketAuto {
+    fn write_keyed(&self, row: &Row<'_>, out: &mut Vec<u8>) -> Result<Option<usize>, DocumentError> {
+        let value = self.value.of_row(row)?.or_null();
+        if let Some(granularity) = &self.granularity {
             granularity.check(&value.decode()?)?;
         }
-        Accumulation::record(&self.stage.fields, value, &row, out)?;
-        let length = out.len();
-        value.write_key(context.variables.collation(), out)?;
-        if let BucketPhase::Taking(sorter) = &mut self.state {
-            let (record, key) = out.split_at(length);
-            sorter.push(key, record, context)?;
-            self.rows += 1;
+        value.write_key(row.variables().collation(), out)?;
+        let key_length = out.len();
+        Accumulation::record(&self.fields, value, row, out).map(|()| Some(key_length))
+    }
+}
+
+impl<H: Host> Sink<H> for Bucketing<H> {
+    fn keying(&self) -> Option<Arc<dyn Keying>> {
+        Some(self.stage.clone())
+    }
+
+    fn push_keyed(&mut self, key: &[u8], record: &[u8], context: &Context<H>) -> Result<(), H::Error> {
+        let BucketPhase::Taking(sorter) = &mut self.state else { return Ok(()) };
+        self.rows += 1;
+        sorter.push(key, record, context)
+    }
+}
+
+impl<H: Host> Operator<H> for Bucketing<H> {
+    fn push(&mut self, row: &[u8], out: &mut Vec<u8>, context: &Context<H>) -> Result<Flow, H::Error> {
+        if let Some(key_length) = self.stage.write_keyed(&context.row(row), out)? {
+            self.push_keyed(&out[..key_length], &out[key_length..], context)?;
         }
         Ok(Flow::Nothing)
+    }
+
+    fn sink(&mut self) -> Option<&mut dyn Sink<H>> {
+        Some(self)
     }
 
     fn end(&mut self, _: &Context<H>) -> Result<(), H::Error> {

@@ -1,5 +1,10 @@
 //! `$sort` and `$sample`, which is a sort by random numbers.
 
+use std::sync::{
+    Arc,
+    atomic::{AtomicU64, Ordering::Relaxed},
+};
+
 use bson::Bson;
 
 use crate::{
@@ -12,10 +17,11 @@ use crate::{
         merge::Merge,
         operator::{Flow, Operator},
         random::Random,
+        sink::{Keying, Sink},
         sorter::Sorter,
         specification::Specification,
     },
-    raw::append,
+    raw::{Row, append},
 };
 
 /// Reads the argument of `$sort`.
@@ -53,8 +59,31 @@ pub(super) fn parse_sample(argument: &Bson) -> Result<u64, DocumentError> {
 
 /// The sort criterion.
 enum Order {
-    Sort(Sort),
+    Sort(Arc<ByFields>),
     Chance(Random),
+}
+
+/// A sort that the threads of a scan share.
+struct ByFields {
+    sort: Sort,
+    /// Rows whose [`key_start`] is greater are behind the limit already, so no thread copies them.
+    cutoff: AtomicU64,
+}
+
+/// A number that is greater only for a greater key.
+fn key_start(key: &[u8]) -> u64 {
+    u64::from_be_bytes(std::array::from_fn(|at| key.get(at).copied().unwrap_or(0)))
+}
+
+impl Keying for ByFields {
+    fn write_keyed(&self, row: &Row<'_>, out: &mut Vec<u8>) -> Result<Option<usize>, DocumentError> {
+        self.sort.write_key(row, Sort::stage_key, out)?;
+        if key_start(out) > self.cutoff.load(Relaxed) {
+            return Ok(None);
+        }
+        let key_length = out.len();
+        append(out, row.bytes()).map(|()| Some(key_length))
+    }
 }
 
 /// Reads all rows, and returns them in another order.
@@ -73,7 +102,8 @@ enum SortPhase<H: Host> {
 impl<H: Host> Sorting<H> {
     /// By `sort`; `wanted` is the number of first rows needed.
     pub(in crate::pipeline) fn new(sort: Sort, wanted: Option<u64>, context: &Context<H>) -> Self {
-        Self { order: Order::Sort(sort), state: SortPhase::Taking(Sorter::new("$sort", wanted, context)) }
+        let order = Order::Sort(Arc::new(ByFields { sort, cutoff: AtomicU64::new(u64::MAX) }));
+        Self { order, state: SortPhase::Taking(Sorter::new("$sort", wanted, context)) }
     }
 
     /// `size` random rows; `stage` makes the samples of one pipeline independent.
@@ -86,16 +116,36 @@ impl<H: Host> Sorting<H> {
     }
 }
 
+impl<H: Host> Sink<H> for Sorting<H> {
+    fn keying(&self) -> Option<Arc<dyn Keying>> {
+        let Order::Sort(order) = &self.order else { return None };
+        Some(order.clone())
+    }
+
+    fn push_keyed(&mut self, key: &[u8], record: &[u8], context: &Context<H>) -> Result<(), H::Error> {
+        if let SortPhase::Taking(sorter) = &mut self.state
+            && sorter.wants(key)
+        {
+            sorter.push(key, record, context)?;
+            if let (Order::Sort(order), Some(end)) = (&self.order, sorter.end()) {
+                order.cutoff.store(key_start(end), Relaxed);
+            }
+        }
+        Ok(())
+    }
+}
+
 impl<H: Host> Operator<H> for Sorting<H> {
     fn push(&mut self, row: &[u8], key: &mut Vec<u8>, context: &Context<H>) -> Result<Flow, H::Error> {
-        if let SortPhase::Taking(sorter) = &mut self.state {
-            match &mut self.order {
-                Order::Sort(sort) => sort.write_key(&context.row(row), Sort::stage_key, key)?,
-                Order::Chance(random) => key.extend(random.draw().to_be_bytes()),
-            }
-            sorter.push(key, row, context)?;
+        match &mut self.order {
+            Order::Sort(order) => order.sort.write_key(&context.row(row), Sort::stage_key, key)?,
+            Order::Chance(random) => key.extend(random.draw().to_be_bytes()),
         }
-        Ok(Flow::Nothing)
+        self.push_keyed(key, row, context).map(|()| Flow::Nothing)
+    }
+
+    fn sink(&mut self) -> Option<&mut dyn Sink<H>> {
+        Some(self)
     }
 
     fn end(&mut self, _: &Context<H>) -> Result<(), H::Error> {

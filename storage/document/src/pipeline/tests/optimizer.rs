@@ -160,6 +160,35 @@ fn the_rows_are_those_of_the_pipeline_as_it_is_written() {
 }
 
 #[test]
+fn keys_that_a_scan_has_prepared_give_the_same_rows_and_errors() {
+    let (mut random, mut with_rows) = (seeded(), 0);
+    for _ in 0..2000 {
+        let host = collection(&mut random);
+        let [one, other] = [(); 2].map(|()| path(&mut random));
+        let (key, read) = (format!("${one}"), format!("${other}"));
+        let top = doc! {"$topN": {"n": 2, "sortBy": {other: 1}, "output": "$$ROOT"}};
+        let stages = documents(&match random.random_range(0..6) {
+            0 => bson!([{"$sort": {one: 1, other: -1}}, {"$limit": 2}]),
+            1 => bson!([{"$set": {"n": read}}, {"$sort": {"n": -1}}, {"$limit": 3}]),
+            2 => bson!([{"$group": {"_id": {"k": key}, "all": {"$push": read}, "top": top}}]),
+            3 => bson!([{"$group": {"_id": key, "last": {"$last": &read}, "n": {"$sum": {"$abs": read}}}}]),
+            4 => bson!([{"$bucketAuto": {"groupBy": key, "buckets": 3, "output": {"n": {"$max": read}}}}]),
+            _ => {
+                bson!([{"$setWindowFields": {"partitionBy": key, "sortBy": {other: 1}, "output": {"n": {"$rank": {}}}}}])
+            }
+        });
+        let options =
+            ExecutionOptions { memory_bytes: 1 << random.random_range(8..16), allow_disk_use: true };
+        // A scan prepares nothing behind this.
+        let unprepared = [vec![doc! {"$redact": "$$KEEP"}], stages.clone()].concat();
+        let [found, expected] = [&stages, &unprepared].map(|stages| run_on(&host, &stages.into(), options));
+        assert!(same(&found, &expected), "{stages:?}\ngives {found:?}\nnot   {expected:?}");
+        with_rows += usize::from(found.is_ok());
+    }
+    assert!((1000..2000).contains(&with_rows), "{with_rows}");
+}
+
+#[test]
 fn a_join_on_a_variable_finds_what_a_scan_for_each_row_does() {
     let mut random = seeded();
     for _ in 0..2000 {

@@ -3,10 +3,11 @@
 use bson::{Bson, Document};
 
 use crate::{
-    DocumentError,
+    DocumentError, MAX_NESTING,
     accumulator::Packed,
     decode::decode_own,
     path::check_expression_path,
+    pipeline::operator::{check_row, check_size},
     raw::{RawValue, encoded, set_path},
 };
 
@@ -19,12 +20,7 @@ impl Spread {
         Ok(Self(check_expression_path(path)?.components().iter().map(|name| name.name.clone()).collect()))
     }
 
-    /// Whether setting it to `value` can give a row more levels.
-    pub(super) fn can_deepen(&self, value: &Bson) -> bool {
-        self.0.len() > 1 || RawValue::of_scalar(value).is_none()
-    }
-
-    /// Writes an encoded row with the field set.
+    /// Writes an encoded row with the field set, and checks it.
     pub(super) fn write(&self, row: &[u8], value: Bson, out: &mut Vec<u8>) -> Result<(), DocumentError> {
         let mut parent = RawValue::Document(row);
         for name in &self.0[..self.0.len() - 1] {
@@ -32,10 +28,16 @@ impl Spread {
             if parent.is_array() {
                 let mut document = decode_own(row)?;
                 self.set(&mut document, value);
-                return encoded(&document).map(|bytes| *out = bytes);
+                *out = encoded(&document)?;
+                return check_row(out);
             }
         }
-        set_path(row, &self.0, Packed::new(value)?.raw(), out)
+        let value = Packed::new(value)?;
+        set_path(row, &self.0, value.raw(), out)?;
+        match MAX_NESTING.checked_sub(self.0.len()) {
+            Some(levels) => value.raw().check_nesting(levels).and_then(|()| check_size(out)),
+            None => check_row(out),
+        }
     }
 
     /// Sets the field.

@@ -20,7 +20,8 @@ use crate::{
         Host,
         context::Context,
         merge::Merge,
-        operator::{Flow, Operator, check_row, check_size},
+        operator::{Flow, Operator},
+        sink::{Keying, Sink},
         sorter::Sorter,
     },
     raw::{Row, append},
@@ -73,6 +74,12 @@ impl WindowFields {
         }
     }
 
+    /// Appends the key of `row`'s partition and of its place in that.
+    fn write_key(&self, row: &Row<'_>, key: &mut Vec<u8>) -> Result<(), DocumentError> {
+        self.write_partition_key(row, key)?;
+        self.sort.as_ref().map_or(Ok(()), |sort| sort.write_key(row, Sort::key, key))
+    }
+
     /// Starts with the rows of a partition.
     fn begin<H: Host>(
         &self,
@@ -110,9 +117,7 @@ impl WindowFields {
             row: record.document(),
             sort_field: self.sort_field.as_ref(),
         };
-        append(out, record.document())?;
-        let mut before = Vec::with_capacity(out.len() + 128);
-        let (mut held, mut may_be_deeper) = (0, false);
+        let (mut held, mut before) = (0, Vec::new());
         for ((field, function), working) in self.output.iter().zip(&mut present.functions) {
             let value = match (function, working) {
                 (Function::Frame(gather, bounds), Working::Frame(frame)) => {
@@ -128,31 +133,50 @@ impl WindowFields {
                 // Each function has its own execution.
                 _ => Bson::Null,
             };
-            std::mem::swap(out, &mut before);
-            out.clear();
-            may_be_deeper |= field.can_deepen(&value);
-            field.write(&before, value, out)?;
-            check_size(out)?;
+            let row = if out.is_empty() {
+                record.document()
+            } else {
+                std::mem::swap(out, &mut before);
+                out.clear();
+                &before
+            };
+            field.write(row, value, out)?;
         }
         present.index += 1;
-        if may_be_deeper {
-            check_row(out)?;
+        if self.output.is_empty() {
+            append(out, record.document())?;
         }
         Ok(true)
     }
 }
 
+impl Keying for WindowFields {
+    fn write_keyed(&self, row: &Row<'_>, out: &mut Vec<u8>) -> Result<Option<usize>, DocumentError> {
+        self.write_key(row, out)?;
+        let key_length = out.len();
+        append(out, row.bytes()).map(|()| Some(key_length))
+    }
+}
+
+impl<H: Host> Sink<H> for Windowing<H> {
+    fn keying(&self) -> Option<Arc<dyn Keying>> {
+        Some(self.stage.clone())
+    }
+
+    fn push_keyed(&mut self, key: &[u8], record: &[u8], context: &Context<H>) -> Result<(), H::Error> {
+        let WindowPhase::Taking(sorter) = &mut self.state else { return Ok(()) };
+        sorter.push(key, record, context)
+    }
+}
+
 impl<H: Host> Operator<H> for Windowing<H> {
     fn push(&mut self, row: &[u8], key: &mut Vec<u8>, context: &Context<H>) -> Result<Flow, H::Error> {
-        let row = context.row(row);
-        self.stage.write_partition_key(&row, key)?;
-        if let Some(sort) = &self.stage.sort {
-            sort.write_key(&row, Sort::key, key)?;
-        }
-        if let WindowPhase::Taking(sorter) = &mut self.state {
-            sorter.push(key, row.bytes(), context)?;
-        }
-        Ok(Flow::Nothing)
+        self.stage.write_key(&context.row(row), key)?;
+        self.push_keyed(key, row, context).map(|()| Flow::Nothing)
+    }
+
+    fn sink(&mut self) -> Option<&mut dyn Sink<H>> {
+        Some(self)
     }
 
     fn end(&mut self, _: &Context<H>) -> Result<(), H::Error> {
