@@ -72,6 +72,24 @@ impl Choice<'_> {
             && self.accesses.iter().any(|(access, _)| is_same(access))
     }
 
+    /// Whether it has the order of a sort, from a part of an index.
+    pub(super) fn is_ordered_and_bounded(&self) -> bool {
+        matches!(self.accesses.as_slice(), [(access, Some(_))] if !access.bounds.is_empty() && !access.repeats())
+    }
+
+    /// Whether it passes every document, in an index that has only the fields of the sort.
+    pub(super) fn is_only_ordered(&self, request: &PlanRequest<'_>) -> bool {
+        let ([(access, Some(_))], Some(sort)) = (self.accesses.as_slice(), request.sort) else {
+            return false;
+        };
+        let spec = access.index.spec;
+        access.bounds.is_empty()
+            && access.jumps.is_none()
+            && !spec.is_partial()
+            && !spec.is_sparse()
+            && spec.fields().len() == sort.fields().count()
+    }
+
     /// Whether index entries suffice.
     pub(super) fn is_covered(&self, request: &PlanRequest<'_>) -> bool {
         let Some(needed) = request.needed else { return false };
@@ -137,7 +155,21 @@ pub(super) fn counted(access: &Access<'_>, count: &CountKeys<'_>, limit: usize) 
 mod tests {
     use bson::doc;
 
-    use crate::{Filter, IndexCandidate, IndexSpec, PlanRequest, plans};
+    use crate::{Filter, IndexCandidate, IndexSpec, PlanRequest, Sort, plans};
+
+    #[test]
+    fn an_index_of_the_sort_alone_is_tried_only_if_no_narrower_scan_has_the_order() {
+        let specs =
+            [doc! {"a": 1, "at": 1}, doc! {"at": 1}].map(|key| IndexSpec::parse(&doc! {"key": key}).unwrap());
+        let candidates = specs.each_ref().map(|spec| IndexCandidate { spec, multikey: 0 });
+        let sort = Sort::parse(&doc! {"at": -1}).unwrap();
+        for (condition, tried) in [(doc! {"$eq": 1}, 1), (doc! {"$in": [1, 5]}, 1), (doc! {"$gt": 1}, 2)] {
+            let filter = Filter::parse(&doc! {"a": &condition, "other": 1}).unwrap();
+            let request =
+                PlanRequest { sort: Some(&sort), limit: Some(20), ..PlanRequest::new(&filter, 1000) };
+            assert_eq!(plans(&request, &candidates).unwrap().len(), tried, "{condition}");
+        }
+    }
 
     #[test]
     fn a_union_is_tried_only_if_each_branch_reads_less_than_a_single_scan() {

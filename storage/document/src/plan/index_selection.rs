@@ -149,6 +149,10 @@ fn contenders<'c>(mut choices: Vec<Choice<'c>>, request: &PlanRequest<'_>) -> Ve
     if let Some(place) = choices.iter().position(is_ideal) {
         return vec![choices.swap_remove(place)];
     }
+    // Up to each match, the bounded scan passes a part of the documents that the other one does.
+    if choices.iter().any(Choice::is_ordered_and_bounded) {
+        choices.retain(|choice| !choice.is_only_ordered(request));
+    }
     let mut choices = choices.into_iter();
     let first = choices.next();
     first

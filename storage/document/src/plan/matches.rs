@@ -30,7 +30,7 @@ pub struct Matches<'v, V: ReadCollection> {
     tests_in_place: bool,
     /// Of the fields that the scanned indexes read, once it is needed.
     indexed: Option<FieldReader>,
-    /// The open scans: all merged ones, otherwise one.
+    /// The open scans: all merged ones, with the least entry last, or else one.
     open: Vec<Open<'v, V>>,
     next_scan: usize,
     /// Why there is no entry after the last one, of merged scans: for callers that request more.
@@ -165,37 +165,38 @@ impl<'v, V: ReadCollection> Matches<'v, V> {
             let mut open = self.open(self.next_scan);
             self.next_scan += 1;
             if open.advance(&self.plan.scans)? {
-                self.open.push(open);
+                self.enqueue(open);
             }
         }
-        let Some(least) = (0..self.open.len()).min_by(|a, b| self.open[*a].order.cmp(&self.open[*b].order))
-        else {
-            return Ok(None);
-        };
-        let open = &mut self.open[least];
-        let scan = open.scan;
-        let entry = open.head.take();
+        let Some(mut open) = self.open.pop() else { return Ok(None) };
+        let (scan, entry) = (open.scan, open.head.take());
         match open.advance(&self.plan.scans) {
-            Ok(true) => {}
-            Ok(false) => drop(self.open.remove(least)),
+            Ok(true) => self.enqueue(open),
+            Ok(false) => {}
             // The error belongs to the entry after this one, which is valid.
             Err(error) => self.failed = Some(error),
         }
         Ok(entry.map(|entry| (scan, entry)))
     }
 
+    fn enqueue(&mut self, open: Open<'v, V>) {
+        let place = self.open.partition_point(|other| (&other.order, other.scan) > (&open.order, open.scan));
+        self.open.insert(place, open);
+    }
+
     /// The score of the document of the last entry, which had this `value`. Passes its entries for other terms.
     fn sum_scores(&mut self, id: &[u8], value: &[u8]) -> Result<f64, V::Error> {
         self.failed.take().map_or(Ok(()), Err)?;
         let mut sum = IndexEntries::score_in(value).ok_or_else(damaged)?;
-        for open in self.open.iter_mut().filter(|open| open.order == id) {
+        while let Some(mut open) = self.open.pop_if(|open| open.order == id) {
             if let Some((_, Content::Value(value))) = &open.head {
                 sum += IndexEntries::score_in(value).ok_or_else(damaged)?;
             }
             self.keys_examined += 1;
-            open.advance(&self.plan.scans)?;
+            if open.advance(&self.plan.scans)? {
+                self.enqueue(open);
+            }
         }
-        self.open.retain(|open| !self.plan.merged || open.head.is_some());
         Ok(sum)
     }
 
