@@ -72,12 +72,16 @@ class Comparison:
         case, code = difference.case, difference.outcomes()[1]
         self.mongodb.set_up(case.setup)
 
-        def fails(expression: Document) -> bool:
-            stages = [{"$project": {"value": expression}}]
+        def evaluate(expression: Document) -> Document:
+            stages = [{"$project": {"_id": 0, "value": expression}}]
             command = {"aggregate": case.command[case.verb], "pipeline": stages, "cursor": {}}
-            return self.mongodb.answer(replace(case, command=command)).get("code") == code
+            return self.mongodb.answer(replace(case, command=command))
 
-        return replace(difference, is_error_confirmed=any(map(fails, expressions(case.command))))
+        answers = [(part, evaluate(part)) for part in expressions(case.command)]
+        failing = [part for part, answer in answers if answer.get("code") == code]
+        nulls = [part for part, answer in answers if answer.get("documents") == [{"value": None}]]
+        is_within_null = any(inner in failing for part in nulls for inner in expressions(part))
+        return replace(difference, is_error_confirmed=bool(failing), is_error_within_null=is_within_null)
 
     def _report(self, difference: Difference) -> bool:
         """Returns whether the servers still have the data of the round."""

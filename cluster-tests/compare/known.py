@@ -24,6 +24,8 @@ class Difference:
     coffer_message: str
     # Whether MongoDB has Coffer's error too when it evaluates an expression of the command by itself.
     is_error_confirmed: bool = False
+    # Whether that expression is within one that MongoDB evaluates to null.
+    is_error_within_null: bool = False
 
     def outcomes(self) -> tuple[int, int]:
         """The error codes of MongoDB and of Coffer; 0 for success."""
@@ -157,7 +159,8 @@ def _is_shrunk(difference: Difference, documents: int) -> bool:
 def _null_before_error(difference: Difference) -> bool:
     mongodb, coffer = difference.outcomes()
     fails_alone = not mongodb and bool(coffer) and _is_of_evaluation(difference)
-    return fails_alone and _is_shrunk(difference, 1) and "null" in text(difference.case.expected)
+    is_null = difference.is_error_within_null or "null" in text(difference.case.expected)
+    return fails_alone and _is_shrunk(difference, 1) and is_null
 
 
 def _decided_by_constant(difference: Difference) -> bool:
@@ -170,7 +173,7 @@ def _decided_by_constant(difference: Difference) -> bool:
 
 def _null_at_position(difference: Difference) -> bool:
     indexes = text([command for command in difference.case.setup if "createIndexes" in command])
-    paths = re.findall(r'"\w+\.\d\.\w+"', indexes)
+    paths = re.findall(r'"\w+\.\d(?:\.\w+)?"', indexes)
     return _is_shrunk(difference, 6) and _mentions(difference, *paths) and _mentions(difference, "null")
 
 
@@ -324,7 +327,7 @@ KNOWN: dict[str, Callable[[Difference], bool]] = {
     "a sliding sum after a huge number has left": _sliding_sum,
     "a null argument beside an invalid one": _null_before_error,
     "a constant that decides `$and` or `$or`, after an invalid operand": _decided_by_constant,
-    "null at a path with a position, such as `items.0.qty`": _null_at_position,
+    "null at a path with a position, such as `items.0` or `items.0.qty`": _null_at_position,
     "an invalid constant expression": _unused_constant,
     "place of a field that `$set` overwrites": _overwritten_field,
     "order of the fields that an upsert takes from its filter": _fields_of_upsert,

@@ -139,7 +139,9 @@ class Builder:
 
     def _find(self) -> Document:
         projection = dict(show(self._number(), self._label())["$project"])
-        sliced = {self._shape.series or "tags": {"$slice": self._random.choice([3, -3])}}
+        array, length = self._shape.series or "tags", self._random.choice([3, -3])
+        # In a view, MongoDB knows `$slice` only as an expression.
+        sliced = {array: {"$slice": [f"${array}", length] if "view" in self._words else length}}
         projection |= self._pick({}, sliced, {"value": self._expression()})
         command = {"find": self._collection, "filter": self._filter(), "batchSize": ONE_BATCH}
         if self._random.random() < 0.4:
