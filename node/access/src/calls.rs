@@ -91,6 +91,7 @@ pub const CALLS: &[(Right, &[&str])] = &[
             "Raft/Append",
             "Raft/PreVote",
             "Raft/Snapshot",
+            "Raft/StoredVote",
             "Raft/TransferLeader",
             "Raft/Vote",
         ],

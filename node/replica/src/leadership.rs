@@ -5,15 +5,18 @@ use std::cmp::min;
 use std::time::Duration;
 
 use coffer_keyring::planted;
-use coffer_storage::Engine;
 use coffer_storage::raft::{Raft, TypeConfig};
+use coffer_storage::{Engine, Feature};
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{LinearizableReadError, RaftError};
 use openraft::{Instant as _, LinearizerOption, RaftMetrics};
 use tokio::time::timeout_at;
 
 use crate::error::{LeaderHint, ServiceError};
+use crate::member::Serving;
 use crate::time::Deadline;
+
+const MAJORITY_ANSWERED: &str = "a majority of the members answered";
 
 /// Whether a member leads, as far as its Raft knows.
 pub fn leads(metrics: &RaftMetrics<TypeConfig>) -> bool {
@@ -47,8 +50,32 @@ pub fn linearize<'a>(raft: &'a Raft, deadline: &'a Deadline) -> crate::Boxed<'a,
     confirm(raft, Duration::ZERO, deadline)
 }
 
+impl Serving {
+    /// As [`linearize`], for a client's read. Nothing else uses the lease, so that no write or key depends on a clock.
+    ///
+    /// # Errors
+    /// Those of that function.
+    pub fn linearize_read<'a>(
+        &'a self,
+        deadline: &'a Deadline,
+    ) -> crate::Boxed<'a, Result<(), ServiceError>> {
+        let in_force = self.engine.system().recorded_features();
+        let asks_for_votes = in_force.is_some_and(|features| features.has(Feature::StoredVotes));
+        if !asks_for_votes || !self.read_lease.is_zero() || planted!(StaleRead) {
+            return confirm(&self.raft, self.read_lease, deadline);
+        }
+        Box::pin(async move {
+            match timeout_at(deadline.at(), self.read_index.get()).await {
+                Ok(Some(index)) => wait_applied(&self.engine, index, deadline).await,
+                Ok(None) => linearize(&self.raft, deadline).await,
+                Err(_) => Err(ServiceError::Deadline(MAJORITY_ANSWERED)),
+            }
+        })
+    }
+}
+
 /// As [`linearize`], where an answer of the majority to a message that is younger than `lease` will do.
-pub(crate) fn confirm<'a>(
+fn confirm<'a>(
     raft: &'a Raft,
     lease: Duration,
     deadline: &'a Deadline,
@@ -64,7 +91,7 @@ pub(crate) fn confirm<'a>(
         let option =
             LinearizerOption::new(Some(lease), true).with_wait_timeout(min(silence, deadline.left()));
         let linearizer = match timeout_at(deadline.at(), raft.get_read_linearizer(option)).await {
-            Err(_) => return Err(ServiceError::Deadline("a majority of the members answered")),
+            Err(_) => return Err(ServiceError::Deadline(MAJORITY_ANSWERED)),
             Ok(Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward)))) => {
                 return Err(ServiceError::NotLeader(forward.into()));
             }

@@ -1,10 +1,10 @@
 //! A member of a replica set: Raft, and the services that all layers above use.
 //!
 //! [`Member`] contains its identity and state; `transport` carries Raft between members; `propose` adds commands to the
-//! log and waits for their results; `leadership` confirms that this member still leads; `transfer` and `membership`
-//! change the leader and the members; `system_records` are the replica set's own records; `trust` says which peers get
-//! data; `requests` keeps clients within their memory, and off Raft's threads. Errors, deadlines and limits are here too,
-//! since all callers share them.
+//! log and waits for their results; `leadership` and `read_index` confirm that this member still leads; `transfer` and
+//! `membership` change the leader and the members; `system_records` are the replica set's own records; `trust` says which
+//! peers get data; `requests` keeps clients within their memory, and off Raft's threads. Errors, deadlines and limits are
+//! here too, since all callers share them.
 //!
 //! Invariant: nothing here depends on clients' commands, or on the customer key.
 
@@ -28,6 +28,7 @@ mod peer_calls;
 mod proposal_queue;
 mod propose;
 mod raft_view;
+mod read_index;
 mod readiness;
 mod refusal;
 mod requests;

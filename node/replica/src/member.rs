@@ -26,6 +26,7 @@ use crate::condition::{Concern, Concerns, Condition, MemberState, NotServing};
 use crate::freshness::Freshness;
 use crate::log_clock::LogClock;
 use crate::proposal_queue::ProposalQueue;
+use crate::read_index::ReadIndex;
 use crate::requests::Requests;
 use crate::sequencers::Sequencers;
 use crate::trust::{PeerTrust, Showing};
@@ -430,7 +431,8 @@ pub struct Serving {
     pub log_clock: LogClock,
     /// The start of Raft.
     pub since: Instant,
-    read_lease: std::time::Duration,
+    pub(crate) read_lease: Duration,
+    pub(crate) read_index: ReadIndex,
     pub(crate) proposals: ProposalQueue,
     pub(crate) sequencers: Arc<Sequencers>,
 }
@@ -438,6 +440,7 @@ pub struct Serving {
 impl Serving {
     /// For a Raft that starts now.
     pub fn new(
+        member: Arc<Member>,
         raft: Raft,
         engine: Arc<Engine>,
         log: LogStore,
@@ -446,7 +449,7 @@ impl Serving {
     ) -> Self {
         let proposals = ProposalQueue::start(raft.clone());
         let sequencers = Sequencers::new(raft.clone(), engine.clone(), proposals.clone());
-        let read_lease = std::time::Duration::ZERO;
+        let read_index = ReadIndex::start(member, raft.clone(), log.clone());
         Self {
             raft,
             engine,
@@ -454,7 +457,8 @@ impl Serving {
             keyring,
             log_clock,
             since: Instant::now(),
-            read_lease,
+            read_lease: Duration::ZERO,
+            read_index,
             proposals,
             sequencers,
         }
@@ -462,19 +466,8 @@ impl Serving {
 
     /// Lets clients' reads rely for so long on a majority's confirmation of this leader.
     #[must_use]
-    pub fn with_read_lease(self, read_lease: std::time::Duration) -> Self {
+    pub fn with_read_lease(self, read_lease: Duration) -> Self {
         Self { read_lease, ..self }
-    }
-
-    /// As [`crate::linearize`], for a client's read. Nothing else uses the lease, so that no write or key depends on a clock.
-    ///
-    /// # Errors
-    /// Those of that function.
-    pub fn linearize_read<'a>(
-        &'a self,
-        deadline: &'a crate::Deadline,
-    ) -> crate::Boxed<'a, Result<(), crate::ServiceError>> {
-        crate::leadership::confirm(&self.raft, self.read_lease, deadline)
     }
 }
 

@@ -54,7 +54,7 @@ pub(crate) fn run(
     raft.run();
     tokio::spawn(elect_early(member.clone(), raft.clone()));
     member.serve(
-        Serving::new(raft.clone(), engine, log, keyring, LogClock::default())
+        Serving::new(member.clone(), raft.clone(), engine, log, keyring, LogClock::default())
             .with_read_lease(section.read_lease()),
     );
 }

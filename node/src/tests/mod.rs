@@ -14,6 +14,7 @@ mod membership;
 mod mongo;
 mod overload;
 mod peers;
+mod read_index;
 mod replica_set;
 mod retries;
 mod rooms;

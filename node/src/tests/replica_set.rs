@@ -348,7 +348,7 @@ impl TestMember {
         raft.run();
         let checkpointer = Checkpointer::spawn(engine.clone(), log.clone(), raft.clone());
         let log_clock = LogClock::with_wall(move || wall_ms.load(Ordering::Relaxed));
-        member.serve(Serving::new(raft, engine, log, keyring, log_clock));
+        member.serve(Serving::new(member.clone(), raft, engine, log, keyring, log_clock));
         if let Some(encryption) = encryption {
             let seed = config::Config { encryption, ..config::Config::default() }.key_settings();
             tokio::spawn(settings::follow(keys.clone(), seed));

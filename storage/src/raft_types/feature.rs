@@ -55,6 +55,10 @@ pub enum Feature {
     ClusterClock,
     /// Documents of more than 100 levels, and `<>:|?` in the names of databases.
     WiderLimits,
+    /// Members tell a leader their stored votes.
+    StoredVotes,
+    /// Large inserts into a time series store buckets.
+    Buckets,
 }
 
 impl Feature {
@@ -73,7 +77,9 @@ impl Feature {
             | Self::KeyServices
             | Self::Tenants
             | Self::ClusterClock
-            | Self::WiderLimits => 12,
+            | Self::WiderLimits
+            | Self::StoredVotes
+            | Self::Buckets => 12,
         }
     }
 }

@@ -25,6 +25,7 @@ mod receive_snapshot;
 mod route;
 mod send_snapshot;
 mod service;
+mod stored_votes;
 #[cfg(test)]
 mod tests;
 
@@ -36,6 +37,7 @@ pub use route::{Route, RouteError};
 pub use send_snapshot::SNAPSHOTS_SENT;
 pub use service::RaftService;
 pub use service::admit;
+pub(crate) use stored_votes::{StoredVotes, stored_votes};
 
 use std::sync::Arc;
 

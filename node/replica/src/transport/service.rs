@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::route::{Route, RouteError};
-use super::{convert, receive_append, receive_snapshot};
+use super::{convert, receive_append, receive_snapshot, stored_votes};
 use crate::condition::NotServing;
 use crate::member::{Member, Serving};
 
@@ -80,6 +80,7 @@ fn refuse(error: &RouteError) -> Status {
 
 impl RaftRpc for RaftService {
     type AppendStream = BoxStream<'static, Result<pb::AppendResponse, Status>>;
+    type StoredVoteStream = BoxStream<'static, Result<pb::StoredVoteResponse, Status>>;
 
     async fn append(
         &self,
@@ -108,6 +109,16 @@ impl RaftRpc for RaftService {
         let request = self.vote_request(from, request.get_ref())?;
         let response = serving.raft.pre_vote(request).await.map_err(|error| stopped(&error))?;
         Ok(Response::new(convert::vote_response_to_pb(&response, self.member.stamp())))
+    }
+
+    async fn stored_vote(
+        &self,
+        request: Request<Streaming<pb::StoredVoteRequest>>,
+    ) -> Result<Response<Self::StoredVoteStream>, Status> {
+        self.admit(&request)?;
+        // Before that, the recall has not shown that the vote is this member's latest.
+        self.serving()?;
+        Ok(Response::new(stored_votes::answers(self.member.clone(), request.into_inner())))
     }
 
     async fn snapshot(

@@ -69,6 +69,7 @@ fn member() -> Arc<Member> {
 
 impl Raft for FakePeer {
     type AppendStream = BoxStream<'static, Result<pb::AppendResponse, Status>>;
+    type StoredVoteStream = BoxStream<'static, Result<pb::StoredVoteResponse, Status>>;
 
     async fn append(
         &self,
@@ -94,6 +95,13 @@ impl Raft for FakePeer {
     }
 
     async fn pre_vote(&self, _: Request<pb::VoteRequest>) -> Result<Response<pb::VoteResponse>, Status> {
+        std::future::pending().await
+    }
+
+    async fn stored_vote(
+        &self,
+        _: Request<Streaming<pb::StoredVoteRequest>>,
+    ) -> Result<Response<Self::StoredVoteStream>, Status> {
         std::future::pending().await
     }
 
