@@ -97,6 +97,8 @@ switches! {
         stores_less,
         /// An upsert of a replacement fails if its filter has two values for a field besides `_id`.
         infers_unused_fields,
+        /// An upsert takes no field from an `$or` whose other branches can't match, or are the same.
+        counts_void_branches,
         /// The filter of a partial index has no `$all`, no area, and no regular expression.
         lacks_partial_operators,
         /// String operators take all digits of a double, and truncate a decimal position.

@@ -278,12 +278,12 @@ impl Filter {
     ///
     /// `NotSingleValueField` if a path has two values, or one path lies within another.
     pub fn equality_fields(&self) -> Result<Vec<(String, Bson)>, DocumentError> {
-        equality::fields(&self.root, false)
+        equality::fields(&self.root, false, self.variables.rules())
     }
 
     /// Those of them in `_id`. The others may conflict.
     pub(crate) fn equality_fields_of_id(&self) -> Result<Vec<(String, Bson)>, DocumentError> {
-        equality::fields(&self.root, true)
+        equality::fields(&self.root, true, self.variables.rules())
     }
 }
 

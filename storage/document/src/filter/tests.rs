@@ -383,6 +383,25 @@ fn paths_are_limited() {
 }
 
 #[test]
+fn an_or_fixes_the_fields_of_its_only_possible_branch() {
+    for (other, is_void) in [
+        (doc! {"s": {"$in": []}}, true),
+        (doc! {"s": {"$all": []}, "t": 1}, true),
+        (doc! {"$nor": [{}]}, true),
+        (doc! {"a": 1}, true),
+        (doc! {"a": 1, "b": 2}, false),
+        (doc! {"s": {"$nin": []}}, false),
+    ] {
+        for rules in crate::Rules::ALL {
+            let variables = crate::Variables::new(DateTime::from_millis(0), 0).with_rules(rules);
+            let filter = Filter::parse_with(&doc! {"$or": [&other, {"a": 1}]}, variables.into()).unwrap();
+            let expected = (is_void && rules == crate::Rules::Feature12).then(|| ("a".to_owned(), 1.into()));
+            assert_eq!(filter.equality_fields().unwrap(), Vec::from_iter(expected), "{other} {rules:?}");
+        }
+    }
+}
+
+#[test]
 fn fields_fixed_by_equality() {
     let fields = |filter| Filter::parse(&filter).unwrap().equality_fields();
     let found = fields(doc! {
