@@ -81,6 +81,12 @@ if coffer run-command shop '{"create": "places", "clusteredIndex": {"key": {"_id
     coffer run-command shop '{"create": "nearby", "viewOn": "places", "pipeline": [{"$geoNear": {"near": [0, 0], "distanceField": "d"}}]}'
     coffer run-command shop '{"create": "readings", "timeseries": {"timeField": "made", "metaField": "of"}}'
     coffer insert shop.readings '{"_id": 1, "made": {"$date": "2026-12-27T00:00:00Z"}, "of": {"sensor": 7}}'
+    # Enough for buckets. Then each loses some.
+    for number in $(seq 2 201); do
+        printf '{"_id": %d, "made": {"$date": {"$numberLong": "%d"}}, "of": {"sensor": %d}}\n' "$number" $((1798400000000 + number)) $((number % 2))
+    done >"$work/readings"
+    coffer import shop.readings "$work/readings"
+    coffer delete shop.readings '{"_id": {"$mod": [9, 0]}}' --many
 else
     echo "this release has no views or searches: continuing without them" >&2
 fi

@@ -159,6 +159,8 @@ async fn write_other_kinds(cluster: &Cluster, markers: &Markers) -> anyhow::Resu
         doc! { "create": "view", "viewOn": "texts", "pipeline": [{ "$unset": &markers.stage }] },
         doc! { "create": "series", "timeseries": { "timeField": "at", "metaField": "of" } },
         doc! { "insert": "series", "documents": [{ "at": bson::DateTime::now(), "of": &markers.measurement }] },
+        // Enough to be stored in buckets.
+        doc! { "insert": "series", "documents": vec![doc! { "at": bson::DateTime::now(), "of": &markers.measurement }; 200] },
         doc! { "insert": "system.buckets.series", "documents": [{ "_id": &markers.bucket, "control": {}, "data": { "at": {} } }] },
         doc! { "createRole": "clerk", "roles": [], "privileges": [{ "resource": { "db": &markers.database, "collection": &markers.resource }, "actions": ["find"] }] },
     ] {

@@ -12,7 +12,7 @@ const COLLECTIONS: [&str; 3] = ["places", "series", "clustered"];
 
 async fn insert(cluster: &Cluster, numbers: std::ops::Range<i32>) -> anyhow::Result<()> {
     let document = |n: i32| doc! { "_id": -n, "at": DateTime::from_millis(n.into()), "of": { "room": n % 2 }, "text": "open doors", "place": [n, 0] };
-    let documents: Vec<Document> = numbers.map(document).collect();
+    let documents: Vec<Document> = numbers.clone().map(document).collect();
     for name in COLLECTIONS {
         cluster
             .client()?
@@ -20,6 +20,11 @@ async fn insert(cluster: &Cluster, numbers: std::ops::Range<i32>) -> anyhow::Res
             .run_command(&doc! { "insert": name, "documents": &documents })
             .await?;
     }
+    // Enough to be stored in buckets.
+    let many = (50 * numbers.start..50 * numbers.end)
+        .map(|n| doc! { "at": DateTime::from_millis((100 + n).into()), "of": { "room": 2 } });
+    let command = doc! { "insert": "series", "documents": Vec::from_iter(many) };
+    cluster.client()?.database("shop").run_command(&command).await?;
     Ok(())
 }
 
@@ -30,6 +35,7 @@ async fn answers(cluster: &Cluster, database: &str) -> anyhow::Result<Vec<Vec<Bs
         doc! { "find": "places", "filter": { "place": { "$nearSphere": [3.1, 0] } } },
         doc! { "find": "places", "filter": { "of.room": 1 }, "hint": { "of.$**": 1 } },
         doc! { "find": "series", "filter": { "of.room": 1 } },
+        doc! { "find": "series", "filter": { "of.room": 2 }, "batchSize": 1000 },
         doc! { "find": "clustered" },
         doc! { "listIndexes": "series" },
     ] {
@@ -61,7 +67,7 @@ async fn every_kind_is_restored_and_sent_in_a_snapshot() -> anyhow::Result<()> {
     let store = back_up(&cluster).await?;
     insert(&cluster, 4..8).await?;
     let before = answers(&cluster, "shop").await?;
-    assert_eq!(before.iter().map(Vec::len).collect::<Vec<_>>(), [8, 8, 4, 4, 8, 1]);
+    assert_eq!(before.iter().map(Vec::len).collect::<Vec<_>>(), [8, 8, 4, 4, 400, 8, 1]);
 
     run(&cluster, &["restore", "shop", "--as", "copy"]).await?;
     assert_eq!(answers(&cluster, "copy").await?, before);

@@ -20,7 +20,9 @@ pub struct EmptyTimestamps {
 impl EmptyTimestamps {
     /// Fills those of a document or a replacement. Operators, pipelines and invalid BSON stay unchanged.
     pub fn fill(self, document: Bytes) -> Bytes {
-        let Some(raw) = RawDocument::from_bytes(&document).ok().filter(|_| !self.are_kept) else {
+        // Most small documents lack even the byte of the type.
+        let may_fill = !self.are_kept && document.contains(&(ElementType::Timestamp as u8));
+        let Some(raw) = RawDocument::from_bytes(&document).ok().filter(|_| may_fill) else {
             return document;
         };
         let (mut filled, mut end) = (None, 4);

@@ -114,7 +114,7 @@ pub use plan::{
     PlanRequest, ReadCollection, Scan, Source, Stored, Stream, best_by_trial, plan, plans,
 };
 pub use projection::{AddFields, ProjectStage, Projection, ReplaceRoot};
-pub use raw::FieldSet;
+pub use raw::{FieldSet, date_field, encoded_field, is_field_surely_sorted};
 pub use record_key::{sequence_key, sequence_of, split_record_key};
 pub use sort::{Sort, SortKey};
 pub use update::{Update, UpdateSpec, Updated};

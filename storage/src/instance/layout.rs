@@ -5,6 +5,7 @@
 //! 'a'                                   AppliedRecord: the last entry that changed this instance
 //! 'c' name                              CollectionRecord
 //! 'd' collection id (4, BE) key         a document; key is its record key: see `coffer_document::split_record_key`
+//! 'd' or 'i' id (4, BE) 0xFF key        a bucket with the keys of a time series up to this one: see `state::buckets`
 //! 'e' log index (8, BE) number (4, BE)   EventsRecord: the entry's events up to this number
 //! 'h' collection id (4, BE)             SharingRecord: see `records::shared`
 //! 'i' index id (4, BE) keys key         an index entry; its value is usually empty, or has additional data for
@@ -35,6 +36,8 @@
 //! 'T'                                   log time (8, BE) of the last commit   (admin database only)
 //! ```
 
+use std::ops::Range;
+
 use coffer_document::split_record_key;
 use coffer_proto::internal::v1::CollectionRecord;
 
@@ -45,6 +48,12 @@ pub struct CollectionId(pub u32);
 /// Number of an index within its database; never reused, and different from all collections'.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct IndexId(pub u32);
+
+/// The length of a kind with the id of a collection or an index.
+const PREFIX_BYTES: usize = 5;
+
+/// No record key and no index entry starts with it.
+const BUCKET: u8 = 0xFF;
 
 /// Builds keys.
 pub struct Key;
@@ -234,7 +243,32 @@ impl Key {
 
     /// The key of a document or an index entry without its number prefix: the record key, or keys and record key.
     pub fn rest_of(key: &[u8]) -> &[u8] {
-        key.get(5..).unwrap_or_default()
+        key.get(PREFIX_BYTES..).unwrap_or_default()
+    }
+
+    /// What precedes that.
+    pub fn prefix_of(key: &[u8]) -> &[u8] {
+        key.get(..PREFIX_BYTES).unwrap_or(key)
+    }
+
+    /// The bucket whose last document or index entry is `bound`.
+    pub fn bucket(bound: &[u8]) -> Vec<u8> {
+        [Self::prefix_of(bound), &[BUCKET], Self::rest_of(bound)].concat()
+    }
+
+    /// The reverse of [`Key::bucket`].
+    pub fn bound_of(bucket: &[u8]) -> Vec<u8> {
+        [Self::prefix_of(bucket), Self::rest_of(bucket).get(1..).unwrap_or_default()].concat()
+    }
+
+    /// All buckets of the collection or the index of `key`. They follow its other keys.
+    pub fn buckets(key: &[u8]) -> Range<Vec<u8>> {
+        Self::bucket(Self::prefix_of(key))..Self::after_prefix(Self::prefix_of(key))
+    }
+
+    /// Whether a key of documents or of index entries is that of a bucket.
+    pub fn is_bucket(key: &[u8]) -> bool {
+        Self::rest_of(key).first() == Some(&BUCKET)
     }
 
     /// A session's retry record.

@@ -6,13 +6,13 @@
 
 use std::{
     collections::HashSet,
-    hash::{BuildHasher, RandomState},
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering},
     },
 };
 
+use ahash::RandomState;
 use parking_lot::{Mutex, MutexGuard};
 use quick_cache::{Weighter, unsync::Cache};
 
@@ -32,6 +32,9 @@ const KINDS: [(&[u8], bool); 8] = [
 
 /// Longer records take longer to copy than to find.
 const MAX_BYTES: usize = 8 << 10;
+
+/// The same for readers that only borrow them. A write removes such a record.
+const MAX_LENT_BYTES: usize = 256 << 10;
 
 /// The cache's and the allocator's own bytes for a record.
 const OVERHEAD_BYTES: u64 = 128;
@@ -148,7 +151,16 @@ impl CachedRecords {
 
     /// Keeps the value that `key` has in `version`, unless it may have changed since.
     pub fn fill(&self, key: &[u8], value: Option<&[u8]>, version: u64) {
-        if is_worth_keeping(key, value) {
+        self.fill_up_to(MAX_BYTES, key, value, version);
+    }
+
+    /// The same for a reader that will ask the cache to [lend](CachedRecords::lend) it.
+    pub fn fill_for_lending(&self, key: &[u8], value: Option<&[u8]>, version: u64) {
+        self.fill_up_to(MAX_LENT_BYTES, key, value, version);
+    }
+
+    fn fill_up_to(&self, max_bytes: usize, key: &[u8], value: Option<&[u8]>, version: u64) {
+        if is_worth_keeping(max_bytes, key, value) {
             coffer_memory::exempt(|| {
                 let (hash, mut shard) = self.locate(key);
                 if self.group(hash).load(Ordering::Relaxed) <= version {
@@ -173,7 +185,7 @@ impl CachedRecords {
             for (key, value) in changes.keys().filter(|(key, _)| kind_of(key).is_some()) {
                 let (hash, mut shard) = self.locate(key);
                 self.group(hash).store(version, Ordering::Relaxed);
-                if !is_worth_keeping(key, value.as_deref()) {
+                if !is_worth_keeping(MAX_BYTES, key, value.as_deref()) {
                     shard.remove(&hash);
                 } else if shard.contains_key(&hash) {
                     shard.insert(hash, self.record(key, value.as_deref(), version));
@@ -207,8 +219,8 @@ fn kind_of(key: &[u8]) -> Option<usize> {
     KINDS.iter().position(|(prefix, _)| key.first() == prefix.first())
 }
 
-fn is_worth_keeping(key: &[u8], value: Option<&[u8]>) -> bool {
-    kind_of(key).is_some_and(|kind| value.map_or(KINDS[kind].1, |value| key.len() + value.len() <= MAX_BYTES))
+fn is_worth_keeping(max_bytes: usize, key: &[u8], value: Option<&[u8]>) -> bool {
+    kind_of(key).is_some_and(|kind| value.map_or(KINDS[kind].1, |value| key.len() + value.len() <= max_bytes))
 }
 
 #[cfg(test)]
@@ -273,6 +285,19 @@ mod tests {
         drop(one);
         cache.forget_closed();
         assert_eq!(cache.bytes(), 0);
+    }
+
+    #[test]
+    fn a_large_record_is_kept_only_for_lending_and_until_a_write() {
+        let (records, large) = (CachedRecords::new(&RecordCache::new(8 << 20)), vec![0; 2 * MAX_BYTES]);
+        records.fill(b"d", Some(&large), 1);
+        assert_eq!(records.get(b"d", 1), None);
+        records.fill_for_lending(b"d", Some(&large), 1);
+        assert_eq!(records.get(b"d", 1), Some(Some(large)));
+        let mut changes = Changes::default();
+        changes.put("d", vec![1; 2 * MAX_BYTES]);
+        records.update(&changes, 2);
+        assert_eq!(records.get(b"d", 2), None);
     }
 
     #[test]

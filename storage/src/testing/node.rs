@@ -98,6 +98,11 @@ impl TestNode {
 
     /// As `run`, with the whole command.
     pub fn run_command(&mut self, command: Command) -> CommandResult {
+        // A database's id is the index of its creation, and 0 is the admin database's.
+        if self.next_id().index == 0 && matches!(command.action, Some(Action::CreateDatabase(_))) {
+            let first = self.append(EntryPayload::Blank);
+            self.engine.applier().apply(&first).unwrap();
+        }
         let (proposal, evaluated) = match database_of(&command) {
             None => (Proposal::new(&command), Vec::new()),
             Some(database) => {

@@ -4,10 +4,9 @@ use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bson::oid::ObjectId;
-use bson::raw::cstr;
-use bson::{Bson, Document, RawDocument, RawDocumentBuf, doc};
+use bson::{Bson, Document, doc};
 use bytes::Bytes;
-use coffer_document::{DocumentError, is_surely_storable, prepare_insert, validate_document};
+use coffer_document::{DocumentError, encoded_field, is_surely_storable, prepare_insert, validate_document};
 use coffer_proto::wire::{ENTRY_TARGET_BYTES, MAX_BATCH_BYTES, MAX_BATCH_DOCUMENTS};
 use coffer_replica::{Refusal, RetryToken};
 use sha2::{Digest, Sha256};
@@ -132,23 +131,17 @@ fn prepare_one(bytes: Bytes, position: usize, ids: &IdSource) -> Result<(Bytes, 
 
 /// As [`prepare_one`], for an ordinary document whose `_id` is first or missing.
 fn without_decoding(bytes: &Bytes, new_id: impl FnOnce() -> ObjectId) -> Option<(Bytes, Bytes)> {
-    let document = RawDocument::from_bytes(bytes).ok().filter(|_| is_surely_storable(bytes))?;
-    let mut id = RawDocumentBuf::new();
-    let stored = match document.iter().next()?.ok()? {
-        (name, value) if name.as_str() == "_id" => {
-            id.append(name, value);
-            bytes.clone()
-        }
-        _ if document.get("_id").ok()?.is_some() => return None,
-        _ => {
-            id.append(cstr!("_id"), new_id());
-            let field = &id.as_bytes()[4..id.as_bytes().len() - 1];
-            [&u32::try_from(bytes.len() + field.len()).ok()?.to_le_bytes(), field, &bytes[4..]]
-                .concat()
-                .into()
-        }
+    let document_of = |field: &[u8], rest: &[u8]| {
+        let length = u32::try_from(4 + field.len() + rest.len()).ok()?;
+        Some(Bytes::from([&length.to_le_bytes(), field, rest].concat()))
     };
-    Some((stored, id.into_bytes().into()))
+    let fields = bytes.get(4..).filter(|_| is_surely_storable(bytes))?;
+    if let Some(id) = encoded_field(bytes, "_id") {
+        return fields.starts_with(id).then(|| bytes.clone()).zip(document_of(id, &[0]));
+    }
+    let mut id = *b"\x07_id\0............";
+    id[5..].copy_from_slice(&new_id().bytes());
+    document_of(&id, fields).zip(document_of(&id, &[0]))
 }
 
 fn encode(document: &Document) -> Result<Bytes, DocumentError> {

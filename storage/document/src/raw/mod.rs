@@ -11,9 +11,11 @@
 //! | `row` | a document with the memory and the steps of its evaluation |
 //! | `write` | from values to bytes |
 //! | `field_set` | copies some fields of a document |
+//! | `glance` | single fields, for inserts |
 
 mod elements;
 mod field_set;
+mod glance;
 mod members;
 mod order;
 mod row;
@@ -22,6 +24,7 @@ mod write;
 
 pub(crate) use elements::{Element, Elements, kind, name_bit, same_name};
 pub use field_set::FieldSet;
+pub use glance::{date_field, encoded_field, is_field_surely_sorted};
 pub(crate) use row::Row;
 pub(crate) use value::RawValue;
 pub(crate) use write::{Writer, append, encoded, set_path, unencodable};

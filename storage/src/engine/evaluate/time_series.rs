@@ -2,10 +2,13 @@
 //!
 //! Measurements are stored in the order of insertion, without an index of `_id`. An unlisted index of their times takes
 //! its place. The default index on the meta field and the time holds copies of them, so that a series is read in one piece.
+//! A large insert stores all three in buckets, which only `state` knows of.
 
-use bson::{Bson, Document, RawBsonRef, RawDocument, doc};
+use bson::{Bson, Document, doc};
 use bytes::Bytes;
-use coffer_document::{Collation, DocumentError, IndexSpec, decode_argument, sorted_meta};
+use coffer_document::{
+    Collation, DocumentError, IndexSpec, date_field, decode_argument, is_field_surely_sorted, sorted_meta,
+};
 use coffer_proto::internal::v1::{ModifyCollection, TimeSeries, UpdateDocuments};
 
 use super::update::Request;
@@ -58,7 +61,7 @@ pub fn check_new(series: &TimeSeries, spec: &IndexSpec) -> Result<(), DocumentEr
 
 /// The measurements of one insert in the order of time, as MongoDB stores them; `None` if they have it.
 pub fn by_time(series: &TimeSeries, measurements: &[Bytes]) -> Option<Vec<Bytes>> {
-    let time = |bytes: &Bytes| RawDocument::from_bytes(bytes).ok()?.get_datetime(&series.time_field).ok();
+    let time = |bytes: &Bytes| date_field(bytes, &series.time_field);
     let mut sorted = (!measurements.iter().map(time).is_sorted()).then(|| measurements.to_vec())?;
     sorted.sort_by_cached_key(time);
     Some(sorted)
@@ -83,20 +86,8 @@ pub fn normalized(series: &TimeSeries, measurement: &Document) -> Result<Option<
 
 /// Whether a look at its bytes shows that [`normalized`] accepts a measurement as it is.
 pub fn is_surely_normal(series: &TimeSeries, measurement: &[u8]) -> bool {
-    RawDocument::from_bytes(measurement).is_ok_and(|fields| {
-        fields.get_datetime(&series.time_field).is_ok()
-            && fields.get(&series.meta_field).is_ok_and(|meta| meta.is_none_or(is_surely_sorted))
-    })
-}
-
-fn is_surely_sorted(value: RawBsonRef<'_>) -> bool {
-    let RawBsonRef::Document(fields) = value else { return value.as_array().is_none() };
-    let mut last = "";
-    fields.iter().all(|field| {
-        field.is_ok_and(|(name, value)| {
-            std::mem::replace(&mut last, name.as_str()) <= name.as_str() && is_surely_sorted(value)
-        })
-    })
+    date_field(measurement, &series.time_field).is_some()
+        && is_field_surely_sorted(measurement, &series.meta_field)
 }
 
 fn is_sorted(value: &Bson) -> bool {

@@ -23,7 +23,7 @@ use super::{
     time_series,
 };
 use crate::{
-    engine::state::to_bytes,
+    engine::state::{Changes, Removals, to_bytes},
     error::StorageError,
     instance::{CollectionCatalog, CollectionId, Key},
 };
@@ -39,6 +39,8 @@ pub struct Writer<'a, 's> {
     catalog: Arc<CollectionCatalog>,
     validates: bool,
     indexes: IndexChanges,
+    /// What it has changed or deleted of a time series.
+    removals: Removals,
     /// Invalid documents that were accepted because the validation action is "warn".
     warned: u64,
     /// The cost of the validator so far, in evaluation steps.
@@ -55,6 +57,7 @@ impl<'a, 's> Writer<'a, 's> {
         let catalog = evaluation.state.catalog().collection(CollectionId(record.id));
         Self {
             indexes: IndexChanges::new(&catalog.indexes),
+            removals: Removals::default(),
             validates: !bypass_validation && catalog.validator.is_some(),
             before: (record.documents, record.next_sequence, record.capped.clone()),
             evictable: EVICTION_BYTES,
@@ -291,6 +294,7 @@ impl<'a, 's> Writer<'a, 's> {
     /// Saves the resulting changes of the collection. Returns the number of documents with a validation warning.
     pub fn finish(self) -> u64 {
         let collection = CollectionId(self.record.id);
+        self.removals.rewrite(&mut self.evaluation.changes);
         for (index, record) in self.indexes.changed_records(&self.catalog.indexes) {
             self.evaluation.save_index(collection, index, &record);
         }
@@ -329,11 +333,32 @@ impl<'a, 's> Writer<'a, 's> {
         before: Option<&Document>,
         after: Option<&Document>,
     ) -> Result<usize, StorageError> {
+        if before.is_some() && self.is_time_series() {
+            return self.change_measurement(id, before, after);
+        }
         let Evaluation { state, changes: batch, .. } = &mut *self.evaluation;
         let changed = self.indexes.apply(state, batch, &self.catalog.indexes, id, before, after);
         if changed.is_err() {
             self.evaluation.refused_document = Some(Key::identity(&self.key(id)));
         }
         changed
+    }
+
+    /// Also takes the measurement and its changed entries out of their buckets. A time series has no unique index.
+    fn change_measurement(
+        &mut self,
+        id: &[u8],
+        before: Option<&Document>,
+        after: Option<&Document>,
+    ) -> Result<usize, StorageError> {
+        let (state, mut entries) = (self.evaluation.state, Changes::default());
+        let mut written =
+            self.indexes.apply(state, &mut entries, &self.catalog.indexes, id, before, after)?;
+        let own = self.key(id);
+        for key in entries.keys().map(|(key, _)| &key[..]).chain([&own[..]]) {
+            written += self.removals.remove(state, key)?;
+        }
+        self.evaluation.changes.append(entries);
+        Ok(written)
     }
 }

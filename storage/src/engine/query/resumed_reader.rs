@@ -3,7 +3,6 @@
 //! An idle read therefore holds no iterators, which would keep memory and files in use; the snapshot alone does not.
 
 use std::{
-    borrow::Cow,
     cell::{Cell, RefCell},
     iter,
 };
@@ -13,7 +12,9 @@ use coffer_document::{Direction, KeyRange, Plan, ReadCollection, Scan, Source, S
 use crate::{
     engine::{
         state::Progress,
-        state::{CollectionReader, Head, Heads, Lookup, MANY_RANGES, StoredDocument, as_it_is},
+        state::{
+            CollectionReader, DocumentBytes, Head, Heads, Lookup, MANY_RANGES, StoredDocument, as_it_is,
+        },
     },
     error::StorageError,
     instance::DatabaseInstance,
@@ -160,7 +161,7 @@ impl ReadCollection for ResumedReader<'_> {
 
     fn document(&self, id: &[u8]) -> Result<Self::Document, StorageError> {
         let (sequence, id) = split_record_key(id);
-        let value = self.lookup.borrow_mut().document(sequence, id)?.map(Cow::into_owned);
+        let value = self.lookup.borrow_mut().document(sequence, id)?.map(DocumentBytes::into_static);
         value.map(StoredDocument::new).ok_or_else(|| self.view.without_document())
     }
 }

@@ -11,7 +11,7 @@ use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::CollectionRecord;
 
 use super::Integrity;
-use crate::engine::state::{Cancel, State};
+use crate::engine::state::{BucketFinder, Cancel, State};
 use crate::{
     engine::state::{CollectionReader, as_it_is},
     error::StorageError,
@@ -66,6 +66,7 @@ struct CheckedIndex<'a> {
     /// Existing entries.
     entries: i64,
     errors: Vec<String>,
+    buckets: BucketFinder,
 }
 
 impl<'a> Validation<'a> {
@@ -84,7 +85,13 @@ impl<'a> Validation<'a> {
             view: view(database, record, ready.clone(), cancel),
             indexes: ready
                 .into_iter()
-                .map(|index| CheckedIndex { index, found: 0, entries: 0, errors: Vec::new() })
+                .map(|index| CheckedIndex {
+                    index,
+                    found: 0,
+                    entries: 0,
+                    errors: Vec::new(),
+                    buckets: BucketFinder::default(),
+                })
                 .collect(),
             validator: catalog.validator.as_ref(),
             documents: 0,
@@ -155,7 +162,7 @@ impl<'a> Validation<'a> {
         {
             self.non_compliant += 1;
         }
-        for CheckedIndex { index, found, errors, .. } in &mut self.indexes {
+        for CheckedIndex { index, found, errors, buckets, .. } in &mut self.indexes {
             let entries = match index.spec.entries(document) {
                 Ok(entries) => entries,
                 Err(DocumentError { code_name, .. }) => {
@@ -168,7 +175,11 @@ impl<'a> Validation<'a> {
             }
             for (place, key) in entries.keys.iter().enumerate() {
                 let key = Key::entry(index.id, &[key.as_slice(), id].concat());
-                if self.database.get(&key)?.is_some_and(|value| value == *entries.value_at(place)) {
+                if self
+                    .database
+                    .get_near(&key, buckets)?
+                    .is_some_and(|value| value == *entries.value_at(place))
+                {
                     *found += 1;
                 } else {
                     let id = document.get("_id").cloned().unwrap_or(Bson::Null);

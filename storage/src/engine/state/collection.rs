@@ -2,7 +2,10 @@
 //!
 //! Invariant: long scans check regularly whether the database was dropped or the caller has gone.
 
-use std::{borrow::Cow, cell::Cell, vec};
+use std::{
+    cell::{Cell, RefCell},
+    vec,
+};
 
 use bson::Document;
 use coffer_document::{
@@ -10,7 +13,7 @@ use coffer_document::{
 };
 use coffer_proto::internal::v1::{CollectionKind, CollectionRecord};
 
-use super::{Cancel, KeyScan, SharedIterator, State, lookup::Lookup};
+use super::{BucketFinder, Cancel, DocumentBytes, KeyScan, SharedIterator, State, lookup::Lookup};
 use crate::meter::{self, AccessPath, PlanSummary};
 use crate::{
     error::StorageError,
@@ -33,6 +36,7 @@ pub struct CollectionReader<'a> {
     pub(super) has_id_index: bool,
     indexes: Vec<&'a Index>,
     bytes_read: Cell<u64>,
+    buckets: RefCell<BucketFinder>,
     /// `None` while a write is evaluated: its window limits it.
     cancel: Option<&'a Cancel>,
 }
@@ -49,6 +53,7 @@ impl<'a> CollectionReader<'a> {
             has_id_index,
             indexes,
             bytes_read: Cell::new(0),
+            buckets: RefCell::default(),
             cancel: None,
         }
     }
@@ -58,7 +63,8 @@ impl<'a> CollectionReader<'a> {
     where
         'a: 's,
     {
-        CollectionReader { state, indexes: self.indexes.clone(), bytes_read: Cell::new(0), ..*self }
+        let (indexes, buckets) = (self.indexes.clone(), RefCell::default());
+        CollectionReader { state, indexes, bytes_read: Cell::new(0), buckets, ..*self }
     }
 
     /// The database, which names itself in errors.
@@ -291,11 +297,25 @@ impl CollectionReader<'_> {
             };
             key = Key::document(self.collection, &[&sequence, id].concat());
         }
-        let value = self.state.get(&key)?;
+        let value = self.state.get_near(&key, &mut self.buckets.borrow_mut())?;
         if let Some(value) = &value {
             self.count_bytes(&key, value);
         }
         Ok(value)
+    }
+
+    /// As [`CollectionReader::value`], without a copy of what the cache has.
+    ///
+    /// # Errors
+    /// The disk fails.
+    pub fn shared_value(&self, id: &[u8]) -> Result<Option<DocumentBytes<'static>>, StorageError> {
+        let (sequence, own_id) = split_record_key(id);
+        // A new `Lookup` would not know the last bucket.
+        if sequence.is_empty() || !self.has_id_index {
+            return Ok(self.value(id)?.map(DocumentBytes::Owned));
+        }
+        let value = self.lookup().document(sequence, own_id)?.map(DocumentBytes::into_static);
+        Ok(value.inspect(|value| self.count_bytes(id, value)))
     }
 
     /// The error for an index entry without a document.
@@ -428,7 +448,7 @@ impl<'v, T> Entries<'v, T> {
                 Some(lookup) => {
                     lookup.document(value, Key::rest_of(key))?.ok_or_else(|| view.without_document())?
                 }
-                None => Cow::Borrowed(value),
+                None => DocumentBytes::Borrowed(value),
             };
             let value = &*value;
             view.count_bytes(key, value);

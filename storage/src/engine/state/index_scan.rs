@@ -1,11 +1,11 @@
 //! Fetches the documents that the entries of an index scan name. Its morsels are lists of entries.
 
-use std::{borrow::Cow, iter};
+use std::iter;
 
 use coffer_document::{IndexSpec, Scan, split_record_key};
 
 use super::{
-    CollectionReader, Entries, Lookup, ParallelScan, Progress, Scanned, as_it_is,
+    CollectionReader, DocumentBytes, Entries, Lookup, ParallelScan, Progress, Scanned, as_it_is,
     byte_list::ByteList,
     parallel_scan::{BLOCK_BYTES, MORSEL_BYTES, MORSEL_DOCUMENTS, Morsel, Paused, Take, can_help},
 };
@@ -99,7 +99,7 @@ impl<'a> Fetcher<'a> {
         Self { view, spec, lookup: view.lookup() }
     }
 
-    fn fetch(&mut self, entry: &[u8]) -> Result<Cow<'_, [u8]>, StorageError> {
+    fn fetch(&mut self, entry: &[u8]) -> Result<DocumentBytes<'_>, StorageError> {
         self.view.check()?;
         let key = self.spec.id_of_entry(entry).ok_or_else(|| self.view.unreadable_entry())?;
         let (sequence, id) = split_record_key(key);

@@ -4,14 +4,17 @@
 //! Invariant: a published state has exactly the effects of the entries up to its index, so no reader sees data ahead of
 //! the index that it reports.
 
+mod buckets;
 mod byte_list;
 mod cancel;
 mod collection;
+mod document_bytes;
 mod document_scan;
 mod heads;
 mod index_scan;
 mod lookup;
 mod parallel_scan;
+mod plain_keys;
 mod planning;
 mod presence;
 mod progress;
@@ -33,10 +36,11 @@ use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::{CollectionKind, CollectionRecord, RetryRecord};
 use rocksdb::{DBPinnableSlice, ErrorKind};
 
-use self::stored_keys::{SharedIterator, StoredKeys};
 pub use self::{
+    buckets::{Bucket, BucketFinder, NewBucket, Removals},
     cancel::Cancel,
     collection::{CollectionReader, Entries, MANY_RANGES, as_it_is},
+    document_bytes::DocumentBytes,
     document_scan::scan_documents,
     heads::{Head, Heads},
     lookup::Lookup,
@@ -47,6 +51,10 @@ pub use self::{
     requested_sort::read_sort,
     scan::KeyScan,
     stored_document::StoredDocument,
+};
+use self::{
+    plain_keys::PlainKeys,
+    stored_keys::{SharedIterator, StoredKeys},
 };
 pub use crate::instance::Changes;
 use crate::{
@@ -174,14 +182,28 @@ impl State {
     /// # Errors
     /// The database was dropped, or the disk fails.
     pub fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
+        self.get_near(key, &mut BucketFinder::default())
+    }
+
+    /// As [`State::get`], for one of many keys that may share a bucket.
+    ///
+    /// # Errors
+    /// As [`State::get`].
+    pub fn get_near(&self, key: &[u8], buckets: &mut BucketFinder) -> Result<Option<Vec<u8>>, StorageError> {
         self.instance.check_open()?;
         if let Some(value) = self.cached(key) {
             return Ok(value);
         }
+        if self.catalog().may_be_in_bucket(key)
+            && let Some(found) = buckets.locate(self, key)?
+        {
+            self.note_key(key);
+            return Ok(Some(found.value().to_vec()));
+        }
         Ok(self.cache(key, self.stored(key)?))
     }
 
-    /// As [`State::get`], for a value that is not read again: it doesn't enter the cache.
+    /// As [`State::get`], for a plain value that is not read again: it doesn't enter the cache.
     ///
     /// # Errors
     /// As [`State::get`].
@@ -195,12 +217,12 @@ impl State {
         self.version.data.get(key).map_err(|error| self.instance.engine(error))
     }
 
-    /// As [`State::get`] without a copy, for a key that is not [cached](State::cached).
+    /// As [`State::get`] without a copy, for a plain key that is not [cached](State::cached).
     fn stored_in_place(&self, key: &[u8]) -> Result<Option<DBPinnableSlice<'_>>, StorageError> {
         self.instance.check_open()?;
         self.note_key(key);
         let stored = self.version.data.get_in_place(key).map_err(|error| self.instance.engine(error))?;
-        self.instance.records().fill(key, stored.as_deref(), self.version.writes_end);
+        self.instance.records().fill_for_lending(key, stored.as_deref(), self.version.writes_end);
         Ok(stored)
     }
 
@@ -217,7 +239,7 @@ impl State {
         stored
     }
 
-    /// As [`State::get`] if this needs no disk access; else `None`.
+    /// As [`State::get`] for a plain key, if this needs no disk access; else `None`.
     ///
     /// # Errors
     /// As [`State::get`].
@@ -242,13 +264,19 @@ impl State {
 
     /// As [`State::scan`], for a caller that uses only keys whose reading is noted otherwise.
     fn scan_unnoted(&self, range: Range<Vec<u8>>, direction: Direction, is_long: bool) -> KeyScan<'_> {
-        KeyScan::new(self.changed_in(&range), StoredKeys::new(self, range, direction, is_long))
+        KeyScan::new(self, range, (direction, is_long), |range| self.plain_keys(range, direction, is_long))
+    }
+
+    fn plain_keys(&self, range: Range<Vec<u8>>, direction: Direction, is_long: bool) -> PlainKeys<'_> {
+        PlainKeys::new(self.changed_in(&range), StoredKeys::new(self, range, direction, is_long))
     }
 
     /// As [`State::scan`], for one of many ranges.
     fn scan_with<'a>(&'a self, iterator: SharedIterator<'a>, range: Range<Vec<u8>>) -> KeyScan<'a> {
         self.note_read(&range.start..&range.end);
-        KeyScan::new(self.changed_in(&range), iterator.enter(range))
+        KeyScan::new(self, range, (iterator.direction(), false), |range| {
+            PlainKeys::new(self.changed_in(&range), iterator.enter(range))
+        })
     }
 
     /// The keys with this `prefix`, in order.
@@ -282,7 +310,7 @@ impl State {
         Ok(false)
     }
 
-    /// Whether one quick search shows that there is no key from `first` to `last`.
+    /// Whether one quick search shows that there is no plain key from `first` to `last`.
     pub fn has_surely_none(&self, first: Vec<u8>, mut last: Vec<u8>) -> bool {
         last.push(0);
         self.note_read(&first..&last);

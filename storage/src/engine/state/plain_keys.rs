@@ -1,4 +1,4 @@
-//! Iterates over the keys of a version and its overlay, as one sequence.
+//! Iterates over the keys of a version and its overlay, as one sequence. A bucket is one key here.
 
 use std::cmp::Ordering;
 
@@ -15,13 +15,13 @@ pub(super) const STEPS_IN_SEEK: u64 = 12;
 ///
 /// # Invariant
 /// Between calls, the next change is a value if it is not behind the next stored key.
-pub struct KeyScan<'a> {
+pub struct PlainKeys<'a> {
     stored: StoredKeys<'a>,
     changes: ChangedKeys<'a>,
     next_change: Option<(&'a Bytes, &'a Option<Bytes>)>,
 }
 
-impl<'a> KeyScan<'a> {
+impl<'a> PlainKeys<'a> {
     /// Both are of the same range.
     pub(super) fn new(changes: ChangedKeys<'a>, stored: StoredKeys<'a>) -> Self {
         let mut scan = Self { stored, changes, next_change: None };
@@ -48,6 +48,15 @@ impl<'a> KeyScan<'a> {
         })
     }
 
+    /// The current key; `None` at the end and after an error.
+    #[inline]
+    pub fn key(&self) -> Option<&[u8]> {
+        match self.next_change {
+            Some((key, _)) if self.compare(key).is_lt() => Some(key),
+            _ => self.stored.key(),
+        }
+    }
+
     /// Moves past the current key.
     #[inline]
     pub fn advance(&mut self) {
@@ -58,7 +67,7 @@ impl<'a> KeyScan<'a> {
         self.pass_hidden();
     }
 
-    /// As [`KeyScan::seek`], for a key that may be near.
+    /// As [`PlainKeys::seek`], for a key that may be near.
     ///
     /// # Errors
     /// The disk fails.
@@ -90,7 +99,8 @@ impl<'a> KeyScan<'a> {
         self.pass_hidden();
     }
 
-    fn precedes(&self, a: &[u8], b: &[u8]) -> bool {
+    /// Whether it passes `a` before `b`.
+    pub fn precedes(&self, a: &[u8], b: &[u8]) -> bool {
         if self.stored.direction == Direction::Forward { a < b } else { a > b }
     }
 
@@ -120,17 +130,5 @@ impl<'a> KeyScan<'a> {
             Direction::Forward => self.changes.next(),
             Direction::Backward => self.changes.next_back(),
         };
-    }
-}
-
-impl Iterator for KeyScan<'_> {
-    type Item = Result<(Vec<u8>, Vec<u8>), StorageError>;
-
-    fn next(&mut self) -> Option<Self::Item> {
-        let item = self.item().transpose()?.map(|(key, value)| (key.to_vec(), value.to_vec()));
-        if item.is_ok() {
-            self.advance();
-        }
-        Some(item)
     }
 }

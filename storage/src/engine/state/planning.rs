@@ -116,6 +116,6 @@ impl ReadCollection for Undecoded<'_> {
     }
 
     fn document(&self, id: &[u8]) -> Result<Self::Document, StorageError> {
-        self.0.value(id)?.map(StoredDocument::new).ok_or_else(|| self.0.without_document())
+        self.0.shared_value(id)?.map(StoredDocument::new).ok_or_else(|| self.0.without_document())
     }
 }

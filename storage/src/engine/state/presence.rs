@@ -10,7 +10,7 @@ const MIN_KEYS: usize = if cfg!(test) { 3 } else { 16 };
 const STEPS_PER_KEY: usize = if cfg!(test) { 1 } else { 6 };
 
 impl State {
-    /// Whether each of `keys` exists. They must ascend.
+    /// Whether each of `keys` exists. They must be plain, and ascend.
     ///
     /// # Errors
     /// As [`State::get`].

@@ -1,5 +1,7 @@
 //! Scans a collection in the order of insertion. Its morsels are ranges of sequence numbers.
 
+use std::time::{Duration, Instant};
+
 use coffer_document::{Direction, KeyRange, sequence_key, sequence_of};
 use coffer_proto::internal::v1::CollectionRecord;
 
@@ -12,6 +14,9 @@ use crate::error::StorageError;
 /// Fewer morsels are not worth a thread.
 const MIN_MORSELS: u64 = 3;
 
+/// Many times what it takes to open an iterator. The size of a document doesn't tell how much of it is read.
+const MORSEL_TIME: Duration = Duration::from_micros(300);
+
 impl ParallelScan<'_> {
     /// Passes the documents after `progress` to `take` until it returns false.
     ///
@@ -21,13 +26,15 @@ impl ParallelScan<'_> {
         let rest =
             |progress: &Progress| progress.rest_of(&[KeyRange::insertion_order()], Direction::Forward).pop();
         let Some(range) = rest(progress) else { return Ok(None) };
-        let view = (self.view)();
+        let (view, began) = ((self.view)(), Instant::now());
         let (mut documents, mut bytes, mut wants_more) = (0, 0, true);
         let paused = range.read(&view, None, |_, document| {
             documents += 1;
             bytes += document.len();
             wants_more = take(Scanned::Untested(document))?;
-            Ok(wants_more && documents < MORSEL_DOCUMENTS && bytes < MORSEL_BYTES)
+            Ok(wants_more
+                && documents < MORSEL_DOCUMENTS
+                && (bytes < MORSEL_BYTES || began.elapsed() < MORSEL_TIME))
         })?;
         let Some(range) = paused.as_ref().filter(|_| wants_more).and_then(rest) else { return Ok(paused) };
         let first = sequence_of(&range.lower);

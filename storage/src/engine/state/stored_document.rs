@@ -1,18 +1,16 @@
 //! A document between the store and its reader.
 
-use std::borrow::Cow;
-
 use bson::{Document, doc};
 use bytes::Bytes;
 use coffer_document::{DocumentError, Metadata, Stored, decode_stored};
 
-use super::to_bytes;
+use super::{DocumentBytes, to_bytes};
 use crate::{error::StorageError, instance::DatabaseInstance};
 
 /// An encoded document that is decoded on demand, or one from a covered index.
 #[derive(Default)]
 pub struct StoredDocument<'a> {
-    bytes: Option<Cow<'a, [u8]>>,
+    bytes: Option<DocumentBytes<'a>>,
     decoded: Option<Document>,
 }
 
@@ -28,7 +26,7 @@ impl StoredDocument<'static> {
 
 impl<'a> StoredDocument<'a> {
     /// Wraps a stored value.
-    pub fn new(bytes: impl Into<Cow<'a, [u8]>>) -> Self {
+    pub fn new(bytes: impl Into<DocumentBytes<'a>>) -> Self {
         Self { bytes: Some(bytes.into()), decoded: None }
     }
 
@@ -38,12 +36,13 @@ impl<'a> StoredDocument<'a> {
     /// None for documents that come from the store.
     pub fn with_metadata(mut self, metadata: Document) -> Result<Self, DocumentError> {
         let field = doc! { Metadata::FIELD: metadata };
-        if let Some(bytes) = self.bytes.as_mut().map(Cow::to_mut) {
+        if let Some(mut bytes) = self.bytes.take().map(DocumentBytes::into_vec) {
             // In place of the terminator, without the length.
             bytes.pop();
             bytes.extend_from_slice(&to_bytes(&field)?[4..]);
             let length = (bytes.len() as u32).to_le_bytes();
             bytes[..4].copy_from_slice(&length);
+            self.bytes = Some(bytes.into());
         }
         if let Some(document) = &mut self.decoded {
             document.extend(field);
@@ -56,10 +55,10 @@ impl<'a> StoredDocument<'a> {
     /// # Errors
     /// None for documents that come from the store.
     #[inline]
-    pub fn into_encoded(self) -> Result<Cow<'a, [u8]>, DocumentError> {
+    pub fn into_encoded(self) -> Result<DocumentBytes<'a>, DocumentError> {
         match self.bytes {
             Some(bytes) => Ok(bytes),
-            None => to_bytes(&self.decoded.unwrap_or_default()).map(Cow::Owned),
+            None => to_bytes(&self.decoded.unwrap_or_default()).map(DocumentBytes::Owned),
         }
     }
 
@@ -68,7 +67,7 @@ impl<'a> StoredDocument<'a> {
     /// # Errors
     /// None for documents that come from the store.
     pub fn into_bytes(self) -> Result<Bytes, DocumentError> {
-        Ok(self.into_encoded()?.into_owned().into())
+        Ok(self.into_encoded()?.into_vec().into())
     }
 }
 

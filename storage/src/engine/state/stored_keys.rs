@@ -38,6 +38,10 @@ impl<'a> SharedIterator<'a> {
         Self(StoredKeys { state, direction, iterator, rest: None, is_outside: false })
     }
 
+    pub fn direction(&self) -> Direction {
+        self.0.direction
+    }
+
     /// The keys of the next range.
     pub fn enter(self, range: Range<Vec<u8>>) -> StoredKeys<'a> {
         let Self(mut keys) = self;

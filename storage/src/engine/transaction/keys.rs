@@ -7,7 +7,7 @@ use bytes::Bytes;
 use coffer_keyring::DatabaseId;
 
 use crate::{
-    engine::state::Changes,
+    engine::state::{Bucket, Changes},
     instance::{Catalog, Key},
 };
 
@@ -49,5 +49,26 @@ pub fn written(database: DatabaseId, changes: &Changes) -> impl Iterator<Item = 
     let stored = changes.with_prefix(Key::DOCUMENTS).chain(changes.with_prefix(Key::ENTRIES));
     let identities =
         changes.with_prefix(Key::DOCUMENTS).map(move |(key, _)| in_database(database, &Key::identity(key)));
-    stored.map(move |(key, _)| in_database(database, key)).chain(identities)
+    // Reads have noted the keys in a bucket, not its own.
+    let buckets = stored.clone().filter(|(key, _)| Key::is_bucket(key));
+    let in_buckets = buckets
+        .filter_map(|(_, value)| Bucket::decode(value.as_ref()?))
+        .flat_map(move |bucket| Vec::from_iter(bucket.items().map(|(key, _)| in_database(database, key))));
+    stored.map(move |(key, _)| in_database(database, key)).chain(identities).chain(in_buckets)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{engine::state::NewBucket, instance::IndexId};
+
+    #[test]
+    fn a_bucket_writes_each_of_its_keys() {
+        let keys = [b"a", b"b", b"c"].map(|rest| Key::entry(IndexId(7), rest));
+        let bucket = NewBucket::default().encode(keys.iter().map(|key| (&key[..], &[][..]))).unwrap();
+        let mut changes = Changes::default();
+        changes.put(Key::bucket(&keys[2]), bucket);
+        let written = BTreeSet::from_iter(written(DatabaseId(1), &changes));
+        assert!(keys.iter().all(|key| written.contains(&in_database(DatabaseId(1), key))));
+    }
 }

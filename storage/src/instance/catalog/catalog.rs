@@ -22,6 +22,8 @@ pub struct Catalog {
     /// See [`Catalog::insert_cost`].
     insert_cost: OnceLock<Option<usize>>,
     has_views: OnceLock<bool>,
+    /// The prefixes of the documents and index entries of time series, sorted.
+    series_prefixes: OnceLock<Arc<[Vec<u8>]>>,
 }
 
 impl Catalog {
@@ -62,6 +64,7 @@ impl Catalog {
     ) -> Result<(), StorageError> {
         self.insert_cost.take();
         self.has_views.take();
+        self.series_prefixes.take();
         let before = self.collections.get(&id).map(|collection| &**collection);
         match CollectionCatalog::parse(instance, indexes, options, before)? {
             Some(collection) => self.collections.insert(id, Arc::new(collection)),
@@ -96,6 +99,20 @@ impl Catalog {
     /// Whether any of them is a view.
     pub fn has_views(&self) -> bool {
         *self.has_views.get_or_init(|| self.collections.values().any(|collection| collection.view.is_some()))
+    }
+
+    /// Whether `key` names a document or an index entry of a time series, or starts those.
+    #[inline]
+    pub fn may_be_in_bucket(&self, key: &[u8]) -> bool {
+        let prefixes = self.series_prefixes.get_or_init(|| {
+            let series = self.iter().filter(|(_, collection)| collection.options.time_series.is_some());
+            let prefixes = series.flat_map(|(id, collection)| {
+                collection.indexes.iter().map(|index| Key::entries(index.id)).chain([Key::documents(id)])
+            });
+            BTreeSet::from_iter(prefixes).into_iter().collect()
+        });
+        prefixes.binary_search_by(|prefix| prefix[..].cmp(Key::prefix_of(key))).is_ok()
+            && !Key::is_bucket(key)
     }
 
     /// How many times longer an insert can take than one into a collection without indexes; `None` if that has no

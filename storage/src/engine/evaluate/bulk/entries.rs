@@ -4,7 +4,10 @@ use std::sync::Arc;
 
 use coffer_document::{FieldReader, IndexEntries, IndexSpec};
 
-use super::{Part, run::Run};
+use super::{
+    Part,
+    run::{NewKey, Run},
+};
 use crate::instance::{Index, Key};
 
 /// A run for each index.
@@ -26,10 +29,10 @@ struct IndexRun<'a> {
 }
 
 impl<'a> EntryRuns<'a> {
-    pub fn new(indexes: &'a [Arc<Index>], room: usize) -> Self {
+    pub fn new(indexes: &'a [Arc<Index>], documents: usize, room: usize) -> Self {
         let run = |index: &'a Arc<Index>| IndexRun {
             spec: &index.spec,
-            run: Run::new(Key::entries(index.id)),
+            run: Run::new(Key::entries(index.id), documents),
             multikey: 0,
             entries: IndexEntries::default(),
             are_known: false,
@@ -69,9 +72,11 @@ impl<'a> EntryRuns<'a> {
         Some(())
     }
 
-    pub fn finish(self) -> Part {
-        let (runs, multikey) =
-            self.indexes.into_iter().map(|index| (index.run.sorted(&[]), index.multikey)).unzip();
-        Part { documents: self.documents, runs, multikey }
+    /// `stored` makes what is stored of the run of the index at a position.
+    pub fn finish(self, mut stored: impl FnMut(usize, Run) -> Option<Vec<NewKey>>) -> Option<Part> {
+        let multikey = self.indexes.iter().map(|index| index.multikey).collect();
+        let runs = self.indexes.into_iter().enumerate().map(|(position, index)| stored(position, index.run));
+        let runs = runs.collect::<Option<_>>()?;
+        Some(Part { documents: self.documents, room: self.room, runs, multikey, spans: Vec::new() })
     }
 }

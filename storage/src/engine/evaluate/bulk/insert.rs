@@ -5,16 +5,22 @@ use coffer_document::{decode_document, is_surely_storable, sequence_key, write_i
 use coffer_proto::internal::v1::{CollectionRecord, TimeSeries};
 
 use super::{
-    Bulk, EntryRuns, Evaluation, Part, in_parts,
+    Bulk, EntryRuns, Evaluation, Part,
+    buckets::Bucketing,
+    in_parts,
     run::{NewKey, Run},
 };
 use crate::{
+    Feature,
     engine::{
-        evaluate::time_series::{is_surely_normal, normalized},
+        evaluate::{
+            Evaluator,
+            time_series::{is_surely_normal, normalized},
+        },
         state::{Changes, State, to_bytes},
     },
     error::StorageError,
-    instance::{CollectionCatalog, CollectionId, Key},
+    instance::{CollectionCatalog, CollectionId, Key, TIME_INDEX},
 };
 
 /// The limit of their index entries.
@@ -32,10 +38,15 @@ pub fn for_insert(
 ) -> Result<Bulk, StorageError> {
     let Evaluation { state, changes, .. } = evaluation;
     let (series, is_sequenced) = (catalog.options.time_series.as_ref(), collection.next_sequence > 0);
+    // Buckets are kept apart from those of the state, not from earlier ones of this command.
+    let has_buckets = series.is_some()
+        && evaluation.features.has(Feature::Buckets)
+        && evaluation.evaluator != Evaluator::Members
+        && changes.with_prefix(Key::DOCUMENTS).next().is_none();
     let all = in_parts(documents.len(), MAX_BYTES, |places, room| {
-        let mut entries = EntryRuns::new(&catalog.indexes, room);
-        let mut records = Run::new(Key::documents(CollectionId(collection.id)));
-        let mut sequences = Run::new(Key::by_id(collection, &[]));
+        let mut entries = EntryRuns::new(&catalog.indexes, places.len(), room);
+        let mut records = Run::new(Key::documents(CollectionId(collection.id)), places.len());
+        let mut sequences = Run::new(Key::by_id(collection, &[]), places.len());
         let (mut stored, mut id, mut record_key) = (Vec::with_capacity(places.len()), Vec::new(), Vec::new());
         places.into_iter().try_for_each(|place| {
             let document = stored_form(&documents[place], series)?;
@@ -45,6 +56,10 @@ pub fn for_insert(
             record_key.clone_from(&sequence);
             record_key.extend_from_slice(&id);
             entries.add(&record_key, &document)?;
+            if has_buckets {
+                records.push(&[], &record_key, &document);
+                return Some(());
+            }
             records.push(&record_key, &[], &[]);
             if is_sequenced && series.is_none() {
                 sequences.push(&id, &[], &sequence);
@@ -52,15 +67,38 @@ pub fn for_insert(
             stored.push(document);
             Some(())
         });
-        let (records, sequences) = (records.sorted(&stored), sequences.sorted(&[]));
+        if has_buckets {
+            return in_buckets(state, catalog, entries, records).unwrap_or_default();
+        }
+        let (records, sequences) = (records.sorted_with(&stored), sequences.sorted());
         if !are_surely_free(state, changes, if is_sequenced { &sequences } else { &records }) {
             return Part::default();
         }
-        let mut part = entries.finish();
+        let mut part = entries.finish(|_, run| Some(run.sorted())).unwrap_or_default();
         part.runs.extend([records, sequences]);
         part
     });
     all.checked(evaluation, &catalog.indexes)
+}
+
+/// The measurements, and their entries in the indexes that follow their time. `None` if the disk fails, which the caller meets again.
+fn in_buckets(
+    state: &State,
+    catalog: &CollectionCatalog,
+    entries: EntryRuns<'_>,
+    records: Run,
+) -> Option<Part> {
+    let mut buckets = Bucketing::new(state);
+    let mut part = entries.finish(|position, run| {
+        let index = &catalog.indexes[position];
+        // A build would write the same entries again, as plain keys.
+        match index.is_ready() && (index.spec.name() == TIME_INDEX || index.spec.holds_documents()) {
+            true => buckets.of(run).ok(),
+            false => Some(run.sorted()),
+        }
+    })?;
+    part.runs.push(buckets.of(records).ok()?);
+    Some(Part { spans: buckets.spans, ..part })
 }
 
 /// `None` if it is invalid.

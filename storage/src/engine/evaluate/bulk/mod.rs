@@ -3,6 +3,7 @@
 //! Invariant: this changes no result. It covers the first documents, or none. What is left, such as a duplicate, the
 //! caller writes one by one, which also finds the error.
 
+mod buckets;
 mod entries;
 mod insert;
 mod run;
@@ -29,6 +30,9 @@ use crate::{
 /// The fewest documents that are worth a thread, or one search for all their `_id`s.
 pub const MIN_DOCUMENTS: usize = 128;
 
+/// The first documents, which tell how many others will fit.
+const SAMPLE: usize = 16;
+
 /// More would only wait for the part that runs in order.
 const MAX_THREADS: usize = 8;
 
@@ -49,9 +53,13 @@ pub struct Bulk {
 #[derive(Default)]
 struct Part {
     documents: usize,
+    /// What they have left of their share of bytes.
+    room: usize,
     /// One for each index, and then the collection's own.
     runs: Vec<Vec<NewKey>>,
     multikey: Vec<u64>,
+    /// Those of the buckets among the runs.
+    spans: Vec<Range<Vec<u8>>>,
 }
 
 /// The entries of stored documents, each with its record key, in `indexes`. They have at most `max_bytes`.
@@ -65,16 +73,23 @@ pub fn for_build(
     max_bytes: usize,
 ) -> Result<Bulk, StorageError> {
     let all = in_parts(stored.len(), max_bytes, |places, room| {
-        let mut entries = EntryRuns::new(indexes, room);
+        let mut entries = EntryRuns::new(indexes, places.len(), room);
         stored[places].iter().try_for_each(|(record_key, document)| entries.add(record_key, document));
-        entries.finish()
+        entries.finish(|_, run| Some(run.sorted())).unwrap_or_default()
     });
     all.checked(evaluation, indexes)
 }
 
 /// `work` gets consecutive places and their share of `max_bytes`, and may stop before their end.
 fn in_parts(count: usize, max_bytes: usize, work: impl Fn(Range<usize>, usize) -> Part + Sync) -> Part {
-    let threads = (count / MIN_DOCUMENTS).clamp(1, *THREADS);
+    let threads_for = |count: usize| (count / MIN_DOCUMENTS).clamp(1, *THREADS);
+    // All work behind a part that runs out of room is lost, so a fifth of the room is left free.
+    let fitting = || (max_bytes / 5 * 4 * SAMPLE).checked_div(max_bytes - work(0..SAMPLE, max_bytes).room);
+    let count = (threads_for(count) > 1)
+        .then(fitting)
+        .flatten()
+        .map_or(count, |fitting| count.min(fitting.max(SAMPLE)));
+    let threads = threads_for(count);
     let start_of = |number: usize| count * number / threads;
     let work = &|number| work(start_of(number)..start_of(number + 1), max_bytes / threads);
     thread::scope(|scope| {
@@ -99,12 +114,16 @@ fn in_parts(count: usize, max_bytes: usize, work: impl Fn(Range<usize>, usize) -
 impl Part {
     fn append(&mut self, later: Self) {
         self.documents += later.documents;
+        self.spans.extend(later.spans);
         self.runs.iter_mut().zip(later.runs).for_each(|(run, more)| run.extend(more));
         self.multikey.iter_mut().zip(later.multikey).for_each(|(fields, more)| *fields |= more);
     }
 
-    /// Covers no document if any has a key that may be a duplicate.
+    /// Covers no document if any has a key that may be a duplicate, or if buckets overlap.
     fn checked(mut self, evaluation: &Evaluation<'_>, indexes: &[Arc<Index>]) -> Result<Bulk, StorageError> {
+        if !buckets::are_disjoint(&mut self.spans) {
+            return Ok(Bulk::default());
+        }
         for (place, run) in self.runs.iter_mut().enumerate() {
             // The stable sort merges what the threads have sorted.
             run.sort_by(|a, b| a.key.cmp(&b.key));

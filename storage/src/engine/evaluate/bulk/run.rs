@@ -2,6 +2,9 @@
 
 use bytes::Bytes;
 
+/// The first key can be far larger than the others, or the only one.
+const MAX_RESERVED_BYTES: usize = 512 << 10;
+
 /// A key with its value.
 pub struct NewKey {
     pub key: Bytes,
@@ -10,6 +13,12 @@ pub struct NewKey {
 }
 
 impl NewKey {
+    /// One that only the same key duplicates.
+    pub fn whole(key: impl Into<Bytes>, value: impl Into<Bytes>) -> Self {
+        let key = key.into();
+        Self { fields_length: key.len(), key, value: value.into() }
+    }
+
     /// The start of the key that a duplicate would have too.
     pub fn fields(&self) -> &[u8] {
         &self.key[..self.fields_length]
@@ -21,6 +30,7 @@ pub struct Run {
     prefix: Vec<u8>,
     bytes: Vec<u8>,
     places: Vec<Place>,
+    expected: usize,
 }
 
 /// Offsets in the buffer.
@@ -38,13 +48,20 @@ impl Run {
     /// The memory that a key takes beside its bytes.
     pub const OVERHEAD: usize = size_of::<NewKey>();
 
-    pub fn new(prefix: Vec<u8>) -> Self {
-        Self { prefix, bytes: Vec::new(), places: Vec::new() }
+    /// For about `keys` of them.
+    pub fn new(prefix: Vec<u8>, keys: usize) -> Self {
+        Self { prefix, bytes: Vec::new(), places: Vec::new(), expected: keys }
     }
 
     /// Adds the key of the prefix, `fields` and `rest`.
     pub fn push(&mut self, fields: &[u8], rest: &[u8], value: &[u8]) {
         let start = self.bytes.len();
+        if start == 0 {
+            // Growing would copy and wipe all of it several times.
+            let bytes = self.prefix.len() + fields.len() + rest.len() + value.len();
+            self.bytes.reserve(((bytes + bytes / 8) * self.expected).min(MAX_RESERVED_BYTES));
+            self.places.reserve(self.expected.min(MAX_RESERVED_BYTES / size_of::<Place>()));
+        }
         let [prefix_end, fields_end, key_end, end] = [&self.prefix, fields, rest, value].map(|piece| {
             self.bytes.extend_from_slice(piece);
             self.bytes.len()
@@ -56,16 +73,36 @@ impl Run {
         self.places.push(Place { head, start, fields_end, key_end, end, number });
     }
 
-    /// The keys in order. If there are `values`, they replace those that were pushed, in the same order.
-    pub fn sorted(mut self, values: &[Bytes]) -> Vec<NewKey> {
-        let bytes = Bytes::from(self.bytes);
-        let key = |place: &Place| &bytes[place.start..place.key_end];
+    /// The keys in order.
+    pub fn sorted(self) -> Vec<NewKey> {
+        self.into_keys(|bytes, place| bytes.slice(place.key_end..place.end))
+    }
+
+    /// The same with other `values`, one for each key in the order of pushing.
+    pub fn sorted_with(self, values: &[Bytes]) -> Vec<NewKey> {
+        self.into_keys(|_, place| values[place.number].clone())
+    }
+
+    /// Lends the keys in order, with their values, each after the part of it up to the end of its `fields`.
+    pub fn in_order(&mut self) -> impl Iterator<Item = (&[u8], (&[u8], &[u8]))> {
+        self.sort();
+        self.places.iter().map(|place| {
+            let (key, value) = self.bytes[place.start..place.end].split_at(place.key_end - place.start);
+            (&key[..place.fields_end - place.start], (key, value))
+        })
+    }
+
+    fn sort(&mut self) {
+        let key = |place: &Place| &self.bytes[place.start..place.key_end];
         self.places.sort_unstable_by(|a, b| a.head.cmp(&b.head).then_with(|| key(a).cmp(key(b))));
+    }
+
+    fn into_keys(mut self, value: impl Fn(&Bytes, &Place) -> Bytes) -> Vec<NewKey> {
+        self.sort();
+        let bytes = Bytes::from(self.bytes);
         let new = |place: &Place| NewKey {
             key: bytes.slice(place.start..place.key_end),
-            value: values
-                .get(place.number)
-                .map_or_else(|| bytes.slice(place.key_end..place.end), Bytes::clone),
+            value: value(&bytes, place),
             fields_length: place.fields_end - place.start,
         };
         self.places.iter().map(new).collect()

@@ -1,5 +1,7 @@
 //! Documents that are written together have the results and effects that they have one by one.
 
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+
 use bson::{DateTime, Document, doc};
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::{
@@ -69,8 +71,8 @@ fn an_insert_equals_its_documents_one_by_one() {
     let (dir, mut random) = (tempfile::tempdir().unwrap(), seeded());
     let [mut alone, mut together] = [1, 2].map(|id| TestNode::open(dir.path(), id));
     let [db, _] = [&mut alone, &mut together].map(prepare);
-    // One document of each round gets these fields. Beside them: the collections that can't take the round whole.
-    let oddities: [(Document, &[&str]); 9] = [
+    // Some documents of each round get these fields. Beside them: the collections that can't take the round whole.
+    let oddities: [(Document, &[&str]); 10] = [
         (doc! {}, &[]),
         (doc! {"_id": 1}, &["plain", "unique", "clustered"]),
         (doc! {"_id": 700}, &["plain", "unique", "clustered"]),
@@ -79,11 +81,14 @@ fn an_insert_equals_its_documents_one_by_one() {
         (doc! {"n": [-1, -2]}, &[]),
         (doc! {"n": [-3], "of": {"a": [1]}}, &["unique"]),
         (doc! {"of": {"b": 1, "a": 2}}, &[]),
+        (doc! {"n": "long".repeat(5000)}, &[]),
         (doc! {"at": "noon"}, &["series"]),
     ];
     for (round, (oddity, refusing)) in (0..).zip(oddities) {
         let mut documents = batch(round);
-        documents[random.random_range(1..BATCH as usize)].extend(oddity);
+        for _ in 0..if refusing.is_empty() { 1 } else { 40 } {
+            documents[random.random_range(1..BATCH as usize)].extend(oddity.clone());
+        }
         for name in COLLECTIONS {
             let Action::Insert(action) = insert(db, name, &documents) else { unreachable!() };
             let before = state(&together, db);
@@ -106,12 +111,15 @@ fn an_insert_equals_its_documents_one_by_one() {
             assert_eq!(result.inserted as usize + result.failures.len(), documents.len());
         }
     }
-    let entries = Key::entries(IndexId(0));
-    for prefix in
-        [Key::DOCUMENTS, Key::SEQUENCES, &entries[..1], Key::COLLECTIONS].into_iter().chain(Key::CATALOG)
-    {
-        let [expected, found] = [&alone, &together]
-            .map(|node| Vec::from_iter(state(node, db).with_prefix(prefix).map(Result::unwrap)));
+    // One by one, so that buckets show their keys.
+    let documents = (0..20).map(|id| Key::documents(CollectionId(id))).collect();
+    let entries = (0..20).map(|id| Key::entries(IndexId(id))).collect();
+    let others = [Key::SEQUENCES, Key::COLLECTIONS].into_iter().chain(Key::CATALOG);
+    for prefix in others.map(|kind| vec![kind.to_vec()]).chain([documents, entries]) {
+        let [expected, found] = [&alone, &together].map(|node| {
+            let state = state(node, db);
+            Vec::from_iter(prefix.iter().flat_map(|prefix| state.with_prefix(prefix)).map(Result::unwrap))
+        });
         assert!(!expected.is_empty() && found == expected, "{prefix:?}");
     }
 }
@@ -152,4 +160,16 @@ fn nothing_counts_behind_a_part_that_stops_early() {
             assert_eq!(all.documents, stop, "of {count}");
         }
     }
+}
+
+#[test]
+fn threads_get_no_more_documents_than_fit() {
+    let computed = AtomicUsize::new(0);
+    let all = in_parts(10_000, 100_000, |places, room| {
+        let documents = places.len().min(room / 100);
+        computed.fetch_add(documents, Relaxed);
+        Part { documents, room: room - documents * 100, ..Part::default() }
+    });
+    assert!((800..=1000).contains(&all.documents));
+    assert!(computed.into_inner() <= all.documents + SAMPLE);
 }
