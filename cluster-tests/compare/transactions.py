@@ -1,10 +1,12 @@
 """Sends the same generated interleavings to MongoDB and to Coffer, and shrinks each difference."""
 
+import re
 from collections import Counter
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 
+from case import text
 from generate.transactions import Transactions, may_block
 from interleaving import ENDS, Divergence, Interleaving, Sessions, Step
 
@@ -12,7 +14,7 @@ from interleaving import ENDS, Divergence, Interleaving, Sessions, Step
 class TransactionComparison:
     def __init__(self, mongodb: Sessions, coffer: Sessions, found: Path) -> None:
         self.mongodb, self.coffer, self.found = mongodb, coffer, found
-        self.sent = self.different = 0
+        self.sent = self.different = self.documented = 0
         self.codes: Counter[int] = Counter()
 
     def run(self, name: str) -> None:
@@ -23,6 +25,9 @@ class TransactionComparison:
             self.codes[step.expected.get("code", 0)] += 1
         if divergence := self.coffer.check(expected):
             smallest = self._shrink(divergence)
+            if _is_moved_key(smallest):
+                self.documented += 1
+                return
             self.different += 1
             print(smallest, flush=True)
             with self.found.open("a", encoding="utf-8") as file:
@@ -43,8 +48,21 @@ class TransactionComparison:
         errors = ", ".join(f"{count} times {code}" for code, count in self.codes.most_common() if code)
         return (
             f"{self.sent} interleavings of transactions, in which MongoDB answered {errors or 'no error'}\n"
+            f"{self.documented:6} documented: a unique key that has moved to another document\n"
             f"{self.different:6} differ" + (f": see {self.found}" if self.different else "")
         )
+
+
+def _is_moved_key(divergence: Divergence) -> bool:
+    """Whether Coffer finds a duplicate in the snapshot, where another session has written that key again."""
+    case, duplicate = divergence.expected, re.search(r"dup key: \{ key: (\d+) \}", divergence.message)
+    if not duplicate or (refused := case.steps[divergence.position]).expected.get("code") != 112:
+        return False
+    earlier = [
+        step for step in [*case.setup, *case.steps[: divergence.position]] if step.verb != "createIndexes"
+    ]
+    writers = [step for step in earlier if re.search(rf'"key": {duplicate[1]}\b', text(step.command))]
+    return any(step.session != refused.session for step in writers[1:])
 
 
 def _smaller(divergence: Divergence) -> Iterator[Interleaving]:
