@@ -6,6 +6,7 @@ from contextlib import suppress
 
 from pymongo.errors import OperationFailure
 
+from case import CODEC
 from generate.definitions import Definitions
 from moving.live import Migration
 from moving.sets import ReplicaSet
@@ -14,16 +15,19 @@ from moving.shop import check_equal, describe
 # MongoDB holds a file open for each collection and each index.
 AT_ONCE = 250
 
+# MongoDB's errors can quote bytes that are not UTF-8.
+_LENIENT = CODEC.with_options(unicode_decode_error_handler="replace")
+
 
 def _store(source: ReplicaSet, one: Definitions) -> bool:
     create, *others = one.commands()
     try:
-        source.client[one.database].command(create)
+        source.client[one.database].command(create, codec_options=_LENIENT)
     except OperationFailure:
         return False
     for command in others:
         with suppress(OperationFailure):
-            source.client[one.database].command(command)
+            source.client[one.database].command(command, codec_options=_LENIENT)
     return True
 
 
