@@ -41,6 +41,9 @@ class Definitions(Values):
         if "timeseries" in options and options.get("collation") == {"locale": "simple"}:
             del options["collation"]
         indexes = [self._index() | {"name": f"i{number}"} for number in range(self.pick([0, 1, 2, 3]))]
+        # So can an area in the filter of a time series' index.
+        if "timeseries" in options:
+            indexes = [index for index in indexes if "$geo" not in str(index.get("partialFilterExpression"))]
         documents = self.several(self._document, 1, 8)
         # As drivers send them: only a time series keeps documents without one.
         if self.chance(0.9):
