@@ -285,6 +285,10 @@ async fn a_silent_home_stops_who_has_a_limit_and_nobody_else() -> anyhow::Result
         ensure!(*after >= least, "member {id} ended after {after:.1?} already");
         ensure!(*after <= LIMIT + Duration::from_secs(5), "member {id} ended after {after:.1?} only");
     }
+    for id in [1, 2, 3] {
+        let log = std::fs::read_to_string(&cluster.member(id).logs()[0])?;
+        ensure!(log.contains("home_silent") == (id != 3), "the alerts of member {id}:\n{log}");
+    }
     // A restart doesn't reset the time limit: the other Region would decrypt the keys of member 1.
     sealed(&cluster, &[1, 2]).await?;
     // After many times the limit, the member without one still runs.

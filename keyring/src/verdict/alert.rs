@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::kms::Region;
+use crate::kms::{Region, help_codes};
 
 /// The kind of an alert.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -27,9 +27,18 @@ pub enum AlertKind {
     Override,
     /// Encrypt and Decrypt succeed, but DescribeKey is denied.
     DescribeDenied,
+    /// The service has a public address, which the owner forbids.
+    PublicEndpoint,
+    /// The member stops if the home Region stays unreachable.
+    HomeSilent,
 }
 
 impl AlertKind {
+    /// For a key that can't be used as configured, for the reason with this help code.
+    pub(super) fn of_misconfiguration(help: &str) -> Self {
+        if help == help_codes::PUBLIC_ENDPOINT { Self::PublicEndpoint } else { Self::KmsMisconfigured }
+    }
+
     /// The name in alerts and metrics.
     pub fn name(self) -> &'static str {
         match self {
@@ -43,13 +52,20 @@ impl AlertKind {
             Self::ReplicaUnusable => "replica_unusable",
             Self::Override => "override",
             Self::DescribeDenied => "describe_denied",
+            Self::PublicEndpoint => "public_endpoint",
+            Self::HomeSilent => "home_silent",
         }
     }
 
     /// Whether an operator must act now: the member stops, may stop, or can't restart.
     pub fn is_critical(self) -> bool {
         match self {
-            Self::Revoked | Self::DenialPending | Self::KmsMisconfigured | Self::KmsUnreachable => true,
+            Self::Revoked
+            | Self::DenialPending
+            | Self::KmsMisconfigured
+            | Self::KmsUnreachable
+            | Self::PublicEndpoint
+            | Self::HomeSilent => true,
             Self::KmsThrottled
             | Self::Clock
             | Self::FailedOver
@@ -66,8 +82,11 @@ impl AlertKind {
             | Self::DenialPending
             | Self::KmsUnreachable
             | Self::KmsMisconfigured
+            | Self::PublicEndpoint
             | Self::FailedOver => true,
-            Self::KmsThrottled
+            // The outage behind it has an alert of its own.
+            Self::HomeSilent
+            | Self::KmsThrottled
             | Self::Clock
             | Self::ReplicaUnusable
             | Self::Override
@@ -121,6 +140,12 @@ impl fmt::Display for Alert {
                 write!(f, "an operator has overridden the Region on this member with {region}")
             }
             AlertKind::DescribeDenied => write!(f, "{key} works, but its state can't be read"),
+            AlertKind::PublicEndpoint => {
+                write!(f, "{key} has a public address, but a private network is required")
+            }
+            AlertKind::HomeSilent => {
+                write!(f, "this member will shut down if {key} stays unreachable (health.max_unreachable)")
+            }
         }?;
         if code.is_empty() { Ok(()) } else { write!(f, " ({code})") }
     }

@@ -449,6 +449,8 @@ impl Machine {
                 Stop::Told { .. } | Stop::Silent { .. } => "",
             };
             add(AlertKind::Revoked, stop.region(), code, help::stop_help(stop));
+        } else if self.silent_stop().is_some() {
+            add(AlertKind::HomeSilent, self.key.home(), "", help::SILENT);
         }
         if self.active != *self.key.home() && self.chosen.as_ref() != Some(&self.active) {
             let home = self.regions.get(self.key.home()).and_then(|state| state.definite.as_ref());
@@ -496,7 +498,7 @@ impl Machine {
                     add(AlertKind::ReplicaUnusable, region, &seen.code, seen.help);
                 }
                 Verdict::Misconfigured if counts => {
-                    add(AlertKind::KmsMisconfigured, region, &seen.code, seen.help);
+                    add(AlertKind::of_misconfiguration(seen.help), region, &seen.code, seen.help);
                 }
                 Verdict::Denied | Verdict::Misconfigured if !counts => {
                     let none = !region.is_standby() && says_no_replica(&seen.code, known);

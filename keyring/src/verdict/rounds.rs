@@ -240,7 +240,7 @@ impl Rounds {
         let home = self.seen.get(self.key.home()).filter(|_| self.home != Some(Verdict::Accessible));
         let kind = home.and_then(|seen| match seen.verdict {
             Verdict::Unreachable => Some(AlertKind::KmsUnreachable),
-            Verdict::Misconfigured => Some(AlertKind::KmsMisconfigured),
+            Verdict::Misconfigured => Some(AlertKind::of_misconfiguration(seen.help)),
             Verdict::Accessible | Verdict::NoVerdict | Verdict::Denied => None,
         });
         if let Some((kind, seen)) = kind.zip(home) {

@@ -285,6 +285,7 @@ fn a_way_that_is_not_taken_is_as_good_as_cut() {
     scene.set(&home(), Answer::Public);
     scene.run(HOUR);
     assert!(scene.serves() && scene.last.active == home(), "and a person must look");
+    assert_eq!(scene.alert(AlertKind::PublicEndpoint), Some(&home()));
     scene.event(told(&home(), true));
     assert_eq!(scene.stop(), Some(&Stop::Told { region: home(), by: 2 }));
 }
@@ -296,10 +297,10 @@ fn max_unreachable_counts_from_the_last_answer_and_not_while_throttled() {
     for _ in 0..10 {
         scene.set(&home(), Answer::Silent);
         scene.run(secs(800));
-        assert!(scene.machine.silent_stop().is_some());
+        assert_eq!(scene.alert(AlertKind::HomeSilent), Some(&home()));
         scene.set(&home(), Answer::Works);
         scene.run(secs(60));
-        assert_eq!(scene.last.stance, Stance::Serve);
+        assert_eq!((&scene.last.stance, scene.alert(AlertKind::HomeSilent)), (&Stance::Serve, None));
     }
     scene.set(&home(), Answer::Throttled);
     scene.run(HOUR * 5);
@@ -312,7 +313,7 @@ fn without_max_unreachable_a_silent_home_stops_nobody() {
     scene.set(&home(), Answer::Silent);
     scene.run(HOUR * 100);
     assert!(scene.serves());
-    assert_eq!(scene.machine.silent_stop(), None);
+    assert_eq!((scene.machine.silent_stop(), scene.alert(AlertKind::HomeSilent)), (None, None));
 }
 
 #[test]

@@ -60,7 +60,7 @@ pub fn alerts(keys: &Keys, open: &BTreeSet<Alert>) {
 }
 
 /// The alerts of the key among those of a member.
-const KINDS: [(verdict::AlertKind, AlertKind); 10] = [
+const KINDS: [(verdict::AlertKind, AlertKind); 12] = [
     (verdict::AlertKind::Revoked, AlertKind::Revoked),
     (verdict::AlertKind::DenialPending, AlertKind::DenialPending),
     (verdict::AlertKind::KmsUnreachable, AlertKind::KmsUnreachable),
@@ -71,6 +71,8 @@ const KINDS: [(verdict::AlertKind, AlertKind); 10] = [
     (verdict::AlertKind::ReplicaUnusable, AlertKind::ReplicaUnusable),
     (verdict::AlertKind::Override, AlertKind::Override),
     (verdict::AlertKind::DescribeDenied, AlertKind::DescribeDenied),
+    (verdict::AlertKind::PublicEndpoint, AlertKind::PublicEndpoint),
+    (verdict::AlertKind::HomeSilent, AlertKind::HomeSilent),
 ];
 
 /// What is wrong with a member that serves, in one line.
