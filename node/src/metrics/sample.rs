@@ -65,6 +65,22 @@ const ROLES: [(&str, RaftRole); 4] = [
     ("learner", RaftRole::Learner),
 ];
 
+/// The values of a label at the last scrape. The recorder keeps a series that has ended, so it must be reset.
+pub(super) struct Series<T>(Mutex<BTreeSet<T>>);
+
+impl<T: Ord> Series<T> {
+    pub(super) const fn new() -> Self {
+        Self(Mutex::new(BTreeSet::new()))
+    }
+
+    /// Returns those that have ended.
+    pub(super) fn replace(&self, now: impl IntoIterator<Item = T>) -> Vec<T> {
+        let mut shown = self.0.lock();
+        let before = std::mem::replace(&mut *shown, now.into_iter().collect());
+        before.into_iter().filter(|value| !shown.contains(value)).collect()
+    }
+}
+
 /// Numbers on the page are floating point; an index past 2^53 would lose its last digits, which takes centuries.
 #[allow(clippy::cast_precision_loss)]
 fn number(value: u64) -> f64 {
@@ -145,19 +161,16 @@ fn take_kms(keys: &Keys) {
     }
 }
 
-/// A Region that is no longer probed keeps its series, which must be reset.
+/// Resets the series of Regions that are no longer probed.
 fn forget_regions(known: &[RegionStatus]) {
-    static SHOWN: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
-    let mut shown = SHOWN.lock();
-    let now: BTreeSet<_> = known.iter().map(|known| known.region.clone()).collect();
-    for region in shown.difference(&now) {
+    static SHOWN: Series<String> = Series::new();
+    for region in SHOWN.replace(known.iter().map(|known| known.region.clone())) {
         for verdict in VERDICTS {
             let labels = [("region", region.clone()), ("verdict", verdict.to_owned())];
             gauge!("coffer_kms_region_verdict", &labels).set(0.0);
         }
-        gauge!("coffer_kms_region_active", "region" => region.clone()).set(0.0);
+        gauge!("coffer_kms_region_active", "region" => region).set(0.0);
     }
-    *shown = now;
 }
 
 fn show_release(in_force: Features) {
@@ -180,6 +193,10 @@ fn take_raft(serving: &Serving) {
     let age = raft.quorum_age().map(|age| age.as_secs_f64());
     gauge!("coffer_raft_quorum_age_seconds").set(age.unwrap_or(unanswered));
     let last = raft.last_index().unwrap_or(0);
+    static PEERS: Series<u64> = Series::new();
+    for peer in PEERS.replace(raft.progress().map(|(peer, _)| peer)) {
+        gauge!("coffer_raft_peer_lag_entries", "member" => peer.to_string()).set(0.0);
+    }
     // Members are few and their ids fixed, so they may be labels.
     for (peer, matched) in raft.progress() {
         let lag = last.saturating_sub(matched.unwrap_or(0));

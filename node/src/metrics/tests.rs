@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use coffer_storage::write_stages::Stage;
 
-use super::sample::GAUGES;
+use super::sample::{GAUGES, Series};
 use super::{COUNTERS, HISTOGRAMS};
 
 const DOCS: &str = include_str!("../../../docs/metrics.md");
@@ -36,4 +36,13 @@ fn bounds_grow() {
     for (name, _, bounds) in HISTOGRAMS {
         assert!(bounds.is_sorted_by(|one, next| one < next), "{name}");
     }
+}
+
+#[test]
+fn a_series_ends_once() {
+    let peers = Series::new();
+    assert!(peers.replace([1, 2, 3]).is_empty());
+    assert_eq!(peers.replace([2, 4]), [1, 3]);
+    assert_eq!(peers.replace([]), [2, 4]);
+    assert!(peers.replace([]).is_empty());
 }
