@@ -102,10 +102,15 @@ pub async fn enroll(config: &Config, name: &str, set: &ReplicaSet) -> Result<Str
         (name == config.records.credentials)
             .then(|| doc! { "role": "readWrite", "db": &config.records.database }),
     );
-    roles.extend((!set.no_database_users).then(|| doc! { "role": "userAdminAnyDatabase", "db": "admin" }));
+    let user_admin = doc! { "role": "userAdminAnyDatabase", "db": "admin" };
+    roles.extend((!set.no_database_users).then(|| user_admin.clone()));
     let user = format!("CN={CONSOLE}");
     match users.run_command(&doc! { "createUser": &user, "roles": roles.clone() }).await {
         Err(error) if error.code() == Some(ErrorCode::UserExists.number()) => {
+            if set.no_database_users {
+                // An earlier enrolment may have granted it.
+                users.run_command(&doc! { "revokeRolesFromUser": &user, "roles": [user_admin] }).await?;
+            }
             users.run_command(&doc! { "grantRolesToUser": &user, "roles": roles }).await?
         }
         other => other?,

@@ -41,14 +41,17 @@ async fn an_owner_gives_access_to_data_in_plain_sight_and_never_to_keys() -> Res
     // Only the first enrolment is no news.
     assert!(cluster.member(1).open_alerts().await.unwrap().is_empty());
     cluster.coffer(&["user", "drop", "CN=coffer-admin", "--yes"]).await?.succeeded()?;
-    admin
-        .command(&format!(
-            "enroll main --no-database-users --certs ../certs --endpoints {}",
-            cluster.endpoints()[0]
-        ))
-        .await?;
+    let enroll = format!("enroll main --certs ../certs --endpoints {}", cluster.endpoints()[0]);
+    let without_users = format!("{enroll} --no-database-users");
+    admin.command(&without_users).await?;
     admin.owner.until(&format!("{group}/alerts"), |reply| reply.text.contains("owner_granted")).await?;
     assert_eq!(admin.owner.get(&users).await?.outcome(), "409 CLUSTER_ACCESS_DENIED");
+
+    // The last enrolment decides.
+    admin.command(&enroll).await?;
+    admin.owner.until(&users, |reply| reply.status == 200).await?;
+    admin.command(&without_users).await?;
+    admin.owner.until(&users, |reply| reply.status == 409).await?;
     admin.stop().await?;
     cluster.finish()
 }
