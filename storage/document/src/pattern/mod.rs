@@ -51,7 +51,7 @@ use final_newline::FinalNewline;
 use matches::Matches;
 use options::Options;
 use reach::Reach;
-use regex_automata::hybrid::dfa::DFA;
+use regex_automata::{Input, hybrid::dfa::DFA, meta::Regex};
 use sequence::Sequence;
 use translate::{Dialect, translate};
 
@@ -92,7 +92,7 @@ pub struct Pattern {
     source: String,
     options: Options,
     /// None if every text requires backtracking.
-    linear: Option<regex::Regex>,
+    linear: Option<Regex>,
     /// One for each of [`ATTEMPTS`], compiled on first use.
     backtracking: Box<[OnceLock<Result<fancy_regex::Regex, DocumentError>>; ATTEMPTS.len()]>,
     /// See `reach`; created for the first long text.
@@ -136,15 +136,7 @@ impl Pattern {
             )));
         }
         let translation = translate(pattern, options, Dialect::Linear)?;
-        let linear = if translation.backtracks {
-            None
-        } else {
-            let regex = regex::RegexBuilder::new(&translation.text)
-                .size_limit(MAX_COMPILED_PATTERN_BYTES)
-                .dfa_size_limit(MAX_COMPILED_PATTERN_BYTES)
-                .build();
-            Some(regex.map_err(|_| invalid("it is malformed, uses an unknown property, or is too large"))?)
-        };
+        let linear = (!translation.backtracks).then(|| compile_linear(&translation.text)).transpose()?;
         let pattern = Self {
             source: pattern.to_owned(),
             options,
@@ -258,17 +250,15 @@ impl Pattern {
         }
         match self.linear_in(text) {
             Some(linear) => {
-                let Some(found) = linear.find_at(text, from) else { return Ok(None) };
+                let Some(found) = linear.search(&Input::new(text).range(from..)) else { return Ok(None) };
                 if linear.captures_len() == 1 {
-                    return Ok(Found::new([Some((found.start(), found.as_str()))].into_iter()));
+                    return Ok(Found::new([Some((found.start(), &text[found.range()]))].into_iter()));
                 }
                 // Captures require another search, which can't use the automaton.
                 spend(self.slowly(found.len()))?;
-                Ok(linear.captures_at(text, found.start()).and_then(|captures| {
-                    let groups = (0..captures.len())
-                        .map(|group| captures.get(group).map(|found| (found.start(), found.as_str())));
-                    Found::new(groups)
-                }))
+                let mut captures = linear.create_captures();
+                linear.search_captures(&Input::new(text).range(found.start()..), &mut captures);
+                Ok(Found::new(captures.iter().map(|group| group.map(|span| (span.start, &text[span])))))
             }
             None => self.backtrack(text, spend, |regex| {
                 Ok(regex.captures_from_pos(text, from)?.and_then(|captures| {
@@ -335,7 +325,7 @@ impl Pattern {
     }
 
     /// Finds matches without backtracking, if possible.
-    fn linear_in(&self, text: &str) -> Option<&regex::Regex> {
+    fn linear_in(&self, text: &str) -> Option<&Regex> {
         self.linear.as_ref().filter(|_| self.final_newline == FinalNewline::Ignored || !text.ends_with('\n'))
     }
 
@@ -404,6 +394,16 @@ impl fmt::Debug for Pattern {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Pattern").finish_non_exhaustive()
     }
+}
+
+fn compile_linear(translated: &str) -> Result<Regex, DocumentError> {
+    let config = Regex::config()
+        .nfa_size_limit(Some(MAX_COMPILED_PATTERN_BYTES))
+        .hybrid_cache_capacity(MAX_COMPILED_PATTERN_BYTES)
+        // A whole automaton takes longer to build than a short query to run. The lazy one builds only the states that it meets.
+        .dfa(false);
+    let regex = Regex::builder().configure(config).build(translated);
+    regex.map_err(|_| invalid("it is malformed, uses an unknown property, or is too large"))
 }
 
 fn invalid(reason: &str) -> DocumentError {
