@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use coffer_storage::raft::Raft;
 use openraft::Instant as _;
-use openraft::async_runtime::WatchReceiver as _;
 use tokio::time::sleep;
 
+use crate::leadership::read_raft_state;
 use crate::member::Member;
 
 /// Time for Raft to process the last messages of a stream.
@@ -35,17 +35,13 @@ pub async fn elect_early(member: Arc<Member>, raft: Raft) {
 /// `None` if Raft has stopped, or the member is stopping.
 async fn stand_if_silent(member: &Member, raft: &Raft) -> Option<()> {
     let last_heard = async || {
-        // openraft logs an error if it is asked after its end.
-        if member.is_stopping() || raft.metrics().borrow_watched().running_state.is_err() {
-            return None;
-        }
         // A leader never hears from itself. It would stand against its successor, just after voting for it.
-        let heard = raft.with_raft_state(|state| {
+        let heard = read_raft_state(member, raft, |state| {
             state
                 .vote_last_modified()
                 .filter(|_| state.vote_ref().committed && !state.server_state.is_leader())
         });
-        heard.await.ok()
+        heard.await
     };
     let Some(heard) = last_heard().await? else { return Some(()) };
     let lease = Duration::from_millis(raft.config().election_timeout_max);

@@ -9,11 +9,11 @@ use coffer_storage::raft::{Raft, TypeConfig};
 use coffer_storage::{Engine, Feature};
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{LinearizableReadError, RaftError};
-use openraft::{Instant as _, LinearizerOption, RaftMetrics};
+use openraft::{Instant as _, LinearizerOption, RaftMetrics, RaftState};
 use tokio::time::timeout_at;
 
 use crate::error::{LeaderHint, ServiceError};
-use crate::member::Serving;
+use crate::member::{Member, Serving};
 use crate::time::Deadline;
 
 const MAJORITY_ANSWERED: &str = "a majority of the members answered";
@@ -21,6 +21,19 @@ const MAJORITY_ANSWERED: &str = "a majority of the members answered";
 /// Whether a member leads, as far as its Raft knows.
 pub fn leads(metrics: &RaftMetrics<TypeConfig>) -> bool {
     metrics.current_leader == Some(metrics.id) || metrics.state.is_leader()
+}
+
+/// Runs `read` in Raft's task; `None` if Raft has stopped, or the member is stopping.
+pub(crate) async fn read_raft_state<T: Send + 'static>(
+    member: &Member,
+    raft: &Raft,
+    read: impl FnOnce(&RaftState<TypeConfig>) -> T + Send + 'static,
+) -> Option<T> {
+    // openraft logs an error if it is asked after its end.
+    if member.is_stopping() || raft.metrics().borrow_watched().running_state.is_err() {
+        return None;
+    }
+    raft.with_raft_state(read).await.ok()
 }
 
 /// On a leader, how long ago a majority last confirmed it; `None` before that, and on other members.

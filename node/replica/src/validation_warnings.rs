@@ -14,7 +14,7 @@ pub const VALIDATION_WARNINGS: &str = "coffer_validation_warnings_total";
 /// A line of the log for a database in this time at most: a validator can warn of every write.
 const INTERVAL: Duration = Duration::from_secs(60);
 
-/// Databases that are remembered; as many as there can be.
+/// Beyond so many databases, those without a recent line are forgotten.
 const MAX_DATABASES: usize = 1024;
 
 /// Numbers not logged yet, by database id.
@@ -39,7 +39,6 @@ fn add(untold: &mut BTreeMap<u64, Untold>, database: u64, documents: u64, now: I
         return Some(std::mem::take(&mut known.documents));
     }
     if untold.len() >= MAX_DATABASES {
-        // Those that were dropped.
         untold.retain(|_, untold| is_recent(untold));
     }
     untold.insert(database, Untold { documents: 0, told: now });

@@ -18,6 +18,7 @@ use openraft::RaftState;
 use tokio::sync::{mpsc, oneshot};
 
 use self::majority::Majority;
+use crate::leadership::read_raft_state;
 use crate::member::Member;
 use crate::transport::stored_votes;
 
@@ -107,11 +108,7 @@ impl Rounds {
     async fn leadership(&mut self) -> Option<Leadership> {
         // Without a later entry, neither the commit index nor the membership has changed.
         if self.known.as_ref().is_none_or(|known| Some(known.committed) != self.log.last_log_id()) {
-            // openraft logs an error if it is asked after its end.
-            self.known = match self.member.is_stopping() {
-                true => None,
-                false => self.raft.with_raft_state(Leadership::of).await.ok().flatten(),
-            };
+            self.known = read_raft_state(&self.member, &self.raft, Leadership::of).await.flatten();
         }
         let stored = self.log.vote()?.leader_id;
         self.known.clone().filter(|known| known.leader == stored)

@@ -1,6 +1,6 @@
 //! Collects the index entries of consecutive documents, for one thread.
 
-use std::sync::Arc;
+use std::{convert::Infallible, sync::Arc};
 
 use coffer_document::{FieldReader, IndexEntries, IndexSpec};
 
@@ -72,11 +72,23 @@ impl<'a> EntryRuns<'a> {
         Some(())
     }
 
+    /// The entries as plain keys.
+    pub fn finish(self) -> Part {
+        let Ok(part) = self.finish_with(|_, run| Ok::<_, Infallible>(run.sorted()));
+        part
+    }
+
     /// `stored` makes what is stored of the run of the index at a position.
-    pub fn finish(self, mut stored: impl FnMut(usize, Run) -> Option<Vec<NewKey>>) -> Option<Part> {
+    ///
+    /// # Errors
+    /// Those of `stored`.
+    pub fn finish_with<E>(
+        self,
+        mut stored: impl FnMut(usize, Run) -> Result<Vec<NewKey>, E>,
+    ) -> Result<Part, E> {
         let multikey = self.indexes.iter().map(|index| index.multikey).collect();
         let runs = self.indexes.into_iter().enumerate().map(|(position, index)| stored(position, index.run));
-        let runs = runs.collect::<Option<_>>()?;
-        Some(Part { documents: self.documents, room: self.room, runs, multikey, spans: Vec::new() })
+        let runs = runs.collect::<Result<_, E>>()?;
+        Ok(Part { documents: self.documents, room: self.room, runs, multikey, spans: Vec::new() })
     }
 }

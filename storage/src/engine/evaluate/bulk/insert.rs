@@ -68,37 +68,38 @@ pub fn for_insert(
             Some(())
         });
         if has_buckets {
+            // If the disk fails, the caller meets that again.
             return in_buckets(state, catalog, entries, records).unwrap_or_default();
         }
         let (records, sequences) = (records.sorted_with(&stored), sequences.sorted());
         if !are_surely_free(state, changes, if is_sequenced { &sequences } else { &records }) {
             return Part::default();
         }
-        let mut part = entries.finish(|_, run| Some(run.sorted())).unwrap_or_default();
+        let mut part = entries.finish();
         part.runs.extend([records, sequences]);
         part
     });
     all.checked(evaluation, &catalog.indexes)
 }
 
-/// The measurements, and their entries in the indexes that follow their time. `None` if the disk fails, which the caller meets again.
+/// The measurements, and their entries in the indexes that follow their time.
 fn in_buckets(
     state: &State,
     catalog: &CollectionCatalog,
     entries: EntryRuns<'_>,
     records: Run,
-) -> Option<Part> {
+) -> Result<Part, StorageError> {
     let mut buckets = Bucketing::new(state);
-    let mut part = entries.finish(|position, run| {
+    let mut part = entries.finish_with(|position, run| {
         let index = &catalog.indexes[position];
         // A build would write the same entries again, as plain keys.
         match index.is_ready() && (index.spec.name() == TIME_INDEX || index.spec.holds_documents()) {
-            true => buckets.of(run).ok(),
-            false => Some(run.sorted()),
+            true => buckets.of(run),
+            false => Ok(run.sorted()),
         }
     })?;
-    part.runs.push(buckets.of(records).ok()?);
-    Some(Part { spans: buckets.spans, ..part })
+    part.runs.push(buckets.of(records)?);
+    Ok(Part { spans: buckets.spans, ..part })
 }
 
 /// `None` if it is invalid.

@@ -75,7 +75,7 @@ pub fn for_build(
     let all = in_parts(stored.len(), max_bytes, |places, room| {
         let mut entries = EntryRuns::new(indexes, places.len(), room);
         stored[places].iter().try_for_each(|(record_key, document)| entries.add(record_key, document));
-        entries.finish(|_, run| Some(run.sorted())).unwrap_or_default()
+        entries.finish()
     });
     all.checked(evaluation, indexes)
 }
