@@ -10,6 +10,7 @@ from typing import Any
 
 import bson
 from bson.raw_bson import DEFAULT_RAW_BSON_OPTIONS, RawBSONDocument
+from pymongo.client_session import ClientSession
 from pymongo.database import Database
 
 from case import Document
@@ -17,7 +18,8 @@ from case import Document
 # Coffer's, then MongoDB's.
 Sides = Sequence[Database[Document]]
 
-TURNS = 3
+# Turns go on until the most or until this time has passed, so that one pause of the machine decides no short request.
+FEWEST_TURNS, MOST_TURNS, ALL_TURNS_SECONDS = 3, 9, 0.4
 # A quicker request is repeated for so long in each turn.
 TURN_SECONDS = 0.02
 ONE_BATCH = 1_000_000
@@ -67,7 +69,10 @@ def load(sides: Sides, name: str, documents: Iterable[Document], indexes: Iterab
 def in_turns(sides: Sides, turn: Callable[[Database[Document]], float]) -> tuple[float, float]:
     """The median milliseconds of each side. `turn` returns its seconds."""
     times: tuple[list[float], list[float]] = ([], [])
-    for number in range(TURNS):
+    began = time.perf_counter()
+    for number in range(MOST_TURNS):
+        if number >= FEWEST_TURNS and time.perf_counter() - began > ALL_TURNS_SECONDS:
+            break
         for side in (number % 2, 1 - number % 2):
             times[side].append(turn(sides[side]))
     return statistics.median(times[0]) * 1e3, statistics.median(times[1]) * 1e3
@@ -83,23 +88,32 @@ def seconds_of(work: Callable[[], object], at_least: float = 0) -> float:
 
 def measure(sides: Sides, query: Query) -> Timing:
     command = query.command | {"readConcern": {"level": "local"}}
-    ours, theirs = (_rows(_send(side, command), query.is_ordered) for side in sides)
-    times = in_turns(sides, lambda side: seconds_of(lambda: _send(side, command), TURN_SECONDS))
-    return Timing(query.name, *times, _same(ours, theirs), query.command)
+    ours, theirs = (_all_batches(side, command) for side in sides)
+    send = _send if len(ours) == len(theirs) == 1 else _all_batches
+    is_equal = _same(_rows(ours, query.is_ordered), _rows(theirs, query.is_ordered))
+    times = in_turns(sides, lambda side: seconds_of(lambda: send(side, command), TURN_SECONDS))
+    return Timing(query.name, *times, is_equal, query.command)
 
 
-def _send(side: Database[Document], command: Document) -> RawBSONDocument:
+def _send(side: Database[Document], command: Document, session: ClientSession | None = None) -> RawBSONDocument:
     """Decoding the reply would take the client longer than many a query takes the server."""
-    return side.command(command, codec_options=DEFAULT_RAW_BSON_OPTIONS)
+    return side.command(command, codec_options=DEFAULT_RAW_BSON_OPTIONS, session=session)
 
 
-def _rows(raw: RawBSONDocument, is_ordered: bool) -> list[Any]:
-    reply = bson.decode(raw.raw)
-    if "cursor" not in reply:
-        return sorted(reply.get("values", [reply.get("n")]), key=repr)
-    if reply["cursor"]["id"]:
-        raise ValueError("the answer does not fit into one batch: use a smaller --scale")
-    rows: list[Any] = reply["cursor"]["firstBatch"]
+def _all_batches(side: Database[Document], command: Document) -> list[RawBSONDocument]:
+    with side.client.start_session(causal_consistency=False) as session:
+        replies = [_send(side, command, session)]
+        while (cursor := replies[-1].get("cursor")) and cursor["id"]:
+            more = {"getMore": cursor["id"], "collection": cursor["ns"].partition(".")[2]}
+            replies.append(_send(side, more, session))
+    return replies
+
+
+def _rows(batches: list[RawBSONDocument], is_ordered: bool) -> list[Any]:
+    first, *later = (bson.decode(batch.raw) for batch in batches)
+    if "cursor" not in first:
+        return sorted(first.get("values", [first.get("n")]), key=repr)
+    rows = [*first["cursor"]["firstBatch"], *(row for reply in later for row in reply["cursor"]["nextBatch"])]
     return rows if is_ordered else sorted(rows, key=lambda row: repr(row["_id"]))
 
 
