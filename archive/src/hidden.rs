@@ -29,7 +29,7 @@ impl ChainPlace {
 pub fn hidden_text(names: &[String]) -> Option<String> {
     Some(format!(
         "objects of backups were deleted or overwritten: {}, such as {}; restores use their first versions, and \
-         `cofferd backup undelete URL` makes those current again (CK0087)",
+         `cofferd backup undelete URL --config FILE` makes those current again (CK0087)",
         names.len(),
         names.first()?
     ))

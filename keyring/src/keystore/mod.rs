@@ -16,6 +16,8 @@
 //! KEY = {"version":N,"created":DATE,"wrapped_by":N,"wrapped":BASE64 of nonce 12, key 32, tag 16}
 //! ```
 //!
+//! A master key can also have a `standby` wrap, and a database the mark of its `tenant`.
+//!
 //! With encryption off the lists of keys are empty, there is no audit key, and the seal is a checksum:
 //! `{"kind":"sha256","master":null,"tag":HEX}`.
 //!

@@ -1,4 +1,4 @@
-//! Runs MongoDB's commands from any source. `docs/commands.md` lists them with their arguments.
+//! Runs MongoDB's commands from any source. `docs/commands.md` lists them.
 
 use std::pin::pin;
 use std::time::Instant;

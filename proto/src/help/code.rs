@@ -121,7 +121,7 @@ table! {
     RoleRequired "CK0045" "role-required" "a role can't be removed"
         "set another role with `coffer kms set-role`";
     EncryptionOffRefused "CK0046" "encryption-off-refused" "encryption can't be turned off"
-        "allow it in the configuration of every member, if you are sure";
+        "if you are sure, remove all tenants, and allow it in the configuration of every member";
     KeyWorkRefused "CK0047" "key-work-refused" "a key operation was refused"
         "wait for the running operation (`coffer keys progress`), or send the request to the leader";
     DatabaseRotationDelayed "CK0048" "database-rotation-delayed" "files still use the old key of a database"
@@ -159,7 +159,7 @@ table! {
     EncryptionOff "CK0067" "encryption-off" "encryption is off: all data is readable on disk"
         "turn it on with `coffer encryption enable`";
     LocalProvider "CK0068" "local-provider" "the customer key is a local file, which protects nothing"
-        "use it for development only; use the provider aws in production";
+        "use it for development only, and a key service in production";
     NewerVersion "CK0069" "newer-version" "the data was written by a newer version of cofferd"
         "run the newest version that any member of the replica set has run";
 
@@ -189,7 +189,7 @@ table! {
     RestoreIncomplete "CK0086" "restore-incomplete" "a restore was interrupted, or differs between members"
         "run `cofferd restore` again, with the same --at on every machine";
     BackupHidden "CK0087" "backup-hidden" "somebody has deleted or overwritten objects of backups"
-        "find out who it was, and run `cofferd backup undelete URL`";
+        "find out who it was, and run `cofferd backup undelete URL --config FILE`";
     BackupUnencrypted "CK0088" "backup-unencrypted" "encryption is on, but the store has backups that need no key"
         "delete them with `coffer backup delete --unencrypted`";
 

@@ -103,6 +103,6 @@ pub enum Audit {
     /// set.
     ///
     /// Without --member or --all, the first endpoint that answers verifies its log. Exits with status 1 if a log is
-    /// invalid.
+    /// invalid, and with 3 if one could not be checked.
     Verify(Members),
 }
