@@ -63,12 +63,17 @@ impl Row {
                 .events
                 .iter()
                 .any(|event| event.fact == Some(Fact::Denied) && event.source == older.source);
-        [older, self.oldest()].iter().all(|event| event.topic() == Topic::Revocations)
+        [older, self.oldest()].into_iter().all(is_part_of_revocation)
             && older.project == self.oldest().project
             && own.zip(cluster(older)).is_none_or(|(own, other)| own == other)
             && older.created.plus(MAX_GAP_SECONDS) >= self.oldest().created
             && !is_earlier
     }
+}
+
+/// A peer's report has another topic, because it is no denial of the member that records it.
+fn is_part_of_revocation(event: &Event) -> bool {
+    event.topic() == Topic::Revocations || event.kind == "DENIAL_REPORTED"
 }
 
 #[cfg(test)]
@@ -98,5 +103,17 @@ mod tests {
         let rows = rows(events.map(event).into());
         assert_eq!(Vec::from_iter(rows.iter().map(|row| row.events.len())), [1, 3, 1, 1, 2]);
         assert_eq!(rows[1].summary(), "Denied the key: members 1, 2. Stopped: member 2.");
+    }
+
+    #[test]
+    fn the_reports_of_peers_are_in_the_row_of_their_revocation() {
+        let mut report = event((51, 1, 2, None));
+        report.kind = "DENIAL_REPORTED".into();
+        let rows =
+            rows(vec![event((60, 1, 1, Some(Fact::Stopped))), report, event((50, 1, 1, Some(Fact::Denied)))]);
+        assert_eq!(
+            Vec::from_iter(rows.iter().map(Row::summary)),
+            ["Denied the key: member 1. Stopped: member 1."]
+        );
     }
 }
