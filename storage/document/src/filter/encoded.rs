@@ -4,7 +4,7 @@
 
 use bson::Bson;
 
-use super::{Filter, comparison::Comparison, condition::Condition, predicate::Predicate};
+use super::{Filter, comparison::Comparison, condition::Condition, equality::computes, predicate::Predicate};
 use crate::{
     DocumentError, Expression, Variables,
     compare::TypeClass,
@@ -13,6 +13,9 @@ use crate::{
     raw::{Declined, EMPTY, InPlace, RawValue, Row},
     work,
 };
+
+/// An array of more bytes takes longer to test than a field to find.
+const LONG_ARRAY_BYTES: usize = if cfg!(test) { 20 } else { 1 << 10 };
 
 impl Filter {
     /// Whether a stored document matches.
@@ -31,7 +34,10 @@ impl Filter {
 
     /// As [`Filter::matches_encoded`], with the variables of `row`.
     pub(crate) fn matches_row(&self, row: &Row<'_>) -> Result<bool, DocumentError> {
-        work::for_document(|| holds(&self.root, row))
+        work::for_document(|| match self.defers_arrays && row.bytes().len() > LONG_ARRAY_BYTES {
+            true => holds_with_arrays_last(&self.root, row),
+            false => holds(&self.root, row),
+        })
     }
 
     /// For a filter that is one `$elemMatch`: the first element of `array` that it accepts.
@@ -60,6 +66,39 @@ fn holds(condition: &Condition, row: &Row<'_>) -> Result<bool, DocumentError> {
         Condition::Schema(_) | Condition::Search(_) => {
             condition.matches(Origin::Document(row.document()?), variables, &mut None)
         }
+    }
+}
+
+fn holds_with_arrays_last(condition: &Condition, row: &Row<'_>) -> Result<bool, DocumentError> {
+    let mut deferred = Vec::new();
+    Ok(may_hold(condition, row, &mut deferred)? && !any(deferred, |part| Ok(!holds(part, row)?))?)
+}
+
+/// Tests the required conditions that it doesn't add to `deferred`.
+fn may_hold<'c>(
+    condition: &'c Condition,
+    row: &Row<'_>,
+    deferred: &mut Vec<&'c Condition>,
+) -> Result<bool, DocumentError> {
+    if let Condition::And(parts) = condition {
+        return any(parts, |part| Ok(!may_hold(part, row, deferred)?)).map(|fails| !fails);
+    }
+    // A deferred condition may guard an expression.
+    if (!deferred.is_empty() && computes(condition)) || reads_long_array(condition, row)? {
+        deferred.push(condition);
+        return Ok(true);
+    }
+    holds(condition, row)
+}
+
+fn reads_long_array(condition: &Condition, row: &Row<'_>) -> Result<bool, DocumentError> {
+    match condition {
+        Condition::Not(part) => reads_long_array(part, row),
+        Condition::Field { path, .. } if let Some(first) = path.components().first() => {
+            let value = row.field(first.name.as_bytes())?;
+            Ok(matches!(value, RawValue::Array(bytes) if bytes.len() > LONG_ARRAY_BYTES))
+        }
+        _ => Ok(false),
     }
 }
 
@@ -207,11 +246,11 @@ fn compares_arrays(predicate: &Predicate) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use bson::Bson;
+    use bson::{Bson, doc};
     use coffer_testkit::seeded;
 
-    use crate::Filter;
     use crate::testing::{random_document, random_filter, random_value};
+    use crate::{Filter, steps_taken};
 
     #[test]
     fn the_result_is_that_of_the_decoded_document() {
@@ -230,9 +269,25 @@ mod tests {
                     expected,
                     "{text} and {document}"
                 );
+                if expected.is_ok() {
+                    let found = filter.cheapest_first().matches_encoded(&document.to_vec().unwrap());
+                    assert_eq!(found, expected, "{text} and {document}");
+                }
                 matching += usize::from(expected == Ok(true));
             }
         }
         assert!((5_000..45_000).contains(&matching), "{matching}");
+    }
+
+    #[test]
+    fn a_read_tests_a_long_array_after_plain_fields_and_before_expressions() {
+        let document = doc! {"long": Vec::from_iter(0..1000), "plain": 0}.to_vec().unwrap();
+        let steps = |text| {
+            let (filter, before) = (Filter::parse(&text).unwrap().cheapest_first(), steps_taken());
+            assert_eq!(filter.matches_encoded(&document), Ok(false));
+            steps_taken() - before
+        };
+        assert!(steps(doc! {"long": 999, "plain": 1}) < 10);
+        assert!(steps(doc! {"long": -1, "plain": 0, "$expr": {"$divide": [1, "$plain"]}}) >= 1000);
     }
 }

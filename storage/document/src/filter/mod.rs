@@ -73,6 +73,8 @@ pub struct Filter {
     variables: Arc<Variables>,
     /// `root` as `matched_element` orders it, created on first use.
     ordered: OnceLock<Box<Condition>>,
+    /// See [`Filter::cheapest_first`].
+    defers_arrays: bool,
 }
 
 impl Filter {
@@ -116,7 +118,7 @@ impl Filter {
     }
 
     fn new(root: Condition, variables: Arc<Variables>) -> Self {
-        Self { root: Arc::new(root), variables, ordered: OnceLock::new() }
+        Self { root: Arc::new(root), variables, ordered: OnceLock::new(), defers_arrays: false }
     }
 
     fn read(
@@ -148,9 +150,16 @@ impl Filter {
         Ok(Self::new(root, self.variables.clone()))
     }
 
-    /// The same conditions with each required `$expr` behind the others, which cost less; `None` if they are. Only for reads:
-    /// it can fail for fewer documents, and all members must agree on a write.
-    pub fn with_expressions_last(&self) -> Option<Self> {
+    /// The same filter, which tests its required conditions on long arrays after the others, and each `$expr` last. Only for
+    /// reads: it can fail for other documents, and all members must agree on a write.
+    #[must_use]
+    pub fn cheapest_first(&self) -> Self {
+        let filter = self.with_expressions_last().unwrap_or_else(|| self.with_variables(&self.variables));
+        Self { defers_arrays: matches!(*filter.root, Condition::And(_)), ..filter }
+    }
+
+    /// `None` if they are.
+    fn with_expressions_last(&self) -> Option<Self> {
         let mut required = equality::computes(&self.root).then(|| self.conjuncts())?;
         // An `$or` can have an expression too, which an earlier one may guard.
         let computes = |part: &&Condition| equality::computes(part);
@@ -164,7 +173,7 @@ impl Filter {
     /// The same filter with other values for its variables.
     #[must_use]
     pub fn with_variables(&self, variables: &Arc<Variables>) -> Self {
-        Self { root: self.root.clone(), variables: variables.clone(), ordered: OnceLock::new() }
+        Self { root: self.root.clone(), variables: variables.clone(), ordered: OnceLock::new(), ..*self }
     }
 
     /// The variables with which it was parsed.

@@ -90,8 +90,8 @@ pub struct Search {
     collection: CollectionRecord,
     indexes: Vec<Arc<Index>>,
     filter: Arc<Filter>,
-    /// The same conditions, if another order is quicker to test.
-    reordered: Option<Filter>,
+    /// The same conditions, in the order that is quickest to test.
+    tested: Filter,
     plan: Plan,
     metadata: Metadata,
     progress: Vec<Progress>,
@@ -150,7 +150,7 @@ impl Search {
             database: database.clone(),
             collection: record,
             indexes,
-            reordered: wanted.filter.with_expressions_last(),
+            tested: wanted.filter.cheapest_first(),
             filter: Arc::new(wanted.filter),
             nearest: plan.nearest().map(Box::new),
             metadata: wanted.metadata,
@@ -213,10 +213,6 @@ impl Search {
         &self.filter
     }
 
-    fn tested(&self) -> &Filter {
-        self.reordered.as_ref().unwrap_or(&self.filter)
-    }
-
     /// Whether there are no more matches: known after reaching the end.
     pub fn is_done(&self) -> bool {
         self.is_done
@@ -268,7 +264,7 @@ impl Search {
         prepare: Prepare<'_>,
         mut take: impl FnMut(Found<'_>) -> Result<bool, StorageError>,
     ) -> Result<Option<Vec<Progress>>, StorageError> {
-        let filter = self.plan.needs_filter().then_some(self.tested());
+        let filter = self.plan.needs_filter().then_some(&self.tested);
         let progress = self.progress.first().unwrap_or(&Progress::Beginning);
         let count = |documents| self.reader.examined.add(index.map_or(0, |_| documents), documents);
         let matches = |bytes: &[u8]| {
@@ -315,7 +311,7 @@ impl Search {
             return scan_copies(view, scan, &self.progress, &self.reader.examined, take);
         }
         let resumed = ResumedReader::new(view, &self.plan, &self.progress);
-        let mut matches = self.plan.matches(&resumed, self.tested(), candidates);
+        let mut matches = self.plan.matches(&resumed, &self.tested, candidates);
         let result = loop {
             match matches.next() {
                 None => break Ok(true),
