@@ -154,6 +154,7 @@ impl<H: Host> Execution<H> {
                         None => push(chain, at, row),
                     },
                     (Lent::Stored(document), None) => push(chain, 0, document),
+                    (Lent::Stored(document), _) if preparation.rejects(document, &mut needed) => Ok(true),
                     (Lent::Stored(document), Some(fields)) => {
                         needed.clear();
                         fields.copy(document, &mut needed)?;

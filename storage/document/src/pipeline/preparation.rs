@@ -8,6 +8,9 @@ use crate::{FieldSet, Variables, raw::Row};
 /// Room for what a stage adds to a row.
 const SPARE_BYTES: usize = 128;
 
+/// From this size on, finding the needed fields of a document can take longer than computing its key twice.
+const WIDE_BYTES: usize = if cfg!(test) { 16 } else { 512 };
+
 /// Selects the needed fields of a document, applies the stages that filter or reshape it, and computes its key in the next one.
 pub struct Preparation {
     pub(super) fields: Option<FieldSet>,
@@ -35,7 +38,11 @@ impl Preparation {
     /// Replaces `out` by the result for a document, which is empty if a stage has removed it. Returns false if the pipeline must get
     /// the document itself. Takes little memory.
     pub fn apply(&self, document: &[u8], out: &mut Vec<u8>) -> bool {
+        let is_rejected = self.rejects(document, out);
         out.clear();
+        if is_rejected {
+            return true;
+        }
         if self.fields.as_ref().is_some_and(|fields| fields.copy(document, out).is_err()) {
             return false;
         }
@@ -70,6 +77,19 @@ impl Preparation {
             *out = spare;
         }
         keyed.is_ok()
+    }
+
+    /// Whether a document is behind the limit of a first sort, so that its fields need no copy. Overwrites `scratch`.
+    #[inline]
+    pub(super) fn rejects(&self, document: &[u8], scratch: &mut Vec<u8>) -> bool {
+        scratch.clear();
+        document.len() >= WIDE_BYTES
+            && self.fields.is_some()
+            && self.stages.is_empty()
+            && self
+                .keying
+                .as_ref()
+                .is_some_and(|keying| keying.rejects(&Row::light(document, &self.variables), scratch))
     }
 
     /// The key and the record in a result of [`Preparation::apply`]; `None` if results are rows.

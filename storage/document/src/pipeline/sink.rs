@@ -11,6 +11,11 @@ pub(super) trait Keying: Send + Sync {
     /// Writes the key of `row` and then its record into the empty `out`. Returns the length of the key; `None` if the row
     /// can't change the result.
     fn write_keyed(&self, row: &Row<'_>, out: &mut Vec<u8>) -> Result<Option<usize>, DocumentError>;
+
+    /// Whether `row` surely can't change the result. `key` is empty scratch space.
+    fn rejects(&self, _row: &Row<'_>, _key: &mut Vec<u8>) -> bool {
+        false
+    }
 }
 
 /// The running stage. It has no rows before its input ends.

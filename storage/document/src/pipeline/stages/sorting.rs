@@ -84,6 +84,11 @@ impl Keying for ByFields {
         let key_length = out.len();
         append(out, row.bytes()).map(|()| Some(key_length))
     }
+
+    fn rejects(&self, row: &Row<'_>, key: &mut Vec<u8>) -> bool {
+        let cutoff = self.cutoff.load(Relaxed);
+        cutoff < u64::MAX && self.sort.write_key(row, Sort::stage_key, key).is_ok() && key_start(key) > cutoff
+    }
 }
 
 /// Reads all rows, and returns them in another order.
