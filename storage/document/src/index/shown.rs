@@ -11,7 +11,14 @@ use super::{
     multikey,
     spec::IndexSpec,
 };
-use crate::{DocumentError, compare::identical, key_encoding::KeyReader, path::Component, split_record_key};
+use crate::{
+    DocumentError,
+    compare::identical,
+    key_encoding::KeyReader,
+    path::Component,
+    raw::{Writer, encoded},
+    split_record_key,
+};
 
 impl IndexSpec {
     /// Whether all shown fields have types that their keys give back, so that [`IndexSpec::value_of`] is empty.
@@ -62,6 +69,29 @@ impl IndexSpec {
             return self.of_key(key, multikey);
         }
         Document::from_reader(value).ok()
+    }
+
+    /// As [`IndexSpec::shown`], but encoded. A stored projection is not checked.
+    pub(crate) fn shown_encoded(&self, key: &[u8], value: Vec<u8>, multikey: u64) -> Option<Vec<u8>> {
+        if !value.is_empty() {
+            return Some(value);
+        }
+        let is_flat = |field: &IndexField| matches!(field.path.components(), [only] if only.name != "_id");
+        if !self.fields.iter().all(is_flat) || self.shown_fields(multikey).count() < self.fields.len() {
+            return encoded(&self.of_key(key, multikey)?).ok();
+        }
+        let id = KeyReader::new(split_record_key(self.id_of_entry(key)?).1).read(false)?;
+        let (mut reader, mut bytes) = (KeyReader::new(key), Vec::with_capacity(2 * key.len() + 32));
+        let mut document = Writer::new(&mut bytes);
+        document.decoded_field(b"_id", &id).ok()?;
+        for field in &self.fields {
+            match reader.read(field.is_descending())? {
+                Bson::Null => {}
+                value => document.decoded_field(field.path.text().as_bytes(), &value).ok()?,
+            }
+        }
+        document.finish();
+        Some(bytes)
     }
 
     /// The record key at the end of an entry's key. None if the bytes are not an entry.
@@ -168,8 +198,14 @@ mod tests {
     #[test]
     fn shortcuts_give_the_entries_of_the_long_way() {
         let mut random = seeded();
-        let specs = [doc! {"a": 1}, doc! {"a": -1, "b.c": 1}, doc! {"b": 1, "b.c": -1}, doc! {"a": "hashed"}]
-            .map(|key| IndexSpec::parse(&doc! {"key": key}).unwrap());
+        let specs = [
+            doc! {"a": 1},
+            doc! {"d": -1, "a": 1},
+            doc! {"a": -1, "b.c": 1},
+            doc! {"b": 1, "b.c": -1},
+            doc! {"a": "hashed"},
+        ]
+        .map(|key| IndexSpec::parse(&doc! {"key": key}).unwrap());
         let (mut plain, mut ignored) = (0, 0);
         for id in 0..5000 {
             let mut value = || random_value(&mut random, 1);
@@ -182,6 +218,12 @@ mod tests {
                 assert_eq!(
                     spec.value_of(&before, &entry, entries.multikey).unwrap(),
                     entries.value,
+                    "{before}"
+                );
+                let shown = spec.shown(&entry, &entries.value, entries.multikey);
+                assert_eq!(
+                    spec.shown_encoded(&entry, entries.value.clone(), entries.multikey),
+                    shown.map(|shown| encoded(&shown).unwrap()),
                     "{before}"
                 );
                 plain += usize::from(spec.has_plain_values(&before, entries.multikey));

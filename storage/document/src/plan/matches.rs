@@ -296,8 +296,10 @@ impl<'v, V: ReadCollection> Matches<'v, V> {
                         return Ok(None);
                     }
                 }
-                let document = if self.plan.covered {
-                    if rank.is_some() { Document::new() } else { shown()? }.into()
+                let document = if self.plan.covered && rank.is_some() {
+                    Document::new().into()
+                } else if self.plan.covered {
+                    Stored::from_encoded(spec.shown_encoded(&key, value, multikey).ok_or_else(damaged)?)?
                 } else if spec.holds_documents() && !value.is_empty() {
                     self.documents_examined += 1;
                     Stored::from_encoded(value)?
