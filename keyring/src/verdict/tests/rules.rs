@@ -285,9 +285,18 @@ fn a_way_that_is_not_taken_is_as_good_as_cut() {
     scene.set(&home(), Answer::Public);
     scene.run(HOUR);
     assert!(scene.serves() && scene.last.active == home(), "and a person must look");
-    assert_eq!(scene.alert(AlertKind::PublicEndpoint), Some(&home()));
     scene.event(told(&home(), true));
     assert_eq!(scene.stop(), Some(&Stop::Told { region: home(), by: 2 }));
+}
+
+#[test]
+fn a_forbidden_public_address_has_an_alert_of_its_own() {
+    let mut machine = Machine::new(Policy::default(), key(SINGLE, &[home()]), home(), secs(0), None);
+    let mut seen = Answer::Public.observe(&home(), secs(30));
+    seen.help = crate::kms::help_codes::PUBLIC_ENDPOINT;
+    let decision = machine.on(secs(31), Event::Probed { seen, jitter: 0.0 });
+    assert_eq!(Vec::from_iter(decision.alerts.iter().map(|alert| alert.kind)), [AlertKind::PublicEndpoint]);
+    assert_eq!(decision.stance, Stance::Degraded);
 }
 
 #[test]
