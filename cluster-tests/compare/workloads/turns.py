@@ -18,7 +18,7 @@ from case import Document
 # Coffer's, then MongoDB's.
 Sides = Sequence[Database[Document]]
 
-# Turns go on until the most or until this time has passed, so that one pause of the machine decides no short request.
+# Short requests get more turns, so that one pause of the machine decides no ratio.
 FEWEST_TURNS, MOST_TURNS, ALL_TURNS_SECONDS = 3, 9, 0.4
 # A quicker request is repeated for so long in each turn.
 TURN_SECONDS = 0.02
@@ -95,7 +95,9 @@ def measure(sides: Sides, query: Query) -> Timing:
     return Timing(query.name, *times, is_equal, query.command)
 
 
-def _send(side: Database[Document], command: Document, session: ClientSession | None = None) -> RawBSONDocument:
+def _send(
+    side: Database[Document], command: Document, session: ClientSession | None = None
+) -> RawBSONDocument:
     """Decoding the reply would take the client longer than many a query takes the server."""
     return side.command(command, codec_options=DEFAULT_RAW_BSON_OPTIONS, session=session)
 
