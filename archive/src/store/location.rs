@@ -5,7 +5,7 @@ use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 
 use coffer_keyring::kms::Region;
-use coffer_keyring::kms::aws::{AssumeRole, AwsKmsConfig, Bucket, BucketConfig};
+use coffer_keyring::kms::aws::{AssumeRole, AwsKmsConfig, BucketConfig, open_bucket};
 use coffer_proto::v1::{BackupStore, ObjectLock};
 use tokio::runtime::Handle;
 
@@ -110,7 +110,7 @@ pub fn open(store: &BackupStore, access: AwsKmsConfig, runtime: &Handle) -> Resu
         profile: given(profile),
         access: AwsKmsConfig { assume_role: given(role_arn).map(role), ..access },
     };
-    let bucket = Bucket::new(config).map_err(|error| refuse(&error))?;
+    let bucket = open_bucket(config).map_err(|error| refuse(&error))?;
     let prefix = if path.is_empty() { path } else { path + "/" };
     Ok(Store::new(Arc::new(S3::new(bucket, prefix, lock, runtime.clone()))))
 }

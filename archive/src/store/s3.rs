@@ -38,7 +38,7 @@ type HiddenVersions = BTreeMap<String, String>;
 type Entries = Vec<(String, Option<u64>)>;
 
 pub(super) struct S3 {
-    bucket: Arc<Bucket>,
+    bucket: Arc<dyn Bucket>,
     /// Empty, or ends with `/`.
     prefix: String,
     lock: ObjectLock,
@@ -56,9 +56,9 @@ impl From<BucketError> for Failure {
 }
 
 impl S3 {
-    pub(super) fn new(bucket: Bucket, prefix: String, lock: ObjectLock, runtime: Handle) -> Self {
+    pub(super) fn new(bucket: Arc<dyn Bucket>, prefix: String, lock: ObjectLock, runtime: Handle) -> Self {
         let (folders, versions_refused, compared) = Default::default();
-        Self { bucket: Arc::new(bucket), prefix, lock, runtime, folders, versions_refused, compared }
+        Self { bucket, prefix, lock, runtime, folders, versions_refused, compared }
     }
 
     fn key(&self, name: &str) -> String {
@@ -69,7 +69,7 @@ impl S3 {
     fn call<T, F>(
         &self,
         name: &str,
-        call: impl FnOnce(Arc<Bucket>, String) -> F,
+        call: impl FnOnce(Arc<dyn Bucket>, String) -> F,
     ) -> Result<Result<T, BucketError>, Failure>
     where
         T: Send + 'static,

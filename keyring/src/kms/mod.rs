@@ -5,7 +5,6 @@
 //! - Decrypt always specifies the key, so that a ciphertext of another key is never accepted.
 //! - Errors are identified by their code, never by a library's error type; only [`classify`] interprets codes.
 
-#[cfg(feature = "aws")]
 pub mod aws;
 mod cause;
 mod class;

@@ -97,6 +97,9 @@ pub enum AwsKmsConfigError {
     /// A session name that STS rejects.
     #[error("invalid session name `{0}`: use 2 to 64 letters, digits and _+=,.@-")]
     SessionName(String),
+    /// The program was built without the feature `aws`.
+    #[error("this program was built without the AWS SDK, as `make demo` does: use that of `make build`")]
+    WithoutSdk,
 }
 
 impl AwsKmsConfig {

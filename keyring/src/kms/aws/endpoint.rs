@@ -7,6 +7,7 @@ use crate::kms::Region;
 /// The Region in an endpoint's name, as in AWS's own: `sts.REGION.amazonaws.com`,
 /// `vpce-….sts.REGION.vpce.amazonaws.com`, `kms-fips.REGION.api.aws`. Requests must be signed for that Region ("AWS STS
 /// Regions and endpoints" in the IAM User Guide).
+#[cfg_attr(not(feature = "aws"), allow(dead_code, reason = "only the SDK signs"))]
 pub(super) fn region_of(endpoint: &str) -> Option<Region> {
     let host = host(endpoint)?.to_ascii_lowercase();
     if host == "sts.amazonaws.com" {

@@ -8,18 +8,17 @@
 //! - Error texts use only Display: the Debug output of a library's error can contain a response body, which for Decrypt
 //!   is a key.
 
-mod clock;
+mod bucket;
 mod config;
-mod credentials;
 mod endpoint;
-mod own_credentials;
-mod private_resolver;
-mod provider;
-mod proxy;
-mod s3;
-mod translate;
-mod transport;
+#[cfg(feature = "aws")]
+mod sdk;
+#[cfg(not(feature = "aws"))]
+mod without_sdk;
 
+pub use self::bucket::{Bucket, BucketConfig, BucketError, Retention, Version, VersionPage, VersionQuery};
 pub use self::config::{AssumeRole, AwsKmsConfig, AwsKmsConfigError, AwsTimeouts};
-pub use self::provider::{AwsKms, SharedAws};
-pub use self::s3::{Bucket, BucketConfig, BucketError, Retention, Version, VersionPage, VersionQuery};
+#[cfg(feature = "aws")]
+pub use self::sdk::{AwsKms, SharedAws, open_bucket, open_kms};
+#[cfg(not(feature = "aws"))]
+pub use self::without_sdk::{SharedAws, open_bucket, open_kms};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use coffer_key_services::{Network, Services};
 use coffer_keyring::MemberId;
 use coffer_keyring::kms::Kms;
-use coffer_keyring::kms::aws::{AwsKms, SharedAws};
+use coffer_keyring::kms::aws::{SharedAws, open_kms};
 use coffer_keyring::kms::local::LocalKms;
 use coffer_proto::internal::v1::SettingsRecord;
 
@@ -46,11 +46,7 @@ pub(crate) fn services(
                 require_private_network: is_private,
                 ..config.clone()
             };
-            let kms = match shared {
-                Some(shared) => AwsKms::sharing(role.aws(member), shared),
-                None => AwsKms::new(role.aws(member)),
-            };
-            Arc::new(kms.map_err(|error| failed(&error))?)
+            open_kms(role.aws(member), shared).map_err(|error| failed(&error))?
         }
     };
     let mut options = config.services().with_environment(|name| std::env::var(name).ok());

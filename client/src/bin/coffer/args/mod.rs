@@ -29,7 +29,9 @@ pub use self::indexes::{CreateIndex, Index};
 pub use self::keys::{Alerts, AlertsCommand, Audit, Encryption, Keys, KeysCommand};
 pub use self::kms::{Change, Kms, SetPolicy, SetRegion};
 pub use self::members::Members;
-pub use self::migrate::{Migrate, RunMigration, Sides, TargetSide};
+pub use self::migrate::Migrate;
+#[cfg(feature = "migrate")]
+pub use self::migrate::{RunMigration, Sides, TargetSide};
 pub use self::policy::Policy;
 pub use self::queries::{Aggregate, Bulk, Distinct, Explain, FindAndModify, Queries, RunCommand};
 pub use self::tenants::{Tenant, TenantKey};

@@ -20,6 +20,7 @@ mod keys;
 mod kms;
 mod man_pages;
 mod members;
+#[cfg(feature = "migrate")]
 mod migrate;
 mod no_service;
 mod queries;
@@ -91,7 +92,14 @@ pub async fn run(args: Args) -> Result<(), Failure> {
             return Ok(out.writer().flush()?);
         }
         Command::ManPages { directory } => return man_pages::run(&directory),
+        #[cfg(feature = "migrate")]
         Command::Migrate(step) => return Box::pin(migrate::run(&args.global, step)).await,
+        #[cfg(not(feature = "migrate"))]
+        Command::Migrate(_) => {
+            let why =
+                "this program was built without migrations, as `make demo` does: use that of `make build`";
+            return Err(Failure::Usage(why.to_owned()));
+        }
         Command::Certs(certs) => return certs::run(certs, &mut Output::new(args.global.output)),
         Command::DevKms(kms) => return dev_kms::run(kms, &mut Output::new(args.global.output)),
         Command::Kms(Kms::Inventory { ref data_dir }) if !data_dir.is_empty() => {

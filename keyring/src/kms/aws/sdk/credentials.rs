@@ -9,10 +9,10 @@ use std::time::{Duration, SystemTime};
 use aws_credential_types::Credentials;
 use tokio::sync::Mutex;
 
-use super::AssumeRole;
 use super::own_credentials::OwnCredentials;
 use super::translate::error_of;
 use super::transport::Transport;
+use crate::kms::aws::AssumeRole;
 use crate::kms::{IamArn, KmsError, KmsErrorClass, Region};
 
 /// Credentials that expire sooner than this are renewed before they are used.

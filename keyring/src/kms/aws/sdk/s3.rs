@@ -1,4 +1,4 @@
-//! A bucket of S3, or of a service with its API, for backups.
+//! A [`Bucket`] through the SDK.
 //!
 //! Invariants:
 //! - It is reached as KMS is: with the same proxy, and the same check of private addresses.
@@ -8,6 +8,7 @@ use std::error::Error;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use async_trait::async_trait;
 use aws_sdk_s3::Client;
 use aws_sdk_s3::primitives::{ByteStream, DateTime};
 use aws_sdk_s3::types::ObjectLockMode;
@@ -25,7 +26,9 @@ use super::own_credentials::{Base, OwnCredentials};
 use super::private_resolver::PrivateResolver;
 use super::translate::error_of;
 use super::transport::Transport;
-use super::{AwsKmsConfig, AwsKmsConfigError};
+use crate::kms::aws::{
+    AwsKmsConfigError, Bucket, BucketConfig, BucketError, Retention, Version, VersionPage, VersionQuery,
+};
 use crate::kms::{KmsError, Region};
 
 /// Time limit of a call: an object of 16 MiB at 2 Mbit/s.
@@ -37,99 +40,7 @@ const REREAD: Duration = Duration::from_secs(30);
 /// The same while the service rejects them.
 const REREAD_REJECTED: Duration = Duration::from_secs(1);
 
-/// Where a bucket is, and who calls it.
-#[derive(Clone, Debug)]
-pub struct BucketConfig {
-    /// Its name.
-    pub name: String,
-    /// Its Region.
-    pub region: Region,
-    /// Another endpoint than AWS's.
-    pub endpoint: Option<String>,
-    /// A profile with the credentials, instead of the default chain.
-    pub profile: Option<String>,
-    /// The role to assume, STS and the network.
-    pub access: AwsKmsConfig,
-}
-
-/// An object lock.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Retention {
-    /// Whether nobody can lift it; otherwise users with a special permission can.
-    pub compliance: bool,
-    /// Its end, in milliseconds since 1970.
-    pub until_ms: i64,
-}
-
-/// Which versions are listed.
-#[derive(Clone, Debug)]
-pub struct VersionQuery {
-    /// How their keys start.
-    pub prefix: String,
-    /// Whether keys with a further `/` are only given as folders.
-    pub is_shallow: bool,
-    /// The key, and the version of it, after which the page starts.
-    pub after: Option<(String, Option<String>)>,
-}
-
-/// A version of an object, or a delete marker.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Version {
-    /// The object.
-    pub key: String,
-    /// `null` if it was written without versioning.
-    pub id: String,
-    /// Whether a read without a version id finds it.
-    pub is_latest: bool,
-    /// Its size and its ETag; `None` for a delete marker.
-    pub content: Option<(u64, String)>,
-}
-
-/// A part of a listing.
-#[derive(Clone, Debug)]
-pub struct VersionPage {
-    /// Versions, those of a key from the newest to the oldest (ListObjectVersions, S3 API Reference); then the markers.
-    pub versions: Vec<Version>,
-    /// They end with `/`.
-    pub folders: Vec<String>,
-    /// [`VersionQuery::after`] of the next page, if there is one.
-    pub next: Option<(String, Option<String>)>,
-}
-
-/// A failed call.
-#[derive(Clone, Debug, thiserror::Error)]
-#[error("{code}: {message}")]
-pub struct BucketError {
-    /// The service's code, or the SDK's.
-    pub code: String,
-    /// The service's message.
-    pub message: String,
-    /// The HTTP status, if the service answered.
-    pub status: Option<u16>,
-}
-
 impl BucketError {
-    /// Whether the same call may succeed in a moment.
-    pub fn is_transient(&self) -> bool {
-        self.status.is_none_or(|status| matches!(status, 408 | 409 | 429 | 500 | 502..=504))
-            || self.code == "RequestTimeout"
-    }
-
-    /// Whether the caller is known, but lacks a permission.
-    pub fn is_denied(&self) -> bool {
-        self.code == "AccessDenied"
-    }
-
-    /// Whether the object is in a storage class from which it must be restored first.
-    pub fn is_archived(&self) -> bool {
-        self.code == "InvalidObjectState"
-    }
-
-    /// Whether the service lacks the call.
-    pub fn is_unsupported(&self) -> bool {
-        self.status == Some(501)
-    }
-
     fn of<E: ProvideErrorMetadata + Error + 'static>(error: SdkError<E, HttpResponse>) -> Self {
         let status = error.raw_response().map(|raw| raw.status().as_u16()).filter(|status| *status >= 300);
         // An answer to HEAD has no body, and so no code.
@@ -156,9 +67,8 @@ impl From<KmsError> for BucketError {
     }
 }
 
-/// A bucket.
 #[derive(Debug)]
-pub struct Bucket {
+pub(super) struct S3Bucket {
     name: String,
     region: Region,
     endpoint: Option<String>,
@@ -168,12 +78,8 @@ pub struct Bucket {
     read: Mutex<Instant>,
 }
 
-impl Bucket {
-    /// Makes no calls yet.
-    ///
-    /// # Errors
-    /// The configuration is invalid.
-    pub fn new(config: BucketConfig) -> Result<Self, AwsKmsConfigError> {
+impl S3Bucket {
+    pub(super) fn new(config: BucketConfig) -> Result<Self, AwsKmsConfigError> {
         let BucketConfig { name, region, endpoint, profile, access } = config;
         access.check()?;
         endpoint.iter().try_for_each(|endpoint| access.check_endpoint(endpoint))?;
@@ -184,168 +90,6 @@ impl Bucket {
             role,
         );
         Ok(Self { name, region, endpoint, transport, credentials, read: Mutex::new(Instant::now()) })
-    }
-
-    /// Stores a new object. Returns false if the name is taken, which some services don't check.
-    ///
-    /// # Errors
-    /// The call failed; the object may exist nevertheless.
-    pub async fn put(&self, key: &str, bytes: Bytes, lock: Option<Retention>) -> Result<bool, BucketError> {
-        // The one checksum that all services understand; locks require one. It takes too long for an async thread.
-        let summed = bytes.clone();
-        let sum = tokio::task::spawn_blocking(move || STANDARD.encode(Md5::digest(&summed)));
-        let sum = sum.await.map_err(BucketError::of_body)?;
-        let put = |client: Client| {
-            let mut call =
-                client.put_object().bucket(&self.name).key(key).if_none_match("*").content_md5(&sum);
-            if let Some(Retention { compliance, until_ms }) = lock {
-                let mode = if compliance { ObjectLockMode::Compliance } else { ObjectLockMode::Governance };
-                let until = DateTime::from_secs(until_ms.div_euclid(1000) + 1);
-                call = call.object_lock_mode(mode).object_lock_retain_until_date(until);
-            }
-            call.body(ByteStream::from(bytes.clone())).send()
-        };
-        match self.call(put).await {
-            Ok(_) => Ok(true),
-            Err(error) if error.status == Some(412) => Ok(false),
-            Err(error) => Err(error),
-        }
-    }
-
-    /// Reads up to `limit` bytes of an object or of one version of it, or slightly more; `None` if it does not exist.
-    ///
-    /// # Errors
-    /// The call failed.
-    pub async fn get(
-        &self,
-        key: &str,
-        version: Option<&str>,
-        limit: usize,
-    ) -> Result<Option<Bytes>, BucketError> {
-        let get = |client: Client| {
-            client.get_object().bucket(&self.name).key(key).set_version_id(version.map(str::to_owned)).send()
-        };
-        let mut answer = match self.call(get).await {
-            Err(error) if matches!(error.code.as_str(), "NoSuchKey" | "NoSuchVersion") => return Ok(None),
-            answer => answer?,
-        };
-        let announced = answer.content_length().and_then(|length| usize::try_from(length).ok());
-        let mut bytes = BytesMut::with_capacity(announced.unwrap_or(0).min(limit));
-        let read = async {
-            while bytes.len() < limit
-                && let Some(part) = answer.body.try_next().await.map_err(BucketError::of_body)?
-            {
-                bytes.extend_from_slice(&part);
-            }
-            Ok::<_, BucketError>(())
-        };
-        tokio::time::timeout(CALL_LIMIT, read).await.map_err(BucketError::of_body)??;
-        Ok(Some(bytes.freeze()))
-    }
-
-    /// The size of an object; `None` if it does not exist.
-    ///
-    /// # Errors
-    /// The call failed.
-    pub async fn size(&self, key: &str) -> Result<Option<u64>, BucketError> {
-        match self.call(|client| client.head_object().bucket(&self.name).key(key).send()).await {
-            Ok(answer) => Ok(Some(answer.content_length().unwrap_or(0).unsigned_abs())),
-            Err(error) if error.status == Some(404) => Ok(None),
-            Err(error) => Err(error),
-        }
-    }
-
-    /// One page of what is directly below `prefix`: keys with their sizes, and prefixes without. Also returns the token
-    /// of the next page.
-    ///
-    /// # Errors
-    /// The call failed.
-    pub async fn list(
-        &self,
-        prefix: &str,
-        page: Option<String>,
-    ) -> Result<(Vec<(String, Option<u64>)>, Option<String>), BucketError> {
-        let list = |client: Client| {
-            let call = client.list_objects_v2().bucket(&self.name).prefix(prefix).delimiter("/");
-            call.set_continuation_token(page.clone()).send()
-        };
-        let answer = self.call(list).await?;
-        let objects = answer.contents().iter().filter_map(|object| {
-            Some((object.key()?.to_owned(), Some(object.size().unwrap_or(0).unsigned_abs())))
-        });
-        let folders =
-            answer.common_prefixes().iter().filter_map(|one| Some((one.prefix()?.to_owned(), None)));
-        let next = answer.next_continuation_token().filter(|token| !token.is_empty());
-        Ok((objects.chain(folders).collect(), next.map(str::to_owned)))
-    }
-
-    /// One page of versions and delete markers.
-    ///
-    /// # Errors
-    /// The call failed.
-    pub async fn versions(&self, query: &VersionQuery) -> Result<VersionPage, BucketError> {
-        let list = |client: Client| {
-            let (key, version) = query.after.clone().unzip();
-            let call = client.list_object_versions().bucket(&self.name).prefix(&query.prefix);
-            let call = call.set_delimiter(query.is_shallow.then(|| "/".to_owned()));
-            call.set_key_marker(key).set_version_id_marker(version.flatten()).send()
-        };
-        let answer = self.call(list).await?;
-        let stored = answer.versions().iter().map(|one| {
-            let content =
-                (one.size().unwrap_or(0).unsigned_abs(), one.e_tag().unwrap_or_default().to_owned());
-            (one.key(), one.version_id(), one.is_latest(), Some(content))
-        });
-        let markers =
-            answer.delete_markers().iter().map(|one| (one.key(), one.version_id(), one.is_latest(), None));
-        let versions = stored.chain(markers).filter_map(|(key, id, is_latest, content)| {
-            let (id, is_latest) = (id.unwrap_or("null").to_owned(), is_latest.unwrap_or(true));
-            Some(Version { key: key?.to_owned(), id, is_latest, content })
-        });
-        let given = |text: Option<&str>| text.filter(|text| !text.is_empty()).map(str::to_owned);
-        let next = given(answer.next_key_marker()).map(|key| (key, given(answer.next_version_id_marker())));
-        let is_truncated = answer.is_truncated().unwrap_or(false);
-        if is_truncated && (next.is_none() || next == query.after) {
-            return Err(BucketError::of_body("the listing is incomplete, and can't be continued"));
-        }
-        Ok(VersionPage {
-            versions: versions.collect(),
-            folders: answer.common_prefixes().iter().filter_map(|one| given(one.prefix())).collect(),
-            next: next.filter(|_| is_truncated),
-        })
-    }
-
-    /// Deletes all versions and delete markers of an object, except for the version `kept`. In a bucket with versions, a
-    /// deletion without one only hides the object, even a locked one ("Deleting object versions from a versioning-enabled
-    /// bucket", S3 User Guide).
-    ///
-    /// # Errors
-    /// A call failed, or the object is locked.
-    pub async fn delete(&self, key: &str, kept: Option<&str>) -> Result<(), BucketError> {
-        let mut query = VersionQuery { prefix: key.to_owned(), is_shallow: true, after: None };
-        let mut versions = Vec::new();
-        loop {
-            let page = match self.versions(&query).await {
-                Err(error) if error.is_unsupported() => break,
-                page => page?,
-            };
-            versions.extend(page.versions.into_iter().filter(|one| one.key == key).map(|one| Some(one.id)));
-            query.after = page.next.filter(|(next, _)| next.starts_with(key));
-            if query.after.is_none() {
-                break;
-            }
-        }
-        // A service without versions. In one with versions, this would leave a marker for an object that doesn't exist.
-        if versions.is_empty() && kept.is_none() && self.size(key).await?.is_some() {
-            versions.push(None);
-        }
-        for version in versions.iter().filter(|version| kept.is_none() || version.as_deref() != kept) {
-            let delete = |client: Client| {
-                client.delete_object().bucket(&self.name).key(key).set_version_id(version.clone()).send()
-            };
-            self.call(delete).await?;
-        }
-        Ok(())
     }
 
     /// Sends a request, and again if the service rejects the credentials and there are new ones.
@@ -381,5 +125,143 @@ impl Bucket {
             *read = Instant::now();
         }
         is_due
+    }
+}
+
+#[async_trait]
+impl Bucket for S3Bucket {
+    async fn put(&self, key: &str, bytes: Bytes, lock: Option<Retention>) -> Result<bool, BucketError> {
+        // The one checksum that all services understand; locks require one. It takes too long for an async thread.
+        let summed = bytes.clone();
+        let sum = tokio::task::spawn_blocking(move || STANDARD.encode(Md5::digest(&summed)));
+        let sum = sum.await.map_err(BucketError::of_body)?;
+        let put = |client: Client| {
+            let mut call =
+                client.put_object().bucket(&self.name).key(key).if_none_match("*").content_md5(&sum);
+            if let Some(Retention { compliance, until_ms }) = lock {
+                let mode = if compliance { ObjectLockMode::Compliance } else { ObjectLockMode::Governance };
+                let until = DateTime::from_secs(until_ms.div_euclid(1000) + 1);
+                call = call.object_lock_mode(mode).object_lock_retain_until_date(until);
+            }
+            call.body(ByteStream::from(bytes.clone())).send()
+        };
+        match self.call(put).await {
+            Ok(_) => Ok(true),
+            Err(error) if error.status == Some(412) => Ok(false),
+            Err(error) => Err(error),
+        }
+    }
+
+    async fn get(
+        &self,
+        key: &str,
+        version: Option<&str>,
+        limit: usize,
+    ) -> Result<Option<Bytes>, BucketError> {
+        let get = |client: Client| {
+            client.get_object().bucket(&self.name).key(key).set_version_id(version.map(str::to_owned)).send()
+        };
+        let mut answer = match self.call(get).await {
+            Err(error) if matches!(error.code.as_str(), "NoSuchKey" | "NoSuchVersion") => return Ok(None),
+            answer => answer?,
+        };
+        let announced = answer.content_length().and_then(|length| usize::try_from(length).ok());
+        let mut bytes = BytesMut::with_capacity(announced.unwrap_or(0).min(limit));
+        let read = async {
+            while bytes.len() < limit
+                && let Some(part) = answer.body.try_next().await.map_err(BucketError::of_body)?
+            {
+                bytes.extend_from_slice(&part);
+            }
+            Ok::<_, BucketError>(())
+        };
+        tokio::time::timeout(CALL_LIMIT, read).await.map_err(BucketError::of_body)??;
+        Ok(Some(bytes.freeze()))
+    }
+
+    async fn size(&self, key: &str) -> Result<Option<u64>, BucketError> {
+        match self.call(|client| client.head_object().bucket(&self.name).key(key).send()).await {
+            Ok(answer) => Ok(Some(answer.content_length().unwrap_or(0).unsigned_abs())),
+            Err(error) if error.status == Some(404) => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    async fn list(
+        &self,
+        prefix: &str,
+        page: Option<String>,
+    ) -> Result<(Vec<(String, Option<u64>)>, Option<String>), BucketError> {
+        let list = |client: Client| {
+            let call = client.list_objects_v2().bucket(&self.name).prefix(prefix).delimiter("/");
+            call.set_continuation_token(page.clone()).send()
+        };
+        let answer = self.call(list).await?;
+        let objects = answer.contents().iter().filter_map(|object| {
+            Some((object.key()?.to_owned(), Some(object.size().unwrap_or(0).unsigned_abs())))
+        });
+        let folders =
+            answer.common_prefixes().iter().filter_map(|one| Some((one.prefix()?.to_owned(), None)));
+        let next = answer.next_continuation_token().filter(|token| !token.is_empty());
+        Ok((objects.chain(folders).collect(), next.map(str::to_owned)))
+    }
+
+    async fn versions(&self, query: &VersionQuery) -> Result<VersionPage, BucketError> {
+        let list = |client: Client| {
+            let (key, version) = query.after.clone().unzip();
+            let call = client.list_object_versions().bucket(&self.name).prefix(&query.prefix);
+            let call = call.set_delimiter(query.is_shallow.then(|| "/".to_owned()));
+            call.set_key_marker(key).set_version_id_marker(version.flatten()).send()
+        };
+        let answer = self.call(list).await?;
+        let stored = answer.versions().iter().map(|one| {
+            let content =
+                (one.size().unwrap_or(0).unsigned_abs(), one.e_tag().unwrap_or_default().to_owned());
+            (one.key(), one.version_id(), one.is_latest(), Some(content))
+        });
+        let markers =
+            answer.delete_markers().iter().map(|one| (one.key(), one.version_id(), one.is_latest(), None));
+        let versions = stored.chain(markers).filter_map(|(key, id, is_latest, content)| {
+            let (id, is_latest) = (id.unwrap_or("null").to_owned(), is_latest.unwrap_or(true));
+            Some(Version { key: key?.to_owned(), id, is_latest, content })
+        });
+        let given = |text: Option<&str>| text.filter(|text| !text.is_empty()).map(str::to_owned);
+        let next = given(answer.next_key_marker()).map(|key| (key, given(answer.next_version_id_marker())));
+        let is_truncated = answer.is_truncated().unwrap_or(false);
+        if is_truncated && (next.is_none() || next == query.after) {
+            return Err(BucketError::of_body("the listing is incomplete, and can't be continued"));
+        }
+        Ok(VersionPage {
+            versions: versions.collect(),
+            folders: answer.common_prefixes().iter().filter_map(|one| given(one.prefix())).collect(),
+            next: next.filter(|_| is_truncated),
+        })
+    }
+
+    async fn delete(&self, key: &str, kept: Option<&str>) -> Result<(), BucketError> {
+        let mut query = VersionQuery { prefix: key.to_owned(), is_shallow: true, after: None };
+        let mut versions = Vec::new();
+        loop {
+            let page = match self.versions(&query).await {
+                Err(error) if error.is_unsupported() => break,
+                page => page?,
+            };
+            versions.extend(page.versions.into_iter().filter(|one| one.key == key).map(|one| Some(one.id)));
+            query.after = page.next.filter(|(next, _)| next.starts_with(key));
+            if query.after.is_none() {
+                break;
+            }
+        }
+        // A service without versions. In one with versions, this would leave a marker for an object that doesn't exist.
+        if versions.is_empty() && kept.is_none() && self.size(key).await?.is_some() {
+            versions.push(None);
+        }
+        for version in versions.iter().filter(|version| kept.is_none() || version.as_deref() != kept) {
+            let delete = |client: Client| {
+                client.delete_object().bucket(&self.name).key(key).set_version_id(version.clone()).send()
+            };
+            self.call(delete).await?;
+        }
+        Ok(())
     }
 }

@@ -16,7 +16,7 @@ use super::own_credentials::{Base, OwnCredentials};
 use super::private_resolver::PrivateResolver;
 use super::translate::{description_of, error_of};
 use super::transport::Transport;
-use super::{AwsKmsConfig, AwsKmsConfigError};
+use crate::kms::aws::{AwsKmsConfig, AwsKmsConfigError};
 use crate::kms::{
     EncryptionContext, IamArn, KeyDescription, KeyName, Kms, KmsError, Region, Unwrapped, Wrapped,
 };

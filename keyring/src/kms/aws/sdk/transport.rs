@@ -23,11 +23,11 @@ use aws_types::service_config::ServiceConfigKey;
 use tokio::sync::OnceCell;
 
 use super::clock::Clock;
-use super::endpoint::region_of;
 use super::private_resolver::PrivateResolver;
 use super::proxy::{self, Proxy};
 use super::s3::CALL_LIMIT;
-use super::{AwsKmsConfig, AwsTimeouts};
+use crate::kms::aws::endpoint::region_of;
+use crate::kms::aws::{AwsKmsConfig, AwsTimeouts};
 use crate::kms::{KmsError, Region};
 
 /// Pauses between attempts: a probe has five seconds in total.

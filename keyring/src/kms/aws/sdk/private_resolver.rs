@@ -67,8 +67,8 @@ mod tests {
     use aws_credential_types::provider::SharedCredentialsProvider;
 
     use super::super::own_credentials::Base;
-    use super::super::{AssumeRole, AwsKms, AwsKmsConfig};
     use super::*;
+    use crate::kms::aws::{AssumeRole, AwsKms, AwsKmsConfig};
     use crate::kms::{KeyName, Kms, KmsErrorClass};
 
     #[test]
@@ -121,8 +121,7 @@ mod tests {
     async fn a_fips_endpoint_is_asked_where_the_environment_wants_one() {
         const INNER: &str = "COFFER_TEST_FIPS";
         if std::env::var_os(INNER).is_none() {
-            let name =
-                "kms::aws::private_resolver::tests::a_fips_endpoint_is_asked_where_the_environment_wants_one";
+            let name = "kms::aws::sdk::private_resolver::tests::a_fips_endpoint_is_asked_where_the_environment_wants_one";
             let mut again = std::process::Command::new(std::env::current_exe().unwrap());
             again.args(["--exact", name]).env(INNER, "1").env("AWS_USE_FIPS_ENDPOINT", "true");
             again
