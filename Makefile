@@ -29,6 +29,10 @@ export COFFER_CLIENTS_DIR ?= $(CARGO_TARGET_DIR)/clients
 
 CARGO ?= cargo
 
+# jemalloc's makefile gets these. It would compile a second library, which is not linked, and list the headers of each source.
+JEMALLOC := STATIC_LIBS=lib/libjemalloc_pic.a CC_MM=
+BUILD = MAKEFLAGS='$(JEMALLOC)' $(CARGO) build
+
 # Fault injection, see cluster-tests/README.md. Never in ./bin/cofferd.
 CHAOS_FEATURES := coffer-cluster-tests/chaos
 
@@ -63,6 +67,8 @@ TESTS := --locked --workspace --features $(CHAOS_FEATURES)
 # The programs that users run.
 PROGRAMS := -p coffer-node -p coffer-client -p coffer-admin --bins
 
+# The demo's key service and backup store are directories, and it migrates nothing.
+DEMO_PROGRAMS := $(PROGRAMS) --no-default-features --features coffer-client/cli
 DEMO := $(CARGO_TARGET_DIR)/demo
 
 # The destination of `make install`.
@@ -90,13 +96,13 @@ env: needs-build ## Print the settings for cargo without make: eval "$(make -s e
 	@echo 'export COFFER_CLIENTS_DIR="$(COFFER_CLIENTS_DIR)"'
 
 build: needs-build ## Build the programs into ./bin
-	$(CARGO) build --locked $(PROGRAMS)
+	$(BUILD) --locked $(PROGRAMS)
 	@scripts/install-programs.sh "$(CARGO_TARGET_DIR)/debug" bin cofferd coffer coffer-admin
 	@echo "built bin/cofferd, bin/coffer and bin/coffer-admin"
 
 release: needs-build ## Build optimized programs for `install` and `package`
 	@[ -e "$(RELEASE)/cofferd" ] || echo "compiling Coffer and its libraries with the optimiser: about an hour on two cores, once" >&2
-	$(CARGO) build --locked --release $(PROGRAMS)
+	$(BUILD) --locked --release $(PROGRAMS)
 	@scripts/release-files.sh "$(RELEASE)" share coffer "cofferd coffer" coffer-node coffer-client
 	@scripts/release-files.sh "$(RELEASE)" admin/share coffer-admin coffer-admin coffer-admin
 
@@ -112,7 +118,7 @@ package: release ## Build the Debian packages in ./bin
 # Building a test too gives dependencies the features that tests need, so that nothing is compiled again for
 # `make test`.
 chaos: needs-build ## Build the programs with fault injection into ./bin/chaos
-	$(CARGO) build $(TESTS) --bins --test released_data
+	$(BUILD) $(TESTS) --bins --test released_data
 	@scripts/install-programs.sh "$(CARGO_TARGET_DIR)/debug" bin/chaos cofferd coffer coffer-admin coffer-chaos
 
 clients: ## Install MongoDB's drivers, API clients, the KMS emulator, Chromium, Prometheus and rsyslog for the tests
@@ -162,12 +168,13 @@ containers: build ## Install the Helm chart into an API server, and start real m
 
 # Unless RocksDB is there already, the demo compiles its own without the optimiser. It keeps to that one, or all above it
 # would be compiled again.
+demo: JEMALLOC += EXTRA_CFLAGS=-O0
 demo: ## Start three members, kill the leader, revoke the key, restore a backup (KEEP=1 leaves them running)
 	@scripts/need.sh rust cxx libclang iso-codes curl
 	@[ -e "$(DEMO)/cofferd" ] || echo "compiling RocksDB, Coffer and its libraries: 12 to 30 minutes on two cores, once" >&2
 	@[ -e "$(ROCKSDB_LIB_DIR)/librocksdb.a" ] || { mkdir -p "$(DEMO)" && touch "$(DEMO)/own-rocksdb"; }
 	@if [ -e "$(DEMO)/own-rocksdb" ]; then unset ROCKSDB_LIB_DIR ROCKSDB_STATIC; else $(MAKE) -s needs-build; fi; \
-	$(CARGO) build --locked --profile demo $(PROGRAMS)
+	$(BUILD) --locked --profile demo $(DEMO_PROGRAMS)
 	@scripts/install-programs.sh "$(DEMO)" bin/demo cofferd coffer coffer-admin
 	@KEEP="$(KEEP)" PROGRAMS_DIR=bin/demo scripts/demo.sh
 
@@ -182,7 +189,7 @@ docs: build ## Build the manual, with search and the reference of commands and o
 	python3 scripts/book.py bin bin/book
 
 test-programs: needs-build
-	$(CARGO) build $(TESTS) --bins --tests
+	$(BUILD) $(TESTS) --bins --tests
 	@scripts/install-programs.sh "$(CARGO_TARGET_DIR)/debug" bin/chaos cofferd coffer coffer-admin coffer-chaos
 
 test: clients test-programs ## Run all tests, or ONLY='test(name)' REPEAT=1
@@ -201,6 +208,7 @@ verify: needs-build ## Check format, lints, documentation, links and licences, w
 	$(CARGO) fmt --manifest-path cluster-tests/clients/rust/Cargo.toml --check
 	$(CARGO) clippy --locked --workspace --all-targets --features "$(BENCH_FEATURES)" --keep-going -- -D warnings
 	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --locked --workspace --lib --bins --examples --features "$(BENCH_FEATURES)" --no-deps --keep-going
+	$(CARGO) check --locked $(DEMO_PROGRAMS)
 	scripts/licences.sh
 	scripts/lint-scripts.sh "$(CARGO_TARGET_DIR)/linters"
 
@@ -214,7 +222,7 @@ idle: build ## Measure memory and startup time of an idle member with ten databa
 
 bench: needs-build ## Benchmark Coffer's release build, etcd and MongoDB: BENCH='short protocols mongodb tpch tpcc kinds generated' MONGOD=mongod OUT=bench-out
 	@scripts/need.sh etcd $(if $(filter queries,$(BENCH)),sql)
-	$(CARGO) build --locked --release -p coffer-node -p coffer-client -p coffer-cluster-tests \
+	$(BUILD) --locked --release -p coffer-node -p coffer-client -p coffer-cluster-tests \
 		--bin cofferd --bin coffer --bin coffer-bench --features "$(BENCH_FEATURES)"
 	@scripts/install-programs.sh "$(RELEASE)" bin cofferd coffer coffer-bench
 	for name in $(filter-out $(WORKLOADS),$(BENCH)); do bin/coffer-bench "$$name" --out "$(BENCH_OUT)"; done
