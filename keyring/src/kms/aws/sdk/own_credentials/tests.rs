@@ -6,7 +6,7 @@ use aws_credential_types::provider::future;
 use super::*;
 use crate::kms::KmsErrorClass;
 use crate::kms::aws::AwsKmsConfig;
-use crate::kms::aws::private_resolver::PrivateResolver;
+use crate::kms::aws::sdk::private_resolver::PrivateResolver;
 
 /// Answers in this order, each after this many seconds: an access key, or an error.
 #[derive(Debug)]
