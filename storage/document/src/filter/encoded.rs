@@ -80,26 +80,26 @@ fn may_hold<'c>(
     row: &Row<'_>,
     deferred: &mut Vec<&'c Condition>,
 ) -> Result<bool, DocumentError> {
-    if let Condition::And(parts) = condition {
-        return any(parts, |part| Ok(!may_hold(part, row, deferred)?)).map(|fails| !fails);
-    }
-    // A deferred condition may guard an expression.
-    if (!deferred.is_empty() && computes(condition)) || reads_long_array(condition, row)? {
-        deferred.push(condition);
-        return Ok(true);
-    }
-    holds(condition, row)
-}
-
-fn reads_long_array(condition: &Condition, row: &Row<'_>) -> Result<bool, DocumentError> {
-    match condition {
-        Condition::Not(part) => reads_long_array(part, row),
-        Condition::Field { path, .. } if let Some(first) = path.components().first() => {
-            let value = row.field(first.name.as_bytes())?;
-            Ok(matches!(value, RawValue::Array(bytes) if bytes.len() > LONG_ARRAY_BYTES))
+    let (tested, is_negated) = match condition {
+        Condition::And(parts) => {
+            return any(parts, |part| Ok(!may_hold(part, row, deferred)?)).map(|fails| !fails);
         }
-        _ => Ok(false),
+        Condition::Not(part) => (&**part, true),
+        _ => (condition, false),
+    };
+    if let Condition::Field { path, predicate } = tested
+        && let Some((first, rest)) = path.components().split_first()
+    {
+        let value = row.field(first.name.as_bytes())?;
+        if !matches!(value, RawValue::Array(bytes) if bytes.len() > LONG_ARRAY_BYTES) {
+            return Ok(Test { predicate, variables: row.variables() }.along(value, rest)? != is_negated);
+        }
+    // A deferred condition may guard an expression.
+    } else if deferred.is_empty() || !computes(condition) {
+        return holds(condition, row);
     }
+    deferred.push(condition);
+    Ok(true)
 }
 
 #[inline]

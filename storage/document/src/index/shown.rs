@@ -77,18 +77,15 @@ impl IndexSpec {
             return Some(value);
         }
         let is_flat = |field: &IndexField| matches!(field.path.components(), [only] if only.name != "_id");
-        if !self.fields.iter().all(is_flat) || self.shown_fields(multikey).count() < self.fields.len() {
+        if !self.fields.iter().all(is_flat) {
             return encoded(&self.of_key(key, multikey)?).ok();
         }
-        let id = KeyReader::new(split_record_key(self.id_of_entry(key)?).1).read(false)?;
-        let (mut reader, mut bytes) = (KeyReader::new(key), Vec::with_capacity(2 * key.len() + 32));
+        let (id, values) = self.values_of_key(key, multikey)?;
+        let mut bytes = Vec::with_capacity(2 * key.len() + 32);
         let mut document = Writer::new(&mut bytes);
         document.decoded_field(b"_id", &id).ok()?;
-        for field in &self.fields {
-            match reader.read(field.is_descending())? {
-                Bson::Null => {}
-                value => document.decoded_field(field.path.text().as_bytes(), &value).ok()?,
-            }
+        for (field, value) in values {
+            document.decoded_field(field.path.text().as_bytes(), &value).ok()?;
         }
         document.finish();
         Some(bytes)
@@ -123,6 +120,19 @@ impl IndexSpec {
     }
 
     fn of_key(&self, key: &[u8], multikey: u64) -> Option<Document> {
+        let (id, values) = self.values_of_key(key, multikey)?;
+        let mut document = Document::new();
+        document.insert("_id", id);
+        values.for_each(|(field, value)| insert(&mut document, field.path.components(), value));
+        Some(document)
+    }
+
+    /// The `_id` in an entry's key, and the shown fields that are not null, which is also the key of a missing value.
+    fn values_of_key(
+        &self,
+        key: &[u8],
+        multikey: u64,
+    ) -> Option<(Bson, impl Iterator<Item = (&IndexField, Bson)>)> {
         let mut reader = KeyReader::new(key);
         let mut values = Vec::with_capacity(self.fields.len());
         for field in &self.fields {
@@ -131,16 +141,11 @@ impl IndexSpec {
                 false => reader.skip(field.is_descending())?,
             }
         }
-        let mut document = Document::new();
-        document.insert("_id", KeyReader::new(split_record_key(reader.rest()).1).read(false)?);
-        for (position, field) in self.shown_fields(multikey) {
-            let value = std::mem::replace(&mut values[position], Bson::Null);
-            // The key of a missing value, which is more common than null.
-            if value != Bson::Null {
-                insert(&mut document, field.path.components(), value);
-            }
-        }
-        Some(document)
+        let id = KeyReader::new(split_record_key(reader.rest()).1).read(false)?;
+        let shown = self
+            .shown_fields(multikey)
+            .map(move |(position, field)| (field, std::mem::replace(&mut values[position], Bson::Null)));
+        Some((id, shown.filter(|(_, value)| !matches!(value, Bson::Null))))
     }
 }
 

@@ -75,10 +75,17 @@ fn key_start(key: &[u8]) -> u64 {
     u64::from_be_bytes(std::array::from_fn(|at| key.get(at).copied().unwrap_or(0)))
 }
 
+impl ByFields {
+    /// Writes the key of `row`, and returns whether the row may be ahead of the limit.
+    fn write_key(&self, row: &Row<'_>, key: &mut Vec<u8>) -> Result<bool, DocumentError> {
+        self.sort.write_key(row, Sort::stage_key, key)?;
+        Ok(key_start(key) <= self.cutoff.load(Relaxed))
+    }
+}
+
 impl Keying for ByFields {
     fn write_keyed(&self, row: &Row<'_>, out: &mut Vec<u8>) -> Result<Option<usize>, DocumentError> {
-        self.sort.write_key(row, Sort::stage_key, out)?;
-        if key_start(out) > self.cutoff.load(Relaxed) {
+        if !self.write_key(row, out)? {
             return Ok(None);
         }
         let key_length = out.len();
@@ -86,8 +93,7 @@ impl Keying for ByFields {
     }
 
     fn rejects(&self, row: &Row<'_>, key: &mut Vec<u8>) -> bool {
-        let cutoff = self.cutoff.load(Relaxed);
-        cutoff < u64::MAX && self.sort.write_key(row, Sort::stage_key, key).is_ok() && key_start(key) > cutoff
+        self.cutoff.load(Relaxed) < u64::MAX && matches!(self.write_key(row, key), Ok(false))
     }
 }
 
@@ -165,5 +171,26 @@ impl<H: Host> Operator<H> for Sorting<H> {
         let Some(record) = rows.next_record()? else { return Ok(false) };
         append(out, record.document())?;
         Ok(true)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bson::doc;
+
+    use super::*;
+    use crate::Variables;
+
+    #[test]
+    fn only_rows_surely_behind_the_cutoff_are_rejected() {
+        let sort = Sort::parse_with(&doc! {"name": 1}, Collation::SIMPLE).unwrap();
+        let (order, variables) = (ByFields { sort, cutoff: AtomicU64::new(u64::MAX) }, Variables::default());
+        let row = |name: &str| doc! {"name": name}.to_vec().unwrap();
+        let rejects = |name| order.rejects(&Row::light(&row(name), &variables), &mut Vec::new());
+        assert!(!rejects("zebra"), "no limit is reached");
+        let mut key = Vec::new();
+        order.write_key(&Row::light(&row("middle of the list"), &variables), &mut key).unwrap();
+        order.cutoff.store(key_start(&key), Relaxed);
+        assert_eq!(["ant", "middle of the list, and more", "zebra"].map(rejects), [false, false, true]);
     }
 }
