@@ -6,7 +6,7 @@ use bson::Bson;
 
 use super::{PipelineKind, Scope, Stage};
 use crate::{
-    DocumentError, encode,
+    DocumentError, FieldSet, encode,
     limits::MAX_COMPUTED_BYTES,
     path::check_field_name,
     pipeline::{
@@ -18,6 +18,9 @@ use crate::{
     },
     raw::{RawValue, Writer, append, kind},
 };
+
+/// From this size on, a row gives each pipeline only the fields that it needs, so that its stages copy less.
+const LARGE_ROW_BYTES: usize = if cfg!(test) { 16 } else { 1 << 10 };
 
 /// Passes each row through several pipelines, and returns one row with all their results.
 pub(in crate::pipeline) struct Facet {
@@ -66,6 +69,8 @@ pub(super) struct Faceting<H: Host> {
 /// One of the pipelines with its results.
 struct Branch<H: Host> {
     chain: Chain<H>,
+    /// The fields that it needs; `None` for all.
+    fields: Option<FieldSet>,
     /// Its rows, as the elements of an array.
     elements: Vec<u8>,
     count: usize,
@@ -74,7 +79,7 @@ struct Branch<H: Host> {
 impl<H: Host> Branch<H> {
     /// Takes a row, or the end of them. `bytes` is the size of the results of all pipelines.
     fn take(&mut self, row: Option<&[u8]>, bytes: &mut usize, context: &Context<H>) -> Result<(), H::Error> {
-        let Self { chain, elements, count } = self;
+        let Self { chain, fields, elements, count } = self;
         let mut gather = |row: &[u8]| {
             *bytes += row.len();
             check_results(*bytes)?;
@@ -87,9 +92,14 @@ impl<H: Host> Branch<H> {
             }
             Ok(true)
         };
-        match row {
-            Some(row) => chain.push(0, row, context, &mut gather).map(drop)?,
-            None => chain.close(context)?,
+        match (row, fields) {
+            (Some(row), Some(fields)) if row.len() >= LARGE_ROW_BYTES => {
+                let mut needed = Vec::new();
+                fields.copy(row, &mut needed)?;
+                chain.push(0, &needed, context, &mut gather).map(drop)?;
+            }
+            (Some(row), _) => chain.push(0, row, context, &mut gather).map(drop)?,
+            (None, _) => chain.close(context)?,
         }
         if !chain.is_open() {
             chain.drain(context, &mut gather)?;
@@ -115,6 +125,7 @@ impl<H: Host> Faceting<H> {
             .iter()
             .map(|(_, pipeline)| Branch {
                 chain: Chain::new(Stage::operators(&pipeline.stages, context)),
+                fields: pipeline.leading.fields.as_ref().map(FieldSet::of_paths),
                 elements: Vec::new(),
                 count: 0,
             })

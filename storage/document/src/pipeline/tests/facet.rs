@@ -40,3 +40,23 @@ fn facet() {
         (bson!({"$facet": {"a": [{"$documents": []}]}}), 40600),
     ]);
 }
+
+#[test]
+fn each_pipeline_gets_the_fields_that_it_reads() {
+    check([(
+        bson!([{"$facet": {
+            "whole": [{"$sort": {"size": -1}}, {"$limit": 1}],
+            "tags": [{"$unwind": "$tags"}, {"$group": {"_id": "$tags", "size": {"$sum": "$size"}}}, {"$sort": {"_id": 1}}],
+            "named": [{"$match": {"owner.name": "Ada"}}, {"$project": {"tags": 1}}],
+        }}]),
+        bson!([
+            {"_id": 1, "owner": {"name": "Ada"}, "tags": ["a", "b"], "size": 2},
+            {"_id": 2, "owner": {"name": "Bob"}, "tags": ["b"], "size": 5},
+        ]),
+        Ok(bson!([{
+            "whole": [{"_id": 2, "owner": {"name": "Bob"}, "tags": ["b"], "size": 5}],
+            "tags": [{"_id": "a", "size": 2}, {"_id": "b", "size": 7}],
+            "named": [{"_id": 1, "tags": ["a", "b"]}],
+        }])),
+    )]);
+}
