@@ -1,7 +1,8 @@
 //! The checkpoint task.
 //!
 //! A checkpoint is due when a restart would have to replay more than `max_replay_bytes` of log or entries older than
-//! some minutes, or to open many databases.
+//! some minutes, or to open many databases. Between checkpoints, the largest database is flushed if memory is short, or if
+//! writes pause.
 //!
 //! When the log exceeds `max_log_bytes`, it is purged to three quarters of that: slightly lagging members
 //! find their entries, others get a snapshot. Entries that backups hold stay. Idle databases are closed, a few at a time.
@@ -35,6 +36,11 @@ const MAX_DIRTY: usize = if cfg!(test) { 8 } else { 64 };
 /// If more are written all the time, checkpoints pause this many times as long as the last one took.
 const PAUSE_FACTOR: u32 = 9;
 
+/// Files are quicker to scan than memory, above all backwards. So a database with so many unflushed bytes is flushed
+/// when writes have paused so long, which is too rare to burden compactions.
+const PAUSED_BYTES: u64 = 4 << 20;
+const WRITE_PAUSE: Duration = Duration::from_secs(2);
+
 /// How often to check which databases are in use.
 const IDLE_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -57,6 +63,10 @@ pub struct Checkpointer {
     clean: Instant,
     /// How long the last checkpoint took.
     took: Duration,
+    /// The memory of unflushed writes at the last tick.
+    buffered: usize,
+    /// Since when that is the same; `None` once this pause was used.
+    paused: Option<Instant>,
     /// Databases that were idle at the last check, and are still open.
     idle: Vec<DatabaseId>,
 }
@@ -83,7 +93,17 @@ impl Checkpointer {
 
     fn new(engine: Arc<Engine>, log: LogStore, raft: Raft) -> Self {
         let now = Instant::now();
-        Self { engine, log, raft, looked: now, clean: now, took: Duration::ZERO, idle: Vec::new() }
+        Self {
+            engine,
+            log,
+            raft,
+            looked: now,
+            clean: now,
+            took: Duration::ZERO,
+            buffered: 0,
+            paused: None,
+            idle: Vec::new(),
+        }
     }
 
     async fn run(mut self, mut stopped: watch::Receiver<bool>) {
@@ -115,6 +135,10 @@ impl Checkpointer {
         if unflushed == 0 {
             self.clean = Instant::now();
         }
+        let buffered = self.engine.databases().opener().write_buffer_usage();
+        if std::mem::replace(&mut self.buffered, buffered) != buffered {
+            self.paused = Some(Instant::now());
+        }
         if unflushed > options.max_replay_bytes
             || (too_long && unflushed > options.max_log_bytes / 4)
             || self.clean.elapsed() > MAX_AGE
@@ -126,8 +150,12 @@ impl Checkpointer {
             self.blocking(|engine| engine.databases().checkpoint().map(drop)).await?;
             metrics::counter!("coffer_checkpoints_total").increment(1);
             (self.clean, self.took) = (Instant::now(), begun.elapsed());
-        } else if self.engine.databases().opener().write_buffer_usage() > options.write_buffer_bytes {
+        } else if buffered > options.write_buffer_bytes {
             self.blocking(|engine| engine.databases().flush_largest()).await?;
+        } else if buffered as u64 >= PAUSED_BYTES
+            && self.paused.take_if(|since| since.elapsed() >= WRITE_PAUSE).is_some()
+        {
+            self.blocking(|engine| engine.databases().flush_largest_from(PAUSED_BYTES)).await?;
         }
         if too_long {
             self.purge().await?;
@@ -233,7 +261,7 @@ impl CheckpointerHandle {
 #[cfg(test)]
 mod tests {
     use bson::doc;
-    use coffer_proto::internal::v1::Command;
+    use coffer_proto::internal::v1::{Command, command::Action};
 
     use super::*;
     use crate::{
@@ -245,6 +273,33 @@ mod tests {
         },
     };
 
+    fn command(action: Action) -> Command {
+        Command { format: wire::FORMAT, feature: FEATURE, action: Some(action), ..Command::default() }
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_pause_of_writes_flushes_a_database_with_many() {
+        let set = ReplicaSet::start().await;
+        let member = &set.members[&1];
+        let engine = &member.node.engine;
+        let mut checkpointer =
+            Checkpointer::new(engine.clone(), member.node.log.clone(), member.raft.clone());
+        let database = set.write(&command(create_database("shop"))).await.database_id;
+        let instance = || engine.databases().state(DatabaseId(database)).unwrap().instance;
+        let text = "x".repeat(PAUSED_BYTES as usize * 3 / 5);
+        for (id, is_flushed) in [(1, false), (2, true)] {
+            set.write(&command(insert(database, "c", &[doc! {"_id": id, "text": text.as_str()}]))).await;
+            set.converge().await;
+            checkpointer.tick().await.unwrap();
+            assert!(instance().is_dirty());
+            checkpointer.paused = checkpointer.paused.map(|since| since - WRITE_PAUSE);
+            checkpointer.tick().await.unwrap();
+            assert_eq!(!instance().is_dirty(), is_flushed);
+        }
+        drop(checkpointer);
+        set.stop().await;
+    }
+
     #[tokio::test(flavor = "multi_thread")]
     async fn many_written_databases_cause_a_checkpoint_unless_the_last_one_took_long() {
         let set = ReplicaSet::start().await;
@@ -252,12 +307,6 @@ mod tests {
         let engine = &member.node.engine;
         let mut checkpointer =
             Checkpointer::new(engine.clone(), member.node.log.clone(), member.raft.clone());
-        let command = |action| Command {
-            format: wire::FORMAT,
-            feature: FEATURE,
-            action: Some(action),
-            ..Command::default()
-        };
         for number in 0..MAX_DIRTY {
             checkpointer.tick().await.unwrap();
             let database = set.write(&command(create_database(&format!("d{number}")))).await.database_id;

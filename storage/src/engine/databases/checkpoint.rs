@@ -197,9 +197,18 @@ impl Databases {
     /// # Errors
     /// The disk fails.
     pub(crate) fn flush_largest(&self) -> Result<(), StorageError> {
+        self.flush_largest_from(0)
+    }
+
+    /// The same, if its unflushed writes take at least so many bytes.
+    ///
+    /// # Errors
+    /// The disk fails.
+    pub(crate) fn flush_largest_from(&self, bytes: u64) -> Result<(), StorageError> {
         let _structure = self.structure();
         let instances = self.open_instances();
         let largest = instances.iter().filter(|instance| instance.is_dirty()).max_by_key(|i| i.memory());
+        let largest = largest.filter(|instance| instance.memory() >= bytes);
         match largest.map(|instance| instance.flush()) {
             Some(Err(error)) if !largest.is_some_and(|instance| instance.is_closed()) => Err(error),
             _ => Ok(()),
