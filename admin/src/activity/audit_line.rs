@@ -5,6 +5,9 @@ use serde_json::Value;
 
 use crate::model::{Author, Event, Fact, Id, Source, Topic, listed};
 
+/// The kind of a peer's denial, which the member's log has as a change of its verdict. Events have it in capitals.
+pub const DENIAL_REPORTED: &str = "denial_reported";
+
 /// A member's longest line has 128 KiB.
 const MAX_TEXT_BYTES: usize = 2000;
 
@@ -17,7 +20,7 @@ pub fn to_event(line: &str, project: Id, source: Source, key: Option<&Encryption
     let (fields, failure) = (&parsed["event"], parsed["outcome"]["failed"].as_str());
     let what = match fields["what"].as_str()? {
         // A peer's denial is not this member's.
-        "verdict_changed" if parsed["who"].as_str()?.starts_with("member ") => "denial_reported",
+        "verdict_changed" if parsed["who"].as_str()?.starts_with("member ") => DENIAL_REPORTED,
         what => what,
     };
     // A denial in a spare Region stops nobody.
@@ -98,7 +101,7 @@ fn wording(what: &str, fields: &Value) -> (Topic, &'static str) {
         "database_shredded" => (Keys, "Made all data of the database #{database} unreadable"),
         "verdict_changed" if fields["code"] == "" => (Keys, "Found the key {to} in {region}"),
         "verdict_changed" => (Keys, "Found the key {to} in {region}: {code}"),
-        "denial_reported" => (Keys, "Told this member of a denial in {region}, {code}"),
+        DENIAL_REPORTED => (Keys, "Told this member of a denial in {region}, {code}"),
         "failed_over" => (Keys, "Failed over from {from} to {to}"),
         "failed_back" => (Keys, "Returned from {from} to {to}"),
         "override_set" => (Keys, "Overrode the settings of the member: {detail}"),

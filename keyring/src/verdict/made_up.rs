@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::{Observation, WatchedKey};
 use crate::health::Verdict;
-use crate::kms::{KeyName, KeyState, Region};
+use crate::kms::{KeyName, KeyState, Region, help_codes};
 
 pub(in crate::verdict) const MULTI: &str =
     "arn:aws:kms:eu-central-1:111122223333:key/mrk-0123456789abcdef0123456789abcdef";
@@ -71,6 +71,7 @@ impl Answer {
             cut: matches!(self, Self::Out | Self::Silent | Self::Public),
             fact: self == Self::Disabled,
             code: code.to_owned(),
+            help: if self == Self::Public { help_codes::PUBLIC_ENDPOINT } else { "" },
             key_state: (self == Self::Disabled).then_some(KeyState::Disabled),
             ..Observation::bare(region, verdict, asked)
         }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::activity::audit_line::DENIAL_REPORTED;
 use crate::model::{Event, Fact, Topic, listed};
 
 /// Members notice a revocation within a minute of each other.
@@ -73,7 +74,7 @@ impl Row {
 
 /// A peer's report has another topic, because it is no denial of the member that records it.
 fn is_part_of_revocation(event: &Event) -> bool {
-    event.topic() == Topic::Revocations || event.kind == "DENIAL_REPORTED"
+    event.topic() == Topic::Revocations || event.kind.eq_ignore_ascii_case(DENIAL_REPORTED)
 }
 
 #[cfg(test)]

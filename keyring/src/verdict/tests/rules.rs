@@ -292,8 +292,7 @@ fn a_way_that_is_not_taken_is_as_good_as_cut() {
 #[test]
 fn a_forbidden_public_address_has_an_alert_of_its_own() {
     let mut machine = Machine::new(Policy::default(), key(SINGLE, &[home()]), home(), secs(0), None);
-    let mut seen = Answer::Public.observe(&home(), secs(30));
-    seen.help = crate::kms::help_codes::PUBLIC_ENDPOINT;
+    let seen = Answer::Public.observe(&home(), secs(30));
     let decision = machine.on(secs(31), Event::Probed { seen, jitter: 0.0 });
     assert_eq!(Vec::from_iter(decision.alerts.iter().map(|alert| alert.kind)), [AlertKind::PublicEndpoint]);
     assert_eq!(decision.stance, Stance::Degraded);

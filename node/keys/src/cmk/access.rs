@@ -448,14 +448,10 @@ impl KeyAccess {
         }
     }
 
-    /// Everything that is wrong with the key now. Whether that is a change.
-    pub(super) fn set_alerts(&self, alerts: &BTreeSet<Alert>) -> bool {
+    /// Everything that is wrong with the key now. Returns the former alerts if they were others.
+    pub(super) fn set_alerts(&self, alerts: &BTreeSet<Alert>) -> Option<BTreeSet<Alert>> {
         let mut state = self.state.write();
-        let changed = state.alerts != *alerts;
-        if changed {
-            state.alerts.clone_from(alerts);
-        }
-        changed
+        (state.alerts != *alerts).then(|| std::mem::replace(&mut state.alerts, alerts.clone()))
     }
 
     fn keep_choice(&self, choice: &RegionChoice) {

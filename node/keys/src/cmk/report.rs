@@ -46,10 +46,9 @@ pub(super) fn probed(keys: &Keys, outcome: &ProbeOutcome, seen: &Observation) {
 
 /// All current alerts: those not in the list are resolved.
 pub fn alerts(keys: &Keys, open: &BTreeSet<Alert>) {
-    if !keys.access.set_alerts(open) {
-        return;
-    }
-    for (kind, known) in KINDS {
+    let Some(former) = keys.access.set_alerts(open) else { return };
+    for kind in BTreeSet::from_iter(former.union(open).map(|alert| alert.kind)) {
+        let known = among_all(kind);
         let of_kind: Vec<_> = open.iter().filter(|alert| alert.kind == kind).collect();
         for alert in &of_kind {
             keys.alerts.raise_as(known, alert.region.as_str(), alert.help, alert.to_string());
@@ -59,21 +58,23 @@ pub fn alerts(keys: &Keys, open: &BTreeSet<Alert>) {
     }
 }
 
-/// The alerts of the key among those of a member.
-const KINDS: [(verdict::AlertKind, AlertKind); 12] = [
-    (verdict::AlertKind::Revoked, AlertKind::Revoked),
-    (verdict::AlertKind::DenialPending, AlertKind::DenialPending),
-    (verdict::AlertKind::KmsUnreachable, AlertKind::KmsUnreachable),
-    (verdict::AlertKind::KmsMisconfigured, AlertKind::KmsMisconfigured),
-    (verdict::AlertKind::KmsThrottled, AlertKind::KmsThrottled),
-    (verdict::AlertKind::Clock, AlertKind::Clock),
-    (verdict::AlertKind::FailedOver, AlertKind::FailedOver),
-    (verdict::AlertKind::ReplicaUnusable, AlertKind::ReplicaUnusable),
-    (verdict::AlertKind::Override, AlertKind::Override),
-    (verdict::AlertKind::DescribeDenied, AlertKind::DescribeDenied),
-    (verdict::AlertKind::PublicEndpoint, AlertKind::PublicEndpoint),
-    (verdict::AlertKind::HomeSilent, AlertKind::HomeSilent),
-];
+/// An alert of the key among those of a member.
+fn among_all(kind: verdict::AlertKind) -> AlertKind {
+    match kind {
+        verdict::AlertKind::Revoked => AlertKind::Revoked,
+        verdict::AlertKind::DenialPending => AlertKind::DenialPending,
+        verdict::AlertKind::KmsUnreachable => AlertKind::KmsUnreachable,
+        verdict::AlertKind::KmsMisconfigured => AlertKind::KmsMisconfigured,
+        verdict::AlertKind::KmsThrottled => AlertKind::KmsThrottled,
+        verdict::AlertKind::Clock => AlertKind::Clock,
+        verdict::AlertKind::FailedOver => AlertKind::FailedOver,
+        verdict::AlertKind::ReplicaUnusable => AlertKind::ReplicaUnusable,
+        verdict::AlertKind::Override => AlertKind::Override,
+        verdict::AlertKind::DescribeDenied => AlertKind::DescribeDenied,
+        verdict::AlertKind::PublicEndpoint => AlertKind::PublicEndpoint,
+        verdict::AlertKind::HomeSilent => AlertKind::HomeSilent,
+    }
+}
 
 /// What is wrong with a member that serves, in one line.
 pub(super) fn concern(decision: &Decision) -> Option<String> {
