@@ -22,6 +22,8 @@ Sides = Sequence[Database[Document]]
 FEWEST_TURNS, MOST_TURNS, ALL_TURNS_SECONDS = 3, 9, 0.4
 # A quicker request is repeated for so long in each turn.
 TURN_SECONDS = 0.02
+# A query that takes both servers so long together is timed by the run that gives its answers.
+ONCE_SECONDS = 1
 ONE_BATCH = 1_000_000
 
 
@@ -88,11 +90,18 @@ def seconds_of(work: Callable[[], object], at_least: float = 0) -> float:
 
 def measure(sides: Sides, query: Query) -> Timing:
     command = query.command | {"readConcern": {"level": "local"}}
-    ours, theirs = (_all_batches(side, command) for side in sides)
+    (ours, our_seconds), (theirs, their_seconds) = (_first_run(side, command) for side in sides)
     send = _send if len(ours) == len(theirs) == 1 else _all_batches
     is_equal = _same(_rows(ours, query.is_ordered), _rows(theirs, query.is_ordered))
-    times = in_turns(sides, lambda side: seconds_of(lambda: send(side, command), TURN_SECONDS))
+    times = our_seconds * 1e3, their_seconds * 1e3
+    if our_seconds + their_seconds < ONCE_SECONDS:
+        times = in_turns(sides, lambda side: seconds_of(lambda: send(side, command), TURN_SECONDS))
     return Timing(query.name, *times, is_equal, query.command)
+
+
+def _first_run(side: Database[Document], command: Document) -> tuple[list[RawBSONDocument], float]:
+    began = time.perf_counter()
+    return _all_batches(side, command), time.perf_counter() - began
 
 
 def _send(
