@@ -101,7 +101,7 @@ build: needs-build ## Build the programs into ./bin
 	@echo "built bin/cofferd, bin/coffer and bin/coffer-admin"
 
 release: needs-build ## Build optimized programs for `install` and `package`
-	@[ -e "$(RELEASE)/cofferd" ] || echo "compiling Coffer and its libraries with the optimiser: about an hour on two cores, once" >&2
+	@[ -e "$(RELEASE)/cofferd" ] || echo "compiling Coffer and its libraries with the optimiser: about half an hour on two cores, once" >&2
 	$(BUILD) --locked --release $(PROGRAMS)
 	@scripts/release-files.sh "$(RELEASE)" share coffer "cofferd coffer" coffer-node coffer-client
 	@scripts/release-files.sh "$(RELEASE)" admin/share coffer-admin coffer-admin coffer-admin
@@ -171,7 +171,7 @@ containers: build ## Install the Helm chart into an API server, and start real m
 demo: JEMALLOC += EXTRA_CFLAGS=-O0
 demo: ## Start three members, kill the leader, revoke the key, restore a backup (KEEP=1 leaves them running)
 	@scripts/need.sh rust cxx libclang iso-codes curl
-	@[ -e "$(DEMO)/cofferd" ] || echo "compiling RocksDB, Coffer and its libraries: 12 to 30 minutes on two cores, once" >&2
+	@[ -e "$(DEMO)/cofferd" ] || echo "compiling RocksDB, Coffer and its libraries: 10 to 20 minutes on two cores, once" >&2
 	@[ -e "$(ROCKSDB_LIB_DIR)/librocksdb.a" ] || { mkdir -p "$(DEMO)" && touch "$(DEMO)/own-rocksdb"; }
 	@if [ -e "$(DEMO)/own-rocksdb" ]; then unset ROCKSDB_LIB_DIR ROCKSDB_STATIC; else $(MAKE) -s needs-build; fi; \
 	$(BUILD) --locked --profile demo $(DEMO_PROGRAMS)
