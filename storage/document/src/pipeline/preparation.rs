@@ -3,13 +3,13 @@
 use std::{collections::BTreeSet, fmt, mem, sync::Arc};
 
 use super::{operator::Flow, parse::Written, sink::Keying, stages::Stage};
-use crate::{FieldSet, Variables, raw::Row};
+use crate::{
+    FieldSet, Variables,
+    raw::{Row, WIDE_BYTES},
+};
 
 /// Room for what a stage adds to a row.
 const SPARE_BYTES: usize = 128;
-
-/// From this size on, finding the needed fields of a document can take longer than computing its key twice.
-const WIDE_BYTES: usize = if cfg!(test) { 16 } else { 512 };
 
 /// Selects the needed fields of a document, applies the stages that filter or reshape it, and computes its key in the next one.
 pub struct Preparation {

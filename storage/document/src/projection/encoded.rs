@@ -10,8 +10,11 @@ use super::{
 };
 use crate::{
     MAX_NESTING,
-    raw::{Declined, EMPTY, Element, Elements, RawValue, Row, Writer, kind},
+    raw::{Declined, EMPTY, Element, Elements, RawValue, Row, WIDE_BYTES, Writer, kind},
 };
+
+/// The most names for which a document is searched before it is walked.
+const MAX_SEARCHED: usize = 4;
 
 impl Projection {
     /// The projection of a stored document; `None` if that needs it decoded, or much memory.
@@ -45,10 +48,14 @@ impl Projecting<'_> {
         // The fields that the tree doesn't name are copied in runs.
         let mut run = elements.rest();
         let mut unmet = tree.count();
-        while unmet > 0
+        let needless = if bytes.len() >= WIDE_BYTES { self.needless(tree, elements) } else { 0 };
+        while unmet > needless
             && let Some(element) = elements.take()?
         {
             let Some(node) = tree.node(element.name) else { continue };
+            if self.including && matches!(node, Node::Computed(_)) {
+                continue;
+            }
             if !self.including {
                 shown.copy(&run[..run.len() - elements.rest().len() - element.whole.len()])?;
                 run = elements.rest();
@@ -64,6 +71,19 @@ impl Projecting<'_> {
         }
         shown.finish();
         Ok(())
+    }
+
+    /// The number of names that a walk need not wait for. An inclusion takes what it computes for new fields.
+    fn needless(&self, tree: &Tree, elements: Elements<'_>) -> usize {
+        match self.including {
+            true if tree.computes() => {
+                tree.in_order().filter(|(_, node)| matches!(node, Node::Computed(_))).count()
+            }
+            false if tree.count() <= MAX_SEARCHED => {
+                tree.top_level().filter(|name| elements.surely_lack(name)).count()
+            }
+            _ => 0,
+        }
     }
 
     fn present_field(

@@ -94,15 +94,22 @@ impl Tree {
     }
 
     /// The specification of the top-level `name`.
-    #[inline]
+    #[inline(always)]
     pub(super) fn node(&self, name: &[u8]) -> Option<&Node> {
+        if self.mask & name_bit(name) == 0 { None } else { self.search(name) }
+    }
+
+    fn search(&self, name: &[u8]) -> Option<&Node> {
         match self.names.len() {
-            _ if self.mask & name_bit(name) == 0 => None,
             ..=8 => {
                 self.names.iter().find(|(known, _)| same_name(known.as_bytes(), name)).map(|(_, node)| node)
             }
             _ => self.names.get(str::from_utf8(name).ok()?),
         }
+    }
+
+    pub(super) fn top_level(&self) -> impl Iterator<Item = &[u8]> {
+        self.names.keys().map(String::as_bytes)
     }
 
     /// The number of its top-level names.

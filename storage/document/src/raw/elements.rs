@@ -2,6 +2,12 @@
 
 use super::{Damaged, RawValue};
 
+/// From this size on, a document can have so many fields that it pays not to walk them.
+pub(crate) const WIDE_BYTES: usize = if cfg!(test) { 16 } else { 512 };
+
+/// Larger documents mostly have long values, which a walk passes faster than a search.
+const MAX_SEARCHED_BYTES: usize = 16 << 10;
+
 /// The bytes that stand for types.
 pub(crate) mod kind {
     use bson::spec::ElementType;
@@ -85,6 +91,20 @@ impl<'a> Elements<'a> {
         }
         Ok(None)
     }
+
+    /// Whether a search of their bytes, which is far quicker than a walk, shows that none has this name.
+    #[inline]
+    pub(crate) fn surely_lack(self, name: &[u8]) -> bool {
+        (WIDE_BYTES..=MAX_SEARCHED_BYTES).contains(&self.0.len()) && !may_contain(self.0, name)
+    }
+}
+
+fn may_contain(bytes: &[u8], name: &[u8]) -> bool {
+    // Longer ones take longer to prepare a search for.
+    let mut terminated = [0; 32];
+    let Some(needle) = terminated.get_mut(..=name.len()) else { return true };
+    needle[..name.len()].copy_from_slice(name);
+    memchr::memmem::find(bytes, needle).is_some()
 }
 
 /// Names are short, and most differ in their length or their end. That is found without a call.

@@ -8,6 +8,10 @@ use crate::{DocumentError, path::first_name};
 /// Up to this many names are compared one by one.
 const FEW: usize = 16;
 
+/// After so many fields, it looks whether those that are still missing can come at all, unless they are more than these.
+const WALKED: usize = if cfg!(test) { 1 } else { 16 };
+const MAX_SEARCHED: usize = 4;
+
 /// Names of top-level fields.
 #[derive(Clone)]
 pub struct FieldSet {
@@ -27,10 +31,18 @@ impl FieldSet {
 
     #[inline]
     pub(crate) fn contains(&self, name: &[u8]) -> bool {
+        self.position(name).is_some()
+    }
+
+    #[inline(always)]
+    fn position(&self, name: &[u8]) -> Option<usize> {
+        if self.mask & name_bit(name) == 0 { None } else { self.search(name) }
+    }
+
+    fn search(&self, name: &[u8]) -> Option<usize> {
         match self.sorted.len() {
-            _ if self.mask & name_bit(name) == 0 => false,
-            ..=FEW => self.sorted.iter().any(|known| same_name(known, name)),
-            _ => self.sorted.binary_search_by(|known| (**known).cmp(name)).is_ok(),
+            ..=FEW => self.sorted.iter().position(|known| same_name(known, name)),
+            _ => self.sorted.binary_search_by(|known| (**known).cmp(name)).ok(),
         }
     }
 
@@ -45,17 +57,28 @@ impl FieldSet {
     pub fn copy(&self, document: &[u8], out: &mut Vec<u8>) -> Result<(), DocumentError> {
         let mut elements = Elements::of(document)?;
         let mut writer = Writer::new(out);
-        let mut missing = self.count();
+        let (mut missing, mut met, mut walked) = (self.count(), 0_u64, 0_usize);
         while missing > 0
             && let Some(element) = elements.take()?
         {
-            if self.contains(element.name) {
+            if let Some(position) = self.position(element.name) {
                 writer.copy(element.whole)?;
                 missing -= 1;
+                met |= 1_u64.wrapping_shl(position as u32);
+            }
+            walked = walked.wrapping_add(1);
+            if walked == WALKED && missing <= MAX_SEARCHED {
+                missing = missing.saturating_sub(self.absent(met, elements));
             }
         }
         writer.finish();
         Ok(())
+    }
+
+    /// How many names without a bit in `met` are surely not among `elements`.
+    fn absent(&self, met: u64, elements: Elements<'_>) -> usize {
+        let unmet = (0..u64::BITS).zip(&self.sorted).filter(|(position, _)| met >> position & 1 == 0);
+        unmet.filter(|(_, name)| elements.surely_lack(name)).count()
     }
 }
 

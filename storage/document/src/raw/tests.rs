@@ -1,7 +1,8 @@
 //! Encoded values behave as the decoded ones.
 
-use bson::{Bson, doc};
+use bson::{Bson, Document, doc};
 use coffer_testkit::seeded;
+use rand::RngExt;
 
 use super::*;
 use crate::{
@@ -54,6 +55,33 @@ fn sort_keys_are_those_of_the_decoded_document() {
             let mut key = vec![7];
             sort.write_key(&Row::new(&encoded(&document).unwrap(), &variables), Sort::key, &mut key).unwrap();
             assert_eq!(key[1..], *sort.key(&document).as_bytes(), "{order} of {document}");
+        }
+    }
+}
+
+#[test]
+fn a_name_is_lacking_only_if_no_bytes_spell_it() {
+    let long = "n".repeat(40);
+    let bytes = encoded(&doc! {"first": "text", "prefix": {"inner": 1}, "last": 1}).unwrap();
+    let lack = |name: &str| Elements::of(&bytes).unwrap().surely_lack(name.as_bytes());
+    assert_eq!(["none", "pre"].map(lack), [true; 2]);
+    assert_eq!(["first", "last", "inner", "text", "fix", "", &long].map(lack), [false; 7]);
+}
+
+#[test]
+fn a_set_copies_its_fields_wherever_they_are_and_whichever_are_absent() {
+    let mut random = seeded();
+    for _ in 0..2000 {
+        let count = random.random_range(1..100);
+        let mut names = |percent| Vec::from_iter((0..count).filter(|_| random.random_ratio(percent, 100)));
+        let [present, few, many] =
+            [80, 4, 90].map(|percent| Vec::from_iter(names(percent).iter().map(i32::to_string)));
+        let document = Document::from_iter(present.into_iter().map(|name| (name, Bson::Boolean(true))));
+        for wanted in [few, many] {
+            let mut copied = Vec::new();
+            FieldSet::of_paths(&wanted).copy(&encoded(&document).unwrap(), &mut copied).unwrap();
+            let expected = document.clone().into_iter().filter(|(name, _)| wanted.contains(name));
+            assert_eq!(copied, encoded(&expected.collect()).unwrap(), "{wanted:?} of {document}");
         }
     }
 }

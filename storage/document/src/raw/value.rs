@@ -2,7 +2,7 @@
 
 use bson::{Bson, DateTime, Decimal128, Document, oid::ObjectId};
 
-use super::{Damaged, Writer, kind};
+use super::{Damaged, Elements, Writer, kind};
 use crate::{
     DocumentError,
     decode::{decode_own, malformed, too_deep},
@@ -218,6 +218,15 @@ impl<'a> RawValue<'a> {
 
     fn check_members(self, levels: usize) -> Result<(), DocumentError> {
         let below = levels.checked_sub(1).ok_or_else(too_deep)?;
-        self.values()?.try_for_each(|value| value?.check_nesting(below))
+        let (Self::Document(bytes) | Self::Array(bytes)) = self else {
+            return self.values()?.try_for_each(|value| value?.check_nesting(below));
+        };
+        let mut elements = Elements::of(bytes)?;
+        while let Some(element) = elements.take()? {
+            if matches!(element.kind, kind::DOCUMENT | kind::ARRAY) {
+                Self::Document(element.value).check_nesting(below)?;
+            }
+        }
+        Ok(())
     }
 }

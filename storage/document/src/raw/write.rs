@@ -159,6 +159,9 @@ pub(crate) fn set_path(
     let Some((name, below)) = path.split_first() else { return append(out, document) };
     let mut elements = Elements::of(document)?;
     let all = elements.rest();
+    if elements.surely_lack(name.as_bytes()) {
+        elements = Elements::resume(&[]);
+    }
     let present = elements.find(name.as_bytes())?;
     let mut writer = Writer::new(out);
     writer

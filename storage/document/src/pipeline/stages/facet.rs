@@ -16,11 +16,8 @@ use crate::{
         operator::{Flow, Operator, check_row, set_metadata},
         specification::stages,
     },
-    raw::{RawValue, Writer, append, kind},
+    raw::{RawValue, WIDE_BYTES, Writer, append, kind},
 };
-
-/// From this size on, a row gives each pipeline only the fields that it needs, so that its stages copy less.
-const LARGE_ROW_BYTES: usize = if cfg!(test) { 16 } else { 1 << 10 };
 
 /// Passes each row through several pipelines, and returns one row with all their results.
 pub(in crate::pipeline) struct Facet {
@@ -69,7 +66,7 @@ pub(super) struct Faceting<H: Host> {
 /// One of the pipelines with its results.
 struct Branch<H: Host> {
     chain: Chain<H>,
-    /// The fields that it needs; `None` for all.
+    /// What it gets of a wide row, so that its stages copy less; `None` for all.
     fields: Option<FieldSet>,
     /// Its rows, as the elements of an array.
     elements: Vec<u8>,
@@ -77,8 +74,14 @@ struct Branch<H: Host> {
 }
 
 impl<H: Host> Branch<H> {
-    /// Takes a row, or the end of them. `bytes` is the size of the results of all pipelines.
-    fn take(&mut self, row: Option<&[u8]>, bytes: &mut usize, context: &Context<H>) -> Result<(), H::Error> {
+    /// Takes a row, or the end of them. `bytes` is the size of the results of all pipelines. Overwrites `needed`.
+    fn take(
+        &mut self,
+        row: Option<&[u8]>,
+        needed: &mut Vec<u8>,
+        bytes: &mut usize,
+        context: &Context<H>,
+    ) -> Result<(), H::Error> {
         let Self { chain, fields, elements, count } = self;
         let mut gather = |row: &[u8]| {
             *bytes += row.len();
@@ -93,10 +96,10 @@ impl<H: Host> Branch<H> {
             Ok(true)
         };
         match (row, fields) {
-            (Some(row), Some(fields)) if row.len() >= LARGE_ROW_BYTES => {
-                let mut needed = Vec::new();
-                fields.copy(row, &mut needed)?;
-                chain.push(0, &needed, context, &mut gather).map(drop)?;
+            (Some(row), Some(fields)) if row.len() >= WIDE_BYTES => {
+                needed.clear();
+                fields.copy(row, needed)?;
+                chain.push(0, needed, context, &mut gather).map(drop)?;
             }
             (Some(row), _) => chain.push(0, row, context, &mut gather).map(drop)?,
             (None, _) => chain.close(context)?,
@@ -133,19 +136,24 @@ impl<H: Host> Faceting<H> {
         Self { stage, branches, bytes: 0, given: false }
     }
 
-    fn take(&mut self, row: Option<&[u8]>, context: &Context<H>) -> Result<(), H::Error> {
+    fn take(
+        &mut self,
+        row: Option<&[u8]>,
+        scratch: &mut Vec<u8>,
+        context: &Context<H>,
+    ) -> Result<(), H::Error> {
         let mut open = self.branches.iter_mut().filter(|branch| branch.chain.is_open());
-        open.try_for_each(|branch| branch.take(row, &mut self.bytes, context))
+        open.try_for_each(|branch| branch.take(row, scratch, &mut self.bytes, context))
     }
 }
 
 impl<H: Host> Operator<H> for Faceting<H> {
-    fn push(&mut self, row: &[u8], _: &mut Vec<u8>, context: &Context<H>) -> Result<Flow, H::Error> {
-        self.take(Some(row), context).map(|()| Flow::Nothing)
+    fn push(&mut self, row: &[u8], scratch: &mut Vec<u8>, context: &Context<H>) -> Result<Flow, H::Error> {
+        self.take(Some(row), scratch, context).map(|()| Flow::Nothing)
     }
 
     fn end(&mut self, context: &Context<H>) -> Result<(), H::Error> {
-        self.take(None, context)
+        self.take(None, &mut Vec::new(), context)
     }
 
     fn next(&mut self, out: &mut Vec<u8>, _: &Context<H>) -> Result<bool, H::Error> {
