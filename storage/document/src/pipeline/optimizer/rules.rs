@@ -23,7 +23,7 @@ const MAX_MOVED_SORT: u64 = 10_000;
 /// Rewrites the stages for the one at an index, which is not the first. Returns the first index that has changed.
 type Rule = fn(&mut Vec<Written>, usize, &Arc<Variables>) -> Result<Option<usize>, DocumentError>;
 
-const RULES: [Rule; 4] = [filter_ahead, limit_ahead, sort_ahead, sort_into_union];
+const RULES: [Rule; 5] = [drop_empty_filter, filter_ahead, limit_ahead, sort_ahead, sort_into_union];
 
 /// Applies the rules until none fits, and tells each sort how many rows are needed.
 pub(in crate::pipeline) fn reorder(
@@ -59,6 +59,21 @@ pub(in crate::pipeline) fn first_rows(stages: &[Written]) -> Option<u64> {
         }
     }
     None
+}
+
+/// A filter without conditions goes, so that it holds up no other rule. A find of all rows of a view has one.
+#[expect(clippy::unnecessary_wraps, reason = "all rules have one signature")]
+fn drop_empty_filter(
+    stages: &mut Vec<Written>,
+    at: usize,
+    _: &Arc<Variables>,
+) -> Result<Option<usize>, DocumentError> {
+    let Written { stage: Stage::Match(_), argument, .. } = &stages[at] else { return Ok(None) };
+    if !argument.as_document().is_some_and(Document::is_empty) {
+        return Ok(None);
+    }
+    stages.remove(at);
+    Ok(Some(at))
 }
 
 /// A condition goes ahead of a stage that keeps or renames its fields, and into both sides of a union. An `$expr` passes no

@@ -27,6 +27,10 @@ fn stages_move_towards_the_documents() {
             "[] [a] $limit $lookup $set",
         ),
         (bson!([join(), {"$sort": {"j.a": 1}}, {"$limit": 2}]), "[] [] $lookup $sort $limit"),
+        (
+            bson!([join(), {"$match": {}}, {"$sort": {"a": 1}}, {"$match": {}}, {"$limit": 2}]),
+            "[] [a] $limit $lookup",
+        ),
         (bson!([join(), {"$sort": {"a": 1}}]), "[] [] $lookup $sort"),
         (bson!([join(), {"$sample": {"size": 2}}]), "[] [] $sample $lookup"),
         (bson!([join(), {"$count": "n"}]), "[] [] $count"),
@@ -98,6 +102,7 @@ fn stages(random: &mut impl RngExt, depth: usize) -> Vec<Bson> {
             1 => {
                 bson!({"$match": {"$and": [{one: {"$exists": true}}, {"$or": [{other: {"$size": 1}}, {third: {"$lt": 2}}]}]}})
             }
+            2 if number == 1 => bson!({"$match": {}}),
             2 => bson!({"$match": {"$expr": {"$ne": [read, number]}}}),
             3 => bson!({"$project": {one: read, third: 1}}),
             4 => bson!({"$project": {one: number % 2, other: number % 2}}),
