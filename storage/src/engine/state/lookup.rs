@@ -6,7 +6,7 @@
 use coffer_document::{Direction, sequence_of};
 use rocksdb::DBPinnableSlice;
 
-use super::{BucketFinder, DocumentBytes, KeyScan, State, plain_keys::STEPS_IN_SEEK};
+use super::{BucketFinder, DocumentBytes, KeyScan, State, pace::STEPS_IN_SEEK};
 use crate::{
     error::StorageError,
     instance::{CollectionId, Key},

@@ -13,6 +13,7 @@ mod document_scan;
 mod heads;
 mod index_scan;
 mod lookup;
+mod pace;
 mod parallel_scan;
 mod plain_keys;
 mod planning;

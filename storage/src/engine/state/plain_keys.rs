@@ -5,14 +5,11 @@ use std::cmp::Ordering;
 use bytes::Bytes;
 use coffer_document::Direction;
 
-use super::stored_keys::{Item, SharedIterator, StoredKeys};
+use super::{
+    pace::Pace,
+    stored_keys::{Item, SharedIterator, StoredKeys},
+};
 use crate::{error::StorageError, instance::ChangedKeys};
-
-/// Steps from key to key that take as long as a seek.
-pub(super) const STEPS_IN_SEEK: u64 = 12;
-
-/// After so many moves in a row for which steps were too slow, only every eighth move tries them.
-const FAR_MOVES: u64 = 3;
 
 /// Iterates over the keys of a version and its overlay, as one sequence.
 ///
@@ -22,14 +19,13 @@ pub struct PlainKeys<'a> {
     stored: StoredKeys<'a>,
     changes: ChangedKeys<'a>,
     next_change: Option<(&'a Bytes, &'a Option<Bytes>)>,
-    /// The last moves that ended with a seek.
-    far_moves: u64,
+    pace: Pace,
 }
 
 impl<'a> PlainKeys<'a> {
     /// Both are of the same range.
     pub(super) fn new(changes: ChangedKeys<'a>, stored: StoredKeys<'a>) -> Self {
-        let mut scan = Self { stored, changes, next_change: None, far_moves: 0 };
+        let mut scan = Self { stored, changes, next_change: None, pace: Pace::default() };
         scan.advance_changes();
         scan.pass_hidden();
         scan
@@ -77,20 +73,19 @@ impl<'a> PlainKeys<'a> {
     /// # Errors
     /// The disk fails.
     pub fn move_to(&mut self, key: &[u8]) -> Result<(), StorageError> {
-        let tries_steps = self.far_moves < FAR_MOVES || self.far_moves.is_multiple_of(8);
-        for _ in 0..if tries_steps { STEPS_IN_SEEK } else { 1 } {
+        for _ in 0..self.pace.steps() {
             // Most steps need no value, which takes two more calls into RocksDB.
             let found = match (self.next_change, self.stored.key()) {
                 (None, Some(stored)) => Some(stored),
                 _ => self.item()?.map(|(found, _)| found),
             };
             if !found.is_some_and(|found| self.precedes(found, key)) {
-                self.far_moves = 0;
+                self.pace.note(true);
                 return Ok(());
             }
             self.advance();
         }
-        self.far_moves += 1;
+        self.pace.note(false);
         self.seek(key);
         Ok(())
     }

@@ -8,7 +8,7 @@ use std::ops::Range;
 use coffer_document::Direction;
 use rocksdb::{DBRawIterator, ErrorKind};
 
-use super::{State, seek::seek_first};
+use super::{State, pace::Pace, seek::seek_first};
 use crate::error::StorageError;
 
 /// The deleted keys in a row that a shared iterator passes.
@@ -22,10 +22,12 @@ pub struct StoredKeys<'a> {
     state: &'a State,
     pub direction: Direction,
     iterator: DBRawIterator<'a>,
-    /// What is left of the range, while the iterator is shared.
+    /// What is left of the range, while the iterator is shared. A forward one is at the first key from its start on.
     rest: Option<Range<Vec<u8>>>,
     /// Whether a shared iterator has left the range.
     is_outside: bool,
+    /// Of a shared iterator, from range to range.
+    pace: Pace,
 }
 
 /// An iterator between two ranges.
@@ -35,7 +37,7 @@ impl<'a> SharedIterator<'a> {
     /// For ranges within `span`.
     pub fn new(state: &'a State, span: Range<Vec<u8>>, direction: Direction) -> Self {
         let iterator = state.version.data.iterate_skipping(span, MAX_SKIPPED);
-        Self(StoredKeys { state, direction, iterator, rest: None, is_outside: false })
+        Self(StoredKeys { state, direction, iterator, rest: None, is_outside: false, pace: Pace::default() })
     }
 
     pub fn direction(&self) -> Direction {
@@ -46,7 +48,7 @@ impl<'a> SharedIterator<'a> {
     pub fn enter(self, range: Range<Vec<u8>>) -> StoredKeys<'a> {
         let Self(mut keys) = self;
         match keys.direction {
-            Direction::Forward => keys.iterator.seek(&range.start),
+            Direction::Forward => keys.move_on_to(&range.start),
             Direction::Backward => {
                 keys.iterator.seek_for_prev(&range.end);
                 if keys.iterator.key() == Some(&range.end) {
@@ -64,7 +66,7 @@ impl<'a> StoredKeys<'a> {
     /// With an iterator of its own.
     pub fn new(state: &'a State, range: Range<Vec<u8>>, direction: Direction, is_long: bool) -> Self {
         let iterator = seek_first(&state.instance, &state.version, range, direction, is_long);
-        Self { state, direction, iterator, rest: None, is_outside: false }
+        Self { state, direction, iterator, rest: None, is_outside: false, pace: Pace::default() }
     }
 
     /// Its iterator, if that can serve another range.
@@ -141,6 +143,23 @@ impl<'a> StoredKeys<'a> {
         self.check_position();
     }
 
+    /// Brings a shared forward iterator to the first key from `start` on.
+    fn move_on_to(&mut self, start: &[u8]) {
+        let is_ahead = self.rest.as_ref().is_some_and(|rest| rest.start[..] <= *start);
+        for step in (0..self.pace.steps()).take_while(|_| is_ahead) {
+            if step > 0 {
+                self.iterator.next();
+            }
+            match self.iterator.key() {
+                Some(key) if key >= start => return self.pace.note(true),
+                Some(_) => {}
+                None => break,
+            }
+        }
+        self.pace.note(false);
+        self.iterator.seek(start);
+    }
+
     /// Does for a shared iterator what bounds do for others.
     fn check_position(&mut self) {
         let Some(rest) = &self.rest else { return };
@@ -199,8 +218,11 @@ mod tests {
         for direction in [Direction::Forward, Direction::Backward] {
             let open = || SharedIterator::new(&state, all[0].clone()..all[399].clone(), direction);
             let (mut shared, mut given_up) = (None, 0);
+            let mut start = 0;
             for _ in 0..2000 {
-                let start = random.random_range(0..370);
+                // Half of the ranges are near enough to the last one for steps.
+                let distance = if random.random() { 40 } else { 370 };
+                start = (start + random.random_range(0..distance)) % 370;
                 let range = all[start].clone()..all[start + random.random_range(0..=30)].clone();
                 let mut expected = state.scan(range.clone(), direction, false);
                 let mut scan = state.scan_with(shared.unwrap_or_else(open), range);

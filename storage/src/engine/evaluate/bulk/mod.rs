@@ -30,6 +30,9 @@ use crate::{
 /// The fewest documents that are worth a thread, or one search for all their `_id`s.
 pub const MIN_DOCUMENTS: usize = 128;
 
+/// The fewest keys of a unique index that a thread looks up.
+const MIN_CHECKED: usize = if cfg!(test) { 16 } else { 256 };
+
 /// The first documents, which tell how many others will fit.
 const SAMPLE: usize = 16;
 
@@ -91,23 +94,27 @@ fn in_parts(count: usize, max_bytes: usize, work: impl Fn(Range<usize>, usize) -
         .map_or(count, |fitting| count.min(fitting.max(SAMPLE)));
     let threads = threads_for(count);
     let start_of = |number: usize| count * number / threads;
-    let work = &|number| work(start_of(number)..start_of(number + 1), max_bytes / threads);
+    let (mut all, others) =
+        on_threads(threads, |number| work(start_of(number)..start_of(number + 1), max_bytes / threads));
+    for (number, part) in (1..).zip(others) {
+        // After a panic, the caller meets the same document itself.
+        if let Some(part) = part.filter(|_| all.documents == start_of(number)) {
+            all.append(part);
+        }
+    }
+    all
+}
+
+/// The results of `work` for 0, on this thread, and for the other numbers. One is `None` if its thread has failed.
+fn on_threads<R: Send>(threads: usize, work: impl Fn(usize) -> R + Sync) -> (R, Vec<Option<R>>) {
+    let work = &work;
     thread::scope(|scope| {
         let start = |number| {
             let builder = thread::Builder::new().name("prepare".to_owned());
             builder.spawn_scoped(scope, move || contain_panic(|| work(number)))
         };
         let others: Vec<_> = (1..threads).map(start).collect();
-        let mut all = work(0);
-        for (number, thread) in (1..).zip(others) {
-            // After a panic, the caller meets the same document itself.
-            if let Ok(Ok(Ok(part))) = thread.map(thread::ScopedJoinHandle::join)
-                && all.documents == start_of(number)
-            {
-                all.append(part);
-            }
-        }
-        all
+        (work(0), others.into_iter().map(|thread| thread.ok()?.join().ok()?.ok()).collect())
     })
 }
 
@@ -156,7 +163,12 @@ fn meets_other(evaluation: &Evaluation<'_>, run: &[NewKey]) -> Result<bool, Stor
     if !state.notes_reads() && state.has_surely_none(span.start.clone(), span.end.clone()) {
         return Ok(false);
     }
-    state.has_other_key(span, run.iter().map(|new| (new.fields(), &new.key[..])))
+    let threads = (run.len() / MIN_CHECKED).clamp(1, *THREADS);
+    let (first, others) = on_threads(threads, |number| {
+        let part = &run[run.len() * number / threads..run.len() * (number + 1) / threads];
+        state.has_other_key(span.clone(), part.iter().map(|new| (new.fields(), &new.key[..])))
+    });
+    others.into_iter().try_fold(first?, |meets, other| Ok(meets | other.unwrap_or(Ok(true))?))
 }
 
 #[cfg(test)]
