@@ -44,6 +44,15 @@ pub struct Matches<'v, V: ReadCollection> {
     documents_examined: u64,
 }
 
+/// What a key has turned out to be in a trial.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Probed {
+    Match,
+    /// Its scan jumps from there.
+    Jump,
+    Other,
+}
+
 /// An open scan.
 struct Open<'v, V: ReadCollection> {
     scan: usize,
@@ -121,10 +130,14 @@ impl<'v, V: ReadCollection> Matches<'v, V> {
         self.documents_examined
     }
 
-    /// Passes the next key, and if it `tests`, says whether that is a match. `None` at the end.
-    pub(super) fn probe(&mut self, tests: bool) -> Result<Option<bool>, V::Error> {
+    /// Passes the next key. Only if it `tests` can that be a match. `None` at the end.
+    pub(super) fn probe(&mut self, tests: bool) -> Result<Option<Probed>, V::Error> {
         let Some((scan, (key, content))) = self.next_entry()? else { return Ok(None) };
-        Ok(Some(tests && self.examine(scan, key, content)?.is_some()))
+        Ok(Some(match self.plan.scans[scan].excludes(&key) {
+            true => Probed::Jump,
+            false if tests && self.examine(scan, key, content)?.is_some() => Probed::Match,
+            false => Probed::Other,
+        }))
     }
 
     fn open(&self, scan: usize) -> Open<'v, V> {

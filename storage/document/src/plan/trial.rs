@@ -2,12 +2,13 @@
 //! first to finish wins.
 //!
 //! A trial costs a fraction of its winner, because it mostly passes keys. Documents are read only where the filter decides
-//! how far a plan must go, and then soon only a sample of them.
+//! how far a plan must go, and then soon only a sample of them. A scan of a whole index for its order is judged by the pace
+//! of its matches, so that a hopeless one stops early.
 
-use super::{IndexCandidate, Matches, Plan, PlanRequest, ReadCollection, Source};
+use super::{IndexCandidate, Matches, Plan, PlanRequest, ReadCollection, Source, matches::Probed};
 
 /// What a plan pays, in steps from one key to the next: for a document of an index, one of a range of `_id`s, the start
-/// of a range, and a document in a sort.
+/// of a range or a jump, and a document in a sort.
 const FETCH: u64 = 8;
 const PASS: u64 = 3;
 const SEEK: u64 = 6;
@@ -22,11 +23,16 @@ const STRIDE: u64 = 8;
 /// The keys for each wanted match that the first plan passes before the others begin.
 const HEAD_START: u64 = 4;
 
+/// The pace of its matches raises a plan's cost at most so many times. If they are all just ahead, the trial errs by as much.
+const MAX_OUTLOOK: u64 = 4;
+
 struct Contender<'v, V: ReadCollection> {
     plan: &'v Plan,
     matches: Matches<'v, V>,
     /// The matches after which it would stop.
     wanted: Option<u64>,
+    /// Whether only those can end it early.
+    reads_all: bool,
     /// Whether some documents are rejected by their index entries.
     filters_entries: bool,
     fetch: u64,
@@ -73,7 +79,7 @@ pub fn best_by_trial<V: ReadCollection>(
         .iter_mut()
         .enumerate()
         .filter(|(_, one)| one.keys < max_keys)
-        .min_by_key(|(_, one)| one.cost)
+        .min_by_key(|(_, one)| one.outlook())
     {
         if !next.advance()? {
             return Ok(place);
@@ -89,6 +95,7 @@ impl<'v, V: ReadCollection> Contender<'v, V> {
             plan,
             matches,
             wanted: limit.filter(|_| !plan.sorts),
+            reads_all: plan.reads_all(),
             filters_entries: plan
                 .scans
                 .iter()
@@ -100,6 +107,13 @@ impl<'v, V: ReadCollection> Contender<'v, V> {
         }
     }
 
+    /// What it will probably cost at least.
+    fn outlook(&self) -> u64 {
+        let Some(wanted) = self.wanted.filter(|_| self.reads_all) else { return self.cost };
+        // The next key of the sample may be a match.
+        (self.cost.saturating_mul(wanted) / (self.found + STRIDE)).clamp(self.cost, self.cost * MAX_OUTLOOK)
+    }
+
     /// Passes a key. False if the plan would have finished.
     fn advance(&mut self) -> Result<bool, V::Error> {
         if self.wanted.is_some_and(|wanted| self.found >= wanted) {
@@ -108,12 +122,13 @@ impl<'v, V: ReadCollection> Contender<'v, V> {
         let tests = self.filters_entries || (self.wanted.is_some() && !self.plan.counts_by_keys());
         let weight = if tests { sample_weight(self.keys) } else { 0 };
         let read = self.matches.documents_examined();
-        let Some(is_match) = self.matches.probe(weight > 0)? else { return Ok(false) };
+        let Some(probed) = self.matches.probe(weight > 0)? else { return Ok(false) };
         let fetched =
             if self.filters_entries { weight * (self.matches.documents_examined() - read) } else { 1 };
         self.keys += 1;
-        self.found += if tests { weight * u64::from(is_match) } else { 1 };
+        self.found += if tests { weight * u64::from(probed == Probed::Match) } else { 1 };
         self.cost += 1 + fetched * (self.fetch + SORT * u64::from(self.plan.sorts));
+        self.cost += SEEK * u64::from(probed == Probed::Jump);
         Ok(true)
     }
 }

@@ -1,6 +1,6 @@
 //! A collection with indexes in memory.
 
-use std::collections::BTreeMap;
+use std::{cell::Cell, collections::BTreeMap};
 
 use bson::Document;
 
@@ -12,6 +12,7 @@ use crate::{
 pub(super) struct Store {
     pub(super) documents: BTreeMap<Vec<u8>, Document>,
     pub(super) indexes: Vec<Index>,
+    pub(super) entries_read: Cell<usize>,
 }
 
 pub(super) struct Index {
@@ -24,7 +25,11 @@ impl Store {
     pub(super) fn new(specs: impl IntoIterator<Item = Document>) -> Self {
         let index =
             |spec| Index { spec: IndexSpec::parse(&spec).unwrap(), multikey: 0, entries: BTreeMap::new() };
-        Self { documents: BTreeMap::new(), indexes: specs.into_iter().map(index).collect() }
+        Self {
+            documents: BTreeMap::new(),
+            indexes: specs.into_iter().map(index).collect(),
+            entries_read: Cell::new(0),
+        }
     }
 
     /// Stores a document, unless an index rejects it.
@@ -92,6 +97,7 @@ impl ReadCollection for Store {
                 .is_some_and(|target| (key < target) == (scan.direction == Direction::Forward));
             if !is_passed {
                 target = scan.jump_from(key);
+                self.entries_read.update(|read| read + 1);
             }
             !is_passed
         }))
