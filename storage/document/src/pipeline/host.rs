@@ -49,6 +49,13 @@ pub trait Host: Clone + Send + 'static {
         take: impl FnMut(Lent<'_>) -> Result<bool, Self::Error>,
     ) -> Result<(), Self::Error>;
 
+    /// The document of a scan that [is fetchable](ScanRows::is_fetchable), by the [key](crate::encode_key) of its `_id`.
+    ///
+    /// # Errors
+    ///
+    /// Those of the store, which is damaged if there is none.
+    fn fetch(&self, collection: &str, id: &[u8]) -> Result<Vec<u8>, Self::Error>;
+
     /// An index of `collection` that starts with the ascending values at `field` under `collation`, and has one entry for each
     /// value that a document has there.
     ///
@@ -140,6 +147,8 @@ pub struct ScanRows<Rows> {
     pub sorted: bool,
     /// Whether the whole collection is scanned, as no index supports the filter.
     pub reads_all: bool,
+    /// Whether [`Host::fetch`] finds them again.
+    pub is_fetchable: bool,
 }
 
 /// Records that were written in sequence, to be read in the same order.

@@ -18,7 +18,7 @@
 //! | file | content |
 //! | --- | --- |
 //! | `parse`, `optimizer/` | allowed positions of stages, and their optimization |
-//! | `host`, `leading`, `shortcuts`, `preparation` | the interface to a store |
+//! | `host`, `leading`, `shortcuts`, `preparation`, `late_fetch` | the interface to a store |
 //! | `execution`, `chain`, `operator` | running a pipeline |
 //! | `stages/` | one file or more for each stage |
 //! | `sink` | the keys of sorts and groups, computed by any thread |
@@ -36,6 +36,7 @@ mod events;
 mod execution;
 mod host;
 mod join;
+mod late_fetch;
 mod leading;
 mod memory;
 mod merge;
@@ -73,6 +74,7 @@ use crate::{DocumentError, Filter, Metadata, Variables, path::UsedFields};
 use chain::Chain;
 use context::Context;
 use execution::Feed;
+use late_fetch::LateFetch;
 use memory::Memory;
 use operator::Operator;
 use parse::{Nested, Written};
@@ -341,7 +343,12 @@ impl Pipeline {
                 // A table of the collection could answer no search.
                 reads_all = scan.reads_all && !leading.filter.searches() && leading.metadata.is_empty();
                 if !scan.sorted && !leading.sort.is_empty() {
-                    operators.push(Box::new(Sorting::new(leading.sort.clone(), leading.rows, &context)));
+                    let late = LateFetch::new(collection, &leading).filter(|_| scan.is_fetchable);
+                    let mut sorting = Sorting::fetching(leading.sort.clone(), leading.rows, late, &context);
+                    if let Some(Stage::Skip(rows)) = self.first_stage() {
+                        (sorting, done) = (sorting.skipping(*rows), 1);
+                    }
+                    operators.push(Box::new(sorting));
                 }
                 let mut counted = None;
                 if operators.is_empty() {

@@ -1,7 +1,7 @@
 //! An in-memory store for pipelines.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{
         Arc,
         atomic::{AtomicUsize, Ordering},
@@ -86,7 +86,19 @@ impl Host for MemoryHost {
             }
         }
         let rows: Vec<_> = found.into_iter().map(Ok).collect();
-        Ok(ScanRows { rows: rows.into_iter(), sorted: self.sorts, reads_all: !self.sorts })
+        let mut ids = BTreeSet::new();
+        let is_fetchable = leading.rows.is_some()
+            && self
+                .collections
+                .get(collection)
+                .into_iter()
+                .flatten()
+                .all(|document| ids.insert(id_key(document)));
+        Ok(ScanRows { rows: rows.into_iter(), sorted: self.sorts, reads_all: !self.sorts, is_fetchable })
+    }
+
+    fn fetch(&self, collection: &str, id: &[u8]) -> Result<Vec<u8>, DocumentError> {
+        encoded(self.collections[collection].iter().find(|document| id_key(document) == id).unwrap())
     }
 
     fn lend(
@@ -166,6 +178,10 @@ impl Host for MemoryHost {
             _ => Ok(()),
         }
     }
+}
+
+fn id_key(document: &Document) -> Vec<u8> {
+    crate::encode_key(document.get("_id").unwrap_or(&Bson::Null)).unwrap()
 }
 
 /// Temporary records in memory.

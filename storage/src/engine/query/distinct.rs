@@ -18,7 +18,7 @@ use super::{
 };
 use crate::engine::state::State;
 use crate::{
-    engine::state::{CollectionReader, StoredDocument, as_it_is},
+    engine::state::{CollectionReader, Effort, StoredDocument, as_it_is},
     error::StorageError,
 };
 
@@ -60,23 +60,29 @@ impl DistinctSearch {
         let values = DistinctValues::new(key)?.with_collation(filter.collation().clone());
         let needed = [key.to_owned()];
         let field = FieldSet::of_paths([key]);
-        let search = |sort: Option<&Sort>| {
+        let search = |sort: Option<&Sort>, effort| {
             let wanted = SearchRequest {
                 sort,
                 needed: Some(&needed),
                 hint: query.hint.as_ref(),
+                effort,
                 ..SearchRequest::new(filter.clone())
             };
             Search::new(database, &query.collection, wanted, reader)
         };
         // Sorted by the values, equal ones are adjacent. A key that can't be used in a sort has no such index.
         if let Ok(sort) = Sort::parse_with(&doc! {key: 1}, filter.collation())
-            && let Some(search) = search(Some(&sort))?
+            && let Some(search) = search(Some(&sort), Effort::Exact)?
             && leads_to_next(&search, &values)
         {
             return Ok(Some(Self { search, values, field, skips: true }));
         }
-        Ok(search(None)?.map(|search| Self { skips: leads_to_next(&search, &values), search, values, field }))
+        Ok(search(None, Effort::Read)?.map(|search| Self {
+            skips: leads_to_next(&search, &values),
+            search,
+            values,
+            field,
+        }))
     }
 
     /// The stages of its plan.

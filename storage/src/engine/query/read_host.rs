@@ -6,6 +6,7 @@ use bson::{Document, doc};
 use coffer_document::{
     Collation, Hint, Host, JoinIndex, Leading, Lent, Preparation, Random, ScanRows, Sort, Take, Variables,
 };
+use coffer_proto::internal::v1::CollectionKind;
 use parking_lot::Mutex;
 
 use super::{
@@ -15,7 +16,7 @@ use super::{
     search::{Reader, Search, SearchRequest},
     statistics::{Observer, Statistics},
 };
-use crate::engine::state::{State, to_bytes};
+use crate::engine::state::{CollectionReader, Effort, State, to_bytes};
 use crate::{
     engine::query::spill::{Spill, SpilledRecords},
     error::StorageError,
@@ -58,7 +59,7 @@ impl ReadHost {
     ) -> Result<Option<Search>, StorageError> {
         let needed: Option<Vec<String>> =
             leading.fields.as_ref().map(|fields| fields.iter().cloned().collect());
-        let search = |sort: Option<&Sort>| {
+        let search = |sort: Option<&Sort>, effort| {
             let (needed, limit) = (needed.as_deref(), leading.rows);
             let wanted = SearchRequest {
                 filter: filter.clone(),
@@ -67,22 +68,23 @@ impl ReadHost {
                 hint,
                 limit,
                 metadata: leading.metadata,
+                effort,
             };
             Search::new(&self.database, collection, wanted, reader)
         };
         let sort = Some(&leading.sort).filter(|sort| !sort.is_empty());
-        let Some(ends) = &leading.ends else { return search(sort) };
+        let Some(ends) = &leading.ends else { return search(sort, Effort::Read) };
         // Any order will do, so also that of the groups.
         if sort.is_none()
             && !filter.searches()
             && let Ok(by_group) = Sort::parse_with(&doc! {&ends.path: 1}, filter.collation())
-            && let Some(mut search) = search(Some(&by_group))?
+            && let Some(mut search) = search(Some(&by_group), Effort::Exact)?
             && !search.plan().needs_filter()
             && search.keep_to_ends(ends)
         {
             return Ok(Some(search));
         }
-        let mut search = search(sort)?;
+        let mut search = search(sort, Effort::Read)?;
         if let Some(search) = &mut search {
             search.keep_to_ends(ends);
         }
@@ -113,16 +115,23 @@ impl Host for ReadHost {
         };
         let Some(search) = search else {
             let rows = HostRows::Ready(Vec::new().into_iter());
-            return Ok(ScanRows { rows, sorted: true, reads_all: false });
+            return Ok(ScanRows { rows, sorted: true, reads_all: false, is_fetchable: false });
         };
         let (sorted, reads_all) = (!search.plan().needs_sort(), search.plan().reads_all());
+        let is_fetchable = search.collection().kind() == CollectionKind::Plain;
         let sample = leading.sample.filter(|_| leading.sort.is_empty() && leading.metadata.is_empty());
         let drawn = sample.map(|(size, salt)| draw(&search, size, Random::new(variables.seed(), !salt)));
         let rows = match drawn.transpose()?.flatten() {
             Some(documents) => HostRows::Ready(documents.into_iter()),
             None => HostRows::Search(Box::new(search)),
         };
-        Ok(ScanRows { rows, sorted, reads_all })
+        Ok(ScanRows { rows, sorted, reads_all, is_fetchable })
+    }
+
+    fn fetch(&self, collection: &str, id: &[u8]) -> Result<Vec<u8>, StorageError> {
+        let record = self.database.collection(collection)?.unwrap_or_default();
+        let view = CollectionReader::new(&self.database, &record, Vec::new());
+        view.value(id)?.ok_or_else(|| view.without_document())
     }
 
     fn lend(

@@ -45,12 +45,22 @@ pub struct SearchRequest<'a> {
     pub limit: Option<u64>,
     /// What is added to each match.
     pub metadata: Metadata,
+    /// How its plan is chosen.
+    pub effort: Effort,
 }
 
 impl<'a> SearchRequest<'a> {
     /// All matching documents, whole and in any order.
     pub fn new(filter: Filter) -> Self {
-        Self { filter, sort: None, needed: None, hint: None, limit: None, metadata: Metadata::default() }
+        Self {
+            filter,
+            sort: None,
+            needed: None,
+            hint: None,
+            limit: None,
+            metadata: Metadata::default(),
+            effort: Effort::Read,
+        }
     }
 
     fn request<'r>(&self, filter: &'r Filter, documents: u64) -> PlanRequest<'r>
@@ -144,7 +154,7 @@ impl Search {
             ranks,
             ..wanted.request(&wanted.filter, record.documents)
         };
-        let plan = view.best_plan(&request, Effort::Read)?;
+        let plan = view.best_plan(&request, wanted.effort)?;
         Ok(Some(Self {
             is_done: plan.scans().is_empty(),
             database: database.clone(),

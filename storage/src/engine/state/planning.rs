@@ -18,6 +18,8 @@ const TRIAL_SHARE: u64 = 8;
 /// How hard the best plan is looked for.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Effort {
+    /// The caller has use only for a plan that neither filters nor sorts, so there is no trial.
+    Exact,
     /// Only its own client waits.
     Read,
     /// Other writes wait too.
@@ -79,12 +81,16 @@ impl CollectionReader<'_> {
         let count_keys =
             |source, range: &KeyRange, limit| tried.0.count_keys(source, range, limit).unwrap_or(limit);
         let mut plans = match effort {
-            Effort::Repeatable => self.plans(request)?,
+            Effort::Exact | Effort::Repeatable => self.plans(request)?,
             Effort::Read | Effort::Write => {
                 self.plans(&PlanRequest { count_keys: Some(&count_keys), ..request.clone() })?
             }
         };
         let max_keys = match effort {
+            Effort::Exact => {
+                let exact = plans.iter().position(|plan| !plan.needs_filter() && !plan.needs_sort());
+                return Ok(plans.swap_remove(exact.unwrap_or(0)));
+            }
             Effort::Read => (request.documents / TRIAL_SHARE).clamp(TRIAL_KEYS.0, TRIAL_KEYS.1),
             Effort::Write | Effort::Repeatable => TRIAL_KEYS.0,
         };

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use bson::{Document, doc};
+use bson::{Document, Uuid, bson, doc, oid::ObjectId};
 use coffer_keyring::DatabaseId;
 
 use super::{Reads, drain};
@@ -101,6 +101,30 @@ fn without_permission_or_room_it_is_an_error() {
     };
     assert_eq!(find(0, false), Err(292));
     assert_eq!(find(20, false), Ok(20), "the first few fit");
+}
+
+#[test]
+fn a_page_of_large_documents_needs_no_memory_for_them() {
+    let mut reads = reads(|_| ());
+    let id = |n: i32| match n % 5 {
+        0 => bson!(n),
+        1 => bson!(f64::from(n) + 0.5),
+        2 => bson!(format!("Id {n}")),
+        3 => bson!(ObjectId::from_bytes([n as u8; 12])),
+        _ => bson!(Uuid::from_bytes([n as u8; 16])),
+    };
+    let document = |n: i32| match n % 7 {
+        0 => doc! {"_id": {"n": n}, "rank": n * 37 % 100, "text": "small"},
+        _ => doc! {"_id": id(n), "rank": n * 37 % 100, "text": "x".repeat(MEMORY / 4)},
+    };
+    let mut documents = Vec::from_iter((0..100).map(document));
+    reads.insert("large", &documents);
+    documents.sort_by_key(|document| document.get_i32("rank").unwrap());
+    for projection in [None, Some(doc! {"rank": 1, "text": 1})] {
+        let (sort, all) = (Some(doc! {"rank": 1}), reads.query("large"));
+        let page = FindQuery { sort, projection, skip: 30, limit: 20, allow_disk_use: false, ..all };
+        assert!(reads.find(page, 3).unwrap() == documents[30..50]);
+    }
 }
 
 #[test]
