@@ -4,9 +4,10 @@
 //! elements, unchanged; an array in the middle is traversed, or entered at the index that the path names. Missing
 //! fields contribute nothing.
 
-use std::{cmp::Ordering, collections::BTreeSet, fmt, ops::Range};
+use std::{cmp::Ordering, fmt, ops::Range};
 
 use bson::{Bson, Document};
+use indexmap::IndexSet;
 
 use crate::{
     Collation, Direction, DocumentError, IndexCandidate, IndexSpec, KeyRange, MAX_DOCUMENT_BYTES, Scan,
@@ -181,7 +182,7 @@ impl DistinctValues {
 struct KeySet {
     ascending: Vec<Vec<u8>>,
     /// All below the last of those.
-    others: BTreeSet<Vec<u8>>,
+    others: IndexSet<Vec<u8>, ahash::RandomState>,
 }
 
 impl KeySet {

@@ -143,6 +143,8 @@ impl CachedRecords {
         let cleared = self.cleared[kind_of(key)?].load(Ordering::Acquire);
         let (hash, shard) = self.locate(key);
         let record = shard.get(&hash)?;
+        // Asks for its first cache lines at once: the key and each field would otherwise wait for memory in turn.
+        std::hint::black_box(record.key_and_value.iter().step_by(64).take(8).fold(0, |all, byte| all | byte));
         let cached = &record.key_and_value[..record.key_len];
         let is_valid =
             (cleared..=version).contains(&record.since) && record.owner == self.owner && cached == key;
