@@ -207,8 +207,9 @@ impl Databases {
     pub(crate) fn flush_largest_from(&self, bytes: u64) -> Result<(), StorageError> {
         let _structure = self.structure();
         let instances = self.open_instances();
-        let largest = instances.iter().filter(|instance| instance.is_dirty()).max_by_key(|i| i.memory());
-        let largest = largest.filter(|instance| instance.memory() >= bytes);
+        let dirty = instances.iter().filter(|instance| instance.is_dirty());
+        let sizes = dirty.map(|instance| (instance.memory(), instance)).filter(|(size, _)| *size >= bytes);
+        let largest = sizes.max_by_key(|(size, _)| *size).map(|(_, instance)| instance);
         match largest.map(|instance| instance.flush()) {
             Some(Err(error)) if !largest.is_some_and(|instance| instance.is_closed()) => Err(error),
             _ => Ok(()),
