@@ -288,6 +288,7 @@ mod tests {
             steps_taken() - before
         };
         assert!(steps(doc! {"long": 999, "plain": 1}) < 10);
+        assert!(steps(doc! {"$or": [{"long": -1}, {"long": 999}], "plain": 1}) < 10);
         assert!(steps(doc! {"long": -1, "plain": 0, "$expr": {"$divide": [1, "$plain"]}}) >= 1000);
     }
 }

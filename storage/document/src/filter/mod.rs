@@ -150,23 +150,27 @@ impl Filter {
         Ok(Self::new(root, self.variables.clone()))
     }
 
-    /// The same filter, which tests its required conditions on long arrays after the others, and each `$expr` last. Only for
-    /// reads: it can fail for other documents, and all members must agree on a write.
+    /// The same filter, which tests its required conditions on long arrays and each `$or` after the others, and each `$expr`
+    /// last. Only for reads: it can fail for other documents, and all members must agree on a write.
     #[must_use]
     pub fn cheapest_first(&self) -> Self {
-        let filter = self.with_expressions_last().unwrap_or_else(|| self.with_variables(&self.variables));
+        let filter = self.reordered().unwrap_or_else(|| self.with_variables(&self.variables));
         Self { defers_arrays: matches!(*filter.root, Condition::And(_)), ..filter }
     }
 
-    /// `None` if they are.
-    fn with_expressions_last(&self) -> Option<Self> {
-        let mut required = equality::computes(&self.root).then(|| self.conjuncts())?;
-        // An `$or` can have an expression too, which an earlier one may guard.
-        let computes = |part: &&Condition| equality::computes(part);
-        if required.iter().is_sorted_by_key(computes) {
+    /// `None` if its conditions are in that order.
+    fn reordered(&self) -> Option<Self> {
+        let mut required = matches!(*self.root, Condition::And(_)).then(|| self.conjuncts())?;
+        let rank = |part: &&Condition| match part {
+            // An `$or` can have an expression too, which an earlier one may guard.
+            _ if equality::computes(part) => 2,
+            Condition::Or(_) => 1,
+            _ => 0,
+        };
+        if required.iter().is_sorted_by_key(rank) {
             return None;
         }
-        required.sort_by_key(computes);
+        required.sort_by_key(rank);
         Some(Self::new(Condition::And(required.into_iter().cloned().collect()), self.variables.clone()))
     }
 

@@ -19,6 +19,8 @@ pub(crate) struct UsedFields {
     /// Fields of which only the position, the type and the number of elements matter.
     outlines: BTreeSet<String>,
     all: bool,
+    /// Whether the order of the fields shows in the result.
+    is_ordered: bool,
     has_expression: bool,
 }
 
@@ -88,6 +90,7 @@ impl UsedFields {
         match (expression.as_str(), operator.map(|(name, argument)| (name.as_str(), argument))) {
             _ if !inner.is_few() => self.add_expression(expression),
             (Some("$$ROOT"), _) => {
+                self.is_ordered |= inner.is_ordered;
                 self.paths.extend(inner.paths);
                 self.outlines.extend(inner.outlines);
             }
@@ -96,6 +99,7 @@ impl UsedFields {
             {
                 let below = |name| format!("{}.{name}", &text[1..]);
                 self.add_outline(&text[1..]);
+                self.is_ordered |= inner.is_ordered;
                 self.paths.extend(inner.paths.into_iter().map(below));
                 self.outlines.extend(inner.outlines.into_iter().map(below));
             }
@@ -146,6 +150,7 @@ impl UsedFields {
     /// Adds those of [`UsedFields::into_paths`].
     pub(crate) fn add_paths(&mut self, paths: Option<&BTreeSet<String>>) {
         self.all |= paths.is_none();
+        self.is_ordered = true;
         self.paths.extend(paths.into_iter().flatten().cloned());
     }
 
@@ -160,8 +165,28 @@ impl UsedFields {
 
     /// Adds a field that is replaced, for its position and that of its parents.
     pub(crate) fn add_place(&mut self, path: &str) {
+        if !path.contains('.') {
+            return self.replace(&BTreeSet::from([path]));
+        }
         self.add_outline(path);
         self.add_outline(first_name(path));
+    }
+
+    /// Notes that the result has fields in the order of the row.
+    pub(crate) fn keep_order(&mut self) {
+        self.is_ordered = true;
+    }
+
+    /// For the rows before a stage that replaces these top-level fields: at most their positions matter. Looking for one
+    /// that is absent, as most are, takes the whole document.
+    pub(crate) fn replace(&mut self, names: &BTreeSet<&str>) {
+        if self.is_ordered {
+            let read: Vec<_> = self.names().filter(|name| names.contains(name)).map(str::to_owned).collect();
+            self.outlines.extend(read);
+        } else {
+            self.paths.retain(|path| !names.contains(first_name(path)));
+            self.outlines.retain(|path| !names.contains(first_name(path)));
+        }
     }
 
     /// What it reads of the documents in the array at `path`.
@@ -172,7 +197,12 @@ impl UsedFields {
                 .filter_map(|used| Some(used.strip_prefix(path)?.strip_prefix('.')?.to_owned()))
                 .collect()
         };
-        let inner = Self { paths: below(&self.paths), outlines: below(&self.outlines), ..Self::default() };
+        let inner = Self {
+            paths: below(&self.paths),
+            outlines: below(&self.outlines),
+            is_ordered: self.is_ordered,
+            ..Self::default()
+        };
         // A number can select an element, or a field of each.
         let is_ambiguous = inner.names().any(|name| name.starts_with(|first: char| first.is_ascii_digit()));
         if self.all || is_ambiguous || self.paths.iter().any(|used| lies_within(path, used)) {

@@ -49,7 +49,15 @@ pub trait Host: Clone + Send + 'static {
         take: impl FnMut(Lent<'_>) -> Result<bool, Self::Error>,
     ) -> Result<(), Self::Error>;
 
-    /// The document of a scan that [is fetchable](ScanRows::is_fetchable), by the [key](crate::encode_key) of its `_id`.
+    /// Passes any one document of `collection` to `take`, for its size; none if [`Host::fetch`] can't find them. Otherwise
+    /// those of a scan have their `_id`.
+    ///
+    /// # Errors
+    ///
+    /// Those of the store, and of `take`.
+    fn example(&self, collection: &str, take: Take<'_, Self>) -> Result<(), Self::Error>;
+
+    /// A document that a scan has returned, by the [key](crate::encode_key) of its `_id`.
     ///
     /// # Errors
     ///
@@ -147,8 +155,6 @@ pub struct ScanRows<Rows> {
     pub sorted: bool,
     /// Whether the whole collection is scanned, as no index supports the filter.
     pub reads_all: bool,
-    /// Whether [`Host::fetch`] finds them again.
-    pub is_fetchable: bool,
 }
 
 /// Records that were written in sequence, to be read in the same order.

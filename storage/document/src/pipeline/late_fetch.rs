@@ -1,66 +1,137 @@
-//! Lets a sort with a limit keep only the `_id`s of large documents, most of which it would copy in vain. It reads again
-//! those that it returns.
+//! Keeps the bulk of large documents out of the sorts and windows before a limit. Those get only the *early* fields, which the
+//! stages up to the limit read or set. The few rows that remain then fetch the others by their `_id`.
 //!
-//! A *stand-in* is four zero bytes, with which no document starts, and the key of the `_id`.
+//! Invariant: behind the limit, rows have the fields that they would have had, in the same order.
 
-use super::{Host, Leading};
+use std::{collections::BTreeSet, sync::Arc};
+
+use super::{
+    Host, Leading,
+    context::Context,
+    operator::{Flow, Operator, check_size},
+    optimizer,
+    parse::Written,
+    stages::Stage,
+};
 use crate::{
-    Collation, DocumentError, FieldSet,
-    raw::{RawValue, append, kind},
+    DocumentError, FieldSet,
+    path::{UsedFields, first_name},
+    raw::{Elements, Writer, same_name},
+    write_id_key,
 };
 
 /// Copying fewer bytes takes less time than finding a document.
-const MIN_BYTES: usize = if cfg!(test) { 32 } else { 16 << 10 };
+const MIN_BYTES: usize = if cfg!(test) { 16 } else { 8 << 10 };
 
 /// More would be many seeks, where the documents have left the cache.
 const MAX_ROWS: u64 = 1000;
 
-const MARK: &[u8] = &[0; 4];
-
-/// Where the rows of a sort come from.
+/// The fields of a pipeline that can wait.
 pub(super) struct LateFetch {
-    collection: String,
-    fields: Option<FieldSet>,
+    /// The number of stages before the fetch.
+    pub(super) stages: usize,
+    /// Whether one of those keeps its rows for a while.
+    buffers: bool,
+    pub(super) early: FieldSet,
+    /// All that the pipeline needs; `None` for whole documents.
+    wanted: Option<FieldSet>,
 }
 
 impl LateFetch {
-    /// For the sort of `leading`, if that has a low limit and its rows are nothing but stored fields.
-    pub(super) fn new(collection: &str, leading: &Leading) -> Option<Self> {
-        (leading.rows? <= MAX_ROWS && leading.metadata.is_empty()).then(|| Self {
-            collection: collection.to_owned(),
-            fields: leading.fields.as_ref().map(FieldSet::of_paths),
+    /// `None` unless a low limit follows stages that only select rows, order them or set fields.
+    pub(super) fn plan(leading: &Leading, stages: &[Written]) -> Option<Self> {
+        let is_limit =
+            |stage: &Stage| matches!(stage, Stage::Limit(..=MAX_ROWS) | Stage::Sample(..=MAX_ROWS, _));
+        let first = &stages[..=stages.iter().position(|written| is_limit(&written.stage))?];
+        // The store may draw a first sample itself.
+        let mut buffers = first.len() > 1 && matches!(first.last()?.stage, Stage::Sample(..));
+        // Without its `_id` a row can't be fetched, and a field that is set twice can lose its position in between.
+        let mut set = BTreeSet::from(["_id"]);
+        for written in first {
+            match written.stage {
+                Stage::Sort(..) | Stage::WindowFields(_) => buffers = true,
+                Stage::Match(_)
+                | Stage::AddFields(_)
+                | Stage::Skip(_)
+                | Stage::Limit(_)
+                | Stage::Sample(..) => {}
+                _ => return None,
+            }
+            let names: BTreeSet<_> =
+                optimizer::set_fields(written).map(|(path, _)| first_name(path)).collect();
+            if !names.into_iter().all(|name| set.insert(name)) {
+                return None;
+            }
+        }
+        if !leading.metadata.is_empty() || !buffers && leading.sort.is_empty() {
+            return None;
+        }
+        let mut early = optimizer::narrow(&mut first.to_vec(), UsedFields::default());
+        early.add_sort(&leading.sort);
+        set.into_iter().for_each(|name| early.add_path(name));
+        let early = FieldSet::of_paths(early.into_paths()?);
+        Some(Self {
+            stages: first.len(),
+            buffers,
+            early,
+            wanted: leading.fields.as_ref().map(FieldSet::of_paths),
         })
     }
 
-    /// Appends the stand-in for `row`; false if it is better kept itself.
-    pub(super) fn write_stand_in(row: &[u8], out: &mut Vec<u8>) -> Result<bool, DocumentError> {
-        if row.len() < MIN_BYTES {
-            return Ok(false);
+    /// Whether it is worth its lookups, judged by one document. The pipeline `sorts` if the store hasn't.
+    pub(super) fn pays<H: Host>(&self, host: &H, collection: &str, sorts: bool) -> Result<bool, H::Error> {
+        let mut bytes = 0;
+        if self.buffers || sorts {
+            host.example(collection, &mut |document| {
+                bytes = self.late_bytes(document)?;
+                Ok(false)
+            })?;
         }
-        let id = RawValue::Document(row).field(b"_id")?;
-        let is_plain = match id {
-            RawValue::Other(kind, _) => kind == kind::BINARY,
-            _ => !id.is_nullish() && !id.is_document() && !id.is_array(),
-        };
-        if is_plain {
-            append(out, MARK)?;
-            id.write_key(Collation::SIMPLE, out)?;
-        }
-        Ok(is_plain)
+        Ok(bytes >= MIN_BYTES)
     }
 
-    /// Appends the row that `record` is, or stands for.
-    pub(super) fn write_row<H: Host>(
-        &self,
-        record: &[u8],
-        host: &H,
-        out: &mut Vec<u8>,
-    ) -> Result<(), H::Error> {
-        let Some(id) = record.strip_prefix(MARK) else { return Ok(append(out, record)?) };
-        let document = host.fetch(&self.collection, id)?;
-        Ok(match &self.fields {
-            Some(fields) => fields.copy(&document, out),
-            None => append(out, &document),
-        }?)
+    fn late_bytes(&self, document: &[u8]) -> Result<usize, DocumentError> {
+        let (mut elements, mut bytes) = (Elements::of(document)?, 0);
+        while let Some(element) = elements.take()? {
+            bytes += if self.is_late(element.name) { element.whole.len() } else { 0 };
+        }
+        Ok(bytes)
+    }
+
+    fn is_late(&self, name: &[u8]) -> bool {
+        !self.early.contains(name) && self.wanted.as_ref().is_none_or(|wanted| wanted.contains(name))
+    }
+
+    /// Appends `row` with the late fields of its `document`. Stages have kept the order of its fields, and put new ones last.
+    fn complete(&self, row: &[u8], document: &[u8], out: &mut Vec<u8>) -> Result<(), DocumentError> {
+        let (mut own, mut stored) = (Elements::of(row)?, Elements::of(document)?);
+        let mut writer = Writer::new(out);
+        while let Some(element) = stored.take()? {
+            let mut later = own;
+            if self.is_late(element.name) {
+                writer.copy(element.whole)?;
+            } else if let Some(next) = later.take()?.filter(|next| same_name(next.name, element.name)) {
+                writer.copy(next.whole)?;
+                own = later;
+            }
+        }
+        writer.copy(own.rest())?;
+        writer.finish();
+        check_size(out)
+    }
+}
+
+/// [`LateFetch`] at work.
+pub(super) struct Fetching {
+    pub(super) plan: Arc<LateFetch>,
+    pub(super) collection: String,
+}
+
+impl<H: Host> Operator<H> for Fetching {
+    fn push(&mut self, row: &[u8], out: &mut Vec<u8>, context: &Context<H>) -> Result<Flow, H::Error> {
+        let mut id = Vec::new();
+        write_id_key(row, &mut id)?;
+        self.plan.complete(row, &context.host.fetch(&self.collection, &id)?, out)?;
+        Ok(Flow::Written)
     }
 }

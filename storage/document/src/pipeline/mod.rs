@@ -70,11 +70,11 @@ pub use preparation::Preparation;
 pub use random::Random;
 pub use views::{View, Views};
 
-use crate::{DocumentError, Filter, Metadata, Variables, path::UsedFields};
+use crate::{DocumentError, FieldSet, Filter, Metadata, Variables, path::UsedFields};
 use chain::Chain;
 use context::Context;
 use execution::Feed;
-use late_fetch::LateFetch;
+use late_fetch::{Fetching, LateFetch};
 use memory::Memory;
 use operator::Operator;
 use parse::{Nested, Written};
@@ -93,6 +93,7 @@ pub struct Pipeline {
     filters: Vec<Arc<Bson>>,
     /// The stages after `leading`.
     stages: Vec<Written>,
+    late: Option<Arc<LateFetch>>,
     /// All stages, before they were optimized.
     written: Vec<Written>,
     nested: Nested,
@@ -156,6 +157,7 @@ impl Pipeline {
             leading: Leading { metadata, ..Leading::everything(variables)? },
             filters: Vec::new(),
             stages: Vec::new(),
+            late: None,
             written: parsed.stages,
             nested: parsed.nested,
             output: parsed.output,
@@ -189,6 +191,7 @@ impl Pipeline {
     pub fn keep_only<'p>(&mut self, paths: impl IntoIterator<Item = &'p str>) {
         let mut wanted = UsedFields::default();
         paths.into_iter().for_each(|path| wanted.add_path(path));
+        wanted.keep_order();
         self.narrow(wanted);
     }
 
@@ -200,6 +203,7 @@ impl Pipeline {
             needed.add_path(Metadata::FIELD);
         }
         self.leading.fields = needed.into_paths();
+        self.late = LateFetch::plan(&self.leading, &self.stages).map(Arc::new);
     }
 
     fn first_stage(&self) -> Option<&Stage> {
@@ -323,7 +327,7 @@ impl Pipeline {
         context.has_metadata = !self.leading.metadata.is_empty();
         let variables = &context.variables;
         let mut operators: Vec<Box<dyn Operator<H>>> = Vec::with_capacity(self.stages.len() + 1);
-        let (mut reads_all, mut done) = (false, 0);
+        let (mut reads_all, mut done, mut late) = (false, 0, None);
         let feed = match &self.source {
             Source::Collection => {
                 let mut leading = self.leading_for(variables)?;
@@ -342,13 +346,14 @@ impl Pipeline {
                 let mut scan = context.host.scan(collection, &leading, variables)?;
                 // A table of the collection could answer no search.
                 reads_all = scan.reads_all && !leading.filter.searches() && leading.metadata.is_empty();
-                if !scan.sorted && !leading.sort.is_empty() {
-                    let late = LateFetch::new(collection, &leading).filter(|_| scan.is_fetchable);
-                    let mut sorting = Sorting::fetching(leading.sort.clone(), leading.rows, late, &context);
-                    if let Some(Stage::Skip(rows)) = self.first_stage() {
-                        (sorting, done) = (sorting.skipping(*rows), 1);
-                    }
-                    operators.push(Box::new(sorting));
+                let sorts = !scan.sorted && !leading.sort.is_empty();
+                if let Some(plan) = self.late.as_ref().filter(|_| operators.is_empty())
+                    && plan.pays(&context.host, collection, sorts)?
+                {
+                    late = Some(plan);
+                }
+                if sorts {
+                    operators.push(Box::new(Sorting::new(leading.sort.clone(), leading.rows, &context)));
                 }
                 let mut counted = None;
                 if operators.is_empty() {
@@ -357,7 +362,9 @@ impl Pipeline {
                 let first =
                     if operators.is_empty() && !context.has_metadata { &self.stages[done..] } else { &[] };
                 counted.unwrap_or_else(|| {
-                    Feed::Rows(scan.rows, Preparation::new(leading.fields.as_ref(), first, variables))
+                    let fields = late.map(|late| late.early.clone());
+                    let fields = fields.or_else(|| leading.fields.as_ref().map(FieldSet::of_paths));
+                    Feed::Rows(scan.rows, Preparation::new(fields, first, variables))
                 })
             }
             other => {
@@ -376,6 +383,12 @@ impl Pipeline {
                 }
             }
         };
+        if let Some(plan) = late {
+            // The store passes no stage that follows one which buffers.
+            operators.extend(Stage::operators(&self.stages[done..plan.stages], &context));
+            operators.push(Box::new(Fetching { plan: plan.clone(), collection: collection.to_owned() }));
+            done = plan.stages;
+        }
         operators.extend(Stage::operators(&self.stages[done..], &context));
         Ok(Execution::new(context, feed, Chain::new(operators)).reading_all(reads_all))
     }

@@ -1,6 +1,6 @@
 //! The first steps of a pipeline that look at one document at a time, so that any thread of a scan can take them.
 
-use std::{collections::BTreeSet, fmt, mem, sync::Arc};
+use std::{fmt, mem, sync::Arc};
 
 use super::{operator::Flow, parse::Written, sink::Keying, stages::Stage};
 use crate::{
@@ -21,18 +21,9 @@ pub struct Preparation {
 
 impl Preparation {
     /// For a pipeline that needs these `fields`, and starts with these `stages`.
-    pub(super) fn new(
-        fields: Option<&BTreeSet<String>>,
-        stages: &[Written],
-        variables: &Arc<Variables>,
-    ) -> Self {
+    pub(super) fn new(fields: Option<FieldSet>, stages: &[Written], variables: &Arc<Variables>) -> Self {
         let stages = stages.iter().map(|written| &written.stage).take_while(|stage| stage.works_in_place());
-        Self {
-            fields: fields.map(FieldSet::of_paths),
-            stages: stages.cloned().collect(),
-            keying: None,
-            variables: variables.clone(),
-        }
+        Self { fields, stages: stages.cloned().collect(), keying: None, variables: variables.clone() }
     }
 
     /// Replaces `out` by the result for a document, which is empty if a stage has removed it. Returns false if the pipeline must get

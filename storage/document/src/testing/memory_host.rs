@@ -86,15 +86,15 @@ impl Host for MemoryHost {
             }
         }
         let rows: Vec<_> = found.into_iter().map(Ok).collect();
-        let mut ids = BTreeSet::new();
-        let is_fetchable = leading.rows.is_some()
-            && self
-                .collections
-                .get(collection)
-                .into_iter()
-                .flatten()
-                .all(|document| ids.insert(id_key(document)));
-        Ok(ScanRows { rows: rows.into_iter(), sorted: self.sorts, reads_all: !self.sorts, is_fetchable })
+        Ok(ScanRows { rows: rows.into_iter(), sorted: self.sorts, reads_all: !self.sorts })
+    }
+
+    fn example(&self, collection: &str, take: Take<'_, Self>) -> Result<(), DocumentError> {
+        let (documents, mut ids) =
+            (self.collections.get(collection).map_or(&[][..], Vec::as_slice), BTreeSet::new());
+        // Its indexes leave out the `_id`.
+        let is_fetchable = !self.sorts && documents.iter().all(|document| ids.insert(id_key(document)));
+        documents.first().filter(|_| is_fetchable).map_or(Ok(()), |first| take(&encoded(first)?).map(drop))
     }
 
     fn fetch(&self, collection: &str, id: &[u8]) -> Result<Vec<u8>, DocumentError> {

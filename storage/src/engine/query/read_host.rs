@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use bson::{Document, doc};
 use coffer_document::{
-    Collation, Hint, Host, JoinIndex, Leading, Lent, Preparation, Random, ScanRows, Sort, Take, Variables,
+    Collation, Direction, Hint, Host, JoinIndex, Leading, Lent, Preparation, Random, ScanRows, Sort, Source,
+    Take, Variables,
 };
 use coffer_proto::internal::v1::CollectionKind;
 use parking_lot::Mutex;
@@ -115,17 +116,29 @@ impl Host for ReadHost {
         };
         let Some(search) = search else {
             let rows = HostRows::Ready(Vec::new().into_iter());
-            return Ok(ScanRows { rows, sorted: true, reads_all: false, is_fetchable: false });
+            return Ok(ScanRows { rows, sorted: true, reads_all: false });
         };
         let (sorted, reads_all) = (!search.plan().needs_sort(), search.plan().reads_all());
-        let is_fetchable = search.collection().kind() == CollectionKind::Plain;
         let sample = leading.sample.filter(|_| leading.sort.is_empty() && leading.metadata.is_empty());
         let drawn = sample.map(|(size, salt)| draw(&search, size, Random::new(variables.seed(), !salt)));
         let rows = match drawn.transpose()?.flatten() {
             Some(documents) => HostRows::Ready(documents.into_iter()),
             None => HostRows::Search(Box::new(search)),
         };
-        Ok(ScanRows { rows, sorted, reads_all, is_fetchable })
+        Ok(ScanRows { rows, sorted, reads_all })
+    }
+
+    fn example(&self, collection: &str, take: Take<'_, Self>) -> Result<(), StorageError> {
+        let record = self.database.collection(collection)?;
+        let Some(record) = record.filter(|record| record.kind() == CollectionKind::Plain) else {
+            return Ok(());
+        };
+        // No answer depends on it, so it causes no conflict of a transaction.
+        let state = self.database.clone().noting(None);
+        let view = CollectionReader::new(&state, &record, Vec::new()).cancelled_by(&self.reader.cancel);
+        view.each_key(Source::Collection, &view.records(), Direction::Forward, |_, document| {
+            take(document).map(|_| false)
+        })
     }
 
     fn fetch(&self, collection: &str, id: &[u8]) -> Result<Vec<u8>, StorageError> {

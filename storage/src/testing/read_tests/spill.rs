@@ -106,17 +106,15 @@ fn without_permission_or_room_it_is_an_error() {
 #[test]
 fn a_page_of_large_documents_needs_no_memory_for_them() {
     let mut reads = reads(|_| ());
-    let id = |n: i32| match n % 5 {
+    let id = |n: i32| match n % 6 {
         0 => bson!(n),
         1 => bson!(f64::from(n) + 0.5),
         2 => bson!(format!("Id {n}")),
         3 => bson!(ObjectId::from_bytes([n as u8; 12])),
+        4 => bson!({"n": n}),
         _ => bson!(Uuid::from_bytes([n as u8; 16])),
     };
-    let document = |n: i32| match n % 7 {
-        0 => doc! {"_id": {"n": n}, "rank": n * 37 % 100, "text": "small"},
-        _ => doc! {"_id": id(n), "rank": n * 37 % 100, "text": "x".repeat(MEMORY / 4)},
-    };
+    let document = |n: i32| doc! {"_id": id(n), "text": "x".repeat(MEMORY / 4), "rank": n * 37 % 100};
     let mut documents = Vec::from_iter((0..100).map(document));
     reads.insert("large", &documents);
     documents.sort_by_key(|document| document.get_i32("rank").unwrap());
@@ -125,6 +123,14 @@ fn a_page_of_large_documents_needs_no_memory_for_them() {
         let page = FindQuery { sort, projection, skip: 30, limit: 20, allow_disk_use: false, ..all };
         assert!(reads.find(page, 3).unwrap() == documents[30..50]);
     }
+    let numbered = doc! {"$setWindowFields": {"sortBy": {"rank": 1}, "output": {"place": {"$rank": {}}}}};
+    let stages = vec![numbered, doc! {"$match": {"place": 100}}, doc! {"$limit": 1}];
+    let query = AggregateQuery {
+        allow_disk_use: false,
+        ..AggregateQuery::new(DatabaseId(reads.db), "large", stages)
+    };
+    documents[99].insert("place", 100);
+    assert!(drain(reads.node.engine.queries().aggregate(query), 3).unwrap() == documents[99..]);
 }
 
 #[test]

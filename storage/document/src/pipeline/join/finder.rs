@@ -32,6 +32,9 @@ const PROBE_COST: u64 = 12;
 const FETCH_COST: u64 = 6;
 const PLAN_COST: u64 = 60;
 
+/// The same for a key of one search with many, and for its documents: they share an iterator.
+const LISTED_COST: u64 = 2;
+
 /// The least cost of a table. Short joins leave the rest of the collection alone.
 const TABLE_COST: u64 = if cfg!(test) { 20 } else { 2000 };
 
@@ -200,7 +203,8 @@ impl<H: Host> ByIndex<H> {
         if keys.len() > 1 && self.index.is_multikey {
             return Ok(false);
         }
-        self.spend(PROBE_COST * keys.len() as u64);
+        let (is_listed, count) = (keys.len() > MAX_PROBED, keys.len() as u64);
+        self.spend(count * if is_listed { LISTED_COST } else { PROBE_COST });
         if self.credit.take_if(|credit| *credit == 0).is_some() {
             self.table = self.gather(other, field, context);
         }
@@ -213,7 +217,7 @@ impl<H: Host> ByIndex<H> {
             return other.run_over(&self.in_order(found, context)?, false, context, take).map(|()| true);
         }
         let Some(found) = self.probe(keys, context)? else {
-            self.spend(PLAN_COST + FETCH_COST * MAX_PROBED.max(keys.len()) as u64);
+            self.spend(PLAN_COST + (FETCH_COST * MAX_PROBED as u64).max(LISTED_COST * count));
             return Ok(false);
         };
         self.spend(FETCH_COST * found.count() as u64);

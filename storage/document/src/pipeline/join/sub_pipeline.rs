@@ -6,7 +6,7 @@ use bson::{Bson, Document, doc};
 
 use super::table::Table;
 use crate::{
-    DocumentError, Expression, Filter, Variables,
+    DocumentError, Expression, FieldSet, Filter, Variables,
     compare::type_name,
     path::{FieldPath, UsedFields, first_name},
     pipeline::{
@@ -224,7 +224,10 @@ impl SubPipeline {
                 leading.filter = self.pipeline.leading.filter.clone();
             }
             let rows = context.host.scan(&self.collection, &leading, variables).ok()?.rows;
-            let feed = Feed::Rows(rows, Preparation::new(needed.into_paths().as_ref(), &[], variables));
+            let feed = Feed::Rows(
+                rows,
+                Preparation::new(needed.into_paths().map(FieldSet::of_paths), &[], variables),
+            );
             Execution::new(context.clone(), feed, Chain::new([]))
         };
         let mut table = Table::new(context.memory.reserve());

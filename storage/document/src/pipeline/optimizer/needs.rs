@@ -26,7 +26,14 @@ pub(in crate::pipeline) fn narrow(stages: &mut Vec<Written>, wanted: UsedFields)
 }
 
 /// The fields that a stage needs to give the `used` ones.
-fn before(Written { name, argument, stage }: &mut Written, mut used: UsedFields) -> UsedFields {
+fn before(written: &mut Written, mut used: UsedFields) -> UsedFields {
+    let (replaced, changed): (Vec<_>, Vec<_>) =
+        set_fields(written).partition(|(path, value)| is_replaced(path, value));
+    if !replaced.is_empty() {
+        used.replace(&replaced.into_iter().map(|(name, _)| name.as_str()).collect());
+    }
+    changed.into_iter().for_each(|(path, _)| used.add_path(first_name(path)));
+    let Written { name, argument, stage } = written;
     let options = argument.as_document();
     let option = |name: &str| options.and_then(|options| options.get(name));
     match stage {
@@ -38,20 +45,16 @@ fn before(Written { name, argument, stage }: &mut Written, mut used: UsedFields)
             // A field that is set takes the position of the present one, and keeps the other fields of its parents.
             unwind.index.iter().for_each(|index| used.add_path(first_name(index.text())));
         }
-        Stage::AddFields(_) | Stage::WindowFields(_) => {
-            let set = if name == "$setWindowFields" {
-                option("output").and_then(Bson::as_document)
-            } else {
-                options
-            };
-            set.into_iter().flatten().for_each(|(path, _)| used.add_path(first_name(path)));
-            used.add_expression(argument);
-        }
+        Stage::AddFields(_) | Stage::WindowFields(_) => used.add_expression(argument),
         Stage::Project(_) => {
             if let Some(fields) = options.filter(|fields| includes(fields)) {
                 used = sources(fields, &used);
-                for (path, value) in fields {
+                // What it computes whole comes last, whatever the row has.
+                let kept =
+                    fields.iter().filter(|(path, value)| flag(value).is_some() || !is_replaced(path, value));
+                for (path, value) in kept.filter(|(path, _)| *path != "_id") {
                     used.add_path(if flag(value).is_some() { path } else { first_name(path) });
+                    used.keep_order();
                 }
                 used.add_path("_id");
             }
@@ -92,6 +95,22 @@ fn before(Written { name, argument, stage }: &mut Written, mut used: UsedFields)
         Stage::GeoNear(_) | Stage::Redact(_) | Stage::Densify(_) => used = UsedFields::all(),
     }
     used
+}
+
+/// The paths that `$addFields` or `$setWindowFields` sets, with their definitions; none for another stage.
+pub(in crate::pipeline) fn set_fields(written: &Written) -> impl Iterator<Item = (&String, &Bson)> {
+    let fields = match (&written.stage, written.argument.as_document()) {
+        (Stage::AddFields(_), fields) => fields,
+        (Stage::WindowFields(_), Some(options)) => options.get("output").and_then(Bson::as_document),
+        _ => None,
+    };
+    fields.into_iter().flatten()
+}
+
+/// Whether a definition computes a top-level field, instead of something within it.
+fn is_replaced(path: &str, value: &Bson) -> bool {
+    !path.contains('.')
+        && value.as_document().is_none_or(|inner| inner.keys().any(|name| name.starts_with('$')))
 }
 
 /// What the computed `fields` read to give the `used` parts of them.

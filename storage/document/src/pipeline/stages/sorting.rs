@@ -14,7 +14,6 @@ use crate::{
     pipeline::{
         Host,
         context::Context,
-        late_fetch::LateFetch,
         merge::Merge,
         operator::{Flow, Operator},
         random::Random,
@@ -69,7 +68,6 @@ struct ByFields {
     sort: Sort,
     /// Rows whose [`key_start`] is greater are behind the limit already, so no thread copies them.
     cutoff: AtomicU64,
-    late: Option<LateFetch>,
 }
 
 /// A number that is greater only for a greater key.
@@ -83,10 +81,6 @@ impl ByFields {
         self.sort.write_key(row, Sort::stage_key, key)?;
         Ok(key_start(key) <= self.cutoff.load(Relaxed))
     }
-
-    fn write_stand_in(&self, row: &[u8], out: &mut Vec<u8>) -> Result<bool, DocumentError> {
-        Ok(self.late.is_some() && LateFetch::write_stand_in(row, out)?)
-    }
 }
 
 impl Keying for ByFields {
@@ -95,10 +89,7 @@ impl Keying for ByFields {
             return Ok(None);
         }
         let key_length = out.len();
-        if !self.write_stand_in(row.bytes(), out)? {
-            append(out, row.bytes())?;
-        }
-        Ok(Some(key_length))
+        append(out, row.bytes()).map(|()| Some(key_length))
     }
 
     fn rejects(&self, row: &Row<'_>, key: &mut Vec<u8>) -> bool {
@@ -110,8 +101,6 @@ impl Keying for ByFields {
 pub(in crate::pipeline) struct Sorting<H: Host> {
     order: Order,
     state: SortPhase<H>,
-    /// The first rows that it has yet to pass over.
-    skipped: u64,
 }
 
 enum SortPhase<H: Host> {
@@ -124,23 +113,8 @@ enum SortPhase<H: Host> {
 impl<H: Host> Sorting<H> {
     /// By `sort`; `wanted` is the number of first rows needed.
     pub(in crate::pipeline) fn new(sort: Sort, wanted: Option<u64>, context: &Context<H>) -> Self {
-        Self::fetching(sort, wanted, None, context)
-    }
-
-    /// The same for the documents of a scan.
-    pub(in crate::pipeline) fn fetching(
-        sort: Sort,
-        wanted: Option<u64>,
-        late: Option<LateFetch>,
-        context: &Context<H>,
-    ) -> Self {
-        let order = Order::Sort(Arc::new(ByFields { sort, cutoff: AtomicU64::new(u64::MAX), late }));
-        Self { order, state: SortPhase::Taking(Sorter::new("$sort", wanted, context)), skipped: 0 }
-    }
-
-    /// Does the work of a following `$skip` too, so that those rows are neither copied nor fetched.
-    pub(in crate::pipeline) fn skipping(self, skipped: u64) -> Self {
-        Self { skipped, ..self }
+        let order = Order::Sort(Arc::new(ByFields { sort, cutoff: AtomicU64::new(u64::MAX) }));
+        Self { order, state: SortPhase::Taking(Sorter::new("$sort", wanted, context)) }
     }
 
     /// `size` random rows; `stage` makes the samples of one pipeline independent.
@@ -149,7 +123,6 @@ impl<H: Host> Sorting<H> {
         Self {
             order: Order::Chance(random),
             state: SortPhase::Taking(Sorter::new("$sample", Some(size), context)),
-            skipped: 0,
         }
     }
 }
@@ -179,10 +152,7 @@ impl<H: Host> Operator<H> for Sorting<H> {
             Order::Sort(order) => order.sort.write_key(&context.row(row), Sort::stage_key, key)?,
             Order::Chance(random) => key.extend(random.draw().to_be_bytes()),
         }
-        let key_length = key.len();
-        let has_stand_in = matches!(&self.order, Order::Sort(order) if order.write_stand_in(row, key)?);
-        let (key, stand_in) = key.split_at(key_length);
-        self.push_keyed(key, if has_stand_in { stand_in } else { row }, context).map(|()| Flow::Nothing)
+        self.push_keyed(key, row, context).map(|()| Flow::Nothing)
     }
 
     fn sink(&mut self) -> Option<&mut dyn Sink<H>> {
@@ -196,19 +166,10 @@ impl<H: Host> Operator<H> for Sorting<H> {
         Ok(())
     }
 
-    fn next(&mut self, out: &mut Vec<u8>, context: &Context<H>) -> Result<bool, H::Error> {
+    fn next(&mut self, out: &mut Vec<u8>, _: &Context<H>) -> Result<bool, H::Error> {
         let SortPhase::Giving(rows) = &mut self.state else { return Ok(false) };
-        while self.skipped > 0 && rows.next_record()?.is_some() {
-            context.host.check()?;
-            self.skipped -= 1;
-        }
         let Some(record) = rows.next_record()? else { return Ok(false) };
-        match &self.order {
-            Order::Sort(order) if let Some(late) = &order.late => {
-                late.write_row(record.document(), &context.host, out)?
-            }
-            _ => append(out, record.document())?,
-        }
+        append(out, record.document())?;
         Ok(true)
     }
 }
@@ -223,8 +184,7 @@ mod tests {
     #[test]
     fn only_rows_surely_behind_the_cutoff_are_rejected() {
         let sort = Sort::parse_with(&doc! {"name": 1}, Collation::SIMPLE).unwrap();
-        let (order, variables) =
-            (ByFields { sort, cutoff: AtomicU64::new(u64::MAX), late: None }, Variables::default());
+        let (order, variables) = (ByFields { sort, cutoff: AtomicU64::new(u64::MAX) }, Variables::default());
         let row = |name: &str| doc! {"name": name}.to_vec().unwrap();
         let rejects = |name| order.rejects(&Row::light(&row(name), &variables), &mut Vec::new());
         assert!(!rejects("zebra"), "no limit is reached");

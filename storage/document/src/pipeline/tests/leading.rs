@@ -39,7 +39,17 @@ fn filters_sorts_and_limits_come_first() {
         (bson!([{"$project": {"a": 1}}, {"$match": {"a": 1}}]), (a(), false, None, names(&["_id", "a"]))),
         (
             bson!([{"$project": {"a": "$b"}}, {"$match": {"a": 1}}]),
-            (vec![2, 3, 6, 7], false, None, names(&["_id", "a", "b"])),
+            (vec![2, 3, 6, 7], false, None, names(&["_id", "b"])),
+        ),
+        // A field that is replaced matters only where its position shows.
+        (bson!([{"$set": {"a": "$b"}}, {"$group": {"_id": "$a"}}]), (all(), false, None, names(&["b"]))),
+        (
+            bson!([{"$set": {"a.x": "$b"}}, {"$group": {"_id": "$a"}}]),
+            (all(), false, None, names(&["a", "b"])),
+        ),
+        (
+            bson!([{"$set": {"a": 1}}, {"$project": {"a": 1, "b": 1}}]),
+            (all(), false, None, names(&["_id", "a", "b"])),
         ),
         (bson!([{"$project": {"b": 1}}, {"$match": {"a": 1}}]), (all(), false, None, names(&["_id", "b"]))),
         (bson!([{"$project": {"b": 0}}, {"$match": {"a": 1}}]), (a(), false, None, None)),

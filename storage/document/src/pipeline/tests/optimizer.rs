@@ -165,6 +165,45 @@ fn the_rows_are_those_of_the_pipeline_as_it_is_written() {
 }
 
 #[test]
+fn fields_that_are_fetched_behind_a_limit_are_those_that_would_have_travelled() {
+    let (mut random, mut fetching) = (seeded(), 0);
+    for _ in 0..4000 {
+        let host = collection(&mut random);
+        let mut stages = Vec::from_iter((0..random.random_range(1..4)).map(|_| {
+            let (one, other) = (path(&mut random), path(&mut random));
+            match random.random_range(0..6) {
+                0 | 1 => doc! {"$sort": {one: 1}},
+                2 => doc! {"$set": {one: format!("${other}")}},
+                3 => doc! {"$set": {"new": format!("${other}")}},
+                4 => doc! {"$setWindowFields": {"sortBy": {other: 1}, "output": {one: {"$count": {}}}}},
+                _ => doc! {"$skip": 1},
+            }
+        }));
+        stages.push(if random.random() {
+            doc! {"$limit": 5}
+        } else {
+            doc! {"$sample": {"size": 5}}
+        });
+        stages.extend(
+            random.random::<bool>().then(|| doc! {"$project": {path(&mut random): 1, "b": 1, "new": 1}}),
+        );
+        let (pipeline, options) =
+            (Pipeline::parse(&stages, &variables()).unwrap(), ExecutionOptions::default());
+        fetching +=
+            usize::from(pipeline.late.as_ref().is_some_and(|late| late.pays(&host, "c", true).unwrap()));
+        let [found, expected] = [pipeline, verbatim(&stages)].map(|pipeline| {
+            let rows = pipeline.execute(host.clone(), "c", &variables(), options).unwrap();
+            rows.collect::<Result<Bson, _>>().map_err(|error| error.code)
+        });
+        assert!(
+            expected.is_err() || same(&found, &expected),
+            "{stages:?}\ngives {found:?}\nnot   {expected:?}"
+        );
+    }
+    assert!(fetching > 300, "{fetching}");
+}
+
+#[test]
 fn keys_that_a_scan_has_prepared_give_the_same_rows_and_errors() {
     let (mut random, mut with_rows) = (seeded(), 0);
     for _ in 0..2000 {

@@ -92,6 +92,7 @@ pub(super) fn verbatim(stages: &[Document]) -> Pipeline {
         source: parsed.source,
         leading: Leading::everything(&variables()).unwrap(),
         filters: Vec::new(),
+        late: None,
         written: Vec::new(),
         stages: parsed.stages,
         nested: parsed.nested,
