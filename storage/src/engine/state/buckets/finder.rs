@@ -36,7 +36,7 @@ impl BucketFinder {
     /// # Errors
     /// The database was dropped, the disk fails, or the bucket is corrupted.
     pub fn locate(&mut self, state: &State, key: &[u8]) -> Result<Option<Located<'_>>, StorageError> {
-        self.seek(state, key)?;
+        self.seek(state, key, true)?;
         let Some((stored, bucket)) = &self.next else { return Ok(None) };
         Ok(bucket.position(key).map(|position| Located { key: stored, bucket, position }))
     }
@@ -46,11 +46,12 @@ impl BucketFinder {
     /// # Errors
     /// As [`Self::locate`].
     pub fn is_free(&mut self, state: &State, first: &[u8], last: &[u8]) -> Result<bool, StorageError> {
-        self.seek(state, first)?;
+        // New buckets ascend. A backward seek would also step through a dropped collection that is still in the memtable.
+        self.seek(state, first, false)?;
         Ok(self.next.as_ref().is_none_or(|(_, bucket)| last < bucket.item(0).0))
     }
 
-    fn seek(&mut self, state: &State, key: &[u8]) -> Result<(), StorageError> {
+    fn seek(&mut self, state: &State, key: &[u8], may_descend: bool) -> Result<(), StorageError> {
         if (&self.known.start[..]..&self.known.end[..]).contains(&key) {
             return Ok(());
         }
@@ -67,6 +68,7 @@ impl BucketFinder {
         let end = next.as_ref().map_or_else(|| all.start.clone(), |(stored, _)| after(stored));
         let start = match next.as_ref().map(|(_, bucket)| bucket.item(0).0).filter(|first| *first <= key) {
             Some(first) => first.to_vec(),
+            None if !may_descend => key.to_vec(),
             // All of the gap, or each of many descending plain keys would take a seek.
             None => match state.plain_keys(all.start..own, Direction::Backward, false).item()? {
                 Some((stored, _)) => after(stored),
