@@ -8,7 +8,7 @@ use coffer_proto::internal::v1::{CollectionKind, CollectionRecord};
 
 use super::read_host::ReadHost;
 use crate::{
-    engine::state::{CollectionReader, State},
+    engine::state::{CollectionReader, State, as_it_is},
     error::StorageError,
     instance::{CollectionId, Index},
 };
@@ -118,19 +118,15 @@ fn record_keys(
     enough: usize,
 ) -> Result<Vec<Vec<u8>>, StorageError> {
     let mut ids = Vec::new();
-    for key in keys {
-        view.each_key(
-            Source::Index(0),
-            &KeyRange::starting_with(key.clone()),
-            Direction::Forward,
-            |entry, _| {
-                ids.push(index.spec.id_of_entry(entry).ok_or_else(|| view.unreadable_entry())?.to_vec());
-                Ok(ids.len() < enough)
-            },
-        )?;
-        if ids.len() >= enough {
-            break;
-        }
+    let ranges = keys.iter().cloned().map(KeyRange::starting_with).collect();
+    let mut entries = view.read(Source::Index(0), ranges, Direction::Forward, as_it_is);
+    let id_of = |entry: &[u8], _: &[u8]| {
+        Ok(index.spec.id_of_entry(entry).ok_or_else(|| view.unreadable_entry())?.to_vec())
+    };
+    while ids.len() < enough
+        && let Some(id) = entries.next_with(id_of)?
+    {
+        ids.push(id);
     }
     Ok(ids)
 }
