@@ -2,7 +2,9 @@
 
 use std::cmp::Ordering;
 
-use super::RawValue;
+use bson::Bson;
+
+use super::{EMPTY, RawValue};
 use crate::{Collation, DocumentError, compare::TypeClass, number::compare_numbers};
 
 impl RawValue<'_> {
@@ -59,7 +61,33 @@ impl RawValue<'_> {
     ) -> Result<Ordering, DocumentError> {
         match self.compare_undecoded(other, collation) {
             Some(order) => Ok(order),
-            None => Ok(collation.compare(&self.decode()?, &other.decode()?)),
+            None if self.is_nested() && other.is_nested() => self.compare_members(other, collation),
+            None => Ok(collation.compare(&self.shell()?, &other.shell()?)),
         }
+    }
+
+    /// The decoded value without its members, which don't matter beside another type.
+    fn shell(self) -> Result<Bson, DocumentError> {
+        if self.is_nested() { Self::read(self.kind(), EMPTY)? } else { self }.decode()
+    }
+
+    /// The order of two documents, or of two arrays.
+    fn compare_members(self, other: RawValue<'_>, collation: &Collation) -> Result<Ordering, DocumentError> {
+        let class = |value: RawValue<'_>| {
+            value.class().map_or_else(|| value.decode().map(|rare| TypeClass::of(&rare)), Ok)
+        };
+        let mut others = other.members()?;
+        for member in self.members()? {
+            let (name, value) = member?;
+            let Some((other_name, other)) = others.next().transpose()? else { return Ok(Ordering::Greater) };
+            let order = match self.is_document() && name != other_name {
+                true => class(value)?.cmp(&class(other)?).then(name.cmp(other_name)),
+                false => value.compare(other, collation)?,
+            };
+            if order.is_ne() {
+                return Ok(order);
+            }
+        }
+        Ok(if others.next().is_some() { Ordering::Less } else { Ordering::Equal })
     }
 }

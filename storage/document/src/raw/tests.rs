@@ -18,8 +18,11 @@ fn values_keep_their_bytes_their_order_and_their_keys() {
     let mut random = seeded();
     let variables = Variables::default();
     let collations = [Collation::default(), Collation::parse(&doc! {"locale": "en", "strength": 1}).unwrap()];
-    for _ in 0..20_000 {
-        let [a, b] = [0, 2].map(|depth| random_value(&mut random, depth));
+    for round in 0..30_000 {
+        let [a, b] = [round % 3, 2].map(|depth| random_value(&mut random, depth));
+        // With an equal start.
+        let [a, b] =
+            if round % 2 == 0 { [a, b] } else { [&a, &b].map(|last| bson::bson!({"x": [&a], "y": last})) };
         let document = doc! {"a": &a, "a rather long name": &b};
         let bytes = document.to_vec().unwrap();
         assert_eq!(encoded(&document).unwrap(), bytes);

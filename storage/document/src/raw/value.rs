@@ -119,6 +119,12 @@ impl<'a> RawValue<'a> {
         matches!(self, Self::Array(_) | Self::List(_))
     }
 
+    /// Whether it is a document or an array.
+    #[inline]
+    pub(crate) fn is_nested(self) -> bool {
+        self.is_document() || self.is_array()
+    }
+
     /// Null in place of a missing value.
     #[inline]
     pub(crate) fn or_null(self) -> Self {
