@@ -7,12 +7,15 @@ use bson::Bson;
 use super::{
     Value,
     environment::Environment,
-    in_place::{Bindings, encode, metered},
+    in_place::{Bindings, Shortcut, decode, encode, metered, shortcut},
     meter::Meter,
     node::Node,
     operators::Operator,
 };
-use crate::{DocumentError, ErrorCode, raw::InPlace};
+use crate::{
+    DocumentError, ErrorCode,
+    raw::{InPlace, RawValue},
+};
 
 /// The named arguments of an operator, with MongoDB's error codes.
 pub(super) struct Form {
@@ -35,6 +38,8 @@ const PATTERN_STEPS: usize = 1_000;
 #[derive(Clone)]
 pub(super) struct Call {
     operator: &'static Operator,
+    /// Only operators with two required arguments have one.
+    shortcut: Option<Shortcut>,
     /// None for an omitted argument.
     arguments: Vec<Option<Node>>,
     on_null: Option<Node>,
@@ -61,6 +66,7 @@ impl Form {
         let name = operator.name;
         let mut call = Call {
             operator,
+            shortcut: shortcut(name),
             arguments: vec![None; self.names.len()],
             on_null: None,
             on_error: None,
@@ -156,8 +162,17 @@ impl Call {
     /// As [`Call::evaluate`].
     #[inline(never)]
     pub(super) fn in_place<'r>(&'r self, bindings: &Bindings<'r, '_>) -> InPlace<'r> {
-        let mut values = Vec::with_capacity(self.arguments.len());
-        for argument in &self.arguments {
+        let mut values = Vec::new();
+        if let (Some(shortcut), [Some(first), Some(second)]) = (self.shortcut, &self.arguments[..]) {
+            let [first, second] =
+                [first.in_place(bindings)?, second.in_place(bindings)?].map(RawValue::or_null);
+            if let Ok(value) = shortcut(&[first, second], bindings.row) {
+                return Ok(value);
+            }
+            values.extend([decode(first, bindings.row)?, decode(second, bindings.row)?]);
+        }
+        values.reserve_exact(self.arguments.len() - values.len());
+        for argument in &self.arguments[values.len()..] {
             values.push(match argument {
                 Some(argument) => Some(argument.decoded(bindings)?.unwrap_or(Cow::Owned(Bson::Null))),
                 None => None,

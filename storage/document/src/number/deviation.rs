@@ -21,7 +21,10 @@ pub(crate) struct Deviation {
 impl Deviation {
     /// Adds `value` if it is numeric; ignores others.
     pub(crate) fn add(&mut self, value: &Bson) {
-        let Some(number) = Number::of(value) else { return };
+        Number::of(value).into_iter().for_each(|number| self.add_number(number));
+    }
+
+    pub(crate) fn add_number(&mut self, number: Number) {
         let value = number.to_double();
         if !value.is_finite() {
             self.specials += 1;

@@ -7,7 +7,7 @@ use bumpalo::collections::Vec;
 
 use super::{Shortcut, encode, scalars::text};
 use crate::{
-    number::Sum,
+    number::{Deviation, Sum},
     raw::{
         Declined, InPlace,
         RawValue::{self, Boolean, Fields, Int32, List, Missing, Null, Text},
@@ -15,12 +15,25 @@ use crate::{
     },
 };
 
+/// For more of them, the operator's sort is quicker than inserting each.
+const MAX_EXTREMES: usize = 16;
+
 pub(super) const SHORTCUTS: &[(&str, Shortcut)] = &[
     ("$size", |values, row| Ok(Int32(array(values[0], row)?.length()? as i32))),
     ("$first", |values, row| at(values[0], Int32(0), row)),
     ("$last", |values, row| at(values[0], Int32(-1), row)),
     ("$arrayElemAt", |values, row| at(values[0], values[1], row)),
     ("$slice", slice),
+    ("$firstN", |values, row| slice(&[values[1], Int32(positive(values[0])?)], row)),
+    ("$lastN", |values, row| slice(&[values[1], Int32(-positive(values[0])?)], row)),
+    ("$minN", |values, row| extremes(values, Ordering::Less, row)),
+    ("$maxN", |values, row| extremes(values, Ordering::Greater, row)),
+    ("$range", |values, row| {
+        let step = values.get(2).map_or(Ok(1), |step| positive(*step))?;
+        let numbers = (int32(values[0])?..int32(values[1])?).step_by(step as usize);
+        row.spend(numbers.len())?;
+        row.collect(numbers.map(|number| InPlace::Ok(Int32(number))))
+    }),
     ("$concatArrays", |values, row| Ok(List(elements(values, row)?.into_bump_slice()))),
     ("$reverseArray", |values, row| {
         let mut all = elements(values, row)?;
@@ -40,6 +53,8 @@ pub(super) const SHORTCUTS: &[(&str, Shortcut)] = &[
     }),
     ("$sum", |values, row| encode(&sum(values, row)?.total(), row)),
     ("$avg", |values, row| encode(&sum(values, row)?.average().unwrap_or(Bson::Null), row)),
+    ("$stdDevPop", |values, row| encode(&deviation(values, row)?.of_population().unwrap_or(Bson::Null), row)),
+    ("$stdDevSamp", |values, row| encode(&deviation(values, row)?.of_sample().unwrap_or(Bson::Null), row)),
     ("$min", |values, row| extreme(values, Ordering::Less, row)),
     ("$max", |values, row| extreme(values, Ordering::Greater, row)),
     ("$objectToArray", object_to_array),
@@ -66,8 +81,12 @@ fn position(within: RawValue<'_>, index: i32) -> Result<Option<usize>, Declined>
 }
 
 /// Shells send all numbers as doubles.
-fn int32(value: RawValue<'_>) -> Result<i32, Declined> {
+pub(super) fn int32(value: RawValue<'_>) -> Result<i32, Declined> {
     value.number().and_then(|number| number.to_integer()?.try_into().ok()).ok_or(Declined)
+}
+
+fn positive(value: RawValue<'_>) -> Result<i32, Declined> {
+    Some(int32(value)?).filter(|number| *number > 0).ok_or(Declined)
 }
 
 fn at<'r>(within: RawValue<'r>, index: RawValue<'_>, row: &Row<'_>) -> InPlace<'r> {
@@ -130,6 +149,32 @@ fn sum(values: &[RawValue<'_>], row: &Row<'_>) -> Result<Sum, Declined> {
         Ok(())
     })?;
     Ok(sum)
+}
+
+fn deviation(values: &[RawValue<'_>], row: &Row<'_>) -> Result<Deviation, Declined> {
+    let mut deviation = Deviation::default();
+    each_operand(values, row, |value| {
+        value.number().into_iter().for_each(|number| deviation.add_number(number));
+        Ok(())
+    })?;
+    Ok(deviation)
+}
+
+/// The best elements of an array, which follows their number in `values`.
+fn extremes<'r>(values: &[RawValue<'r>], better: Ordering, row: &'r Row<'r>) -> InPlace<'r> {
+    let count = Some(positive(values[0])? as usize).filter(|count| *count <= MAX_EXTREMES).ok_or(Declined)?;
+    let mut best = row.list(8);
+    each_operand(&[array(values[1], row)?], row, |value| {
+        let mut position = best.len();
+        while position > 0 && row.compare(value, best[position - 1])? == better {
+            position -= 1;
+        }
+        row.spend(best.len() - position)?;
+        best.insert(position, value);
+        best.truncate(count);
+        Ok(())
+    })?;
+    Ok(List(best.into_bump_slice()))
 }
 
 fn extreme<'r>(values: &[RawValue<'r>], better: Ordering, row: &Row<'_>) -> InPlace<'r> {

@@ -19,7 +19,7 @@ use super::{
 };
 use crate::{
     DocumentError, Metadata,
-    raw::{Declined, InPlace, RawValue, Row},
+    raw::{Declined, Elements, InPlace, RawValue, Row},
 };
 
 /// What an operator without a shortcut may allocate.
@@ -171,7 +171,7 @@ pub(super) fn metered<T>(row: &Row<'_>, apply: impl FnOnce(&Meter) -> T) -> Resu
     row.spend(meter.new_steps()).map(|()| result)
 }
 
-fn decode<'v>(value: RawValue<'_>, row: &Row<'_>) -> Result<Value<'v>, Declined> {
+pub(super) fn decode<'v>(value: RawValue<'_>, row: &Row<'_>) -> Result<Value<'v>, Declined> {
     row.spend_decoding(value)?;
     Ok(value.decode_optional()?.map(Cow::Owned))
 }
@@ -234,7 +234,9 @@ fn follow<'r>(root: &'r Root, names: &[String], bindings: &Bindings<'r, '_>) -> 
 fn whole<'r>(row: &'r Row<'r>) -> InPlace<'r> {
     let document = RawValue::Document(row.bytes());
     row.spend_pass(document)?;
-    if document.field(Metadata::FIELD.as_bytes())?.is_missing() { Ok(document) } else { Err(Declined) }
+    let name = Metadata::FIELD.as_bytes();
+    let is_plain = Elements::of(row.bytes())?.surely_lack(name) || document.field(name)?.is_missing();
+    if is_plain { Ok(document) } else { Err(Declined) }
 }
 
 #[inline(never)]

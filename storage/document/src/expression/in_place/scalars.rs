@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 
 use bson::spec::ElementType;
 
-use super::Shortcut;
+use super::{Shortcut, collections::int32};
 use crate::{
     element_type_name,
     raw::{
@@ -44,6 +44,8 @@ pub(super) const SHORTCUTS: &[(&str, Shortcut)] = &[
     }),
     ("$floor", |values, _| whole(values[0], f64::floor)),
     ("$ceil", |values, _| whole(values[0], f64::ceil)),
+    ("$round", |values, _| to_place(values, f64::round_ties_even)),
+    ("$trunc", |values, _| to_place(values, f64::trunc)),
     ("$concat", |values, row| joined(values, row).map(|text| Text(text))),
     ("$toLower", |values, row| in_case(values, row, <[u8]>::make_ascii_lowercase)),
     ("$toUpper", |values, row| in_case(values, row, <[u8]>::make_ascii_uppercase)),
@@ -112,6 +114,18 @@ fn whole(value: RawValue<'_>, round: fn(f64) -> f64) -> InPlace<'_> {
     }
 }
 
+/// Rounds to some decimal places without decimal arithmetic.
+fn to_place<'r>(values: &[RawValue<'r>], round: fn(f64) -> f64) -> InPlace<'r> {
+    let places @ 0..=15 = values.get(1).map_or(Ok(0), |places| int32(*places))? else { return Err(Declined) };
+    let Double(number) = values[0] else { return whole(values[0], round) };
+    let scale = 10_u64.pow(places as u32) as f64;
+    let scaled = number * scale;
+    // The exact product lies between the neighbours of the computed one.
+    let is_decided =
+        round(scaled.next_down()) == round(scaled.next_up()) || number.mul_add(scale, -scaled) == 0.0;
+    if is_decided && scaled.abs() < 1e15 { Ok(Double(round(scaled) / scale)) } else { Err(Declined) }
+}
+
 pub(super) fn text(value: RawValue<'_>) -> Result<&[u8], Declined> {
     if let Text(text) = value { Ok(text) } else { Err(Declined) }
 }
@@ -125,8 +139,9 @@ fn ascii<'r>(value: RawValue<'r>, row: &Row<'_>) -> Result<&'r [u8], Declined> {
 
 fn substring<'r>(values: &[RawValue<'r>], row: &'r Row<'r>) -> InPlace<'r> {
     let [whole, Int32(start @ 0..), Int32(length @ 0..)] = *values else { return Err(Declined) };
-    let rest = ascii(whole, row)?.get(start as usize..).unwrap_or_default();
-    Ok(Text(rest.get(..length as usize).unwrap_or(rest)))
+    let whole = text(whole)?;
+    let through = ascii(Text(whole.get(..start as usize + length as usize).unwrap_or(whole)), row)?;
+    Ok(Text(through.get(start as usize..).unwrap_or_default()))
 }
 
 fn joined<'r>(values: &[RawValue<'r>], row: &'r Row<'r>) -> Result<&'r mut [u8], Declined> {

@@ -24,7 +24,27 @@ pub(super) const SHORTCUTS: &[(&str, Shortcut)] = &[
         }
         Ok(List(common.into_bump_slice()))
     }),
-    ("$setIsSubset", |values, row| Ok(Boolean(union(values, row)?.len() == union(&values[1..], row)?.len()))),
+    ("$setIsSubset", |values, row| {
+        let second = union(&values[1..], row)?;
+        for element in array(values[0], row)?.values()? {
+            if search(&second, element?, row)?.is_err() {
+                return Ok(Boolean(false));
+            }
+        }
+        Ok(Boolean(true))
+    }),
+    ("$setEquals", |values, row| {
+        let [first, second] = *values else { return Err(Declined) };
+        Ok(Boolean(row.compare(List(&union(&[first], row)?), List(&union(&[second], row)?))?.is_eq()))
+    }),
+    ("$setDifference", |values, row| {
+        let (mut left, mut known) = (row.list(8), union(&values[1..], row)?);
+        for element in array(values[0], row)?.values()? {
+            let element = element?;
+            left.extend(insert(&mut known, element, row)?.then_some(element));
+        }
+        Ok(List(left.into_bump_slice()))
+    }),
 ];
 
 /// The distinct elements of `arrays` in ascending order; the first of equal ones.
@@ -32,15 +52,24 @@ fn union<'r>(arrays: &[RawValue<'r>], row: &'r Row<'r>) -> Result<Vec<'r, RawVal
     let mut members = row.list(8);
     for one in arrays {
         for element in array(*one, row)?.values()? {
-            let element = element?;
-            match search(&members, element, row)? {
-                Ok(_) => {}
-                Err(_) if members.len() == MAX_MEMBERS => return Err(Declined),
-                Err(place) => members.insert(place, element),
-            }
+            insert(&mut members, element?, row)?;
         }
     }
     Ok(members)
+}
+
+/// Returns whether it is new.
+fn insert<'r>(
+    members: &mut Vec<'r, RawValue<'r>>,
+    element: RawValue<'r>,
+    row: &Row<'_>,
+) -> Result<bool, Declined> {
+    let Err(position) = search(members, element, row)? else { return Ok(false) };
+    if members.len() == MAX_MEMBERS {
+        return Err(Declined);
+    }
+    members.insert(position, element);
+    Ok(true)
 }
 
 /// As [`slice::binary_search`].

@@ -146,4 +146,21 @@ impl Lazy for SetField {
         }
         Ok(Some(Cow::Owned(document)))
     }
+
+    fn in_place<'r>(&'r self, bindings: &Bindings<'r, '_>) -> InPlace<'r> {
+        let input = self.input.in_place(bindings)?;
+        if !input.is_document() {
+            return if input.is_nullish() { Ok(RawValue::Null) } else { Err(Declined) };
+        }
+        let own = self.field.as_bytes();
+        let mut new = Some((own, self.value.in_place(bindings)?)).filter(|(_, value)| !value.is_missing());
+        let mut fields = bindings.row.list(8);
+        for member in input.members()? {
+            bindings.row.spend(3)?;
+            let member = member?;
+            fields.extend(if member.0 == own { new.take() } else { Some(member) });
+        }
+        fields.extend(new);
+        Ok(RawValue::Fields(fields.into_bump_slice()))
+    }
 }

@@ -11,10 +11,12 @@ use crate::{
     expression::{
         Value,
         environment::Environment,
+        in_place::{Bindings, all_in_place},
         node::{Node, evaluate_all},
         parse::{self, Named, Scope},
         value::{array, null},
     },
+    raw::{Declined, InPlace, RawValue},
 };
 
 /// Transposes arrays: an array of their first elements, one of their second ones and so on.
@@ -93,5 +95,28 @@ impl Lazy for Zip {
             zipped.push(Bson::Array(row));
         }
         Ok(Some(Cow::Owned(Bson::Array(zipped))))
+    }
+
+    fn in_place<'r>(&'r self, bindings: &Bindings<'r, '_>) -> InPlace<'r> {
+        let row = bindings.row;
+        let (mut columns, mut lengths) = (Vec::new(), row.list(self.inputs.len()));
+        for input in all_in_place(&self.inputs, bindings)? {
+            if !input.is_array() {
+                return if input.is_nullish() { Ok(RawValue::Null) } else { Err(Declined) };
+            }
+            row.spend_pass(*input)?;
+            lengths.push(input.length()?);
+            columns.push(input.values()?);
+        }
+        let defaults = all_in_place(&self.defaults, bindings)?;
+        let default = |index: usize| Ok(defaults.get(index).map_or(RawValue::Null, |value| value.or_null()));
+        let length = if self.to_longest { lengths.iter().max() } else { lengths.iter().min() };
+        row.collect((0..*length.ok_or(Declined)?).map(|_| {
+            // For the spare room of a short list.
+            row.spend(12)?;
+            row.collect(
+                columns.iter_mut().enumerate().map(|(index, column)| column.next().unwrap_or(default(index))),
+            )
+        }))
     }
 }

@@ -122,6 +122,10 @@ fn field(text: &str, scope: &Scope<'_>) -> Result<Node, DocumentError> {
         "NOW" if path.is_empty() => Ok(Node::Now),
         // A time has no fields.
         "NOW" | "REMOVE" => Ok(Node::Constant(None)),
+        // Only `$redact` defines these, and no row can change them.
+        "DESCEND" | "PRUNE" | "KEEP" if let Some(decision) = scope.variables().get(name) => {
+            Ok(Node::Constant(path.is_empty().then(|| decision.clone())))
+        }
         _ if scope.variables().has(name) => Ok(Node::Path(Root::Variable(name.to_owned()), path)),
         _ => Err(DocumentError::location(17276, format!("Use of undefined variable: {name}"))),
     }

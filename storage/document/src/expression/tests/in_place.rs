@@ -48,7 +48,11 @@ fn every_shortcut_agrees_with_its_operator() {
         variables().with_collation(Collation::parse(&doc! {"locale": "en", "strength": 1}).unwrap());
     let mut untested: BTreeSet<&str> = shortcuts().map(|(name, _)| *name).collect();
     for (name, arguments) in operators::all() {
-        let (Arguments::Listed(least, most), true) = (arguments, untested.contains(name)) else { continue };
+        let (least, most) = match arguments {
+            _ if !untested.contains(name) => continue,
+            Arguments::Listed(least, most) => (least, most),
+            _ => (2, 2),
+        };
         for round in 0..4000 {
             let document =
                 doc! {"a": argument(&mut random), "b": argument(&mut random), "c": argument(&mut random)};
@@ -57,12 +61,47 @@ fn every_shortcut_agrees_with_its_operator() {
             let paths = (0..random.random_range(least..=most.min(4))).map(|_| {
                 *["$a", "$b", "$c", "$a", "$b", "$c", "$$computed", "$none"].choose(&mut random).unwrap()
             });
-            if agrees(&bson!({name: paths.collect::<Bson>()}), &document, &variables) {
+            let given: Bson = match arguments {
+                Arguments::Form(form) => Document::from_iter(
+                    form.names.iter().map(|name| (*name).to_owned()).zip(paths.map(Bson::from)),
+                )
+                .into(),
+                _ => paths.collect(),
+            };
+            if agrees(&bson!({name: given}), &document, &variables) {
                 untested.remove(name);
             }
         }
     }
     assert!(untested.is_empty(), "{untested:?}");
+}
+
+#[test]
+fn zips_and_set_fields_agree() {
+    let mut random = seeded();
+    for text in [
+        bson!({"$zip": {"inputs": ["$a", "$b"]}}),
+        bson!({"$zip": {"inputs": ["$a", "$b"], "useLongestLength": true, "defaults": ["$none", "$a"]}}),
+        bson!({"$setField": {"input": "$a", "field": "a", "value": "$b"}}),
+        bson!({"$unsetField": {"input": "$a", "field": "b"}}),
+    ] {
+        let documents = (0..3000).map(|_| doc! {"a": argument(&mut random), "b": argument(&mut random)});
+        assert!(documents.filter(|document| agrees(&text, document, &variables())).count() > 200, "{text}");
+    }
+}
+
+#[test]
+fn doubles_are_rounded_by_their_exact_values() {
+    let mut random = seeded();
+    let rounds = (0..40_000).filter(|round| {
+        let (digits, places) = (10_i64.pow(random.random_range(1..17)), random.random_range(0..16));
+        // Many are at a half, or next to one.
+        let number = random.random_range(-digits..digits) as f64 / 10_f64.powi(places + 1);
+        let number = [number, number.next_up(), number.next_down()][round % 3];
+        let name = ["$round", "$trunc"][round % 2];
+        agrees(&bson!({name: ["$a", places]}), &doc! {"a": number}, &variables())
+    });
+    assert_eq!(rounds.count(), 40_000);
 }
 
 #[test]
