@@ -112,7 +112,7 @@ fn tests_types(condition: &Condition) -> bool {
     }
 }
 
-fn paths_of(condition: &Condition) -> Option<Vec<&FieldPath>> {
+pub(super) fn paths_of(condition: &Condition) -> Option<Vec<&FieldPath>> {
     let mut paths = Vec::new();
     collect_paths(condition, &mut paths).then_some(paths)
 }

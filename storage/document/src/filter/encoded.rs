@@ -40,6 +40,13 @@ impl Filter {
         })
     }
 
+    /// As [`Filter::array_position`], for a `row` that matches.
+    pub(crate) fn position_in(&self, row: &Row<'_>) -> Result<Option<usize>, Declined> {
+        work::within(crate::MAX_EXPRESSION_STEPS as u64, || {
+            position(self.by_influence(), row, &self.variables)
+        })
+    }
+
     /// For a filter that is one `$elemMatch`: the first element of `array` that it accepts.
     pub(crate) fn first_element<'r>(&self, array: RawValue<'r>) -> InPlace<'r> {
         let [Condition::Field { predicate, .. }] = self.required() else { return Err(Declined) };
@@ -63,9 +70,23 @@ fn holds(condition: &Condition, row: &Row<'_>) -> Result<bool, DocumentError> {
             Ok(value) => Ok(value.is_true()),
             Err(Declined) => Ok(Expression::is_true(&expression.value(row.document()?, variables)?)),
         },
-        Condition::Schema(_) | Condition::Search(_) => {
-            condition.matches(Origin::Document(row.document()?), variables, &mut None)
+        Condition::Schema(schema) => schema.accepts_encoded(RawValue::Document(row.bytes()), row),
+        Condition::Search(_) => condition.matches(Origin::Document(row.document()?), variables, &mut None),
+    }
+}
+
+/// The element that a `condition` selects, which holds.
+fn position(condition: &Condition, row: &Row<'_>, variables: &Variables) -> Result<Option<usize>, Declined> {
+    match condition {
+        Condition::And(parts) => {
+            parts.iter().rev().find_map(|part| position(part, row, variables).transpose()).transpose()
         }
+        Condition::Or(parts) if parts.len() > 1 => Ok(None),
+        Condition::Not(_) => Ok(None),
+        Condition::Field { path, predicate } if path.components().iter().all(|name| name.index.is_none()) => {
+            Ok(Test { predicate, variables }.position(RawValue::Document(row.bytes()), path.components())?)
+        }
+        _ => Err(Declined),
     }
 }
 
@@ -149,6 +170,29 @@ impl Test<'_> {
                 _ => Ok(false),
             }
         })
+    }
+
+    /// The element for which it holds, in the first array along a `path` without indexes.
+    fn position(&self, start: RawValue<'_>, path: &[Component]) -> Result<Option<usize>, DocumentError> {
+        if !start.is_array() {
+            let Some((next, rest)) = path.split_first() else { return Ok(None) };
+            return self.position(start.field(next.name.as_bytes())?, rest);
+        }
+        for (index, element) in start.values()?.enumerate() {
+            let element = element?;
+            let holds = match self.predicate {
+                _ if !path.is_empty() => element.is_document() && self.within(element, path)?,
+                Predicate::Size(_) => return Ok(None),
+                Predicate::ElementWith(_) | Predicate::ElementThat(_) => {
+                    self.value(RawValue::List(&[element]))?
+                }
+                _ => self.value(element)?,
+            };
+            if holds {
+                return Ok(Some(index));
+            }
+        }
+        Ok(None)
     }
 
     /// As [`Predicate::matches`].
@@ -289,6 +333,7 @@ mod tests {
         };
         assert!(steps(doc! {"long": 999, "plain": 1}) < 10);
         assert!(steps(doc! {"$or": [{"long": -1}, {"long": 999}], "plain": 1}) < 10);
+        assert_eq!(steps(doc! {"other": {"$ne": 1}, "plain": 1}), 1);
         assert!(steps(doc! {"long": -1, "plain": 0, "$expr": {"$divide": [1, "$plain"]}}) >= 1000);
     }
 }

@@ -14,6 +14,7 @@
 //! | `schema/` | `$jsonSchema` |
 //! | `id_range`, `equality`, `matched_element`, `explain` | derived from a tree: ranges of `_id`, fields of upserts, the element of `$`, reasons for a mismatch |
 //! | `encoded` | tests documents without decoding them |
+//! | `grouped` | shortens the test of a long `$or` |
 //! | `element_filter` | the array filters of updates |
 
 mod bit_test;
@@ -24,6 +25,7 @@ mod element_filter;
 mod encoded;
 mod equality;
 mod explain;
+mod grouped;
 mod id_range;
 mod matched_element;
 mod modulus;
@@ -150,7 +152,7 @@ impl Filter {
         Ok(Self::new(root, self.variables.clone()))
     }
 
-    /// The same filter, which tests its required conditions on long arrays and each `$or` after the others, and each `$expr`
+    /// The same filter, which tests its required conditions on long arrays, negations and each `$or` after the others, and each `$expr`
     /// last. Only for reads: it can fail for other documents, and all members must agree on a write.
     #[must_use]
     pub fn cheapest_first(&self) -> Self {
@@ -158,20 +160,27 @@ impl Filter {
         Self { defers_arrays: matches!(*filter.root, Condition::And(_)), ..filter }
     }
 
-    /// `None` if its conditions are in that order.
+    /// `None` if that changes nothing.
     fn reordered(&self) -> Option<Self> {
-        let mut required = matches!(*self.root, Condition::And(_)).then(|| self.conjuncts())?;
+        let mut required =
+            matches!(*self.root, Condition::And(_) | Condition::Or(_)).then(|| self.conjuncts())?;
         let rank = |part: &&Condition| match part {
             // An `$or` can have an expression too, which an earlier one may guard.
-            _ if equality::computes(part) => 2,
-            Condition::Or(_) => 1,
+            _ if equality::computes(part) => 3,
+            Condition::Or(_) => 2,
+            // Most documents pass these.
+            Condition::Not(_) => 1,
             _ => 0,
         };
-        if required.iter().is_sorted_by_key(rank) {
+        let was_sorted = required.iter().is_sorted_by_key(rank);
+        required.sort_by_key(rank);
+        let shorter = Vec::from_iter(required.iter().map(|part| grouped::grouped(part, self.collation())));
+        if was_sorted && shorter.iter().all(Option::is_none) {
             return None;
         }
-        required.sort_by_key(rank);
-        Some(Self::new(Condition::And(required.into_iter().cloned().collect()), self.variables.clone()))
+        let parts =
+            shorter.into_iter().zip(required).map(|(shorter, part)| shorter.unwrap_or_else(|| part.clone()));
+        Some(Self::new(Condition::And(parts.collect()), self.variables.clone()))
     }
 
     /// The same filter with other values for its variables.
@@ -230,16 +239,20 @@ impl Filter {
     ///
     /// As [`Filter::matches`].
     pub fn array_position(&self, document: &Document) -> Result<Option<usize>, DocumentError> {
-        let condition = if self.variables.rules().matches_in_written_order() {
-            &*self.root
-        } else {
-            self.ordered.get_or_init(|| Box::new(matched_element::in_order(&self.root)))
-        };
+        let condition = self.by_influence();
         let mut position = None;
         let matches = work::for_document(|| {
             condition.matches(Origin::Document(document), &self.variables, &mut position)
         })?;
         Ok(position.filter(|_| matches))
+    }
+
+    /// Its conditions, with the one last that decides the positional `$`.
+    fn by_influence(&self) -> &Condition {
+        if self.variables.rules().matches_in_written_order() {
+            return &self.root;
+        }
+        self.ordered.get_or_init(|| Box::new(matched_element::in_order(&self.root)))
     }
 
     /// Why `document` doesn't match, for the `errInfo.details` of a failed validation; empty if it matches. It contains

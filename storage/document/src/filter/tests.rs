@@ -27,6 +27,10 @@ fn check(filter: Document, matching: &[Document], others: &[Document]) {
     for document in others {
         assert!(!parsed.matches(document).unwrap(), "{filter} must not match {document}");
     }
+    for document in matching.iter().chain(others) {
+        let in_place = parsed.cheapest_first().matches_encoded(&document.to_vec().unwrap());
+        assert_eq!(in_place, parsed.matches(document), "{filter} and {document}");
+    }
 }
 
 fn decimal(text: &str) -> Bson {

@@ -5,11 +5,12 @@
 use super::{
     Projection,
     computed::{Computed, Source},
+    positional::cut_encoded,
     shape::Shape,
     tree::{Node, Tree},
 };
 use crate::{
-    MAX_NESTING,
+    Filter, MAX_NESTING,
     raw::{Declined, EMPTY, Element, Elements, RawValue, Row, WIDE_BYTES, Writer, kind},
 };
 
@@ -17,8 +18,12 @@ use crate::{
 const MAX_SEARCHED: usize = 4;
 
 impl Projection {
-    /// The projection of a stored document; `None` if that needs it decoded, or much memory.
-    pub fn apply_encoded(&self, bytes: &[u8]) -> Option<Vec<u8>> {
+    /// The projection of a stored document that `filter` has found; `None` if that needs it decoded, or much memory.
+    pub fn apply_encoded(&self, bytes: &[u8], filter: &Filter) -> Option<Vec<u8>> {
+        let bytes = match &self.shape.positional {
+            Some(path) => &cut_encoded(&Row::light(bytes, &self.variables), path, filter).ok()?,
+            None => bytes,
+        };
         let mut shown = Vec::with_capacity(bytes.len().min(128));
         self.shape.apply_in_place(&Row::light(bytes, &self.variables), &mut shown).ok().map(|()| shown)
     }
@@ -27,9 +32,6 @@ impl Projection {
 impl Shape {
     /// Appends the projection of `row`.
     pub(super) fn apply_in_place(&self, row: &Row<'_>, out: &mut Vec<u8>) -> Result<(), Declined> {
-        if self.positional.is_some() {
-            return Err(Declined);
-        }
         Projecting { row, including: self.including }.document(&self.tree, row.bytes(), MAX_NESTING, out)
     }
 }
@@ -197,11 +199,15 @@ mod tests {
     use bson::doc;
     use coffer_testkit::seeded;
 
-    use crate::{Projection, testing::random_document};
+    use crate::{
+        Filter, Projection,
+        testing::{random_document, random_filter, random_value},
+    };
 
     #[test]
     fn the_result_is_that_of_the_decoded_document() {
         let (mut random, mut copied) = (seeded(), 0);
+        let any = Filter::parse(&doc! {}).unwrap();
         let shapes = |flag: i32| {
             [
                 doc! {"a": flag},
@@ -220,7 +226,7 @@ mod tests {
             for _ in 0..2000 {
                 let mut document = doc! {"_id": 1};
                 document.extend(random_document(&mut random, 3));
-                if let Some(shown) = projection.apply_encoded(&document.to_vec().unwrap()) {
+                if let Some(shown) = projection.apply_encoded(&document.to_vec().unwrap(), &any) {
                     assert_eq!(
                         shown,
                         projection.apply(&document).unwrap().to_vec().unwrap(),
@@ -231,5 +237,41 @@ mod tests {
             }
         }
         assert_eq!(copied, 11 * 2000);
+    }
+
+    #[test]
+    fn the_matched_element_is_that_of_the_decoded_document() {
+        let (mut random, mut copied) = (seeded(), 0);
+        let projections =
+            ["a.$", "b.$", "a.b.$"].map(|path| Projection::parse(&doc! {path: 1, "c": 1}).unwrap());
+        for round in 0..20_000 {
+            let pool = Vec::from_iter((0..4).map(|_| random_value(&mut random, 1)));
+            let pairs = Vec::from_iter(pool.iter().rev().map(|value| doc! {"a": [value], "b": value}));
+            let documents = [
+                doc! {"a": &pool, "b": &pairs, "c": 1},
+                doc! {"a": &pairs, "b": &pool},
+                doc! {"a": {"b": &pool}, "b": &pool[1..], "c": &pool},
+            ];
+            // Few random conditions select an element, so one that does stands beside them.
+            let (path, value) = (["a", "b", "a.b", "b.a"][round % 4], &pool[round % 3]);
+            let selecting = if round % 5 == 0 {
+                doc! {"$elemMatch": {"$eq": value}}
+            } else {
+                doc! {"$eq": value}
+            };
+            let text = doc! {"$and": [{path: selecting}, random_filter(&mut random, &pool, 2)]};
+            let Ok(filter) = Filter::parse(&text) else { continue };
+            for document in documents.iter().filter(|document| filter.matches(document) == Ok(true)) {
+                let bytes = document.to_vec().unwrap();
+                for projection in &projections {
+                    let Some(shown) = projection.apply_encoded(&bytes, &filter) else { continue };
+                    let expected =
+                        projection.apply_matched(document, &filter).map(|shown| shown.to_vec().unwrap());
+                    assert_eq!(Ok(shown), expected, "{text} of {document}");
+                    copied += 1;
+                }
+            }
+        }
+        assert!(copied > 500, "{copied}");
     }
 }

@@ -2,7 +2,11 @@
 
 use bson::{Bson, Document};
 
-use crate::{DocumentError, path::FieldPath};
+use crate::{
+    DocumentError, Filter,
+    path::FieldPath,
+    raw::{Declined, RawValue, Row, set_path},
+};
 
 /// Reduces the first array in `path` to the element at `position`. Without an array nothing changes.
 ///
@@ -43,6 +47,23 @@ pub(super) fn cut(
         }
     }
     Ok(())
+}
+
+/// As [`cut`], for an encoded `row` that `filter` has found.
+pub(super) fn cut_encoded(row: &Row<'_>, path: &FieldPath, filter: &Filter) -> Result<Vec<u8>, Declined> {
+    let (mut array, mut names) = (RawValue::Document(row.bytes()), Vec::new());
+    while !array.is_array() {
+        let name = &path.components().get(names.len()).ok_or(Declined)?.name;
+        array = array.field(name.as_bytes())?;
+        names.push(name.clone());
+    }
+    let element = array.at(filter.position_in(row)?.ok_or(Declined)?)?;
+    if element.is_missing() || names.len() < path.components().len() && !element.is_document() {
+        return Err(Declined);
+    }
+    let mut cut = Vec::new();
+    set_path(row.bytes(), &names, RawValue::List(&[element]), &mut cut)?;
+    Ok(cut)
 }
 
 /// The error if there is no such element.

@@ -55,6 +55,18 @@ impl<'a> Row<'a> {
         Self { steps_left: Cell::new(MAX_LIGHT_STEPS), is_light: true, ..Self::new(bytes, variables) }
     }
 
+    /// Works on a document within it as a row of its own, on the same steps.
+    pub(crate) fn within<T>(&self, bytes: &[u8], work: impl FnOnce(&Row<'_>) -> T) -> T {
+        let inner = Row {
+            steps_left: self.steps_left.clone(),
+            is_light: self.is_light,
+            ..Row::new(bytes, self.variables)
+        };
+        let result = work(&inner);
+        self.steps_left.set(inner.steps_left());
+        result
+    }
+
     #[inline]
     pub(crate) fn bytes(&self) -> &'a [u8] {
         self.bytes
@@ -90,14 +102,20 @@ impl<'a> Row<'a> {
         element.read()
     }
 
-    /// The decoded document.
-    pub(crate) fn document(&self) -> Result<&Document, DocumentError> {
+    /// Fails for a light row.
+    pub(crate) fn check_may_decode(&self) -> Result<(), DocumentError> {
         if self.is_light {
             return Err(DocumentError::new(
                 ErrorCode::ExceededMemoryLimit,
                 "this thread decodes no document",
             ));
         }
+        Ok(())
+    }
+
+    /// The decoded document.
+    pub(crate) fn document(&self) -> Result<&Document, DocumentError> {
+        self.check_may_decode()?;
         if let Some(document) = self.decoded.get() {
             return Ok(document);
         }

@@ -59,8 +59,8 @@ impl FindShape {
     /// The result for a match, unless that takes decoding it.
     pub fn apply_lightly(&self, document: &[u8]) -> Option<Vec<u8>> {
         match &self.fields {
-            Fields::Projected(projection, _) if !self.show_record_id && !self.hides_metadata => {
-                projection.apply_encoded(document)
+            Fields::Projected(projection, filter) if !self.show_record_id && !self.hides_metadata => {
+                projection.apply_encoded(document, filter)
             }
             _ => None,
         }
@@ -98,7 +98,7 @@ pub fn project(
     filter: &Filter,
     found: &mut StoredDocument<'_>,
 ) -> Result<Bytes, DocumentError> {
-    match found.encoded().and_then(|bytes| projection.apply_encoded(bytes)) {
+    match found.encoded().and_then(|bytes| projection.apply_encoded(bytes, filter)) {
         Some(shown) => Ok(shown.into()),
         None => Ok(to_bytes(&projection.apply_matched(found.document()?, filter)?)?.into()),
     }

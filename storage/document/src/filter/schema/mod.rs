@@ -8,11 +8,12 @@
 //! | file | content |
 //! | --- | --- |
 //! | `parse` | from BSON to rules |
-//! | `test` | evaluation of rules |
+//! | `test`, `encoded` | evaluation of rules |
 //! | `explain` | the rules that failed |
 //! | `instance`, `unordered`, `divisor` | values, equality regardless of field order, and multiples |
 
 mod divisor;
+mod encoded;
 mod explain;
 mod instance;
 mod parse;
