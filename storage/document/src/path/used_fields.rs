@@ -12,6 +12,18 @@ use crate::Sort;
 /// Of all paths that are followed to their sources, because each stage can make every one longer.
 const MAX_FOLLOWED_BYTES: usize = 512;
 
+/// The most arguments of a `$mergeObjects` that are followed, because each gets all paths.
+const MAX_MERGED: usize = 4;
+
+/// The named argument whose documents an operator returns without looking into them.
+fn passed_argument(operator: &str) -> Option<&'static str> {
+    match operator {
+        "$top" | "$topN" | "$bottom" | "$bottomN" => Some("output"),
+        "$firstN" | "$lastN" => Some("input"),
+        _ => None,
+    }
+}
+
 /// Fields by their dotted paths.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct UsedFields {
@@ -62,6 +74,7 @@ impl UsedFields {
             Bson::Document(fields) => {
                 for (name, value) in fields {
                     match (name.as_str(), value) {
+                        ("$getField", Bson::Document(named)) if named.contains_key("input") => {}
                         // One names a field without a dollar sign; the other returns a number that depends on the whole
                         // document.
                         ("$getField" | "$rand", _) => self.all = true,
@@ -82,7 +95,7 @@ impl UsedFields {
     }
 
     /// As [`UsedFields::add_expression`], if only `inner` is read of the documents that it gives. Also for an accumulator.
-    pub(crate) fn add_source(&mut self, expression: &Bson, inner: Self) {
+    pub(crate) fn add_source(&mut self, expression: &Bson, mut inner: Self) {
         let operator = expression
             .as_document()
             .filter(|fields| fields.len() == 1)
@@ -109,6 +122,22 @@ impl UsedFields {
             (_, Some(("$arrayElemAt" | "$slice", Bson::Array(arguments)))) if !arguments.is_empty() => {
                 self.add_source(&arguments[0], inner);
                 arguments[1..].iter().for_each(|number| self.add_expression(number));
+            }
+            (_, Some(("$mergeObjects", Bson::Array(sources)))) if sources.len() <= MAX_MERGED => {
+                // A field hides an earlier one, whatever it contains.
+                inner.widen();
+                sources.iter().for_each(|source| self.add_source(source, inner.clone()));
+            }
+            (_, Some((name, Bson::Document(named)))) if let Some(passed) = passed_argument(name) => {
+                for (name, value) in named {
+                    match value {
+                        _ if name == passed => self.add_source(value, inner.clone()),
+                        Bson::Document(sort) if name == "sortBy" => {
+                            sort.keys().for_each(|path| self.add_path(path))
+                        }
+                        _ => self.add_expression(value),
+                    }
+                }
             }
             _ => self.add_expression(expression),
         }
@@ -170,6 +199,11 @@ impl UsedFields {
         }
         self.add_outline(path);
         self.add_outline(first_name(path));
+    }
+
+    /// Adds all of each top-level field of which it has a part.
+    pub(crate) fn widen(&mut self) {
+        self.paths = self.names().map(str::to_owned).collect();
     }
 
     /// Notes that the result has fields in the order of the row.

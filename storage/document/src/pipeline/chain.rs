@@ -40,6 +40,11 @@ impl<H: Host> Chain<H> {
         }
     }
 
+    /// Adds a first stage, before any row.
+    pub(super) fn prepend(&mut self, operator: Box<dyn Operator<H>>) {
+        self.operators.push_front(operator);
+    }
+
     /// Whether rows may go in.
     pub(super) fn is_open(&self) -> bool {
         matches!(self.input, Input::Caller)

@@ -15,8 +15,8 @@ use super::{
 };
 use crate::{
     DocumentError, FieldSet,
-    path::{UsedFields, first_name},
-    raw::{Elements, Writer, same_name},
+    path::first_name,
+    raw::{Elements, merge_fields},
     write_id_key,
 };
 
@@ -38,7 +38,7 @@ pub(super) struct LateFetch {
 }
 
 impl LateFetch {
-    /// `None` unless a low limit follows stages that only select rows, order them or set fields.
+    /// `None` unless a low limit follows stages that only select, order or unwind rows, or set fields.
     pub(super) fn plan(leading: &Leading, stages: &[Written]) -> Option<Self> {
         let is_limit =
             |stage: &Stage| matches!(stage, Stage::Limit(..=MAX_ROWS) | Stage::Sample(..=MAX_ROWS, _));
@@ -48,8 +48,16 @@ impl LateFetch {
         // Without its `_id` a row can't be fetched, and a field that is set twice can lose its position in between.
         let mut set = BTreeSet::from(["_id"]);
         for written in first {
-            match written.stage {
+            let mut names: BTreeSet<_> =
+                optimizer::set_fields(written).map(|(path, _)| first_name(path)).collect();
+            match &written.stage {
                 Stage::Sort(..) | Stage::WindowFields(_) => buffers = true,
+                Stage::Lookup(lookup) => names.extend([first_name(lookup.result.text())]),
+                Stage::Unwind(unwind) if first_name(unwind.path.text()) != "_id" => {
+                    // It can remove its field, but never adds it.
+                    set.insert(first_name(unwind.path.text()));
+                    names.extend(unwind.index.as_ref().map(|index| first_name(index.text())));
+                }
                 Stage::Match(_)
                 | Stage::AddFields(_)
                 | Stage::Skip(_)
@@ -57,8 +65,6 @@ impl LateFetch {
                 | Stage::Sample(..) => {}
                 _ => return None,
             }
-            let names: BTreeSet<_> =
-                optimizer::set_fields(written).map(|(path, _)| first_name(path)).collect();
             if !names.into_iter().all(|name| set.insert(name)) {
                 return None;
             }
@@ -66,7 +72,7 @@ impl LateFetch {
         if !leading.metadata.is_empty() || !buffers && leading.sort.is_empty() {
             return None;
         }
-        let mut early = optimizer::narrow(&mut first.to_vec(), UsedFields::default());
+        let mut early = optimizer::read_fields(first);
         early.add_sort(&leading.sort);
         set.into_iter().for_each(|name| early.add_path(name));
         let early = FieldSet::of_paths(early.into_paths()?);
@@ -101,24 +107,6 @@ impl LateFetch {
     fn is_late(&self, name: &[u8]) -> bool {
         !self.early.contains(name) && self.wanted.as_ref().is_none_or(|wanted| wanted.contains(name))
     }
-
-    /// Appends `row` with the late fields of its `document`. Stages have kept the order of its fields, and put new ones last.
-    fn complete(&self, row: &[u8], document: &[u8], out: &mut Vec<u8>) -> Result<(), DocumentError> {
-        let (mut own, mut stored) = (Elements::of(row)?, Elements::of(document)?);
-        let mut writer = Writer::new(out);
-        while let Some(element) = stored.take()? {
-            let mut later = own;
-            if self.is_late(element.name) {
-                writer.copy(element.whole)?;
-            } else if let Some(next) = later.take()?.filter(|next| same_name(next.name, element.name)) {
-                writer.copy(next.whole)?;
-                own = later;
-            }
-        }
-        writer.copy(own.rest())?;
-        writer.finish();
-        check_size(out)
-    }
 }
 
 /// [`LateFetch`] at work.
@@ -131,7 +119,8 @@ impl<H: Host> Operator<H> for Fetching {
     fn push(&mut self, row: &[u8], out: &mut Vec<u8>, context: &Context<H>) -> Result<Flow, H::Error> {
         let mut id = Vec::new();
         write_id_key(row, &mut id)?;
-        self.plan.complete(row, &context.host.fetch(&self.collection, &id)?, out)?;
+        merge_fields(row, &context.host.fetch(&self.collection, &id)?, |name| self.plan.is_late(name), out)?;
+        check_size(out)?;
         Ok(Flow::Written)
     }
 }

@@ -79,7 +79,7 @@ use memory::Memory;
 use operator::Operator;
 use parse::{Nested, Written};
 use source::Source;
-use stages::{Match, PipelineKind, Sorting, Stage};
+use stages::{Faceting, Match, PipelineKind, Sorting, Stage};
 
 /// A hash table by the keys of values. Its order is that of insertion, whatever the hashes.
 type KeyMap<T> = indexmap::IndexMap<Vec<u8>, T, ahash::RandomState>;
@@ -352,7 +352,12 @@ impl Pipeline {
                 {
                     late = Some(plan);
                 }
-                if sorts {
+                if let Some(Stage::Facet(facet)) = self.first_stage().filter(|_| sorts)
+                    && let Some(faceting) = Faceting::with_sort(facet, &leading.sort, &context)
+                {
+                    operators.push(Box::new(faceting));
+                    done = 1;
+                } else if sorts {
                     operators.push(Box::new(Sorting::new(leading.sort.clone(), leading.rows, &context)));
                 }
                 let mut counted = None;

@@ -27,7 +27,7 @@ pub use field_set::FieldSet;
 pub use glance::{date_field, encoded_field, is_field_surely_sorted};
 pub(crate) use row::Row;
 pub(crate) use value::RawValue;
-pub(crate) use write::{Writer, append, encoded, set_path, unencodable};
+pub(crate) use write::{Writer, append, encoded, merge_fields, set_path, unencodable};
 
 use crate::DocumentError;
 

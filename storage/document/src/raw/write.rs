@@ -2,7 +2,7 @@
 
 use bson::{Bson, Document};
 
-use super::{Elements, RawValue, kind};
+use super::{Elements, RawValue, kind, same_name};
 use crate::{DocumentError, encode, memory};
 
 /// Appends a document or an array to a buffer. Names must not contain NUL.
@@ -174,6 +174,30 @@ pub(crate) fn set_path(
         set_path(parent, below, value, writer.begin_field(kind::DOCUMENT, name.as_bytes()))?;
     }
     writer.copy(elements.rest())?;
+    writer.finish();
+    Ok(())
+}
+
+/// Appends `changed`, which was made of some fields of `original`, with those others that `is_added` accepts. It must have kept the
+/// order of its fields, and put new ones last.
+pub(crate) fn merge_fields(
+    changed: &[u8],
+    original: &[u8],
+    is_added: impl Fn(&[u8]) -> bool,
+    out: &mut Vec<u8>,
+) -> Result<(), DocumentError> {
+    let (mut own, mut others) = (Elements::of(changed)?, Elements::of(original)?);
+    let mut writer = Writer::new(out);
+    while let Some(element) = others.take()? {
+        let mut later = own;
+        if is_added(element.name) {
+            writer.copy(element.whole)?;
+        } else if let Some(next) = later.take()?.filter(|next| same_name(next.name, element.name)) {
+            writer.copy(next.whole)?;
+            own = later;
+        }
+    }
+    writer.copy(own.rest())?;
     writer.finish();
     Ok(())
 }

@@ -12,6 +12,6 @@ mod needs;
 mod origin;
 mod rules;
 
-pub(super) use needs::{narrow, set_fields};
+pub(super) use needs::{narrow, read_fields, set_fields};
 pub(super) use origin::flag;
 pub(super) use rules::{first_rows, reorder};

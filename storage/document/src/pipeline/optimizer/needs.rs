@@ -25,6 +25,25 @@ pub(in crate::pipeline) fn narrow(stages: &mut Vec<Written>, wanted: UsedFields)
     needed
 }
 
+/// The fields that `stages` read of their rows. Unlike [`narrow`], it takes no time for the pipelines of joins.
+pub(in crate::pipeline) fn read_fields(stages: &[Written]) -> UsedFields {
+    let mut used = UsedFields::default();
+    for written in stages.iter().rev() {
+        match written.stage {
+            Stage::Lookup(_) => add_joined_by(written.argument.as_document(), &mut used),
+            _ => used = before(&mut written.clone(), used),
+        }
+    }
+    used
+}
+
+/// Adds the local fields of a `$lookup` with these `options`.
+fn add_joined_by(options: Option<&Document>, used: &mut UsedFields) {
+    let option = |name: &str| options?.get(name);
+    option("localField").and_then(Bson::as_str).into_iter().for_each(|path| used.add_path(path));
+    option("let").into_iter().for_each(|definitions| used.add_expression(definitions));
+}
+
 /// The fields that a stage needs to give the `used` ones.
 fn before(written: &mut Written, mut used: UsedFields) -> UsedFields {
     let (replaced, changed): (Vec<_>, Vec<_>) =
@@ -79,8 +98,7 @@ fn before(written: &mut Written, mut used: UsedFields) -> UsedFields {
             let joined = used.within(lookup.result.text());
             Arc::make_mut(lookup).other.narrow(joined);
             used.add_place(lookup.result.text());
-            option("localField").and_then(Bson::as_str).into_iter().for_each(|path| used.add_path(path));
-            option("let").into_iter().for_each(|definitions| used.add_expression(definitions));
+            add_joined_by(options, &mut used);
         }
         Stage::GraphLookup(lookup) => {
             let mut joined = used.within(lookup.result.text());
@@ -92,7 +110,12 @@ fn before(written: &mut Written, mut used: UsedFields) -> UsedFields {
             option("startWith").into_iter().for_each(|start| used.add_expression(start));
         }
         Stage::UnionWith(union) => Arc::make_mut(union).other.narrow(used.clone()),
-        Stage::GeoNear(_) | Stage::Redact(_) | Stage::Densify(_) => used = UsedFields::all(),
+        Stage::Redact(_) => {
+            used.add_expression(argument);
+            // The expression reads every level.
+            used.widen();
+        }
+        Stage::GeoNear(_) | Stage::Densify(_) => used = UsedFields::all(),
     }
     used
 }

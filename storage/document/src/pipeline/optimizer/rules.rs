@@ -25,7 +25,7 @@ type Rule = fn(&mut Vec<Written>, usize, &Arc<Variables>) -> Result<Option<usize
 
 const RULES: [Rule; 5] = [drop_empty_filter, filter_ahead, limit_ahead, sort_ahead, sort_into_union];
 
-/// Applies the rules until none fits, and tells each sort how many rows are needed.
+/// Applies the rules until none fits, and tells each sort how many rows are needed, and each unwind which.
 pub(in crate::pipeline) fn reorder(
     stages: &mut Vec<Written>,
     variables: &Arc<Variables>,
@@ -43,6 +43,11 @@ pub(in crate::pipeline) fn reorder(
         let rows = first_rows(&stages[at + 1..]);
         if let Stage::Sort(_, wanted) = &mut stages[at].stage {
             *wanted = rows;
+        }
+        if let [Written { stage: Stage::Unwind(unwind), .. }, Written { stage: Stage::Match(next), .. }, ..] =
+            &mut stages[at..]
+        {
+            Arc::make_mut(unwind).precede(next.filter());
         }
     }
     Ok(())

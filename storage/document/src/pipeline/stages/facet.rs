@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use bson::Bson;
 
-use super::{PipelineKind, Scope, Stage};
+use super::{PipelineKind, Scope, Sorting, Stage};
 use crate::{
-    DocumentError, FieldSet, encode,
+    DocumentError, FieldSet, Sort, encode,
     limits::MAX_COMPUTED_BYTES,
     path::check_field_name,
     pipeline::{
@@ -14,6 +14,7 @@ use crate::{
         chain::Chain,
         context::Context,
         operator::{Flow, Operator, check_row, set_metadata},
+        optimizer::first_rows,
         specification::stages,
     },
     raw::{RawValue, WIDE_BYTES, Writer, append, kind},
@@ -56,7 +57,7 @@ impl Facet {
 }
 
 /// [`Facet`] at work.
-pub(super) struct Faceting<H: Host> {
+pub(in crate::pipeline) struct Faceting<H: Host> {
     stage: Arc<Facet>,
     branches: Vec<Branch<H>>,
     bytes: usize,
@@ -134,6 +135,27 @@ impl<H: Host> Faceting<H> {
             })
             .collect();
         Self { stage, branches, bytes: 0, given: false }
+    }
+
+    /// The same for rows that still need `sort`, if one pipeline takes a page and the others count. Only that page is kept.
+    pub(in crate::pipeline) fn with_sort(
+        stage: &Arc<Facet>,
+        sort: &Sort,
+        context: &Context<H>,
+    ) -> Option<Self> {
+        let page = |(_, pipeline): &(String, Pipeline)| match pipeline.first_stage()? {
+            Stage::Count(_) => Some(None),
+            _ => first_rows(&pipeline.stages).map(Some),
+        };
+        let pages = stage.pipelines.iter().map(page).collect::<Option<Vec<_>>>()?;
+        // The memory is shared out for one sort.
+        let mut faceting =
+            (pages.iter().flatten().count() == 1).then(|| Self::new(stage.clone(), context))?;
+        for (branch, rows) in faceting.branches.iter_mut().zip(pages).filter(|(_, rows)| rows.is_some()) {
+            branch.chain.prepend(Box::new(Sorting::new(sort.clone(), rows, context)));
+            branch.fields = None;
+        }
+        Some(faceting)
     }
 
     fn take(

@@ -17,11 +17,16 @@ use crate::{
         Host, KeyMap,
         context::Context,
         join::{Finder, SubPipeline},
+        memory::Reservation,
         operator::{Flow, Operator},
         plain_path,
     },
     raw::{RawValue, Writer, kind},
 };
+
+/// The memory for earlier results, and what each takes beside its bytes.
+const MAX_KNOWN_BYTES: usize = 2 << 20;
+const KNOWN_ENTRY_BYTES: usize = 96;
 
 /// Adds an array of the documents that can be reached from a row, in the order of the search.
 #[derive(Clone)]
@@ -117,10 +122,10 @@ impl GraphLookup {
         })
     }
 
-    /// The array of the documents that can be reached from `row`.
+    /// The array of the documents that can be reached from `start`.
     fn search<H: Host>(
         &self,
-        row: &[u8],
+        start: RawValue<'_>,
         finder: &mut Finder<H>,
         context: &Context<H>,
     ) -> Result<Vec<u8>, H::Error> {
@@ -134,7 +139,7 @@ impl GraphLookup {
             key_bytes: 0,
             found: Writer::new(&mut found),
         };
-        each_value(self.start.of_row(&context.row(row))?, &[], &mut |value| walk.follow(value))?;
+        each_value(start, &[], &mut |value| walk.follow(value))?;
         let mut level = 0;
         while !walk.frontier.is_empty() && level <= self.max_depth {
             let frontier = mem::take(&mut walk.frontier);
@@ -216,18 +221,45 @@ fn wrong(code: i32, text: String) -> DocumentError {
 pub(super) struct Searching<H: Host> {
     stage: Arc<GraphLookup>,
     finder: Finder<H>,
+    /// Earlier results, by the type and the bytes of their start.
+    known: KeyMap<Vec<u8>>,
+    known_bytes: usize,
+    held: Reservation,
 }
 
 impl<H: Host> Searching<H> {
-    pub(super) fn new(stage: Arc<GraphLookup>) -> Self {
-        Self { stage, finder: Finder::new(true) }
+    pub(super) fn new(stage: Arc<GraphLookup>, context: &Context<H>) -> Self {
+        Self {
+            stage,
+            finder: Finder::new(true),
+            known: KeyMap::default(),
+            known_bytes: 0,
+            held: context.memory.reserve(),
+        }
     }
 }
 
 impl<H: Host> Operator<H> for Searching<H> {
     fn push(&mut self, row: &[u8], out: &mut Vec<u8>, context: &Context<H>) -> Result<Flow, H::Error> {
-        let found = self.stage.search(row, &mut self.finder, context)?;
+        let fields = context.row(row);
+        let start = self.stage.start.of_row(&fields)?;
+        let mut key = vec![start.kind(), start.is_missing().into()];
+        start.write(&mut key)?;
+        if let Some(found) = self.known.get(&key) {
+            self.stage.result.add(row, RawValue::Array(found), out)?;
+            return Ok(Flow::Written);
+        }
+        let found = self.stage.search(start, &mut self.finder, context)?;
         self.stage.result.add(row, RawValue::Array(&found), out)?;
+        let bytes = KNOWN_ENTRY_BYTES + key.capacity() + found.capacity();
+        // It takes memory from other stages, which must then be able to spill.
+        if context.memory.may_spill()
+            && bytes <= context.memory.spare().min(MAX_KNOWN_BYTES - self.known_bytes)
+        {
+            self.known_bytes += bytes;
+            self.held.add(bytes);
+            self.known.insert(key, found);
+        }
         Ok(Flow::Written)
     }
 }

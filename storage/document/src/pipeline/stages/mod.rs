@@ -27,6 +27,7 @@ mod window;
 
 use std::sync::Arc;
 
+pub(super) use facet::Faceting;
 pub(super) use filtering::Match;
 pub(super) use sorting::Sorting;
 pub(super) use stage::Stage;

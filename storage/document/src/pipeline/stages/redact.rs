@@ -3,7 +3,13 @@
 use bson::{Bson, Document, bson};
 
 use super::Scope;
-use crate::{DocumentError, Variables, expression::Expression, pipeline::operator::Transform, work};
+use crate::{
+    DocumentError, Variables,
+    expression::Expression,
+    pipeline::operator::{Flow, Transform},
+    raw::{Declined, Elements, RawValue, Row, Writer, append, kind},
+    work,
+};
 
 /// The values of the stage's three variables.
 const DECISIONS: [(&str, &str); 3] = [("DESCEND", "descend"), ("PRUNE", "prune"), ("KEEP", "keep")];
@@ -85,6 +91,39 @@ impl Redact {
             other => Some(other),
         })
     }
+
+    /// The decision on an encoded `level`; `Written` is to descend.
+    fn flow(&self, level: &Row<'_>) -> Result<Flow, Declined> {
+        match self.decision.in_place(level)? {
+            RawValue::Text(b"keep") => Ok(Flow::Same),
+            RawValue::Text(b"prune") => Ok(Flow::Nothing),
+            RawValue::Text(b"descend") if self.with_root.is_none() => Ok(Flow::Written),
+            _ => Err(Declined),
+        }
+    }
+
+    /// Appends what remains within a document or an array of `row`.
+    fn descend(&self, of: u8, bytes: &[u8], row: &Row<'_>, out: &mut Vec<u8>) -> Result<(), Declined> {
+        let (mut elements, mut left) = (Elements::of(bytes)?, Writer::new(out));
+        while let Some(element) = elements.take()? {
+            let flow = match element.kind {
+                kind::DOCUMENT => row.within(element.value, |level| self.flow(level))?,
+                kind::ARRAY => Flow::Written,
+                _ => Flow::Same,
+            };
+            let out = match (flow, of) {
+                (Flow::Nothing, _) => continue,
+                (_, kind::ARRAY) => left.begin_element(element.kind),
+                _ => left.begin_field(element.kind, element.name),
+            };
+            match flow {
+                Flow::Written => self.descend(element.kind, element.value, row, out)?,
+                _ => append(out, element.value)?,
+            }
+        }
+        left.finish();
+        Ok(())
+    }
 }
 
 /// Whether an expression reads `$$ROOT`. The recursion is as deep as the expression.
@@ -106,6 +145,32 @@ fn with_decisions(variables: &Variables) -> Variables {
 impl Transform for Redact {
     fn apply(&self, row: Document, variables: &Variables) -> Result<Option<Document>, DocumentError> {
         let root = self.with_root.as_ref().map(|_| crate::memory::copy_document(&row)).transpose()?;
-        self.redact(row, root.as_ref(), &with_decisions(variables))
+        self.redact(row, root.as_ref(), variables)
+    }
+
+    fn in_place(&self, row: &Row<'_>, out: &mut Vec<u8>) -> Result<Option<Flow>, DocumentError> {
+        Ok(self.flow(row).ok().filter(|flow| {
+            *flow != Flow::Written || self.descend(kind::DOCUMENT, row.bytes(), row, out).is_ok()
+        }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::random_document;
+
+    #[test]
+    fn an_encoded_row_loses_what_the_decoded_one_does() {
+        let (mut random, variables) = (coffer_testkit::seeded(), Default::default());
+        let text = bson!({"$cond": [{"$isNumber": "$a"}, "$$PRUNE", {"$cond": [{"$isArray": "$b"}, "$$KEEP", "$$DESCEND"]}]});
+        let stage = Redact::parse(&text, &Scope { variables: &variables, depth: 0, index: 0 }).unwrap();
+        for _ in 0..10_000 {
+            let document = random_document(&mut random, 4);
+            let (bytes, mut out) = (document.to_vec().unwrap(), Vec::new());
+            let flow = stage.in_place(&Row::new(&bytes, &variables), &mut out).unwrap().unwrap();
+            let left = (flow != Flow::Nothing).then_some(if flow == Flow::Same { bytes } else { out });
+            assert_eq!(left, stage.apply(document, &variables).unwrap().map(|left| left.to_vec().unwrap()));
+        }
     }
 }

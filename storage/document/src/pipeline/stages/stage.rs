@@ -184,7 +184,10 @@ impl Stage {
 
     /// Whether [`Stage::in_place`] can apply it.
     pub(in crate::pipeline) fn works_in_place(&self) -> bool {
-        matches!(self, Self::Match(_) | Self::Project(_) | Self::AddFields(_) | Self::ReplaceRoot(_))
+        matches!(
+            self,
+            Self::Match(_) | Self::Project(_) | Self::AddFields(_) | Self::ReplaceRoot(_) | Self::Redact(_)
+        )
     }
 
     /// Applies a stage without a state; `None` leaves the row to its operator.
@@ -194,6 +197,7 @@ impl Stage {
             Self::Project(stage) => stage.in_place(row, out),
             Self::AddFields(stage) => stage.in_place(row, out),
             Self::ReplaceRoot(stage) => stage.in_place(row, out),
+            Self::Redact(stage) => stage.in_place(row, out),
             _ => return None,
         };
         flow.ok()?
@@ -217,7 +221,7 @@ impl Stage {
             Self::Group(stage) => Box::new(Grouping::new(stage.clone(), context)),
             Self::BucketAuto(stage) => Box::new(Bucketing::new(stage.clone(), context)),
             Self::Lookup(stage) => Box::new(LookingUp::new(stage.clone())),
-            Self::GraphLookup(stage) => Box::new(Searching::new(stage.clone())),
+            Self::GraphLookup(stage) => Box::new(Searching::new(stage.clone(), context)),
             Self::UnionWith(stage) => Box::new(Uniting(stage.clone())),
             Self::Facet(stage) => Box::new(Faceting::new(stage.clone(), context)),
             Self::WindowFields(stage) => Box::new(Windowing::new(stage.clone(), context)),

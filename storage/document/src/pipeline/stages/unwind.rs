@@ -5,7 +5,7 @@ use std::{mem, sync::Arc};
 use bson::Bson;
 
 use crate::{
-    DocumentError,
+    DocumentError, FieldSet, Filter,
     compare::type_name,
     pipeline::{
         Host,
@@ -13,14 +13,17 @@ use crate::{
         operator::{Flow, Operator},
         plain_path::PlainPath,
     },
-    raw::{Elements, RawValue, append},
+    raw::{Elements, RawValue, WIDE_BYTES, append},
 };
 
 /// Outputs a row for each element of an array.
+#[derive(Clone)]
 pub(in crate::pipeline) struct Unwind {
     pub(in crate::pipeline) path: PlainPath,
     pub(in crate::pipeline) index: Option<PlainPath>,
     preserve: bool,
+    /// The filter of the next stage with its fields. A wide row is not copied for an element that it rejects.
+    next_filter: Option<(Filter, FieldSet)>,
 }
 
 impl Unwind {
@@ -80,7 +83,14 @@ impl Unwind {
                 format!("path option to $unwind stage should be prefixed with a '$': {path}"),
             )
         })?;
-        Ok(Self { path: PlainPath::parse(path)?, index, preserve })
+        Ok(Self { path: PlainPath::parse(path)?, index, preserve, next_filter: None })
+    }
+
+    /// Tells it the filter of the next stage.
+    pub(in crate::pipeline) fn precede(&mut self, filter: &Filter) {
+        let paths =
+            filter.paths().map(|paths| paths.into_iter().map(|path| path.text()).chain([self.path.text()]));
+        self.next_filter = paths.map(|paths| (filter.clone(), FieldSet::of_paths(paths)));
     }
 
     /// Writes `row` with `value` in place of its array, and with the index of that element.
@@ -119,6 +129,8 @@ pub(super) struct Unwinding {
     /// The current input row without its elements, and those after the first. Both are empty between rows.
     row: Vec<u8>,
     elements: Vec<u8>,
+    /// The fields of a wide `row` that the next filter reads; otherwise empty.
+    tested: Vec<u8>,
     /// The position and the index of the next element.
     position: usize,
     index: i64,
@@ -126,7 +138,7 @@ pub(super) struct Unwinding {
 
 impl Unwinding {
     pub(super) fn new(stage: Arc<Unwind>) -> Self {
-        Self { stage, row: Vec::new(), elements: Vec::new(), position: 0, index: 0 }
+        Self { stage, row: Vec::new(), elements: Vec::new(), tested: Vec::new(), position: 0, index: 0 }
     }
 
     fn begin(&mut self, row: &[u8], out: &mut Vec<u8>) -> Result<Flow, DocumentError> {
@@ -147,21 +159,38 @@ impl Unwinding {
             stage.path.write(row, RawValue::Null, &mut self.row)?;
             append(&mut self.elements, elements.rest())?;
             self.index = 1;
+            if let Some((_, fields)) = stage.next_filter.as_ref().filter(|_| self.row.len() >= WIDE_BYTES) {
+                fields.copy(&self.row, &mut self.tested)?;
+            }
         }
         Ok(Flow::Written)
     }
 
     fn advance(&mut self, out: &mut Vec<u8>) -> Result<bool, DocumentError> {
-        let Some(element) = Elements::resume(&self.elements[self.position..]).take()? else {
+        while out.is_empty()
+            && let Some(element) = Elements::resume(&self.elements[self.position..]).take()?
+        {
+            if !self.is_rejected(element.read()?, out)? {
+                self.stage.write(&self.row, element.read()?, RawValue::Int64(self.index), out)?;
+            }
+            self.position += element.whole.len();
+            self.index += 1;
+        }
+        if self.position == self.elements.len() {
+            (self.row, self.elements, self.tested, self.position) = Default::default();
+        }
+        Ok(!out.is_empty())
+    }
+
+    /// Whether the next stage would drop the row of this element. Leaves `scratch` empty.
+    fn is_rejected(&self, element: RawValue<'_>, scratch: &mut Vec<u8>) -> Result<bool, DocumentError> {
+        let (Some((filter, _)), false) = (&self.stage.next_filter, self.tested.is_empty()) else {
             return Ok(false);
         };
-        self.stage.write(&self.row, element.read()?, RawValue::Int64(self.index), out)?;
-        self.position += element.whole.len();
-        self.index += 1;
-        if self.position == self.elements.len() {
-            (self.row, self.elements, self.position) = Default::default();
-        }
-        Ok(true)
+        self.stage.write(&self.tested, element, RawValue::Int64(self.index), scratch)?;
+        let matches = filter.matches_encoded(scratch)?;
+        scratch.clear();
+        Ok(!matches)
     }
 }
 

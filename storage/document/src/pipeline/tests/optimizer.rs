@@ -107,8 +107,23 @@ fn stages(random: &mut impl RngExt, depth: usize) -> Vec<Bson> {
             3 => bson!({"$project": {one: read, third: 1}}),
             4 => bson!({"$project": {one: number % 2, other: number % 2}}),
             5 => bson!({"$project": {"a": {"$size": read}, one: 1}}),
+            6 if number == 1 => bson!({"$redact": {"$cond": [{"$eq": [read, 1]}, "$$PRUNE", "$$DESCEND"]}}),
+            6 if number == 2 => bson!({"$replaceWith": {"$mergeObjects": [{"b": read}, "$$ROOT"]}}),
+            7 if number == 1 => {
+                bson!({"$project": {"a": {"$getField": {"field": "a", "input": read}}, "j": 1}})
+            }
+            7 if number == 2 => bson!({"$group": {
+                "_id": read,
+                "j": {"$topN": {"n": 2, "sortBy": {one: 1}, "output": "$$ROOT"}},
+                "a": {"$lastN": {"n": 2, "input": "$$ROOT"}},
+            }}),
             6 | 7 => bson!({"$set": {one: read}}),
             8 => bson!({"$unset": one}),
+            9 if number == 1 => {
+                all.push(bson!({"$sort": {one: -1}}));
+                let page = bson!([{"$skip": 1}, {"$limit": 3}, {"$project": {other: 1}}]);
+                bson!({"$facet": {"a": [{"$count": "a"}], "j": page}})
+            }
             9..12 => {
                 all.push(bson!({"$sort": {one: 1, other: -1}}));
                 bson!({"$limit": number + 2})
@@ -116,6 +131,10 @@ fn stages(random: &mut impl RngExt, depth: usize) -> Vec<Bson> {
             12 if number == 1 => bson!({"$skip": 1}),
             12 if number == 2 => bson!({"$replaceWith": {"$first": "$j"}}),
             12 => bson!({"$project": {"a": {"$slice": ["$j", 1]}, "b": {"$arrayElemAt": ["$j", -1]}}}),
+            13 if number == 1 => {
+                all.push(bson!({"$unwind": {"path": "$j", "includeArrayIndex": third}}));
+                bson!({"$match": {"$or": [{"j": 1}, {one: 1}, {other: 2}]}})
+            }
             13 => bson!({"$unwind": read}),
             14 => {
                 bson!({"$unwind": {"path": read, "includeArrayIndex": one, "preserveNullAndEmptyArrays": true}})
@@ -167,11 +186,14 @@ fn the_rows_are_those_of_the_pipeline_as_it_is_written() {
 #[test]
 fn fields_that_are_fetched_behind_a_limit_are_those_that_would_have_travelled() {
     let (mut random, mut fetching) = (seeded(), 0);
-    for _ in 0..4000 {
+    for _ in 0..9000 {
         let host = collection(&mut random);
         let mut stages = Vec::from_iter((0..random.random_range(1..4)).map(|_| {
             let (one, other) = (path(&mut random), path(&mut random));
-            match random.random_range(0..6) {
+            match random.random_range(0..9) {
+                6 => doc! {"$unwind": {"path": format!("${one}"), "preserveNullAndEmptyArrays": true}},
+                7 => doc! {"$unwind": {"path": format!("${one}"), "includeArrayIndex": other}},
+                8 => doc! {"$lookup": {"from": "c", "localField": one, "foreignField": "_id", "as": other}},
                 0 | 1 => doc! {"$sort": {one: 1}},
                 2 => doc! {"$set": {one: format!("${other}")}},
                 3 => doc! {"$set": {"new": format!("${other}")}},
