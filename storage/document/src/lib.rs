@@ -110,8 +110,8 @@ pub use pipeline::{
     Preparation, Random, ScanRows, Take, Target, Temporary, View, Views, WhenMatched, WhenNotMatched,
 };
 pub use plan::{
-    CountKeys, Direction, GroupEnds, Hint, IndexCandidate, IndexRange, Match, Matches, Nearest, Plan,
-    PlanRequest, ReadCollection, Scan, Source, Stored, Stream, best_by_trial, plan, plans,
+    CountKeys, Direction, GroupEnds, Hint, IndexCandidate, IndexRange, Match, Matches, MetDocuments, Nearest,
+    Plan, PlanRequest, ReadCollection, Scan, Source, Stored, Stream, best_by_trial, plan, plans,
 };
 pub use projection::{AddFields, ProjectStage, Projection, ReplaceRoot};
 pub use raw::{FieldSet, date_field, encoded_field, is_field_surely_sorted};

@@ -4,21 +4,17 @@
 //! the first scan with one of them, at the first of them. So correctness needs no memory of earlier documents; that
 //! only saves work.
 
-use std::{collections::BTreeSet, fmt};
+use std::fmt;
 
 use bson::Document;
 
 use super::{
-    Direction, IndexCandidate, KeyRange, Match, Plan, ReadCollection, Scan, Source, Stored,
+    Direction, IndexCandidate, KeyRange, Match, MetDocuments, Plan, ReadCollection, Scan, Source, Stored,
     ranked::{BestScores, Ranking},
     read_collection::Stream,
     rejected::Rejected,
 };
 use crate::{DocumentError, FieldReader, Filter, IndexEntries, IndexSpec, encode_key, split_record_key};
-
-/// Memory for the `_id`s of documents already found. An array has an entry for each element, each of which would read
-/// the document again.
-const MAX_MET_BYTES: usize = 1 << 20;
 
 /// The matches of a request, in the order of the plan. Created by [`Plan::matches`].
 pub struct Matches<'v, V: ReadCollection> {
@@ -35,9 +31,10 @@ pub struct Matches<'v, V: ReadCollection> {
     next_scan: usize,
     /// Why there is no entry after the last one, of merged scans: for callers that request more.
     failed: Option<V::Error>,
-    /// The `_id`s of documents whose further entries don't count: a shortcut, limited by memory.
-    met: BTreeSet<Vec<u8>>,
-    met_bytes: usize,
+    /// The documents whose further entries don't count.
+    met: MetDocuments,
+    /// Whether its caller looks into the matches.
+    needs_documents: bool,
     best: BestScores,
     rejected: Rejected,
     keys_examined: u64,
@@ -111,13 +108,28 @@ impl<'v, V: ReadCollection> Matches<'v, V> {
             open: Vec::new(),
             next_scan: 0,
             failed: None,
-            met: BTreeSet::new(),
-            met_bytes: 0,
+            met: MetDocuments::default(),
+            needs_documents: true,
             best: BestScores::default(),
             rejected: Rejected::default(),
             keys_examined: 0,
             documents_examined: 0,
         }
+    }
+
+    /// Goes on with what the plan has `met` so far. Without `needs_documents`, those of its matches can be empty.
+    #[must_use]
+    pub fn resuming(self, mut met: MetDocuments, needs_documents: bool) -> Self {
+        // Merged scans can reach a document before the key at which it counts, and ranges of `_id` have other keys.
+        met.is_complete &= self.plan.repeats
+            && !self.plan.merged
+            && self.plan.scans.iter().all(|scan| scan.source != Source::Collection);
+        Self { met, needs_documents, ..self }
+    }
+
+    /// For [`Matches::resuming`].
+    pub fn into_met(self) -> MetDocuments {
+        self.met
     }
 
     /// Index entries read so far: `totalKeysExamined` of `executionStats`.
@@ -309,7 +321,8 @@ impl<'v, V: ReadCollection> Matches<'v, V> {
                         return Ok(None);
                     }
                 }
-                let document = if self.plan.covered && rank.is_some() {
+                let is_only_counted = self.met.is_complete && !self.needs_documents && !self.plan.filters;
+                let document = if is_only_counted || self.plan.covered && rank.is_some() {
                     Document::new().into()
                 } else if self.plan.covered {
                     Stored::from_encoded(spec.shown_encoded(&key, value, multikey).ok_or_else(damaged)?)?
@@ -328,15 +341,16 @@ impl<'v, V: ReadCollection> Matches<'v, V> {
             }
             (Content::Value(_), Source::Collection) => return Ok(None),
         };
-        if self.plan.repeats {
+        if self.met.is_complete {
+            self.met.insert(&key[id_start..]);
+        } else if self.plan.repeats {
             // The document doesn't know its sequence number.
             let (fields, record_key) = key.split_at(id_start);
             let own = [fields, split_record_key(record_key).1].concat();
             let is_first = self.is_first_stored(scan, &own, &mut document)?;
             // Merged scans can reach a document before the key at which it counts.
-            if (is_first || !self.plan.merged) && self.met_bytes < MAX_MET_BYTES {
-                self.met_bytes += key.len() - id_start;
-                self.met.insert(key[id_start..].to_vec());
+            if is_first || !self.plan.merged {
+                self.met.insert(record_key);
             }
             if !is_first {
                 return Ok(None);

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use bson::Document;
 use coffer_document::ErrorCode;
 use coffer_document::{
-    Direction, Filter, GroupEnds, Hint, IndexCandidate, IndexSpec, KeyRange, Match, Metadata, Nearest, Plan,
-    PlanRequest, Scan, Sort, Source,
+    Direction, Filter, GroupEnds, Hint, IndexCandidate, IndexSpec, KeyRange, Match, MetDocuments, Metadata,
+    Nearest, Plan, PlanRequest, Scan, Sort, Source,
 };
 use coffer_proto::internal::v1::CollectionRecord;
 
@@ -30,6 +30,9 @@ use crate::{
 
 /// A scan reports its documents in steps, so that the log shows how far it got before a deadline.
 const COUNTED_TOGETHER: u64 = 1024;
+
+/// What a paused search keeps of the documents that it has met. Idle cursors don't count that.
+const MAX_IDLE_MET_BYTES: usize = 16 << 10;
 
 /// The input of a search in a collection.
 pub struct SearchRequest<'a> {
@@ -105,6 +108,7 @@ pub struct Search {
     plan: Plan,
     metadata: Metadata,
     progress: Vec<Progress>,
+    met: MetDocuments,
     /// Instead of the progress, for a `$near`.
     nearest: Option<Box<Nearest>>,
     is_done: bool,
@@ -166,6 +170,7 @@ impl Search {
             metadata: wanted.metadata,
             plan,
             progress: Vec::new(),
+            met: MetDocuments::at_start(),
             reader: reader.clone(),
         }))
     }
@@ -236,6 +241,15 @@ impl Search {
     pub fn run(
         &mut self,
         prepare: Prepare<'_>,
+        take: impl FnMut(Found<'_>) -> Result<bool, StorageError>,
+    ) -> Result<(), StorageError> {
+        self.advance(Some(prepare), take)
+    }
+
+    /// As [`Search::run`]. Without `prepare`, `take` only counts.
+    fn advance(
+        &mut self,
+        prepare: Option<Prepare<'_>>,
         mut take: impl FnMut(Found<'_>) -> Result<bool, StorageError>,
     ) -> Result<(), StorageError> {
         if self.is_done {
@@ -246,6 +260,7 @@ impl Search {
             (self.is_done, self.nearest) = (result.is_err() || nearest.is_done(), Some(nearest));
             return result;
         }
+        let mut met = std::mem::take(&mut self.met);
         let view = self.view();
         if self.progress.is_empty() {
             view.count_usage(&self.plan);
@@ -257,10 +272,20 @@ impl Search {
         };
         let paused = match plain {
             Some(scan) if self.metadata.is_empty() && !self.filter.searches() => {
-                self.scan_in_place(scan, prepare, take)
+                // For a count, other threads pass on nothing of a match.
+                self.scan_in_place(scan, prepare.unwrap_or(&|_, _| true), take)
             }
-            _ => self.follow_plan(&view, &candidates, |document| take(Found::Stored(document))),
+            _ => self.follow_plan(
+                &view,
+                &candidates,
+                &mut met,
+                prepare.is_some() || self.has_metadata(),
+                |document| take(Found::Stored(document)),
+            ),
         };
+        if met.bytes() <= MAX_IDLE_MET_BYTES {
+            self.met = met;
+        }
         self.is_done = !matches!(paused, Ok(Some(_)));
         self.progress = paused?.unwrap_or_default();
         Ok(())
@@ -315,13 +340,18 @@ impl Search {
         &self,
         view: &CollectionReader<'_>,
         candidates: &[IndexCandidate<'_>],
+        met: &mut MetDocuments,
+        needs_documents: bool,
         mut take: impl FnMut(StoredDocument<'_>) -> Result<bool, StorageError>,
     ) -> Result<Option<Vec<Progress>>, StorageError> {
         if let Some(scan) = self.plan.scan_of_copies(candidates).filter(|_| self.metadata.is_empty()) {
             return scan_copies(view, scan, &self.progress, &self.reader.examined, take);
         }
         let resumed = ResumedReader::new(view, &self.plan, &self.progress);
-        let mut matches = self.plan.matches(&resumed, &self.tested, candidates);
+        let mut matches = self
+            .plan
+            .matches(&resumed, &self.tested, candidates)
+            .resuming(std::mem::take(met), needs_documents);
         let result = loop {
             match matches.next() {
                 None => break Ok(true),
@@ -334,7 +364,7 @@ impl Search {
             }
         };
         self.reader.examined.add(matches.keys_examined(), matches.documents_examined());
-        drop(matches);
+        *met = matches.into_met();
         Ok((!result?).then(|| resumed.progress()))
     }
 
@@ -387,8 +417,7 @@ impl Search {
             return Ok(0);
         }
         if !self.plan.counts_by_keys() || self.plan.is_merged() {
-            // Other threads pass on nothing of a match.
-            self.run(&|_, _| true, |_| {
+            self.advance(None, |_| {
                 passed += 1;
                 Ok(passed < most)
             })?;

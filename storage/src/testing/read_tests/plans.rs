@@ -254,3 +254,14 @@ fn entries_with_equal_keys_keep_their_own_types_and_ids() {
         assert_eq!(found, [Bson::Null, bson!(1), bson!(2_i64), bson!("x")]);
     }
 }
+
+#[test]
+fn a_document_that_several_scans_find_is_read_once_and_not_for_a_count() {
+    let reads = orders();
+    // Six of the held ones are early too.
+    let query =
+        FindQuery { filter: doc! {"$or": [{"status": "held"}, {"at": {"$lt": 300}}]}, ..reads.query("c") };
+    assert_eq!(examined(&reads, Operation::Count(query.clone())), (420, 0));
+    assert_eq!(examined(&reads, Operation::Find(query.clone())), (420, 414));
+    assert_eq!(rows(reads.node.engine.queries().find(FindQuery { skip: 130, ..query }).unwrap()).len(), 284);
+}

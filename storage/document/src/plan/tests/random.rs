@@ -356,6 +356,9 @@ fn check(
         .collect();
     let mut matches = plan.matches(store, filter, &candidates);
     let found: Vec<_> = matches.by_ref().map(Result::unwrap).collect();
+    let remembering =
+        plan.matches(store, filter, &candidates).resuming(crate::MetDocuments::nearly_full(), false);
+    assert!(remembering.map(|found| found.unwrap().id).eq(found.iter().map(|found| found.id.clone())));
     let mut ids: Vec<&Vec<u8>> = found.iter().map(|found| &found.id).collect();
     if !sort.is_empty() && !plan.needs_sort() {
         for pair in ids.windows(2) {
