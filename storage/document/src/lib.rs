@@ -117,5 +117,5 @@ pub use projection::{AddFields, ProjectStage, Projection, ReplaceRoot};
 pub use raw::{FieldSet, date_field, encoded_field, is_field_surely_sorted};
 pub use record_key::{sequence_key, sequence_of, split_record_key};
 pub use sort::{Sort, SortKey};
-pub use update::{Update, UpdateSpec, Updated};
+pub use update::{Excerpt, Update, UpdateSpec, Updated};
 pub use work::steps_taken;

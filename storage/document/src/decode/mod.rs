@@ -18,8 +18,8 @@ pub(crate) use build::{malformed, value as decode_value};
 pub use field_reader::FieldReader;
 pub(crate) use measure::{check_nesting, measure, too_deep, value_length};
 pub(crate) use scan::scan;
-pub(crate) use storable::check_storable;
 pub use storable::is_surely_storable;
+pub(crate) use storable::{check_length, check_storable};
 
 use crate::ErrorCode;
 use crate::{

@@ -41,12 +41,21 @@ pub(crate) fn check_storable(
     let too_deep =
         |_| DocumentError::overflow(format!("the document is nested deeper than {nesting} levels"));
     let length = Limits { nesting, ..Limits::default() }.measure(document).map_err(too_deep)?;
+    check_length(length, too_large)?;
+    check_names_and_id(document, rules, allows_dollar)
+}
+
+/// Checks the size of such a document, or of some of its fields.
+pub(crate) fn check_length(
+    length: usize,
+    too_large: fn(String) -> DocumentError,
+) -> Result<(), DocumentError> {
     if length > MAX_DOCUMENT_BYTES {
         return Err(too_large(format!(
             "the resulting document has {length} bytes; at most {MAX_DOCUMENT_BYTES} are allowed"
         )));
     }
-    check_names_and_id(document, rules, allows_dollar)
+    Ok(())
 }
 
 /// Checks the top-level field names and `_id`.

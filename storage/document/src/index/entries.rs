@@ -112,15 +112,19 @@ impl IndexSpec {
 
     /// A reader of the fields on which the entries in `indexes` depend.
     pub fn field_reader<'i>(indexes: impl IntoIterator<Item = &'i Self>) -> FieldReader {
+        Self::paths_read(indexes).map_or_else(FieldReader::of_all, FieldReader::of_paths)
+    }
+
+    /// The paths on which the entries of `indexes` depend, and `_id`; `None` for whole documents.
+    pub(crate) fn paths_read<'i>(indexes: impl IntoIterator<Item = &'i Self>) -> Option<Vec<&'i str>> {
         let mut paths = vec!["_id"];
         for index in indexes {
-            let tested = index.partial().map_or(Some(Vec::new()), |filter| filter.paths());
-            let (Some(own), Some(tested), false) = (index.paths(), tested, index.holds_documents) else {
-                return FieldReader::of_all();
-            };
-            paths.extend(own.into_iter().chain(tested.into_iter().map(|path| path.text())));
+            paths.extend(index.paths().filter(|_| !index.holds_documents)?);
+            if let Some(filter) = index.partial() {
+                paths.extend(filter.paths()?.into_iter().map(|path| path.text()));
+            }
         }
-        FieldReader::of_paths(paths)
+        Some(paths)
     }
 
     /// Whether a quick look shows that an update leaves the entries of a document as they are.

@@ -17,6 +17,7 @@
 //! | `array_filters` | the elements selected by `$[identifier]` |
 //! | `pipeline` | updates with aggregation stages |
 //! | `delta`, `diff`, `description` | what changed, for change events |
+//! | `excerpt` | the fields of a stored document that are decoded |
 //! | `upsert` | the document to insert if none matched |
 
 mod add_to_set;
@@ -31,6 +32,7 @@ mod delta;
 mod description;
 mod diff;
 mod element_sort;
+mod excerpt;
 mod modifier;
 mod node;
 mod operators;
@@ -48,6 +50,7 @@ use std::{cell::Cell, fmt, sync::Arc};
 
 use bson::{Bson, Document, oid::ObjectId};
 
+pub use excerpt::Excerpt;
 pub use update_spec::UpdateSpec;
 
 use crate::ErrorCode;

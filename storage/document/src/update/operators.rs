@@ -61,6 +61,12 @@ impl Operators {
         self.positional
     }
 
+    /// The top-level fields that it reads or changes; `None` unless it names them all.
+    pub(super) fn top_level(&self) -> Option<impl Iterator<Item = &str>> {
+        let Node::Names(Names { named, matched: None }) = &self.root else { return None };
+        Some(named.keys().map(|component| component.name.as_str()))
+    }
+
     /// Whether a `$rename` moves a field of `document` into its `_id`, which is rejected even if the value stays the
     /// same.
     ///

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use coffer_document::{DocumentError, Filter, Projection, Variables, decode_argument};
+use coffer_document::{DocumentError, Excerpt, Filter, Projection, Variables, decode_argument};
 use coffer_proto::internal::v1::{CommandResult, DeleteDocuments};
 
 use super::{
@@ -25,12 +25,12 @@ pub fn delete(
     let searched = WriteTarget::new(evaluation, &collection);
     wanted.filter = searched.bound(&wanted.filter)?;
     let mut writer = Writer::new(evaluation, collection.clone(), true);
+    wanted.excerpt = writer.only_readers().filter(|_| !action.return_document).and_then(Excerpt::of_delete);
     let taken = searched.take(&wanted, None, |found| {
         if action.return_document && !action.multi {
-            result.document =
-                show(projection.as_ref(), &found.document, &found.document, &wanted.filter)?.into();
+            result.document = show(projection.as_ref(), &found.fields, &found.fields, &wanted.filter)?.into();
         }
-        let written = writer.delete(&found.id, &found.document)?;
+        let written = writer.delete(&found.id, &found.fields)?;
         result.deleted += 1;
         Ok(written)
     });

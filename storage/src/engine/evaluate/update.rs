@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bson::{Bson, Document, oid::ObjectId};
 use coffer_document::{
-    DocumentError, Filter, Match, Metadata, Projection, Update, Updated, Variables, decode_argument,
+    DocumentError, Excerpt, Filter, Metadata, Projection, Update, Updated, Variables, decode_argument,
     decode_document, encode_key,
 };
 use coffer_keyring::planted;
@@ -13,7 +13,7 @@ use coffer_proto::internal::v1::{CommandResult, ReturnDocument, UpdateDocuments}
 use super::{
     Evaluation,
     refusal::{command_error, separate},
-    selection::{Selection, WindowEnd, WriteTarget},
+    selection::{Selected, Selection, WindowEnd, WriteTarget},
     time_series,
     writer::Writer,
 };
@@ -46,6 +46,9 @@ pub fn update(
         let searched = WriteTarget::new(evaluation, &collection);
         request.wanted.filter = searched.bound(&request.wanted.filter)?;
         let mut writer = Writer::new(evaluation, collection.clone(), action.bypass_validation);
+        if let Some(indexes) = writer.only_readers().filter(|_| request.projection.is_none()) {
+            request.wanted.excerpt = Excerpt::of_update(&request.update, &request.wanted.filter, indexes);
+        }
         let may_change = |path: &str| request.update.may_change(path);
         let taken = searched.take(&request.wanted, Some(&may_change), |found| {
             request.change(&mut writer, &found, &mut result)
@@ -128,10 +131,10 @@ impl Request {
     fn change(
         &self,
         writer: &mut Writer<'_, '_>,
-        found: &Match,
+        found: &Selected<'_>,
         result: &mut CommandResult,
     ) -> Result<usize, StorageError> {
-        let before = &found.document;
+        let before = &found.fields;
         // Counted even if it fails, as in MongoDB.
         result.matched += 1;
         let (updated, description) = match writer.records_events() {
@@ -142,7 +145,7 @@ impl Request {
             Updated::Unchanged => (None, 0),
             Updated::Changed(after) => {
                 let written =
-                    writer.replace(&found.id, before, &after, to_bytes(&after)?.into(), description);
+                    writer.replace(&found.id, before, &after, found.encode_with(&after)?.into(), description);
                 let written = written.map_err(|error| writer.explained(error, &after))?;
                 result.modified += 1;
                 (Some(after), written)
@@ -153,7 +156,10 @@ impl Request {
             ReturnDocument::Before => before,
             ReturnDocument::After => after.as_ref().unwrap_or(before),
         };
-        result.document = self.show(shown, before)?.into();
+        result.document = match self.projection {
+            Some(_) => self.show(shown, before)?.into(),
+            None => found.encode_with(shown)?.into(),
+        };
         Ok(written)
     }
 }

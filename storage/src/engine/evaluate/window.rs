@@ -2,7 +2,6 @@
 
 use std::cell::{Cell, RefCell};
 
-use bson::Document;
 use coffer_document::{
     Direction, DocumentError, Filter, KeyRange, Plan, ReadCollection, Scan, Source, Stream, steps_taken,
 };
@@ -10,7 +9,7 @@ use coffer_proto::internal::v1::{ScanPlace, ScanPosition, ScanWindow};
 
 use super::position;
 use crate::{
-    engine::state::{CollectionReader, Entries, as_it_is},
+    engine::state::{CollectionReader, Entries, StoredDocument, as_it_is},
     error::StorageError,
     instance::DatabaseInstance,
 };
@@ -72,6 +71,8 @@ pub struct Window<'a> {
     examined: [Cell<u64>; 2],
     /// See [`Window::test_in_place`].
     filter: Option<&'a Filter>,
+    /// Whether its documents are decoded as they are read.
+    pub decodes: bool,
 }
 
 struct ScanState {
@@ -118,6 +119,7 @@ impl<'a> Window<'a> {
             least_steps: Cell::new(if plan.is_merged() { plan.scans().len() + 1 } else { 2 }),
             examined: Default::default(),
             filter: None,
+            decodes: true,
         }
     }
 
@@ -240,18 +242,27 @@ impl ScanState {
 
 impl ReadCollection for Window<'_> {
     type Error = Pause;
-    type Document = Document;
+    type Document = StoredDocument<'static>;
 
     fn entries<'v>(&'v self, scan: &'v Scan) -> Stream<'v, Vec<u8>, Pause> {
         self.open(scan.source, &scan.ranges, scan.direction, as_it_is)
     }
 
-    fn documents<'v>(&'v self, ranges: &'v [KeyRange], direction: Direction) -> Stream<'v, Document, Pause> {
-        self.open(Source::Collection, ranges, direction, DatabaseInstance::decode_document)
+    fn documents<'v>(
+        &'v self,
+        ranges: &'v [KeyRange],
+        direction: Direction,
+    ) -> Stream<'v, Self::Document, Pause> {
+        let read = if self.decodes { StoredDocument::decoded } else { StoredDocument::copied };
+        self.open(Source::Collection, ranges, direction, read)
     }
 
-    fn document(&self, id: &[u8]) -> Result<Document, Pause> {
+    fn document(&self, id: &[u8]) -> Result<Self::Document, Pause> {
         self.examined[1].update(|count| count + 1);
-        self.view.document(id).map_err(Pause::Failed)
+        if self.decodes {
+            return self.view.document(id).map(Into::into).map_err(Pause::Failed);
+        }
+        let bytes = self.view.value(id).map_err(Pause::Failed)?;
+        bytes.map(StoredDocument::new).ok_or_else(|| Pause::Failed(self.view.without_document()))
     }
 }

@@ -124,6 +124,12 @@ impl<'a, 's> Writer<'a, 's> {
         self.evaluation.events.is_some() && !self.is_time_series()
     }
 
+    /// The indexes, if [`Writer::replace`] and [`Writer::delete`] read only their fields of the decoded documents.
+    pub fn only_readers(&self) -> Option<impl Iterator<Item = &IndexSpec>> {
+        let reads_all = self.validates || self.catalog.options.keeps_images || self.is_time_series();
+        (!reads_all).then(|| self.catalog.indexes.iter().map(|index| &index.spec))
+    }
+
     /// As in MongoDB, measurements have no events, and their `_id`s no index.
     fn is_time_series(&self) -> bool {
         self.catalog.options.time_series.is_some()

@@ -22,6 +22,14 @@ impl StoredDocument<'static> {
     pub fn copied(_: &DatabaseInstance, bytes: &[u8]) -> Result<Self, StorageError> {
         Ok(Self::new(bytes.to_vec()))
     }
+
+    /// Decodes it instead.
+    ///
+    /// # Errors
+    /// The document is corrupted.
+    pub fn decoded(instance: &DatabaseInstance, bytes: &[u8]) -> Result<Self, StorageError> {
+        instance.decode_document(bytes).map(Self::from)
+    }
 }
 
 impl<'a> StoredDocument<'a> {
@@ -60,6 +68,15 @@ impl<'a> StoredDocument<'a> {
             Some(bytes) => Ok(bytes),
             None => to_bytes(&self.decoded.unwrap_or_default()).map(DocumentBytes::Owned),
         }
+    }
+
+    /// The decoded document.
+    ///
+    /// # Errors
+    /// It is corrupted.
+    pub fn into_decoded(mut self) -> Result<Document, DocumentError> {
+        self.document()?;
+        Ok(self.decoded.unwrap_or_default())
     }
 
     /// The document as BSON of its own.

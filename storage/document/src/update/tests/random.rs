@@ -7,6 +7,7 @@ use rand::{RngExt, seq::IndexedRandom};
 use super::{Updated, apply};
 use crate::ErrorCode;
 use crate::{
+    Excerpt, Filter, Update,
     compare::identical_documents,
     testing::{random_document, random_value},
 };
@@ -46,6 +47,45 @@ pub(super) fn random_path(random: &mut impl RngExt) -> String {
     path.join(".")
 }
 
+/// With its array filters.
+fn random_update(random: &mut impl RngExt) -> (Document, Vec<Document>) {
+    let mut update = Document::new();
+    for _ in 0..random.random_range(1..4) {
+        let (operator, argument) = random_operation(random);
+        let mut fields =
+            update.remove(operator).and_then(|fields| fields.as_document().cloned()).unwrap_or_default();
+        fields.insert(random_path(random), argument);
+        update.insert(operator, fields);
+    }
+    let array_filters = Vec::from_iter(update.to_string().contains("$[x]").then(|| doc! {"x": {"$gte": 1}}));
+    (update, array_filters)
+}
+
+#[test]
+fn an_excerpt_gives_the_bytes_the_description_and_the_error_of_the_whole_document() {
+    let (mut random, mut spliced) = (seeded(), 0);
+    for _ in 0..60_000 {
+        let mut document = doc! {"_id": 1};
+        document.extend(random_document(&mut random, 3));
+        let (text, array_filters) = random_update(&mut random);
+        let Ok(update) = Update::parse_with(&text, &array_filters, &Default::default()) else { continue };
+        let filter = Filter::parse(&doc! {"a": {"$exists": true}}).unwrap();
+        let (excerpt, stored) =
+            (Excerpt::of_update(&update, &filter, []).unwrap(), document.to_vec().unwrap());
+        let outcome = |before: &Document, encode: &dyn Fn(&Document) -> Vec<u8>| {
+            update.apply_described(before, &filter).map(|(updated, description)| match updated {
+                Updated::Changed(after) => Some((encode(&after), description)),
+                Updated::Unchanged => None,
+            })
+        };
+        let fields = excerpt.decode(&stored).unwrap().unwrap();
+        let found = outcome(&fields, &|after| excerpt.splice(&stored, after).unwrap());
+        assert_eq!(found, outcome(&document, &|after| after.to_vec().unwrap()), "{text} of {document}");
+        spliced += usize::from(matches!(found, Ok(Some(_))) && fields.len() < document.len());
+    }
+    assert!(spliced > 3000, "{spliced}");
+}
+
 /// For any update: no panic, `_id` and the original document unchanged, and the same bytes each time.
 #[test]
 fn updates_are_whole_and_repeatable() {
@@ -54,16 +94,7 @@ fn updates_are_whole_and_repeatable() {
     for _ in 0..60_000 {
         let mut document = doc! {"_id": 1};
         document.extend(random_document(&mut random, 3));
-        let mut update = Document::new();
-        for _ in 0..random.random_range(1..4) {
-            let (operator, argument) = random_operation(&mut random);
-            let mut fields =
-                update.remove(operator).and_then(|fields| fields.as_document().cloned()).unwrap_or_default();
-            fields.insert(random_path(&mut random), argument);
-            update.insert(operator, fields);
-        }
-        let uses_filter = update.to_string().contains("$[x]");
-        let array_filters = if uses_filter { vec![doc! {"x": {"$gte": 1}}] } else { vec![] };
+        let (update, array_filters) = random_update(&mut random);
         let filter = doc! {"a": {"$exists": true}};
         let before = document.clone();
         let result = apply(&document, &update, &filter, &array_filters);

@@ -7,16 +7,18 @@
 //! only while nothing else can change that, and otherwise a [worklist](super::worklist).
 
 mod record_order;
+mod selected;
 
 use bson::Document;
 use coffer_document::ErrorCode;
 use coffer_document::{
-    Direction, DocumentError, Filter, Hint, Match, Metadata, Plan, PlanRequest, ReadCollection as _, Sort,
-    SortKey,
+    Direction, DocumentError, Excerpt, Filter, Hint, Match, Metadata, Plan, PlanRequest, ReadCollection as _,
+    Sort, SortKey,
 };
 use coffer_keyring::planted;
 use coffer_proto::internal::v1::{CollectionRecord, IndexReference, ScanPosition, ScanWindow};
 
+pub use self::selected::Selected;
 use super::{
     Evaluation, Evaluator, Worklist, position, prescan,
     window::{Pause, Window, max_documents},
@@ -53,6 +55,8 @@ pub struct Selection {
     pub multi: bool,
     /// How far it may look.
     pub window: ScanWindow,
+    /// The fields of a match that the command needs; `None` for all.
+    pub excerpt: Option<Excerpt>,
 }
 
 impl Selection {
@@ -78,7 +82,15 @@ impl Selection {
         };
         let takes_nearest = sort.is_none() && !multi && filter.orders_by_distance();
         let sort = if takes_nearest { Some(Sort::by_distance()) } else { sort };
-        Ok(Self { filter, sort, takes_nearest, hint, multi, window: window.cloned().unwrap_or_default() })
+        Ok(Self {
+            filter,
+            sort,
+            takes_nearest,
+            hint,
+            multi,
+            window: window.cloned().unwrap_or_default(),
+            excerpt: None,
+        })
     }
 
     fn sort_key(&self, sort: &Sort, document: &Document) -> SortKey {
@@ -172,7 +184,7 @@ impl<'a> WriteTarget<'a> {
         &self,
         wanted: &Selection,
         changes: Option<&dyn Fn(&str) -> bool>,
-        mut take: impl FnMut(Match) -> Result<usize, StorageError>,
+        mut take: impl FnMut(Selected<'_>) -> Result<usize, StorageError>,
     ) -> Result<WindowEnd, StorageError> {
         let id = CollectionId(self.record.id);
         let catalog = self.state.catalog().collection(id);
@@ -197,7 +209,7 @@ impl<'a> WriteTarget<'a> {
             && begun.is_none()
             && let Some(found) = self.nearest(wanted, &view)?
         {
-            return take(found).map(|_| WindowEnd::Next(Vec::new()));
+            return take(Selected::whole(found.id, found.document)).map(|_| WindowEnd::Next(Vec::new()));
         }
         let in_record_order = begun.as_ref().is_some_and(|begun| begun.in_record_order);
         let plan = self.plan(wanted, hint.as_ref(), begun.as_ref(), &view, changes.is_some())?;
@@ -238,7 +250,7 @@ impl<'a> WriteTarget<'a> {
         view: &CollectionReader<'_>,
         plan: &Plan,
         begun: ScanPosition,
-        take: &mut dyn FnMut(Match) -> Result<usize, StorageError>,
+        take: &mut dyn FnMut(Selected<'_>) -> Result<usize, StorageError>,
     ) -> Result<Vec<u8>, StorageError> {
         let ScanPosition { scans: mut places, first: best, in_record_order, .. } = begun;
         let mut first = FirstDocuments::default();
@@ -270,11 +282,15 @@ impl<'a> WriteTarget<'a> {
         if self.features.has(Feature::Effects) && plan.collection_scan().is_some() && plan.needs_filter() {
             window.test_in_place(&wanted.filter);
         }
+        // On encoded documents, filters count other steps than older logs did, and expressions none that end a window.
+        let may_stay_encoded = self.evaluator != Evaluator::Members && wanted.filter.tests_only_fields();
+        let excerpt = wanted.excerpt.as_ref().filter(|_| may_stay_encoded && sort.is_none());
+        window.decodes = excerpt.is_none();
         let candidates = view.candidates();
         for found in plan.matches(&window, &wanted.filter, &candidates) {
-            match found {
+            match found.and_then(|found| Ok(Selected::new(found, excerpt)?)) {
                 Ok(found) => match sort {
-                    Some(sort) => first.offer(wanted.sort_key(sort, &found.document), found.id),
+                    Some(sort) => first.offer(wanted.sort_key(sort, &found.fields), found.id),
                     None => {
                         window.spend(take(found)?);
                         // One match is all that a prescan looks for.
@@ -299,7 +315,7 @@ impl<'a> WriteTarget<'a> {
         }
         if let Some((_, id)) = first.0.into_iter().next() {
             let document = view.document(&id)?;
-            take(Match { id, document, rank: None })?;
+            take(Selected::whole(id, document))?;
         }
         Ok(Vec::new())
     }
@@ -389,7 +405,7 @@ impl<'a> WriteTarget<'a> {
     fn not_of_the_request(&self, error: StorageError) -> StorageError {
         match error {
             StorageError::Document(error) if error.code == ErrorCode::InvalidBSON => {
-                self.state.instance.record(WireError::refused("an index entry", &error))
+                self.state.instance.record(WireError::refused("a document or an index entry", &error))
             }
             other => other,
         }

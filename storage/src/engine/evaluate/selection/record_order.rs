@@ -1,9 +1,9 @@
 //! Selects many documents in the order of their record keys, which no other write can change.
 
-use coffer_document::{Match, Plan, Source};
+use coffer_document::{Plan, Source};
 use coffer_proto::internal::v1::{ScanPlace, ScanPosition};
 
-use super::{Selection, WindowEnd, WriteTarget, has_only, usable_indexes};
+use super::{Selected, Selection, WindowEnd, WriteTarget, has_only, usable_indexes};
 use crate::{
     engine::{
         evaluate::{Evaluator, Worklist, position, window::max_documents, worklist::Portion},
@@ -24,7 +24,7 @@ impl WriteTarget<'_> {
         catalog: &CollectionCatalog,
         place: Option<&ScanPlace>,
         by_index: Option<Plan>,
-        take: &mut dyn FnMut(Match) -> Result<usize, StorageError>,
+        take: &mut dyn FnMut(Selected<'_>) -> Result<usize, StorageError>,
     ) -> Result<WindowEnd, StorageError> {
         let (view, own) = (self.with_all_indexes(catalog), Worklist::default());
         let worklist = self.worklist.unwrap_or(&own);
