@@ -9,7 +9,7 @@ from bson.raw_bson import RawBSONDocument
 from pymongo.database import Database
 
 from case import Document
-from workloads.shapes import START, load_shapes
+from workloads.shapes import START, WORDS, load_shapes
 from workloads.stages import group, lookup, match, show, sort
 from workloads.turns import ONE_BATCH, Query, Sides, Timing, aggregate, in_turns, measure, seconds_of
 
@@ -18,7 +18,7 @@ MAJORITY = {"w": "majority", "j": True}
 
 def run(sides: Sides, scale: float, _seed: int) -> Iterator[Timing]:
     load_shapes(sides, scale)
-    for query in queries():
+    for query in [*queries(), *rarer_queries()]:
         yield measure(sides, query)
     times = in_turns(sides, lambda side: seconds_of(lambda: side.narrow.find_one(7), 0.3))
     yield Timing(
@@ -30,6 +30,8 @@ def run(sides: Sides, scale: float, _seed: int) -> Iterator[Timing]:
     partial = {"unique": True, "partialFilterExpression": {"rank": {"$lt": 500}}}
     yield _build(sides, "build a unique, partial index", {"key": {"text": 1, "at": 1}, **partial})
     yield _readings(sides)
+    yield _update(sides, "update a number in large documents", "large", {"$inc": {"score": 1}})
+    yield _update(sides, "an update that changes no wide document", "wide", {"$max": {"rank": 0}})
 
 
 def queries() -> list[Query]:
@@ -89,6 +91,42 @@ def queries() -> list[Query]:
         Query("a few fields of large documents", sliced),
         Query("distinct of an array", {"distinct": "nested", "key": "tags", "query": {"rank": {"$lt": 500}}}),
     ]
+
+
+def rarer_queries() -> list[Query]:
+    """What the generator doesn't write."""
+    counted: Document = {"$count": "rows"}
+    decision = {"$cond": [{"$gt": ["$amount", "$rank"]}, "$$PRUNE", "$$KEEP"]}
+    best = group("$kind", best={"$max": {"at": "$at", "row": "$$ROOT"}})
+    dear: list[Document] = [{"$unwind": "$lines"}, match({"lines.price": {"$gt": 995}}), sort("-at", "lines")]
+    paged = {"$facet": {"all": [counted], "page": [{"$limit": 3}]}}
+    pairs = [{"owner": number, "kind": WORDS[number % len(WORDS)]} for number in range(200)]
+    schema = {"required": ["at"], "properties": {"rank": {"maximum": 500}}}
+    matched = {"filter": {"lines.sku": WORDS[0]}, "projection": {"lines.$": 1}, "batchSize": ONE_BATCH}
+    commands: dict[str, Document] = {
+        "$redact": aggregate("wide", [{"$redact": decision}, counted]),
+        "$max of documents": aggregate("nested", [best, sort("_id")]),
+        "page of unwound large documents": aggregate("large", [*dear, {"$limit": 5}]),
+        "page and count of large documents": aggregate("large", [sort("amount", "_id"), paged]),
+        "count by an $in of an array": {"count": "narrow", "query": {"tags": {"$in": WORDS[:6]}}},
+        "$or of 200 pairs": {"count": "narrow", "query": {"$or": pairs}},
+        "$jsonSchema": {"count": "wide", "query": {"$jsonSchema": schema}},
+        "the matched element of large documents": {"find": "large", **matched},
+    }
+    return [Query(name, command) for name, command in commands.items()]
+
+
+def _update(sides: Sides, name: str, shape: str, update: Document) -> Timing:
+    """In a copy of the collection, which later queries don't see."""
+    statement = {"q": {"rank": {"$lt": 200}}, "u": update, "multi": True}
+    command = {"update": "copy", "updates": [statement], "writeConcern": MAJORITY}
+    for side in sides:
+        side[shape].aggregate([{"$out": "copy"}])
+    times = in_turns(sides, lambda side: seconds_of(lambda: side.command(command)))
+    ours, theirs = (list(side["copy"].find(sort=[("_id", 1)], limit=100)) for side in sides)
+    for side in sides:
+        side.drop_collection("copy")
+    return Timing(name, *times, ours == theirs)
 
 
 def _build(sides: Sides, name: str, index: Document) -> Timing:
