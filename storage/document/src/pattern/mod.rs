@@ -13,6 +13,7 @@
 //! | `translate` | from PCRE2's syntax to that of the regex crates |
 //! | `class`, `sets`, `escape` | its parts: brackets, named sets of characters, escaped characters |
 //! | `final_newline` | the semantics of `$` before a last newline |
+//! | `linear` | the matcher without backtracking |
 //! | `prefix` | the common prefix of all matching texts |
 //! | `recent` | a cache of compiled patterns |
 //! | `matches` | all matches in a text |
@@ -23,6 +24,7 @@ mod class;
 mod escape;
 mod final_newline;
 mod found;
+mod linear;
 mod matches;
 mod options;
 mod prefix;
@@ -48,6 +50,7 @@ use crate::{
     work,
 };
 use final_newline::FinalNewline;
+use linear::Linear;
 use matches::Matches;
 use options::Options;
 use reach::Reach;
@@ -92,7 +95,7 @@ pub struct Pattern {
     source: String,
     options: Options,
     /// None if every text requires backtracking.
-    linear: Option<Regex>,
+    linear: Option<Linear>,
     /// One for each of [`ATTEMPTS`], compiled on first use.
     backtracking: Box<[OnceLock<Result<fancy_regex::Regex, DocumentError>>; ATTEMPTS.len()]>,
     /// See `reach`; created for the first long text.
@@ -136,7 +139,8 @@ impl Pattern {
             )));
         }
         let translation = translate(pattern, options, Dialect::Linear)?;
-        let linear = (!translation.backtracks).then(|| compile_linear(&translation.text)).transpose()?;
+        let linear =
+            (!translation.backtracks).then(|| compile_linear(&translation.text, options)).transpose()?;
         let pattern = Self {
             source: pattern.to_owned(),
             options,
@@ -185,7 +189,7 @@ impl Pattern {
             }
             let is_match = |text: &str| match sequence {
                 Some(sequence) => Ok(sequence.find(text, 0, spend)?.is_some()),
-                None => Ok(linear.is_match(text)),
+                None => Ok(linear.for_text(text).is_match(text)),
             };
             match text.strip_suffix('\n') {
                 Some(line) if self.final_newline != FinalNewline::Ignored => {
@@ -326,7 +330,8 @@ impl Pattern {
 
     /// Finds matches without backtracking, if possible.
     fn linear_in(&self, text: &str) -> Option<&Regex> {
-        self.linear.as_ref().filter(|_| self.final_newline == FinalNewline::Ignored || !text.ends_with('\n'))
+        let suffices = self.final_newline == FinalNewline::Ignored || !text.ends_with('\n');
+        self.linear.as_ref().filter(|_| suffices).map(|linear| linear.for_text(text))
     }
 
     /// The automaton that measures how far searches read; `None` if there is none.
@@ -396,14 +401,9 @@ impl fmt::Debug for Pattern {
     }
 }
 
-fn compile_linear(translated: &str) -> Result<Regex, DocumentError> {
-    let config = Regex::config()
-        .nfa_size_limit(Some(MAX_COMPILED_PATTERN_BYTES))
-        .hybrid_cache_capacity(MAX_COMPILED_PATTERN_BYTES)
-        // A whole automaton takes longer to build than a short query to run. The lazy one builds only the states that it meets.
-        .dfa(false);
-    let regex = Regex::builder().configure(config).build(translated);
-    regex.map_err(|_| invalid("it is malformed, uses an unknown property, or is too large"))
+fn compile_linear(translated: &str, options: Options) -> Result<Linear, DocumentError> {
+    Linear::new(translated, options.ignore_case)
+        .ok_or_else(|| invalid("it is malformed, uses an unknown property, or is too large"))
 }
 
 fn invalid(reason: &str) -> DocumentError {
