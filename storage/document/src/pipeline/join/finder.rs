@@ -20,11 +20,14 @@ use crate::{
     raw::{EMPTY, RawValue, append},
 };
 
-/// From this many documents on, planning a search costs little beside them, and can spare most.
+/// From this many documents of a value on, planning a search costs little beside them, and can spare most.
 const MAX_PROBED: usize = 16;
+
+/// The limits for all values of a row. Their documents are copied, where a search would lend them.
+const MAX_PROBED_TOGETHER: usize = 256;
 const MAX_PROBED_BYTES: usize = 1 << 20;
 
-/// The same for documents from a table.
+/// As [`MAX_PROBED`], for documents from a table.
 const MAX_TESTED: usize = 256;
 
 /// Costs, in documents of a scan: a seek, a fetched document, and a plan.
@@ -32,7 +35,7 @@ const PROBE_COST: u64 = 12;
 const FETCH_COST: u64 = 6;
 const PLAN_COST: u64 = 60;
 
-/// The same for a key of one search with many, and for its documents: they share an iterator.
+/// The same for one of many keys, and for its documents: they share an iterator.
 const LISTED_COST: u64 = 2;
 
 /// The least cost of a table. Short joins leave the rest of the collection alone.
@@ -203,7 +206,7 @@ impl<H: Host> ByIndex<H> {
         if keys.len() > 1 && self.index.is_multikey {
             return Ok(false);
         }
-        let (is_listed, count) = (keys.len() > MAX_PROBED, keys.len() as u64);
+        let (is_listed, count) = (keys.len() >= MAX_PROBED, keys.len() as u64);
         self.spend(count * if is_listed { LISTED_COST } else { PROBE_COST });
         if self.credit.take_if(|credit| *credit == 0).is_some() {
             self.table = self.gather(other, field, context);
@@ -220,7 +223,7 @@ impl<H: Host> ByIndex<H> {
             self.spend(PLAN_COST + (FETCH_COST * MAX_PROBED as u64).max(LISTED_COST * count));
             return Ok(false);
         };
-        self.spend(FETCH_COST * found.count() as u64);
+        self.spend(found.count() as u64 * if is_listed { LISTED_COST } else { FETCH_COST });
         let found = Vec::from_iter((0..found.count()).map(|index| found.get(index)));
         other.run_over(&found, false, context, take).map(|()| true)
     }
@@ -232,8 +235,9 @@ impl<H: Host> ByIndex<H> {
     /// The documents with these keys, if they are few.
     fn probe(&self, keys: &[Vec<u8>], context: &Context<H>) -> Result<Option<Documents>, H::Error> {
         let mut found = Documents::default();
-        let is_complete = keys.len() <= MAX_PROBED
-            && context.host.probe(&self.index.handle, keys, MAX_PROBED, &mut |document| {
+        let most = (keys.len() * MAX_PROBED).min(MAX_PROBED_TOGETHER);
+        let is_complete = keys.len() <= most
+            && context.host.probe(&self.index.handle, keys, most, &mut |document| {
                 found.add(|out| match &self.fields {
                     Some(fields) => fields.copy(document, out),
                     None => append(out, document),
