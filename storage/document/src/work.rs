@@ -53,9 +53,7 @@ pub(crate) fn spend(steps: usize) -> Result<(), DocumentError> {
 }
 
 /// Evaluates something for one document, within its limit of steps.
-pub(crate) fn for_document<T>(
-    evaluate: impl FnOnce() -> Result<T, DocumentError>,
-) -> Result<T, DocumentError> {
+pub(crate) fn for_document<T, E>(evaluate: impl FnOnce() -> Result<T, E>) -> Result<T, E> {
     within(MAX_EXPRESSION_STEPS as u64, evaluate)
 }
 

@@ -42,9 +42,7 @@ impl Filter {
 
     /// As [`Filter::array_position`], for a `row` that matches.
     pub(crate) fn position_in(&self, row: &Row<'_>) -> Result<Option<usize>, Declined> {
-        work::within(crate::MAX_EXPRESSION_STEPS as u64, || {
-            position(self.by_influence(), row, &self.variables)
-        })
+        work::for_document(|| position(self.by_influence(), row, &self.variables))
     }
 
     /// For a filter that is one `$elemMatch`: the first element of `array` that it accepts.
@@ -54,7 +52,7 @@ impl Filter {
     }
 }
 
-fn holds(condition: &Condition, row: &Row<'_>) -> Result<bool, DocumentError> {
+pub(super) fn holds(condition: &Condition, row: &Row<'_>) -> Result<bool, DocumentError> {
     let variables = row.variables();
     match condition {
         Condition::And(parts) => any(parts, |part| Ok(!holds(part, row)?)).map(|fails| !fails),

@@ -64,6 +64,10 @@ pub(super) struct Reservation {
 }
 
 impl Reservation {
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
     /// Sets the memory of the stage.
     pub(super) fn set(&mut self, bytes: usize) {
         // This is only a count, which needs no memory ordering. A decrease wraps around.

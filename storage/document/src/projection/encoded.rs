@@ -11,11 +11,8 @@ use super::{
 };
 use crate::{
     Filter, MAX_NESTING,
-    raw::{Declined, EMPTY, Element, Elements, RawValue, Row, WIDE_BYTES, Writer, kind},
+    raw::{Declined, EMPTY, Element, Elements, MAX_SEARCHED_NAMES, RawValue, Row, WIDE_BYTES, Writer, kind},
 };
-
-/// The most names for which a document is searched before it is walked.
-const MAX_SEARCHED: usize = 4;
 
 impl Projection {
     /// The projection of a stored document that `filter` has found; `None` if that needs it decoded, or much memory.
@@ -81,7 +78,7 @@ impl Projecting<'_> {
             true if tree.computes() => {
                 tree.in_order().filter(|(_, node)| matches!(node, Node::Computed(_))).count()
             }
-            false if tree.count() <= MAX_SEARCHED => {
+            false if tree.count() <= MAX_SEARCHED_NAMES => {
                 tree.top_level().filter(|name| elements.surely_lack(name)).count()
             }
             _ => 0,

@@ -8,6 +8,9 @@ pub(crate) const WIDE_BYTES: usize = if cfg!(test) { 16 } else { 512 };
 /// Larger documents mostly have long values, which a walk passes faster than a search.
 const MAX_SEARCHED_BYTES: usize = 16 << 10;
 
+/// The most names for which a document is searched before it is walked.
+pub(crate) const MAX_SEARCHED_NAMES: usize = 4;
+
 /// The bytes that stand for types.
 pub(crate) mod kind {
     use bson::spec::ElementType;

@@ -2,15 +2,14 @@
 
 use std::fmt;
 
-use super::{Elements, Writer, name_bit, same_name};
+use super::{Elements, MAX_SEARCHED_NAMES, Writer, name_bit, same_name};
 use crate::{DocumentError, path::first_name};
 
 /// Up to this many names are compared one by one.
 const FEW: usize = 16;
 
-/// After so many fields, it looks whether those that are still missing can come at all, unless they are more than these.
+/// After so many fields, it looks whether those that are still missing can come at all.
 const WALKED: usize = if cfg!(test) { 1 } else { 16 };
-const MAX_SEARCHED: usize = 4;
 
 /// Names of top-level fields.
 #[derive(Clone)]
@@ -67,7 +66,7 @@ impl FieldSet {
                 met |= 1_u64.wrapping_shl(position as u32);
             }
             walked = walked.wrapping_add(1);
-            if walked == WALKED && missing <= MAX_SEARCHED {
+            if walked == WALKED && missing <= MAX_SEARCHED_NAMES {
                 missing = missing.saturating_sub(self.absent(met, elements));
             }
         }

@@ -22,7 +22,7 @@ mod row;
 mod value;
 mod write;
 
-pub(crate) use elements::{Element, Elements, WIDE_BYTES, kind, name_bit, same_name};
+pub(crate) use elements::{Element, Elements, MAX_SEARCHED_NAMES, WIDE_BYTES, kind, name_bit, same_name};
 pub use field_set::FieldSet;
 pub use glance::{date_field, encoded_field, is_field_surely_sorted};
 pub(crate) use row::Row;

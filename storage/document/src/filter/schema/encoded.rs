@@ -32,6 +32,9 @@ impl Schema {
             return self.accepts((&value.decode()?).into());
         }
         if !self.rules.iter().all(|rule| stays_encoded(&rule.test)) {
+            if matches!(value, RawValue::Document(bytes) if std::ptr::eq(bytes, row.bytes())) {
+                return self.accepts(super::Instance::Document(row.document()?));
+            }
             row.check_may_decode()?;
             return self.accepts((&value.decode()?).into());
         }

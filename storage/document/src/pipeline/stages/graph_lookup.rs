@@ -223,19 +223,12 @@ pub(super) struct Searching<H: Host> {
     finder: Finder<H>,
     /// Earlier results, by the type and the bytes of their start.
     known: KeyMap<Vec<u8>>,
-    known_bytes: usize,
     held: Reservation,
 }
 
 impl<H: Host> Searching<H> {
     pub(super) fn new(stage: Arc<GraphLookup>, context: &Context<H>) -> Self {
-        Self {
-            stage,
-            finder: Finder::new(true),
-            known: KeyMap::default(),
-            known_bytes: 0,
-            held: context.memory.reserve(),
-        }
+        Self { stage, finder: Finder::new(true), known: KeyMap::default(), held: context.memory.reserve() }
     }
 }
 
@@ -254,9 +247,8 @@ impl<H: Host> Operator<H> for Searching<H> {
         let bytes = KNOWN_ENTRY_BYTES + key.capacity() + found.capacity();
         // It takes memory from other stages, which must then be able to spill.
         if context.memory.may_spill()
-            && bytes <= context.memory.spare().min(MAX_KNOWN_BYTES - self.known_bytes)
+            && bytes <= context.memory.spare().min(MAX_KNOWN_BYTES - self.held.bytes())
         {
-            self.known_bytes += bytes;
             self.held.add(bytes);
             self.known.insert(key, found);
         }

@@ -166,12 +166,12 @@ impl Unwinding {
         Ok(Flow::Written)
     }
 
+    /// Passes one element. Returns whether it has written its row.
     fn advance(&mut self, out: &mut Vec<u8>) -> Result<bool, DocumentError> {
-        while out.is_empty()
-            && let Some(element) = Elements::resume(&self.elements[self.position..]).take()?
-        {
-            if !self.is_rejected(element.read()?, out)? {
-                self.stage.write(&self.row, element.read()?, RawValue::Int64(self.index), out)?;
+        if let Some(element) = Elements::resume(&self.elements[self.position..]).take()? {
+            let value = element.read()?;
+            if !self.is_rejected(value, out)? {
+                self.stage.write(&self.row, value, RawValue::Int64(self.index), out)?;
             }
             self.position += element.whole.len();
             self.index += 1;
@@ -199,7 +199,13 @@ impl<H: Host> Operator<H> for Unwinding {
         Ok(self.begin(row, out)?)
     }
 
-    fn next(&mut self, out: &mut Vec<u8>, _: &Context<H>) -> Result<bool, H::Error> {
-        Ok(!self.elements.is_empty() && self.advance(out)?)
+    fn next(&mut self, out: &mut Vec<u8>, context: &Context<H>) -> Result<bool, H::Error> {
+        while !self.elements.is_empty() {
+            if self.advance(out)? {
+                return Ok(true);
+            }
+            context.host.check()?;
+        }
+        Ok(false)
     }
 }
