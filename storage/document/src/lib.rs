@@ -86,7 +86,7 @@ pub use decode::{
 pub use distinct::DistinctValues;
 pub use error::DocumentError;
 pub use expression::{Expression, Variables};
-pub use filter::{ElementFilter, Filter, IdRange};
+pub use filter::{ElementFilter, Filter, IdRange, ScanFilter};
 pub use index::{INDEX_KEY_VERSION, IndexEntries, IndexSpec, write_id_key};
 pub use insert::prepare_insert;
 pub use key_encoding::{decode_key, encode_key};
@@ -110,8 +110,9 @@ pub use pipeline::{
     Preparation, Random, ScanRows, Take, Target, Temporary, View, Views, WhenMatched, WhenNotMatched,
 };
 pub use plan::{
-    CountKeys, Direction, GroupEnds, Hint, IndexCandidate, IndexRange, Match, Matches, MetDocuments, Nearest,
-    Plan, PlanRequest, ReadCollection, Scan, Source, Stored, Stream, best_by_trial, plan, plans,
+    CountKeys, Direction, GroupEnds, Hint, IndexCandidate, IndexRange, Lead, Match, Matches, MetDocuments,
+    Nearest, Plan, PlanRequest, ReadCollection, Scan, Source, Stored, Stream, Winner, best_by_trial, plan,
+    plans,
 };
 pub use projection::{AddFields, ProjectStage, Projection, ReplaceRoot};
 pub use raw::{FieldSet, date_field, encoded_field, is_field_surely_sorted};

@@ -315,6 +315,27 @@ fn only_serializable_transactions_fail_when_what_they_read_has_changed() {
 }
 
 #[test]
+fn a_page_that_a_trial_has_found_conflicts_over_the_documents_that_it_passed() {
+    let (mut leader, _dir) = Leader::new();
+    leader.node.run(insert(
+        leader.b,
+        "c",
+        &Vec::from_iter((3..50).map(|id| doc! {"_id": id, "u": id, "n": 1})),
+    ));
+    leader.node.run(create_indexes(leader.b, "c", &[doc! {"key": {"n": 1}, "name": "n"}]));
+    build_all(&mut leader.node, 0);
+    let mut transaction = leader.begin(Isolation::Serializable);
+    let state = transaction.read(leader.node.engine.transactions(), "b").unwrap();
+    let page = find(&leader.node, leader.b, "c", doc! {"n": 1}, |query| {
+        (query.state, query.sort, query.limit) = (Some(state), Some(doc! {"u": 1}), 1);
+    });
+    assert_eq!(page.unwrap(), [doc! {"_id": 3, "u": 3, "n": 1}]);
+    leader.write(&mut transaction, set(leader.a, 1, doc! {"n": 1})).unwrap();
+    leader.node.run(set(leader.b, 1, doc! {"n": 1}));
+    assert_eq!(leader.commit(transaction), Err(ErrorCode::WriteConflict.number()));
+}
+
+#[test]
 fn the_first_array_or_shape_of_an_index_allows_no_write_skew() {
     let square = |side: f64| {
         doc! {"type": "Polygon", "coordinates": [[[0.0, 0.0], [side, 0.0], [side, side], [0.0, side], [0.0, 0.0]]]}

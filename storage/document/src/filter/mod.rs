@@ -15,6 +15,7 @@
 //! | `id_range`, `equality`, `matched_element`, `explain` | derived from a tree: ranges of `_id`, fields of upserts, the element of `$`, reasons for a mismatch |
 //! | `encoded` | tests documents without decoding them |
 //! | `grouped` | shortens the test of a long `$or` |
+//! | `scan_filter` | orders the conditions by a sample of a scan |
 //! | `element_filter` | the array filters of updates |
 
 mod bit_test;
@@ -33,6 +34,7 @@ mod operators;
 mod parse;
 mod predicate;
 mod regex_test;
+mod scan_filter;
 mod schema;
 mod search;
 mod type_set;
@@ -50,6 +52,7 @@ use bson::{Bson, Document};
 pub use element_filter::ElementFilter;
 pub use id_range::IdRange;
 pub(crate) use operators::asks_elements_themselves;
+pub use scan_filter::ScanFilter;
 pub(crate) use value_set::ValueSet;
 
 use crate::ErrorCode;

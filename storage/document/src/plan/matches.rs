@@ -9,7 +9,8 @@ use std::fmt;
 use bson::Document;
 
 use super::{
-    Direction, IndexCandidate, KeyRange, Match, MetDocuments, Plan, ReadCollection, Scan, Source, Stored,
+    Direction, IndexCandidate, KeyRange, Lead, Match, MetDocuments, Plan, ReadCollection, Scan, Source,
+    Stored,
     ranked::{BestScores, Ranking},
     read_collection::Stream,
     rejected::Rejected,
@@ -142,14 +143,25 @@ impl<'v, V: ReadCollection> Matches<'v, V> {
         self.documents_examined
     }
 
-    /// Passes the next key. Only if it `tests` can that be a match. `None` at the end.
-    pub(super) fn probe(&mut self, tests: bool) -> Result<Option<Probed>, V::Error> {
+    /// Passes the next key. Only if it `tests` can that be a match, and can it extend a `lead`. `None` at the end.
+    pub(super) fn probe(
+        &mut self,
+        tests: bool,
+        mut lead: Option<&mut Lead>,
+    ) -> Result<Option<Probed>, V::Error> {
         let Some((scan, (key, content))) = self.next_entry()? else { return Ok(None) };
-        Ok(Some(match self.plan.scans[scan].excludes(&key) {
-            true => Probed::Jump,
-            false if tests && self.examine(scan, key, content)?.is_some() => Probed::Match,
-            false => Probed::Other,
-        }))
+        if self.plan.scans[scan].excludes(&key) {
+            return Ok(Some(Probed::Jump));
+        }
+        if let Some(lead) = &mut lead {
+            lead.add_entry(&key);
+        }
+        let found = if tests { self.examine(scan, key, content)? } else { None };
+        let Some(found) = found else { return Ok(Some(Probed::Other)) };
+        if let Some(lead) = lead {
+            lead.add_match(found.id);
+        }
+        Ok(Some(Probed::Match))
     }
 
     fn open(&self, scan: usize) -> Open<'v, V> {
@@ -321,7 +333,8 @@ impl<'v, V: ReadCollection> Matches<'v, V> {
                         return Ok(None);
                     }
                 }
-                let is_only_counted = self.met.is_complete && !self.needs_documents && !self.plan.filters;
+                let is_new = self.met.is_complete || !self.plan.repeats;
+                let is_only_counted = is_new && !self.needs_documents && !self.plan.filters;
                 let document = if is_only_counted || self.plan.covered && rank.is_some() {
                     Document::new().into()
                 } else if self.plan.covered {

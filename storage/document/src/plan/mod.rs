@@ -30,6 +30,7 @@ mod index_range;
 mod index_selection;
 mod indexed;
 mod jumps;
+mod lead;
 mod matches;
 mod met;
 mod nearest;
@@ -48,6 +49,7 @@ pub use groups::GroupEnds;
 pub use hint::Hint;
 pub use index_range::IndexRange;
 pub use index_selection::{plan, plans};
+pub use lead::Lead;
 pub use matches::Matches;
 pub use met::MetDocuments;
 pub use nearest::Nearest;
@@ -56,7 +58,7 @@ pub(crate) use ranked::no_near_index;
 pub use read_collection::{Match, ReadCollection, Stored, Stream};
 pub use request::{CountKeys, IndexCandidate, PlanRequest};
 pub use scan::{Direction, Scan, Source};
-pub use trial::best_by_trial;
+pub use trial::{Winner, best_by_trial};
 
 use crate::clause::{Clause, Edge, FieldClause, FieldKeys, Intervals, KeyRange, point};
 

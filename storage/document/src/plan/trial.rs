@@ -3,9 +3,10 @@
 //!
 //! A trial costs a fraction of its winner, because it mostly passes keys. Documents are read only where the filter decides
 //! how far a plan must go, and then soon only a sample of them. A scan of a whole index for its order is judged by the pace
-//! of its matches, so that a hopeless one stops early.
+//! of its matches, so that a hopeless one stops early. One that will soon have its page tests every document, and its
+//! execution goes on from there.
 
-use super::{IndexCandidate, Matches, Plan, PlanRequest, ReadCollection, Source, matches::Probed};
+use super::{IndexCandidate, Lead, Matches, Plan, PlanRequest, ReadCollection, Source, matches::Probed};
 
 /// What a plan pays, in steps from one key to the next: for a document of an index, one of a range of `_id`s, the start
 /// of a range or a jump, and a document in a sort.
@@ -26,6 +27,18 @@ const HEAD_START: u64 = 4;
 /// The pace of its matches raises a plan's cost at most so many times. If they are all just ahead, the trial errs by as much.
 const MAX_OUTLOOK: u64 = 4;
 
+/// A page that is further away is reached sooner by an execution, which has more threads.
+const MAX_LEAD_KEYS: u64 = 2048;
+
+/// The result of a trial.
+#[derive(Debug, Default)]
+pub struct Winner {
+    /// Among the plans.
+    pub place: usize,
+    /// The work that its execution need not repeat.
+    pub lead: Option<Lead>,
+}
+
 struct Contender<'v, V: ReadCollection> {
     plan: &'v Plan,
     matches: Matches<'v, V>,
@@ -40,9 +53,10 @@ struct Contender<'v, V: ReadCollection> {
     /// Estimates of its matches and its cost so far.
     found: u64,
     cost: u64,
+    lead: Option<Lead>,
 }
 
-/// The place of the cheapest of `plans`, which are those of [`super::plans`]. None of them passes more than `max_keys`.
+/// The cheapest of `plans`, which are those of [`super::plans`]. None of them passes more than `max_keys`.
 ///
 /// # Errors
 ///
@@ -53,25 +67,23 @@ pub fn best_by_trial<V: ReadCollection>(
     request: &PlanRequest<'_>,
     candidates: &[IndexCandidate<'_>],
     max_keys: u64,
-) -> Result<usize, V::Error> {
-    let mut contenders: Vec<_> = plans
-        .iter()
-        .map(|plan| Contender::new(plan, plan.matches(view, request.filter, candidates), request.limit))
-        .collect();
+) -> Result<Winner, V::Error> {
+    let mut contenders: Vec<_> =
+        plans.iter().map(|plan| Contender::new(plan, view, request, candidates)).collect();
     // If the most promising plan soon has all that is wanted, no other one is worth opening.
     if let Some(first) = contenders.first_mut()
         && let Some(wanted) = first.wanted
     {
         // Each key is a match, and opening its merged scans would be most of its work.
         if first.plan.scans.len() > 1 && first.plan.counts_by_keys() && wanted <= UNSAMPLED {
-            return Ok(0);
+            return Ok(first.win(0));
         }
         for _ in 0..wanted.saturating_mul(HEAD_START).min(UNSAMPLED) {
             if !first.advance()? {
                 break;
             }
             if first.found >= wanted {
-                return Ok(0);
+                return Ok(first.win(0));
             }
         }
     }
@@ -82,19 +94,25 @@ pub fn best_by_trial<V: ReadCollection>(
         .min_by_key(|(_, one)| one.outlook())
     {
         if !next.advance()? {
-            return Ok(place);
+            return Ok(next.win(place));
         }
     }
-    Ok(0)
+    Ok(Winner::default())
 }
 
 impl<'v, V: ReadCollection> Contender<'v, V> {
-    fn new(plan: &'v Plan, matches: Matches<'v, V>, limit: Option<u64>) -> Self {
+    fn new(
+        plan: &'v Plan,
+        view: &'v V,
+        request: &PlanRequest<'v>,
+        candidates: &'v [IndexCandidate<'v>],
+    ) -> Self {
         let is_by_id = plan.scans.iter().all(|scan| scan.source == Source::Collection);
         Self {
             plan,
-            matches,
-            wanted: limit.filter(|_| !plan.sorts),
+            matches: plan.matches(view, request.filter, candidates),
+            lead: plan.fetching_scan(candidates).map(|_| Lead::default()),
+            wanted: request.limit.filter(|_| !plan.sorts),
             reads_all: plan.reads_all(),
             filters_entries: plan
                 .scans
@@ -105,6 +123,15 @@ impl<'v, V: ReadCollection> Contender<'v, V> {
             found: 0,
             cost: plan.scans.iter().map(|scan| SEEK * scan.ranges.len() as u64).sum(),
         }
+    }
+
+    fn win(&mut self, place: usize) -> Winner {
+        Winner { place, lead: self.lead.take().filter(|lead| lead.keys > 0) }
+    }
+
+    /// Whether the pace of its matches promises all that are wanted within a lead.
+    fn is_near_end(&self) -> bool {
+        self.wanted.is_some_and(|wanted| self.keys.saturating_mul(wanted) <= MAX_LEAD_KEYS * self.found)
     }
 
     /// What it will probably cost at least.
@@ -120,9 +147,15 @@ impl<'v, V: ReadCollection> Contender<'v, V> {
             return Ok(false);
         }
         let tests = self.filters_entries || (self.wanted.is_some() && !self.plan.counts_by_keys());
-        let weight = if tests { sample_weight(self.keys) } else { 0 };
+        let tests_all = tests && (self.keys < UNSAMPLED || self.is_near_end());
+        let lead = self.lead.as_mut().filter(|lead| tests_all && lead.keys == self.keys && lead.has_room());
+        let weight = match lead {
+            Some(_) => 1,
+            None if tests => sample_weight(self.keys),
+            None => 0,
+        };
         let read = self.matches.documents_examined();
-        let Some(probed) = self.matches.probe(weight > 0)? else { return Ok(false) };
+        let Some(probed) = self.matches.probe(weight > 0, lead)? else { return Ok(false) };
         let fetched =
             if self.filters_entries { weight * (self.matches.documents_examined() - read) } else { 1 };
         self.keys += 1;

@@ -4,7 +4,7 @@
 
 use std::{
     cell::{Cell, RefCell},
-    iter,
+    iter, mem,
 };
 
 use coffer_document::{Direction, KeyRange, Plan, ReadCollection, Scan, Source, Stream, split_record_key};
@@ -13,12 +13,16 @@ use crate::{
     engine::{
         state::Progress,
         state::{
-            CollectionReader, DocumentBytes, Head, Heads, Lookup, MANY_RANGES, StoredDocument, as_it_is,
+            CollectionReader, DocumentBytes, Entries, Head, Heads, Lookup, MANY_RANGES, StoredDocument,
+            as_it_is,
         },
     },
     error::StorageError,
     instance::DatabaseInstance,
 };
+
+/// The heads after which a scan gets an iterator of its own.
+const MAX_HEADS: usize = 3;
 
 /// A collection for a plan that continues: its scans start where they ended.
 pub struct ResumedReader<'a> {
@@ -101,6 +105,20 @@ impl<'a> ResumedReader<'a> {
         }
     }
 
+    /// The entry after `last`, or after its group.
+    fn next_entry<T>(
+        &self,
+        entries: &mut Entries<'_, T>,
+        last: &[u8],
+    ) -> Option<Result<(Vec<u8>, T), StorageError>> {
+        if self.ends_group.take()
+            && let Some(Err(error)) = self.plan.group_of(last).map(|group| entries.pass(group))
+        {
+            return Some(Err(error));
+        }
+        entries.next()
+    }
+
     fn open<'v, T: 'v>(
         &'v self,
         source: Source,
@@ -109,26 +127,27 @@ impl<'a> ResumedReader<'a> {
         decode: fn(&DatabaseInstance, &[u8]) -> Result<T, StorageError>,
     ) -> Stream<'v, T, StorageError> {
         let number = self.next_scan.replace(self.next_scan.get() + 1);
-        let rest = match self.begun.get(number) {
+        let mut rest = match self.begun.get(number) {
             Some(progress) => progress.rest_of(ranges, direction),
             None => ranges.to_vec(),
         };
         let (scan, planned) = (&self.scans[number], &self.plan.scans()[number]);
-        let (head, rest) = match self.head(planned, &rest) {
-            Some(head) => (head.entries, head.progress.rest_of(&rest, direction)),
-            None => (Vec::new(), rest),
-        };
-        let mut head =
-            head.into_iter().map(move |(key, value)| Ok((key, decode(self.view.instance(), &value)?)));
-        let mut entries = self.view.read(source, rest, direction, decode).jumping(planned);
+        let (mut head, mut heads, mut own) = (Vec::new().into_iter(), 0..MAX_HEADS, None);
         Box::new(iter::from_fn(move || {
-            if self.ends_group.take()
-                && let Some(Err(error)) =
-                    self.plan.group_of(&scan.last.borrow()).map(|group| entries.pass(group))
+            if own.is_none()
+                && head.as_slice().is_empty()
+                && let Some(next) = heads.next().and_then(|_| self.head(planned, &rest))
             {
-                return Some(Err(error));
+                (head, rest) = (next.entries.into_iter(), next.progress.rest_of(&rest, direction));
             }
-            let next = head.next().or_else(|| entries.next());
+            let next = match head.next() {
+                Some((key, value)) => Some(decode(self.view.instance(), &value).map(|value| (key, value))),
+                None => {
+                    let open =
+                        || self.view.read(source, mem::take(&mut rest), direction, decode).jumping(planned);
+                    self.next_entry(own.get_or_insert_with(open), &scan.last.borrow())
+                }
+            };
             match &next {
                 Some(Ok((key, _))) => {
                     let mut last = scan.last.borrow_mut();

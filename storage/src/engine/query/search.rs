@@ -7,8 +7,8 @@ use std::sync::Arc;
 use bson::Document;
 use coffer_document::ErrorCode;
 use coffer_document::{
-    Direction, Filter, GroupEnds, Hint, IndexCandidate, IndexSpec, KeyRange, Match, MetDocuments, Metadata,
-    Nearest, Plan, PlanRequest, Scan, Sort, Source,
+    Direction, Filter, GroupEnds, Hint, IndexCandidate, IndexSpec, KeyRange, Lead, Match, MetDocuments,
+    Metadata, Nearest, Plan, PlanRequest, ReadCollection, Scan, ScanFilter, Sort, Source,
 };
 use coffer_proto::internal::v1::CollectionRecord;
 
@@ -104,8 +104,12 @@ pub struct Search {
     indexes: Vec<Arc<Index>>,
     filter: Arc<Filter>,
     /// The same conditions, in the order that is quickest to test.
-    tested: Filter,
+    tested: ScanFilter,
     plan: Plan,
+    /// The matches that its trial has found, until they are taken.
+    lead: Option<Lead>,
+    /// Whether a limit may end it at any match.
+    is_limited: bool,
     metadata: Metadata,
     progress: Vec<Progress>,
     met: MetDocuments,
@@ -158,13 +162,15 @@ impl Search {
             ranks,
             ..wanted.request(&wanted.filter, record.documents)
         };
-        let plan = view.best_plan(&request, wanted.effort)?;
+        let (plan, lead) = view.best_plan(&request, wanted.effort)?;
         Ok(Some(Self {
             is_done: plan.scans().is_empty(),
             database: database.clone(),
             collection: record,
             indexes,
-            tested: wanted.filter.cheapest_first(),
+            tested: ScanFilter::new(&wanted.filter),
+            lead: lead.filter(|_| wanted.metadata.is_empty()),
+            is_limited: wanted.limit.is_some() && !plan.needs_sort(),
             filter: Arc::new(wanted.filter),
             nearest: plan.nearest().map(Box::new),
             metadata: wanted.metadata,
@@ -178,6 +184,7 @@ impl Search {
     /// See [`Plan::keep_to_ends`]; before the search begins.
     pub fn keep_to_ends(&mut self, ends: &GroupEnds) -> bool {
         let candidates = view(&self.database, &self.collection, &self.indexes, &self.reader).candidates();
+        self.lead = None;
         self.plan.keep_to_ends(ends, self.filter.collation(), &candidates)
     }
 
@@ -260,6 +267,9 @@ impl Search {
             (self.is_done, self.nearest) = (result.is_err() || nearest.is_done(), Some(nearest));
             return result;
         }
+        if !self.follow_lead(prepare.is_some(), &mut take).inspect_err(|_| self.is_done = true)? {
+            return Ok(());
+        }
         let mut met = std::mem::take(&mut self.met);
         let view = self.view();
         if self.progress.is_empty() {
@@ -289,6 +299,30 @@ impl Search {
         self.is_done = !matches!(paused, Ok(Some(_)));
         self.progress = paused?.unwrap_or_default();
         Ok(())
+    }
+
+    /// Passes the matches of the trial to `take`. Returns whether that wants more.
+    fn follow_lead(
+        &mut self,
+        needs_documents: bool,
+        mut take: impl FnMut(Found<'_>) -> Result<bool, StorageError>,
+    ) -> Result<bool, StorageError> {
+        let Some(lead) = &mut self.lead else { return Ok(true) };
+        let view = Undecoded(view(&self.database, &self.collection, &self.indexes, &self.reader));
+        if self.progress.is_empty() {
+            view.0.count_usage(&self.plan);
+            self.reader.examined.add(lead.keys, lead.keys);
+            self.progress.push(Progress::Behind(std::mem::take(&mut lead.last)));
+        }
+        while let Some(id) = lead.matches.pop_front() {
+            view.0.check()?;
+            if !take(if needs_documents { Found::Stored(view.document(&id)?) } else { Found::Prepared(&[]) })?
+            {
+                return Ok(false);
+            }
+        }
+        self.lead = None;
+        Ok(true)
     }
 
     /// Tests documents where RocksDB has them, so that those that don't match are never copied. Returns where to
@@ -325,7 +359,7 @@ impl Search {
         let view = &|| self.view();
         let parallel = ParallelScan { view, filter, prepare };
         let paused = match index {
-            Some(index) => parallel.by_index(scan, index, progress, &mut examine),
+            Some(index) => parallel.by_index((scan, index), progress, self.is_limited, &mut examine),
             None if scan.direction == Direction::Forward && scan.ranges == [KeyRange::insertion_order()] => {
                 parallel.by_sequence(&self.collection, progress, &mut examine)
             }
@@ -350,7 +384,7 @@ impl Search {
         let resumed = ResumedReader::new(view, &self.plan, &self.progress);
         let mut matches = self
             .plan
-            .matches(&resumed, &self.tested, candidates)
+            .matches(&resumed, self.tested.initial(), candidates)
             .resuming(std::mem::take(met), needs_documents);
         let result = loop {
             match matches.next() {

@@ -8,7 +8,7 @@ use super::{CollectionReader, Progress, SharedIterator};
 use crate::{error::StorageError, instance::Key};
 
 /// The most entries of a head, and the most bytes of each.
-const ENTRIES: usize = 3;
+const ENTRIES: usize = 4;
 const ENTRY_BYTES: usize = 1 << 10;
 
 /// The first entries of a scan, without their number prefix.
@@ -45,10 +45,13 @@ impl<'a> Heads<'a> {
         let progress = loop {
             let Some((key, value)) = keys.item()? else { break Progress::End };
             let entry = Key::rest_of(key).to_vec();
-            if entries.len() == ENTRIES || key.len() + value.len() > ENTRY_BYTES {
+            if key.len() + value.len() > ENTRY_BYTES {
                 break Progress::With(entry);
             }
             entries.push((entry, value.to_vec()));
+            if entries.len() == ENTRIES {
+                break Progress::Behind(Key::rest_of(key).to_vec());
+            }
             keys.advance();
         };
         self.0 = keys.into_shared().map(|iterator| ((source, direction), iterator));

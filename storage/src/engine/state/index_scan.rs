@@ -11,19 +11,30 @@ use super::{
 };
 use crate::error::StorageError;
 
-/// Documents before the first morsel. Fetching them takes longer than starting a thread.
-const LONG: usize = if cfg!(test) { 40 } else { 256 };
+/// Documents before the first morsel. Fetching them takes longer than waking a thread.
+const LONG: usize = if cfg!(test) { 40 } else { 128 };
+
+/// A morsel has this part of the entries before it, since the scan's length is unknown. Several morsels are read ahead, in vain
+/// if a limit ends the scan.
+const SHARE: usize = 4;
+const LIMITED_SHARE: usize = 32;
 
 /// The entries of a morsel of large documents, and the size at which any is full.
 const MIN_ENTRIES: usize = 8;
 const LIST_BYTES: usize = 64 << 10;
 
 impl ParallelScan<'_> {
-    /// As [`ParallelScan::by_sequence`], for a scan of the index `spec`.
+    /// As [`ParallelScan::by_sequence`], for a scan of the index `spec`. If it `is_limited`, `take` may end it at any match.
     ///
     /// # Errors
     /// The same, and an entry has no document.
-    pub fn by_index(&self, scan: &Scan, spec: &IndexSpec, progress: &Progress, take: Take<'_>) -> Paused {
+    pub fn by_index(
+        &self,
+        (scan, spec): (&Scan, &IndexSpec),
+        progress: &Progress,
+        is_limited: bool,
+        take: Take<'_>,
+    ) -> Paused {
         let view = (self.view)();
         let ranges = progress.rest_of(&scan.ranges, scan.direction);
         let mut entries = view.read(scan.source, ranges, scan.direction, as_it_is);
@@ -45,9 +56,10 @@ impl ParallelScan<'_> {
             }
         }
         let longest = (BLOCK_BYTES * documents / bytes.max(1)).clamp(MIN_ENTRIES, MORSEL_DOCUMENTS as usize);
+        let share = if is_limited { LIMITED_SHARE } else { SHARE };
+        let shortest = documents / 2;
         let next = || {
-            // They grow with the scan, whose length is unknown.
-            let entries = next_entries(&mut entries, longest.min(documents / 2))?;
+            let entries = next_entries(&mut entries, (documents / share).max(shortest).min(longest))?;
             documents += entries.len();
             Ok((!entries.is_empty()).then_some(EntryList { spec, entries }))
         };

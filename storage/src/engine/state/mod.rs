@@ -11,6 +11,7 @@ mod collection;
 mod document_bytes;
 mod document_scan;
 mod heads;
+mod helpers;
 mod index_scan;
 mod lookup;
 mod pace;

@@ -8,23 +8,25 @@
 
 use std::{
     collections::{BTreeMap, VecDeque},
-    num::NonZero,
     sync::{
         Arc, LazyLock,
-        atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed},
+        atomic::{AtomicBool, Ordering::Relaxed},
     },
     thread,
-    time::Duration,
 };
 
-use coffer_document::Filter;
+use coffer_document::ScanFilter;
 use coffer_memory::Mode;
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
-use super::{CollectionReader, Progress, byte_list::ByteList};
+use super::{
+    CollectionReader, Progress,
+    byte_list::ByteList,
+    helpers::{HELPERS, with_helpers},
+};
 use crate::error::StorageError;
 
-/// A morsel has about this many documents, or this many bytes. Starting a thread takes less time than either.
+/// A morsel has about this many documents, or this many bytes. Waking a thread takes less time than either.
 pub(super) const MORSEL_DOCUMENTS: u64 = if cfg!(test) { 8 } else { 1024 };
 pub(super) const MORSEL_BYTES: usize = 2 << 20;
 
@@ -35,15 +37,6 @@ pub(super) const BLOCK_BYTES: usize = if cfg!(test) { 300 } else { 512 << 10 };
 /// A helper leaves larger documents, whose values could take much memory, and larger rows, whose copies cost more than they save.
 const MAX_DOCUMENT_BYTES: usize = 256 << 10;
 const MAX_ROW_BYTES: usize = 16 << 10;
-
-/// A helper that waits longer for the reader leaves its processor to other scans.
-const IDLE_LIMIT: Duration = Duration::from_millis(2);
-
-static HELPERS: LazyLock<usize> =
-    LazyLock::new(
-        || if cfg!(test) { 3 } else { thread::available_parallelism().map_or(1, NonZero::get) - 1 },
-    );
-static BUSY_HELPERS: AtomicUsize = AtomicUsize::new(0);
 
 /// Replaces its second argument by what the reader would make of a document; false leaves that to the reader.
 pub type Prepare<'a> = &'a (dyn Fn(&[u8], &mut Vec<u8>) -> bool + Sync);
@@ -62,7 +55,7 @@ pub enum Scanned<'a> {
 pub struct ParallelScan<'a> {
     /// Returns views of one state.
     pub view: &'a (dyn Fn() -> CollectionReader<'a> + Sync),
-    pub filter: Option<&'a Filter>,
+    pub filter: Option<&'a ScanFilter>,
     pub prepare: Prepare<'a>,
 }
 
@@ -105,20 +98,9 @@ impl ParallelScan<'_> {
             Some((account, mode)) => account.measure(*mode, || self.help(&morsels)),
             None => self.help(&morsels),
         };
-        thread::scope(|scope| {
+        with_helpers(&help, |add_helper| {
             let _stop = StopOnDrop(&morsels, || true);
-            self.read_in_order(&morsels, parts, take, || {
-                if let Some(permit) = Permit::take() {
-                    // Without a thread, the reader does the work.
-                    let _ = thread::Builder::new().name("scan-helper".to_owned()).spawn_scoped(
-                        scope,
-                        move || {
-                            let _permit = permit;
-                            help();
-                        },
-                    );
-                }
-            })
+            self.read_in_order(&morsels, parts, take, add_helper)
         })
     }
 
@@ -127,7 +109,7 @@ impl ParallelScan<'_> {
         morsels: &Morsels<M>,
         parts: impl Iterator<Item = Result<M, StorageError>>,
         take: Take<'_>,
-        add_helper: impl Fn(),
+        add_helper: &dyn Fn(),
     ) -> Paused {
         let (mut parts, mut ahead, view) = (parts.fuse().enumerate(), VecDeque::new(), (self.view)());
         loop {
@@ -139,7 +121,7 @@ impl ParallelScan<'_> {
             }
             let Some((number, part)) = ahead.pop_front() else { return Ok(None) };
             let mut from = None;
-            if let Some(block) = self.await_block(morsels, number, &add_helper)? {
+            if let Some(block) = self.await_block(morsels, number, add_helper)? {
                 view.check()?;
                 if let Some(paused) = block.lend(take)? {
                     return Ok(Some(paused));
@@ -160,12 +142,17 @@ impl ParallelScan<'_> {
         &self,
         morsels: &Morsels<M>,
         number: usize,
-        add_helper: &impl Fn(),
+        add_helper: &dyn Fn(),
     ) -> Result<Option<Block>, StorageError> {
         let mut queue = morsels.queue.lock();
-        morsels.changed.notify_all();
+        let share_rest = |queue: &mut MutexGuard<'_, Queue<M>>| {
+            if !queue.waiting.is_empty() {
+                MutexGuard::unlocked(queue, add_helper);
+            }
+        };
         loop {
             if let Some(block) = queue.blocks.remove(&number) {
+                share_rest(&mut queue);
                 return Ok(block);
             }
             // A helper has panicked, which its scope passes on.
@@ -176,9 +163,7 @@ impl ParallelScan<'_> {
                 morsels.changed.wait(&mut queue);
                 continue;
             };
-            if !queue.waiting.is_empty() {
-                MutexGuard::unlocked(&mut queue, add_helper);
-            }
+            share_rest(&mut queue);
             if claimed.0 == number {
                 return Ok(None);
             }
@@ -186,15 +171,14 @@ impl ParallelScan<'_> {
         }
     }
 
+    /// Never waits for the reader, so that other scans can have the processor.
     fn help<M: Morsel>(&self, morsels: &Morsels<M>) {
         let _stop = StopOnDrop(morsels, thread::panicking);
         let mut queue = morsels.queue.lock();
-        while !morsels.is_stopped.load(Relaxed) {
-            if let Some(claimed) = queue.waiting.pop_front() {
-                self.prepare_block(morsels, claimed, &mut queue);
-            } else if morsels.changed.wait_for(&mut queue, IDLE_LIMIT).timed_out() {
-                return;
-            }
+        while !morsels.is_stopped.load(Relaxed)
+            && let Some(claimed) = queue.waiting.pop_front()
+        {
+            self.prepare_block(morsels, claimed, &mut queue);
         }
     }
 
@@ -293,23 +277,5 @@ impl<M> Drop for StopOnDrop<'_, M> {
             self.0.is_stopped.store(true, Relaxed);
             self.0.changed.notify_all();
         }
-    }
-}
-
-/// The right to run a helper.
-struct Permit;
-
-impl Permit {
-    fn take() -> Option<Self> {
-        BUSY_HELPERS
-            .fetch_update(Relaxed, Relaxed, |busy| (busy < *HELPERS).then_some(busy + 1))
-            .ok()
-            .map(|_| Self)
-    }
-}
-
-impl Drop for Permit {
-    fn drop(&mut self) {
-        BUSY_HELPERS.fetch_sub(1, Relaxed);
     }
 }

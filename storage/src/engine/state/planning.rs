@@ -3,7 +3,8 @@
 use std::cell::RefCell;
 
 use coffer_document::{
-    Direction, KeyRange, Plan, PlanRequest, ReadCollection, Scan, Source, Stream, best_by_trial, plan, plans,
+    Direction, KeyRange, Lead, Plan, PlanRequest, ReadCollection, Scan, Source, Stream, Winner,
+    best_by_trial, plan, plans,
 };
 
 use super::{CollectionReader, StoredDocument};
@@ -70,11 +71,15 @@ impl CollectionReader<'_> {
         )?)
     }
 
-    /// The one of them that wins a trial.
+    /// The one of them that wins a trial, and how far that has executed it.
     ///
     /// # Errors
     /// Those of the request. One of the trial is left to the execution, which may never meet it.
-    pub fn best_plan(&self, request: &PlanRequest<'_>, effort: Effort) -> Result<Plan, StorageError> {
+    pub fn best_plan(
+        &self,
+        request: &PlanRequest<'_>,
+        effort: Effort,
+    ) -> Result<(Plan, Option<Lead>), StorageError> {
         // What only a trial reads causes no conflict of a transaction, and ends no window.
         let state = self.state.clone().noting(None);
         let tried = Undecoded(self.on(&state));
@@ -89,16 +94,17 @@ impl CollectionReader<'_> {
         let max_keys = match effort {
             Effort::Exact => {
                 let exact = plans.iter().position(|plan| !plan.needs_filter() && !plan.needs_sort());
-                return Ok(plans.swap_remove(exact.unwrap_or(0)));
+                return Ok((plans.swap_remove(exact.unwrap_or(0)), None));
             }
             Effort::Read => (request.documents / TRIAL_SHARE).clamp(TRIAL_KEYS.0, TRIAL_KEYS.1),
             Effort::Write | Effort::Repeatable => TRIAL_KEYS.0,
         };
-        let best = match plans.len() {
-            1 => 0,
-            _ => best_by_trial(&plans, &tried, request, &self.candidates(), max_keys).unwrap_or(0),
+        let Winner { place, lead } = match plans.len() {
+            1 => Winner::default(),
+            _ => best_by_trial(&plans, &tried, request, &self.candidates(), max_keys).unwrap_or_default(),
         };
-        Ok(plans.swap_remove(best))
+        // The reads of a lead were not noted.
+        Ok((plans.swap_remove(place), lead.filter(|_| !self.state.notes_reads())))
     }
 }
 

@@ -15,7 +15,7 @@ use crate::error::StorageError;
 const MIN_MORSELS: u64 = 3;
 
 /// Many times what it takes to open an iterator. The size of a document doesn't tell how much of it is read.
-const MORSEL_TIME: Duration = Duration::from_micros(300);
+const MORSEL_TIME: Duration = Duration::from_micros(120);
 
 impl ParallelScan<'_> {
     /// Passes the documents after `progress` to `take` until it returns false.

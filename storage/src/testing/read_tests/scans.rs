@@ -82,6 +82,46 @@ fn merged_scans_continue_behind_their_heads() {
 }
 
 #[test]
+fn a_skip_in_merged_scans_fetches_nothing() {
+    let mut reads = Reads::new();
+    reads.insert("c", &documents());
+    reads.index("c", &[doc! {"n": 1, "_id": 1}]);
+    let (filter, sort) = (doc! {"n": {"$in": Vec::from_iter(0..7)}}, Some(doc! {"_id": 1}));
+    let (query, meter) =
+        (FindQuery { filter, sort, skip: 200, limit: 10, ..reads.query("c") }, Meter::start());
+    assert!(meter.clone().during(|| reads.find(query, 3)).unwrap() == documents()[200..210]);
+    assert_eq!(meter.read().documents, 10);
+}
+
+#[test]
+fn a_page_goes_on_behind_what_its_trial_has_tested() {
+    let mut reads = Reads::new();
+    // From the front, a trial tests up to the end of a short page. From the back, it meets no match and begins to sample.
+    let all = Vec::from_iter((0..3000).map(|id| doc! {"_id": id, "at": id, "is": id % 10 > 0 && id < 2900}));
+    reads.insert("c", &all);
+    reads.index("c", &[doc! {"at": 1}, doc! {"is": 1}]);
+    let mut expected = Vec::from_iter(all.into_iter().filter(|document| document.get_bool("is").unwrap()));
+    for (direction, first) in [(1, 0), (-1, 2999)] {
+        // A lead has no room for the matches of the last two.
+        for (skip, limit) in [(0, 1), (0, 20), (100, 20), (0, 900), (900, 20)] {
+            for batch in [1, 7, usize::MAX] {
+                let (filter, sort) = (doc! {"is": true}, Some(doc! {"at": direction}));
+                let (query, meter) =
+                    (FindQuery { filter, sort, skip, limit, ..reads.query("c") }, Meter::start());
+                let page = &expected[skip as usize..][..limit as usize];
+                assert!(
+                    meter.clone().during(|| reads.find(query, batch)).unwrap() == page,
+                    "{direction}, {skip}, {limit}"
+                );
+                let passed = page.last().unwrap().get_i32("at").unwrap().abs_diff(first) + 1;
+                assert_eq!((meter.read().keys, meter.read().documents), (passed.into(), passed.into()));
+            }
+        }
+        expected.reverse();
+    }
+}
+
+#[test]
 fn a_sort_with_a_limit_returns_the_first_of_equal_documents_whole() {
     let mut reads = Reads::new();
     reads.insert("c", &documents());

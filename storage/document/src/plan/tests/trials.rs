@@ -13,7 +13,7 @@ fn trial(store: &Store, filter: &Document, sort: &Document, limit: Option<u64>) 
     let request = PlanRequest { sort: Some(&sort), limit, ..PlanRequest::new(&filter, DOCUMENTS as u64) };
     let candidates = store.candidates();
     let plans = plans(&request, &candidates).unwrap();
-    let winner = &plans[best_by_trial(&plans, store, &request, &candidates, u64::MAX).unwrap()];
+    let winner = &plans[best_by_trial(&plans, store, &request, &candidates, u64::MAX).unwrap().place];
     let Source::Index(index) = winner.scans()[0].source else { panic!("no index has won") };
     (candidates[index].spec.fields()[0].path.text().to_owned(), store.entries_read.take())
 }
@@ -35,4 +35,25 @@ fn a_scan_for_its_order_is_given_up_early_if_matches_are_rare_or_it_jumps() {
     let (winner, entries) =
         trial(&store, &doc! {"at": {"$gte": 4000, "$lt": 4080}}, &doc! {"owner": 1}, None);
     assert!(winner == "at" && entries < 250, "{winner}: {entries}");
+}
+
+#[test]
+fn a_winner_hands_over_a_near_page_and_only_the_start_of_a_far_one() {
+    let mut store = Store::new([doc! {"tag": 1}, doc! {"at": 1}].map(|key| doc! {"key": key}));
+    for n in 1..=DOCUMENTS {
+        store.insert(doc! {"_id": n, "at": n, "tag": 1, "rare": n % 10}).unwrap();
+    }
+    let (filter, sort) =
+        (Filter::parse(&doc! {"tag": 1, "rare": 0}).unwrap(), Sort::parse(&doc! {"at": 1}).unwrap());
+    for (limit, keys) in [(20, 200), (300, 64)] {
+        let request = PlanRequest {
+            sort: Some(&sort),
+            limit: Some(limit),
+            ..PlanRequest::new(&filter, DOCUMENTS as u64)
+        };
+        let candidates = store.candidates();
+        let plans = plans(&request, &candidates).unwrap();
+        let lead = best_by_trial(&plans, &store, &request, &candidates, u64::MAX).unwrap().lead.unwrap();
+        assert_eq!((lead.keys, lead.matches.len() as u64), (keys, keys / 10));
+    }
 }

@@ -390,8 +390,10 @@ impl<'a> WriteTarget<'a> {
             ..PlanRequest::new(&wanted.filter, self.record.documents)
         };
         match begun {
-            None if self.tries && updates && wanted.multi => view.best_plan(&request, Effort::Repeatable),
-            None if self.tries => view.best_plan(&request, Effort::Write),
+            None if self.tries => {
+                let effort = if updates && wanted.multi { Effort::Repeatable } else { Effort::Write };
+                view.best_plan(&request, effort).map(|(plan, _)| plan)
+            }
             Some(position) if self.tries => {
                 let same = view.plans(&request)?.into_iter().find(|plan| follows(plan, view, position));
                 same.map_or_else(|| view.agreed_plan(&request), Ok)
