@@ -480,13 +480,9 @@ impl Search {
             && let Some(range) =
                 if scan.direction == Direction::Forward { ranges.next() } else { ranges.next_back() }
         {
-            view.each_key(scan.source, range, scan.direction, |key, _| {
-                keys += 1;
-                if keys == most {
-                    progress = Progress::Behind(key.to_vec());
-                }
-                Ok(keys < most)
-            })?;
+            let (passed, last) = view.pass_keys(scan.source, range, scan.direction, most - keys)?;
+            keys += passed;
+            progress = last.map_or(Progress::End, Progress::Behind);
         }
         let entries = if scan.source == Source::Collection { 0 } else { keys };
         self.reader.examined.add(entries, keys - entries);

@@ -130,12 +130,35 @@ impl<'a> CollectionReader<'a> {
     /// # Errors
     /// The read was cancelled, the database was dropped, or the disk fails.
     pub fn count_keys(&self, source: Source, range: &KeyRange, limit: usize) -> Result<usize, StorageError> {
-        let mut count = 0;
-        self.each_key(source, range, Direction::Forward, |_, _| {
-            count += usize::from(count < limit);
-            Ok(count < limit)
-        })?;
-        Ok(count)
+        Ok(self.pass_keys(source, range, Direction::Forward, limit as u64)?.0 as usize)
+    }
+
+    /// Passes at most `most` keys in `range`. Returns their number, and the last one if there were that many.
+    ///
+    /// # Errors
+    /// As [`CollectionReader::count_keys`].
+    pub fn pass_keys(
+        &self,
+        source: Source,
+        range: &KeyRange,
+        direction: Direction,
+        most: u64,
+    ) -> Result<(u64, Option<Vec<u8>>), StorageError> {
+        self.check()?;
+        let (mut keys, mut passed) = (self.open(source, range, direction), 0);
+        while let Some(key) = keys.key()?
+            && passed < most
+        {
+            passed += 1;
+            if passed == most {
+                return Ok((passed, Some(Key::rest_of(key).to_vec())));
+            }
+            keys.advance();
+            if passed.is_multiple_of(KEYS_A_LOOK.into()) {
+                self.check()?;
+            }
+        }
+        Ok((passed, None))
     }
 
     /// Calls `seen` with each key in `range` and its value, until it returns false.

@@ -58,9 +58,19 @@ impl<'a> PlainKeys<'a> {
         }
     }
 
+    /// The current key, if there is one and no change is left.
+    #[inline(always)]
+    pub fn unchanged_key(&self) -> Option<&[u8]> {
+        if self.next_change.is_none() { self.stored.key() } else { None }
+    }
+
     /// Moves past the current key.
-    #[inline]
+    #[inline(always)]
     pub fn advance(&mut self) {
+        if self.next_change.is_none() { self.stored.advance() } else { self.advance_among_changes() }
+    }
+
+    fn advance_among_changes(&mut self) {
         match self.next_change {
             Some((key, _)) if self.compare(key).is_lt() => self.advance_changes(),
             _ => self.stored.advance(),
@@ -75,9 +85,9 @@ impl<'a> PlainKeys<'a> {
     pub fn move_to(&mut self, key: &[u8]) -> Result<(), StorageError> {
         for _ in 0..self.pace.steps() {
             // Most steps need no value, which takes two more calls into RocksDB.
-            let found = match (self.next_change, self.stored.key()) {
-                (None, Some(stored)) => Some(stored),
-                _ => self.item()?.map(|(found, _)| found),
+            let found = match self.unchanged_key() {
+                Some(stored) => Some(stored),
+                None => self.item()?.map(|(found, _)| found),
             };
             if !found.is_some_and(|found| self.precedes(found, key)) {
                 self.pace.note(true);

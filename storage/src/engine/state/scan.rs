@@ -55,6 +55,18 @@ impl<'a> KeyScan<'a> {
         }
     }
 
+    /// As [`KeyScan::item`], without the calls into RocksDB that a value takes.
+    ///
+    /// # Errors
+    /// The same.
+    #[inline]
+    pub fn key(&self) -> Result<Option<&[u8]>, StorageError> {
+        match self.plain.unchanged_key() {
+            Some(key) if self.buckets.is_none() => Ok(Some(key)),
+            _ => Ok(self.item()?.map(|(key, _)| key)),
+        }
+    }
+
     /// Moves past the current key.
     #[inline]
     pub fn advance(&mut self) {

@@ -138,3 +138,15 @@ fn measures_checks_and_hashes_end() {
     assert_ends("a validation", engine.integrity().validate(database, "c", &cancel()));
     assert_ends("a hash", engine.integrity().state_hash(database, None, &cancel()));
 }
+
+#[test]
+fn an_unwind_ends_among_the_elements_that_it_rejects() {
+    let mut reads = Reads::new();
+    reads.insert("c", &[doc! {"_id": 1, "text": "x".repeat(1000), "all": Vec::from_iter(0..10 * LOOKS)}]);
+    let pipeline = vec![doc! {"$unwind": "$all"}, doc! {"$match": {"all": 0}}];
+    let query = AggregateQuery {
+        cancel: Cancel::after(LOOKS),
+        ..AggregateQuery::new(DatabaseId(reads.db), "c", pipeline)
+    };
+    assert_ends("an unwind", drain(&reads, &Operation::Aggregate(query)));
+}
