@@ -66,11 +66,11 @@ fn only_a_long_join_reads_the_whole_collection() {
 #[test]
 fn many_values_of_a_row_find_the_same_on_both_sides_of_a_probes_limit() {
     let mut reads = Reads::new();
-    let others = Vec::from_iter((0..1200).map(|id| doc! {"_id": id, "key": id / 4}));
+    let others = Vec::from_iter((0..1200).map(|id| doc! {"_id": id, "of": id / 4}));
     reads.insert("others", &others);
-    reads.index("others", &[doc! {"key": 1}]);
+    reads.index("others", &[doc! {"of": 1}]);
     let join =
-        doc! {"$lookup": {"from": "others", "localField": "keys", "foreignField": "key", "as": "found"}};
+        doc! {"$lookup": {"from": "others", "localField": "keys", "foreignField": "of", "as": "found"}};
     for count in [0, 15, 16, 64, 65, 256, 257] {
         reads.insert("rows", &[doc! {"_id": count, "keys": Vec::from_iter((0..count).rev())}]);
         let rows = reads.aggregate("rows", &[doc! {"$match": {"_id": count}}, join.clone()]).unwrap();
