@@ -135,6 +135,16 @@ impl Machine {
         self.decide(now)
     }
 
+    /// The key that its decisions are about.
+    pub fn key(&self) -> &WatchedKey {
+        &self.key
+    }
+
+    /// Whether the running probe of `region` is for an earlier key, so that its result will be ignored.
+    pub fn ignores_probe(&self, region: &Region) -> bool {
+        self.regions.get(region).is_some_and(|state| state.stale)
+    }
+
     /// All probed Regions, home Region first.
     pub fn regions(&self) -> Vec<(Region, RegionView)> {
         let mut views: Vec<_> = self

@@ -58,7 +58,7 @@ impl Unseal {
                 adopt_cached(&self.keys, sealed.settings());
                 key.rewrapped(sealed.wrap_info());
                 // Active from now on: peers and operators may request changes before the home Region has answered.
-                key.remember_denials(&key.remembered_denials());
+                key.remember_denials(&sealed.wrap_info().cmk, &key.remembered_denials());
             }
             // A new keystore would have new keys: all data in the directory would silently be lost.
             None if known => return Err(BootError::KeystoreGone { path: self.keystore.clone() }),
@@ -91,10 +91,10 @@ impl Unseal {
                     let (seen, keyring) = self.attempt(sealed, rounds.key(), &region, asked - origin).await?;
                     let accessible = seen.verdict == Verdict::Accessible;
                     if region == *rounds.key().home() && !seen.cut && seen.verdict != Verdict::NoVerdict {
-                        key.remember_silence(None);
+                        key.remember_silence(rounds.key(), None);
                     }
                     rounds.answered(origin.elapsed(), seen);
-                    key.remember_denials(rounds.denied());
+                    key.remember_denials(&rounds.key().cmk, rounds.denied());
                     show_sealed(&self.keys, &rounds, origin);
                     show_alerts(&self.keys, &rounds.alerts());
                     let keyring = match keyring {
@@ -102,7 +102,7 @@ impl Unseal {
                         Ok(_) => continue,
                         Err(reason) => {
                             self.report(&rounds, &region, &reason);
-                            teller.tell(rounds.tell().as_slice());
+                            teller.tell(rounds.key(), rounds.tell().as_slice());
                             continue;
                         }
                     };
@@ -114,7 +114,7 @@ impl Unseal {
                     () = sleep_until(origin + until) => {}
                     told = key.inbox().next() => {
                         rounds.told(&told.region);
-                        key.remember_denials(rounds.denied());
+                        key.remember_denials(&rounds.key().cmk, rounds.denied());
                     }
                     // The sender lives as long as the key that is held here.
                     Ok(()) = changes.changed() => {

@@ -382,7 +382,7 @@ async fn an_order_that_overtakes_its_settings_is_done_when_they_arrive() {
 async fn an_order_that_overtakes_its_settings_is_refused_after_a_denial_in_between() {
     let set = with_settings(ReplicaSet::start_keyed().await).await;
     let member = set.follower().await;
-    let deny = || member.keys.access.remember_denials(&[set.cmk.region().clone()].into());
+    let deny = || member.keys.access.remember_denials(&set.cmk, &[set.cmk.region().clone()].into());
     let result = order_ahead_of_settings(&set, member, deny).await;
     assert_eq!((result.help_code.as_str(), master_version(member)), (HelpCode::DenialPending.as_str(), 1));
     set.stop().await;

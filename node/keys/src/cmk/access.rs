@@ -235,7 +235,16 @@ impl KeyAccess {
 
     /// The key that wraps this member's master key, or will, and its Regions.
     pub fn watched(&self) -> Option<WatchedKey> {
+        self.watched_in(&self.state.read())
+    }
+
+    /// The same, with the wrap of that moment.
+    pub(super) fn watched_and_wrap(&self) -> Option<(WatchedKey, Option<WrapInfo>)> {
         let state = self.state.read();
+        Some((self.watched_in(&state)?, state.wrap.clone()))
+    }
+
+    fn watched_in(&self, state: &InForce) -> Option<WatchedKey> {
         let set = settings_key(&state.settings);
         let cmk = state.wrap.as_ref().map(|wrap| wrap.cmk.clone()).or_else(|| set.clone())?;
         let mut regions = if set.as_ref().is_some_and(|set| set.is_same_key(&cmk)) {
@@ -409,12 +418,11 @@ impl KeyAccess {
         self.files.lock().as_ref().map(|files| files.denied.of(&key.cmk)).unwrap_or_default()
     }
 
-    /// The denials that a restart must not forget; writes where that is a change.
-    pub fn remember_denials(&self, regions: &BTreeSet<Region>) {
+    /// The denials of `cmk` that a restart must not forget; writes where that is a change.
+    pub fn remember_denials(&self, cmk: &KeyName, regions: &BTreeSet<Region>) {
         self.state.write().pending = regions.first().cloned();
-        let Some(key) = self.watched() else { return };
         if let Some(files) = self.files.lock().as_mut() {
-            files.denied.set(&key.cmk, regions);
+            files.denied.set(cmk, regions);
         }
     }
 
@@ -424,9 +432,8 @@ impl KeyAccess {
         self.files.lock().as_ref().map(|files| files.silent.lasts(&key.cmk, key.home())).unwrap_or_default()
     }
 
-    /// Notes for how long home has been silent; none: it has answered.
-    pub fn remember_silence(&self, lasts: Option<Duration>) {
-        let Some(key) = self.watched() else { return };
+    /// Notes for how long the home of `key` has been silent; none: it has answered.
+    pub fn remember_silence(&self, key: &WatchedKey, lasts: Option<Duration>) {
         if let Some(files) = self.files.lock().as_mut() {
             files.silent.set(&key.cmk, key.home(), lasts);
         }

@@ -6,6 +6,7 @@
 //! - Jitter only shortens pauses, so that it never delays the detection of a revocation.
 //! - A pause is counted from the start of a probe, so that slow answers don't extend it.
 //! - A denial is stored on disk before it has consequences.
+//! - A decision is carried out for the key that the state machine has. Another one may already wrap the master key.
 //!
 //! With the default options, the longest time from a denial by KMS to the exit of the member is one minute (a change in
 //! KMS itself takes seconds, sometimes minutes, to apply everywhere). The worst case is a denial directly after a
@@ -31,6 +32,7 @@ use coffer_replica::{Concern, now_ms};
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
+use tokio::sync::watch::Receiver;
 use tokio::time::{Instant, sleep_until};
 
 use super::inbox::Told;
@@ -72,13 +74,18 @@ struct Watch {
     probes: FuturesUnordered<Probe>,
     teller: Teller,
     choice: Option<Region>,
+    /// By the state machine's key.
+    wrap: Option<WrapInfo>,
+    changes: Receiver<u64>,
     /// Regions to probe as soon as it is known how the master key is wrapped.
     owed: Vec<Region>,
 }
 
 impl Watch {
     fn new(keys: Arc<Keys>, unsealed: Unsealing, policy: Policy) -> Option<Self> {
-        let key = keys.access.watched()?;
+        // First, so that no change is missed.
+        let changes = keys.access.changes();
+        let (key, wrap) = keys.access.watched_and_wrap()?;
         let choice = keys.access.choice().map(|choice| choice.region);
         let machine = Machine::new(policy, key, unsealed.region, Duration::ZERO, choice.clone())
             .with_home_silent(keys.access.remembered_silence());
@@ -90,19 +97,19 @@ impl Watch {
             origin: unsealed.asked,
             probes: FuturesUnordered::new(),
             choice,
+            wrap,
+            changes,
             owed: Vec::new(),
         })
     }
 
     async fn run(mut self) -> String {
         let key = self.keys.access.clone();
-        let mut changes = key.changes();
         let mut events = VecDeque::from([Event::Tick]);
         let mut wake = None;
         loop {
             while let Some(event) = events.pop_front() {
-                let decision = self.machine.on(self.origin.elapsed(), event);
-                self.carry_out(&decision);
+                let decision = self.decide(event);
                 if let Stance::ShutDown(stop) = &decision.stance {
                     let reason = stop.to_string();
                     key.event(&KeyEvent::Revoked { reason: reason.clone() });
@@ -117,18 +124,27 @@ impl Watch {
                     events.push_back(Event::Told { by, region, confirmed });
                 }
                 // The sender lives as long as the key that is held here.
-                Ok(()) = changes.changed() => events.extend(self.changed(&key)),
+                Ok(()) = self.changes.changed() => events.extend(self.changed(&key)),
                 () = sleep(self.origin, wake) => events.push_back(Event::Tick),
             }
         }
     }
 
+    fn decide(&mut self, event: Event) -> Decision {
+        let decision = self.machine.on(self.origin.elapsed(), event);
+        self.carry_out(&decision);
+        decision
+    }
+
     /// Settings first: they may have ended an operator's choice.
     fn changed(&mut self, key: &KeyAccess) -> Vec<Event> {
-        self.ask_owed();
         // The key may have moved to or from another service.
         show::warn_of_local(&self.keys, true);
-        let mut events: Vec<_> = key.watched().map(Event::Watch).into_iter().collect();
+        let mut events = Vec::new();
+        if let Some((watched, wrap)) = key.watched_and_wrap() {
+            self.wrap = wrap;
+            events.push(Event::Watch(watched));
+        }
         let choice = key.choice().map(|choice| choice.region);
         if choice != self.choice {
             self.choice.clone_from(&choice);
@@ -139,9 +155,11 @@ impl Watch {
 
     fn probed(&mut self, outcome: &ProbeOutcome, asked: Duration) -> Event {
         let seen = Observation::new(outcome, self.policy.key_store, asked);
-        report::probed(&self.keys, outcome, &seen);
-        if !outcome.region.is_standby() {
-            self.note_description(outcome);
+        if !self.machine.ignores_probe(&outcome.region) {
+            report::probed(&self.keys, outcome, &seen);
+            if !outcome.region.is_standby() {
+                self.note_description(outcome);
+            }
         }
         Event::Probed { seen, jitter: jitter() }
     }
@@ -160,15 +178,15 @@ impl Watch {
     }
 
     fn carry_out(&mut self, decision: &Decision) {
-        let key = &self.keys.access;
-        key.remember_denials(&decision.denied);
+        let (key, watched) = (&self.keys.access, self.machine.key());
+        key.remember_denials(&watched.cmk, &decision.denied);
         match (self.policy.max_unreachable, self.machine.home_is_cut()) {
-            (None, _) | (_, Some(false)) => key.remember_silence(None),
+            (None, _) | (_, Some(false)) => key.remember_silence(watched, None),
             (Some(limit), Some(true)) => {
                 // None while home is only throttled: what was noted stays.
                 if let Some(at) = self.machine.silent_stop() {
                     let left = at.saturating_sub(self.origin.elapsed());
-                    key.remember_silence(Some(limit.saturating_sub(left)));
+                    key.remember_silence(watched, Some(limit.saturating_sub(left)));
                 }
             }
             (Some(_), None) => {}
@@ -178,7 +196,7 @@ impl Watch {
         let concern = report::concern(decision);
         self.keys.member.concern(Concern::Key, concern);
         show::running(&self.keys, &self.machine, self.origin);
-        self.teller.tell(&decision.tell);
+        self.teller.tell(watched, &decision.tell);
         self.owed.extend(decision.probe.iter().cloned());
         self.ask_owed();
     }
@@ -187,7 +205,7 @@ impl Watch {
     /// request another one.
     fn ask_owed(&mut self) {
         let keys = &self.keys;
-        let Some(wrap) = keys.access.wrap() else { return };
+        let Some(wrap) = &self.wrap else { return };
         let asked = self.owed.drain(..).map(|region| ask(keys.clone(), wrap.clone(), region, self.origin));
         self.probes.extend(asked);
     }
@@ -216,7 +234,83 @@ fn jitter() -> f64 {
 
 #[cfg(test)]
 mod tests {
+    use coffer_keyring::doubles::TestCmk;
+    use coffer_keyring::health::Verdict;
+    use coffer_keyring::kms::{KeyName, KmsError, KmsErrorClass};
+    use coffer_keyring::{ClusterId, MemberId};
+    use coffer_replica::{Limits, Member, MemberIdentity};
+    use parking_lot::Mutex;
+    use tempfile::TempDir;
+
     use super::*;
+    use crate::cmk::{EncryptionSection, KeyObserver};
+
+    impl KeyObserver for Mutex<Vec<KeyEvent>> {
+        fn event(&self, event: &KeyEvent) {
+            self.lock().push(event.clone());
+        }
+    }
+
+    /// A monitor that has not yet heard that a key of another Region wraps the master key, and that probes its old home.
+    fn behind_a_move(dir: &TempDir) -> Watch {
+        let TestCmk { admin, kms, arn, home, away } = TestCmk::in_dir(&dir.path().join("kms"));
+        let (cluster_id, member_id) =
+            (ClusterId::parse("6b1f0c7e-5d3a-4c7e-9a55-0d5f3b7a2c11").unwrap(), MemberId(1));
+        let wrap = |cmk: KeyName| WrapInfo::planned(&cmk, cmk.region(), &cluster_id, member_id);
+        let access = KeyAccess::with(&EncryptionSection::default(), member_id, Arc::new(kms));
+        access.open_files(dir.path(), Policy::default().key_store);
+        access.rewrapped(wrap(arn));
+        let moved = wrap(admin.create(&away, false).unwrap());
+        let identity = MemberIdentity { cluster_id, member_id, address: "127.0.0.1:27101".to_owned() };
+        let keys = Keys::new(Member::new(identity, Limits::default()), access.clone());
+        let unsealed = Unsealing { region: home.clone(), asked: Instant::now() };
+        let mut watch = Watch::new(keys, unsealed, Policy::default()).unwrap();
+        access.rewrapped(moved);
+        watch.decide(Event::Told { by: 2, region: home, confirmed: false });
+        watch
+    }
+
+    fn deny(watch: &mut Watch, region: &Region) -> Decision {
+        let error = KmsError {
+            class: KmsErrorClass::Denied,
+            ..KmsError::misconfigured("DisabledException", "it is disabled")
+        };
+        let event = watch.probed(&ProbeOutcome::failed(region, error.into()), watch.origin.elapsed());
+        watch.decide(event)
+    }
+
+    #[tokio::test]
+    async fn a_new_key_is_not_probed_in_the_region_of_the_old_one() {
+        let dir = TempDir::new().unwrap();
+        let mut watch = behind_a_move(&dir);
+        assert_eq!(watch.probes.next().await.unwrap().0.verdict, Verdict::Accessible);
+        assert!(watch.changes.has_changed().unwrap());
+    }
+
+    #[tokio::test]
+    async fn a_denial_of_the_old_key_is_not_stored_for_the_new_one() {
+        let dir = TempDir::new().unwrap();
+        let mut watch = behind_a_move(&dir);
+        let home = watch.machine.key().home().clone();
+        assert_eq!(deny(&mut watch, &home).denied, [home].into());
+        assert!(watch.keys.access.remembered_denials().is_empty());
+    }
+
+    #[tokio::test]
+    async fn a_late_answer_about_the_old_key_is_not_reported() {
+        let dir = TempDir::new().unwrap();
+        let mut watch = behind_a_move(&dir);
+        let (access, home) = (watch.keys.access.clone(), watch.machine.key().home().clone());
+        for event in watch.changed(&access) {
+            watch.decide(event);
+        }
+        let heard = Arc::new(Mutex::new(Vec::<KeyEvent>::new()));
+        access.observe(heard.clone());
+        assert_eq!(deny(&mut watch, &home).stance, Stance::Serve);
+        assert_eq!(*heard.lock(), []);
+        assert_eq!(deny(&mut watch, &access.home().unwrap()).denied.len(), 1);
+        assert_eq!(heard.lock().len(), 1);
+    }
 
     #[test]
     fn jitter_only_shortens() {

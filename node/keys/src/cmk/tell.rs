@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use coffer_keyring::verdict::DeniedFact;
+use coffer_keyring::verdict::{DeniedFact, WatchedKey};
 use coffer_proto::internal::v1 as pb;
 use coffer_replica::PeerCall;
 use tokio::task::JoinSet;
@@ -34,7 +34,7 @@ impl Teller {
     }
 
     /// Tells all peers, without waiting for them.
-    pub fn tell(&mut self, facts: &[DeniedFact]) {
+    pub fn tell(&mut self, key: &WatchedKey, facts: &[DeniedFact]) {
         while self.telling.try_join_next().is_some() {}
         if facts.is_empty() {
             self.last = None;
@@ -45,7 +45,6 @@ impl Teller {
             return;
         }
         self.last = Some((Instant::now(), facts.to_vec()));
-        let Some(key) = self.keys.access.watched() else { return };
         for fact in facts {
             let Some(cmk) = key.key_in(&fact.region) else { continue };
             let message = pb::DeniedFact {
