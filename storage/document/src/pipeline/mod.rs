@@ -269,7 +269,11 @@ impl Pipeline {
 
     /// The remaining stages after a store has executed [`Pipeline::leading`], for explanations.
     pub fn later_stages(&self) -> Vec<Document> {
-        self.stages.iter().map(Written::to_document).collect()
+        self.stages
+            .iter()
+            .filter(|written| !matches!(written.stage, Stage::Prune(_)))
+            .map(Written::to_document)
+            .collect()
     }
 
     /// The target of the rows, if the pipeline ends with `$out` or `$merge`.
@@ -350,13 +354,14 @@ impl Pipeline {
                 if let Some(plan) = self.late.as_ref().filter(|_| operators.is_empty())
                     && plan.pays(&context.host, collection, sorts)?
                 {
-                    late = Some(plan);
+                    late = Some(Fetching { plan: plan.clone(), collection: collection.to_owned() });
                 }
+                let early = late.as_ref().map(|late| late.plan.early.clone());
                 if let Some(Stage::Facet(facet)) = self.first_stage().filter(|_| sorts)
-                    && let Some(faceting) = Faceting::with_sort(facet, &leading.sort, &context)
+                    && let Some(faceting) = Faceting::with_sort(facet, &leading.sort, late.as_ref(), &context)
                 {
                     operators.push(Box::new(faceting));
-                    done = 1;
+                    (done, late) = (1, None);
                 } else if sorts {
                     operators.push(Box::new(Sorting::new(leading.sort.clone(), leading.rows, &context)));
                 }
@@ -367,8 +372,7 @@ impl Pipeline {
                 let first =
                     if operators.is_empty() && !context.has_metadata { &self.stages[done..] } else { &[] };
                 counted.unwrap_or_else(|| {
-                    let fields = late.map(|late| late.early.clone());
-                    let fields = fields.or_else(|| leading.fields.as_ref().map(FieldSet::of_paths));
+                    let fields = early.or_else(|| leading.fields.as_ref().map(FieldSet::of_paths));
                     Feed::Rows(scan.rows, Preparation::new(fields, first, variables))
                 })
             }
@@ -388,13 +392,13 @@ impl Pipeline {
                 }
             }
         };
-        if let Some(plan) = late {
+        if let Some(late) = late {
             // The store passes no stage that follows one which buffers.
-            operators.extend(Stage::operators(&self.stages[done..plan.stages], &context));
-            operators.push(Box::new(Fetching { plan: plan.clone(), collection: collection.to_owned() }));
-            done = plan.stages;
+            let at = late.plan.stages - done;
+            operators.extend(late.among(&self.stages[done..], at, &context));
+        } else {
+            operators.extend(Stage::operators(&self.stages[done..], &context));
         }
-        operators.extend(Stage::operators(&self.stages[done..], &context));
         Ok(Execution::new(context, feed, Chain::new(operators)).reading_all(reads_all))
     }
 }

@@ -6,23 +6,56 @@ use bson::{Bson, Document};
 
 use super::origin::{flag, includes};
 use crate::{
+    FieldSet, Metadata,
     path::{UsedFields, first_name},
-    pipeline::{parse::Written, stages::Stage},
+    pipeline::{
+        parse::Written,
+        stages::{Prune, Stage},
+    },
 };
 
 /// The fields that `stages` need to give the `wanted` ones. Joins and unions learn which of their fields are read, and a join
-/// without a pipeline goes if none is.
+/// without a pipeline goes if none is. A field is pruned behind its last reader, if a later stage would copy it.
 pub(in crate::pipeline) fn narrow(stages: &mut Vec<Written>, wanted: UsedFields) -> UsedFields {
-    let mut needed = wanted;
+    stages.retain(|written| !matches!(written.stage, Stage::Prune(_)));
+    let (mut needed, mut is_copied) = (wanted, false);
     for at in (0..stages.len()).rev() {
         match &stages[at].stage {
             Stage::Lookup(lookup) if lookup.other.is_plain() && !needed.touches(lookup.result.text()) => {
                 stages.remove(at);
             }
-            _ => needed = before(&mut stages[at], needed),
+            Stage::AddFields(_) | Stage::Match(_) if is_copied && needed.is_few() => {
+                let later = needed.clone();
+                needed = before(&mut stages[at], needed);
+                if let Some(prune) = prune(&needed, &later) {
+                    stages.insert(at + 1, prune);
+                }
+            }
+            stage => {
+                is_copied = match stage {
+                    Stage::Unwind(_) | Stage::Sort(_, None) | Stage::WindowFields(_) => true,
+                    Stage::Group(_) | Stage::BucketAuto(_) | Stage::Project(_) | Stage::ReplaceRoot(_) => {
+                        false
+                    }
+                    _ => is_copied,
+                };
+                needed = before(&mut stages[at], needed);
+            }
         }
     }
     needed
+}
+
+/// The stage that removes what is `needed`, but not `later`.
+fn prune(needed: &UsedFields, later: &UsedFields) -> Option<Written> {
+    let mut names = needed.top_level();
+    // These two serve a late fetch and the caller.
+    names.retain(|name| !["_id", Metadata::FIELD].contains(name) && !later.touches(name));
+    (!names.is_empty()).then(|| Written {
+        name: "prune".to_owned(),
+        argument: Arc::new(Bson::Null),
+        stage: Stage::Prune(Prune(Arc::new(FieldSet::of_paths(names)))),
+    })
 }
 
 /// The fields that `stages` read of their rows. Unlike [`narrow`], it takes no time for the pipelines of joins.
@@ -56,7 +89,7 @@ fn before(written: &mut Written, mut used: UsedFields) -> UsedFields {
     let options = argument.as_document();
     let option = |name: &str| options.and_then(|options| options.get(name));
     match stage {
-        Stage::Limit(_) | Stage::Skip(_) | Stage::Sample(..) => {}
+        Stage::Limit(_) | Stage::Skip(_) | Stage::Sample(..) | Stage::Prune(_) => {}
         Stage::Match(_) => options.into_iter().for_each(|filter| used.add_filter(filter)),
         Stage::Sort(sort, _) => used.add_sort(sort),
         Stage::Unwind(unwind) => {

@@ -13,6 +13,7 @@ use crate::{
         Host, Pipeline,
         chain::Chain,
         context::Context,
+        late_fetch::Fetching,
         operator::{Flow, Operator, check_row, set_metadata},
         optimizer::first_rows,
         specification::stages,
@@ -123,17 +124,23 @@ fn check_results(bytes: usize) -> Result<(), DocumentError> {
 }
 
 impl<H: Host> Faceting<H> {
-    pub(super) fn new(stage: Arc<Facet>, context: &Context<H>) -> Self {
-        let branches = stage
-            .pipelines
-            .iter()
-            .map(|(_, pipeline)| Branch {
-                chain: Chain::new(Stage::operators(&pipeline.stages, context)),
-                fields: pipeline.leading.fields.as_ref().map(FieldSet::of_paths),
-                elements: Vec::new(),
-                count: 0,
-            })
-            .collect();
+    /// With `fetching`, its rows have only early fields.
+    pub(in crate::pipeline) fn new(
+        stage: Arc<Facet>,
+        fetching: Option<&Fetching>,
+        context: &Context<H>,
+    ) -> Self {
+        let branch = |(place, (_, Pipeline { stages, leading, .. })): (usize, &(String, Pipeline))| {
+            let (chain, fields) = match fetching.and_then(|late| Some((late, late.plan.branches[place]?))) {
+                Some((late, at)) => (Chain::new(late.clone().among(stages, at, context)), None),
+                None => (
+                    Chain::new(Stage::operators(stages, context)),
+                    leading.fields.as_ref().map(FieldSet::of_paths),
+                ),
+            };
+            Branch { chain, fields, elements: Vec::new(), count: 0 }
+        };
+        let branches = stage.pipelines.iter().enumerate().map(branch).collect();
         Self { stage, branches, bytes: 0, given: false }
     }
 
@@ -141,6 +148,7 @@ impl<H: Host> Faceting<H> {
     pub(in crate::pipeline) fn with_sort(
         stage: &Arc<Facet>,
         sort: &Sort,
+        fetching: Option<&Fetching>,
         context: &Context<H>,
     ) -> Option<Self> {
         let page = |(_, pipeline): &(String, Pipeline)| match pipeline.first_stage()? {
@@ -150,7 +158,7 @@ impl<H: Host> Faceting<H> {
         let pages = stage.pipelines.iter().map(page).collect::<Option<Vec<_>>>()?;
         // The memory is shared out for one sort.
         let mut faceting =
-            (pages.iter().flatten().count() == 1).then(|| Self::new(stage.clone(), context))?;
+            (pages.iter().flatten().count() == 1).then(|| Self::new(stage.clone(), fetching, context))?;
         for (branch, rows) in faceting.branches.iter_mut().zip(pages).filter(|(_, rows)| rows.is_some()) {
             branch.chain.prepend(Box::new(Sorting::new(sort.clone(), rows, context)));
             branch.fields = None;

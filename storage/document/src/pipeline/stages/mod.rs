@@ -16,6 +16,7 @@ mod group_key;
 mod group_syntax;
 mod grouping;
 mod lookup;
+mod prune;
 mod redact;
 mod shape;
 mod sorting;
@@ -27,8 +28,9 @@ mod window;
 
 use std::sync::Arc;
 
-pub(super) use facet::Faceting;
+pub(super) use facet::{Facet, Faceting};
 pub(super) use filtering::Match;
+pub(super) use prune::Prune;
 pub(super) use sorting::Sorting;
 pub(super) use stage::Stage;
 pub(super) use variables::Definitions;

@@ -16,6 +16,7 @@ use super::{
     group_syntax::Group,
     grouping::Grouping,
     lookup::{LookingUp, Lookup},
+    prune::Prune,
     redact::Redact,
     shape::{parse_add_fields, parse_project},
     sorting::{parse_sample, parse_sort},
@@ -43,6 +44,7 @@ pub(in crate::pipeline) enum Stage {
     AddFields(Arc<AddFields>),
     ReplaceRoot(Arc<ReplaceRoot>),
     Redact(Arc<Redact>),
+    Prune(Prune),
     Limit(u64),
     Skip(u64),
     Count(String),
@@ -186,7 +188,12 @@ impl Stage {
     pub(in crate::pipeline) fn works_in_place(&self) -> bool {
         matches!(
             self,
-            Self::Match(_) | Self::Project(_) | Self::AddFields(_) | Self::ReplaceRoot(_) | Self::Redact(_)
+            Self::Match(_)
+                | Self::Project(_)
+                | Self::AddFields(_)
+                | Self::ReplaceRoot(_)
+                | Self::Redact(_)
+                | Self::Prune(_)
         )
     }
 
@@ -198,6 +205,7 @@ impl Stage {
             Self::AddFields(stage) => stage.in_place(row, out),
             Self::ReplaceRoot(stage) => stage.in_place(row, out),
             Self::Redact(stage) => stage.in_place(row, out),
+            Self::Prune(stage) => stage.write(row.bytes(), out).map(Some),
             _ => return None,
         };
         flow.ok()?
@@ -212,6 +220,7 @@ impl Stage {
             Self::AddFields(stage) => Box::new(stage.clone()),
             Self::ReplaceRoot(stage) => Box::new(stage.clone()),
             Self::Redact(stage) => Box::new(stage.clone()),
+            Self::Prune(stage) => Box::new(stage.clone()),
             Self::Limit(limit) => Box::new(Limit(*limit)),
             Self::Skip(skip) => Box::new(Skip(*skip)),
             Self::Count(name) => Box::new(Count::new(name)),
@@ -223,7 +232,7 @@ impl Stage {
             Self::Lookup(stage) => Box::new(LookingUp::new(stage.clone())),
             Self::GraphLookup(stage) => Box::new(Searching::new(stage.clone(), context)),
             Self::UnionWith(stage) => Box::new(Uniting(stage.clone())),
-            Self::Facet(stage) => Box::new(Faceting::new(stage.clone(), context)),
+            Self::Facet(stage) => Box::new(Faceting::new(stage.clone(), None, context)),
             Self::WindowFields(stage) => Box::new(Windowing::new(stage.clone(), context)),
             Self::Densify(stage) => Box::new(Densifying::new(stage.clone(), context)),
         }
@@ -250,6 +259,7 @@ impl Stage {
             self,
             Self::Match(_)
                 | Self::Redact(_)
+                | Self::Prune(_)
                 | Self::Limit(_)
                 | Self::Skip(_)
                 | Self::Sort(..)

@@ -64,6 +64,35 @@ fn documents_that_travel_whole_lose_what_no_later_stage_reads() {
     assert_eq!(read(bson!({"$project": {"b": 0}})), None);
 }
 
+#[test]
+fn a_field_is_pruned_behind_its_last_reader_if_rows_are_copied_later() {
+    let stages =
+        |middle: Bson, key: &str| bson!([{"$set": {"n": {"$sum": "$a"}}}, middle, {"$sortByCount": key}]);
+    let pruning = stages(bson!({"$unwind": "$j"}), "$n");
+    assert_eq!(plan(&pruning), "[] [] $set prune $unwind $group $sort");
+    assert_eq!(plan(&stages(bson!({"$unwind": "$j"}), "$a.b")), "[] [] $set $unwind $group $sort");
+    assert_eq!(plan(&stages(bson!({"$match": {"n": 1}}), "$n")), "[] [] $set $match $group $sort");
+    assert_eq!(Pipeline::parse(&documents(&pruning), &variables()).unwrap().later_stages().len(), 4);
+}
+
+#[test]
+fn pruned_and_late_fields_take_no_memory_in_a_window() {
+    let host =
+        MemoryHost::new([("c", (0..100).map(|id| doc! {"_id": id, "text": "x".repeat(10_000)}).collect())]);
+    let run = |stages: Bson| {
+        run_on(&host, &stages, ExecutionOptions { memory_bytes: 200_000, allow_disk_use: false })
+    };
+    let window = || bson!({"$setWindowFields": {"sortBy": {"_id": -1}, "output": {"rank": {"$rank": {}}}}});
+    let measure = || bson!({"$set": {"n": {"$strLenBytes": "$text"}}});
+    let total = || bson!({"$group": {"_id": null, "n": {"$sum": "$n"}}});
+    assert!(run(bson!([window(), measure(), total()])).is_err());
+    assert_eq!(run(bson!([measure(), window(), total()])), Ok(bson!([{"_id": null, "n": 1_000_000}])));
+    assert_eq!(
+        run(bson!([window(), {"$facet": {"all": [{"$count": "n"}], "page": [{"$limit": 1}]}}])),
+        Ok(bson!([{"all": [{"n": 100}], "page": [{"_id": 99, "text": "x".repeat(10_000), "rank": 1}]}]))
+    );
+}
+
 /// Few and small values, so that conditions hold and joins find something.
 fn value(random: &mut impl RngExt, depth: usize) -> Bson {
     match random.random_range(0..if depth == 0 { 7 } else { 11 }) {
@@ -183,35 +212,50 @@ fn the_rows_are_those_of_the_pipeline_as_it_is_written() {
     assert!(with_rows > 3000, "{with_rows}");
 }
 
+/// Stages that a late fetch can follow.
+fn early_stages(random: &mut impl RngExt) -> Vec<Document> {
+    Vec::from_iter((0..random.random_range(0..4)).map(|_| {
+        let (one, other) = (path(random), path(random));
+        match random.random_range(0..10) {
+            0 | 1 => doc! {"$sort": {one: 1}},
+            2 => doc! {"$set": {one: format!("${other}")}},
+            3 => doc! {"$set": {"new": format!("${other}")}},
+            4 => doc! {"$setWindowFields": {"sortBy": {other: 1}, "output": {one: {"$count": {}}}}},
+            5 => doc! {"$unwind": {"path": format!("${one}"), "preserveNullAndEmptyArrays": true}},
+            6 => doc! {"$unwind": {"path": format!("${one}"), "includeArrayIndex": other}},
+            7 => doc! {"$lookup": {"from": "c", "localField": one, "foreignField": "_id", "as": other}},
+            8 => doc! {"$match": {one: {"$ne": 1}}},
+            _ => doc! {"$skip": 1},
+        }
+    }))
+}
+
+fn page(random: &mut impl RngExt) -> Vec<Document> {
+    let mut stages = early_stages(random);
+    stages.extend([doc! {"$limit": 5}, doc! {"$sample": {"size": 5}}].choose(random).cloned());
+    stages.extend(random.random::<bool>().then(|| doc! {"$project": {path(random): 1, "b": 1, "new": 1}}));
+    stages
+}
+
+fn paged_facet(random: &mut impl RngExt) -> Vec<Document> {
+    let other = match random.random_range(0..5) {
+        0 => page(random),
+        1 => early_stages(random),
+        2 => vec![doc! {"$sortByCount": format!("${}", path(random))}],
+        _ => vec![doc! {"$count": "n"}],
+    };
+    [early_stages(random), vec![doc! {"$facet": {"other": other, "page": page(random)}}]].concat()
+}
+
 #[test]
 fn fields_that_are_fetched_behind_a_limit_are_those_that_would_have_travelled() {
-    let (mut random, mut fetching) = (seeded(), 0);
-    for _ in 0..9000 {
+    let (mut random, mut fetching) = (seeded(), [0, 0]);
+    for kind in [0, 1].repeat(9000) {
         let host = collection(&mut random);
-        let mut stages = Vec::from_iter((0..random.random_range(1..4)).map(|_| {
-            let (one, other) = (path(&mut random), path(&mut random));
-            match random.random_range(0..9) {
-                6 => doc! {"$unwind": {"path": format!("${one}"), "preserveNullAndEmptyArrays": true}},
-                7 => doc! {"$unwind": {"path": format!("${one}"), "includeArrayIndex": other}},
-                8 => doc! {"$lookup": {"from": "c", "localField": one, "foreignField": "_id", "as": other}},
-                0 | 1 => doc! {"$sort": {one: 1}},
-                2 => doc! {"$set": {one: format!("${other}")}},
-                3 => doc! {"$set": {"new": format!("${other}")}},
-                4 => doc! {"$setWindowFields": {"sortBy": {other: 1}, "output": {one: {"$count": {}}}}},
-                _ => doc! {"$skip": 1},
-            }
-        }));
-        stages.push(if random.random() {
-            doc! {"$limit": 5}
-        } else {
-            doc! {"$sample": {"size": 5}}
-        });
-        stages.extend(
-            random.random::<bool>().then(|| doc! {"$project": {path(&mut random): 1, "b": 1, "new": 1}}),
-        );
+        let stages = if kind == 0 { page(&mut random) } else { paged_facet(&mut random) };
         let (pipeline, options) =
             (Pipeline::parse(&stages, &variables()).unwrap(), ExecutionOptions::default());
-        fetching +=
+        fetching[kind] +=
             usize::from(pipeline.late.as_ref().is_some_and(|late| late.pays(&host, "c", true).unwrap()));
         let [found, expected] = [pipeline, verbatim(&stages)].map(|pipeline| {
             let rows = pipeline.execute(host.clone(), "c", &variables(), options).unwrap();
@@ -222,7 +266,7 @@ fn fields_that_are_fetched_behind_a_limit_are_those_that_would_have_travelled() 
             "{stages:?}\ngives {found:?}\nnot   {expected:?}"
         );
     }
-    assert!(fetching > 300, "{fetching}");
+    assert!(fetching.iter().all(|count| *count > 300), "{fetching:?}");
 }
 
 #[test]

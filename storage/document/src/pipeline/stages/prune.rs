@@ -1,0 +1,39 @@
+//! A stage that only the optimizer writes.
+
+use std::sync::Arc;
+
+use crate::{
+    DocumentError, FieldSet,
+    pipeline::{
+        Host,
+        context::Context,
+        operator::{Flow, Operator},
+    },
+    raw::{Elements, WIDE_BYTES, Writer},
+};
+
+/// Removes fields that no later stage reads. Narrow rows keep them, which costs less than a copy.
+#[derive(Clone)]
+pub(in crate::pipeline) struct Prune(pub(in crate::pipeline) Arc<FieldSet>);
+
+impl Prune {
+    pub(super) fn write(&self, row: &[u8], out: &mut Vec<u8>) -> Result<Flow, DocumentError> {
+        if row.len() < WIDE_BYTES {
+            return Ok(Flow::Same);
+        }
+        let (mut elements, mut writer) = (Elements::of(row)?, Writer::new(out));
+        while let Some(element) = elements.take()? {
+            if !self.0.contains(element.name) {
+                writer.copy(element.whole)?;
+            }
+        }
+        writer.finish();
+        Ok(Flow::Written)
+    }
+}
+
+impl<H: Host> Operator<H> for Prune {
+    fn push(&mut self, row: &[u8], out: &mut Vec<u8>, _: &Context<H>) -> Result<Flow, H::Error> {
+        Ok(self.write(row, out)?)
+    }
+}
