@@ -135,15 +135,11 @@ impl CachedRecords {
 
     /// The value of `key` in `version`, if it is cached.
     pub fn get(&self, key: &[u8], version: u64) -> Option<Option<Vec<u8>>> {
-        self.read(key, version, |record| record.key_and_value[record.key_len..].to_vec())
+        Some(self.lend(key, version)?.map(|value| value.to_vec()))
     }
 
     /// The same without a copy.
     pub fn lend(&self, key: &[u8], version: u64) -> Option<Option<CachedValue>> {
-        self.read(key, version, |record| CachedValue(record.key_and_value.clone(), record.key_len))
-    }
-
-    fn read<T>(&self, key: &[u8], version: u64, value: impl FnOnce(&Record) -> T) -> Option<Option<T>> {
         let cleared = self.cleared[kind_of(key)?].load(Ordering::Acquire);
         let (hash, shard) = self.locate(key);
         let record = shard.get(&hash)?;
@@ -152,7 +148,7 @@ impl CachedRecords {
         let cached = &record.key_and_value[..record.key_len];
         let is_valid =
             (cleared..=version).contains(&record.since) && record.owner == self.owner && cached == key;
-        is_valid.then(|| record.exists.then(|| value(record)))
+        is_valid.then(|| record.exists.then(|| CachedValue(record.key_and_value.clone(), record.key_len)))
     }
 
     /// Keeps the value that `key` has in `version`, unless it may have changed since.

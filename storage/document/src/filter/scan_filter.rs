@@ -30,7 +30,8 @@ const PATTERN_COST: u64 = 16;
 #[derive(Debug)]
 pub struct ScanFilter {
     initial: Filter,
-    learned: OnceLock<Filter>,
+    /// `None` within if the initial order is the best.
+    learned: OnceLock<Option<Filter>>,
     sample: Mutex<Sample>,
 }
 
@@ -64,10 +65,10 @@ impl ScanFilter {
     /// The same.
     #[inline]
     pub fn matches_encoded(&self, bytes: &[u8]) -> Result<bool, DocumentError> {
-        match self.learned.get().map(|learned| learned.matches_encoded(bytes)) {
-            Some(Ok(matches)) => return Ok(matches),
+        match self.learned.get() {
+            Some(Some(learned)) if let Ok(matches) = learned.matches_encoded(bytes) => return Ok(matches),
             // A condition that has moved ahead may have lost its guard.
-            Some(Err(_)) => {}
+            Some(_) => {}
             None => self.learn_from(bytes),
         }
         self.initial.matches_encoded(bytes)
@@ -76,7 +77,7 @@ impl ScanFilter {
     /// As [`Filter::matches_lightly`]. It learns nothing.
     #[inline]
     pub fn matches_lightly(&self, bytes: &[u8]) -> Option<bool> {
-        self.learned.get().unwrap_or(&self.initial).matches_lightly(bytes)
+        self.learned.get().and_then(Option::as_ref).unwrap_or(&self.initial).matches_lightly(bytes)
     }
 
     fn learn_from(&self, bytes: &[u8]) {
@@ -104,15 +105,15 @@ impl ScanFilter {
         }
     }
 
-    /// The filter of these `conditions`, of which the first have `tallies`.
-    fn in_order(&self, conditions: &[&Condition], tallies: &[Tally]) -> Filter {
+    /// The filter of these `conditions`, of which the first have `tallies`; `None` if they are in order.
+    fn in_order(&self, conditions: &[&Condition], tallies: &[Tally]) -> Option<Filter> {
         let mut order = Vec::from_iter(0..conditions.len());
         order[..tallies.len()].sort_by_key(|&at| tallies[at].cost / (tallies[at].rejected + 1));
         if order.is_sorted() {
-            return self.initial.clone();
+            return None;
         }
         let root = Condition::And(order.into_iter().map(|at| conditions[at].clone()).collect());
-        Filter { defers_arrays: true, ..Filter::new(root, self.initial.variables.clone()) }
+        Some(Filter { defers_arrays: true, ..Filter::new(root, self.initial.variables.clone()) })
     }
 }
 
@@ -148,7 +149,8 @@ mod tests {
     }
 
     fn first_path(filter: &ScanFilter) -> &str {
-        paths_of(filter.learned.get().unwrap().conjuncts()[0]).unwrap()[0].text()
+        paths_of(filter.learned.get().unwrap().as_ref().unwrap_or(&filter.initial).conjuncts()[0]).unwrap()[0]
+            .text()
     }
 
     #[test]
@@ -193,7 +195,7 @@ mod tests {
                 assert!(expected.is_err() || found == expected, "{text} and {document}");
             }
             reordered += usize::from(!std::sync::Arc::ptr_eq(
-                &filter.learned.get().unwrap().root,
+                &filter.learned.get().unwrap().as_ref().unwrap_or(&filter.initial).root,
                 &filter.initial.root,
             ));
         }

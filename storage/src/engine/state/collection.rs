@@ -146,12 +146,10 @@ impl<'a> CollectionReader<'a> {
     ) -> Result<(u64, Option<Vec<u8>>), StorageError> {
         self.check()?;
         let (mut keys, mut passed) = (self.open(source, range, direction), 0);
-        while let Some(key) = keys.key()?
-            && passed < most
-        {
+        while passed < most && keys.has_item()? {
             passed += 1;
             if passed == most {
-                return Ok((passed, Some(Key::rest_of(key).to_vec())));
+                return Ok((passed, keys.item()?.map(|(key, _)| Key::rest_of(key).to_vec())));
             }
             keys.advance();
             if passed.is_multiple_of(KEYS_A_LOOK.into()) {

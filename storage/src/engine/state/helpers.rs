@@ -5,7 +5,7 @@
 use std::{
     num::NonZero,
     sync::{
-        LazyLock,
+        LazyLock, OnceLock,
         atomic::{AtomicUsize, Ordering::Relaxed},
     },
     thread,
@@ -21,16 +21,21 @@ pub(super) static HELPERS: LazyLock<usize> =
 
 static BUSY: AtomicUsize = AtomicUsize::new(0);
 
-/// `None` with one processor, or if the system gives no threads.
-static POOL: LazyLock<Option<ThreadPool>> = LazyLock::new(|| {
-    let builder = ThreadPoolBuilder::new().num_threads(NonZero::new(*HELPERS)?.get());
-    coffer_memory::exempt(|| builder.thread_name(|_| "scan-helper".to_owned()).build().ok())
-});
+/// `None` with one processor, and while the system gives no threads.
+fn pool() -> Option<&'static ThreadPool> {
+    static POOL: OnceLock<ThreadPool> = OnceLock::new();
+    let start = || {
+        let builder = ThreadPoolBuilder::new().num_threads(NonZero::new(*HELPERS)?.get());
+        let started = builder.thread_name(|_| "scan-helper".to_owned()).build().ok()?;
+        Some(POOL.get_or_init(|| started))
+    };
+    POOL.get().or_else(|| coffer_memory::exempt(start))
+}
 
 /// Runs `work` on this thread. Each call of its argument starts `task` on a helper, if one is idle. Waits for those tasks, and
 /// passes their panics on.
 pub(super) fn with_helpers<R>(task: &(dyn Fn() + Sync), work: impl FnOnce(&dyn Fn()) -> R) -> R {
-    let Some(pool) = &*POOL else { return work(&|| {}) };
+    let Some(pool) = pool() else { return work(&|| {}) };
     pool.in_place_scope(|scope| {
         work(&|| {
             let Some(permit) = Permit::take() else { return };

@@ -6,7 +6,7 @@
 use coffer_document::{Direction, sequence_of};
 use rocksdb::DBPinnableSlice;
 
-use super::{BucketFinder, DocumentBytes, KeyScan, State, pace::STEPS_IN_SEEK};
+use super::{BucketFinder, DocumentBytes, KeyScan, State};
 use crate::{
     error::StorageError,
     instance::{CollectionId, Key},
@@ -17,6 +17,9 @@ const RUN: i64 = 3;
 
 /// Steps over so many bytes open as many blocks as a seek.
 const BYTES_IN_SEEK: usize = 24 << 10;
+
+/// Steps over so many small documents take as long as a lookup.
+const DOCUMENTS_IN_SEEK: usize = 12;
 
 /// Far ones in a row after which it is closed.
 const MAX_JUMPS: u32 = 8;
@@ -87,7 +90,7 @@ impl<'a> Lookup<'a> {
         let number = sequence_of(sequence);
         let step = number.wrapping_sub(std::mem::replace(&mut self.last_sequence, number)).cast_signed();
         let is_near = step.unsigned_abs()
-            <= (BYTES_IN_SEEK / self.last_bytes.max(1)).clamp(2, STEPS_IN_SEEK as usize) as u64;
+            <= (BYTES_IN_SEEK / self.last_bytes.max(1)).clamp(2, DOCUMENTS_IN_SEEK) as u64;
         self.jumps = if is_near { 0 } else { self.jumps.saturating_add(1) };
         let allowed_jumps = if self.neighbours.is_some() { MAX_JUMPS } else { 0 };
         if step.signum() != self.run.signum() || self.jumps > allowed_jumps {

@@ -1,7 +1,7 @@
 //! Whether an iterator should try to reach its next target by steps, before it seeks.
 
 /// Steps from key to key that take as long as a seek.
-pub(super) const STEPS_IN_SEEK: u64 = 12;
+const STEPS_IN_SEEK: u64 = 18;
 
 /// After so many moves in a row for which steps were too slow, only every eighth move tries them.
 const FAR_MOVES: u64 = 3;

@@ -58,9 +58,15 @@ impl<'a> PlainKeys<'a> {
         }
     }
 
+    /// Whether a stored key is left, and no change.
+    #[inline]
+    pub fn has_stored_key(&self) -> bool {
+        self.next_change.is_none() && self.stored.has_key()
+    }
+
     /// The current key, if there is one and no change is left.
     #[inline(always)]
-    pub fn unchanged_key(&self) -> Option<&[u8]> {
+    fn unchanged_key(&self) -> Option<&[u8]> {
         if self.next_change.is_none() { self.stored.key() } else { None }
     }
 

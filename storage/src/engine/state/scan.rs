@@ -55,16 +55,13 @@ impl<'a> KeyScan<'a> {
         }
     }
 
-    /// As [`KeyScan::item`], without the calls into RocksDB that a value takes.
+    /// Whether there is an [item](KeyScan::item), without the calls into RocksDB that it takes.
     ///
     /// # Errors
     /// The same.
     #[inline]
-    pub fn key(&self) -> Result<Option<&[u8]>, StorageError> {
-        match self.plain.unchanged_key() {
-            Some(key) if self.buckets.is_none() => Ok(Some(key)),
-            _ => Ok(self.item()?.map(|(key, _)| key)),
-        }
+    pub fn has_item(&self) -> Result<bool, StorageError> {
+        Ok(self.buckets.is_none() && self.plain.has_stored_key() || self.item()?.is_some())
     }
 
     /// Moves past the current key.

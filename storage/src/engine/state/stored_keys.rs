@@ -80,6 +80,12 @@ impl<'a> StoredKeys<'a> {
         if self.is_outside { None } else { self.iterator.key() }
     }
 
+    /// Whether there is a current key.
+    #[inline]
+    pub fn has_key(&self) -> bool {
+        !self.is_outside && self.iterator.valid()
+    }
+
     /// The current key and value; `None` at the end.
     ///
     /// # Errors
