@@ -48,6 +48,7 @@ async fn take_turn(serving: &Serving, database: DatabaseId, mut left: Deletions)
     let present: Deletions = indexes.iter().filter_map(deletion).collect();
     left = if left.is_empty() { present } else { continued(left, &present) };
     let began = Instant::now();
+    let mut has_failed = false;
     while began.elapsed() < TURN {
         let Some(mut action) = left.pop_front() else { break };
         let proposed = Instant::now();
@@ -55,7 +56,9 @@ async fn take_turn(serving: &Serving, database: DatabaseId, mut left: Deletions)
             Ok(result) => result,
             Err(error) => {
                 tracing::debug!(%error, "deleting expired documents failed and will be retried");
-                return Turn::Failed;
+                // An index that always fails must not keep the others of its database from expiring.
+                has_failed = true;
+                continue;
             }
         };
         counter!(EXPIRED).increment(result.deleted);
@@ -66,7 +69,11 @@ async fn take_turn(serving: &Serving, database: DatabaseId, mut left: Deletions)
             rest(proposed.elapsed()).await;
         }
     }
-    if left.is_empty() { Turn::Done } else { Turn::More(left) }
+    match left.is_empty() {
+        true if has_failed => Turn::Failed,
+        true => Turn::Done,
+        false => Turn::More(left),
+    }
 }
 
 /// The deletions that are `left`, each from where it has stopped, but by the `present` rule of its index.
@@ -84,13 +91,17 @@ fn deletion(index: &TtlIndex) -> Option<DeleteDocuments> {
     // A hint can't use a hidden index.
     let hint = (!index.spec.is_hidden())
         .then(|| IndexReference { name: index.spec.name().to_owned(), ..IndexReference::default() });
+    // The collation is that of the partial filter, which can differ from the collection's default.
+    let (Ok(filter), Ok(collation)) = (filter.to_vec(), collation_bytes(index.spec.collation())) else {
+        tracing::warn!(database = %index.database, "the rule of a TTL index can't be encoded, so its documents don't expire");
+        return None;
+    };
     Some(DeleteDocuments {
         database_id: index.database.0,
         collection: index.collection.clone(),
-        filter: filter.to_vec().ok()?.into(),
+        filter: filter.into(),
         multi: true,
-        // That of the partial filter, which can differ from the collection's default.
-        collation: collation_bytes(index.spec.collation()).ok()?,
+        collation,
         hint,
         ..DeleteDocuments::default()
     })
