@@ -36,10 +36,13 @@ impl Ballast {
 
     /// The size that the file should have, if that is another than it has.
     pub(super) fn wanted_size(&self, space: &DiskSpace) -> Option<u64> {
-        let needed = DiskSpace::MARGIN_BYTES + space.needed_for_checkpoint();
+        let needed =
+            (DiskSpace::MARGIN_BYTES + space.needed_for_checkpoint() + 1).next_multiple_of(STEP_BYTES);
         let wanted = match space.room() {
             _ if space.reserve() == 0 || space.free() < DiskSpace::MARGIN_BYTES / 2 => 0,
-            Room::Enough => self.bytes.max((needed + 1).next_multiple_of(STEP_BYTES)),
+            Room::Enough if space.free() > 2 * space.reserve() => self.bytes.max(needed),
+            // On a disk that is filling up, the data needs what an earlier burst of writes has left here.
+            Room::Enough => self.bytes.clamp(needed, needed + STEP_BYTES),
             Room::Short | Room::Full => self.bytes,
         };
         (wanted != self.bytes).then_some(wanted)
@@ -58,7 +61,8 @@ impl Ballast {
 
     fn allocate(&self, bytes: u64) -> io::Result<()> {
         let file = File::options().write(true).create(true).truncate(false).mode(0o600).open(&self.path)?;
-        Ok(fallocate(file, FallocateFlags::empty(), 0, bytes)?)
+        fallocate(&file, FallocateFlags::empty(), 0, bytes)?;
+        file.set_len(bytes)
     }
 }
 
@@ -71,7 +75,7 @@ mod tests {
     #[test]
     fn the_file_holds_real_blocks_and_stays_at_a_start_with_enough_space() {
         let dir = tempfile::tempdir().unwrap();
-        let path = Ballast::in_dir(dir.path()).resize(STEP_BYTES).path;
+        let path = Ballast::in_dir(dir.path()).resize(2 * STEP_BYTES).resize(STEP_BYTES).path;
         assert!(path.metadata().unwrap().blocks() * 512 >= STEP_BYTES);
         Ballast::in_dir(dir.path()).release_for_start();
         assert_eq!(Ballast::in_dir(dir.path()).bytes, STEP_BYTES);
