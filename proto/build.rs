@@ -2,7 +2,7 @@
 
 use std::{env, error::Error, fmt::Write, fs, path::PathBuf};
 
-const FILES: [&str; 15] = [
+const FILES: [&str; 16] = [
     "coffer/v1/documents.proto",
     "coffer/v1/admin.proto",
     "coffer/v1/key_admin.proto",
@@ -11,6 +11,7 @@ const FILES: [&str; 15] = [
     "coffer/v1/monitoring.proto",
     "coffer/v1/tenants.proto",
     "coffer/internal/v1/raft.proto",
+    "coffer/internal/v1/copy.proto",
     "coffer/internal/v1/members.proto",
     "coffer/internal/v1/record.proto",
     "coffer/internal/v1/log.proto",
@@ -23,7 +24,8 @@ const FILES: [&str; 15] = [
 const PACKAGES: [&str; 2] = ["coffer.v1", "coffer.internal.v1"];
 
 /// Messages that can't be printed by accident.
-const SECRETS: [&str; 5] = [
+const SECRETS: [&str; 6] = [
+    ".coffer.internal.v1.CopyRecord",
     ".coffer.internal.v1.TenantRecord",
     ".coffer.internal.v1.ImageHead",
     ".coffer.internal.v1.UserRecord",

@@ -280,6 +280,12 @@ groups:
         annotations:
           summary: Background work, such as deleting expired documents, is overdue
           runbook_url: "{{ $externalLabels.coffer_console }}/help/CK0101"
+      - alert: CofferCopyStalled
+        expr: coffer_alerts{kind="copy_stalled"} > 0
+        labels: {severity: warning}
+        annotations:
+          summary: The copy of the data to a new or lagging member makes no progress
+          runbook_url: "{{ $externalLabels.coffer_console }}/help/CK0102"
 
   - name: coffer-admin
     rules:

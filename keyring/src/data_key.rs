@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use crate::secret::{KEY_LEN, SecretArena, SecretKey};
-use crate::{DatabaseId, KeyVersion, TenantMark};
+use crate::{DatabaseId, KeyVersion, TenantId, TenantMark};
 
 /// One version of an owner's key, in locked memory. It is wiped when the last `Arc` is dropped, so hold it only while
 /// its files are open.
@@ -75,29 +75,39 @@ impl StagedKey {
         Self { database, version, keys: Vec::from_iter(key), tenant: None }
     }
 
-    /// The `halves` that came with the image of a tenant's database, by their versions. Wipes them.
+    /// The keys that came with the image of a tenant's database, or that an interrupted copy has saved, by their versions. Wipes
+    /// `halves`.
     ///
     /// # Errors
     /// The system has no memory for them.
-    pub fn of_image(
+    pub fn of_bytes(
         database: DatabaseId,
-        tenant: TenantMark,
+        tenant: Option<TenantMark>,
         halves: &mut BTreeMap<KeyVersion, [u8; KEY_LEN]>,
     ) -> io::Result<Self> {
-        let (arena, owner) = (SecretArena::new(), KeyOwner::Database(database));
+        // Shared, because a locked page for each of 10,000 images would exceed the usual limit of locked memory.
+        static ARENA: LazyLock<SecretArena> = LazyLock::new(SecretArena::new);
+        let owner = KeyOwner::Database(database);
         let version = halves.keys().next_back().copied().unwrap_or(KeyVersion::FIRST);
         let mut keys = Vec::with_capacity(halves.len());
         for (version, half) in halves {
-            keys.push(Arc::new(DataKey::new(owner, *version, arena.adopt(half)?)));
+            keys.push(Arc::new(DataKey::new(owner, *version, ARENA.adopt(half)?)));
         }
-        Ok(Self { database, version, keys, tenant: Some(tenant) })
+        Ok(Self { database, version, keys, tenant })
     }
 
-    pub(crate) fn keys(&self) -> &[Arc<DataKey>] {
+    /// The same key as this member's half for a new database of a tenant.
+    pub fn for_tenant(self, id: TenantId) -> Self {
+        Self { tenant: Some(TenantMark { id, key_version: 0, conversion: None }), ..self }
+    }
+
+    /// All its versions, the oldest first.
+    pub fn keys(&self) -> &[Arc<DataKey>] {
         &self.keys
     }
 
-    pub(crate) fn tenant(&self) -> Option<TenantMark> {
+    /// Whose key the database needs too.
+    pub fn tenant(&self) -> Option<TenantMark> {
         self.tenant
     }
 

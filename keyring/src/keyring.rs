@@ -175,6 +175,12 @@ impl Keyring {
         KeyringReport::of(&view.body, view.encrypted, self.inner.arena.is_locked())
     }
 
+    /// The same without the databases and tombstones, of which there can be thousands.
+    pub fn summary(&self) -> KeyringReport {
+        let view = self.view();
+        KeyringReport::of(&view.body.with_only(None), view.encrypted, self.inner.arena.is_locked())
+    }
+
     /// The directory of the Raft log.
     pub fn raft_generation(&self) -> RaftGeneration {
         self.view().body.raft_generation
@@ -235,6 +241,11 @@ impl Keyring {
         KeystoreBody::clone(&self.view().body)
     }
 
+    /// The body with only this database, for [`Keyring::commit_one`]. Its cost doesn't grow with the number of databases.
+    fn body_for(&self, database: DatabaseId) -> KeystoreBody {
+        self.view().body.with_only(Some(database))
+    }
+
     fn forge(&self) -> Forge<'_> {
         Forge { arena: &self.inner.arena, cluster: &self.inner.cluster, member: self.inner.member }
     }
@@ -278,7 +289,8 @@ impl Keyring {
         self.inner.writer.lock().addition_limits = limits;
     }
 
-    /// As `commit`, if only `database` has changed and has lost no key. A large keystore is then not written again.
+    /// Stores the entry of `database` in a body from [`Keyring::body_for`]. The entry must have lost no key, because a large
+    /// keystore is not written again.
     fn commit_one(
         &self,
         writer: &mut Writer,
@@ -287,21 +299,29 @@ impl Keyring {
         events: Vec<AuditEvent>,
         change: impl FnOnce(&mut Keys),
     ) -> Result<(), KeystoreError> {
+        let entry = body.database(database).ok_or(KeystoreError::UnknownDatabase(database))?;
+        let count = {
+            let whole = &self.view().body;
+            whole.databases.len() + usize::from(whole.database(database).is_none())
+        };
         let more = || {
             writer.additions.as_ref()?.with(
-                &body,
-                body.database(database)?,
+                count,
+                entry,
                 &writer.master.as_ref()?.mac,
                 writer.addition_limits,
             )
         };
-        let Some(additions) = more() else { return self.commit(writer, body, events, change) };
+        let Some(additions) = more() else {
+            let mut whole = self.body();
+            whole.put_database(entry);
+            return self.commit(writer, whole, events, change);
+        };
         writer.file.add(&additions).inspect_err(|error| self.tell_failure(&events, error))?;
         writer.additions = Some(additions);
         let mut view = self.inner.view.write();
         change(&mut view.keys);
-        // Freed after the lock.
-        let _replaced = std::mem::replace(&mut view.body, Arc::new(body));
+        Arc::make_mut(&mut view.body).put_database(entry);
         drop(view);
         self.inner.audience.tell(events);
         Ok(())

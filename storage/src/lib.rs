@@ -59,13 +59,13 @@ pub use cluster_time::ClusterTime;
 pub use disk_space::{DiskSpace, Room};
 pub use engine::{
     ADMIN, AggregateQuery, BuildProgress, Cancel, Catalogs, ClusterClock, CollectionHash, CollectionStats,
-    CollectionSummary, Cursor, DamagedDatabase, DatabaseKeyProgress, DatabaseLoader, DatabaseStats,
-    DatabaseSummary, Databases, DropState, Engine, FindQuery, IndexStats, IndexSummary, Integrity,
-    LogArchive, LogHold, OPENING_LIMIT, Observer, Operation, Queries, RESTORED_BUCKETS_PREFIX, ReadSnapshot,
-    ReadState, Repairs, Restoration, Sample, ScrubFile, Sessions, StateHash, Statistics, StorageKeys,
-    SystemKind, SystemRecord, SystemRecords, TEMPORARY_PREFIX, TailableCursor, TenantQueue, TenantRecords,
-    TenantStatus, Tenants, TtlIndex, UNACCEPTED_RESTORE, Verbosity, check_delete, check_update,
-    check_update_and_insert, options_document,
+    CollectionSummary, Copies, CopyProgress, Cursor, DamagedDatabase, DatabaseKeyProgress, DatabaseLoader,
+    DatabaseStats, DatabaseSummary, Databases, DropState, Engine, FindQuery, IndexStats, IndexSummary,
+    Integrity, LogArchive, LogHold, OPENING_LIMIT, Observer, Operation, Queries, RESTORED_BUCKETS_PREFIX,
+    ReadSnapshot, ReadState, Repairs, Restoration, Sample, ScrubFile, Sessions, StateHash, Statistics,
+    StorageKeys, SystemKind, SystemRecord, SystemRecords, TEMPORARY_PREFIX, TailableCursor, TenantQueue,
+    TenantRecords, TenantStatus, Tenants, TtlIndex, UNACCEPTED_RESTORE, Verbosity, check_delete,
+    check_update, check_update_and_insert, options_document,
 };
 pub use engine::{sequencer, streams, transaction};
 pub use error::StorageError;
@@ -77,7 +77,8 @@ pub use panics::{contain_panic, panic_is_contained};
 pub use raft_types::{FEATURE, Feature, Features};
 pub use rotation::{rebuild_form, remove_clear_copies};
 pub use snapshot::{
-    ImageRepair, PinnedDatabase, PinnedDatabases, SnapshotReceiver, SnapshotSource, send_image,
+    CopyLink, CopyReceiver, CopySender, ImageRepair, PinnedDatabase, PinnedDatabases, SnapshotReceiver,
+    SnapshotSource, read_export, send_image,
 };
 pub use state_machine::StateMachine;
 pub use thresholds::Thresholds;

@@ -47,6 +47,8 @@ pub struct Thresholds {
     pub(crate) gap_keys: u64,
     /// The size at which a table of a snapshot or a backup ends: that of RocksDB's own tables.
     pub(crate) loaded_table_bytes: u64,
+    /// The size of one step of a copy. A slow link carries it in about a second.
+    pub(crate) copy_chunk_bytes: usize,
 }
 
 impl Default for Thresholds {
@@ -72,6 +74,7 @@ impl Default for Thresholds {
             slow_seek: Duration::from_micros(50),
             gap_keys: 128,
             loaded_table_bytes: 64 << 20,
+            copy_chunk_bytes: 256 << 10,
         }
     }
 }
@@ -100,5 +103,6 @@ impl Thresholds {
         slow_seek: Duration::ZERO,
         gap_keys: 2,
         loaded_table_bytes: 64 << 10,
+        copy_chunk_bytes: 2 << 10,
     };
 }

@@ -36,7 +36,7 @@ impl Keyring {
     /// As [`Keyring::create_database`].
     pub fn adopt_database(&self, staged: &StagedKey) -> Result<(), KeystoreError> {
         let mut writer = self.writer();
-        let mut body = self.body();
+        let mut body = self.body_for(staged.database());
         body.add_database(self.staged_entry(&writer, staged)?)?;
         let made: Vec<_> = staged.keys().iter().map(|key| named(key)).collect();
         self.commit_one(&mut writer, body, staged.database(), creation(&made).into_iter().collect(), |keys| {
@@ -72,7 +72,7 @@ impl Keyring {
         log_index: u64,
     ) -> Result<(), KeystoreError> {
         let mut writer = self.writer();
-        let mut body = self.body();
+        let mut body = self.body_for(database);
         let conversion = Some(Conversion { log_index, has_earlier_files: true });
         body.set_tenant(database, TenantMark { id: tenant, key_version: 0, conversion })?;
         self.commit_one(&mut writer, body, database, Vec::new(), |_| ())
@@ -113,7 +113,7 @@ impl Keyring {
         tenant: Option<TenantMark>,
     ) -> Result<(), KeystoreError> {
         let mut writer = self.writer();
-        let mut body = self.body();
+        let mut body = self.body_for(database);
         if body.database(database).is_some() {
             return Ok(());
         }
@@ -176,6 +176,23 @@ impl Keyring {
         let version = body.next_version(database)?;
         let key = self.make_key(&writer, KeyOwner::Database(database), version)?;
         Ok(StagedKey::new(database, version, key))
+    }
+
+    /// Takes up a key that was staged before an interruption. Returns `None` if its database was dropped, converted or given
+    /// another key since, or if encryption was turned on or off.
+    pub fn restage(&self, staged: StagedKey) -> Option<StagedKey> {
+        let view = self.view();
+        let id = staged.database();
+        if view.body.tombstone(id).is_some() || staged.key().is_some() != view.encrypted {
+            return None;
+        }
+        if staged.tenant().is_some() {
+            return Some(staged);
+        }
+        let is_converted = view.body.database(id).is_some_and(|database| database.tenant.is_some());
+        let version = view.body.next_version(id).ok()?;
+        let is_next = staged.key().is_none_or(|key| key.version() == version);
+        (is_next && !is_converted).then(|| StagedKey::new(id, version, staged.key()))
     }
 
     /// Switches to a newer generation, atomically: the staged keys become the only keys of their databases, and all
@@ -243,7 +260,7 @@ impl Keyring {
         tenant_key: Option<u32>,
     ) -> Result<KeyVersion, KeystoreError> {
         let mut writer = self.writer();
-        let mut body = self.body();
+        let mut body = self.body_for(database);
         body.refuse_tombstoned(database)?;
         tenant_key.map_or(Ok(()), |version| body.set_tenant_key_version(database, version))?;
         let version = body.next_version(database)?;
@@ -268,17 +285,37 @@ impl Keyring {
         database: DatabaseId,
         needed: &BTreeSet<KeyVersion>,
     ) -> Result<Vec<KeyVersion>, KeystoreError> {
+        Ok(self.retire(&[database], needed)?.into_iter().map(|(_, version)| version).collect())
+    }
+
+    /// Destroys all keys of these databases except their newest, with one replacement of the keystore.
+    ///
+    /// # Errors
+    /// As [`Keyring::retire_database_keys`].
+    pub fn retire_old_keys(&self, databases: &[DatabaseId]) -> Result<(), KeystoreError> {
+        self.retire(databases, &BTreeSet::new()).map(drop)
+    }
+
+    fn retire(
+        &self,
+        databases: &[DatabaseId],
+        needed: &BTreeSet<KeyVersion>,
+    ) -> Result<Vec<(KeyOwner, KeyVersion)>, KeystoreError> {
         let mut writer = self.writer();
         let mut body = self.body();
-        let gone = body.retire_database_keys(database, needed)?;
+        let mut gone = Vec::new();
+        for &id in databases {
+            let versions = body.retire_database_keys(id, needed)?;
+            gone.extend(versions.into_iter().map(|version| (KeyOwner::Database(id), version)));
+        }
         if gone.is_empty() {
             return Ok(gone);
         }
-        let owner = KeyOwner::Database(database);
-        let destroyed: Vec<_> = gone.iter().map(|version| AuditedKey::of(owner, *version)).collect();
+        let destroyed: Vec<_> =
+            gone.iter().map(|(owner, version)| AuditedKey::of(*owner, *version)).collect();
         self.commit(&mut writer, body, destruction(&destroyed), |keys| {
-            if let Some(versions) = keys.get_mut(&owner) {
-                versions.retain(|version, _| !gone.contains(version));
+            for (owner, version) in &gone {
+                keys.entry(*owner).and_modify(|versions| drop(versions.remove(version)));
             }
         })?;
         Ok(gone)

@@ -48,15 +48,15 @@ impl Additions {
         Self { base, databases: Vec::new(), tag: [0; 32] }
     }
 
-    /// These with the `entry` of `body`, if that is worth it.
+    /// These with `entry`, if that is worth it for a keystore with so many `databases`.
     pub(crate) fn with(
         &self,
-        body: &KeystoreBody,
+        databases: usize,
         entry: &DatabaseEntry,
         key: &MacKey,
         limits: AdditionLimits,
     ) -> Option<Self> {
-        if body.databases.len() < limits.from_databases || self.databases.len() >= limits.max_databases {
+        if databases < limits.from_databases || self.databases.len() >= limits.max_databases {
             return None;
         }
         let mut more = self.clone();
@@ -78,7 +78,7 @@ impl Additions {
     }
 }
 
-fn put(databases: &mut Vec<DatabaseEntry>, entry: &DatabaseEntry) {
+pub(super) fn put(databases: &mut Vec<DatabaseEntry>, entry: &DatabaseEntry) {
     match databases.binary_search_by_key(&entry.id, |database| database.id) {
         Ok(at) => databases[at] = entry.clone(),
         Err(at) => databases.insert(at, entry.clone()),

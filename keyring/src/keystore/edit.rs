@@ -7,6 +7,26 @@ use super::{DatabaseEntry, KeyEntry, KeystoreBody, KeystoreError, Tombstone};
 use crate::{DatabaseId, Generation, Incarnation, KeyOwner, KeyVersion, TenantMark};
 
 impl KeystoreBody {
+    /// A copy that has the entry and the tombstone of one database at most.
+    pub(crate) fn with_only(&self, id: Option<DatabaseId>) -> Self {
+        let tombstone = |id| Some(Tombstone { id, log_index: self.tombstone(id)? });
+        Self {
+            cluster: self.cluster.clone(),
+            settings: self.settings.clone(),
+            audit: self.audit.clone(),
+            masters: self.masters.clone(),
+            raft: self.raft.clone(),
+            databases: Vec::from_iter(id.and_then(|id| self.database(id)).cloned()),
+            tombstones: Vec::from_iter(id.and_then(tombstone)),
+            ..*self
+        }
+    }
+
+    /// Adds or replaces the entry of a database.
+    pub(crate) fn put_database(&mut self, entry: &DatabaseEntry) {
+        super::additions::put(&mut self.databases, entry);
+    }
+
     /// The version of the database's next key.
     pub(crate) fn next_version(&self, id: DatabaseId) -> Result<KeyVersion, KeystoreError> {
         match self.database(id).and_then(|database| database.keys.last()) {

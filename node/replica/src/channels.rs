@@ -16,6 +16,9 @@ const PING_INTERVAL: Duration = Duration::from_secs(2);
 /// The timeout for the answer to a ping, after which the connection is closed.
 const PING_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// The same for snapshots, whose pings wait behind data on a slow link.
+const SNAPSHOT_PING_TIMEOUT: Duration = Duration::from_secs(20);
+
 /// HTTP/2 windows for peers' answers; the server has its own. Answers are short, but h2 closes a connection if more
 /// short frames are queued than half of this allows for, at a few hundred bytes each (`too_many_data_frames`).
 const ANSWERS_WINDOW: u32 = 8 << 20;
@@ -38,7 +41,8 @@ impl Channels {
         if let Some((_, channel)) = known {
             return channel.clone();
         }
-        let channel = lazy_channel(tls, address);
+        let ping_timeout = if purpose == Purpose::Snapshot { SNAPSHOT_PING_TIMEOUT } else { PING_TIMEOUT };
+        let channel = channel_with(tls, address, ping_timeout);
         self.0.insert((target, purpose), (address.to_owned(), channel.clone()));
         channel
     }
@@ -49,13 +53,17 @@ impl Channels {
 /// # Errors
 /// The address cannot be one.
 pub fn lazy_channel(tls: Option<ToPeer>, address: &str) -> Result<Channel, String> {
+    channel_with(tls, address, PING_TIMEOUT)
+}
+
+fn channel_with(tls: Option<ToPeer>, address: &str, ping_timeout: Duration) -> Result<Channel, String> {
     let endpoint = Endpoint::from_shared(format!("http://{address}"))
         .map_err(|error| format!("invalid address `{address}`: expected host:port ({error})"))?;
     let endpoint = endpoint
         .connect_timeout(CONNECT_TIMEOUT)
         .tcp_nodelay(true)
         .http2_keep_alive_interval(PING_INTERVAL)
-        .keep_alive_timeout(PING_TIMEOUT)
+        .keep_alive_timeout(ping_timeout)
         .keep_alive_while_idle(true)
         .initial_stream_window_size(ANSWERS_WINDOW)
         .initial_connection_window_size(ANSWERS_WINDOW);

@@ -55,7 +55,9 @@ pub use leadership::{linearize, refuse_unless_leader, wait_applied};
 pub use leadership_watch::{LeadershipWatch, each_term};
 pub use log_clock::{LogClock, term_that_has_begun};
 pub use member::{Limits, Member, MemberIdentity, Recall, Serving, has_cluster};
-pub use peer_calls::{MAX_MESSAGE_BYTES, PeerCall, PeerCallError, call_peer, call_sealed_peer, introduce};
+pub use peer_calls::{
+    MAX_ANSWER_BYTES, MAX_MESSAGE_BYTES, PeerCall, PeerCallError, call_peer, call_sealed_peer, introduce,
+};
 pub use propose::{PartialEffect, Proposer, RetryToken, check, database_is_gone, detached, propose_system};
 pub use raft_view::{RaftView, RaftWatch, raft_failed};
 pub use readiness::{NotInQuorum, check_quorum};

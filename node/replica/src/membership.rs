@@ -60,10 +60,11 @@ pub async fn add(
     Ok(members_after(&serving.raft, &response))
 }
 
-/// Makes a learner a voter.
+/// Makes a learner a voter, when it has the log and `serves_tenants` finds nothing lacking.
 pub async fn promote(
     serving: Arc<Serving>,
     id: u64,
+    serves_tenants: impl Future<Output = Result<(), String>>,
     deadline: Deadline,
 ) -> Result<Vec<v1::Member>, ServiceError> {
     let metrics = leading(&serving.raft, &deadline).await?;
@@ -74,6 +75,17 @@ pub async fn promote(
     if membership.voter_ids().any(|voter| voter == id) {
         return Ok(members(membership));
     }
+    await_log(&serving, id, &deadline).await?;
+    serves_tenants.await.map_err(|why| refused(format!("{}: {why}", unready(id, true))))?;
+    // Again, because the member may have failed meanwhile.
+    await_log(&serving, id, &deadline).await?;
+    let change = ChangeMembers::AddVoterIds(BTreeSet::from([id]));
+    let response = outcome(&deadline, serving.raft.change_membership(change, true)).await?;
+    Ok(members_after(&serving.raft, &response))
+}
+
+/// Waits until the learner `id` has nearly the whole log, and has answered since this call.
+async fn await_log(serving: &Serving, id: u64, deadline: &Deadline) -> Result<(), ServiceError> {
     let asked = roll_call(&serving.raft).await;
     let caught_up = wait(&serving.raft, deadline.at(), |metrics| {
         !metrics.state.is_leader()
@@ -82,17 +94,15 @@ pub async fn promote(
     .await?;
     match caught_up {
         Some(metrics) if !metrics.state.is_leader() => {
-            return Err(ServiceError::NotLeader(LeaderHint::from(&metrics)));
+            Err(ServiceError::NotLeader(LeaderHint::from(&metrics)))
         }
-        Some(_) => {}
+        Some(_) => Ok(()),
         None => {
             let is_there = answers(&serving.raft.metrics().borrow_watched(), id);
-            return Err(refused(unready(id, is_there)));
+            let copy = serving.engine.copies().all().get(&id).map(|copy| format!(" (its copy: {copy})"));
+            Err(refused(unready(id, is_there) + &copy.unwrap_or_default()))
         }
     }
-    let change = ChangeMembers::AddVoterIds(BTreeSet::from([id]));
-    let response = outcome(&deadline, serving.raft.change_membership(change, true)).await?;
-    Ok(members_after(&serving.raft, &response))
 }
 
 /// Removes a member. A leader that is to be removed transfers leadership; its successor removes it when the request is

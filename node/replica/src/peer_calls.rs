@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use coffer_proto::internal::v1 as pb;
 use coffer_proto::internal::v1::members_client::MembersClient;
+use coffer_proto::v1::StateHashResponse;
 use tokio::time::timeout;
 use tonic::transport::Channel;
 use tonic::{Code, Request, Response, Status, Streaming};
@@ -14,8 +15,11 @@ use crate::member::Member;
 use crate::transport::Route;
 use crate::trust::Showing;
 
-/// Largest message of this service: reports and settings are a few KiB.
+/// The largest request of this service.
 pub const MAX_MESSAGE_BYTES: usize = 1 << 20;
+
+/// Its largest answer: a report on 10,000 tenants whose key service is down has each one's error.
+pub const MAX_ANSWER_BYTES: usize = 16 << 20;
 
 /// Why a peer gave no answer.
 #[derive(Debug, thiserror::Error)]
@@ -125,6 +129,17 @@ impl PeerCall {
         within(self.limit, self.stub.send_image(self.route.request(request))).await
     }
 
+    /// Has the peer hash a database.
+    ///
+    /// # Errors
+    /// There was no answer, or the peer's version doesn't support the call.
+    pub async fn hash_database(
+        &mut self,
+        request: pb::HashDatabaseRequest,
+    ) -> Result<StateHashResponse, PeerCallError> {
+        within(self.limit, self.stub.hash_database(self.route.request(request))).await
+    }
+
     /// Reports that this member is shutting down; returns whether the peer is, too.
     ///
     /// # Errors
@@ -221,7 +236,7 @@ pub async fn introduce(
 
 fn stub(channel: Channel) -> MembersClient<Channel> {
     MembersClient::new(channel)
-        .max_decoding_message_size(MAX_MESSAGE_BYTES)
+        .max_decoding_message_size(MAX_ANSWER_BYTES)
         .max_encoding_message_size(MAX_MESSAGE_BYTES)
 }
 

@@ -32,6 +32,9 @@ pub enum NotInQuorum {
     /// It is catching up.
     #[error("it has not caught up with the leader")]
     Behind,
+    /// It has the writes of tenants only in their backlogs.
+    #[error("it is still applying the writes that {0} of its tenants' databases have missed")]
+    TenantsBehind(usize),
 }
 
 /// Checks that this member votes, has caught up, and has a leader that a majority confirms now.
@@ -57,7 +60,10 @@ pub async fn check_quorum(member: &Member, serving: &Serving) -> Result<(), NotI
     if Duration::from_millis(now_ms().abs_diff(current_at_ms)) > MAX_LAG {
         return Err(NotInQuorum::Behind);
     }
-    Ok(())
+    match serving.engine.tenants().databases_catching_up() {
+        0 => Ok(()),
+        count => Err(NotInQuorum::TenantsBehind(count)),
+    }
 }
 
 fn no_majority(why: impl ToString) -> NotInQuorum {

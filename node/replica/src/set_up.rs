@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use coffer_proto::internal::v1::PeerNeeds;
 use coffer_storage::raft::{Raft, TypeConfig, restores_leader};
 use coffer_storage::{Engine, LogStore, StateMachine};
 use futures::FutureExt;
@@ -25,6 +26,8 @@ pub fn set_up_raft(
 ) -> BoxFuture<'static, Result<Raft, Fatal<TypeConfig>>> {
     async move {
         let id = member.identity().member_id.0;
+        // Until a leader says otherwise, a member may need all that this one kept for it before the restart.
+        engine.copies().set_needs(Some(PeerNeeds { log_from: 0, copy: true }));
         Raft::build(id, Arc::new(options), Network::new(member), log, StateMachine::new(engine)).await
     }
     .boxed()

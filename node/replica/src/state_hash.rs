@@ -1,8 +1,11 @@
 //! Hashes what a member holds, so that members can be compared.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use coffer_document::validate_database_name;
+use coffer_keyring::DatabaseId;
+use coffer_proto::internal::v1::HashDatabaseRequest;
 use coffer_proto::v1::{CollectionHash, StateHashRequest, StateHashResponse};
 use coffer_storage::StateHash;
 
@@ -39,8 +42,25 @@ pub async fn state_hash(
     .await
 }
 
+/// How long a comparison waits for the entry that the leader has chosen, which may never be written.
+const ENTRY_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Hashes a database for the leader's comparison, until this future is dropped. `None` if the database is locked or was dropped.
+pub async fn hash_database(serving: &Serving, request: HashDatabaseRequest) -> Option<StateHashResponse> {
+    let engine = serving.engine.clone();
+    let snapshot =
+        tokio::time::timeout(ENTRY_TIMEOUT, engine.databases().snapshot_after(request.index)).await;
+    let given_up = GivenUp::default();
+    let cancel = given_up.flag();
+    let hash = move || {
+        let snapshot = snapshot.ok().and_then(Result::ok);
+        engine.integrity().state_hash_in(snapshot, DatabaseId(request.database_id), &cancel)
+    };
+    Some(hash_message(tokio::task::spawn_blocking(hash).await.ok()?.ok()?))
+}
+
 /// What a member says of a database that it hashed.
-pub fn hash_message(hash: StateHash) -> StateHashResponse {
+fn hash_message(hash: StateHash) -> StateHashResponse {
     let collections = hash.collections.into_iter().map(|collection| CollectionHash {
         collection: collection.name,
         documents: collection.documents,

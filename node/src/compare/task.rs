@@ -8,24 +8,20 @@ use coffer_keyring::DatabaseId;
 use coffer_keys::Keys;
 use coffer_keys::alerts::AlertKind;
 use coffer_keys::rotation::plan::members_text;
-use coffer_proto::v1::admin_client::AdminClient;
-use coffer_proto::v1::{StateHashRequest, StateHashResponse};
+use coffer_proto::internal::v1::HashDatabaseRequest;
 use coffer_replica::scheduler::{Rounds, Turn, WorkKind};
-use coffer_replica::state_hash::hash_message;
-use coffer_replica::{Member, Serving};
-use coffer_storage::Cancel;
+use coffer_replica::state_hash::hash_database;
+use coffer_replica::{PeerCall, Serving};
 use futures::future::join_all;
-use tokio::time::{sleep, timeout};
-use tonic::Request;
+use tokio::time::sleep;
 
 use super::hashes::{Comparison, compare as compare_hashes};
 
-/// How long a member may take to hash a database: as long as a call may take at all.
-const HASH_LIMIT: Duration = Duration::from_secs(600);
-
-/// How often a database is tried that is written to while it is hashed, and the pause between the tries.
+/// How often a database is tried if the members have hashed it after different writes.
 const TRIES: u32 = 3;
-const PAUSE: Duration = Duration::from_secs(2);
+
+/// How long the writes are watched before the first try. It doubles for each further one.
+const WATCH_TIME: Duration = Duration::from_millis(250);
 
 /// Every database is compared within so many intervals, however many there are: a week by default.
 const MAX_ROUND_INTERVALS: usize = 7 * 24;
@@ -49,9 +45,7 @@ pub(crate) async fn compare(keys: &Keys, serving: &Arc<Serving>, interval: Durat
         rounds.due(interval.saturating_mul(ids.len().clamp(1, MAX_ROUND_INTERVALS) as u32), ids)
     };
     let work = |id: DatabaseId, ()| async move {
-        if let Some(name) = databases.name(id) {
-            compare_one(keys, serving, id, &name).await;
-        }
+        compare_one(keys, serving, id).await;
         Turn::Done
     };
     // A new leader has more urgent work.
@@ -59,13 +53,25 @@ pub(crate) async fn compare(keys: &Keys, serving: &Arc<Serving>, interval: Durat
     serving.scheduler.run(WorkKind::Comparison, list, work).await
 }
 
-async fn compare_one(keys: &Keys, serving: &Arc<Serving>, id: DatabaseId, name: &str) {
-    for _ in 0..TRIES {
-        let Some(own) = hash_here(serving, id).await else { return };
-        let asked =
-            keys.member.peers().into_keys().map(|peer| hash_at(&keys.member, peer, name, own.database_index));
-        let answers: Vec<_> = join_all(asked).await.into_iter().flatten().collect();
+async fn compare_one(keys: &Keys, serving: &Arc<Serving>, id: DatabaseId) {
+    for attempt in 0..TRIES {
+        let index = choose_entry(serving, id, WATCH_TIME * (1 << attempt)).await;
+        let request = HashDatabaseRequest { database_id: id.0, index };
+        let peers = keys.member.peers();
+        // A terabyte takes hours. The connection's pings notice a peer that has gone, and `work_overdue` one that hangs.
+        let ask = |peer| async move {
+            Some((
+                peer,
+                PeerCall::new(&keys.member, peer, Duration::MAX).ok()?.hash_database(request).await.ok()?,
+            ))
+        };
+        let (own, answers) =
+            tokio::join!(hash_database(serving, request), join_all(peers.keys().copied().map(ask)));
+        let answers = Vec::from_iter(answers.into_iter().flatten());
+        let Some(own) = own.filter(|_| !answers.is_empty()) else { break };
         match compare_hashes((keys.member.identity().member_id.0, &own), &answers) {
+            // The member that is missing may be the one that differs.
+            Comparison::Equal if answers.len() < peers.len() => break,
             Comparison::Equal => {
                 keys.alerts.resolve(AlertKind::StateHashDiffers, &id.to_string());
                 return tracing::debug!(database = %id, "all members have the same data");
@@ -78,34 +84,18 @@ async fn compare_one(keys: &Keys, serving: &Arc<Serving>, id: DatabaseId, name: 
                 );
                 return keys.alerts.raise(AlertKind::StateHashDiffers, &id.to_string(), text);
             }
-            Comparison::NotComparable => sleep(PAUSE).await,
+            Comparison::NotComparable => {}
         }
     }
-    tracing::debug!(database = %id, "can't compare the members: there are concurrent writes, or a member is down");
+    tracing::debug!(database = %id, "can't compare all members: one is down, or lags");
 }
 
-async fn hash_here(serving: &Arc<Serving>, id: DatabaseId) -> Option<StateHashResponse> {
-    let engine = serving.engine.clone();
-    let hashed =
-        tokio::task::spawn_blocking(move || engine.integrity().state_hash(id, None, &Cancel::default()))
-            .await;
-    // Dropped concurrently, or the member stops.
-    Some(hash_message(hashed.ok()?.ok()?))
-}
-
-/// A peer's hashes; none if it doesn't respond.
-async fn hash_at(
-    member: &Member,
-    peer: u64,
-    database: &str,
-    at_least_index: u64,
-) -> Option<(u64, StateHashResponse)> {
-    let address = member.peers().remove(&peer)?;
-    let channel = member.peer_channel(peer, &address).ok()?;
-    let request =
-        StateHashRequest { database: database.to_owned(), collection: String::new(), at_least_index };
-    let mut request = Request::new(request);
-    request.set_timeout(HASH_LIMIT);
-    let answer = timeout(HASH_LIMIT, AdminClient::new(channel).state_hash(request)).await.ok()?.ok()?;
-    Some((peer, answer.into_inner()))
+/// The entry after which all members hash a database. While the database is being written, only an entry that is still to come gives
+/// all of them the same state.
+async fn choose_entry(serving: &Serving, id: DatabaseId, watch_time: Duration) -> u64 {
+    let databases = serving.engine.databases();
+    let before = databases.published_index();
+    sleep(watch_time).await;
+    let now = databases.published_index();
+    if databases.writes_end(id) > Some(before + 1) { now + (now - before) + 1 } else { now }
 }

@@ -11,14 +11,14 @@ use coffer_proto::v1::RaftRole;
 use coffer_replica::scheduler::WorkKind;
 use coffer_replica::{MemberState, Serving};
 use coffer_storage::raft::LogId;
-use coffer_storage::{APPLY_STALLS, Features};
+use coffer_storage::{APPLY_STALLS, CopyProgress, Features};
 use metrics::{counter, gauge};
 use parking_lot::Mutex;
 
 use super::{DISK_SYNCS, DISK_WRITTEN_BYTES};
 
 /// Every gauge and what it says.
-pub(super) const GAUGES: [(&str, &str); 42] = [
+pub(super) const GAUGES: [(&str, &str); 45] = [
     ("coffer_build_info", "Always 1; the version is a label"),
     ("coffer_release_in_force", "1 for the release by whose rules the replica set works, 0 for the others"),
     ("coffer_uptime_seconds", "Seconds since the process started"),
@@ -30,6 +30,12 @@ pub(super) const GAUGES: [(&str, &str); 42] = [
     ("coffer_open_databases", "Databases that are open"),
     ("coffer_database_descriptors", "File descriptors that they use"),
     ("coffer_work_overdue_seconds", "How long the most overdue background work has waited; label work"),
+    (
+        "coffer_copy_sent_bytes",
+        "On a leader: the size of its files that a member's copy has so far; label member",
+    ),
+    ("coffer_copy_total_bytes", "The size of all its files, or 0 if the member gets no copy; label member"),
+    ("coffer_copy_seconds_left", "The time that the rest of the copy takes, or 0 if unknown; label member"),
     ("coffer_warnings", "Current warnings"),
     ("coffer_alerts", "Open alerts on this member, by kind and severity"),
     ("coffer_encryption_enabled", "1 if encryption is on"),
@@ -141,7 +147,7 @@ fn take_capacity(serving: &Serving) {
     counter!(APPLY_STALLS).increment(0);
     let databases = serving.engine.databases();
     gauge!("coffer_disk_reserve_bytes").set(number(databases.space().reserve()));
-    gauge!("coffer_open_databases").set(number(databases.open_ids().len() as u64));
+    gauge!("coffer_open_databases").set(number(databases.open_count() as u64));
     gauge!("coffer_database_descriptors").set(number(databases.descriptors() as u64));
     for kind in WorkKind::ALL {
         gauge!("coffer_work_overdue_seconds", "work" => kind.name())
@@ -221,10 +227,21 @@ fn take_raft(serving: &Serving) {
     static PEERS: Series<u64> = Series::new();
     for peer in PEERS.replace(raft.progress().map(|(peer, _)| peer)) {
         gauge!("coffer_raft_peer_lag_entries", "member" => peer.to_string()).set(0.0);
+        show_copy(peer, None);
     }
+    let copies = serving.engine.copies().all();
     // Members are few and their ids fixed, so they may be labels.
     for (peer, matched) in raft.progress() {
         let lag = last.saturating_sub(matched.unwrap_or(0));
         gauge!("coffer_raft_peer_lag_entries", "member" => peer.to_string()).set(number(lag));
+        show_copy(peer, copies.get(&peer));
     }
+}
+
+fn show_copy(peer: u64, copy: Option<&CopyProgress>) {
+    let labels = [("member", peer.to_string())];
+    gauge!("coffer_copy_sent_bytes", &labels).set(number(copy.map_or(0, |copy| copy.copied_bytes)));
+    gauge!("coffer_copy_total_bytes", &labels).set(number(copy.map_or(0, |copy| copy.total_bytes)));
+    gauge!("coffer_copy_seconds_left", &labels)
+        .set(copy.and_then(CopyProgress::time_left).unwrap_or_default());
 }

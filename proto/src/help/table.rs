@@ -183,4 +183,6 @@ macro_rules! help_table { ($reader:ident) => { $reader! {
         "enlarge the disk, or drop data. Writes then resume without a restart";
     WorkOverdue "CK0101" "work-overdue" "background work is overdue"
         "check the member's load, and the key services of its tenants";
+    CopyStalled "CK0102" "copy-stalled" "the copy of the data to a member makes no progress"
+        "run `coffer status`, and check that member's disk and its link to the leader";
 }}}

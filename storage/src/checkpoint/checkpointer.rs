@@ -31,7 +31,7 @@ const INTERVAL: Duration = Duration::from_millis(250);
 /// Maximum age of entries that a restart replays.
 const MAX_AGE: Duration = Duration::from_secs(300);
 
-/// Checkpoints that are due to the number of databases pause this many times as long as the last one took.
+/// Checkpoints that are requested, or due to the number of databases, pause this many times as long as the last one took.
 const PAUSE_FACTOR: u32 = 9;
 
 /// Files are quicker to scan than memory, above all backwards. So a database with so many unflushed bytes is flushed
@@ -55,7 +55,8 @@ pub struct Checkpointer {
     raft: Raft,
     /// The last time without anything to replay, as far as known.
     clean: Instant,
-    /// How long the last checkpoint took.
+    /// When the last checkpoint ended, and how long it took.
+    checkpointed: Instant,
     took: Duration,
     /// The last applied index at the last tick, and since when it is the same.
     applied: (u64, Instant),
@@ -84,7 +85,16 @@ impl Checkpointer {
 
     fn new(engine: Arc<Engine>, log: LogStore, raft: Raft) -> Self {
         let now = Instant::now();
-        Self { engine, log, raft, clean: now, took: Duration::ZERO, applied: (0, now), has_used_pause: false }
+        Self {
+            engine,
+            log,
+            raft,
+            clean: now,
+            checkpointed: now,
+            took: Duration::ZERO,
+            applied: (0, now),
+            has_used_pause: false,
+        }
     }
 
     async fn run(mut self, mut stopped: watch::Receiver<bool>) {
@@ -117,13 +127,14 @@ impl Checkpointer {
         }
         let buffered = databases.opener().write_buffer_usage() as u64;
         let buffer_limit = databases.options().write_buffer_bytes as u64;
-        if databases.space().free() < buffered {
-            // A flush that finds no space would end the member.
+        if !databases.has_room_for_flush() {
+            // Only a purge can help.
         } else if self.is_checkpoint_due().await? {
             let begun = Instant::now();
             self.blocking(|engine| engine.databases().checkpoint().map(drop)).await?;
             metrics::counter!("coffer_checkpoints_total").increment(1);
             self.clean = Instant::now();
+            self.checkpointed = self.clean;
             self.took = begun.elapsed();
         } else if buffered > buffer_limit {
             let excess = buffered - buffer_limit / 4 * 3;
@@ -144,6 +155,10 @@ impl Checkpointer {
     }
 
     async fn is_checkpoint_due(&mut self) -> Result<bool, StorageError> {
+        let is_rested = self.checkpointed.elapsed() >= self.took * PAUSE_FACTOR;
+        if is_rested && self.engine.databases().take_checkpoint_request() {
+            return Ok(true);
+        }
         let unflushed = self.log.bytes_from(self.checkpoint_end());
         if unflushed == 0 {
             self.clean = Instant::now();
@@ -162,7 +177,7 @@ impl Checkpointer {
         let most_written =
             if self.writes_pause() { options.thresholds.dirty_databases } else { options.max_open_databases };
         Ok(databases.count() >= most_written
-            && self.clean.elapsed() > self.took * PAUSE_FACTOR
+            && is_rested
             && self.blocking(|engine| Ok(engine.databases().written_since_checkpoint())).await?
                 > most_written)
     }

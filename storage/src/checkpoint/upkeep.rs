@@ -90,8 +90,7 @@ struct Closer {
 impl Closer {
     fn close_some(&mut self, engine: &Engine) -> Result<(), StorageError> {
         let databases = engine.databases();
-        // A flush that finds no space would end the member.
-        if databases.space().free() < databases.opener().write_buffer_usage() as u64 {
+        if !databases.has_room_for_flush() {
             return Ok(());
         }
         if databases.opener().open_count() > databases.options().max_open_databases {

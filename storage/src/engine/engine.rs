@@ -6,6 +6,7 @@ use coffer_keyring::Keyring;
 
 use super::{
     apply::Applier,
+    copies::Copies,
     databases::Databases,
     keys::StorageKeys,
     log_archive::LogArchive,
@@ -37,6 +38,7 @@ pub struct Engine {
     applier: Arc<Applier>,
     tenants: Tenants,
     repairs: Repairs,
+    copies: Copies,
     sending: Sending,
     staging: StagingPlace,
 }
@@ -80,6 +82,7 @@ impl Engine {
                 transactions.clone(),
             ),
             repairs: Repairs::new(databases.clone()),
+            copies: Copies::default(),
             sending: Sending::default(),
             databases,
             system,
@@ -154,6 +157,11 @@ impl Engine {
     /// The damaged databases of tenants.
     pub fn repairs(&self) -> &Repairs {
         &self.repairs
+    }
+
+    /// The copies that this member is sending, and what lagging members need.
+    pub fn copies(&self) -> &Copies {
+        &self.copies
     }
 
     pub(crate) fn applier(&self) -> &Applier {

@@ -17,6 +17,7 @@
 //! | `state` | an immutable state of a database, with an optional overlay: the one thing that anybody reads |
 
 mod apply;
+mod copies;
 mod cost;
 mod databases;
 #[allow(clippy::module_inception)] // the type that the module is named after
@@ -38,11 +39,12 @@ mod system;
 mod tenants;
 pub mod transaction;
 
-pub(crate) use apply::Committed;
+pub(crate) use apply::{Committed, databases_of};
+pub use copies::{Copies, CopyProgress};
 pub(crate) use cost::{SHORT_BYTES, cost_of_byte};
 pub use databases::{
-    DatabaseMap, DatabaseSlot, Databases, LatePin, OPENING_LIMIT, REPAIR_MARKER, ReadSnapshot, TenantQueue,
-    database_dir, note_of,
+    COPY_DIR, DatabaseMap, DatabaseSlot, Databases, ExportName, LatePin, OPENING_LIMIT, REPAIR_MARKER,
+    ReadSnapshot, TenantQueue, database_dir, note_of,
 };
 pub use engine::Engine;
 pub use evaluate::{check_delete, check_update, check_update_and_insert};

@@ -15,7 +15,7 @@ use openraft::EntryPayload;
 
 use super::{
     apply::{Applier, Committed, databases_of},
-    databases::{Databases, FEW, database_dir, for_all},
+    databases::{COPY_DIR, Databases, EXPORTS_DIR, FEW, database_dir, for_all},
 };
 use crate::{
     engine::{
@@ -65,12 +65,15 @@ impl Recovery<'_> {
         Ok(())
     }
 
-    /// Removes generations that are not live, and directories of databases without keys, left by a crash.
+    /// Removes generations that are not live, and directories of databases without keys, left by a crash. Both ends of an interrupted
+    /// copy keep their files.
     fn remove_leftovers(&self, generation: u64) -> Result<(), StorageError> {
         let disk = &**self.databases.opener().disk();
         let generations = self.databases.options().generations_dir();
         for name in list(disk, &generations)? {
-            if name != generation.to_string() {
+            let is_next = name == (generation + 1).to_string();
+            let is_copy = is_next && disk.metadata(&generations.join(&name).join(COPY_DIR)).is_ok();
+            if name != generation.to_string() && !is_copy {
                 remove_tree(disk, &generations.join(name))?;
             }
         }
@@ -78,7 +81,7 @@ impl Recovery<'_> {
             self.databases.keyring().databases().into_iter().chain([ADMIN]).map(database_dir).collect();
         let dir = self.databases.options().generation_dir(generation);
         for name in list(disk, &dir)? {
-            if !live.contains(&name) {
+            if !live.contains(&name) && name != EXPORTS_DIR {
                 remove_tree(disk, &dir.join(name))?;
             }
         }

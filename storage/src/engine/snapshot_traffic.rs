@@ -95,6 +95,11 @@ impl Sending {
 }
 
 impl SendingGuard {
+    /// Notes that the peer no longer needs the entries up to `index`.
+    pub fn advance(&self, index: u64) {
+        self.sending.0.lock().views.entry(self.number).and_modify(|view| view.index = index);
+    }
+
     /// Notes that the peer has taken so many more bytes.
     pub fn note_sent(&self, bytes: usize) {
         if let Some(view) = self.sending.0.lock().views.get_mut(&self.number) {

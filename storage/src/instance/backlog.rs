@@ -154,23 +154,36 @@ impl Backlog {
     ) -> Result<(), StorageError> {
         let mut take = |part: &BacklogPart| if end_of(part) > from { take(part) } else { Ok(()) };
         for number in (0..self.stored.files).filter(|_| self.stored.end > from) {
-            let (mut file, mut length) = (files.sealed().stream(&files.path(number))?, [0; 4]);
-            // A file that was cut shows as a gap.
-            while file.read(&mut length)? == length.len() {
-                let mut bytes = vec![0; u32::from_be_bytes(length) as usize];
-                let read = file.read(&mut bytes)?;
-                let part = BacklogPart::decode(Bytes::from(bytes).slice(..read)).map_err(|source| {
-                    let source = wire::WireError::Decode { what: "a backlog", source };
-                    StorageError::Record { instance: instance_name(&files.dir), source }
-                })?;
-                take(&part)?;
-            }
+            files.read(number, &mut take)?;
         }
         self.unstored.iter().try_for_each(take)
     }
 }
 
 impl BacklogFiles {
+    /// Passes the parts in a file to `take`. A file that was cut shows as a gap between parts. Blocks.
+    ///
+    /// # Errors
+    /// Those of `take`; the disk fails, or the file is damaged.
+    pub fn read(
+        &self,
+        number: u32,
+        mut take: impl FnMut(&BacklogPart) -> Result<(), StorageError>,
+    ) -> Result<(), StorageError> {
+        let mut file = self.sealed().stream(&self.path(number))?;
+        let mut length = [0; 4];
+        while file.read(&mut length)? == length.len() {
+            let mut bytes = vec![0; u32::from_be_bytes(length) as usize];
+            let read = file.read(&mut bytes)?;
+            let part = BacklogPart::decode(Bytes::from(bytes).slice(..read)).map_err(|source| {
+                let source = wire::WireError::Decode { what: "a backlog", source };
+                StorageError::Record { instance: instance_name(&self.dir), source }
+            })?;
+            take(&part)?;
+        }
+        Ok(())
+    }
+
     /// Deletes a file, if it exists.
     ///
     /// # Errors

@@ -2,7 +2,7 @@
 
 use std::{io, sync::Arc};
 
-use coffer_keyring::{DataKey, KeyOwner, KeyVersion, Keyring};
+use coffer_keyring::{DataKey, KeyOwner, KeyVersion, Keyring, StagedKey};
 use zeroize::Zeroizing;
 
 use crate::sealed_fs::{KeySource, SealingKey};
@@ -72,6 +72,14 @@ impl KeySource for NoKeys {
 
     fn version(&self, _: u32) -> Option<Arc<SealingKey>> {
         None
+    }
+}
+
+/// Only the staged key; none with encryption off.
+pub fn staged_keys(key: &StagedKey) -> Arc<dyn KeySource> {
+    match key.key() {
+        Some(key) => Arc::new(FixedKey::new(key)),
+        None => Arc::new(NoKeys),
     }
 }
 

@@ -27,6 +27,8 @@ pub struct Loader {
     dir: PathBuf,
     /// The number of tables that were begun.
     tables: u64,
+    /// The number of those that the database has.
+    ingested: u64,
     /// The size at which a table ends.
     table_bytes: u64,
 }
@@ -56,7 +58,24 @@ impl Loader {
     /// # Errors
     /// As [`Opener::open`].
     pub fn create(opener: &Opener, dir: &Path, keys: Arc<dyn KeySource>) -> Result<Self, StorageError> {
-        let db = opener.open(OpenKind::Database, dir, keys.clone(), true)?;
+        Self::open(opener, dir, keys, true)
+    }
+
+    /// Continues after a [save](Self::save). Entries that the database already has may be added again.
+    ///
+    /// # Errors
+    /// As [`Opener::open`].
+    pub fn resume(opener: &Opener, dir: &Path, keys: Arc<dyn KeySource>) -> Result<Self, StorageError> {
+        Self::open(opener, dir, keys, false)
+    }
+
+    fn open(
+        opener: &Opener,
+        dir: &Path,
+        keys: Arc<dyn KeySource>,
+        create: bool,
+    ) -> Result<Self, StorageError> {
+        let db = opener.open(OpenKind::Database, dir, keys.clone(), create)?;
         Ok(Self {
             table: None,
             syncing: Syncing::default(),
@@ -64,6 +83,7 @@ impl Loader {
             db,
             dir: dir.to_owned(),
             tables: 0,
+            ingested: 0,
             table_bytes: opener.thresholds.loaded_table_bytes,
         })
     }
@@ -89,8 +109,16 @@ impl Loader {
     /// # Errors
     /// The disk fails.
     pub fn finish(mut self) -> Result<DB, StorageError> {
-        self.ingest().map_err(|source| self.failed(source))?;
+        self.save()?;
         Ok(self.db)
+    }
+
+    /// Makes the entries so far durable.
+    ///
+    /// # Errors
+    /// The disk fails.
+    pub fn save(&mut self) -> Result<(), StorageError> {
+        self.ingest().map_err(|source| self.failed(source))
     }
 
     fn append(&mut self, key: &[u8], value: &[u8]) -> Result<(), rocksdb::Error> {
@@ -113,12 +141,13 @@ impl Loader {
     fn ingest(&mut self) -> Result<(), rocksdb::Error> {
         self.table.take().map_or(Ok(()), |mut table| table.finish())?;
         self.syncing.wait()?;
-        if self.tables == 0 {
+        if self.tables == self.ingested {
             return Ok(());
         }
         let mut options = IngestExternalFileOptions::default();
         options.set_move_files(true);
-        let tables = (0..self.tables).map(|number| incoming(&self.dir, number)).collect();
+        let tables = (self.ingested..self.tables).map(|number| incoming(&self.dir, number)).collect();
+        self.ingested = self.tables;
         self.db.ingest_external_file_opts(&options, tables)
     }
 

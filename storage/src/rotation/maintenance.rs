@@ -13,6 +13,7 @@ use crate::{
     LogStore,
     engine::{Engine, LogRewrite},
     error::StorageError,
+    snapshot::{remove_overtaken_copy, reseal_copy},
     state_machine::{Raft, purge},
 };
 
@@ -39,6 +40,8 @@ pub struct KeyMaintenance {
     patience: Duration,
     drop: Option<Shredding>,
     rewrite: Option<Arc<LogRewrite>>,
+    /// The applied index at the last tick.
+    applied: u64,
 }
 
 /// A drop whose entries must be removed from the log.
@@ -70,7 +73,7 @@ impl KeyMaintenance {
         stopped: watch::Receiver<bool>,
         patience: Duration,
     ) -> JoinHandle<()> {
-        let maintenance = Self { engine, log, raft, patience, drop: None, rewrite: None };
+        let maintenance = Self { engine, log, raft, patience, drop: None, rewrite: None, applied: 0 };
         tokio::spawn(maintenance.run(stopped))
     }
 
@@ -114,9 +117,26 @@ impl KeyMaintenance {
         if self.engine.databases().is_stopping() {
             return Err(StorageError::Closed);
         }
+        self.follow_members().await?;
         self.purge_drops().await?;
         self.rewrite_log().await?;
         self.blocking(|engine| engine.keys().rewrite_databases()).await
+    }
+
+    /// Notes what lagging members need, and deletes what interrupted copies have left once nobody needs it.
+    async fn follow_members(&mut self) -> Result<(), StorageError> {
+        let members = self.raft.metrics().borrow_watched().replication.clone().unwrap_or_default();
+        let matched = members.into_iter().map(|(id, matched)| (id, matched.map(|id| id.index))).collect();
+        self.engine.copies().follow_members(&matched, self.log.purged().map(|id| id.index));
+        let applied = self.engine.databases().published_index();
+        let has_applied = std::mem::replace(&mut self.applied, applied) != applied;
+        self.blocking(move |engine| {
+            engine
+                .databases()
+                .remove_idle_exports(engine.copies().needs().is_some_and(|needs| needs.copy))?;
+            if has_applied { remove_overtaken_copy(engine) } else { Ok(()) }
+        })
+        .await
     }
 
     /// Purges the log past drops that are not shredded.
@@ -174,12 +194,9 @@ impl KeyMaintenance {
         self.engine.sending().lowest().is_some_and(|lowest| lowest < through)
     }
 
-    /// Whether this member leads, and another one needs entries that would be purged.
+    /// Whether another member needs entries that would be purged. Followers wait for it too, because the leader may change.
     fn members_lag(&self, through: u64) -> bool {
-        let metrics = self.raft.metrics().borrow_watched().clone();
-        metrics.replication.is_some_and(|members| {
-            members.values().any(|matched| matched.as_ref().is_none_or(|id| id.index < through))
-        })
+        self.engine.copies().needs().is_some_and(|needs| needs.log_from <= through)
     }
 
     async fn rewrite_log(&mut self) -> Result<(), StorageError> {
@@ -196,7 +213,9 @@ impl KeyMaintenance {
             }
         }
         let Some(rewrite) = self.rewrite.clone() else { return Ok(()) };
-        let done = self.blocking(move |engine| engine.keys().step_log_rewrite(&rewrite)).await?;
+        let done = self
+            .blocking(move |engine| Ok(reseal_copy(engine)? && engine.keys().step_log_rewrite(&rewrite)?))
+            .await?;
         if done {
             self.rewrite = None;
             self.blocking(|engine| engine.keys().forget_old_drops()).await?;
@@ -206,7 +225,7 @@ impl KeyMaintenance {
 
     async fn blocking<T: Send + 'static>(
         &self,
-        work: impl FnOnce(&Engine) -> Result<T, StorageError> + Send + 'static,
+        work: impl FnOnce(&Arc<Engine>) -> Result<T, StorageError> + Send + 'static,
     ) -> Result<T, StorageError> {
         let engine = self.engine.clone();
         tokio::task::spawn_blocking(move || work(&engine))

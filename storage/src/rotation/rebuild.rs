@@ -51,6 +51,8 @@ pub fn rebuild_form(
         if old.databases() != change.databases() {
             return Err(KeystoreError::FormStale.into());
         }
+        // An interrupted copy from the leader is in the way, and has the old form.
+        engine.databases().remove_next_generation()?;
         engine.databases().checkpoint()?;
         let result = copy_all(options, &engine, &log, &old, &change, stopped);
         engine.databases().close();

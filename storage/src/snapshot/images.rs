@@ -55,17 +55,16 @@ impl Images {
         let (folder, _remains) = temporary_folder(databases)?;
         let mut images = Self { drafts: BTreeMap::new(), through, folder, _remains };
         for slot in slots {
+            if slot.lock().is_some() {
+                // Before the lock, for which a drop would wait inside apply.
+                databases.flush(slot)?;
+            }
             // Neither a lock, nor a drop, nor a checkpoint changes its files meanwhile.
             let _structure = databases.structure();
             if databases.map().holds(slot)
                 && let Some(mut draft) = images.empty(slot)
             {
-                match draft.link(databases) {
-                    Err(error) if !draft.image.is_damaged && slot.absorbs(&error) => {
-                        return Err(Image::under_repair());
-                    }
-                    linked => linked?,
-                }
+                draft.link(databases)?;
                 images.drafts.insert(slot.id(), draft);
             }
         }
@@ -119,11 +118,61 @@ impl Images {
         self.drafts.get(&id).map(|draft| &draft.image)
     }
 
-    /// The image of a tenant's database without writes.
     fn empty(&self, slot: &Arc<DatabaseSlot>) -> Option<Draft> {
+        Draft::empty(slot, self.folder.join(slot.id().to_string()))
+    }
+}
+
+/// Makes the image of a database in `dir`, if the database is a tenant's. The image has at least the entries that are published
+/// now. The caller holds the lock of the structure. Blocks.
+///
+/// # Errors
+/// `Busy` while the database is being repaired; the disk fails.
+pub(super) fn image_of(
+    databases: &Databases,
+    slot: &Arc<DatabaseSlot>,
+    dir: &Path,
+) -> Result<Option<Image>, StorageError> {
+    let Some(mut draft) = Draft::empty(slot, dir.to_owned()) else { return Ok(None) };
+    draft.link(databases)?;
+    draft.store(databases)?;
+    Ok(Some(draft.image))
+}
+
+/// Links RocksDB's files of a database into the new directory `to`, and returns how far they are at least. The caller holds the
+/// lock of the structure. Blocks.
+///
+/// # Errors
+/// The disk fails.
+pub(super) fn link_files(
+    databases: &Databases,
+    slot: &DatabaseSlot,
+    to: &Path,
+) -> Result<CheckpointDatabase, StorageError> {
+    let dir = databases.dir(slot.id());
+    let noted = slot.note();
+    let loaded = slot.without_opening(|instance| match instance {
+        Some(instance) => Ok(Some(instance.clone())),
+        None => {
+            let names = list(&**databases.opener().disk(), &dir)?.into_iter();
+            let own = names.filter(|name| name != "LOCK" && !BacklogFiles::is_name(name));
+            // A table may be missing: the last reader of a locked database deletes those that only it has used.
+            link(databases, &dir, to, own).map(|_| None)
+        }
+    })?;
+    let Some(instance) = loaded else { return Ok(noted) };
+    let note = note_of(&instance)?;
+    // It flushes first.
+    let made = Checkpoint::new(instance.db()).and_then(|files| files.create_checkpoint(to));
+    made.map(|()| note).map_err(|error| instance.engine(error))
+}
+
+impl Draft {
+    /// The image of a tenant's database without writes.
+    fn empty(slot: &Arc<DatabaseSlot>, dir: PathBuf) -> Option<Self> {
         let lock = slot.lock()?;
         let image = Image {
-            dir: self.folder.join(slot.id().to_string()),
+            dir,
             tenant: lock.custody.id(),
             conversion: None,
             note: CheckpointDatabase { database_id: slot.id().0, ..CheckpointDatabase::default() },
@@ -131,11 +180,9 @@ impl Images {
             damage: lock.damage.clone(),
             is_damaged: lock.damage.stage() == Some(RepairStage::Failed),
         };
-        Some(Draft { slot: slot.clone(), image, backlog: Backlog::default() })
+        Some(Self { slot: slot.clone(), image, backlog: Backlog::default() })
     }
-}
 
-impl Draft {
     fn add(
         &mut self,
         databases: &Databases,
@@ -148,30 +195,18 @@ impl Draft {
     }
 
     fn link(&mut self, databases: &Databases) -> Result<(), StorageError> {
+        match self.link_all(databases) {
+            Err(error) if !self.image.is_damaged && self.slot.absorbs(&error) => Err(Image::under_repair()),
+            linked => linked,
+        }
+    }
+
+    fn link_all(&mut self, databases: &Databases) -> Result<(), StorageError> {
         let (slot, dir) = (self.slot.clone(), databases.dir(self.slot.id()));
         // Before the files, which its parts then follow.
         self.backlog = slot.lock().map(|lock| lock.backlog().clone()).unwrap_or_default();
         self.backlog.note_ahead(databases.ahead_until());
-        let noted = slot.note();
-        let loaded = slot.without_opening(|instance| match instance {
-            Some(instance) => Ok(Some(instance.clone())),
-            None => {
-                let names = list(&**databases.opener().disk(), &dir)?.into_iter();
-                let own = names.filter(|name| name != "LOCK" && !BacklogFiles::is_name(name));
-                // A table may be missing: the last reader of a locked database deletes those that only it has used.
-                link(databases, &dir, &self.image.dir, own).map(|_| None)
-            }
-        })?;
-        self.image.note = match loaded {
-            None => noted,
-            Some(instance) => {
-                let note = note_of(&instance)?;
-                // It flushes first.
-                let made =
-                    Checkpoint::new(instance.db()).and_then(|files| files.create_checkpoint(&self.image.dir));
-                made.map(|()| note).map_err(|error| instance.engine(error))?
-            }
-        };
+        self.image.note = link_files(databases, &slot, &self.image.dir)?;
         // Checked last: if the damage was found meanwhile, the backlog and the files may lack writes.
         if !self.image.is_damaged {
             databases.check_no_repair_marker(slot.id())?;

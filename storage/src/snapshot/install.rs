@@ -5,9 +5,9 @@ use coffer_proto::internal::v1::CheckpointRecord;
 
 use super::StagedGeneration;
 use crate::{
-    engine::{ADMIN, DatabaseMap, DatabaseSlot, Engine, read_catalog},
+    engine::{ADMIN, COPY_DIR, DatabaseMap, DatabaseSlot, Engine, read_catalog},
     error::StorageError,
-    instance::Remains,
+    instance::{Remains, opener::remove_tree},
     raft_types::{SnapshotMeta, wire},
 };
 
@@ -40,6 +40,9 @@ pub fn install(engine: &Engine, meta: &SnapshotMeta, staged: &StagedGeneration) 
     let generation_turn = live.generation_turn();
     let keys = guard.take().unwrap_or_default();
     live.keyring().switch_generation(staged.generation, keys, last.index)?;
+
+    // The record of a copy has keys that only the keystore may have from now on.
+    remove_tree(&*staged.disk, &staged.dir.join(COPY_DIR))?;
 
     // Completed before it becomes visible: a reader sees the old or the new databases, never none.
     let mut databases = DatabaseMap::default();

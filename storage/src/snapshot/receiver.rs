@@ -1,24 +1,23 @@
-//! Receives a snapshot into a staging generation, encrypted with this member's keys.
+//! Receives a whole view from a leader of release 0.2.0 or earlier, into a staging generation under this member's keys.
 
 use std::sync::Arc;
 
-use coffer_keyring::{DatabaseId, Generation, StagedKey};
+use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::{
     CheckpointDatabase, SnapshotChunk, SnapshotDatabase, SnapshotHeader, SnapshotTrailer,
 };
-use parking_lot::Mutex;
 
-use super::{Snapshot, SnapshotSource, StagedGeneration, digest::DatabaseDigest, entries};
-use crate::Features;
+use super::{
+    Snapshot, SnapshotSource, StagedGeneration,
+    digest::DatabaseDigest,
+    entries,
+    staged::{check_room, read_header, take_place},
+};
 use crate::{
-    Room,
     engine::{ADMIN, Engine, database_dir, note_of, stored_membership},
     error::StorageError,
-    instance::{
-        DatabaseInstance, FixedKey, Image, ImageWriter, Loader, NoKeys, WrittenImage, opener::remove_tree,
-    },
-    raft_types::{SnapshotMeta, Vote, wire},
-    sealed_fs::KeySource,
+    instance::{DatabaseInstance, Image, ImageWriter, Loader, WrittenImage, staged_keys},
+    raft_types::{SnapshotMeta, Vote},
 };
 
 /// An incoming snapshot. If dropped before it is finished, it leaves nothing.
@@ -51,45 +50,18 @@ impl SnapshotReceiver {
     /// # Errors
     /// The header is invalid, or the disk fails.
     pub fn begin(engine: &Arc<Engine>, header: &SnapshotHeader) -> Result<Self, StorageError> {
-        let refuse = |why: String| StorageError::Snapshot(why);
-        wire::check_format("snapshot header", header.format).map_err(|error| refuse(error.to_string()))?;
-        Features::check_known(header.feature)?;
-        let vote = header.vote.as_ref().ok_or_else(|| refuse("the header lacks the vote".to_owned()))?;
-        let vote = wire::vote_from_pb(vote);
-        let last =
-            header.last_log_id.as_ref().ok_or_else(|| refuse("the header lacks the log id".to_owned()))?;
-        let membership =
-            header.membership.as_ref().ok_or_else(|| refuse("the header lacks the membership".to_owned()))?;
-        let last_membership =
-            wire::stored_membership_from_pb(membership).map_err(|error| refuse(error.to_string()))?;
-        let meta = SnapshotMeta { last_log_id: Some(wire::log_id_from_pb(last)), last_membership };
-        if *wire::log_id_from_pb(last).leader_id > vote.leader_id.term {
-            return Err(refuse("it has entries of a later term than its leader's".to_owned()));
-        }
+        let (vote, meta) = read_header(header)?;
+        let place = take_place(engine)?;
+        // Left by an earlier attempt.
+        engine.databases().remove_next_generation()?;
         check_room(engine)?;
-        let place = engine.staging().take().ok_or_else(|| {
-            refuse("another snapshot is being received or installed: retry later".to_owned())
-        })?;
-        let generation = Generation(engine.databases().keyring().generation().0 + 1);
-        let dir = engine.databases().options().generation_dir(generation.0);
-        let disk = engine.databases().opener().disk().clone();
-        // Left by an earlier attempt that a crash ended.
-        remove_tree(&*disk, &dir)?;
         Ok(Self {
             engine: engine.clone(),
             vote,
             meta,
             expected: header.databases,
             feature: header.feature,
-            staged: StagedGeneration {
-                generation,
-                dir,
-                disk,
-                databases: Vec::new(),
-                damaged: Vec::new(),
-                keys: Mutex::new(Some(Vec::new())),
-                _place: place,
-            },
+            staged: StagedGeneration::new(engine, place),
             open: None,
             received: Vec::new(),
         })
@@ -165,7 +137,7 @@ impl SnapshotReceiver {
             }
             None => {
                 let key = databases.keyring().stage_database_key(DatabaseId(id))?;
-                (Intake::Records(Box::new(Loader::create(databases.opener(), &dir, key_source(&key))?)), key)
+                (Intake::Records(Box::new(Loader::create(databases.opener(), &dir, staged_keys(&key))?)), key)
             }
         };
         self.staged.keys.get_mut().get_or_insert_default().push(key);
@@ -204,22 +176,5 @@ impl SnapshotReceiver {
             return Err(StorageError::Snapshot("its membership differs from that in its data".to_owned()));
         }
         note_of(&instance)
-    }
-}
-
-/// A snapshot is stored beside the live data, and must not use up the disk's reserve.
-fn check_room(engine: &Engine) -> Result<(), StorageError> {
-    let why = "this member's disk has no room for it beside the present data: enlarge the disk (CK0100)";
-    match engine.databases().space().measure() {
-        Room::Enough => Ok(()),
-        Room::Short | Room::Full => Err(StorageError::Snapshot(why.to_owned())),
-    }
-}
-
-/// Only the staged key; none with encryption off.
-fn key_source(key: &StagedKey) -> Arc<dyn KeySource> {
-    match key.key() {
-        Some(key) => Arc::new(FixedKey::new(key)),
-        None => Arc::new(NoKeys),
     }
 }

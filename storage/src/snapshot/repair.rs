@@ -49,7 +49,7 @@ pub fn send_image(
     if image.is_damaged {
         return Err(StorageError::DamagedImage("this member has no healthy copy either".to_owned()));
     }
-    image.scan(&**databases.opener().disk(), take)?;
+    image.scan(databases.opener().disk(), take)?;
     Ok(last)
 }
 

@@ -32,6 +32,8 @@ struct Hold {
     pin: Mutex<Option<Arc<LatePin>>>,
     /// Whether the view has opened the database, rather than a request.
     has_opened: AtomicBool,
+    /// Whether it was no tenant's when the view was made.
+    was_plain: bool,
 }
 
 impl Hold {
@@ -63,10 +65,14 @@ impl PinnedDatabases {
         for slot in engine.databases().slots() {
             let pin = Arc::default();
             // A pin would keep a tenant's key in memory.
-            if slot.lock().is_none() {
+            let was_plain = slot.lock().is_none();
+            if was_plain {
                 slot.pin(&pin)?;
             }
-            databases.push((slot, Hold { pin: Mutex::new(Some(pin)), has_opened: AtomicBool::new(false) }));
+            databases.push((
+                slot,
+                Hold { pin: Mutex::new(Some(pin)), has_opened: AtomicBool::new(false), was_plain },
+            ));
         }
         Ok(Self {
             meta,
@@ -216,7 +222,7 @@ impl PinnedDatabases {
         let (slot, _) = self.find(id)?;
         if let Some(image) = self.image(slot)? {
             let engine = self.engine.upgrade().ok_or(StorageError::Closed)?;
-            return image.scan(&**engine.databases().opener().disk(), |key, value| {
+            return image.scan(engine.databases().opener().disk(), |key, value| {
                 // A drop must end its copies too.
                 let exists = engine.databases().map().holds(slot);
                 if exists { take(key, value) } else { Err(StorageError::DatabaseNotFound(id).into()) }
@@ -258,7 +264,8 @@ impl PinnedDatabases {
     /// view must be dropped, or the member would restart to get rid of the key.
     fn check_no_locked_pin(&self) -> Result<(), StorageError> {
         let is_pinned = |hold: &Hold| hold.pin.lock().as_ref().is_some_and(|pin| pin.get().is_some());
-        match self.databases.iter().any(|(slot, hold)| is_pinned(hold) && slot.is_refused()) {
+        match self.databases.iter().any(|(slot, hold)| hold.was_plain && slot.is_refused() && is_pinned(hold))
+        {
             true => Err(StorageError::Busy("a database has become a tenant's, and is locked")),
             false => Ok(()),
         }

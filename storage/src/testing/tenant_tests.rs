@@ -1,6 +1,7 @@
 //! The databases of tenants: what a member without the key stores, answers and passes on.
 
 mod conversion;
+mod copy;
 mod damage;
 mod durability;
 mod idle;

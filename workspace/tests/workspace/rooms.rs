@@ -9,7 +9,7 @@ use crate::in_root;
 
 /// From the ground up; those on one floor do not know each other. `ARCHITECTURE.md` draws them.
 const ENGINE: &[&[&str]] = &[
-    &["state", "snapshot_traffic"],
+    &["state", "snapshot_traffic", "copies"],
     &["records"],
     &["databases"],
     &["evaluate", "system", "sessions", "keys", "repairs", "cost"],

@@ -110,7 +110,7 @@ async fn admit(access: &Arc<Access>, request: &mut Parts) -> Result<Admitted, Se
         request.extensions.insert(peer);
         return Ok(Admitted::Known);
     }
-    // The leader compares the members' data by this call.
+    // A leader of release 0.2.0 or earlier compares the members' data by this call.
     if call == "Admin/StateHash" && remote.member().is_some() {
         return access
             .authorize_peer(&remote.identity(), call, Right::UnsealedPeer, remote.member())

@@ -8,6 +8,8 @@ use coffer_keys::settings::check_kms;
 use coffer_keys::{cmk, rotation, tenants};
 use coffer_proto::internal::v1 as pb;
 use coffer_proto::internal::v1::members_server::Members;
+use coffer_proto::v1::StateHashResponse;
+use coffer_replica::state_hash::hash_database;
 use coffer_replica::transport::admit;
 use coffer_replica::{Deadline, Member, NotServing, linearize, wait_applied};
 use futures::stream::BoxStream;
@@ -114,6 +116,19 @@ impl Members for MembersService {
         admit(&self.member, &request)?;
         let serving = self.member.serving().map_err(not_serving)?;
         tenants::send_image(&self.member, &serving, request.into_inner()).await.map(Response::new)
+    }
+
+    async fn hash_database(
+        &self,
+        request: Request<pb::HashDatabaseRequest>,
+    ) -> Result<Response<StateHashResponse>, Status> {
+        admit(&self.member, &request)?;
+        let serving = self.member.serving().map_err(not_serving)?;
+        let hash =
+            self.member.draining().run_until_cancelled(hash_database(&serving, request.into_inner())).await;
+        hash.flatten()
+            .map(Response::new)
+            .ok_or_else(|| Status::unavailable("this member can't read the database now"))
     }
 
     async fn introduce(

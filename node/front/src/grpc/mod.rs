@@ -51,7 +51,7 @@ use coffer_proto::v1::change_streams_server::ChangeStreamsServer;
 use coffer_proto::v1::documents_server::DocumentsServer;
 use coffer_proto::v1::transactions_server::TransactionsServer;
 use coffer_proto::wire::MAX_CLIENT_MESSAGE_BYTES;
-use coffer_replica::MAX_MESSAGE_BYTES;
+use coffer_replica::{MAX_ANSWER_BYTES, MAX_MESSAGE_BYTES};
 
 /// The service that answers applications, with its limits. Its large messages take `room`.
 pub fn documents(context: Context, room: Pool) -> Counted<DocumentsServer<DocumentsService>> {
@@ -85,5 +85,5 @@ pub fn admin(rotator: Arc<Rotator>, context: &Context) -> AdminServer<AdminServi
 pub fn members(rotator: Arc<Rotator>, context: Context) -> MembersServer<MembersService> {
     MembersServer::new(MembersService::new(rotator, context))
         .max_decoding_message_size(MAX_MESSAGE_BYTES)
-        .max_encoding_message_size(MAX_MESSAGE_BYTES)
+        .max_encoding_message_size(MAX_ANSWER_BYTES)
 }

@@ -112,6 +112,8 @@ kinds! {
     DiskReserve "disk_reserve" true DiskReserve;
     /// Background work has waited too long; subject: the kind of work.
     WorkOverdue "work_overdue" false WorkOverdue;
+    /// On a leader: the copy of the data to a member makes no progress; subject: that member.
+    CopyStalled "copy_stalled" false CopyStalled;
 }
 
 #[cfg(test)]

@@ -47,6 +47,8 @@ pub(super) async fn report(
     }
     let mut keys = of_keyring(rotator, &serving.keyring);
     let (engine, asked) = (serving.engine.clone(), request.databases.clone());
+    // Before the tombstones, which then include that drop.
+    keys.last_drop_index = Some(engine.keys().last_drop_index());
     // Progress is read from the headers of files.
     let read = tokio::task::spawn_blocking(move || (databases(&engine, &asked), dropped(&engine))).await;
     match read {
@@ -128,7 +130,7 @@ fn delayed(rotator: &Rotator, pinned: &[u64]) {
 pub(super) fn of_keyring(rotator: &Rotator, keyring: &Keyring) -> MemberKeysRecord {
     let key = &rotator.keys.access;
     let wrap = keyring.wrap_info();
-    let masters = keyring.report().masters;
+    let masters = keyring.summary().masters;
     let audit = rotator.keys.audit.head();
     MemberKeysRecord {
         format: FORMAT,

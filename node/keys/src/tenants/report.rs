@@ -19,7 +19,7 @@ use crate::Keys;
 use crate::alerts::AlertKind;
 
 /// How long a peer may take for its report.
-const PEER_LIMIT: Duration = Duration::from_secs(2);
+pub(super) const PEER_LIMIT: Duration = Duration::from_secs(2);
 
 /// A backlog may grow to this size, and until only so much of the disk is free.
 const BACKLOG_BYTES: u64 = 1 << 30;
@@ -43,7 +43,10 @@ pub fn report(keys: &Keys, serving: &Serving, request: ReportTenantsRequest) -> 
         tenants.sort_by_key(|report| report.tenant_id);
         tenants.dedup_by_key(|report| report.tenant_id);
     }
-    ReportTenantsResponse { tenants, known_revision }
+    let is_whole = request.all && request.tenant_id == 0;
+    let databases_catching_up =
+        if is_whole { serving.engine.tenants().databases_catching_up() as u64 } else { 0 };
+    ReportTenantsResponse { tenants, known_revision, databases_catching_up }
 }
 
 /// Reports on the tenants whose last verdict was a revocation. Evicting such a tenant must not make it look merely idle.

@@ -72,8 +72,8 @@ pub(super) struct Roster<'a> {
     serving: &'a Arc<Serving>,
     policy: Policy,
     records: Arc<TenantRecords>,
-    /// The name and the revision of each.
-    known: HashMap<TenantId, (String, u64)>,
+    /// The name of each.
+    known: HashMap<TenantId, String>,
     tasks: JoinSet<TenantId>,
     handles: BTreeMap<TenantId, AbortHandle>,
     threads: Arc<Semaphore>,
@@ -158,18 +158,14 @@ impl<'a> Roster<'a> {
     }
 
     fn follow(&mut self, records: Arc<TenantRecords>) {
-        self.records = records.clone();
-        let live = || records.all().filter(|(record, _)| !store::is_gone(record));
-        let is_known = |(record, revision): &(TenantRecord, u64)| {
-            self.known.get(&TenantId(record.id)).is_some_and(|(_, known)| known == revision)
-        };
-        let (changed, count) = (live().filter(|one| !is_known(one)).collect::<Vec<_>>(), live().count());
-        let wakes_all = count <= self.limit() || changed.len() <= FEW_CHANGES;
-        for (record, revision) in changed {
+        let earlier = std::mem::replace(&mut self.records, records.clone());
+        let [changed, replaced] = records.changes_since(&earlier);
+        let wakes_all = records.all().len() <= self.limit() || changed.len() <= FEW_CHANGES;
+        for (record, revision) in changed.iter().filter(|(record, _)| !store::is_gone(record)) {
             let id = TenantId(record.id);
             // Before any document of a tenant is in memory.
             coffer_storage::wipe_freed_memory();
-            self.known.insert(id, (record.name.clone(), *revision));
+            self.known.insert(id, record.name.clone());
             let is_wanted = self.serving.engine.tenants().last_wanted(id).is_some();
             if let Some(tenant) = self.keys.tenants.get(id) {
                 *tenant.record.lock() = (record.clone(), *revision);
@@ -178,23 +174,27 @@ impl<'a> Roster<'a> {
                 self.wake(id);
             }
         }
-        if self.known.len() > count {
-            let is_live = |id: TenantId, name: &str| {
-                records.named(name).is_some_and(|(record, _)| record.id == id.0 && !store::is_gone(record))
-            };
-            let gone: Vec<_> = self.known.extract_if(|id, (name, _)| !is_live(*id, name)).collect();
-            for (id, _) in gone {
+        for (former, _) in replaced {
+            let id = TenantId(former.id);
+            let is_live = records
+                .named(&former.name)
+                .is_some_and(|(record, _)| record.id == id.0 && !store::is_gone(record));
+            if !is_live && self.known.remove(&id).is_some() {
                 self.end(id);
                 let engine = self.serving.engine.clone();
                 drop(spawn_blocking(move || engine.tenants().forget(id)));
             }
         }
-        let newest = records.all().map(|(_, revision)| *revision).max().unwrap_or(0);
-        self.keys.tenants.known_revision.store(newest, Ordering::Release);
+        let known_revision = &self.keys.tenants.known_revision;
+        let newest = changed
+            .iter()
+            .map(|(_, revision)| *revision)
+            .fold(known_revision.load(Ordering::Acquire), u64::max);
+        known_revision.store(if records.all().len() == 0 { 0 } else { newest }, Ordering::Release);
     }
 
     fn wake(&mut self, id: TenantId) {
-        let found = self.known.get(&id).and_then(|(name, _)| self.records.named(name));
+        let found = self.known.get(&id).and_then(|name| self.records.named(name));
         let Some((record, revision)) = found.filter(|_| !self.handles.contains_key(&id)) else { return };
         self.serving.engine.tenants().want(id);
         let tenant = AwakeTenant::new(record.clone(), *revision);

@@ -163,7 +163,8 @@ where
         if stamp.vote == Some(vote_to_pb(&request.vote)) {
             stamp.flushed = self.member.log().and_then(|log| log.flushed()).as_ref().map(log_id_to_pb);
         }
-        let message = convert::append_to_pb(request, stamp);
+        let needs = self.member.serving().ok().and_then(|serving| serving.engine.copies().needs());
+        let message = pb::AppendRequest { needs, ..convert::append_to_pb(request, stamp) };
         let bytes = message.encoded_len();
         // There is space: this has waited for it, and is the only sender.
         if self.requests.as_ref().is_none_or(|requests| requests.try_send(message).is_err()) {

@@ -17,6 +17,7 @@ pub fn append_to_pb(request: &AppendEntriesRequest<TypeConfig>, stamp: pb::PeerS
         prev_log_id: request.prev_log_id.as_ref().map(log_id_to_pb),
         entries: request.entries.iter().map(|entry| encode_entry(entry).into()).collect(),
         leader_commit: request.leader_commit.as_ref().map(log_id_to_pb),
+        needs: None,
         stamp: Some(stamp),
     }
 }

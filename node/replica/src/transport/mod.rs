@@ -15,16 +15,20 @@
 mod append_check;
 mod append_exchange;
 mod convert;
+mod copy_exchange;
 mod heartbeats;
 mod network;
 mod peer;
 mod peer_error;
 mod recall;
 mod receive_append;
+mod receive_copy;
 mod receive_snapshot;
 mod route;
+mod send_copy;
 mod send_snapshot;
 mod service;
+mod snapshots;
 mod stored_votes;
 #[cfg(test)]
 mod tests;
@@ -34,9 +38,9 @@ pub use peer::Peer;
 pub use recall::{RecallError, ask_recall};
 pub use receive_snapshot::SNAPSHOTS_RECEIVED;
 pub use route::{Route, RouteError};
-pub use send_snapshot::SNAPSHOTS_SENT;
 pub use service::RaftService;
 pub use service::admit;
+pub use snapshots::SNAPSHOTS_SENT;
 pub(crate) use stored_votes::{StoredVotes, stored_votes};
 
 use std::sync::Arc;

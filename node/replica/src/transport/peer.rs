@@ -7,17 +7,14 @@ use std::time::Duration;
 use coffer_proto::internal::v1 as pb;
 use coffer_proto::internal::v1::raft_client::RaftClient;
 use coffer_proto::wire::MAX_PEER_MESSAGE_BYTES;
-use coffer_storage::SnapshotSource;
-use coffer_storage::raft::{Snapshot, TypeConfig, Vote};
+use coffer_storage::raft::TypeConfig;
 use futures::{Stream, StreamExt, stream};
 use openraft::OptionalSend;
 use openraft::base::{BoxFuture, BoxStream};
-use openraft::errors::{RPCError, ReplicationClosed, StreamingError};
-use openraft::network::{
-    Backoff, NetBackoff, NetSnapshot, NetStreamAppend, NetTransferLeader, NetVote, RPCOption,
-};
+use openraft::errors::RPCError;
+use openraft::network::{Backoff, NetBackoff, NetStreamAppend, NetTransferLeader, NetVote, RPCOption};
 use openraft::raft::{
-    AppendEntriesRequest, SnapshotResponse, StreamAppendResult, TransferLeaderError, TransferLeaderRequest,
+    AppendEntriesRequest, StreamAppendResult, TransferLeaderError, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use tokio::sync::mpsc;
@@ -27,10 +24,11 @@ use tonic::transport::Channel;
 use tonic::{Response, Status};
 
 use super::append_exchange::{ANSWER_LIMIT, AppendExchange};
+use super::convert;
 use super::heartbeats::Heartbeats;
 use super::peer_error::PeerError;
 use super::route::Route;
-use super::{convert, send_snapshot};
+use super::send_copy::PausedCopy;
 use crate::member::Member;
 
 /// How long a stream may take to be opened: a connection, and the answer of a peer that does nothing for it.
@@ -45,9 +43,11 @@ const BACKOFF_MS: [u64; 4] = [50, 100, 200, 400];
 
 /// The client of one peer. It has one connection, which it shares with the clients of the same peer and purpose.
 pub struct Peer {
-    member: Arc<Member>,
-    target: u64,
-    route: Route,
+    pub(super) member: Arc<Member>,
+    pub(super) target: u64,
+    pub(super) route: Route,
+    /// Of a client that sends snapshots: the copy that its next attempt ends.
+    pub(super) paused_copy: Option<Box<PausedCopy>>,
     channel: Result<Channel, String>,
     /// Of a client that sends heartbeats: the stream that they share.
     heartbeats: Option<Heartbeats>,
@@ -58,7 +58,7 @@ impl Peer {
     /// A client of member `target`; `channel` is the connection, or why there cannot be one.
     pub(super) fn new(member: Arc<Member>, target: u64, channel: Result<Channel, String>) -> Self {
         let route = Route::new(member.identity(), target);
-        Self { member, target, route, channel, heartbeats: None, is_for_heartbeats: false }
+        Self { member, target, route, paused_copy: None, channel, heartbeats: None, is_for_heartbeats: false }
     }
 
     /// The same client for heartbeats: each of its streams has one answer.
@@ -85,7 +85,7 @@ impl Peer {
     }
 
     /// A stub for one call.
-    fn stub(&self) -> Result<RaftClient<Channel>, PeerError> {
+    pub(super) fn stub(&self) -> Result<RaftClient<Channel>, PeerError> {
         let channel = self.channel.clone().map_err(PeerError::Address)?;
         Ok(RaftClient::new(channel)
             .max_decoding_message_size(MAX_PEER_MESSAGE_BYTES)
@@ -134,7 +134,7 @@ impl Peer {
 }
 
 /// Waits for a call, but not longer than `limit`.
-async fn within<T>(
+pub(super) async fn within<T>(
     what: &'static str,
     limit: Duration,
     call: impl Future<Output = Result<Response<T>, Status>>,
@@ -201,21 +201,6 @@ impl NetVote<TypeConfig> for Peer {
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
         Ok(self.ask_vote(request, &option, true).await?)
-    }
-}
-
-impl NetSnapshot<TypeConfig> for Peer {
-    type SnapshotData = SnapshotSource;
-
-    async fn full_snapshot(
-        &mut self,
-        vote: Vote,
-        snapshot: Snapshot,
-        cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
-        _option: RPCOption,
-    ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
-        let stub = self.stub()?;
-        send_snapshot::send(stub, &self.route, vote, snapshot, cancel).await
     }
 }
 

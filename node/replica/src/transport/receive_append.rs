@@ -214,6 +214,12 @@ fn take(
     if let Some(stamp) = &message.stamp {
         member.note(from, stamp);
     }
+    // Heartbeats suffice, and are few.
+    if message.entries.is_empty()
+        && let Ok(serving) = member.serving()
+    {
+        serving.engine.copies().set_needs(message.needs);
+    }
     let bytes = message.entries.iter().map(|entry| entry.len() as u64).sum();
     let lacks_room = |serving: Arc<Serving>| !serving.engine.databases().space().has_room_for_entries(bytes);
     if bytes > 0 && member.serving().is_ok_and(lacks_room) {

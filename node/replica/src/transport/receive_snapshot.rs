@@ -1,4 +1,4 @@
-//! Receives a snapshot from a leader.
+//! Receives a whole view from a leader of release 0.2.0 or earlier, and passes any snapshot to Raft.
 //!
 //! Everything is written next to the live data, validated, and only then passed to Raft, which installs it. Earlier
 //! failures leave nothing behind.
@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use coffer_proto::internal::v1::snapshot_message::Body;
-use coffer_proto::internal::v1::{SnapshotHeader, SnapshotMessage, SnapshotResponse};
+use coffer_proto::internal::v1::{RecordVote, SnapshotHeader, SnapshotMessage, SnapshotResponse};
 use coffer_storage::raft::wire::{log_id_from_pb, vote_to_pb};
 use coffer_storage::raft::{LogId, Raft, Snapshot, Vote};
 use coffer_storage::{Engine, SnapshotReceiver, StorageError};
@@ -75,17 +75,27 @@ pub async fn receive(
     let (vote, snapshot) = staged.inspect_err(|refusal| {
         tracing::warn!(peer = from, error = %refusal, "snapshot refused");
     })?;
+    Ok(SnapshotResponse { vote: Some(install(raft, vote, snapshot, began).await?) })
+}
+
+/// Has Raft install the snapshot from the leader with this `vote`. Returns this member's vote.
+pub(super) async fn install(
+    raft: &Raft,
+    vote: Vote,
+    snapshot: Snapshot,
+    began: Instant,
+) -> Result<RecordVote, Status> {
     check_against_log(raft, &vote, snapshot.meta.last_log_id)?;
     let response = raft
         .install_full_snapshot(vote, snapshot)
         .await
         .map_err(|fatal| Status::unavailable(format!("Raft has stopped: {fatal}")))?;
     tracing::info!(
-        peer = from,
+        peer = vote.leader_id.voted_for,
         seconds = began.elapsed().as_secs_f64(),
         "snapshot received and given to Raft"
     );
-    Ok(SnapshotResponse { vote: Some(vote_to_pb(&response.vote)) })
+    Ok(vote_to_pb(&response.vote))
 }
 
 /// Writes the snapshot to its staging place.
@@ -173,7 +183,7 @@ fn write(
 }
 
 /// Whether the leader `from` can have sent this header.
-fn check_header(header: &SnapshotHeader, from: u64) -> Result<(), &'static str> {
+pub(super) fn check_header(header: &SnapshotHeader, from: u64) -> Result<(), &'static str> {
     let vote = convert::required_vote("snapshot header", header.vote.as_ref())
         .map_err(|_| "its header has no vote")?;
     if !vote.committed || vote.leader_id.voted_for != from {
@@ -211,7 +221,7 @@ fn check_against_log(raft: &Raft, vote: &Vote, last: Option<LogId>) -> Result<()
 
 #[cfg(test)]
 mod tests {
-    use coffer_proto::internal::v1::{RecordLogId, RecordStoredMembership, RecordVote};
+    use coffer_proto::internal::v1::{RecordLogId, RecordStoredMembership};
 
     use super::*;
 

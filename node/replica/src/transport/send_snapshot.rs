@@ -1,17 +1,15 @@
-//! Sends a snapshot to a peer.
+//! Sends a whole view to a peer of release 0.2.0 or earlier, which knows no copies.
 //!
 //! A thread reads the pinned view and passes messages through a short queue; the transport sends them as fast as the
 //! peer reads. Only the time between two messages is limited, not the total time, since a snapshot can be large.
 
-use std::future::Future;
 use std::time::Duration;
 
 use coffer_proto::internal::v1::SnapshotMessage;
 use coffer_proto::internal::v1::raft_client::RaftClient;
 use coffer_storage::raft::{Snapshot, TypeConfig, Vote};
 use coffer_storage::{SnapshotSource, StorageError};
-use metrics::counter;
-use openraft::errors::{ErrorSource, ReplicationClosed, StreamingError};
+use openraft::errors::{ErrorSource, StreamingError};
 use openraft::impls::BoxedErrorSource;
 use openraft::raft::SnapshotResponse;
 use tokio::sync::{mpsc, watch};
@@ -35,50 +33,22 @@ const IMAGES_PAUSE: Duration = Duration::from_millis(250);
 /// Messages that wait for the transport.
 const QUEUE: usize = 2;
 
-/// Snapshots that were sent; label `outcome` (`installed`, `cancelled`, `failed`).
-pub const SNAPSHOTS_SENT: &str = "coffer_snapshots_sent_total";
-
-/// Sends `snapshot` and waits until the peer has installed it.
+/// Sends `snapshot` and waits until the peer has installed it. If this future is dropped, the thread ends at its next message.
 pub async fn send(
-    stub: RaftClient<Channel>,
-    route: &Route,
-    vote: Vote,
-    snapshot: Snapshot,
-    cancel: impl Future<Output = ReplicationClosed>,
-) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
-    let sent = send_uncounted(stub, route, vote, snapshot, cancel).await;
-    let outcome = match &sent {
-        Ok(_) => "installed",
-        Err(StreamingError::Closed(_)) => "cancelled",
-        Err(_) => "failed",
-    };
-    counter!(SNAPSHOTS_SENT, "outcome" => outcome).increment(1);
-    sent
-}
-
-async fn send_uncounted(
     mut stub: RaftClient<Channel>,
     route: &Route,
     vote: Vote,
     snapshot: Snapshot,
-    cancel: impl Future<Output = ReplicationClosed>,
 ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
     let (messages, outgoing) = mpsc::channel(QUEUE);
     let (progress, mut watched) = watch::channel(0_u64);
     let source = snapshot.snapshot;
     let reader = tokio::task::spawn_blocking(move || read(&source, &vote, &messages, &progress));
-    let call = async {
-        // Before its first message, the reader makes the images of all tenants. The peer's time limit must not cover that.
-        drop(watched.changed().await);
-        tokio::select! {
-            answer = stub.snapshot(route.request(ReceiverStream::new(outgoing))) => answer.map_err(PeerError::from),
-            silence = silence(&mut watched) => Err(silence),
-        }
-    };
+    // Before its first message, the reader makes the images of all tenants. The peer's time limit must not cover that.
+    drop(watched.changed().await);
     let answer = tokio::select! {
-        // The reader ends on its own: its queue is dropped with the call.
-        closed = cancel => return Err(closed.into()),
-        answer = call => answer,
+        answer = stub.snapshot(route.request(ReceiverStream::new(outgoing))) => answer.map_err(PeerError::from),
+        silence = silence(&mut watched) => Err(silence),
     };
     // The call is over, so the reader is done or finds its queue gone.
     match reader.await {
@@ -128,7 +98,7 @@ async fn silence(progress: &mut watch::Receiver<u64>) -> PeerError {
 }
 
 /// What this member cannot read is a fault of this member: openraft ends it.
-fn unreadable(why: String) -> StreamingError<TypeConfig> {
+pub(super) fn unreadable(why: String) -> StreamingError<TypeConfig> {
     let source = BoxedErrorSource::from_string(why);
     openraft::StorageError::read_snapshot(None, source).into()
 }

@@ -8,9 +8,11 @@ use coffer_storage::raft::TypeConfig;
 use futures::stream::BoxStream;
 use openraft::raft::VoteRequest;
 use parking_lot::Mutex;
+use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 
+use super::receive_copy::IncomingCopy;
 use super::route::{Route, RouteError};
 use super::{convert, receive_append, receive_snapshot, stored_votes};
 use crate::condition::NotServing;
@@ -43,6 +45,14 @@ impl RaftService {
         self.member.serving().map_err(|NotServing { state, reason }| {
             Status::unavailable(format!("this member is {state}: {reason}"))
         })
+    }
+
+    /// Cancels the snapshot that is being received, and returns what cancels the next one. A leader that sends again has abandoned
+    /// its last attempt, and a new leader has a newer snapshot.
+    fn replace_snapshot(&self) -> CancellationToken {
+        let cancel = self.member.draining().child_token();
+        std::mem::replace(&mut *self.snapshots.current.lock(), cancel.clone()).cancel();
+        cancel
     }
 
     /// The vote request in a message, if the caller requests a vote for itself.
@@ -80,6 +90,7 @@ fn refuse(error: &RouteError) -> Status {
 
 impl RaftRpc for RaftService {
     type AppendStream = BoxStream<'static, Result<pb::AppendResponse, Status>>;
+    type CopyStream = ReceiverStream<Result<pb::CopyAnswer, Status>>;
     type StoredVoteStream = BoxStream<'static, Result<pb::StoredVoteResponse, Status>>;
 
     async fn append(
@@ -121,20 +132,36 @@ impl RaftRpc for RaftService {
         Ok(Response::new(stored_votes::answers(self.member.clone(), request.into_inner())))
     }
 
+    async fn copy(
+        &self,
+        request: Request<Streaming<pb::CopyStep>>,
+    ) -> Result<Response<Self::CopyStream>, Status> {
+        let from = self.admit(&request)?;
+        let copy = IncomingCopy::accept(self.serving()?, from, request.into_inner()).await?;
+        Ok(Response::new(copy.spawn(self.snapshots.busy.clone(), self.replace_snapshot())))
+    }
+
+    async fn read_export(
+        &self,
+        request: Request<pb::ReadExportRequest>,
+    ) -> Result<Response<pb::ReadExportResponse>, Status> {
+        self.admit(&request)?;
+        let engine = self.serving()?.engine.clone();
+        match tokio::task::spawn_blocking(move || coffer_storage::read_export(&engine, request.get_ref()))
+            .await
+        {
+            Ok(Ok(chunks)) => Ok(Response::new(pb::ReadExportResponse { chunks })),
+            Ok(Err(_)) | Err(_) => Err(Status::unavailable("this member is stopping")),
+        }
+    }
+
     async fn snapshot(
         &self,
         request: Request<Streaming<pb::SnapshotMessage>>,
     ) -> Result<Response<pb::SnapshotResponse>, Status> {
         let from = self.admit(&request)?;
         let serving = self.serving()?;
-        // A leader that sends again has abandoned its last attempt, and a new leader has a newer snapshot: cancel the
-        // old one.
-        let cancel = self.member.draining().child_token();
-        let previous = {
-            let mut current = self.snapshots.current.lock();
-            std::mem::replace(&mut *current, cancel.clone())
-        };
-        previous.cancel();
+        let cancel = self.replace_snapshot();
         let place = Arc::new(self.snapshots.busy.clone().lock_owned().await);
         let response = receive_snapshot::receive(
             serving.engine.clone(),

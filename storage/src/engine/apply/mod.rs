@@ -92,7 +92,7 @@ impl Applier {
                 }
             };
             waiting.push((caller, Outcome(result)));
-            if !joins_next {
+            if !joins_next || self.databases.is_awaited(log_id.index) {
                 batch.publish(log_id, membership)?;
                 turn = None;
                 waiting.drain(..).for_each(|(caller, outcome)| done(caller, outcome));

@@ -5,7 +5,8 @@
 use std::sync::Arc;
 
 use coffer_keyring::DatabaseId;
-use coffer_proto::internal::v1::{BacklogPart, CommandResult, SealedSection};
+use coffer_proto::internal::v1::{BacklogPart, CommandResult, SealedSection, Section};
+use prost::Message;
 
 use super::{Applier, apply_section, batch::Batch, no_database};
 use crate::{
@@ -30,6 +31,10 @@ pub fn apply(
         return Err(StorageError::RolledBack { what });
     };
     lock.backlog().note_section(entry.0.index, entry.1, sealed);
+    // Opening a database takes milliseconds, for which all others would wait. The tenant's own task does that.
+    if !lock.is_locked() && slot.is_closed_with_files() {
+        lock.lock_unless_requested();
+    }
     if !lock.is_locked() {
         let instance = match batch.databases.instance(database) {
             Err(StorageError::Locked(_)) => None,
@@ -50,7 +55,7 @@ pub fn apply(
     }
     let applied_end = slot.applied_end();
     lock.backlog().append(applied_end, entry.0, entry.1, sealed);
-    lock.custody.want();
+    lock.custody.want_for_backlog();
     lock.custody.request_review();
     batch.touched.add_unread(database);
     Ok(CommandResult { database_id: database.0, ..CommandResult::default() })
@@ -68,36 +73,73 @@ impl Applier {
         backlog: &Backlog,
         proceed: impl Fn() -> Result<(), StorageError>,
     ) -> Result<(), StorageError> {
-        let (id, key) =
-            (instance.id(), instance.tenant_key().expect("only a tenant's database has a backlog"));
-        let gap = || {
-            let why = "a part of it is missing".to_owned();
-            instance.record(wire::WireError::Inconsistent { what: "its backlog", why })
-        };
-        let new_batch = || Batch::new(&self.databases, &self.streams);
-        let (mut batch, mut end, mut bytes) = (new_batch(), instance.writes_end(), 0);
-        backlog.read(&self.databases.backlog_files(id), end, |part| {
+        let id = instance.id();
+        let key = instance.tenant_key().expect("only a tenant's database has a backlog");
+        let open = |sealed: &SealedSection| {
             proceed()?;
-            let BacklogPart { log_id: Some(log_id), sealed: Some(sealed), .. } = part else {
-                return Err(gap());
-            };
-            if part.follows != end {
-                return Err(gap());
-            }
             if !key.opens(sealed) {
                 return Err(StorageError::Busy("a newer version of the tenant's key is needed"));
             }
-            let section = key.open(id, sealed).map_err(|error| instance.record(error))?;
+            key.open(id, sealed).map_err(|error| instance.record(error))
+        };
+        let files = self.databases.backlog_files(id);
+        self.apply_parts(instance, open, |take| backlog.read(&files, instance.writes_end(), take))?;
+        if instance.writes_end() < backlog.end() { Err(gap(instance)) } else { Ok(()) }
+    }
+
+    /// As [`Applier::apply_backlog`], for a database of a copy that is no tenant's. `read` passes on the parts, whose sections need
+    /// no key. Blocks.
+    ///
+    /// # Errors
+    /// Those of `read`; the disk fails, or a part is missing.
+    pub(crate) fn apply_copied(
+        &self,
+        instance: &Arc<DatabaseInstance>,
+        read: impl FnOnce(TakePart<'_>) -> Result<(), StorageError>,
+    ) -> Result<(), StorageError> {
+        let malformed = |source| instance.record(wire::WireError::Decode { what: "a section", source });
+        self.apply_parts(instance, |plain| Section::decode(plain.bytes.clone()).map_err(malformed), read)
+    }
+
+    fn apply_parts(
+        &self,
+        instance: &Arc<DatabaseInstance>,
+        open: impl Fn(&SealedSection) -> Result<Section, StorageError>,
+        read: impl FnOnce(TakePart<'_>) -> Result<(), StorageError>,
+    ) -> Result<(), StorageError> {
+        let new_batch = || Batch::new(&self.databases, &self.streams);
+        let mut batch = new_batch();
+        let mut end = instance.writes_end();
+        let mut bytes = 0;
+        read(&mut |part| {
+            let BacklogPart { log_id: Some(log_id), sealed: Some(sealed), .. } = part else {
+                return Err(gap(instance));
+            };
+            if log_id.index < end {
+                return Ok(());
+            }
+            let section = open(sealed)?;
+            if part.follows != end || section.database_id != instance.id().0 {
+                return Err(gap(instance));
+            }
             batch.take_in(instance);
             apply_section(&mut batch, (&wire::log_id_from_pb(log_id), part.now_ms), &section)?;
-            (end, bytes) = (log_id.index + 1, bytes + sealed.bytes.len());
+            end = log_id.index + 1;
+            bytes += sealed.bytes.len();
             if bytes >= BATCH_BYTES {
                 batch.write()?;
-                (batch, bytes) = (new_batch(), 0);
+                batch = new_batch();
+                bytes = 0;
             }
             Ok(())
         })?;
-        batch.write()?;
-        if instance.writes_end() < backlog.end() { Err(gap()) } else { Ok(()) }
+        batch.write()
     }
+}
+
+type TakePart<'a> = &'a mut dyn FnMut(&BacklogPart) -> Result<(), StorageError>;
+
+fn gap(instance: &DatabaseInstance) -> StorageError {
+    let why = "a part of it is missing".to_owned();
+    instance.record(wire::WireError::Inconsistent { what: "its backlog", why })
 }

@@ -71,9 +71,8 @@ fn claim_names(
             ));
         }
     };
-    let is_covered = |(name, _): &(&str, _)| TenantRecords::covers(tenant, name);
-    let names: Vec<_> = databases.map().names().filter(is_covered).map(|(name, _)| name.to_owned()).collect();
-    for name in names {
+    let names = databases.map().matching(&tenant.databases);
+    for (name, _) in names {
         let Some(record) = database_record(admin, &name)? else { continue };
         if action.remove && !record.awaits_conversion {
             return Ok(Some(format!("the database {name} exists: drop it first")));
@@ -163,6 +162,7 @@ fn seal(
     }
     batch.write()?;
     instance.flush()?;
+    databases.exports().remove(|name| name.database == slot.id())?;
     databases.keyring().convert_database(slot.id(), tenant, log_id.index)?;
     let lock = Lock::new(databases.custody(tenant), BacklogNote::default());
     instance.report_damage_to(&lock.damage);

@@ -50,7 +50,22 @@ impl Databases {
         self.checkpoint_unless(|| false)
     }
 
-    /// The same during shutdown, so that the next start need not replay flushed entries. Returns false if there was
+    /// Whether the disk can take all unflushed writes. A flush that finds no space would end the member.
+    pub(crate) fn has_room_for_flush(&self) -> bool {
+        self.space.free() >= self.opener.write_buffer_usage() as u64
+    }
+
+    /// Asks for a checkpoint soon. After a copy or a restart, thousands of tenants can ask at once.
+    pub(in crate::engine) fn request_checkpoint(&self) {
+        self.wants_checkpoint.store(true, Ordering::Release);
+    }
+
+    /// Whether a checkpoint was requested since the last call.
+    pub(crate) fn take_checkpoint_request(&self) -> bool {
+        self.wants_checkpoint.swap(false, Ordering::AcqRel)
+    }
+
+    /// A checkpoint during shutdown, so that the next start need not replay flushed entries. Returns false if there was
     /// nothing to record or `until` passed first, which loses nothing. Blocks until then, plus one flush.
     ///
     /// # Errors
@@ -93,7 +108,8 @@ impl Databases {
             slots.iter().filter_map(|slot| Some((slot.clone(), slot.lock()?.backlog().clone()))).collect();
         for slot in slots {
             // A backlog can follow writes from after the early flush, or have been applied since.
-            let has_backlog = slot.lock().is_some_and(|lock| lock.backlog().end() > 0);
+            let flushed_end = slot.note().writes_end;
+            let has_backlog = slot.lock().is_some_and(|lock| lock.backlog().end() > flushed_end);
             let early = flushed.get(&slot.id()).filter(|_| !has_backlog).map(Weak::as_ptr);
             match slot.loaded().filter(|instance| early != Some(Arc::as_ptr(instance))) {
                 Some(instance) => open.push((slot, instance)),
@@ -285,7 +301,7 @@ impl Databases {
     }
 
     /// Flushes a database if it is open. A drop or a lock that aborts the flush is no error.
-    fn flush(&self, slot: &DatabaseSlot) -> Result<(), StorageError> {
+    pub(crate) fn flush(&self, slot: &DatabaseSlot) -> Result<(), StorageError> {
         let Some(instance) = slot.instance() else { return Ok(()) };
         match instance.flush() {
             Err(error) if !instance.is_closed() && !slot.is_locked() && !self.is_closed() => Err(error),

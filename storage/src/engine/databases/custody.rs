@@ -30,6 +30,9 @@ use crate::{
 /// How long work waits for a database to be unlocked: a probe, and a backlog of some size.
 pub const OPENING_LIMIT: Duration = Duration::from_secs(10);
 
+/// How long a request may count on the databases that it has found unlocked: its default deadline.
+const REQUEST_TIME: Duration = Duration::from_secs(30);
+
 /// A tenant's key on this member.
 pub struct Custody {
     id: TenantId,
@@ -40,6 +43,8 @@ pub struct Custody {
     turn: Mutex<()>,
     /// When somebody last needed the key; absent since it was evicted.
     wanted: Mutex<Option<Instant>>,
+    /// The same without the needs of backlogs.
+    requested: Mutex<Option<Instant>>,
     signals: Arc<Signals>,
     /// Wakes the threads that wait for this tenant.
     changed: (Mutex<()>, Condvar),
@@ -91,6 +96,7 @@ impl Custody {
             write_refusal: RwLock::default(),
             turn: Mutex::default(),
             wanted: Mutex::default(),
+            requested: Mutex::default(),
             signals,
             changed: Default::default(),
         })
@@ -113,6 +119,12 @@ impl Custody {
 
     /// Keeps the key for a while, or has it fetched.
     pub fn want(&self) {
+        *self.requested.lock() = Some(Instant::now());
+        self.want_for_backlog();
+    }
+
+    /// The same while nobody waits for the tenant's databases.
+    pub fn want_for_backlog(&self) {
         // First: then either `evict` sees it, or the key is seen to be gone.
         *self.wanted.lock() = Some(Instant::now());
         if self.is_undecided() {
@@ -263,6 +275,17 @@ impl Lock {
 
     pub fn lock(&self) {
         self.is_locked.store(true, Ordering::SeqCst);
+    }
+
+    /// Locks the database, unless a request may have found it unlocked, or no task would unlock it again. Later requests wait for
+    /// it, as they do for an idle tenant.
+    pub fn lock_unless_requested(&self) {
+        let requested = self.custody.requested.lock();
+        if self.custody.signals.changed.has_consumer()
+            && requested.is_none_or(|at| at.elapsed() > REQUEST_TIME)
+        {
+            self.lock();
+        }
     }
 
     pub fn unlock(&self) {

@@ -4,6 +4,7 @@
 
 mod checkpoint;
 mod custody;
+mod exports;
 mod names;
 mod note;
 mod parallel;
@@ -28,9 +29,9 @@ use coffer_keyring::{DatabaseId, Keyring, TenantId};
 use coffer_proto::internal::v1::{CheckpointDatabase, ClosedDatabaseStats};
 use parking_lot::{Mutex, MutexGuard, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
-use self::publication::Publication;
 pub use self::{
     custody::{Custody, Lock, OPENING_LIMIT},
+    exports::{EXPORTS_DIR, ExportName},
     names::DatabaseMap,
     note::note_of,
     parallel::{FEW, for_all},
@@ -39,6 +40,7 @@ pub use self::{
     snapshot::ReadSnapshot,
     tenants::REPAIR_MARKER,
 };
+use self::{exports::ExportUses, publication::Publication};
 use crate::{
     DiskSpace, LogStore, StorageOptions,
     blocking::blocking,
@@ -49,9 +51,13 @@ use crate::{
     error::StorageError,
     instance::{
         DatabaseInstance, DatabaseKeys, OpenKind, Opener, Remains, TenantHalf, live::end_manual_compactions,
+        opener::remove_tree,
     },
     raft_types::LogId,
 };
+
+/// The directory with the record of a copy, within the generation that is being received.
+pub const COPY_DIR: &str = "copy";
 
 /// The databases of this member, and how far they are.
 pub struct Databases {
@@ -80,6 +86,9 @@ pub struct Databases {
     last_at_start: Option<LogId>,
     /// No new rewrites.
     stopping: AtomicBool,
+    export_uses: ExportUses,
+    /// Whether a checkpoint would delete the files of a backlog that was applied.
+    wants_checkpoint: AtomicBool,
 }
 
 impl Databases {
@@ -103,6 +112,8 @@ impl Databases {
             tenant_records: Mutex::default(),
             last_at_start: log.last_log_id(),
             stopping: AtomicBool::new(false),
+            export_uses: ExportUses::default(),
+            wants_checkpoint: AtomicBool::new(false),
         }
     }
 
@@ -166,8 +177,7 @@ impl Databases {
     /// The name of a database that differs from this one only in the case of ASCII letters.
     pub fn name_in_other_case(&self, name: &str) -> Option<String> {
         let databases = self.map();
-        let mut others = databases.names().filter(|(known, _)| *known != name);
-        others.find(|(known, _)| known.eq_ignore_ascii_case(name)).map(|(known, _)| known.to_owned())
+        databases.similar(name, false).find(|(known, _)| *known != name).map(|(known, _)| known.to_owned())
     }
 
     /// The ids of all databases but the admin database, from memory.
@@ -178,6 +188,17 @@ impl Databases {
     /// The number of databases, without the admin database.
     pub fn count(&self) -> usize {
         self.map().names().len()
+    }
+
+    /// One more than the index of the last entry that wrote to a database; `None` if it doesn't exist.
+    pub fn writes_end(&self, id: DatabaseId) -> Option<u64> {
+        let slot = self.map().get(id).ok()?;
+        Some(slot.writes_end())
+    }
+
+    /// The number of open databases.
+    pub fn open_count(&self) -> usize {
+        self.opener.open_count()
     }
 
     /// The open databases. Those with pending work are always open: index builds, and temporary collections of `$out`.
@@ -334,6 +355,7 @@ impl Databases {
             slot.end(&remains);
         }
         self.forget_closed_versions();
+        self.exports().remove(|name| name.database == id)?;
         self.keyring.drop_database(id, log_id.index)?;
         remains.remove()
     }
@@ -370,6 +392,22 @@ impl Databases {
     /// The directory of a database of the live generation.
     pub(crate) fn dir(&self, id: DatabaseId) -> PathBuf {
         self.options.generation_dir(self.keyring.generation().0).join(database_dir(id))
+    }
+
+    /// The directory in which a snapshot is received.
+    pub(crate) fn next_generation_dir(&self) -> PathBuf {
+        self.options.generation_dir(self.keyring.generation().0 + 1)
+    }
+
+    /// Deletes what was received of a snapshot. Blocks.
+    ///
+    /// # Errors
+    /// The disk fails.
+    pub(crate) fn remove_next_generation(&self) -> Result<(), StorageError> {
+        let dir = self.next_generation_dir();
+        // First, so that no crash leaves a record that lists deleted files.
+        remove_tree(&**self.opener.disk(), &dir.join(COPY_DIR))?;
+        remove_tree(&**self.opener.disk(), &dir)
     }
 
     /// Opens a database of the live generation with its keys from the keyring.

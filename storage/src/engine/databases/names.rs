@@ -16,6 +16,8 @@ pub struct DatabaseMap {
     slots: BTreeMap<DatabaseId, Arc<DatabaseSlot>>,
     names: BTreeMap<String, DatabaseId>,
     names_by_id: BTreeMap<DatabaseId, String>,
+    /// The names with their ASCII letters in lower case.
+    folded_names: BTreeSet<(String, DatabaseId)>,
     of_tenants: BTreeSet<(TenantId, DatabaseId)>,
 }
 
@@ -46,6 +48,24 @@ impl DatabaseMap {
     /// All names in order.
     pub fn names(&self) -> impl ExactSizeIterator<Item = (&str, DatabaseId)> {
         self.names.iter().map(|(name, id)| (name.as_str(), *id))
+    }
+
+    /// The databases whose names equal `stem`, or begin with it if it `is_prefix`. The case of ASCII letters is ignored.
+    pub fn similar(&self, stem: &str, is_prefix: bool) -> impl Iterator<Item = (&str, DatabaseId)> {
+        let stem = stem.to_ascii_lowercase();
+        let later = self.folded_names.range((stem.clone(), DatabaseId(0))..);
+        let found = later
+            .take_while(move |(name, _)| if is_prefix { name.starts_with(&stem) } else { *name == stem });
+        found.filter_map(|(_, id)| Some((self.name(*id)?, *id)))
+    }
+
+    /// The databases whose names match any of a tenant's `patterns`.
+    pub fn matching(&self, patterns: &[String]) -> BTreeMap<String, DatabaseId> {
+        let stems = patterns
+            .iter()
+            .map(|pattern| pattern.strip_suffix('*').map_or((pattern.as_str(), false), |stem| (stem, true)));
+        let found = stems.flat_map(|(stem, is_prefix)| self.similar(stem, is_prefix));
+        found.map(|(name, id)| (name.to_owned(), id)).collect()
     }
 
     /// All databases, sorted by id.
@@ -83,6 +103,7 @@ impl DatabaseMap {
     /// Enters a name.
     pub fn enter(&mut self, name: String, id: DatabaseId) {
         self.names_by_id.insert(id, name.clone());
+        self.folded_names.insert((name.to_ascii_lowercase(), id));
         self.names.insert(name, id);
     }
 
@@ -95,6 +116,25 @@ impl DatabaseMap {
     pub fn remove_name(&mut self, name: &str) {
         if let Some(id) = self.names.remove(name) {
             self.names_by_id.remove(&id);
+            self.folded_names.remove(&(name.to_ascii_lowercase(), id));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn patterns_find_names_in_any_case() {
+        let mut map = DatabaseMap::default();
+        for (id, name) in (1..).zip(["Acme", "acme_EU", "ACME_us", "acme_gone", "acmf", "acm"]) {
+            map.enter(name.to_owned(), DatabaseId(id));
+        }
+        map.remove_name("acme_gone");
+        let names = |pattern: &str| Vec::from_iter(map.matching(&[pattern.to_owned()]).into_keys());
+        assert_eq!(names("acme"), ["Acme"]);
+        assert_eq!(names("Acme_*"), ["ACME_us", "acme_EU"]);
+        assert!(names("b*").is_empty());
     }
 }

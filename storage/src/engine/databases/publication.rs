@@ -9,7 +9,7 @@ use std::sync::{
 
 use coffer_keyring::{DatabaseId, planted};
 use parking_lot::Mutex;
-use tokio::sync::watch;
+use tokio::sync::{oneshot, watch};
 
 use super::{Databases, ReadSnapshot, snapshot::ReadSnapshots};
 use crate::{
@@ -39,6 +39,8 @@ pub(super) struct Publication {
     clock: Arc<ClusterClock>,
     /// Locked after `applied`.
     snapshots: Mutex<ReadSnapshots>,
+    /// The entry after which somebody wants a snapshot. Locked after `applied`.
+    awaited: Mutex<Option<(u64, oneshot::Sender<Arc<ReadSnapshot>>)>>,
     /// The last entry that has begun to create or drop databases; after a start, at least the last that has dropped one.
     names_index: AtomicU64,
     /// The number of changes to the replica set's own records since the start.
@@ -118,6 +120,29 @@ impl Databases {
         self.publication.snapshots.lock().take(index)
     }
 
+    /// A snapshot of all databases right after the entry `index`, or now if this member has passed that. The next call cancels it.
+    pub fn snapshot_after(&self, index: u64) -> oneshot::Receiver<Arc<ReadSnapshot>> {
+        let (reply, snapshot) = oneshot::channel();
+        let applied = self.publication.applied.lock();
+        *self.publication.awaited.lock() = Some((index, reply));
+        self.take_awaited_snapshot(applied.log_id);
+        snapshot
+    }
+
+    /// Whether the entry `index` must be published before the next one is applied.
+    pub(in crate::engine) fn is_awaited(&self, index: u64) -> bool {
+        self.publication.awaited.lock().as_ref().is_some_and(|(awaited, _)| *awaited == index)
+    }
+
+    fn take_awaited_snapshot(&self, applied: Option<LogId>) {
+        let index = applied.map_or(0, |id| id.index);
+        let awaited = self.publication.awaited.lock().take_if(|(awaited, _)| *awaited <= index);
+        if let Some((_, reply)) = awaited {
+            let snapshot = self.publication.snapshots.lock().take(index);
+            drop(reply.send(snapshot));
+        }
+    }
+
     /// Makes `log_id` the applied id, and all writes to `written` readable, in one step.
     pub(crate) fn publish(
         &self,
@@ -136,6 +161,7 @@ impl Databases {
         written.iter().zip(&replaced).for_each(|(instance, version)| snapshots.keep(instance, version));
         drop(snapshots);
         applied.log_id = log_id;
+        self.take_awaited_snapshot(log_id);
         if let Some(membership) = membership {
             applied.membership = membership;
         }

@@ -121,6 +121,21 @@ impl DatabaseSlot {
         state.instance.is_some() || state.unloaded.strong_count() > 0
     }
 
+    /// Whether it was written before, and its next use has to open it.
+    pub fn is_closed_with_files(&self) -> bool {
+        let state = self.state.read();
+        state.instance.is_none() && state.note.writes_end > 0
+    }
+
+    /// About how many bytes its files have, with its unflushed writes and its backlog.
+    pub fn size(&self) -> u64 {
+        let own = match self.loaded() {
+            Some(instance) => instance.size_on_disk() + instance.memory(),
+            None => self.note().closed_stats.unwrap_or_default().size_on_disk,
+        };
+        own + self.lock().map_or(0, |lock| lock.backlog().bytes())
+    }
+
     /// The instance, if it is open and not locked.
     pub fn instance(&self) -> Option<Arc<DatabaseInstance>> {
         self.loaded().filter(|_| !self.is_locked())

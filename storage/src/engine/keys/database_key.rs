@@ -1,12 +1,16 @@
 //! Rotates a database's key: new files use the new key, and the others are rewritten in the background.
 
-use std::{collections::BTreeSet, path::PathBuf, sync::atomic::Ordering};
+use std::{
+    path::PathBuf,
+    sync::{Arc, atomic::Ordering},
+};
 
-use coffer_keyring::{DatabaseId, KeyOwner, KeyVersion};
+use coffer_keyring::{DataKey, DatabaseId, KeyOwner, KeyVersion};
 use rocksdb::WriteOptions;
 
 use super::{DatabaseKeyProgress, StorageKeys};
 use crate::{
+    engine::databases::DatabaseSlot,
     error::StorageError,
     instance::{
         DatabaseInstance, half_version,
@@ -23,6 +27,16 @@ const LOCKED: &str = "the key of the database's tenant, or the repair of its fil
 
 /// Databases that are opened for one step of the rewrites.
 const REWRITES_AT_ONCE: usize = 64;
+
+/// What the rotation of a database's key needs.
+enum NextStep {
+    /// Tables have an old key.
+    Compact,
+    /// All files have this key.
+    Retire(Arc<DataKey>),
+    /// A reader needs old files, or the database is locked.
+    Wait,
+}
 
 impl StorageKeys {
     /// Gives a database a new key, unless its key is of `round` or later. New files use it immediately; the others are
@@ -125,12 +139,20 @@ impl StorageKeys {
         // Repeated until none is left.
         self.is_pending.fetch_or(!rotating.is_empty(), Ordering::AcqRel);
         let slots = rotating.into_iter().filter_map(|id| self.databases.map().get(id).ok());
-        for slot in slots.filter(|slot| !slot.is_refused()).take(REWRITES_AT_ONCE) {
-            let needs_compaction = match self.retire_or_renew(slot.id()) {
-                Err(error) if slot.absorbs(&error) => false,
+        // The files of an applied backlog have an old key until a checkpoint deletes them.
+        let can_finish = |slot: &Arc<DatabaseSlot>| {
+            !slot.is_refused()
+                && slot.lock().is_none_or(|lock| lock.is_locked() || lock.backlog().note().files == 0)
+        };
+        let mut rewritten = Vec::new();
+        for slot in slots.filter(can_finish).take(REWRITES_AT_ONCE) {
+            let step = match self.renew(slot.id()) {
+                Err(error) if slot.absorbs(&error) => NextStep::Wait,
                 result => result?,
             };
-            if needs_compaction && !self.databases.is_stopping() {
+            if let NextStep::Retire(newest) = step {
+                rewritten.push((slot, newest));
+            } else if matches!(step, NextStep::Compact) && !self.databases.is_stopping() {
                 let _turn = slot.rewrite_turn();
                 // Not opened here: installing a snapshot waits for this lock, and prevents openings.
                 if let Some(instance) = slot.used_instance().filter(|instance| !instance.is_closed()) {
@@ -138,30 +160,44 @@ impl StorageKeys {
                 }
             }
         }
-        Ok(())
+        self.retire(&rewritten)
     }
 
-    /// Destroys the old keys of a database if no file needs them; otherwise starts new files if that helps. Returns
-    /// whether a compaction would help.
-    fn retire_or_renew(&self, id: DatabaseId) -> Result<bool, StorageError> {
+    /// Destroys the keys that are older than the one with which each database was rewritten. They go together, because destroying
+    /// a key replaces the whole keystore.
+    fn retire(&self, rewritten: &[(Arc<DatabaseSlot>, Arc<DataKey>)]) -> Result<(), StorageError> {
+        if rewritten.is_empty() {
+            return Ok(());
+        }
+        let _structure = self.databases.structure();
+        let keyring = self.databases.keyring();
+        // A rotation, a repair, a snapshot or a drop may have changed the keys meanwhile.
+        let is_newest =
+            |key: &Arc<DataKey>| keyring.current(key.owner()).is_some_and(|newest| Arc::ptr_eq(&newest, key));
+        let ids = rewritten.iter().filter(|(_, key)| is_newest(key)).map(|(slot, _)| slot.id());
+        Ok(keyring.retire_old_keys(&Vec::from_iter(ids))?)
+    }
+
+    /// Starts new files of a database if that helps, and returns what its rotation needs next.
+    fn renew(&self, id: DatabaseId) -> Result<NextStep, StorageError> {
         // Prevents a drop or a snapshot from removing the instance meanwhile.
         let _structure = self.databases.structure();
-        let Ok(instance) = self.databases.instance(id) else { return Ok(false) };
-        let Some(newest) = self.database_versions(id).last().copied() else { return Ok(false) };
-        let old = old_files(&self.files_of(id)?, newest);
+        let Ok(instance) = self.databases.instance(id) else { return Ok(NextStep::Wait) };
+        let Some(newest) = self.databases.keyring().current(KeyOwner::Database(id)) else {
+            return Ok(NextStep::Wait);
+        };
+        let old = old_files(&self.files_of(id)?, newest.version());
         if old.is_empty() {
-            self.databases.keyring().retire_database_keys(id, &BTreeSet::from([newest]))?;
-            return Ok(false);
+            return Ok(NextStep::Retire(newest));
         }
         let leftovers = Leftovers::of(instance.db(), &old).map_err(|error| instance.engine(error))?;
         if leftovers.others {
             begin_new_database_files(&instance)?;
-            return Ok(true);
-        }
-        if !leftovers.tables {
+        } else if !leftovers.tables {
             remove_unused(instance.db()).map_err(|error| instance.engine(error))?;
+            return Ok(NextStep::Wait);
         }
-        Ok(leftovers.tables)
+        Ok(NextStep::Compact)
     }
 
     fn files_of(&self, id: DatabaseId) -> Result<Vec<SealedFile>, StorageError> {

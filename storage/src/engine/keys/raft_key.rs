@@ -3,7 +3,11 @@
 use coffer_keyring::{KeyOwner, KeyVersion};
 
 use super::{DropState, StorageKeys, database_key::old_files};
-use crate::{error::StorageError, sealed_fs::sealed_files};
+use crate::{
+    engine::records::{ADMIN, last_drop},
+    error::StorageError,
+    sealed_fs::sealed_files,
+};
 
 /// How many shredded drops are reported; older ones are removed.
 const REMEMBERED_DROPS: usize = 256;
@@ -50,6 +54,12 @@ impl StorageKeys {
             .collect();
         drops.sort_by_key(|drop| (drop.log_index, drop.database_id));
         drops
+    }
+
+    /// The index of the last drop of a database that this member has applied; 0 if none is known.
+    pub fn last_drop_index(&self) -> u64 {
+        let last = self.databases.state(ADMIN).and_then(|admin| last_drop(&admin));
+        last.ok().flatten().map_or(0, |last| last.log_index)
     }
 
     /// Log index of the last drop or conversion before which the log is not shredded.

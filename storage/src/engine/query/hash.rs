@@ -5,6 +5,8 @@
 //! their lengths in the same format. Members that applied the same entries have the same hashes, whatever their files
 //! look like.
 
+use std::sync::Arc;
+
 use coffer_document::{Direction, Source};
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::CollectionRecord;
@@ -12,7 +14,10 @@ use sha2::{Digest, Sha256};
 
 use super::Integrity;
 use crate::{
-    engine::state::{Cancel, CollectionReader, State, as_it_is},
+    engine::{
+        databases::ReadSnapshot,
+        state::{Cancel, CollectionReader, State, as_it_is},
+    },
     error::StorageError,
     instance::{CollectionId, Key},
 };
@@ -51,10 +56,35 @@ impl Integrity {
         cancel: &Cancel,
     ) -> Result<StateHash, StorageError> {
         self.databases.wake(database);
-        let state = self.databases.state(database)?;
+        Self::hash_state(&self.databases.state(database)?, collection, cancel)
+    }
+
+    /// Hashes all collections of a database as a `snapshot` has them, or as they are now if that is not possible. Blocks.
+    ///
+    /// # Errors
+    /// As [`Integrity::state_hash`].
+    pub fn state_hash_in(
+        &self,
+        snapshot: Option<Arc<ReadSnapshot>>,
+        database: DatabaseId,
+        cancel: &Cancel,
+    ) -> Result<StateHash, StorageError> {
+        self.databases.wake(database);
+        // The snapshot is dropped here, because it keeps a version of every database that changes.
+        match snapshot.and_then(|snapshot| snapshot.state(&self.databases, database).ok()) {
+            Some(state) => Self::hash_state(&state, None, cancel),
+            None => self.state_hash(database, None, cancel),
+        }
+    }
+
+    fn hash_state(
+        state: &State,
+        collection: Option<&str>,
+        cancel: &Cancel,
+    ) -> Result<StateHash, StorageError> {
         let last_write = state.get(Key::APPLIED)?.map(|bytes| state.instance.decode_applied(&bytes));
         let database_index = last_write.transpose()?.flatten().map_or(0, |id| id.index);
-        let hashing = Hashing { state: &state, cancel };
+        let hashing = Hashing { state, cancel };
         let mut collections = Vec::new();
         for record in state.collections()? {
             if collection.is_none_or(|wanted| wanted == record.name) {

@@ -78,6 +78,27 @@ impl TenantRecords {
         self.all.iter().map(|tenant| &**tenant)
     }
 
+    /// Compares them with `earlier` ones. Returns the records that are new or changed, and the earlier records that were changed or
+    /// removed. Unchanged records are shared, so they are not even read.
+    pub fn changes_since<'a>(&'a self, earlier: &'a Self) -> [Vec<&'a (TenantRecord, u64)>; 2] {
+        let mut now = self.all.iter().peekable();
+        let mut then = earlier.all.iter().peekable();
+        let mut changes = [Vec::new(), Vec::new()];
+        loop {
+            let is_same = |new: &Revised, old: &Revised| {
+                Arc::ptr_eq(new, old) || (new.0.id, new.1) == (old.0.id, old.1)
+            };
+            match (now.peek(), then.peek()) {
+                (None, None) => return changes,
+                (Some(new), Some(old)) if is_same(new, old) => drop((now.next(), then.next())),
+                (Some(new), old) if old.is_none_or(|old| new.0.name <= old.0.name) => {
+                    changes[0].extend(now.next().map(Arc::as_ref));
+                }
+                _ => changes[1].extend(then.next().map(Arc::as_ref)),
+            }
+        }
+    }
+
     /// The one with this name, and its revision.
     pub fn named(&self, name: &str) -> Option<&(TenantRecord, u64)> {
         self.place_of(name).ok().map(|at| &*self.all[at])
@@ -199,6 +220,20 @@ mod tests {
                 assert_eq!(TenantRecords::covers(&with(one).named("m").unwrap().0, other), expected);
             }
         }
+    }
+
+    #[test]
+    fn changes_are_the_new_the_replaced_and_the_removed_records() {
+        let earlier = with("m");
+        let mut now = earlier.clone();
+        now.replace("a", None);
+        for name in ["b", "m"] {
+            now.replace(name, Some(Arc::new((TenantRecord { name: name.into(), ..Default::default() }, 2))));
+        }
+        let names = now
+            .changes_since(&earlier)
+            .map(|records| String::from_iter(records.iter().map(|one| one.0.name.as_str())));
+        assert_eq!(names, ["bm", "am"]);
     }
 
     #[test]

@@ -152,7 +152,7 @@ impl Tenants {
         }
         if has_applied_files {
             // A checkpoint deletes the backlog files that were just applied.
-            self.stop_on_fault("checkpoint", self.databases.checkpoint().map(drop));
+            self.databases.request_checkpoint();
         }
         custody.announce();
     }
@@ -238,6 +238,18 @@ impl Tenants {
     /// Has this member, when it leads, refuse a tenant's writes, or take them again.
     pub fn refuse_writes(&self, tenant: TenantId, refusal: Option<DocumentError>) {
         self.databases.custody(tenant).refuse_writes(refusal);
+    }
+
+    /// The number of databases whose stored backlog this member has yet to apply, as after a copy. Those of tenants that are
+    /// locked here are left out.
+    pub fn databases_catching_up(&self) -> usize {
+        let is_catching_up =
+            |lock: &Lock| lock.is_locked() && lock.backlog().note().files > 0 && lock.is_opening();
+        self.databases
+            .slots()
+            .iter()
+            .filter(|slot| slot.lock().is_some_and(is_catching_up) && slot.has_work())
+            .count()
     }
 
     /// False if there has been no tenant since the start.

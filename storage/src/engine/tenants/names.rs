@@ -8,10 +8,7 @@ use coffer_proto::internal::v1::TenantRecord;
 use tokio::time::timeout_at;
 
 use super::Tenants;
-use crate::engine::{
-    databases::{Custody, DatabaseSlot, Lock},
-    records::TenantRecords,
-};
+use crate::engine::databases::{Custody, DatabaseSlot, Lock};
 
 impl Tenants {
     /// The databases of a tenant, sorted by name.
@@ -34,8 +31,7 @@ impl Tenants {
     pub fn plain_with_names_of(&self, tenant: &TenantRecord) -> Vec<(String, DatabaseId)> {
         let map = self.databases.map();
         let is_plain = |id| map.get(id).is_ok_and(|slot| slot.lock().is_none());
-        let found = map.names().filter(|(name, id)| TenantRecords::covers(tenant, name) && is_plain(*id));
-        found.map(|(name, id)| (name.to_owned(), id)).collect()
+        map.matching(&tenant.databases).into_iter().filter(|(_, id)| is_plain(*id)).collect()
     }
 
     /// Notes a request for the database of this name, and waits while its tenant's key is fetched or its backlog applied.

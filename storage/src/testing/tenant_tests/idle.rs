@@ -79,3 +79,53 @@ fn a_write_a_stream_and_old_events_each_ask_for_the_key() {
     assert_eq!(hashes(&leader, database), Err(ErrorCode::TenantKeyRevoked.number()));
     assert_eq!(streams.databases_to_trim(i64::MAX).unwrap(), []);
 }
+
+#[test]
+fn a_follower_opens_no_closed_database_inside_apply_unless_a_request_counts_on_it() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut leader, owner, database) = leader(dir.path());
+    let mut follower = TestNode::open(dir.path(), 2);
+    let engine = follower.engine.clone();
+    let id = DatabaseId(database);
+    owner.grant(&follower);
+    write(&mut leader, database, 1);
+    replicate(&leader, &mut follower);
+    engine.tenants().changed().take();
+
+    assert!(engine.databases().close_idle(id).unwrap());
+    write(&mut leader, database, 2);
+    replicate(&leader, &mut follower);
+    assert!(!engine.databases().open_ids().contains(&id));
+    assert!(engine.tenants().changed().take().contains(&ACME));
+    engine.tenants().unlock(ACME);
+    assert_eq!(hashes(&follower, database), hashes(&leader, database));
+
+    assert!(engine.databases().close_idle(id).unwrap());
+    write(&mut leader, database, 3);
+    replicate(&leader, &mut follower);
+    assert!(engine.databases().open_ids().contains(&id));
+}
+
+#[test]
+fn members_hash_a_database_after_the_same_entry_however_they_group_its_writes() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut leader, owner, database) = leader(dir.path());
+    let mut follower = TestNode::open(dir.path(), 2);
+    owner.grant(&follower);
+    replicate(&leader, &mut follower);
+    let first = leader.next_id().index;
+    let snapshots = [&leader, &follower]
+        .map(|node| (node.engine.clone(), node.engine.databases().snapshot_after(first + 2)));
+    (0..6).for_each(|id| write(&mut leader, database, id));
+    let group =
+        super::entries(&leader, first).into_iter().map(|entry| (crate::engine::Committed::new(&entry), ()));
+    follower.engine.applier().apply_all(group, |(), _| ()).unwrap();
+    let [own, other] = snapshots.map(|(engine, mut snapshot)| {
+        engine
+            .integrity()
+            .state_hash_in(snapshot.try_recv().ok(), DatabaseId(database), &Default::default())
+            .unwrap()
+    });
+    assert_eq!((own.database_index, own.collections[0].documents), (first + 2, 3));
+    assert_eq!(own, other);
+}

@@ -101,7 +101,11 @@ impl AdminService {
     ) -> Result<Vec<v1::Member>, ServiceError> {
         let deadline = self.deadline(&request)?;
         let id = request.get_ref().id;
-        let run = move |serving| async move { membership::promote(serving, id, deadline).await };
+        let keys = self.rotator.keys.clone();
+        let run = move |serving: Arc<Serving>| async move {
+            let serves_tenants = coffer_keys::tenants::await_serving(&keys, &serving, id, &deadline);
+            membership::promote(serving.clone(), id, serves_tenants, deadline).await
+        };
         self.change(&deadline, run).await
     }
 

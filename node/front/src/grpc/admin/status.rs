@@ -151,6 +151,10 @@ fn add_serving(status: &mut v1::StatusResponse, serving: &Serving) {
         matched_index: matched.unwrap_or(0),
     };
     status.progress = raft.progress().map(progress).collect();
+    let copies = serving.engine.copies().all().into_iter();
+    status
+        .notices
+        .extend(copies.map(|(member, copy)| format!("copying the data to member {member}: {copy}")));
     status.databases = u64::try_from(serving.engine.databases().count()).unwrap_or(u64::MAX);
     status.generation = serving.keyring.generation().0;
 }

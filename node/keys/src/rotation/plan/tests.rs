@@ -345,6 +345,14 @@ fn a_dropped_database_is_shown_until_it_is_shredded_everywhere() {
     assert_eq!((shred.done.as_slice(), shred.pending.as_slice()), ([1].as_slice(), [2].as_slice()));
     situation.report(2).dropped = vec![state(true)];
     assert!(tasks(&situation, |_| None).is_empty());
+
+    // A member that is down has no tombstone, and neither has one that has joined after the drop.
+    situation.report(1).last_drop_index = Some(40);
+    situation.report(2).dropped.clear();
+    situation.report(2).last_drop_index = Some(7);
+    assert_eq!(tasks(&situation, |_| None)[0].pending, [2]);
+    situation.report(2).last_drop_index = Some(40);
+    assert!(tasks(&situation, |_| None).is_empty());
 }
 
 #[test]

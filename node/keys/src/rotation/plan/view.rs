@@ -234,8 +234,24 @@ fn shreds(situation: &Situation) -> Vec<KeyTask> {
         }
     }
     let is_held = situation.backups.chains.iter().any(|chain| chain.open.is_some());
-    let waiting_for =
-        if is_held { "its log must first reach the backup store, see `coffer backup progress`" } else { "" };
-    let pending = tasks.into_values().filter(|task| !task.pending.is_empty());
-    pending.map(|task| KeyTask { waiting_for: waiting_for.to_owned(), ..task }).collect()
+    let last_drop =
+        |member: &MemberView| member.report.as_ref().map_or(Some(0), |report| report.last_drop_index);
+    // A member that learns of a drop from a snapshot reports the snapshot's later index for it.
+    let newest_drop = situation.members.iter().filter_map(last_drop).max().unwrap_or(0);
+    for task in tasks.values_mut() {
+        // They have no tombstone yet, but may have the database, or a copy of it.
+        let unaware = ids(situation, |member| {
+            let is_listed = task.done.contains(&member.id) || task.pending.contains(&member.id);
+            !is_listed && last_drop(member).is_some_and(|last| last < task.round.min(newest_drop))
+        });
+        if !unaware.is_empty() {
+            task.waiting_for = format!("the drop has not reached {} yet", members_text(&unaware));
+        } else if is_held {
+            task.waiting_for =
+                "its log must first reach the backup store, see `coffer backup progress`".to_owned();
+        }
+        task.pending.extend(unaware);
+        task.pending.sort_unstable();
+    }
+    tasks.into_values().filter(|task| !task.pending.is_empty()).collect()
 }

@@ -69,6 +69,7 @@ fn member() -> Arc<Member> {
 
 impl Raft for FakePeer {
     type AppendStream = BoxStream<'static, Result<pb::AppendResponse, Status>>;
+    type CopyStream = BoxStream<'static, Result<pb::CopyAnswer, Status>>;
     type StoredVoteStream = BoxStream<'static, Result<pb::StoredVoteResponse, Status>>;
 
     async fn append(
@@ -105,6 +106,17 @@ impl Raft for FakePeer {
         _: Request<Streaming<pb::StoredVoteRequest>>,
     ) -> Result<Response<Self::StoredVoteStream>, Status> {
         std::future::pending().await
+    }
+
+    async fn copy(&self, _: Request<Streaming<pb::CopyStep>>) -> Result<Response<Self::CopyStream>, Status> {
+        Err(Status::unimplemented("this peer is of release 0.2.0"))
+    }
+
+    async fn read_export(
+        &self,
+        _: Request<pb::ReadExportRequest>,
+    ) -> Result<Response<pb::ReadExportResponse>, Status> {
+        Err(Status::unimplemented("this peer is of release 0.2.0"))
     }
 
     async fn snapshot(

@@ -1,0 +1,109 @@
+//! Whether a learner could serve the tenants if it led.
+
+use std::time::Duration;
+
+use coffer_proto::internal::v1::{ReportTenantsRequest, ReportTenantsResponse, TenantReport};
+use coffer_proto::v1::TenantState;
+use coffer_replica::{Deadline, PeerCall, Serving};
+use tokio::time::sleep;
+
+use super::report::{PEER_LIMIT, report};
+use crate::Keys;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+/// Waits until the member `peer` has applied what its tenants have missed, and can fetch their keys.
+///
+/// # Errors
+/// What it still lacks at the deadline.
+pub async fn await_serving(
+    keys: &Keys,
+    serving: &Serving,
+    peer: u64,
+    deadline: &Deadline,
+) -> Result<(), String> {
+    if !serving.engine.tenants().exist() {
+        return Ok(());
+    }
+    let index = serving.engine.databases().published_index();
+    let request = ReportTenantsRequest { all: true, tenant_id: 0 };
+    loop {
+        let asked = async {
+            let mut call = PeerCall::new(&keys.member, peer, PEER_LIMIT.min(deadline.left()))?;
+            call.await_applied(index).await?;
+            call.report_tenants(request).await
+        };
+        let result = match asked.await {
+            Ok(learner) => check(&report(keys, serving, request), &learner),
+            Err(error) => Err(format!("it has not applied the log ({error})")),
+        };
+        if result.is_ok() || deadline.left() < 4 * POLL_INTERVAL {
+            return result;
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+fn check(leader: &ReportTenantsResponse, learner: &ReportTenantsResponse) -> Result<(), String> {
+    if learner.databases_catching_up > 0 {
+        let count = learner.databases_catching_up;
+        return Err(format!(
+            "it is still applying the writes that {count} of its tenants' databases have missed"
+        ));
+    }
+    if learner.known_revision == 0 && leader.known_revision > 0 {
+        return Err("it has not read the tenants' records yet".to_owned());
+    }
+    let is_granted = |report: &TenantReport| {
+        report
+            .member
+            .as_ref()
+            .is_some_and(|member| member.state() == TenantState::Open && member.problem.is_empty())
+    };
+    let works_on_leader = |report: &&TenantReport| {
+        let at = leader.tenants.binary_search_by_key(&report.tenant_id, |own| own.tenant_id);
+        at.is_ok_and(|at| is_granted(&leader.tenants[at]))
+    };
+    let tried = Vec::from_iter(
+        learner.tenants.iter().filter(works_on_leader).filter_map(|report| report.member.as_ref()),
+    );
+    let lacking = tried.iter().filter(|member| member.key_version == 0).count();
+    // A tenant may refuse the new machine. That has its alert, and must not keep the replica set from replacing a member.
+    if lacking > tried.len() / 2 {
+        let count = tried.len();
+        return Err(format!(
+            "it lacks {lacking} of {count} tenants' keys that the leader can fetch; see `coffer tenant list`"
+        ));
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use coffer_proto::v1::TenantOnMember;
+
+    use super::*;
+
+    fn with_keys(has_key: &[bool]) -> ReportTenantsResponse {
+        let report = |(tenant_id, has_key): (u64, &bool)| {
+            let state = if *has_key { TenantState::Open } else { TenantState::Unavailable };
+            let member =
+                TenantOnMember { state: state.into(), key_version: (*has_key).into(), ..Default::default() };
+            TenantReport { tenant_id, member: Some(member), ..Default::default() }
+        };
+        ReportTenantsResponse { tenants: (1..).zip(has_key).map(report).collect(), ..Default::default() }
+    }
+
+    #[test]
+    fn a_learner_needs_its_backlogs_applied_and_most_keys_that_the_leader_gets() {
+        let all = with_keys(&[true; 3]);
+        assert!(check(&all, &ReportTenantsResponse { databases_catching_up: 1, ..all.clone() }).is_err());
+        assert!(check(&all, &with_keys(&[false, false, true])).unwrap_err().contains("2 of 3"));
+        assert_eq!(check(&all, &with_keys(&[false, true, true])), Ok(()));
+        assert_eq!(
+            check(&with_keys(&[false; 3]), &with_keys(&[false; 3])),
+            Ok(()),
+            "an outage of their service"
+        );
+    }
+}

@@ -1,0 +1,188 @@
+//! The directories of exports: the files of databases that this member is copying to another one.
+//!
+//! ```text
+//! data/<generation>/exports/<receiver>-<database>-<id>/files/     hard links to the database's files
+//! data/<generation>/exports/<receiver>-<database>-<id>/DURABLE    exists while `files` is complete and durable
+//! ```
+//!
+//! Invariant: exports are created, opened and deleted under the lock of the structure. A drop or a conversion deletes those of
+//! its database.
+
+use std::{
+    collections::HashMap,
+    io::{self, ErrorKind},
+    path::PathBuf,
+    time::{Duration, Instant},
+};
+
+use coffer_disk::Disk;
+use coffer_keyring::DatabaseId;
+use parking_lot::Mutex;
+
+use super::Databases;
+use crate::{
+    error::StorageError,
+    instance::opener::{create_dirs, list, remove_tree},
+};
+
+/// The directory of all exports, within the live generation.
+pub const EXPORTS_DIR: &str = "exports";
+
+const FILES: &str = "files";
+const MARKER: &str = "DURABLE";
+
+/// An export keeps the files that compactions have replaced, so one that nobody has read for this long is deleted.
+const MAX_IDLE: Duration = Duration::from_hours(1);
+
+/// Identifies an export.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct ExportName {
+    /// The member that is being sent it.
+    pub receiver: u64,
+    /// The exported database.
+    pub database: DatabaseId,
+    /// Random, because two exports of a database differ.
+    pub id: u64,
+}
+
+/// When each export was last used, or first seen by this process.
+pub(super) type ExportUses = Mutex<HashMap<ExportName, Instant>>;
+
+/// The exports of a member. All methods block.
+pub struct Exports<'a> {
+    disk: &'a dyn Disk,
+    dir: PathBuf,
+    uses: &'a ExportUses,
+}
+
+impl ExportName {
+    /// The name for a new export.
+    ///
+    /// # Errors
+    /// The system has no random data.
+    pub fn new(receiver: u64, database: DatabaseId) -> Result<Self, StorageError> {
+        let id =
+            getrandom::u64().map_err(|error| StorageError::io("name an export", io::Error::other(error)))?;
+        Ok(Self { receiver, database, id })
+    }
+
+    fn parse(name: &str) -> Option<Self> {
+        let mut numbers = name.split('-').map(|number| u64::from_str_radix(number, 16).ok());
+        Some(Self {
+            receiver: numbers.next()??,
+            database: DatabaseId(numbers.next()??),
+            id: numbers.next()??,
+        })
+    }
+}
+
+impl Exports<'_> {
+    /// Begins an export, and returns the path for its files, which doesn't exist yet.
+    ///
+    /// # Errors
+    /// The disk fails.
+    pub fn create(&self, name: ExportName) -> Result<PathBuf, StorageError> {
+        create_dirs(self.disk, &self.path(name))?;
+        Ok(self.path(name).join(FILES))
+    }
+
+    /// The directory with the files of an export that was [kept](Databases::keep_export).
+    ///
+    /// # Errors
+    /// There is none.
+    pub fn durable_dir(&self, name: ExportName) -> Result<PathBuf, StorageError> {
+        self.disk
+            .metadata(&self.path(name).join(MARKER))
+            .map_err(|error| StorageError::io("find an export", error))?;
+        self.note_use(name);
+        Ok(self.path(name).join(FILES))
+    }
+
+    /// Keeps an export from being deleted as idle.
+    pub fn note_use(&self, name: ExportName) {
+        self.uses.lock().entry(name).and_modify(|used| *used = Instant::now());
+    }
+
+    /// Deletes exports. The caller holds the lock of the structure.
+    ///
+    /// # Errors
+    /// The disk fails.
+    pub fn remove(&self, is_unwanted: impl Fn(ExportName) -> bool) -> Result<(), StorageError> {
+        for name in self.names()?.into_iter().filter(|name| is_unwanted(*name)) {
+            let path = self.path(name);
+            // First, so that no crash leaves an export that lacks files and looks complete.
+            match self.disk.remove(&path.join(MARKER)).and_then(|()| self.disk.sync_dir(&path)) {
+                Err(error) if error.kind() != ErrorKind::NotFound => {
+                    return Err(StorageError::io("delete an export", error));
+                }
+                _ => remove_tree(self.disk, &path)?,
+            }
+            self.uses.lock().remove(&name);
+        }
+        Ok(())
+    }
+
+    fn names(&self) -> Result<Vec<ExportName>, StorageError> {
+        Ok(list(self.disk, &self.dir)?.iter().filter_map(|name| ExportName::parse(name)).collect())
+    }
+
+    fn path(&self, ExportName { receiver, database, id }: ExportName) -> PathBuf {
+        self.dir.join(format!("{receiver:x}-{:x}-{id:x}", database.0))
+    }
+}
+
+impl Databases {
+    pub(crate) fn exports(&self) -> Exports<'_> {
+        let dir = self.options.generation_dir(self.keyring.generation().0).join(EXPORTS_DIR);
+        Exports { disk: &**self.opener.disk(), dir, uses: &self.export_uses }
+    }
+
+    /// Whether an export exists, and is not being deleted. Blocks.
+    pub(crate) fn has_export(&self, name: ExportName) -> bool {
+        let _structure = self.structure();
+        self.opener.disk().metadata(&self.exports().path(name)).is_ok()
+    }
+
+    /// Makes an export durable, so that a copy can continue from it after a restart. Most are sent before that is needed. Blocks.
+    ///
+    /// # Errors
+    /// The disk fails, or the export was deleted.
+    pub(crate) fn keep_export(&self, name: ExportName) -> Result<(), StorageError> {
+        let _structure = self.structure();
+        let disk = self.opener.disk();
+        let path = self.exports().path(name);
+        disk.sync_dir(&path.join(FILES))
+            .and_then(|()| disk.sync_dir(&path))
+            .and_then(|()| disk.write_synced(&path.join(MARKER), &[]))
+            .and_then(|()| disk.sync_dir(&path))
+            .map_err(|error| StorageError::io("sync an export", error))
+    }
+
+    /// Deletes exports. Blocks.
+    ///
+    /// # Errors
+    /// The disk fails.
+    pub(crate) fn remove_exports(
+        &self,
+        is_unwanted: impl Fn(ExportName) -> bool,
+    ) -> Result<(), StorageError> {
+        let _structure = self.structure();
+        self.exports().remove(is_unwanted)
+    }
+
+    /// Deletes the exports that are idle. Unless some member `needs_copy`, that is all which this function has seen before. Blocks.
+    ///
+    /// # Errors
+    /// The disk fails.
+    pub(crate) fn remove_idle_exports(&self, needs_copy: bool) -> Result<(), StorageError> {
+        let limit = if needs_copy { MAX_IDLE } else { Duration::ZERO };
+        let now = Instant::now();
+        let mut idle = self.exports().names()?;
+        {
+            let mut uses = self.export_uses.lock();
+            uses.retain(|name, _| idle.contains(name));
+            idle.retain(|name| now.saturating_duration_since(*uses.entry(*name).or_insert(now)) > limit);
+        }
+        if idle.is_empty() { Ok(()) } else { self.remove_exports(|name| idle.contains(&name)) }
+    }
+}

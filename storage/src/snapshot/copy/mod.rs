@@ -1,0 +1,31 @@
+//! Copies all databases to a member that is behind the start of the log, while writes go on.
+//!
+//! The leader sends one database at a time, each as it is at that moment. Between the chunks, it sends the new writes to the
+//! databases that the receiver already has. So each byte travels once, nobody keeps the log for the whole copy, and the copy ends
+//! whenever the link is faster than the writes. The admin database comes last, as it is after the entry at which the copy ends.
+//!
+//! The receiver saves its progress, and any leader can continue from there.
+//!
+//! Invariants:
+//! - The files and the backlog of each copied database have all its writes up to one log index, which is the same for all.
+//! - Only applied entries are sent, so a change of leader takes nothing back.
+//! - The receiver's record lists only what is durable. A database leaves the record before its files are deleted.
+
+mod export;
+mod incoming;
+mod positions;
+mod receiver;
+mod record;
+mod sender;
+
+pub use export::read_export;
+pub use receiver::CopyReceiver;
+pub(crate) use record::{remove_overtaken_copy, reseal_copy};
+pub use sender::{CopyLink, CopySender};
+
+use crate::error::StorageError;
+
+/// The error for a step that no correct leader sends.
+fn invalid(why: &str) -> StorageError {
+    StorageError::Snapshot(why.to_owned())
+}

@@ -1,0 +1,508 @@
+//! The leader's side of a copy: decides what is sent next.
+
+use std::{
+    collections::{BTreeSet, VecDeque},
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use bytes::Bytes;
+use coffer_keyring::{DatabaseId, KeyOwner};
+use coffer_proto::internal::v1::{
+    CopyAnswer, CopyApply, CopyChunk, CopyDiscard, CopySave, CopySections, CopyState, PartialCopy,
+    ReadExportRequest, SnapshotHeader, copy_step::Step,
+};
+
+use super::{
+    export::Export,
+    positions::{LogExtract, Position, Positions},
+};
+use crate::{
+    Room,
+    engine::{ADMIN, Engine, ExportName, SendingGuard},
+    error::StorageError,
+    raft_types::{Vote, wire},
+};
+
+/// The receiver saves about so many times in a copy, so an interruption loses at most this part of it.
+const SAVES: u64 = 50;
+
+/// It also saves after a time, which doubles from the first of these to the last. So a link that breaks often still makes
+/// progress, and a long copy writes few files.
+const FIRST_SAVE: Duration = Duration::from_secs(2);
+const LONGEST_SAVE: Duration = Duration::from_mins(5);
+
+/// A leader waits for the former leader with a half-sent database as long as sending that half again would take, within these limits.
+const MIN_SOURCE_WAIT: Duration = Duration::from_secs(5);
+const MAX_SOURCE_WAIT: Duration = Duration::from_mins(10);
+
+/// The way to the receiver of a copy, and to former leaders. All methods block, and fail with `Cancelled` once the link has ended.
+pub trait CopyLink {
+    /// Sends a step as soon as the link has room for it.
+    fn send(&mut self, step: Step) -> Result<(), StorageError>;
+
+    /// Sends a step, and waits until the receiver has carried it out.
+    fn call(&mut self, step: Step) -> Result<CopyAnswer, StorageError>;
+
+    /// Has the member `source` run [`read_export`](super::read_export). Returns `None`, after a pause, if it doesn't answer.
+    fn read_export(
+        &mut self,
+        source: u64,
+        request: ReadExportRequest,
+    ) -> Result<Option<Vec<CopyChunk>>, StorageError>;
+}
+
+/// Sends a copy, or the rest of one. All methods block. After an error, a new sender continues from the receiver's last save.
+pub struct CopySender {
+    engine: Arc<Engine>,
+    receiver: u64,
+    /// The databases that the receiver has, or is receiving.
+    copied: Positions,
+    /// The sections up to this entry were sent.
+    through: u64,
+    /// The database whose chunks are being sent.
+    current: Option<Transfer>,
+    /// The export from which the receiver would continue after an interruption.
+    saved_export: Option<ExportName>,
+    last_save: LastSave,
+    /// The size of this member's files of all databases, and of those that were sent whole.
+    total_bytes: u64,
+    copied_bytes: u64,
+    kept_log: SendingGuard,
+}
+
+struct Transfer {
+    name: ExportName,
+    source: Source,
+    /// The key at which the next chunk begins.
+    next: Bytes,
+    /// How much of its files was sent.
+    file_bytes: u64,
+    began: Instant,
+    /// The time that earlier senders have spent on it.
+    earlier: Duration,
+}
+
+enum Source {
+    Own(Export),
+    FormerLeader { id: u64, fetched: VecDeque<CopyChunk>, silent_since: Option<Instant> },
+}
+
+struct LastSave {
+    at: Instant,
+    /// The time after which the next save is due.
+    interval: Duration,
+    /// The bytes that were sent since, and those of the log that were passed.
+    sent_bytes: u64,
+    log_bytes: u64,
+}
+
+impl Transfer {
+    fn new(name: ExportName, source: Source, partial: &PartialCopy) -> Self {
+        let earlier = Duration::from_millis(partial.spent_ms);
+        Self { name, source, next: partial.next.clone(), file_bytes: 0, began: Instant::now(), earlier }
+    }
+
+    /// The next chunk; `None` if a former leader has it, and may still come back.
+    fn read(&mut self, link: &mut impl CopyLink) -> Result<Option<CopyChunk>, StorageError> {
+        let (id, fetched, silent_since) = match &mut self.source {
+            Source::Own(export) => return export.read(&self.next).map(Some),
+            Source::FormerLeader { id, fetched, silent_since } => (*id, fetched, silent_since),
+        };
+        if fetched.is_empty() {
+            let ExportName { receiver: receiver_id, database, id: export_id } = self.name;
+            let request = ReadExportRequest {
+                receiver_id,
+                database_id: database.0,
+                export_id,
+                from: self.next.clone(),
+            };
+            if let Some(chunks) = link.read_export(id, request)? {
+                *fetched = chunks.into();
+                *silent_since = None;
+            } else {
+                let since = *silent_since.get_or_insert_with(Instant::now);
+                let spent = self.earlier + (since - self.began);
+                if since.elapsed() < spent.clamp(MIN_SOURCE_WAIT, MAX_SOURCE_WAIT) {
+                    return Ok(None);
+                }
+            }
+        }
+        fetched
+            .pop_front()
+            .map(Some)
+            .ok_or(StorageError::Busy("the former leader can't send the rest of a database"))
+    }
+}
+
+impl CopySender {
+    /// The last entry that a copy in this `state` may contain. A new leader should apply it before it continues the copy, because
+    /// it has to send again whatever is ahead of its own data.
+    pub fn last_index(state: &CopyState) -> u64 {
+        let ends = state.databases.iter().map(|database| database.files_end.saturating_sub(1));
+        ends.fold(state.through, u64::max)
+    }
+
+    /// Begins with the `state` that the member `receiver` has saved.
+    ///
+    /// # Errors
+    /// The link has ended, or the disk fails.
+    pub fn begin(
+        engine: &Arc<Engine>,
+        receiver: u64,
+        state: &CopyState,
+        link: &mut impl CopyLink,
+    ) -> Result<Self, StorageError> {
+        let databases = engine.databases();
+        let published = databases.published_index();
+        let through = if state.databases.is_empty() { published } else { state.through.min(published) };
+        let mut sender = Self {
+            engine: engine.clone(),
+            receiver,
+            copied: Positions::new(),
+            through,
+            current: None,
+            saved_export: None,
+            last_save: LastSave { at: Instant::now(), interval: FIRST_SAVE, sent_bytes: 0, log_bytes: 0 },
+            total_bytes: 0,
+            copied_bytes: 0,
+            kept_log: engine.sending().begin(through),
+        };
+        let mut unusable = BTreeSet::new();
+        for database in &state.databases {
+            let id = DatabaseId(database.note.unwrap_or_default().database_id);
+            let position = Position::of_copy(database);
+            sender.copied.insert(id, position);
+            let is_ahead = id.0 > through || position.writes_end.max(database.files_end) > published + 1;
+            let is_dropped = databases.map().get(id).is_err();
+            if is_ahead
+                || is_dropped
+                || database.partial.as_ref().is_some_and(|partial| !sender.resume(id, partial))
+            {
+                unusable.insert(id);
+            }
+        }
+        databases.remove_exports(|name| name.receiver == receiver && Some(name) != sender.saved_export)?;
+        sender.discard(link, unusable)?;
+        engine.copies().note_saved(receiver, through);
+        sender.measure();
+        Ok(sender)
+    }
+
+    /// Continues a half-sent database. Returns false if its export was this member's, and is lost.
+    fn resume(&mut self, database: DatabaseId, partial: &PartialCopy) -> bool {
+        let databases = self.engine.databases();
+        let name = ExportName { receiver: self.receiver, database, id: partial.export_id };
+        let source = match partial.source_id {
+            id if id == databases.keyring().member_id().0 => {
+                Export::open(databases, name).ok().map(Source::Own)
+            }
+            id => Some(Source::FormerLeader { id, fetched: VecDeque::new(), silent_since: None }),
+        };
+        self.current = source.map(|source| Transfer::new(name, source, partial));
+        self.saved_export = Some(name);
+        self.current.is_some()
+    }
+
+    /// The last entry whose sections were sent.
+    pub fn through(&self) -> u64 {
+        self.through
+    }
+
+    /// Sends all that [`CopySender::finish`] doesn't.
+    ///
+    /// # Errors
+    /// `Busy` if a database can't be sent now, as during its repair; the link has ended; the disk fails.
+    pub fn send_databases(&mut self, link: &mut impl CopyLink) -> Result<(), StorageError> {
+        self.follow_log(link)?;
+        if let Some(id) = self.current.as_ref().map(|transfer| transfer.name.database) {
+            self.send_database(link, id)?;
+        }
+        loop {
+            let mut missing = Vec::from_iter(self.engine.databases().slots().iter().map(|slot| slot.id()));
+            missing.retain(|id| *id != ADMIN && id.0 <= self.through && !self.copied.contains_key(id));
+            if missing.is_empty() {
+                break;
+            }
+            let mut has_sent_any = false;
+            for id in missing {
+                has_sent_any |= self.send_database(link, id)?;
+            }
+            if !has_sent_any {
+                self.save(link)?;
+                return Err(StorageError::Busy("a database can't be sent now"));
+            }
+        }
+        // In turns, because the writes from a large database's copy can take hours to apply.
+        let mut unapplied = self.save(link)?.unapplied_bytes;
+        while unapplied > self.engine.databases().options().max_replay_bytes {
+            self.follow_log(link)?;
+            unapplied = link.call(Step::Apply(CopyApply {}))?.unapplied_bytes;
+            self.engine.copies().note_progress(self.receiver);
+        }
+        Ok(())
+    }
+
+    /// Ends the copy at the last applied entry. Returns the receiver's answer, when it has installed the copy.
+    ///
+    /// # Errors
+    /// `Busy` if a database must be sent again first; the link has ended; the disk fails.
+    pub fn finish(mut self, link: &mut impl CopyLink, vote: &Vote) -> Result<CopyAnswer, StorageError> {
+        let engine = self.engine.clone();
+        let databases = engine.databases();
+        let (applied, live, (admin, begin)) = {
+            let _between_entries = databases.apply_turn();
+            (databases.applied_state(), Position::of_all(databases), Export::of_admin(databases)?)
+        };
+        let last = applied.log_id.ok_or(StorageError::Closed)?;
+        while self.through < last.index
+            && self.send_entries(link, last.index, &|id| live.get(&id).copied())?
+        {}
+        self.skip_to(link, last.index, &live)?;
+        // Not with `save`, which would release the log: Raft continues from an earlier entry, with which it began this attempt.
+        link.call(Step::Save(CopySave { through: self.through, spent_ms: 0 }))?;
+        if self.copied != live {
+            return Err(StorageError::Busy("a database must be sent again"));
+        }
+        link.send(Step::Begin(begin))?;
+        let mut next = Some(Bytes::new());
+        while let Some(from) = next {
+            let chunk = admin.read(&from)?;
+            next = Some(chunk.next.clone()).filter(|next| !next.is_empty());
+            self.send(link, Step::Chunk(chunk))?;
+        }
+        let vote = wire::vote_to_pb(vote);
+        let answer = link.call(Step::Finish(SnapshotHeader {
+            format: wire::FORMAT,
+            vote: Some(vote),
+            last_log_id: Some(wire::log_id_to_pb(&last)),
+            membership: Some(wire::stored_membership_to_pb(&applied.membership)),
+            feature: engine
+                .system()
+                .features_in_force(vote.member_id, applied.membership.membership())
+                .version(),
+            databases: live.len() as u64 + 1,
+        }))?;
+        engine.copies().end(self.receiver);
+        Ok(answer)
+    }
+
+    /// Sends a database, or the rest of the current one. Returns false if that has failed for a reason that passes.
+    fn send_database(&mut self, link: &mut impl CopyLink, id: DatabaseId) -> Result<bool, StorageError> {
+        let engine = self.engine.clone();
+        let databases = engine.databases();
+        let keys = || databases.keyring().versions(KeyOwner::Database(id));
+        let keys_before = keys();
+        let (name, is_resumed) = match &self.current {
+            Some(transfer) => (transfer.name, true),
+            None => (ExportName::new(self.receiver, id)?, false),
+        };
+        let is_sent = match self.send_chunks(link, name) {
+            Ok(()) => true,
+            Err(StorageError::Cancelled) => return Err(StorageError::Cancelled),
+            Err(_) if databases.is_closed() => return Err(StorageError::Closed),
+            Err(error) => {
+                // A drop deletes an export, and a rotation destroys its keys. Anything else is a fault of this member's disk.
+                let is_explained = is_resumed
+                    || matches!(error, StorageError::Busy(_) | StorageError::DatabaseNotFound(_))
+                    || keys() != keys_before
+                    || !databases.has_export(name);
+                // The disk may be full, which must end no member.
+                if !is_explained && databases.space().measure() == Room::Enough {
+                    return Err(error);
+                }
+                tracing::debug!(database = %id, %error, "a database of a copy was not sent");
+                self.discard(link, [id].into())?;
+                databases.map().get(id).is_err()
+            }
+        };
+        if self.saved_export != Some(name) {
+            databases.remove_exports(|other| other == name)?;
+        }
+        Ok(is_sent)
+    }
+
+    fn send_chunks(&mut self, link: &mut impl CopyLink, name: ExportName) -> Result<(), StorageError> {
+        if self.current.is_none() {
+            let (export, begin) = Export::create(self.engine.databases(), name)?;
+            self.copied.extend(begin.database.as_ref().map(|copy| (name.database, Position::of_copy(copy))));
+            self.current = Some(Transfer::new(name, Source::Own(export), &PartialCopy::default()));
+            link.send(Step::Begin(begin))?;
+        }
+        // The log can end the transfer too, with a drop.
+        while let Some(transfer) = &mut self.current {
+            if let Some(chunk) = transfer.read(link)? {
+                assert!(chunk.from == transfer.next, "chunks follow each other");
+                transfer.next = chunk.next.clone();
+                transfer.file_bytes = chunk.file_bytes;
+                if chunk.next.is_empty() {
+                    self.current = None;
+                    let slot = self.engine.databases().map().get(name.database);
+                    self.copied_bytes += slot.map_or(0, |slot| slot.size());
+                }
+                self.send(link, Step::Chunk(chunk))?;
+                self.report();
+            }
+            self.follow_log(link)?;
+        }
+        Ok(())
+    }
+
+    /// Sends what the entries that are applied by now mean for the copy, and has it saved when that is due.
+    fn follow_log(&mut self, link: &mut impl CopyLink) -> Result<(), StorageError> {
+        let engine = self.engine.clone();
+        let databases = engine.databases();
+        let last = databases.published_index();
+        let live = |id| {
+            let slot = databases.map().get(id);
+            slot.ok().map(|slot| Position::of_slot(&slot))
+        };
+        loop {
+            if self.through < last && !self.send_entries(link, last, &live)? {
+                let (index, live) = {
+                    let _between_entries = databases.apply_turn();
+                    (databases.published_index(), Position::of_all(databases))
+                };
+                tracing::info!(
+                    peer = self.receiver,
+                    "the log of a copy was purged: the databases written since are sent again"
+                );
+                self.skip_to(link, index, &live)?;
+            }
+            if self.is_save_due() {
+                self.save(link)?;
+            }
+            if self.through >= last {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Sends the next entries up to `last`, about a chunk of them. Returns false if they were purged.
+    fn send_entries(
+        &mut self,
+        link: &mut impl CopyLink,
+        last: u64,
+        live: &impl Fn(DatabaseId) -> Option<Position>,
+    ) -> Result<bool, StorageError> {
+        let databases = self.engine.databases();
+        let first = self.through + 1;
+        let entries = databases
+            .log()
+            .read_present(first..=last, databases.options().thresholds.copy_chunk_bytes as u64)?;
+        if entries.first().is_none_or(|entry| entry.log_id.index != first) {
+            return Ok(false);
+        }
+        let mut extract = LogExtract::default();
+        for entry in &entries {
+            assert_eq!(entry.log_id.index, self.through + 1, "the log has no gap");
+            extract.add(entry, &mut self.copied, live);
+            self.through += 1;
+            if let openraft::EntryPayload::Normal(proposal) = &entry.payload {
+                self.last_save.log_bytes += proposal.bytes().len() as u64;
+            }
+        }
+        let LogExtract { created, sections, outdated } = extract;
+        created.into_iter().try_for_each(|begin| link.send(Step::Begin(begin)))?;
+        if !sections.is_empty() {
+            self.send(link, Step::Sections(CopySections { sections }))?;
+        }
+        self.discard(link, outdated)?;
+        Ok(true)
+    }
+
+    /// Moves to the entry `index` without the log. Keeps only the databases that are where the `live` ones are after that entry.
+    fn skip_to(
+        &mut self,
+        link: &mut impl CopyLink,
+        index: u64,
+        live: &Positions,
+    ) -> Result<(), StorageError> {
+        assert!(index >= self.through, "a copy is never ahead of its leader");
+        self.through = index;
+        let differing = self.copied.iter().filter(|(id, position)| live.get(id) != Some(position));
+        self.discard(link, differing.map(|(id, _)| *id).collect())
+    }
+
+    fn discard(
+        &mut self,
+        link: &mut impl CopyLink,
+        mut ids: BTreeSet<DatabaseId>,
+    ) -> Result<(), StorageError> {
+        // While a member closes, all its databases seem to be dropped.
+        if self.engine.databases().is_closed() {
+            return Err(StorageError::Closed);
+        }
+        ids.retain(|id| self.copied.remove(id).is_some());
+        self.current.take_if(|transfer| ids.contains(&transfer.name.database));
+        match ids.is_empty() {
+            true => Ok(()),
+            false => {
+                link.send(Step::Discard(CopyDiscard { database_ids: ids.iter().map(|id| id.0).collect() }))
+            }
+        }
+    }
+
+    fn send(&mut self, link: &mut impl CopyLink, step: Step) -> Result<(), StorageError> {
+        let bytes = step.encoded_len();
+        link.send(step)?;
+        self.last_save.sent_bytes += bytes as u64;
+        self.kept_log.note_sent(bytes);
+        Ok(())
+    }
+
+    fn is_save_due(&self) -> bool {
+        let databases = self.engine.databases();
+        let options = databases.options();
+        let LastSave { at, interval, sent_bytes, log_bytes } = self.last_save;
+        // The receiver has the unsaved sections in memory, and any next leader must still have their entries.
+        log_bytes > (options.write_buffer_bytes as u64).min(databases.space().log_limit() / 4)
+            || sent_bytes > (self.total_bytes / SAVES).max(2 * options.thresholds.copy_chunk_bytes as u64)
+            || at.elapsed() > interval
+    }
+
+    fn save(&mut self, link: &mut impl CopyLink) -> Result<CopyAnswer, StorageError> {
+        let databases = self.engine.databases();
+        let export = self.current.as_ref().map(|transfer| transfer.name);
+        if export != self.saved_export {
+            export.map_or(Ok(()), |name| databases.keep_export(name))?;
+        }
+        let spent = self
+            .current
+            .as_ref()
+            .map_or(Duration::ZERO, |transfer| transfer.earlier + transfer.began.elapsed());
+        let answer =
+            link.call(Step::Save(CopySave { through: self.through, spent_ms: spent.as_millis() as u64 }))?;
+        if let Some(former) =
+            std::mem::replace(&mut self.saved_export, export).filter(|former| Some(*former) != export)
+        {
+            databases.remove_exports(|name| name == former)?;
+        }
+        export.into_iter().for_each(|name| databases.exports().note_use(name));
+        self.kept_log.advance(self.through);
+        self.engine.copies().note_saved(self.receiver, self.through);
+        let interval = (2 * self.last_save.interval).min(LONGEST_SAVE);
+        self.last_save = LastSave { at: Instant::now(), interval, sent_bytes: 0, log_bytes: 0 };
+        self.measure();
+        Ok(answer)
+    }
+
+    /// Reads the sizes of the databases again, which writes and drops change.
+    fn measure(&mut self) {
+        self.total_bytes = 0;
+        self.copied_bytes = 0;
+        let current = self.current.as_ref().map(|transfer| transfer.name.database);
+        for slot in self.engine.databases().slots() {
+            let size = slot.size();
+            self.total_bytes += size;
+            if self.copied.contains_key(&slot.id()) && Some(slot.id()) != current {
+                self.copied_bytes += size;
+            }
+        }
+    }
+
+    fn report(&self) {
+        let copied = self.copied_bytes + self.current.as_ref().map_or(0, |transfer| transfer.file_bytes);
+        self.engine.copies().note_bytes(self.receiver, copied.min(self.total_bytes), self.total_bytes);
+    }
+}
