@@ -52,10 +52,10 @@ MINUTES ?= 60
 MEMBERS ?= 3
 SEED ?=
 OUT ?= soak
-# `make scale`: the modules of cluster-tests/tests/scale.
-STEP ?= spread full_set large_load aging
+# `make scale`: the modules of cluster-tests/tests/scale and of admin/tests/served/scale.
+STEP ?= spread full_set slow_link large_load aging $(if $(shell command -v "$(MONGOD)"),mongodb)
 # `make upgrade`: the last release.
-RELEASED ?= a85e853
+RELEASED ?= 99b7a349
 SIMULATIONS := verdicts storage keystore rotation recall
 
 # `make compare`: MongoDB's server, and what is sent to it.
@@ -153,11 +153,12 @@ tenants: chaos clients ## Measure a tenant's throughput, calls to AWS, and 10,00
 	COFFER_TEST_BEFORE="$(BEFORE)" $(CARGO) test $(TESTS) --test processes -- --ignored --nocapture --test-threads 1 tenants:: \
 		--skip real_vault $(if $(BEFORE),,--skip from_before)
 
-scale: needs-build ## Measure sets of production size with optimized programs: STEP='spread full_set large_load aging'
+scale: needs-build ## Measure sets of production size with optimized programs: STEP='spread full_set slow_link large_load aging mongodb' MONGOD=mongod
 	$(BUILD) --locked --profile bench $(PROGRAMS)
 	@scripts/install-programs.sh "$(RELEASE)" bin cofferd coffer coffer-admin
 	for step in $(STEP); do \
-		$(CARGO) test $(TESTS) --test processes -- --ignored --nocapture --test-threads 1 "scale::$$step::"; done
+		MONGOD="$(MONGOD)" COFFER_ADMIN_PROGRAM="$(CURDIR)/bin/coffer-admin" \
+		$(CARGO) test $(TESTS) --test processes --test served -- --ignored --nocapture --test-threads 1 "scale::$$step::"; done
 
 soak: chaos upgrade ## Run the rolling upgrade, the simulations, the search for planted bugs, long chaos tests without and with tenants, and a minute beside a greedy user: MINUTES=60 MEMBERS=3 SEED=random OUT=soak
 	bin/chaos/coffer-chaos simulate every-sync --seeds 0..1000
@@ -263,7 +264,7 @@ bench: needs-build ## Benchmark Coffer's release build, etcd and MongoDB: BENCH=
 	@scripts/install-programs.sh "$(RELEASE)" bin cofferd coffer coffer-bench
 	for name in $(filter-out console $(WORKLOADS),$(BENCH)); do bin/coffer-bench "$$name" --out "$(BENCH_OUT)"; done
 ifneq ($(filter console,$(BENCH)),)
-	$(CARGO) test $(WITH_ALL_FEATURES) -p coffer-admin --test served -- --ignored --nocapture scale::
+	$(CARGO) test $(WITH_ALL_FEATURES) -p coffer-admin --test served -- --ignored --nocapture scale::with_a_thousand
 endif
 ifneq ($(filter $(WORKLOADS),$(BENCH)),)
 	@$(MAKE) -s pymongo

@@ -157,6 +157,25 @@ impl Member {
         Ok(output.with_context(|| format!("cofferd {} did not end", arguments.join(" ")))??.into())
     }
 
+    /// Runs a command of `cofferd` for as long as it takes, and returns the most resident memory that it was seen with, in bytes.
+    ///
+    /// # Errors
+    /// If it fails.
+    pub async fn cofferd_with_peak(&self, arguments: &[&str]) -> anyhow::Result<u64> {
+        let config = self.config().display().to_string();
+        let arguments = [arguments, &["--config", &config]].concat();
+        let mut process = ChildProcess::start(&self.program, &arguments, self.folder.join("command.log"))?;
+        let mut peak = 0;
+        loop {
+            peak = Self::memory_bytes(process.id(), "VmHWM:").unwrap_or(peak);
+            if let Some(status) = process.exited() {
+                anyhow::ensure!(status.success(), "{status}: {}", process.output());
+                return Ok(peak);
+            }
+            tokio::time::sleep(crate::wait::POLL).await;
+        }
+    }
+
     /// Enables the control socket for its next starts, with a chaos build.
     pub(crate) fn take_chaos_commands(&mut self) {
         self.chaos = Some(self.folder.join("chaos"));
@@ -335,7 +354,7 @@ impl Member {
     /// # Errors
     /// If it doesn't run.
     pub fn resident_bytes(&mut self) -> anyhow::Result<u64> {
-        self.status_bytes("VmRSS:")
+        Self::memory_bytes(self.process_id()?, "VmRSS:")
     }
 
     /// The most memory that its process has had resident.
@@ -343,11 +362,11 @@ impl Member {
     /// # Errors
     /// If it isn't running.
     pub fn peak_resident_bytes(&mut self) -> anyhow::Result<u64> {
-        self.status_bytes("VmHWM:")
+        Self::memory_bytes(self.process_id()?, "VmHWM:")
     }
 
-    fn status_bytes(&mut self, label: &str) -> anyhow::Result<u64> {
-        let path = format!("/proc/{}/status", self.process()?.id());
+    fn memory_bytes(process: u32, label: &str) -> anyhow::Result<u64> {
+        let path = format!("/proc/{process}/status");
         let text = fs::read_to_string(&path).with_context(|| format!("reading {path}"))?;
         let kib =
             text.lines().find_map(|line| line.strip_prefix(label)?.trim().strip_suffix(" kB")?.parse().ok());

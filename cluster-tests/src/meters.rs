@@ -71,15 +71,36 @@ impl Meters {
             syncs: self.sum("coffer_disk_syncs_total").await?,
         };
         for id in self.0.keys() {
-            let stat =
-                std::fs::read_to_string(format!("/proc/{}/stat", cluster.member_mut(*id).process_id()?))?;
-            let (_, after_name) = stat.rsplit_once(") ").context("the name of the program")?;
-            // The times in user and in kernel mode: see proc_pid_stat(5).
-            for ticks in after_name.split(' ').skip(11).take(2) {
-                usage.cpu_seconds += ticks.parse::<f64>()? / TICKS_PER_SECOND;
-            }
+            usage.cpu_seconds += cpu_seconds(cluster.member_mut(*id).process_id()?)?;
         }
         Ok(usage)
+    }
+}
+
+/// The processor time of a process.
+pub(crate) fn cpu_seconds(process: u32) -> anyhow::Result<f64> {
+    let stat = std::fs::read_to_string(format!("/proc/{process}/stat"))?;
+    let (_, after_name) = stat.rsplit_once(") ").context("the name of the program")?;
+    // The times in user and in kernel mode: see proc_pid_stat(5).
+    after_name.split(' ').skip(11).take(2).map(|ticks| Ok(ticks.parse::<f64>()? / TICKS_PER_SECOND)).sum()
+}
+
+impl Usage {
+    /// Prints what a call has cost on so many `tenants`, beside its cost on `one`. Returns the ratios of CPU time, bytes and syncs.
+    pub fn compare(self, one: Self, tenants: usize, calls: usize) -> [f64; 3] {
+        let rows = [
+            ("µs of CPU", one.cpu_seconds * 1e6, self.cpu_seconds * 1e6),
+            ("bytes written", one.written_bytes, self.written_bytes),
+            ("syncs", one.syncs, self.syncs),
+        ];
+        rows.map(|(what, one, many)| {
+            let [one, many] = [one, many].map(|total| total / calls as f64);
+            eprintln!(
+                "{what} for a call: {one:.2} on one tenant, {many:.2} on {tenants}: {:.2} times",
+                many / one
+            );
+            many / one
+        })
     }
 }
 

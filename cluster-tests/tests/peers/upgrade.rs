@@ -10,7 +10,7 @@ use coffer_client::tenants::CreateTenantRequest;
 use coffer_client::{Client, CountOptions, Isolation};
 use coffer_cluster_tests::binaries::Binaries;
 use coffer_cluster_tests::write_load::{Load, LoadOptions};
-use coffer_cluster_tests::{Cluster, ClusterBuilder, wait_for};
+use coffer_cluster_tests::{Cluster, ClusterBuilder, invariants, wait_for};
 use coffer_testkit::seeded;
 use tonic::Code;
 
@@ -74,6 +74,35 @@ async fn a_released_set_is_upgraded_member_by_member_without_a_failed_call() -> 
     }
     nothing_failed(&mut cluster, load).await?;
     run(&cluster, &["backup", "verify"]).await?;
+    cluster.finish()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the programs of a release in COFFER_RELEASED_BIN_DIR"]
+async fn members_of_both_releases_send_each_other_snapshots() -> anyhow::Result<()> {
+    let dir = std::env::var("COFFER_RELEASED_BIN_DIR").context("COFFER_RELEASED_BIN_DIR")?;
+    let builder = ClusterBuilder::new("mixed-snapshots")
+        .programs(Binaries::in_dir(Path::new(&dir))?)
+        .settings(|settings| {
+            settings.text("storage.max_log_size", "32MiB").text("storage.max_replay_size", "8MiB");
+        });
+    let mut cluster = builder.start_secured().await?;
+    let current = Binaries::find()?;
+    restart(&mut cluster, 1, |member| member.set_program(current.cofferd.clone())).await?;
+    let client = cluster.client()?;
+    for (leader, absent) in [(1, 3), (2, 1)] {
+        client.admin().transfer_leader(Some(leader)).await?;
+        cluster.member_mut(absent).kill();
+        let had = cluster.member(leader).status().await?.last_log_index;
+        let collection = client.database("shop").collection("c");
+        while cluster.member(leader).status().await?.purged_index <= had {
+            collection.insert_one(doc! { "text": "x".repeat(200_000) }).await?;
+        }
+        cluster.member_mut(absent).start()?;
+        cluster.wait_converged(SOON).await?;
+        invariants::hashes_agree(&mut cluster, "shop", SOON).await?;
+        ensure!(cluster.member(absent).output().contains("snapshot received"));
+    }
     cluster.finish()
 }
 

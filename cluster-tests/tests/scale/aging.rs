@@ -3,7 +3,7 @@
 use bson::{Document, doc};
 use coffer_client::InsertManyOptions;
 
-use super::{Set, size};
+use coffer_cluster_tests::tenant_set::{TenantSet, size};
 
 /// The steps whose time is compared: the first so many, and the last.
 const MEASURED: usize = 2000;
@@ -30,7 +30,7 @@ fn queue(step: i64) -> Vec<Document> {
 #[ignore = "takes minutes: `make scale STEP=aging`"]
 async fn aged_workloads_cost_at_most_twice_the_young_ones() -> anyhow::Result<()> {
     let steps = size("STEPS", 50_000)?;
-    let mut set = Set::with_memory("aging", 1024).await?;
+    let mut set = TenantSet::with_memory("aging", 1024).await?;
     let mut ratios = Vec::new();
     for (name, commands) in [("leaderboard", leaderboard as fn(i64) -> Vec<Document>), ("queue", queue)] {
         let database = set.client.database(name);

@@ -9,7 +9,7 @@ use coffer_client::{Client, InsertManyOptions};
 use coffer_testkit::seeded;
 use rand::{Rng, RngExt};
 
-use super::{Set, size};
+use coffer_cluster_tests::tenant_set::{TenantSet, size};
 
 /// The first part of the load, beside which the neighbour's times are the standard.
 const FIRST_MB: usize = 300;
@@ -57,7 +57,7 @@ async fn beside_load(
 #[ignore = "takes minutes: `make scale STEP=large_load`"]
 async fn a_neighbour_is_as_quick_beside_gigabytes_as_at_their_start() -> anyhow::Result<()> {
     let megabytes = size("LOAD_MB", 10_000)?;
-    let mut set = Set::with_memory("large-load", size("MEMORY_MIB", 1024)?).await?;
+    let mut set = TenantSet::with_memory("large-load", size("MEMORY_MIB", 1024)?).await?;
     let mut random = seeded();
     let first = beside_load(&set.client, FIRST_MB, &mut random).await?;
     let began = Instant::now();

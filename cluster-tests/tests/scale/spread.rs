@@ -3,10 +3,10 @@
 use coffer_cluster_tests::ClusterBuilder;
 use coffer_cluster_tests::meters::Usage;
 
-use super::{Set, size};
+use coffer_cluster_tests::tenant_set::{TenantSet, size};
 
 /// What the members use for these calls.
-async fn cost(set: &mut Set, tenants: usize, calls: std::ops::Range<usize>) -> anyhow::Result<Usage> {
+async fn cost(set: &mut TenantSet, tenants: usize, calls: std::ops::Range<usize>) -> anyhow::Result<Usage> {
     let before = set.meters.usage(&mut set.cluster).await?;
     set.call(tenants, calls).await?;
     Ok(set.meters.usage(&mut set.cluster).await? - before)
@@ -16,7 +16,7 @@ async fn cost(set: &mut Set, tenants: usize, calls: std::ops::Range<usize>) -> a
 async fn writes_to_a_hundred_tenants_take_turns_without_a_flush_for_each() -> anyhow::Result<()> {
     const TENANTS: usize = 100;
     const CALLS: usize = 4000;
-    let mut set = Set::start(ClusterBuilder::new("spread-small").members(1).default_clocks()).await?;
+    let mut set = TenantSet::start(ClusterBuilder::new("spread-small").members(1).default_clocks()).await?;
     set.add_tenants(0..TENANTS, &set.new_key()?).await?;
     let spread = cost(&mut set, TENANTS, 0..CALLS).await?;
     // Half of the calls write, and each of those could have a sync of the log to itself.
@@ -31,25 +31,13 @@ async fn a_call_on_one_of_many_tenants_costs_little_more() -> anyhow::Result<()>
     let tenants = size("TENANTS", 1500)?;
     let memory = size("MEMORY_MIB", 1024)?;
     let calls = size("CALLS", 500_000)?;
-    let mut set = Set::with_memory("spread", memory).await?;
+    let mut set = TenantSet::with_memory("spread", memory).await?;
     let key = set.new_key()?;
     set.add_tenants(0..1, &key).await?;
     let one = cost(&mut set, 1, 0..calls).await?;
     set.add_tenants(1..tenants, &key).await?;
     let many = cost(&mut set, tenants, calls..2 * calls).await?;
-    let mut ratios = Vec::new();
-    for (what, one, many) in [
-        ("µs of CPU", one.cpu_seconds * 1e6, many.cpu_seconds * 1e6),
-        ("bytes written", one.written_bytes, many.written_bytes),
-        ("syncs", one.syncs, many.syncs),
-    ] {
-        let [one, many] = [one, many].map(|total| total / calls as f64);
-        eprintln!(
-            "{what} for a call: {one:.2} on one tenant, {many:.2} on {tenants}: {:.2} times",
-            many / one
-        );
-        ratios.push(many / one);
-    }
+    let ratios = many.compare(one, tenants, calls);
     assert!(set.peak_memory()? <= memory);
     let limits = if tenants > 1500 { vec![3.0] } else { vec![2.0, 8.0, 2.0] };
     assert!(ratios.iter().zip(limits).all(|(ratio, limit)| *ratio <= limit));

@@ -1,113 +1,13 @@
 //! MongoDB with its default settings, through the client that Coffer is measured with.
 
-use std::io::ErrorKind;
-use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
-use std::time::Duration;
 
-use anyhow::{Context as _, bail, ensure};
 use async_trait::async_trait;
-use bson::{Document, doc};
-use coffer_testkit::ports::reserve_ports;
 
 use super::super::target::Target;
 use super::System;
 use super::mongo_wire::connect;
-use crate::folder::TestFolder;
-use crate::mongo_connection::MongoConnection;
-use crate::wait::wait_for;
-
-const SET_NAME: &str = "bench";
-
-/// The first election alone takes more than ten seconds.
-const START_LIMIT: Duration = Duration::from_secs(90);
-
-/// A replica set of three members.
-pub struct MongoDb {
-    members: Vec<Child>,
-    addresses: Vec<String>,
-    name: String,
-    folder: TestFolder,
-}
-
-impl MongoDb {
-    /// Starts the members with the program in `MONGOD`, or else `mongod`. `None` if there is no such program.
-    ///
-    /// # Errors
-    /// If they don't become ready, or are a debug build.
-    pub async fn start() -> anyhow::Result<Option<Self>> {
-        let program = std::env::var_os("MONGOD").unwrap_or_else(|| "mongod".into());
-        if Command::new(&program)
-            .arg("--version")
-            .output()
-            .is_err_and(|error| error.kind() == ErrorKind::NotFound)
-        {
-            return Ok(None);
-        }
-        let mut system = Self {
-            members: Vec::new(),
-            addresses: Vec::new(),
-            name: String::new(),
-            folder: TestFolder::new("mongodb")?,
-        };
-        for port in reserve_ports(3)? {
-            let data = system.folder.path().join(format!("member-{}", system.members.len() + 1));
-            std::fs::create_dir(&data)?;
-            let log = std::fs::File::create(data.with_extension("log"))?;
-            let child = Command::new(&program)
-                .args(["--bind_ip", "127.0.0.1", "--port", &port.to_string(), "--nounixsocket"])
-                .args(["--replSet", SET_NAME, "--dbpath"])
-                .arg(&data)
-                .stdin(Stdio::null())
-                .stdout(log.try_clone()?)
-                .stderr(log)
-                .spawn()
-                .context("starting mongod")?;
-            system.members.push(child);
-            system.addresses.push(format!("127.0.0.1:{port}"));
-        }
-        system.initiate().await?;
-        let build = administer(&system.addresses[0], doc! { "buildInfo": 1 }).await?;
-        ensure!(
-            !build.get_bool("debug")?,
-            "this mongod is a debug build, which is several times slower: set MONGOD to another"
-        );
-        system.name = format!("MongoDB {}", build.get_str("version")?);
-        Ok(Some(system))
-    }
-
-    async fn initiate(&self) -> anyhow::Result<()> {
-        let mut members = Vec::new();
-        for (id, address) in (0_i32..).zip(&self.addresses) {
-            wait_for("mongod listens", START_LIMIT, async || {
-                MongoConnection::open(address).await.map_err(|error| error.to_string())
-            })
-            .await?;
-            members.push(doc! { "_id": id, "host": address.as_str() });
-        }
-        let initiate = doc! { "replSetInitiate": { "_id": SET_NAME, "members": members } };
-        administer(&self.addresses[0], initiate).await?;
-        wait_for("MongoDB serves", START_LIMIT, async || {
-            self.primary().await.map_err(|error| error.to_string())
-        })
-        .await?;
-        Ok(())
-    }
-
-    /// The address of the primary, if both other members follow it.
-    pub(in crate::bench) async fn primary(&self) -> anyhow::Result<String> {
-        let mut primary = None;
-        for address in &self.addresses {
-            let hello = administer(address, doc! { "hello": 1 }).await?;
-            if hello.get_bool("isWritablePrimary")? {
-                primary = Some(address.clone());
-            } else if !hello.get_bool("secondary")? {
-                bail!("{address} is neither primary nor secondary");
-            }
-        }
-        primary.context("MongoDB has no primary")
-    }
-}
+pub use crate::mongod::MongoDb;
 
 #[async_trait]
 impl System for MongoDb {
@@ -119,26 +19,7 @@ impl System for MongoDb {
         connect(&self.primary().await?, clients, records).await
     }
 
-    async fn stop(mut self: Box<Self>) -> anyhow::Result<()> {
-        for member in &mut self.members {
-            ensure!(member.try_wait()?.is_none(), "a member of MongoDB exited unexpectedly");
-        }
-        self.folder.finish();
-        Ok(())
+    async fn stop(self: Box<Self>) -> anyhow::Result<()> {
+        self.finish()
     }
-}
-
-impl Drop for MongoDb {
-    fn drop(&mut self) {
-        for member in &mut self.members {
-            // It may have exited already.
-            let _ = member.kill();
-            let _ = member.wait();
-        }
-    }
-}
-
-async fn administer(address: &str, mut command: Document) -> anyhow::Result<Document> {
-    command.insert("$db", "admin");
-    MongoConnection::open(address).await?.run(&command, None).await
 }

@@ -1,5 +1,7 @@
 //! Many clusters. The test checks that every page shows them; `make bench BENCH=console` also checks how soon.
 
+mod full_set;
+
 use std::time::{Duration, Instant};
 
 use anyhow::Result;

@@ -1,0 +1,170 @@
+//! A replica set with as many tenants as it can have does all its long work beside calls, and within its memory.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, ensure};
+use bson::doc;
+use coffer_client::Client;
+use coffer_client::backups::BackupStatus;
+use coffer_cluster_tests::tenant_set::{TenantSet, collection, size, tenant};
+use coffer_cluster_tests::{Cluster, ClusterBuilder, wait_for};
+
+use crate::support::*;
+
+/// How long each of the long operations may take.
+const LONG: Duration = Duration::from_mins(10);
+
+const NEW: u64 = 9;
+
+async fn wait_for_backups(client: &Client, is_done: impl Fn(&BackupStatus) -> bool) -> Result<BackupStatus> {
+    wait_for("the backups", LONG, async || match client.backups().show().await {
+        Ok(status) if is_done(&status) => Ok(status),
+        other => Err(format!("{other:?}")),
+    })
+    .await
+}
+
+/// Prints the median time of each page that shows the cluster, and returns the longest of those.
+async fn load_pages(cluster: &Cluster) -> Result<Duration> {
+    let mut admin = Admin::start_with(cluster, |config| config.replace("\"2s\"", "\"30s\"")).await?;
+    let group = admin.project("Shop").await?;
+    admin.adopt(&group, "full", &cluster.endpoints()).await?;
+    let person = admin.anonymous.as_person(OWNER).await?;
+    let project = page_of(&group);
+    let one = format!("{project}/clusters/{}", person.get(&project).await?.between("/clusters/", '"')?);
+    person.until(&format!("{one}/tenants"), |page| page.text.contains("tenant=t1")).await?;
+    let of_cluster =
+        ["", "/tenants", "/tenants?search=t1&tenant=t1", "/queries", "/backups"].map(|page| (&one, page));
+    let of_project = ["", "/keys", "/alerts", "/activity", "/report"].map(|page| (&project, page));
+    let mut longest = Duration::ZERO;
+    for (base, page) in of_cluster.into_iter().chain(of_project) {
+        let mut times = Vec::new();
+        for _ in 0..5 {
+            let began = Instant::now();
+            assert_eq!(person.get(&format!("{base}{page}")).await?.status, 200);
+            times.push(began.elapsed());
+        }
+        times.sort();
+        eprintln!(
+            "  {}{page}: median {:.0?}, longest {:.0?}",
+            if base == &one { "cluster" } else { "project" },
+            times[2],
+            times[4]
+        );
+        longest = longest.max(times[2]);
+    }
+    admin.stop().await?;
+    Ok(longest)
+}
+
+struct Figures {
+    /// The CPU time for creating the last tenth of the tenants, divided by that for the first.
+    creation_ratio: f64,
+    slowest_page: Duration,
+    peak_mib: usize,
+}
+
+async fn exercise(mut set: TenantSet, tenants: usize, calls_per_second: usize) -> Result<Figures> {
+    let key = set.new_key()?;
+    let began = Instant::now();
+    let mut seconds = Vec::new();
+    for tenth in 0..10 {
+        let before = set.meters.usage(&mut set.cluster).await?;
+        set.add_tenants(tenants * tenth / 10..tenants * (tenth + 1) / 10, &key).await?;
+        seconds.push((set.meters.usage(&mut set.cluster).await? - before).cpu_seconds);
+    }
+    eprintln!(
+        "creating {tenants} tenants: {:.0?}; CPU seconds for each tenth: {seconds:.1?}",
+        began.elapsed()
+    );
+    // Its shredding purges the log, so that the new member needs a copy.
+    set.client.database("plain").drop().await?;
+
+    let client = set.client.clone();
+    let mut load = set.load(tenants, calls_per_second);
+    let expiry = async {
+        let waiting = set.wait_for_expiries(tenants, Duration::from_mins(5));
+        tokio::try_join!(set.add_due_documents(tenants), waiting)
+    };
+    load.beside("a document expires in each tenant", expiry).await?;
+
+    let store = set.cluster.folder().join("store").display().to_string();
+    std::fs::create_dir(&store)?;
+    set.cluster.coffer(&["backup", "set", "--to", &store]).await?.succeeded()?;
+    load.beside("a backup", wait_for_backups(&client, |status| status.newest.is_some())).await?;
+    let test = async {
+        // The first backup may be tested without being asked.
+        drop(client.backups().start_test().await);
+        wait_for_backups(&client, |status| status.tested_job > 0).await
+    };
+    assert_eq!(load.beside("its test", test).await?.test_failure, "");
+    let slowest_page = load.beside("the console", load_pages(&set.cluster)).await?;
+
+    let restored = async {
+        set.cluster
+            .coffer(&["restore", &tenant(1), "--as", &format!("{}_back", tenant(1))])
+            .await?
+            .succeeded()
+    };
+    load.beside("a restore of one tenant", restored).await?;
+
+    let joining = async {
+        set.cluster.join(NEW).await?;
+        wait_for("a promotion", LONG, async || {
+            client.admin().promote_member(NEW).await.map_err(|error| error.to_string())
+        })
+        .await
+    };
+    load.beside("a new member", joining).await?;
+    ensure!(set.cluster.member(NEW).output().contains("snapshot received"), "it has only replayed the log");
+    let peak_mib = set.peak_memory()?;
+
+    let last = tenant(tenants - 1);
+    client.database(&last).collection(collection(0)).insert_one(doc! { "_id": "last" }).await?;
+    client.backups().ship_log().await?;
+    set.cluster.member_mut(NEW).kill();
+    set.cluster.forget(NEW);
+    set.cluster.lose_all()?;
+    let began = Instant::now();
+    let arguments = ["restore", "--from", &store];
+    let restores = set.cluster.members().iter().map(|member| member.cofferd_with_peak(&arguments));
+    let restore_mib =
+        futures::future::try_join_all(restores).await?.into_iter().max().unwrap_or(0) as usize >> 20;
+    set.cluster.start_all()?;
+    set.cluster.wait_serving(LONG).await?;
+    let documents = set.cluster.client()?.database(&last).collection(collection(0));
+    documents.find_one(&doc! { "_id": "last" }, Default::default()).await?.context("the last write")?;
+    eprintln!(
+        "a restore of all members, until they serve: {:.0?}, with at most {restore_mib} MiB",
+        began.elapsed()
+    );
+    set.cluster.finish()?;
+    Ok(Figures { creation_ratio: seconds[9] / seconds[0], slowest_page, peak_mib: peak_mib.max(restore_mib) })
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn three_members_with_more_tenants_than_keys_do_all_their_long_work() -> Result<()> {
+    let builder = ClusterBuilder::new("full-set-small").settings(|settings| {
+        settings
+            .raw("encryption.tenant_keys", 4)
+            .text("storage.expiry_interval", "1s")
+            .text("backup.ship_interval", "1s");
+    });
+    exercise(TenantSet::start(builder).await?, 20, 20).await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "takes minutes: `make scale STEP=full_set`"]
+async fn a_full_set_stays_quick_and_within_its_memory() -> Result<()> {
+    let memory = size("MEMORY_MIB", 8192)?;
+    // The console and the restored tenant need databases too.
+    let tenants = size("TENANTS", 9990)?;
+    let figures =
+        exercise(TenantSet::with_memory("full-set", memory).await?, tenants, size("RATE", 200)?).await?;
+    assert!(
+        figures.peak_mib <= memory
+            && figures.creation_ratio <= 1.25
+            && figures.slowest_page <= Duration::from_secs(1)
+    );
+    Ok(())
+}
