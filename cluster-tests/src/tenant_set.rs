@@ -204,6 +204,18 @@ impl TenantSet {
         .await
     }
 
+    /// Waits until all members have flushed the writes so far.
+    pub async fn wait_for_checkpoints(&self) -> anyhow::Result<()> {
+        let written = self.meters.sum("coffer_raft_applied_index").await?;
+        wait_for("checkpoints", Duration::from_mins(6), async || {
+            match self.meters.sum("coffer_checkpoint_index").await {
+                Ok(flushed) if flushed >= written => Ok(()),
+                other => Err(format!("{other:?} of {written}")),
+            }
+        })
+        .await
+    }
+
     /// Prints the most memory that each member has had, and returns the largest in MiB.
     pub fn peak_memory(&mut self) -> anyhow::Result<usize> {
         let peaks =

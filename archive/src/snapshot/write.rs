@@ -90,7 +90,8 @@ impl SnapshotWriter {
     }
 
     fn before(&self, id: u64) -> Option<&ArchivedDatabase> {
-        self.previous.as_ref()?.databases.iter().find(|database| database.id == id)
+        let databases = &self.previous.as_ref()?.databases;
+        databases.binary_search_by_key(&id, |database| database.id).ok().map(|at| &databases[at])
     }
 
     fn needed_until_ms(&self) -> i64 {

@@ -105,13 +105,16 @@ impl Restoration {
         Ok(slot.writes_end().saturating_sub(1).max(database.0))
     }
 
-    /// Undoes [`Restoration::unlock`], so that a lock of the live tenant need not wait for the rest of this work.
+    /// Undoes [`Restoration::unlock`], so that a lock of the live tenant need not wait for the rest of this work. Any other database is
+    /// closed, so that reading thousands takes no more memory than reading one.
     ///
     /// # Errors
     /// The disk fails.
     pub fn lock(&self, database: DatabaseId) -> Result<(), StorageError> {
-        let tenant = self.engine.databases().tenant_of(database);
-        tenant.map_or(Ok(()), |tenant| self.engine.tenants().return_key(tenant))
+        match self.engine.databases().tenant_of(database) {
+            Some(tenant) => self.engine.tenants().return_key(tenant),
+            None => self.engine.databases().close_idle(database).map(drop),
+        }
     }
 
     /// Moves to a log id without applying anything: that of the backup, or of an entry that is not needed.
@@ -148,7 +151,9 @@ impl Restoration {
         if databases.opener().write_buffer_usage() > options.write_buffer_bytes {
             databases.free_write_buffers(options.write_buffer_bytes as u64 / 4)?;
         }
-        if entry.log_id.index.is_multiple_of(ENTRIES_BETWEEN_CLOSINGS) {
+        if entry.log_id.index.is_multiple_of(ENTRIES_BETWEEN_CLOSINGS)
+            && databases.open_count() > options.max_open_databases
+        {
             databases.close_beyond(options.max_open_databases)?;
         }
         Ok(())

@@ -60,7 +60,7 @@ pub struct ImageRepair {
     slot: Arc<DatabaseSlot>,
     /// What this member had applied at the beginning.
     first_index: u64,
-    _kept_log: SendingGuard,
+    kept_log: SendingGuard,
     stage: Stage,
     dir: PathBuf,
     _remains: Arc<Remains>,
@@ -89,9 +89,9 @@ impl ImageRepair {
         let databases = engine.databases();
         let slot = databases.map().get(id)?;
         let first_index = databases.published_index();
-        let _kept_log = engine.sending().begin(first_index);
+        let kept_log = engine.sending().begin(first_index);
         let (dir, _remains) = temporary_folder(databases)?;
-        Ok(Self { engine: engine.clone(), slot, first_index, _kept_log, stage: Stage::Empty, dir, _remains })
+        Ok(Self { engine: engine.clone(), slot, first_index, kept_log, stage: Stage::Empty, dir, _remains })
     }
 
     /// The index that the peer must have applied before it makes the image, because this member keeps its log only from there.
@@ -104,6 +104,8 @@ impl ImageRepair {
     /// # Errors
     /// The image is malformed, or the disk fails.
     pub fn put(&mut self, key: &[u8], value: &[u8]) -> Result<(), StorageError> {
+        // The log is kept for as long as the image keeps arriving, and may grow with it.
+        self.kept_log.note_sent(value.len());
         match &mut self.stage {
             Stage::Empty if Image::begins_with(key) => {
                 let disk = self.engine.databases().opener().disk();

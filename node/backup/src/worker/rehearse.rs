@@ -19,6 +19,9 @@ use crate::scratch::Scratch;
 /// Small databases are restored together up to this size, since each group reads the log again.
 const GROUP_BYTES: u64 = 1 << 30;
 
+/// Groups are larger if there would be more than this, as far as a quarter of the free disk space allows.
+const MAX_GROUPS: u64 = 16;
+
 /// How long the log may take to be shipped and listed.
 const SHIPPING: Duration = Duration::from_secs(60);
 
@@ -38,7 +41,9 @@ pub(super) async fn rehearse(mut pace: Pace, record: BackupRecord) -> Result<Pas
     let work = in_background(move || {
         let mut tested = None;
         let mut locked = BTreeSet::new();
-        for group in groups(pace.serving.engine.catalogs().list_databases()?) {
+        let space = pace.serving.engine.databases().space();
+        let room = space.free().saturating_sub(space.reserve());
+        for group in groups(pace.serving.engine.catalogs().list_databases()?, room) {
             tested = Some(test(&mut pace, &record, &group, &hashing, &mut locked)?);
         }
         let (chain, backup) = tested.expect("there is at least one group");
@@ -57,11 +62,13 @@ pub(super) async fn rehearse(mut pace: Pace, record: BackupRecord) -> Result<Pas
 }
 
 /// At least one, so that the admin database is tested.
-fn groups(databases: Vec<DatabaseSummary>) -> Vec<Vec<DatabaseId>> {
+fn groups(databases: Vec<DatabaseSummary>, room: u64) -> Vec<Vec<DatabaseId>> {
+    let total: u64 = databases.iter().map(|database| database.size_on_disk).sum();
+    let limit = (total / MAX_GROUPS).min(room / 4).max(GROUP_BYTES);
     let (mut groups, mut group, mut bytes) = (Vec::new(), Vec::new(), 0);
     for database in databases {
         bytes += database.size_on_disk;
-        if bytes > GROUP_BYTES && !group.is_empty() {
+        if bytes > limit && !group.is_empty() {
             groups.push(std::mem::take(&mut group));
             bytes = database.size_on_disk;
         }
@@ -162,5 +169,24 @@ fn shipped_catalog(pace: &Pace, record: &BackupRecord, index: u64) -> Result<Cat
         }
         pace.wait(Instant::now() + pause)?;
         pause *= 2;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_terabyte_is_tested_in_few_groups_if_the_disk_has_room() {
+        let database = |id| DatabaseSummary {
+            id: DatabaseId(id),
+            name: String::new(),
+            collections: 1,
+            documents: 1,
+            size_on_disk: 128 << 20,
+            is_locked: false,
+        };
+        let count = |databases, room| groups((1..=databases).map(database).collect(), room).len();
+        assert_eq!([count(8, u64::MAX), count(8192, u64::MAX), count(8192, 64 << 30)], [1, 16, 64]);
     }
 }

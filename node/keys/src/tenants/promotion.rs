@@ -3,11 +3,10 @@
 use std::time::Duration;
 
 use coffer_proto::internal::v1::{ReportTenantsRequest, ReportTenantsResponse, TenantReport};
-use coffer_proto::v1::TenantState;
 use coffer_replica::{Deadline, PeerCall, Serving};
 use tokio::time::sleep;
 
-use super::report::{PEER_LIMIT, report};
+use super::report::{PEER_LIMIT, is_well, report};
 use crate::Keys;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -54,15 +53,9 @@ fn check(leader: &ReportTenantsResponse, learner: &ReportTenantsResponse) -> Res
     if learner.known_revision == 0 && leader.known_revision > 0 {
         return Err("it has not read the tenants' records yet".to_owned());
     }
-    let is_granted = |report: &TenantReport| {
-        report
-            .member
-            .as_ref()
-            .is_some_and(|member| member.state() == TenantState::Open && member.problem.is_empty())
-    };
     let works_on_leader = |report: &&TenantReport| {
         let at = leader.tenants.binary_search_by_key(&report.tenant_id, |own| own.tenant_id);
-        at.is_ok_and(|at| is_granted(&leader.tenants[at]))
+        at.is_ok_and(|at| is_well(&leader.tenants[at]))
     };
     let tried = Vec::from_iter(
         learner.tenants.iter().filter(works_on_leader).filter_map(|report| report.member.as_ref()),
@@ -80,7 +73,7 @@ fn check(leader: &ReportTenantsResponse, learner: &ReportTenantsResponse) -> Res
 
 #[cfg(test)]
 mod tests {
-    use coffer_proto::v1::TenantOnMember;
+    use coffer_proto::v1::{TenantOnMember, TenantState};
 
     use super::*;
 

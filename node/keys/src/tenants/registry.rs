@@ -1,6 +1,6 @@
 //! What the monitors of tenants share with the code that reports on them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
@@ -21,6 +21,8 @@ pub(crate) struct Registry {
     pub(super) awake: Mutex<BTreeMap<TenantId, Arc<AwakeTenant>>>,
     /// A tenant that is not awake is idle, unless its record is newer than this revision.
     pub(super) known_revision: AtomicU64,
+    /// The awake tenants that were not open, or had a problem, at their last review. Peers ask for these every two seconds.
+    pub(super) unwell: Mutex<BTreeSet<TenantId>>,
     /// The alerts of all tenants, including the idle ones.
     pub(super) alerts: Mutex<TenantAlerts>,
     /// Held by the leader from checking that no other tenant has a key until the record with that key is stored.

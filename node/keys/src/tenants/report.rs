@@ -29,13 +29,15 @@ pub fn report(keys: &Keys, serving: &Serving, request: ReportTenantsRequest) -> 
     // First, so that no tenant is taken for idle before it was in the registry.
     let known_revision = keys.tenants.known_revision.load(Ordering::Acquire);
     let awake = match request.tenant_id {
-        0 => keys.tenants.all(),
+        0 if request.all => keys.tenants.all(),
+        0 => {
+            let unwell = keys.tenants.unwell.lock().clone();
+            unwell.into_iter().filter_map(|id| keys.tenants.get(id)).collect()
+        }
         id => Vec::from_iter(keys.tenants.get(TenantId(id))),
     };
-    let is_well = |member: &TenantOnMember| member.state() == TenantState::Open && member.problem.is_empty();
     let reports = awake.iter().map(|tenant| of_member(keys, serving, tenant, status(serving, tenant)));
-    let mut tenants: Vec<_> =
-        reports.filter(|report| request.all || !report.member.as_ref().is_some_and(is_well)).collect();
+    let mut tenants: Vec<_> = reports.filter(|report| request.all || !is_well(report)).collect();
     if request.all {
         let is_wanted = |id: u64| request.tenant_id == 0 || request.tenant_id == id;
         tenants.extend(last_seen_revoked(keys).filter(|report| is_wanted(report.tenant_id)));
@@ -47,6 +49,14 @@ pub fn report(keys: &Keys, serving: &Serving, request: ReportTenantsRequest) -> 
     let databases_catching_up =
         if is_whole { serving.engine.tenants().databases_catching_up() as u64 } else { 0 };
     ReportTenantsResponse { tenants, known_revision, databases_catching_up }
+}
+
+/// Whether peers need not hear of a tenant.
+pub(super) fn is_well(report: &TenantReport) -> bool {
+    report
+        .member
+        .as_ref()
+        .is_some_and(|member| member.state() == TenantState::Open && member.problem.is_empty())
 }
 
 /// Reports on the tenants whose last verdict was a revocation. Evicting such a tenant must not make it look merely idle.
@@ -144,6 +154,7 @@ pub(super) fn of_member(
         let disk = rustix::fs::statvfs(serving.engine.databases().data_dir());
         disk.is_ok_and(|disk| disk.f_bavail.saturating_mul(disk.f_frsize) < BACKLOG_BYTES)
     };
+    let is_applying = state == TenantState::Opening && seen.problem.is_empty();
     let member = TenantOnMember {
         member_id: keys.member.identity().member_id.0,
         state: state.into(),
@@ -158,7 +169,9 @@ pub(super) fn of_member(
         tenant_id: tenant.id.0,
         member: Some(member),
         denied_version: seen.denied_version,
-        is_full: status.backlog_bytes > BACKLOG_BYTES || (status.backlog_bytes > 0 && is_short_of_space()),
+        // With the key, the backlog is being applied, however large a long copy has made it.
+        is_full: !is_applying
+            && (status.backlog_bytes > BACKLOG_BYTES || (status.backlog_bytes > 0 && is_short_of_space())),
     }
 }
 

@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::alerts::listed;
 use super::registry::AwakeTenant;
-use super::report::{of_member, of_peers, status};
+use super::report::{is_well, of_member, of_peers, status};
 use super::roster::{Roster, wake_idle_in_turn};
 use crate::Keys;
 use crate::alerts::AlertKind;
@@ -35,10 +35,11 @@ pub async fn supervise(keys: &Arc<Keys>, policy: Policy) -> String {
     let Ok(serving) = &keys.member.serving() else { return std::future::pending().await };
     let interval = PEER_INTERVAL.min(policy.interval);
     let listen = async {
+        let mut reported = BTreeSet::new();
         loop {
             sleep(interval).await;
             if keys.tenants.known_revision.load(Ordering::Acquire) > 0 {
-                hear(keys, serving, &of_peers(keys, ReportTenantsRequest::default()).await);
+                hear(keys, serving, &of_peers(keys, ReportTenantsRequest::default()).await, &mut reported);
             }
         }
     };
@@ -104,6 +105,8 @@ impl Reviews {
             self.locked.remove(&id);
             if let Some(tenant) = keys.tenants.get(id) {
                 lingering.extend(self.review(keys, serving, &tenant));
+            } else {
+                keys.tenants.unwell.lock().remove(&id);
             }
         }
         let locked = listed(self.locked.values().cloned().collect());
@@ -137,11 +140,12 @@ impl Reviews {
         let mut stuck = Vec::from_iter(lingering.clone());
         stuck.extend(status.damage.is_some().then(|| format!("a database of {name} is damaged")));
         let is_opening = status.state() == TenantState::Opening;
-        stuck.extend(
-            of_member(keys, serving, tenant, status)
-                .is_full
-                .then(|| format!("the backlog of {name} is full")),
-        );
+        let report = of_member(keys, serving, tenant, status);
+        match is_well(&report) {
+            true => keys.tenants.unwell.lock().remove(&tenant.id),
+            false => keys.tenants.unwell.lock().insert(tenant.id),
+        };
+        stuck.extend(report.is_full.then(|| format!("the backlog of {name} is full")));
         // A database that is being opened may turn out to be damaged again.
         if !stuck.is_empty() || !is_opening {
             keys.tenants.alerts.lock().set(AlertKind::TenantStuck, tenant.id, &name, listed(stuck));
@@ -158,8 +162,14 @@ fn is_overdue(tenant: &AwakeTenant) -> bool {
     })
 }
 
-/// Acts on the reports of the peers that have answered.
-fn hear(keys: &Keys, serving: &Serving, peers: &BTreeMap<u64, ReportTenantsResponse>) {
+/// Acts on the reports of the peers that have answered. `reported` keeps the tenants that they name for the next call, which has to undo
+/// what no longer holds.
+fn hear(
+    keys: &Keys,
+    serving: &Serving,
+    peers: &BTreeMap<u64, ReportTenantsResponse>,
+    reported: &mut BTreeSet<TenantId>,
+) {
     let reports =
         || peers.iter().flat_map(|(peer, reports)| reports.tenants.iter().map(move |report| (*peer, report)));
     let denied: BTreeSet<_> =
@@ -174,7 +184,14 @@ fn hear(keys: &Keys, serving: &Serving, peers: &BTreeMap<u64, ReportTenantsRespo
             serving.engine.tenants().want(TenantId(report.tenant_id));
         }
     }
-    for tenant in keys.tenants.all() {
+    let earlier =
+        std::mem::replace(reported, reports().map(|(_, report)| TenantId(report.tenant_id)).collect());
+    // Also for a tenant that has become idle since.
+    earlier
+        .iter()
+        .filter(|id| !full.contains_key(&id.0))
+        .for_each(|id| serving.engine.tenants().refuse_writes(*id, None));
+    for tenant in earlier.union(reported).filter_map(|id| keys.tenants.get(*id)) {
         let version = tenant.record.lock().0.key_version;
         let told = (version > 0 && denied.contains(&(tenant.id.0, version))).then(Instant::now);
         if std::mem::replace(&mut tenant.status.lock().told, told).is_none() && told.is_some() {

@@ -263,7 +263,12 @@ impl Databases {
         self.slots().iter().filter_map(|slot| slot.instance()).collect()
     }
 
-    /// The databases that have work due: the open ones by their state, and the closed ones by their notes. None is opened, and
+    /// The instances that may have an index to build, a capped collection to shrink or a temporary collection, sorted by id.
+    pub(in crate::engine) fn instances_with_work(&self) -> Vec<Arc<DatabaseInstance>> {
+        self.slots().iter().filter_map(|slot| slot.instance_beyond_note()).collect()
+    }
+
+    /// The databases that have work due: by their notes, or by their state if that is newer. None is opened, and
     /// those that would refuse the work are left out. Blocks.
     pub(in crate::engine) fn with_work_due(
         &self,
@@ -271,7 +276,7 @@ impl Databases {
         is_due_if_closed: impl Fn(&ClosedDatabaseStats) -> bool,
     ) -> Vec<DatabaseId> {
         let mut slots = self.slots();
-        slots.retain(|slot| match slot.instance() {
+        slots.retain(|slot| match slot.instance_beyond_note() {
             // A database that can't be read has stopped the member, or shows in its tenant's state.
             Some(instance) => is_due_if_open(&self.published(instance)).unwrap_or(false),
             None => slot.note().closed_stats.as_ref().is_some_and(&is_due_if_closed) && !slot.is_refused(),

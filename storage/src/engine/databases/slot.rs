@@ -121,6 +121,15 @@ impl DatabaseSlot {
         state.instance.is_some() || state.unloaded.strong_count() > 0
     }
 
+    /// As [`DatabaseSlot::instance`], but only if its note doesn't tell all its background work: it has such work now, or was
+    /// written since. So looking for work costs little for each database that is merely open.
+    pub fn instance_beyond_note(&self) -> Option<Arc<DatabaseInstance>> {
+        let state = self.state.read();
+        let instance = state.instance.as_ref()?;
+        let is_noted = state.note.closed_stats.is_some() && instance.writes_end() == state.note.writes_end;
+        (!is_noted && !self.is_locked()).then(|| instance.clone())
+    }
+
     /// Whether it was written before, and its next use has to open it.
     pub fn is_closed_with_files(&self) -> bool {
         let state = self.state.read();

@@ -59,9 +59,14 @@ impl Catalogs {
         for (name, id) in names {
             // Databases dropped in the meantime are omitted.
             let Ok(slot) = self.databases.map().get(id) else { continue };
-            let told = match slot.instance() {
-                // Don't open hundreds of databases for a list.
-                None => slot.note().closed_stats.unwrap_or_default(),
+            let told = match slot.instance_beyond_note() {
+                // Don't open or read thousands of databases for a list. Compactions change an open one's size without a write.
+                None => {
+                    let mut noted = slot.note().closed_stats.unwrap_or_default();
+                    noted.size_on_disk =
+                        slot.instance().map_or(noted.size_on_disk, |open| open.size_on_disk());
+                    noted
+                }
                 Some(instance) => match collections_of(&self.databases.published(instance.clone())) {
                     Err(StorageError::Locked(_)) => slot.note().closed_stats.unwrap_or_default(),
                     collections => summary(&instance, &collections?),

@@ -24,19 +24,16 @@ pub struct TtlIndex {
 }
 
 impl Catalogs {
-    /// The open databases that take writes. Work for any other would be refused, and hold up the work behind it.
-    fn writable_instances(&self) -> impl Iterator<Item = Arc<DatabaseInstance>> {
-        self.databases
-            .open_instances()
-            .into_iter()
-            .filter(|instance| self.databases.takes_writes(instance.id()))
+    /// Those of these databases that take writes. Work for any other would be refused, and hold up the work behind it.
+    fn writable(&self, instances: Vec<Arc<DatabaseInstance>>) -> impl Iterator<Item = Arc<DatabaseInstance>> {
+        instances.into_iter().filter(|instance| self.databases.takes_writes(instance.id()))
     }
 
     /// The temporary collections, each with its database. Blocks.
     pub fn temporary_collections(&self) -> Vec<(DatabaseId, String)> {
         let mut found = Vec::new();
         // A database with a temporary collection stays open, unless it is locked.
-        for instance in self.writable_instances() {
+        for instance in self.writable(self.databases.instances_with_work()) {
             let state = self.databases.published(instance.clone());
             // A database that is dropped or locked just now fails, and the caller asks again later.
             for (_, bytes) in state.with_prefix(&Key::collection(TEMPORARY_PREFIX)).map_while(Result::ok) {
@@ -50,7 +47,7 @@ impl Catalogs {
     /// because each continues from the current position.
     pub fn next_build_stretch(&self) -> Option<BuildIndex> {
         // A closed database has nothing to build.
-        self.writable_instances().find_map(|instance| {
+        self.writable(self.databases.instances_with_work()).find_map(|instance| {
             let catalog = instance.catalog();
             let (id, _) = catalog.iter().find(|(_, collection)| collection.oldest_build().is_some())?;
             Some(BuildIndex { database_id: instance.id().0, collection_id: id.0, ..BuildIndex::default() })
@@ -60,7 +57,7 @@ impl Catalogs {
     /// The proposal that starts to rebuild an index whose collation data is older than `version`, or its keys than `key_version`, if there is one. A
     /// duplicate proposal is harmless. Closed databases have their turn when they are used again.
     pub fn next_rebuild(&self, version: u32, key_version: u32) -> Option<BuildIndex> {
-        self.writable_instances().find_map(|instance| {
+        self.writable(self.databases.open_instances()).find_map(|instance| {
             let catalog = instance.catalog();
             let mut idle = catalog.iter().filter(|(_, collection)| collection.oldest_build().is_none());
             idle.find_map(|(id, collection)| {
@@ -93,7 +90,7 @@ impl Catalogs {
     pub fn due_evictions(&self) -> Result<Vec<EvictDocuments>, StorageError> {
         let mut due = Vec::new();
         // A closed database has nothing to evict.
-        for instance in self.databases.open_instances() {
+        for instance in self.databases.instances_with_work() {
             let database_id = instance.id().0;
             let overfull = overfull_collections(&self.databases.published(instance))?;
             due.extend(overfull.into_iter().map(|collection| EvictDocuments { database_id, collection }));

@@ -4,10 +4,14 @@
 //!
 //! Invariant: no name matches the patterns of two tenants.
 
-use std::sync::Arc;
+use std::{
+    collections::{BTreeSet, VecDeque},
+    sync::Arc,
+};
 
 use coffer_document::RESERVED_DATABASES;
 use coffer_proto::internal::v1::{TenantChange, TenantRecord};
+use rpds::RedBlackTreeMapSync;
 
 use super::{SystemKind, decode_system_record};
 use crate::{
@@ -20,23 +24,26 @@ use crate::{
 /// A record and its revision.
 type Revised = Arc<(TenantRecord, u64)>;
 
-/// All tenants.
+/// How many of the last changes are remembered. Whoever is further behind compares all records.
+const RECENT_CHANGES: usize = 64;
+
+/// All tenants. Versions share what they have in common, so a change costs the same however many tenants there are.
 #[derive(Clone, Default)]
 pub struct TenantRecords {
     /// The index of the last change that they have; 0: unknown.
     changed_at: u64,
-    /// Sorted by name.
-    all: Vec<Revised>,
-    /// Sorted by [`Pattern::key`].
-    patterns: Vec<Pattern>,
+    /// By name.
+    all: RedBlackTreeMapSync<String, Revised>,
+    patterns: RedBlackTreeMapSync<Pattern, Revised>,
+    /// The last changes, the oldest first.
+    recent: VecDeque<Arc<TenantChange>>,
 }
 
-#[derive(Clone)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct Pattern {
     /// In lower case, and without its `*`.
-    stem: Arc<[u8]>,
+    stem: Vec<u8>,
     is_prefix: bool,
-    tenant: Revised,
 }
 
 impl TenantRecords {
@@ -59,11 +66,15 @@ impl TenantRecords {
                 admin.get(&Key::system(kind, &last.name))?.map(|bytes| decode(&bytes)).transpose()?;
             now = Self { changed_at: last.log_index, ..Self::clone(self) };
             now.replace(&last.name, changed);
+            if now.recent.len() == RECENT_CHANGES {
+                now.recent.pop_front();
+            }
+            now.recent.push_back(Arc::new(last));
         } else {
-            let stored = admin.with_prefix(&Key::system(kind, ""));
-            now.all = stored.map(|item| decode(&item?.1)).collect::<Result<_, _>>()?;
-            now.patterns = now.all.iter().flat_map(Pattern::all_of).collect();
-            now.patterns.sort_by(|one, other| one.key().cmp(&other.key()));
+            for item in admin.with_prefix(&Key::system(kind, "")) {
+                let tenant = decode(&item?.1)?;
+                now.replace(&tenant.0.name, Some(tenant.clone()));
+            }
         }
         Ok(Arc::new(now))
     }
@@ -75,33 +86,25 @@ impl TenantRecords {
 
     /// Each with its revision, sorted by name.
     pub fn all(&self) -> impl ExactSizeIterator<Item = &(TenantRecord, u64)> {
-        self.all.iter().map(|tenant| &**tenant)
+        self.all.values().map(Arc::as_ref)
     }
 
     /// Compares them with `earlier` ones. Returns the records that are new or changed, and the earlier records that were changed or
-    /// removed. Unchanged records are shared, so they are not even read.
+    /// removed.
     pub fn changes_since<'a>(&'a self, earlier: &'a Self) -> [Vec<&'a (TenantRecord, u64)>; 2] {
-        let mut now = self.all.iter().peekable();
-        let mut then = earlier.all.iter().peekable();
-        let mut changes = [Vec::new(), Vec::new()];
-        loop {
-            let is_same = |new: &Revised, old: &Revised| {
-                Arc::ptr_eq(new, old) || (new.0.id, new.1) == (old.0.id, old.1)
+        let mut names: BTreeSet<_> =
+            match self.recent.iter().position(|change| change.previous_index == earlier.changed_at) {
+                Some(first) => self.recent.range(first..).map(|change| &change.name).collect(),
+                None => self.all.keys().chain(earlier.all.keys()).collect(),
             };
-            match (now.peek(), then.peek()) {
-                (None, None) => return changes,
-                (Some(new), Some(old)) if is_same(new, old) => drop((now.next(), then.next())),
-                (Some(new), old) if old.is_none_or(|old| new.0.name <= old.0.name) => {
-                    changes[0].extend(now.next().map(Arc::as_ref));
-                }
-                _ => changes[1].extend(then.next().map(Arc::as_ref)),
-            }
-        }
+        let revision = |records: &Self, name: &str| records.named(name).map(|(_, revision)| *revision);
+        names.retain(|name| revision(self, name) != revision(earlier, name));
+        [self, earlier].map(|records| names.iter().filter_map(|name| records.named(name)).collect())
     }
 
     /// The one with this name, and its revision.
     pub fn named(&self, name: &str) -> Option<&(TenantRecord, u64)> {
-        self.place_of(name).ok().map(|at| &*self.all[at])
+        self.all.get(name).map(Arc::as_ref)
     }
 
     /// The tenant whose database has this name, or will have.
@@ -110,19 +113,28 @@ impl TenantRecords {
         if RESERVED_DATABASES.contains(&name) {
             return None;
         }
-        let name = name.to_ascii_lowercase().into_bytes();
-        let prefixes = (0..=name.len()).map(|length| (&name[..length], true));
-        let mut found = prefixes.chain([(name.as_slice(), false)]).filter_map(|key| self.find(key).ok());
-        found.next().map(|at| &self.patterns[at].tenant.0)
+        let mut pattern = Pattern::new(name, false);
+        loop {
+            if let Some(tenant) = self.patterns.get(&pattern) {
+                return Some(&tenant.0);
+            }
+            // Then the whole name as a prefix, and ever shorter ones.
+            if std::mem::replace(&mut pattern.is_prefix, true) {
+                pattern.stem.pop()?;
+            }
+        }
     }
 
     /// A tenant that has any of the names of `pattern`.
     pub fn overlapping(&self, pattern: &str) -> Option<&TenantRecord> {
         let Some(prefix) = pattern.strip_suffix('*') else { return self.owner(pattern) };
-        let stem = prefix.to_ascii_lowercase().into_bytes();
-        let (Ok(at) | Err(at)) = self.find((&stem, false));
-        let longer = self.patterns.get(at).filter(|next| next.stem.starts_with(&stem));
-        longer.map(|next| &next.tenant.0).or_else(|| self.owner(prefix))
+        let first = Pattern::new(prefix, false);
+        let longer = self
+            .patterns
+            .range(first.clone()..)
+            .next()
+            .filter(|(next, _)| next.stem.starts_with(&first.stem));
+        longer.map(|(_, tenant)| &tenant.0).or_else(|| self.owner(prefix))
     }
 
     /// Whether a name is one of `tenant`'s.
@@ -137,39 +149,25 @@ impl TenantRecords {
     }
 
     fn replace(&mut self, name: &str, new: Option<Revised>) {
-        if let Ok(at) = self.place_of(name) {
-            let old = self.all.remove(at);
-            self.patterns.retain(|pattern| !Arc::ptr_eq(&pattern.tenant, &old));
+        for pattern in self.all.get(name).into_iter().flat_map(Pattern::all_of) {
+            self.patterns.remove_mut(&pattern);
         }
+        self.all.remove_mut(name);
         let Some(new) = new else { return };
-        for pattern in Pattern::all_of(&new) {
-            let (Ok(at) | Err(at)) = self.find(pattern.key());
-            self.patterns.insert(at, pattern);
-        }
-        let (Ok(at) | Err(at)) = self.place_of(name);
-        self.all.insert(at, new);
-    }
-
-    fn place_of(&self, name: &str) -> Result<usize, usize> {
-        self.all.binary_search_by(|tenant| tenant.0.name.as_str().cmp(name))
-    }
-
-    fn find(&self, key: (&[u8], bool)) -> Result<usize, usize> {
-        self.patterns.binary_search_by(|pattern| pattern.key().cmp(&key))
+        Pattern::all_of(&new).for_each(|pattern| self.patterns.insert_mut(pattern, new.clone()));
+        self.all.insert_mut(name.to_owned(), new);
     }
 }
 
 impl Pattern {
-    fn all_of(tenant: &Revised) -> impl Iterator<Item = Self> {
-        tenant.0.databases.iter().map(|pattern| Self {
-            stem: pattern.strip_suffix('*').unwrap_or(pattern).to_ascii_lowercase().into_bytes().into(),
-            is_prefix: pattern.ends_with('*'),
-            tenant: tenant.clone(),
-        })
+    fn new(stem: &str, is_prefix: bool) -> Self {
+        Self { stem: stem.to_ascii_lowercase().into_bytes(), is_prefix }
     }
 
-    fn key(&self) -> (&[u8], bool) {
-        (&self.stem, self.is_prefix)
+    fn all_of(tenant: &Revised) -> impl Iterator<Item = Self> {
+        let patterns = tenant.0.databases.iter();
+        patterns
+            .map(|pattern| Self::new(pattern.strip_suffix('*').unwrap_or(pattern), pattern.ends_with('*')))
     }
 }
 
