@@ -28,6 +28,7 @@ mod policy;
 mod record;
 mod replay;
 mod scratch;
+mod scratch_disk;
 mod worker;
 
 use std::convert::Infallible;

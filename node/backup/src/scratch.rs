@@ -3,6 +3,7 @@
 use std::fs::DirBuilder;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use coffer_archive::ArchiveError;
@@ -16,6 +17,7 @@ use zeroize::Zeroizing;
 
 use crate::backups::lock;
 use crate::error::Result;
+use crate::scratch_disk::ScratchDisk;
 
 /// Disk space that stays free for the member's log.
 const KEPT_FREE: u64 = 1 << 30;
@@ -56,13 +58,16 @@ impl Scratch {
             region: cmk.region().clone(),
             cmk,
         };
-        let keyring = futures::executor::block_on(Keyring::create(
+        let mut options = StorageOptions::new(&folder.0);
+        options.disk = Arc::new(ScratchDisk(options.disk));
+        let keyring = futures::executor::block_on(Keyring::create_on(
             &folder.0.join("keystore.json"),
             params,
             &Forgetful::default(),
+            options.disk.clone(),
         ));
         let keyring = keyring.map_err(|error| ArchiveError::System(error.to_string()))?;
-        Ok(Self { restoration: Restoration::begin(&StorageOptions::new(&folder.0), &keyring)?, folder })
+        Ok(Self { restoration: Restoration::begin(&options, &keyring)?, folder })
     }
 
     /// Checks that its disk is not about to fill up, or to reach the `reserve` of the member that runs on it.
