@@ -4,10 +4,14 @@ use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
 use bson::doc;
+use coffer_client::tenants::TenantState;
 use coffer_client::{Client, CountOptions};
 use coffer_cluster_tests::write_load::bulk;
 use coffer_cluster_tests::{Cluster, ClusterBuilder, invariants, wait_for};
 use coffer_testkit::seeded;
+
+use crate::key_services::{back_up, backed_up};
+use crate::tenants;
 
 const SOON: Duration = Duration::from_secs(60);
 
@@ -26,7 +30,7 @@ const OUT_OF_DISK_SPACE: i32 = 14_031;
 
 async fn start(name: &str) -> anyhow::Result<(Cluster, Client)> {
     let builder = ClusterBuilder::new(name).chaos_build().settings(|settings| {
-        settings.text("storage.reserve", "64MiB");
+        settings.text("storage.reserve", "64MiB").text("backup.ship_interval", "200ms");
         settings.text("storage.max_log_size", "64MiB").text("storage.max_replay_size", "8MiB");
     });
     let cluster = builder.start().await?;
@@ -95,6 +99,30 @@ async fn all_disks_fill_and_a_drop_lets_writes_resume() -> anyhow::Result<()> {
     }
     assert_eq!(count(&client, "kept").await?, 1);
     invariants::hashes_agree(&mut cluster, "kept", SOON).await?;
+    cluster.finish_expecting(&["disk_reserve"])
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn backups_and_revocations_go_on_while_writes_are_refused() -> anyhow::Result<()> {
+    let (cluster, client) = start("full-backups").await?;
+    let key = tenants::create(&cluster, "acme").await?;
+    back_up(&cluster).await?;
+    let first = backed_up(&cluster, 0).await?;
+    let orders = client.database("acme_shop").collection("c");
+    orders.insert_one(doc! {}).await?;
+    for id in cluster.ids() {
+        set_capacity(&cluster, id, TINY_CAPACITY).await?;
+        wait_for_alert(&cluster, id, true).await?;
+    }
+
+    cluster.coffer(&["backup", "now"]).await?.succeeded()?;
+    backed_up(&cluster, first).await?;
+    cluster.kms().admin().disable(&key)?;
+    tenants::all_are(&cluster, "acme", TenantState::Revoked).await?;
+    cluster.kms().admin().enable(&key)?;
+    tenants::all_are(&cluster, "acme", TenantState::Open).await?;
+    assert_eq!(count(&client, "acme_shop").await?, 1);
+    assert_eq!(orders.insert_one(doc! {}).await.unwrap_err().code(), Some(OUT_OF_DISK_SPACE));
     cluster.finish_expecting(&["disk_reserve"])
 }
 

@@ -54,7 +54,7 @@ fn new_key(cluster: &Cluster) -> anyhow::Result<KeyName> {
 }
 
 /// Creates a tenant with a new key, and the databases whose names begin with its own.
-async fn create(cluster: &Cluster, name: &str) -> anyhow::Result<KeyName> {
+pub(crate) async fn create(cluster: &Cluster, name: &str) -> anyhow::Result<KeyName> {
     create_for(cluster, name, &format!("{name}_*")).await
 }
 
@@ -102,7 +102,7 @@ async fn replace(cluster: &mut Cluster, old: u64, new: u64) -> anyhow::Result<()
 }
 
 /// Waits until a tenant has this state on every member.
-async fn all_are(cluster: &Cluster, name: &str, state: TenantState) -> anyhow::Result<Tenant> {
+pub(crate) async fn all_are(cluster: &Cluster, name: &str, state: TenantState) -> anyhow::Result<Tenant> {
     until(cluster, name, |tenant| tenant.members.iter().all(|member| member.state() == state)).await
 }
 
