@@ -60,7 +60,8 @@ impl Tenants {
         match custody.key() {
             Some(held) => held.update(key, sealing),
             None if self.databases.keyring().encryption_enabled() => {
-                custody.take(|| HeldKey::new(key, sealing))
+                custody.take(|| HeldKey::new(key, sealing));
+                custody.announce();
             }
             None => {}
         }
@@ -154,7 +155,8 @@ impl Tenants {
             // A checkpoint deletes the backlog files that were just applied.
             self.databases.request_checkpoint();
         }
-        custody.announce();
+        // Every successful probe ends here, hundreds of times a second, and must not wake all who wait for a change.
+        custody.request_review();
     }
 
     /// Gives a tenant's key up, and closes its databases. Their requests get `refusal`. Blocks.
