@@ -133,7 +133,8 @@ impl KeyMaintenance {
         self.blocking(move |engine| {
             engine
                 .databases()
-                .remove_idle_exports(engine.copies().needs().is_some_and(|needs| needs.copy))?;
+                .exports()
+                .remove_idle(engine.copies().needs().is_some_and(|needs| needs.copy))?;
             if has_applied { remove_overtaken_copy(engine) } else { Ok(()) }
         })
         .await

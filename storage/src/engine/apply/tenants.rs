@@ -162,7 +162,7 @@ fn seal(
     }
     batch.write()?;
     instance.flush()?;
-    databases.exports().remove(|name| name.database == slot.id())?;
+    databases.exports().remove_with_lock_held(|name| name.database == slot.id())?;
     databases.keyring().convert_database(slot.id(), tenant, log_id.index)?;
     let lock = Lock::new(databases.custody(tenant), BacklogNote::default());
     instance.report_damage_to(&lock.damage);

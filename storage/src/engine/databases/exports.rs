@@ -51,8 +51,8 @@ pub(super) type ExportUses = Mutex<HashMap<ExportName, Instant>>;
 /// The exports of a member. All methods block.
 pub struct Exports<'a> {
     disk: &'a dyn Disk,
-    dir: PathBuf,
     uses: &'a ExportUses,
+    databases: &'a Databases,
 }
 
 impl ExportName {
@@ -76,7 +76,11 @@ impl ExportName {
     }
 }
 
-impl Exports<'_> {
+impl<'a> Exports<'a> {
+    pub(super) fn of(databases: &'a Databases) -> Self {
+        Self { disk: &**databases.opener.disk(), uses: &databases.export_uses, databases }
+    }
+
     /// Begins an export, and returns the path for its files, which doesn't exist yet.
     ///
     /// # Errors
@@ -86,7 +90,7 @@ impl Exports<'_> {
         Ok(self.path(name).join(FILES))
     }
 
-    /// The directory with the files of an export that was [kept](Databases::keep_export).
+    /// The directory with the files of an export that was [kept](Exports::keep).
     ///
     /// # Errors
     /// There is none.
@@ -107,7 +111,10 @@ impl Exports<'_> {
     ///
     /// # Errors
     /// The disk fails.
-    pub fn remove(&self, is_unwanted: impl Fn(ExportName) -> bool) -> Result<(), StorageError> {
+    pub fn remove_with_lock_held(
+        &self,
+        is_unwanted: impl Fn(ExportName) -> bool,
+    ) -> Result<(), StorageError> {
         for name in self.names()?.into_iter().filter(|name| is_unwanted(*name)) {
             let path = self.path(name);
             // First, so that no crash leaves an export that lacks files and looks complete.
@@ -122,35 +129,20 @@ impl Exports<'_> {
         Ok(())
     }
 
-    fn names(&self) -> Result<Vec<ExportName>, StorageError> {
-        Ok(list(self.disk, &self.dir)?.iter().filter_map(|name| ExportName::parse(name)).collect())
+    /// Whether an export exists, and is not being deleted.
+    pub fn exists(&self, name: ExportName) -> bool {
+        let _structure = self.databases.structure();
+        self.disk.metadata(&self.path(name)).is_ok()
     }
 
-    fn path(&self, ExportName { receiver, database, id }: ExportName) -> PathBuf {
-        self.dir.join(format!("{receiver:x}-{:x}-{id:x}", database.0))
-    }
-}
-
-impl Databases {
-    pub(crate) fn exports(&self) -> Exports<'_> {
-        let dir = self.options.generation_dir(self.keyring.generation().0).join(EXPORTS_DIR);
-        Exports { disk: &**self.opener.disk(), dir, uses: &self.export_uses }
-    }
-
-    /// Whether an export exists, and is not being deleted. Blocks.
-    pub(crate) fn has_export(&self, name: ExportName) -> bool {
-        let _structure = self.structure();
-        self.opener.disk().metadata(&self.exports().path(name)).is_ok()
-    }
-
-    /// Makes an export durable, so that a copy can continue from it after a restart. Most are sent before that is needed. Blocks.
+    /// Makes an export durable, so that a copy can continue from it after a restart. Most are sent before that is needed.
     ///
     /// # Errors
     /// The disk fails, or the export was deleted.
-    pub(crate) fn keep_export(&self, name: ExportName) -> Result<(), StorageError> {
-        let _structure = self.structure();
-        let disk = self.opener.disk();
-        let path = self.exports().path(name);
+    pub fn keep(&self, name: ExportName) -> Result<(), StorageError> {
+        let _structure = self.databases.structure();
+        let disk = self.disk;
+        let path = self.path(name);
         disk.sync_dir(&path.join(FILES))
             .and_then(|()| disk.sync_dir(&path))
             .and_then(|()| disk.write_synced(&path.join(MARKER), &[]))
@@ -158,31 +150,40 @@ impl Databases {
             .map_err(|error| StorageError::io("sync an export", error))
     }
 
-    /// Deletes exports. Blocks.
+    /// Deletes exports.
     ///
     /// # Errors
     /// The disk fails.
-    pub(crate) fn remove_exports(
-        &self,
-        is_unwanted: impl Fn(ExportName) -> bool,
-    ) -> Result<(), StorageError> {
-        let _structure = self.structure();
-        self.exports().remove(is_unwanted)
+    pub fn remove(&self, is_unwanted: impl Fn(ExportName) -> bool) -> Result<(), StorageError> {
+        let _structure = self.databases.structure();
+        self.remove_with_lock_held(is_unwanted)
     }
 
-    /// Deletes the exports that are idle. Unless some member `needs_copy`, that is all which this function has seen before. Blocks.
+    /// Deletes the exports that are idle. Unless some member `needs_copy`, that is all which this function has seen before.
     ///
     /// # Errors
     /// The disk fails.
-    pub(crate) fn remove_idle_exports(&self, needs_copy: bool) -> Result<(), StorageError> {
+    pub fn remove_idle(&self, needs_copy: bool) -> Result<(), StorageError> {
         let limit = if needs_copy { MAX_IDLE } else { Duration::ZERO };
         let now = Instant::now();
-        let mut idle = self.exports().names()?;
+        let mut idle = self.names()?;
         {
-            let mut uses = self.export_uses.lock();
+            let mut uses = self.uses.lock();
             uses.retain(|name, _| idle.contains(name));
             idle.retain(|name| now.saturating_duration_since(*uses.entry(*name).or_insert(now)) > limit);
         }
-        if idle.is_empty() { Ok(()) } else { self.remove_exports(|name| idle.contains(&name)) }
+        if idle.is_empty() { Ok(()) } else { self.remove(|name| idle.contains(&name)) }
+    }
+
+    fn names(&self) -> Result<Vec<ExportName>, StorageError> {
+        Ok(list(self.disk, &self.dir())?.iter().filter_map(|name| ExportName::parse(name)).collect())
+    }
+
+    fn path(&self, ExportName { receiver, database, id }: ExportName) -> PathBuf {
+        self.dir().join(format!("{receiver:x}-{:x}-{id:x}", database.0))
+    }
+
+    fn dir(&self) -> PathBuf {
+        self.databases.options.generation_dir(self.databases.keyring.generation().0).join(EXPORTS_DIR)
     }
 }

@@ -40,7 +40,10 @@ pub use self::{
     snapshot::ReadSnapshot,
     tenants::REPAIR_MARKER,
 };
-use self::{exports::ExportUses, publication::Publication};
+use self::{
+    exports::{ExportUses, Exports},
+    publication::Publication,
+};
 use crate::{
     DiskSpace, LogStore, StorageOptions,
     blocking::blocking,
@@ -119,6 +122,10 @@ impl Databases {
 
     pub(crate) fn options(&self) -> &StorageOptions {
         &self.options
+    }
+
+    pub(crate) fn exports(&self) -> Exports<'_> {
+        Exports::of(self)
     }
 
     pub(crate) fn opener(&self) -> &Opener {
@@ -360,7 +367,7 @@ impl Databases {
             slot.end(&remains);
         }
         self.forget_closed_versions();
-        self.exports().remove(|name| name.database == id)?;
+        self.exports().remove_with_lock_held(|name| name.database == id)?;
         self.keyring.drop_database(id, log_id.index)?;
         remains.remove()
     }

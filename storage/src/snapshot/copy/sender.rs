@@ -182,7 +182,7 @@ impl CopySender {
                 unusable.insert(id);
             }
         }
-        databases.remove_exports(|name| name.receiver == receiver && Some(name) != sender.saved_export)?;
+        databases.exports().remove(|name| name.receiver == receiver && Some(name) != sender.saved_export)?;
         sender.discard(link, unusable)?;
         engine.copies().note_saved(receiver, through);
         sender.measure();
@@ -306,7 +306,7 @@ impl CopySender {
                 let is_explained = is_resumed
                     || matches!(error, StorageError::Busy(_) | StorageError::DatabaseNotFound(_))
                     || keys() != keys_before
-                    || !databases.has_export(name);
+                    || !databases.exports().exists(name);
                 // The disk may be full, which must end no member.
                 if !is_explained && databases.space().measure() == Room::Enough {
                     return Err(error);
@@ -317,7 +317,7 @@ impl CopySender {
             }
         };
         if self.saved_export != Some(name) {
-            databases.remove_exports(|other| other == name)?;
+            databases.exports().remove(|other| other == name)?;
         }
         Ok(is_sent)
     }
@@ -465,7 +465,7 @@ impl CopySender {
         let databases = self.engine.databases();
         let export = self.current.as_ref().map(|transfer| transfer.name);
         if export != self.saved_export {
-            export.map_or(Ok(()), |name| databases.keep_export(name))?;
+            export.map_or(Ok(()), |name| databases.exports().keep(name))?;
         }
         let spent = self
             .current
@@ -476,7 +476,7 @@ impl CopySender {
         if let Some(former) =
             std::mem::replace(&mut self.saved_export, export).filter(|former| Some(*former) != export)
         {
-            databases.remove_exports(|name| name == former)?;
+            databases.exports().remove(|name| name == former)?;
         }
         export.into_iter().for_each(|name| databases.exports().note_use(name));
         self.kept_log.advance(self.through);
