@@ -187,11 +187,18 @@ impl Tenants {
     }
 
     /// Forgets the key of a tenant that nobody has wanted after `since`, or why it has none, and locks its databases, which
-    /// are all closed. Returns false if it is in use. Whoever needs it again shows in [`Tenants::wanted`]. Blocks.
+    /// are all closed. Returns false if it is in use, or needed for a backlog. Whoever needs it again shows in [`Tenants::wanted`].
+    /// Blocks.
     pub fn evict(&self, tenant: TenantId, since: Instant) -> bool {
         let custody = self.databases.custody(tenant);
         let (_turn, _between_entries) = (custody.turn(), self.databases.apply_turn());
-        if !custody.evict(since) {
+        // After a copy, thousands of tenants wait minutes for their turn to be unlocked. Nobody would ask for their keys again.
+        let awaits_unlock = custody.refusal().is_none()
+            && self
+                .slots(tenant)
+                .iter()
+                .any(|slot| slot.is_locked() && !slot.is_damaged() && slot.has_work());
+        if awaits_unlock || !custody.evict(since) {
             return false;
         }
         for slot in self.slots(tenant) {
@@ -243,10 +250,14 @@ impl Tenants {
     }
 
     /// The number of databases whose stored backlog this member has yet to apply, as after a copy. Those of tenants that are
-    /// locked here are left out.
+    /// locked here are left out, also after their eviction.
     pub fn databases_catching_up(&self) -> usize {
-        let is_catching_up =
-            |lock: &Lock| lock.is_locked() && lock.backlog().note().files > 0 && lock.is_opening();
+        let is_catching_up = |lock: &Lock| {
+            lock.is_locked()
+                && lock.backlog().note().files > 0
+                && lock.is_opening()
+                && lock.custody.last_wanted().is_some()
+        };
         self.databases
             .slots()
             .iter()

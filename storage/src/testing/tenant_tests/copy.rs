@@ -385,9 +385,18 @@ fn a_member_is_catching_up_until_it_has_applied_the_backlogs_that_it_has_keys_fo
     set.insert(set.databases["acme_shop"]);
     assert!(set.attempt(2, usize::MAX));
     let node = set.node(RECEIVER);
-    assert_eq!(node.engine.tenants().databases_catching_up(), 1);
+    let tenants = node.engine.tenants();
+    let evict = || tenants.evict(super::ACME, std::time::Instant::now());
+    assert_eq!(tenants.databases_catching_up(), 1);
+    assert!(!evict(), "nothing else would make it apply the backlog");
     revoke(node);
-    assert_eq!(node.engine.tenants().databases_catching_up(), 0);
+    assert_eq!(tenants.databases_catching_up(), 0);
+    assert!(evict());
+    assert_eq!(
+        tenants.databases_catching_up(),
+        0,
+        "a revoked tenant must not keep a member from being promoted"
+    );
     set.owner.grant(node);
-    assert_eq!(node.engine.tenants().databases_catching_up(), 0);
+    assert_eq!(tenants.databases_catching_up(), 0);
 }
