@@ -131,6 +131,11 @@ async fn exercise(mut set: TenantSet, tenants: usize, calls_per_second: usize) -
     client.backups().ship_log().await?;
     set.cluster.member_mut(NEW).kill();
     set.cluster.forget(NEW);
+    // Deleting their 200,000 files can take longer than the restore, so that is left for the end.
+    set.cluster.kill_all()?;
+    for member in set.cluster.members() {
+        std::fs::rename(member.data_dir(), member.data_dir().with_extension("lost"))?;
+    }
     set.cluster.lose_all()?;
     let began = Instant::now();
     let arguments = ["restore", "--from", &store];
