@@ -401,11 +401,12 @@ fn standing_of(status: &StatusResponse) -> (Standing, String) {
     };
     match status.state() {
         MemberState::Sealed => (Standing::Sealed, why("sealed")),
-        MemberState::Serving => (Standing::Other, why(" is serving, but is not the leader")),
+        MemberState::Serving if leads(status) => (Standing::Other, why("is the leader")),
+        MemberState::Serving => (Standing::Other, why("is serving, but is not the leader")),
         MemberState::Starting => (Standing::Other, why("is starting")),
         MemberState::Recovering => (Standing::Other, why("is recovering")),
         MemberState::Stopping => (Standing::Other, why("is stopping")),
-        MemberState::Unspecified => (Standing::Other, why(" did not report its state")),
+        MemberState::Unspecified => (Standing::Other, why("did not report its state")),
     }
 }
 
