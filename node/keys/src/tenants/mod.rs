@@ -25,6 +25,7 @@ mod rewrap;
 mod roster;
 mod store;
 mod supervise;
+mod unlock_queue;
 
 pub use self::calls::{create, remove, set_key, set_link, test_key, try_key};
 pub use self::image_transfer::send_image;

@@ -13,13 +13,13 @@ use coffer_proto::internal::v1::TenantRecord;
 use coffer_replica::system_records::Expect;
 use coffer_replica::{Serving, now_ms};
 use coffer_verdict::{Policy, TenantMachine, TenantStance};
-use tokio::sync::Semaphore;
 use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{Instant, sleep_until};
 
 use super::login::{Probe, TenantService};
 use super::registry::AwakeTenant;
 use super::rewrap::rewrap;
+use super::unlock_queue::UnlockQueue;
 use super::{TENANT_PROBES, store};
 use crate::Keys;
 use crate::alerts::AlertKind;
@@ -71,13 +71,21 @@ impl Monitor {
         }
     }
 
-    /// Runs until the key is evicted. Unlocking takes one of `threads`, and delays no probe.
-    pub(super) async fn run(mut self, threads: Arc<Semaphore>) {
+    /// Runs until the key is evicted. Unlocking waits for its turn in `unlocks`, and delays no probe.
+    pub(super) async fn run(mut self, unlocks: Arc<UnlockQueue>) {
         let (tenant, engine) = (self.tenant.clone(), self.serving.engine.clone());
         let unlock = async {
             loop {
                 tenant.unlock.notified().await;
-                let (_thread, engine, id) = (threads.acquire().await, engine.clone(), tenant.id);
+                let wanted_before = engine.tenants().last_wanted(tenant.id);
+                // A waiting request wants the key again whenever another tenant is unlocked, and each review notifies.
+                let needed = async {
+                    while engine.tenants().last_wanted(tenant.id) == wanted_before {
+                        tenant.unlock.notified().await;
+                    }
+                };
+                let _turn = unlocks.turn(needed).await;
+                let (engine, id) = (engine.clone(), tenant.id);
                 drop(spawn_blocking(move || engine.tenants().unlock(id)).await);
             }
         };

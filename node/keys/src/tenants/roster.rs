@@ -13,17 +13,14 @@ use coffer_replica::Serving;
 use coffer_replica::scheduler::{Rounds, Turn, WorkKind};
 use coffer_storage::TenantRecords;
 use coffer_verdict::Policy;
-use tokio::sync::Semaphore;
 use tokio::task::{AbortHandle, JoinSet, spawn_blocking};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::monitor::Monitor;
 use super::registry::AwakeTenant;
 use super::store;
+use super::unlock_queue::UnlockQueue;
 use crate::Keys;
-
-/// Tenants that apply their backlogs at once.
-const UNLOCKS: usize = 8;
 
 /// If more records change at once, they come from a start or a snapshot, and nobody waits for their probes.
 const FEW_CHANGES: usize = 64;
@@ -76,7 +73,7 @@ pub(super) struct Roster<'a> {
     known: HashMap<TenantId, String>,
     tasks: JoinSet<TenantId>,
     handles: BTreeMap<TenantId, AbortHandle>,
-    threads: Arc<Semaphore>,
+    unlocks: Arc<UnlockQueue>,
     /// When it last looked for tenants to evict.
     evicted: Instant,
 }
@@ -92,7 +89,7 @@ impl<'a> Roster<'a> {
             known,
             tasks,
             handles,
-            threads: Arc::new(Semaphore::new(UNLOCKS)),
+            unlocks: Arc::new(UnlockQueue::new()),
             evicted: Instant::now(),
         }
     }
@@ -200,7 +197,7 @@ impl<'a> Roster<'a> {
         let tenant = AwakeTenant::new(record.clone(), *revision);
         self.keys.tenants.awake.lock().insert(id, tenant.clone());
         let task = Monitor::new(self.keys.clone(), self.serving.clone(), tenant, self.policy)
-            .run(self.threads.clone());
+            .run(self.unlocks.clone());
         self.handles.insert(
             id,
             self.tasks.spawn(async move {
