@@ -123,7 +123,7 @@ async fn backups_and_revocations_go_on_while_writes_are_refused() -> anyhow::Res
     tenants::all_are(&cluster, "acme", TenantState::Open).await?;
     assert_eq!(count(&client, "acme_shop").await?, 1);
     assert_eq!(orders.insert_one(doc! {}).await.unwrap_err().code(), Some(OUT_OF_DISK_SPACE));
-    cluster.finish_expecting(&["disk_reserve"])
+    cluster.finish_expecting(&["disk_reserve", "tenant_revoked"])
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
