@@ -57,13 +57,16 @@ impl Tenants {
     pub fn take_key(&self, key: TenantKey, sealing: u32) -> bool {
         assert!((1..=key.version()).contains(&sealing), "it has the version that it seals with");
         let custody = self.databases.custody(key.tenant());
+        let before = custody.key_state();
         match custody.key() {
             Some(held) => held.update(key, sealing),
             None if self.databases.keyring().encryption_enabled() => {
-                custody.take(|| HeldKey::new(key, sealing));
-                custody.announce();
+                custody.take(|| HeldKey::new(key, sealing))
             }
             None => {}
+        }
+        if custody.key_state() != before {
+            custody.announce();
         }
         custody.key().is_some()
     }
@@ -270,7 +273,7 @@ impl Tenants {
         self.databases.has_tenants()
     }
 
-    /// Changes when a database is locked, unlocked, found damaged or repaired.
+    /// Changes with a tenant's key or its version, and when a database is locked, unlocked, found damaged or repaired.
     pub fn changes(&self) -> watch::Receiver<()> {
         self.databases.signals().any_change.subscribe()
     }
