@@ -10,6 +10,8 @@
 //! * The flushed index never includes an entry that was truncated and not written again.
 //! * The range of a read and its entries are determined under one lock, so a truncation comes before or after both.
 //! * openraft's loop waits for the disk only when it grants a new vote.
+//! * Indexes have no gap, terms and votes never fall, and no committed entry is truncated. These are asserted before anything is
+//!   written, so a fault elsewhere ends the member and leaves its log intact.
 //! * Nothing is purged beyond the checkpoint record.
 //! * After the first I/O error, nothing more is written, and `failed` is set: the process must exit.
 

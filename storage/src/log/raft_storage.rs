@@ -38,6 +38,10 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
         {
             let mut state = self.inner.writable()?;
+            assert!(
+                state.vote.is_none_or(|known| known.leader_id.term <= vote.leader_id.term),
+                "a member never votes in an earlier term"
+            );
             state.record(Change::Vote(wire::vote_to_pb(vote)));
             let sequence = state.durability.wrote(None);
             // The vote itself is already durable; only the fact that a majority granted it is new, and this member did
@@ -102,6 +106,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                 } else {
                     assert_eq!(entry.log_id.index, end(state.last), "the log has no gap and no entry twice");
                 }
+                assert!(state.last < Some(entry.log_id), "terms never fall along the log");
                 state.last = Some(entry.log_id);
                 let stored = wire::entry_to_pb(state.recent.push(&entry));
                 (count, bytes) = (count + 1, bytes + stored.encoded_len() as u64);
@@ -134,6 +139,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         if end(last_log_id) >= end(state.last) {
             return Ok(());
         }
+        assert!(end(last_log_id) >= end(state.committed), "no committed entry is ever removed");
         state.record(Change::Truncated(Truncation { last: last_log_id.as_ref().map(wire::log_id_to_pb) }));
         state.recent.truncate(end(last_log_id));
         let last = last_log_id.or(state.purged);

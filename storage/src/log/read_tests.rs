@@ -1,6 +1,10 @@
-//! Tests of log reads during truncations and purges, and of what waits for the disk.
+//! Tests of log reads during truncations and purges, of what waits for the disk, and of the assertions.
 
-use std::{path::Path, sync::Arc};
+use std::{
+    panic::{AssertUnwindSafe, catch_unwind},
+    path::Path,
+    sync::Arc,
+};
 
 use coffer_disk::Disk;
 use coffer_proto::internal::v1::{CheckpointRecord, RecordLogId};
@@ -169,4 +173,27 @@ fn a_vote_waits_for_the_disk_and_its_confirmation_does_not() {
     disk.hold_syncs("/raft");
     assert!(log.save_vote(&Vote::new_committed(5, 2)).now_or_never().is_none());
     disk.release_syncs();
+}
+
+/// Such calls come only from a fault in Raft.
+#[test]
+fn a_call_that_breaks_an_invariant_panics_and_changes_nothing() {
+    let faults: [fn(&mut LogStore); 4] = [
+        |log| append(log, 2, 11..12),
+        |log| append(log, 1, 10..11),
+        |log| block_on(log.truncate_after(Some(id(2, 4)))).unwrap(),
+        |log| block_on(log.save_vote(&Vote::new(1, 1))).unwrap(),
+    ];
+    for fault in faults {
+        let disk = SimDisk::new(64 << 20);
+        let mut log = open(&disk);
+        block_on(log.save_vote(&Vote::new(2, 1))).unwrap();
+        append(&mut log, 2, 0..10);
+        block_on(log.save_committed(Some(id(2, 5)))).unwrap();
+        assert!(catch_unwind(AssertUnwindSafe(|| fault(&mut log))).is_err());
+        log.sync().unwrap();
+        drop(log);
+        let log = open(&disk);
+        assert_eq!((log.last_log_id(), log.vote()), (Some(id(2, 9)), Some(Vote::new(2, 1))));
+    }
 }
