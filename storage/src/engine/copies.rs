@@ -27,23 +27,25 @@ pub struct CopyProgress {
     pub copied_bytes: u64,
     /// The size of all its files; 0 before the first chunk.
     pub total_bytes: u64,
-    /// When the copy last came further than ever before. Attempts that keep starting over are no progress.
+    /// When less was left than ever before. Attempts that keep starting over are no progress, and neither is sending new writes.
     pub progressed: Instant,
     /// Why the last attempt has failed, unless the copy has progressed since.
     pub problem: Option<String>,
-    most_copied_bytes: u64,
+    least_left_bytes: u64,
     /// The receiver needs no entry up to this one.
     saved_through: Option<u64>,
-    /// The time and the copied bytes at the first chunk of the present attempt.
+    /// The time and the bytes that were left at the first chunk of the present attempt.
     first_chunk: Option<(Instant, u64)>,
 }
 
 impl CopyProgress {
-    /// The time that the rest takes at the rate of the present attempt; `None` while that is unknown.
+    /// The time until nothing is left, if the rest shrinks as it has in the present attempt; `None` if it doesn't, or it is too soon to
+    /// tell.
     pub fn time_left(&self) -> Option<Duration> {
-        let (began, bytes_then) = self.first_chunk.filter(|(began, _)| began.elapsed() >= MIN_MEASURED)?;
-        let rate = self.copied_bytes.saturating_sub(bytes_then) as f64 / began.elapsed().as_secs_f64();
-        Duration::try_from_secs_f64(((self.total_bytes - self.copied_bytes) as f64 / rate).ceil()).ok()
+        let (began, left_then) = self.first_chunk.filter(|(began, _)| began.elapsed() >= MIN_MEASURED)?;
+        let left = self.total_bytes - self.copied_bytes;
+        let rate = left_then.saturating_sub(left) as f64 / began.elapsed().as_secs_f64();
+        Duration::try_from_secs_f64((left as f64 / rate).ceil()).ok()
     }
 
     fn note_progress(&mut self) {
@@ -113,16 +115,14 @@ impl Copies {
     /// Notes that a chunk was sent.
     pub(crate) fn note_bytes(&self, receiver: u64, copied_bytes: u64, total_bytes: u64) {
         self.edit(receiver, |copy| {
-            // Drops and compactions shrink what was copied too.
-            let shrinkage = copy.total_bytes.saturating_sub(total_bytes);
-            copy.most_copied_bytes = copy.most_copied_bytes.saturating_sub(shrinkage);
-            if copied_bytes > copy.most_copied_bytes {
-                copy.most_copied_bytes = copied_bytes;
+            let left = total_bytes - copied_bytes;
+            if left < copy.least_left_bytes {
+                copy.least_left_bytes = left;
                 copy.note_progress();
             }
             copy.copied_bytes = copied_bytes;
             copy.total_bytes = total_bytes;
-            copy.first_chunk.get_or_insert_with(|| (Instant::now(), copied_bytes));
+            copy.first_chunk.get_or_insert_with(|| (Instant::now(), left));
         });
     }
 
@@ -142,7 +142,7 @@ impl Copies {
             total_bytes: 0,
             progressed: Instant::now(),
             problem: None,
-            most_copied_bytes: 0,
+            least_left_bytes: u64::MAX,
             saved_through: None,
             first_chunk: None,
         }));
@@ -175,7 +175,7 @@ mod tests {
     fn progress_has_the_time_left_and_starting_over_is_none() {
         let copies = Copies::default();
         copies.note_bytes(4, 25 * MIB, 100 * MIB);
-        copies.edit(4, |copy| copy.first_chunk = Some((Instant::now() - Duration::from_secs(10), 24 * MIB)));
+        copies.edit(4, |copy| copy.first_chunk = Some((Instant::now() - Duration::from_secs(10), 76 * MIB)));
         assert_eq!(copies.all()[&4].to_string(), "25 % of 100 MiB sent, about 13 minutes left");
         let progressed = copies.all()[&4].progressed;
         copies.note_failure(4, "its disk is full".to_owned());
@@ -185,5 +185,16 @@ mod tests {
             copies.all()[&4].to_string(),
             "10 % of 100 MiB sent; the last attempt failed: its disk is full"
         );
+    }
+
+    #[test]
+    fn sending_only_the_new_writes_is_no_progress() {
+        let copies = Copies::default();
+        copies.note_bytes(4, 25 * MIB, 100 * MIB);
+        copies.edit(4, |copy| copy.first_chunk = Some((Instant::now() - Duration::from_secs(10), 75 * MIB)));
+        let progressed = copies.all()[&4].progressed;
+        copies.note_bytes(4, 125 * MIB, 200 * MIB);
+        assert_eq!(copies.all()[&4].progressed, progressed);
+        assert_eq!(copies.all()[&4].to_string(), "62 % of 200 MiB sent");
     }
 }

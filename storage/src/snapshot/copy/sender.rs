@@ -65,9 +65,9 @@ pub struct CopySender {
     /// The export from which the receiver would continue after an interruption.
     saved_export: Option<ExportName>,
     last_save: LastSave,
-    /// The size of this member's files of all databases, and of those that were sent whole.
+    /// The size of this member's files of all databases, and of those whose transfer has not begun.
     total_bytes: u64,
-    copied_bytes: u64,
+    waiting_bytes: u64,
     kept_log: SendingGuard,
 }
 
@@ -76,7 +76,8 @@ struct Transfer {
     source: Source,
     /// The key at which the next chunk begins.
     next: Bytes,
-    /// How much of its files was sent.
+    /// About how large its export is, and how much of that was sent. The database's later writes are sent as sections.
+    export_bytes: u64,
     file_bytes: u64,
     began: Instant,
     /// The time that earlier senders have spent on it.
@@ -98,9 +99,17 @@ struct LastSave {
 }
 
 impl Transfer {
-    fn new(name: ExportName, source: Source, partial: &PartialCopy) -> Self {
+    fn new(name: ExportName, source: Source, export_bytes: u64, partial: &PartialCopy) -> Self {
         let earlier = Duration::from_millis(partial.spent_ms);
-        Self { name, source, next: partial.next.clone(), file_bytes: 0, began: Instant::now(), earlier }
+        Self {
+            name,
+            source,
+            next: partial.next.clone(),
+            export_bytes,
+            file_bytes: 0,
+            began: Instant::now(),
+            earlier,
+        }
     }
 
     /// The next chunk; `None` if a former leader has it, and may still come back.
@@ -165,7 +174,7 @@ impl CopySender {
             saved_export: None,
             last_save: LastSave { at: Instant::now(), interval: FIRST_SAVE, sent_bytes: 0, log_bytes: 0 },
             total_bytes: 0,
-            copied_bytes: 0,
+            waiting_bytes: 0,
             kept_log: engine.sending().begin(through),
         };
         let mut unusable = BTreeSet::new();
@@ -175,9 +184,10 @@ impl CopySender {
             sender.copied.insert(id, position);
             let is_ahead = id.0 > through || position.writes_end.max(database.files_end) > published + 1;
             let is_dropped = databases.map().get(id).is_err();
+            let later_bytes = database.note.unwrap_or_default().backlog.unwrap_or_default().bytes;
             if is_ahead
                 || is_dropped
-                || database.partial.as_ref().is_some_and(|partial| !sender.resume(id, partial))
+                || database.partial.as_ref().is_some_and(|partial| !sender.resume(id, partial, later_bytes))
             {
                 unusable.insert(id);
             }
@@ -189,8 +199,9 @@ impl CopySender {
         Ok(sender)
     }
 
-    /// Continues a half-sent database. Returns false if its export was this member's, and is lost.
-    fn resume(&mut self, database: DatabaseId, partial: &PartialCopy) -> bool {
+    /// Continues a half-sent database, which has got `later_bytes` of writes since its export. Returns false if that export was this
+    /// member's, and is lost.
+    fn resume(&mut self, database: DatabaseId, partial: &PartialCopy, later_bytes: u64) -> bool {
         let databases = self.engine.databases();
         let name = ExportName { receiver: self.receiver, database, id: partial.export_id };
         let source = match partial.source_id {
@@ -199,7 +210,8 @@ impl CopySender {
             }
             id => Some(Source::FormerLeader { id, fetched: VecDeque::new(), silent_since: None }),
         };
-        self.current = source.map(|source| Transfer::new(name, source, partial));
+        let export_bytes = self.size_of(database).saturating_sub(later_bytes);
+        self.current = source.map(|source| Transfer::new(name, source, export_bytes, partial));
         self.saved_export = Some(name);
         self.current.is_some()
     }
@@ -326,7 +338,9 @@ impl CopySender {
         if self.current.is_none() {
             let (export, begin) = Export::create(self.engine.databases(), name)?;
             self.copied.extend(begin.database.as_ref().map(|copy| (name.database, Position::of_copy(copy))));
-            self.current = Some(Transfer::new(name, Source::Own(export), &PartialCopy::default()));
+            let bytes = self.size_of(name.database);
+            self.waiting_bytes = self.waiting_bytes.saturating_sub(bytes);
+            self.current = Some(Transfer::new(name, Source::Own(export), bytes, &PartialCopy::default()));
             link.send(Step::Begin(begin))?;
         }
         // The log can end the transfer too, with a drop.
@@ -337,8 +351,6 @@ impl CopySender {
                 transfer.file_bytes = chunk.file_bytes;
                 if chunk.next.is_empty() {
                     self.current = None;
-                    let slot = self.engine.databases().map().get(name.database);
-                    self.copied_bytes += slot.map_or(0, |slot| slot.size());
                 }
                 self.send(link, Step::Chunk(chunk))?;
                 self.report();
@@ -490,19 +502,27 @@ impl CopySender {
     /// Reads the sizes of the databases again, which writes and drops change.
     fn measure(&mut self) {
         self.total_bytes = 0;
-        self.copied_bytes = 0;
-        let current = self.current.as_ref().map(|transfer| transfer.name.database);
+        self.waiting_bytes = 0;
         for slot in self.engine.databases().slots() {
             let size = slot.size();
             self.total_bytes += size;
-            if self.copied.contains_key(&slot.id()) && Some(slot.id()) != current {
-                self.copied_bytes += size;
+            if !self.copied.contains_key(&slot.id()) {
+                self.waiting_bytes += size;
             }
         }
     }
 
+    fn size_of(&self, id: DatabaseId) -> u64 {
+        let slot = self.engine.databases().map().get(id);
+        slot.map_or(0, |slot| slot.size())
+    }
+
     fn report(&self) {
-        let copied = self.copied_bytes + self.current.as_ref().map_or(0, |transfer| transfer.file_bytes);
-        self.engine.copies().note_bytes(self.receiver, copied.min(self.total_bytes), self.total_bytes);
+        let rest_of_current = self
+            .current
+            .as_ref()
+            .map_or(0, |transfer| transfer.export_bytes.saturating_sub(transfer.file_bytes));
+        let copied = self.total_bytes.saturating_sub(self.waiting_bytes + rest_of_current);
+        self.engine.copies().note_bytes(self.receiver, copied, self.total_bytes);
     }
 }

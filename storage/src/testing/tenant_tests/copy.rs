@@ -307,6 +307,26 @@ fn a_copy_continues_within_a_database_after_restarts_and_under_another_leader() 
 }
 
 #[test]
+fn progress_counts_the_writes_that_were_sent_beside_a_database() {
+    let mut set = Set::new(1, 100);
+    set.drop_database("acme_shop");
+    let left = |set: &Set| {
+        let copy = &set.node(1).engine.copies().all()[&RECEIVER];
+        copy.total_bytes - copy.copied_bytes
+    };
+    assert!(!set.attempt(1, 20));
+    let left_before = left(&set);
+    (0..100).for_each(|_| set.insert(set.databases["plain"]));
+    set.node(1).engine.databases().checkpoint().unwrap();
+    // In several attempts, because a leader that continues a copy has to count those writes too.
+    let sent_before = set.chunk_bytes;
+    while set.chunk_bytes == sent_before {
+        assert!(!set.attempt(1, 12));
+    }
+    assert!(left(&set) < left_before * 3 / 2, "{} after {left_before}", left(&set));
+}
+
+#[test]
 fn after_a_purge_only_the_databases_that_were_written_are_sent_again() {
     let whole = whole_bytes(100);
     let mut set = Set::new(1, 100);
