@@ -86,15 +86,25 @@ pub(crate) fn cpu_seconds(process: u32) -> anyhow::Result<f64> {
 }
 
 impl Usage {
-    /// Prints what a call has cost on so many `tenants`, beside its cost on `one`. Returns the ratios of CPU time, bytes and syncs.
-    pub fn compare(self, one: Self, tenants: usize, calls: usize) -> [f64; 3] {
+    /// The share of one among so many calls.
+    #[must_use]
+    pub fn per_call(self, calls: usize) -> Self {
+        let calls = calls as f64;
+        Self {
+            cpu_seconds: self.cpu_seconds / calls,
+            written_bytes: self.written_bytes / calls,
+            syncs: self.syncs / calls,
+        }
+    }
+
+    /// Prints this cost of a call on so many `tenants`, beside its cost on `one`. Returns the ratios of CPU time, bytes and syncs.
+    pub fn compare(self, one: Self, tenants: usize) -> [f64; 3] {
         let rows = [
             ("µs of CPU", one.cpu_seconds * 1e6, self.cpu_seconds * 1e6),
             ("bytes written", one.written_bytes, self.written_bytes),
             ("syncs", one.syncs, self.syncs),
         ];
         rows.map(|(what, one, many)| {
-            let [one, many] = [one, many].map(|total| total / calls as f64);
             eprintln!(
                 "{what} for a call: {one:.2} on one tenant, {many:.2} on {tenants}: {:.2} times",
                 many / one

@@ -12,7 +12,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-use crate::meters::Meters;
+use crate::meters::{Meters, Usage};
 use crate::{Cluster, ClusterBuilder, wait_for};
 
 /// How long a call may take on a busy machine.
@@ -24,6 +24,9 @@ pub const CLIENTS: usize = 16;
 /// Each tenant's collections, and the documents that each begins with.
 pub const COLLECTIONS: usize = 8;
 const DOCUMENTS: i32 = 10;
+
+/// With more written databases than this, members use a pause of the writes for a checkpoint.
+const FLUSHED_IN_A_PAUSE: usize = 64;
 
 /// The variable `COFFER_SCALE_<name>`, with which a step can be made smaller or larger.
 pub fn size(name: &str, default: usize) -> anyhow::Result<usize> {
@@ -169,10 +172,26 @@ impl TenantSet {
         stream::iter(numbers).map(add).buffer_unordered(CLIENTS).try_collect().await
     }
 
-    /// Makes calls on random ones of the first `tenants`, as fast as they are answered.
-    pub async fn call(&self, tenants: usize, calls: std::ops::Range<usize>) -> anyhow::Result<()> {
+    /// Makes calls on random ones of the first `tenants`, as fast as they are answered. Returns what the members use for one call, with
+    /// the flush of all tenants that follows.
+    pub async fn cost_of_call(
+        &mut self,
+        tenants: usize,
+        calls: std::ops::Range<usize>,
+    ) -> anyhow::Result<Usage> {
+        let before = self.meters.usage(&mut self.cluster).await?;
+        let began = Instant::now();
+        let count = calls.len();
         let calls = stream::iter(calls).map(|number| Call::make(&self.client, number, tenants));
-        calls.buffer_unordered(CLIENTS).try_collect().await
+        calls.buffer_unordered(CLIENTS).try_collect::<()>().await?;
+        let answered = (self.meters.usage(&mut self.cluster).await? - before).per_call(count);
+        eprintln!(
+            "{count} calls on {tenants}: {:.0?}, and {:.0} µs of CPU for each before the last flush",
+            began.elapsed(),
+            answered.cpu_seconds * 1e6
+        );
+        self.wait_for_flush(tenants).await?;
+        Ok((self.meters.usage(&mut self.cluster).await? - before).per_call(count))
     }
 
     /// The same calls, so many each second.
@@ -204,8 +223,11 @@ impl TenantSet {
         .await
     }
 
-    /// Waits until all members have flushed the writes so far.
-    pub async fn wait_for_checkpoints(&self) -> anyhow::Result<()> {
+    /// Waits until all members have flushed the writes so far, if those went to enough `tenants` for a flush in a pause.
+    pub async fn wait_for_flush(&self, tenants: usize) -> anyhow::Result<()> {
+        if tenants <= FLUSHED_IN_A_PAUSE {
+            return Ok(());
+        }
         let written = self.meters.sum("coffer_raft_applied_index").await?;
         wait_for("checkpoints", Duration::from_mins(6), async || {
             match self.meters.sum("coffer_checkpoint_index").await {

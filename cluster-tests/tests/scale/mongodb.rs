@@ -50,6 +50,7 @@ async fn add_tenants(primary: &str, numbers: std::ops::Range<usize>) -> anyhow::
 
 async fn cost(set: &MongoDb, tenants: usize, calls: std::ops::Range<usize>) -> anyhow::Result<Usage> {
     let before = set.usage().await?;
+    let count = calls.len();
     let command = |number| {
         let (tenant, collection, call) = Call::numbered(number, tenants);
         let command = match call {
@@ -64,7 +65,7 @@ async fn cost(set: &MongoDb, tenants: usize, calls: std::ops::Range<usize>) -> a
         (tenant, vec![command])
     };
     run(&set.primary().await?, calls, command).await?;
-    Ok(set.usage().await? - before)
+    Ok((set.usage().await? - before).per_call(count))
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -91,7 +92,7 @@ async fn the_same_calls_run_in_mongodb() -> anyhow::Result<()> {
         set.name,
         began.elapsed()
     );
-    cost(&set, tenants, calls..2 * calls).await?.compare(one, tenants, calls);
+    cost(&set, tenants, calls..2 * calls).await?.compare(one, tenants);
     eprintln!("resident memory of its members: {:?} MiB", set.numbers(&["mem", "resident"]).await?);
     set.finish()
 }

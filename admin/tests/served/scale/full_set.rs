@@ -16,9 +16,6 @@ const LONG: Duration = Duration::from_mins(10);
 
 const NEW: u64 = 9;
 
-/// With more written databases than this, members use a pause of the writes for a checkpoint.
-const FLUSHED_IN_A_PAUSE: usize = 64;
-
 async fn wait_for_backups(client: &Client, is_done: impl Fn(&BackupStatus) -> bool) -> Result<BackupStatus> {
     wait_for("the backups", LONG, async || match client.backups().show().await {
         Ok(status) if is_done(&status) => Ok(status),
@@ -75,9 +72,7 @@ async fn exercise(mut set: TenantSet, tenants: usize, calls_per_second: usize) -
         let before = set.meters.usage(&mut set.cluster).await?;
         set.add_tenants(tenants * tenth / 10..tenants * (tenth + 1) / 10, &key).await?;
         // Otherwise a later tenth would pay for the flushes of this one.
-        if tenants / 10 > FLUSHED_IN_A_PAUSE {
-            set.wait_for_checkpoints().await?;
-        }
+        set.wait_for_flush(tenants / 10).await?;
         seconds.push((set.meters.usage(&mut set.cluster).await? - before).cpu_seconds);
     }
     eprintln!(
