@@ -11,7 +11,7 @@ Examples:
   coffer-bench short --out bench-out
   coffer-bench compare --workload insert,read --clients 1,64 --systems sealed,etcd
   coffer-bench import --records 1000000
-  coffer-bench report bench-out/short.json --into BENCHMARKS.md";
+  coffer-bench report bench-out/short.json";
 
 /// Benchmark Coffer replica sets against other systems and the limits of the machine.
 #[derive(Debug, Parser)]
