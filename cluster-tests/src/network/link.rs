@@ -16,6 +16,9 @@ const FIRST_RETRANSMISSION: Duration = Duration::from_millis(200);
 /// The longest pause for repeatedly lost segments: the fifth in a row.
 const MOST_LOST_IN_A_ROW: u32 = 5;
 
+/// A connection that wakes up late by less than this makes up for the delay. Otherwise a busy machine would narrow the link further.
+const MAX_LATENESS: Duration = Duration::from_millis(100);
+
 /// The link ended the connection.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Broken;
@@ -108,7 +111,10 @@ impl Link {
             let takes = Duration::from_secs_f64(bytes as f64 / bandwidth.max(1) as f64);
             let through = {
                 let inner = &mut self.inner.lock();
-                inner.busy_until = inner.busy_until.max(Instant::now()) + takes;
+                if inner.busy_until.elapsed() > MAX_LATENESS {
+                    inner.busy_until = Instant::now();
+                }
+                inner.busy_until += takes;
                 inner.busy_until
             };
             sleep_until(through).await;
@@ -189,8 +195,8 @@ mod tests {
     #[tokio::test]
     async fn a_narrow_link_is_shared_by_its_connections() {
         let link = Link::new(1);
-        link.set(LinkState::narrow(10_000));
         let start = Instant::now();
+        link.set(LinkState::narrow(10_000));
         let (one, two) = tokio::join!(link.pass(1000), link.pass(2000));
         assert_eq!((one, two), (Ok(()), Ok(())));
         assert!(start.elapsed() >= Duration::from_millis(299), "{:?}", start.elapsed());

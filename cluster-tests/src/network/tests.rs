@@ -207,8 +207,8 @@ async fn loss_pauses_and_resets() {
 #[tokio::test]
 async fn a_narrow_link_takes_its_time() {
     let Pair { network, mut one, mut two, .. } = Pair::new().await;
-    network.set(1, 2, LinkState::narrow(100_000));
     let start = Instant::now();
+    network.set(1, 2, LinkState::narrow(100_000));
     let bytes = vec![7; 50_000];
     one.write_all(&bytes).await.unwrap();
     takes(&mut two, &bytes).await;
