@@ -126,7 +126,7 @@ impl Copies {
         });
     }
 
-    /// Notes that the receiver has applied a part of a backlog.
+    /// Notes progress that the sizes don't show, as when the receiver has applied a part of a backlog.
     pub(crate) fn note_progress(&self, receiver: u64) {
         self.edit(receiver, CopyProgress::note_progress);
     }

@@ -524,5 +524,9 @@ impl CopySender {
             .map_or(0, |transfer| transfer.export_bytes.saturating_sub(transfer.file_bytes));
         let copied = self.total_bytes.saturating_sub(self.waiting_bytes + rest_of_current);
         self.engine.copies().note_bytes(self.receiver, copied, self.total_bytes);
+        // After an interruption, the export's size is estimated too low if the later writes have replaced documents.
+        if self.current.as_ref().is_some_and(|transfer| transfer.file_bytes > transfer.export_bytes) {
+            self.engine.copies().note_progress(self.receiver);
+        }
     }
 }

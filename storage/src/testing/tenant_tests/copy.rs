@@ -327,6 +327,32 @@ fn progress_counts_the_writes_that_were_sent_beside_a_database() {
 }
 
 #[test]
+fn a_database_whose_documents_were_replaced_meanwhile_makes_progress_to_its_end() {
+    let mut set = Set::new(1, 100);
+    set.drop_database("acme_shop");
+    assert!(!set.attempt(1, 20));
+    for round in 0..4_u8 {
+        let noise = Binary { subtype: BinarySubtype::Generic, bytes: vec![round; 600] };
+        for group in 0..20_i64 {
+            let change = doc! { "$set": { "noise": &noise } };
+            set.run(Action::Update(update(set.databases["plain"], "c", doc! { "group": group }, change)));
+        }
+    }
+    let engine = set.node(1).engine.clone();
+    engine.databases().checkpoint().unwrap();
+    let mut turns_with_chunks = 0;
+    while turns_with_chunks < 2 {
+        let sent_before = set.chunk_bytes;
+        let progressed = engine.copies().all()[&RECEIVER].progressed;
+        assert!(!set.attempt(1, 12));
+        if set.chunk_bytes > sent_before {
+            turns_with_chunks += 1;
+            assert!(turns_with_chunks == 1 || engine.copies().all()[&RECEIVER].progressed > progressed);
+        }
+    }
+}
+
+#[test]
 fn after_a_purge_only_the_databases_that_were_written_are_sent_again() {
     let whole = whole_bytes(100);
     let mut set = Set::new(1, 100);
