@@ -12,7 +12,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-use crate::meters::{Meters, Usage};
+use crate::meters::Meters;
 use crate::{Cluster, ClusterBuilder, wait_for};
 
 /// How long a call may take on a busy machine.
@@ -172,26 +172,10 @@ impl TenantSet {
         stream::iter(numbers).map(add).buffer_unordered(CLIENTS).try_collect().await
     }
 
-    /// Makes calls on random ones of the first `tenants`, as fast as they are answered. Returns what the members use for one call, with
-    /// the flush of all tenants that follows.
-    pub async fn cost_of_call(
-        &mut self,
-        tenants: usize,
-        calls: std::ops::Range<usize>,
-    ) -> anyhow::Result<Usage> {
-        let before = self.meters.usage(&mut self.cluster).await?;
-        let began = Instant::now();
-        let count = calls.len();
+    /// Makes calls on random ones of the first `tenants`, as fast as they are answered.
+    pub async fn call(&self, tenants: usize, calls: std::ops::Range<usize>) -> anyhow::Result<()> {
         let calls = stream::iter(calls).map(|number| Call::make(&self.client, number, tenants));
-        calls.buffer_unordered(CLIENTS).try_collect::<()>().await?;
-        let answered = (self.meters.usage(&mut self.cluster).await? - before).per_call(count);
-        eprintln!(
-            "{count} calls on {tenants}: {:.0?}, and {:.0} µs of CPU for each before the last flush",
-            began.elapsed(),
-            answered.cpu_seconds * 1e6
-        );
-        self.wait_for_flush(tenants).await?;
-        Ok((self.meters.usage(&mut self.cluster).await? - before).per_call(count))
+        calls.buffer_unordered(CLIENTS).try_collect().await
     }
 
     /// The same calls, so many each second.
