@@ -95,7 +95,7 @@ PREFIX ?= $(HOME)/.local
 # Arguments for criterion in `make microbench`: --test, --quick, --save-baseline NAME, --baseline NAME, or a part of a name.
 ARGS ?=
 
-.PHONY: api record-api help build chaos clients compare containers key-services soak scale tenants upgrade demo demo-start demo-stop docs pymongo test test-slow test-programs verify fix clean env needs-build idle bench microbench release install package
+.PHONY: api record-api help build chaos clients compare containers key-services soak scale tenants upgrade demo demo-start demo-stop docs pymongo test test-slow test-programs verify fix clean env needs-build idle bench bench-programs microbench release install package
 
 help: ## List the targets
 	@echo "Coffer: a replicated document database with encryption at rest."
@@ -153,9 +153,13 @@ tenants: chaos clients ## Measure a tenant's throughput, calls to AWS, and 10,00
 	COFFER_TEST_BEFORE="$(BEFORE)" $(CARGO) test $(TESTS) --test processes -- --ignored --nocapture --test-threads 1 tenants:: \
 		--skip real_vault $(if $(BEFORE),,--skip from_before)
 
-scale: needs-build ## Measure sets of production size with optimized programs: STEP='spread full_set slow_link large_load aging mongodb' MONGOD=mongod
-	$(BUILD) --locked --profile bench $(PROGRAMS)
-	@scripts/install-programs.sh "$(RELEASE)" bin cofferd coffer coffer-admin
+# One build for `scale` and `bench`, because each set of features would be optimized anew.
+bench-programs: needs-build
+	$(BUILD) --locked --profile bench -p coffer-node -p coffer-client -p coffer-admin -p coffer-cluster-tests \
+		--bin cofferd --bin coffer --bin coffer-admin --bin coffer-bench --features "$(BENCH_FEATURES)"
+	@scripts/install-programs.sh "$(RELEASE)" bin cofferd coffer coffer-admin coffer-bench
+
+scale: bench-programs ## Measure sets of production size with optimized programs: STEP='spread full_set slow_link large_load aging mongodb' MONGOD=mongod
 	for step in $(STEP); do \
 		MONGOD="$(MONGOD)" COFFER_ADMIN_PROGRAM="$(CURDIR)/bin/coffer-admin" \
 		$(CARGO) test $(TESTS) --test processes --test served -- --ignored --nocapture --test-threads 1 "scale::$$step::"; done
@@ -257,11 +261,8 @@ fix: needs-build ## Format, and apply clippy's automatic fixes
 idle: build ## Measure memory and startup time of an idle member with ten databases
 	@scripts/idle.sh
 
-bench: needs-build ## Benchmark Coffer's release build, etcd and MongoDB: BENCH='short protocols mongodb console tpch tpcc kinds generated' MONGOD=mongod OUT=bench-out
+bench: bench-programs ## Benchmark Coffer's release build, etcd and MongoDB: BENCH='short protocols mongodb console tpch tpcc kinds generated' MONGOD=mongod OUT=bench-out
 	@scripts/need.sh etcd $(if $(filter queries,$(BENCH)),sql)
-	$(BUILD) --locked --profile bench -p coffer-node -p coffer-client -p coffer-cluster-tests \
-		--bin cofferd --bin coffer --bin coffer-bench --features "$(BENCH_FEATURES)"
-	@scripts/install-programs.sh "$(RELEASE)" bin cofferd coffer coffer-bench
 	for name in $(filter-out console $(WORKLOADS),$(BENCH)); do bin/coffer-bench "$$name" --out "$(BENCH_OUT)"; done
 ifneq ($(filter console,$(BENCH)),)
 	$(CARGO) test $(WITH_ALL_FEATURES) -p coffer-admin --test served -- --ignored --nocapture scale::with_a_thousand
