@@ -187,7 +187,7 @@ key-services: chaos ## Run the tests with the real Vault, and check the recorded
 	@scripts/venv.sh $(KEY_SERVERS)/sdks.txt "$(COFFER_CLIENTS_DIR)/sdks/bin/python"
 	"$(COFFER_EMULATOR_PYTHON)" -B $(KEY_SERVERS)/vault_real.py | diff $(KEY_SERVERS)/vault_answers.json -
 	"$(COFFER_CLIENTS_DIR)/sdks/bin/python" -B $(KEY_SERVERS)/sdks.py | diff $(KEY_SERVERS)/sdk_requests.json -
-	COFFER_BIN_DIR="$(CURDIR)/bin/chaos" $(CARGO) test $(TESTS) --test services --test processes -- --ignored --nocapture real_vault
+	COFFER_BIN_DIR="$(CURDIR)/bin/chaos" $(CARGO) test $(TESTS) --test services --test processes --test served -- --ignored --nocapture real_vault
 
 containers: build pymongo ## Install the Helm chart into an API server, and start real members from it and from the Compose file
 	@scripts/need.sh kubernetes

@@ -1,4 +1,4 @@
-// Adds to pages that work without it: current states, a warning before the session ends, and buttons to copy.
+// Adds to pages that work without it: current states, and a warning before the session ends.
 
 const WARNING_SECONDS = 120;
 const ANSWER_SECONDS = 10;
@@ -58,37 +58,8 @@ async function keepCurrent() {
   setTimeout(keepCurrent, main.dataset.refresh * 1000);
 }
 
-function addCopyButton(figure) {
-  const button = Object.assign(document.createElement("button"), {
-    type: "button",
-    textContent: "Copy",
-    ariaLive: "polite",
-  });
-  button.addEventListener("click", async () => {
-    await navigator.clipboard.writeText(figure.querySelector("pre").textContent);
-    button.textContent = "Copied";
-  });
-  figure.querySelector("figcaption").append(button);
-}
-
-async function copyArn({ target }) {
-  if (!target.dataset?.arn) return;
-  await navigator.clipboard.writeText(target.dataset.arn);
-  target.textContent = "Copied";
-}
-
-/** A test can take seconds, and a second click would repeat the change. */
-function sendOnce(event) {
-  if (event.target.ariaBusy) event.preventDefault();
-  event.target.ariaBusy = "true";
-  setTimeout(() => (event.target.ariaBusy = null), ANSWER_SECONDS * 1000);
-}
-
 byId("updates").hidden = false;
 byId("print")?.removeAttribute("hidden");
 byId("print")?.addEventListener("click", () => print());
 byId("stay").addEventListener("click", () => refresh({}).then(showSession));
-document.querySelectorAll("[data-copy]").forEach(addCopyButton);
-document.addEventListener("click", copyArn);
-document.addEventListener("submit", sendOnce);
 setTimeout(keepCurrent, main.dataset.refresh * 1000);

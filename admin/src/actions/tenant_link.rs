@@ -3,26 +3,36 @@
 //! The cluster stores only the digest of a link's secret, in the tenant's record. So a link ends with its tenant, and
 //! outlives a restore.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::net::IpAddr;
 use std::str::FromStr;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use coffer_client::tenants::{SetTenantKeyRequest, Tenant, TenantKeyTest, TenantLogin, Tenants};
+use coffer_keyring::kms::IamArn;
+use futures::future::join_all;
 use http::StatusCode;
 use ring::digest::{SHA256, digest};
 use subtle::ConstantTimeEq;
+use tokio::time::{sleep, timeout};
 
 use super::tenants::named;
 use crate::activity::{Filter, Found, Position};
 use crate::app::App;
+use crate::fleet::Link;
 use crate::login::{Buckets, origin};
 use crate::model::{Author, Event, Id, Moment, Secret, Topic};
 use crate::problem::{Problem, Result};
 
 /// Events on a page.
 const EVENTS: usize = 100;
+
+/// How long a page waits for members to ask AWS who they are, or to take a first key that has just worked.
+const MEMBERS_TIMEOUT: Duration = Duration::from_secs(4);
+
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// `CLUSTER.TENANT.SECRET`.
 pub struct Token {
@@ -38,7 +48,10 @@ pub struct LinkHolder {
     project: Id,
     cluster: Id,
     address: IpAddr,
+    link: Arc<Link>,
     tenants: Tenants,
+    /// The name of the organization that stores the tenant's data.
+    pub vendor: String,
     /// As of the start of the request, or its last change.
     pub tenant: Tenant,
 }
@@ -79,14 +92,24 @@ impl LinkHolder {
         let found = app.records.all().into_iter().find_map(|organization| {
             let project =
                 organization.projects.values().find(|one| one.clusters.contains_key(&token.cluster))?;
-            Some((organization.id, project.id, app.fleet.link(&project.clusters[&token.cluster])))
+            Some((organization.clone(), project.id, app.fleet.link(&project.clusters[&token.cluster])))
         });
         let (organization, project, link) = found.ok_or_else(ended)?;
         let tenants = link.client().map_err(unavailable)?.tenants();
         let tenant = named(&tenants, &token.tenant).await.map_err(unavailable)?;
         let tenant =
             tenant.filter(|tenant| tenant.link_digest.ct_eq(&token.digest()).into()).ok_or_else(ended)?;
-        Ok(Self { app: app.clone(), organization, project, cluster: token.cluster, address, tenants, tenant })
+        Ok(Self {
+            app: app.clone(),
+            organization: organization.id,
+            project,
+            cluster: token.cluster,
+            address,
+            link,
+            tenants,
+            vendor: organization.name.clone(),
+            tenant,
+        })
     }
 
     /// Whether the tenant still waits for its first key, and the link is young enough to set it.
@@ -94,7 +117,36 @@ impl LinkHolder {
         self.tenant.key_version == 0 && Moment::now().millis() <= self.tenant.link_sets_key_until_ms
     }
 
+    /// The identities that the tenant's role in AWS must trust; none if the members have none.
+    pub async fn aws_identities(&self) -> Result<Vec<IamArn>> {
+        if let Some(principal) = &self.app.config.aws_principal {
+            return Ok(vec![principal.0.clone()]);
+        }
+        limit(&self.app.link_calls, (&self.tenant.id, "identities"))?;
+        let keys = self.link.client().map_err(unavailable)?.key_admin();
+        let endpoints = self.link.view().endpoints();
+        let answers =
+            join_all(endpoints.values().map(|one| timeout(MEMBERS_TIMEOUT, keys.aws_identity(one)))).await;
+        let mut identities = BTreeSet::new();
+        for answer in answers {
+            // A policy that left out a member would lock the tenant on that member.
+            let answer = answer.ok().and_then(Result::ok).filter(|answer| answer.findings.is_empty());
+            let answer = answer.ok_or_else(|| {
+                let vendor = &self.vendor;
+                Problem::unavailable(format!(
+                    "A server of {vendor} can't tell its identity in AWS. Try again later, and tell {vendor} if this persists."
+                ))
+            })?;
+            identities.extend(IamArn::parse(&answer.principal_arn));
+        }
+        Ok(identities.into_iter().collect())
+    }
+
     pub async fn set_key(&mut self, (key, login): (String, TenantLogin)) -> Result<()> {
+        // The leader keeps trying a key that was named, and may have succeeded since the page was shown.
+        if !key.is_empty() && key == self.tenant.key && self.tenant.login.as_ref() == Some(&login) {
+            return Ok(());
+        }
         limit(&self.app.link_calls, &self.tenant.id)?;
         if key.is_empty() {
             return Err(Problem::missing("your key"));
@@ -118,7 +170,22 @@ impl LinkHolder {
 
     pub async fn test_key(&mut self) -> Result<Vec<TenantKeyTest>> {
         limit(&self.app.link_calls, &self.tenant.id)?;
-        self.tenants.test_key(&self.tenant.name).await.map_err(refusal)
+        let results = self.tenants.test_key(&self.tenant.name).await.map_err(refusal)?;
+        if results.iter().all(|result| result.problem.is_empty()) {
+            drop(timeout(MEMBERS_TIMEOUT, self.await_first_key()).await);
+        }
+        Ok(results)
+    }
+
+    /// A test has the leader store a first key that works. Until then, the page would still ask for one.
+    async fn await_first_key(&mut self) {
+        while self.tenant.key_version == 0 {
+            sleep(POLL_INTERVAL).await;
+            let found = named(&self.tenants, &self.tenant.name).await.ok().flatten();
+            if let Some(tenant) = found.filter(|tenant| tenant.id == self.tenant.id) {
+                self.tenant = tenant;
+            }
+        }
     }
 
     /// What members have recorded of this tenant, the newest first.

@@ -35,9 +35,10 @@ use crate::problem::{Problem, Result};
 use crate::web::{Fields, Request, Response};
 
 const STYLE: &str = include_str!("../../assets/console.css");
-const ASSETS: [(&str, &str, &str); 3] = [
+const ASSETS: [(&str, &str, &str); 4] = [
     ("/assets/console.css", "text/css; charset=utf-8", STYLE),
     ("/assets/console.js", "text/javascript; charset=utf-8", include_str!("../../assets/console.js")),
+    ("/assets/controls.js", "text/javascript; charset=utf-8", include_str!("../../assets/controls.js")),
     ("/assets/icon.svg", "image/svg+xml", include_str!("../../assets/icon.svg")),
 ];
 
@@ -52,6 +53,8 @@ pub struct Console {
 #[template(path = "problem.html")]
 struct ProblemPage<'a> {
     problem: &'a Problem,
+    /// False for the holder of a tenant's link.
+    has_account: bool,
 }
 
 impl Console {
@@ -72,7 +75,8 @@ impl Console {
     pub async fn answer(&self, request: &Request) -> Response {
         self.route(request).await.unwrap_or_else(|problem| {
             failed(
-                html(&ProblemPage { problem: &problem }).unwrap_or_else(|_| Response::empty(problem.status)),
+                html(&ProblemPage { problem: &problem, has_account: request.path() != "/tenant" })
+                    .unwrap_or_else(|_| Response::empty(problem.status)),
                 &problem,
             )
         })

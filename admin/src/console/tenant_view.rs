@@ -18,6 +18,8 @@ use crate::web::Fields;
 #[template(path = "widgets/tenant.html")]
 pub struct TenantView<'a> {
     pub tenant: &'a Tenant,
+    /// On the tenant's own page, the operator's name. That page explains errors once, instead of quoting them for each member.
+    pub vendor: Option<&'a str>,
 }
 
 impl HtmlSafe for TenantView<'_> {}
@@ -61,6 +63,11 @@ impl TenantView<'_> {
 
     fn backlog(member: &TenantOnMember) -> String {
         number(member.backlog_bytes.div_ceil(1024) as f64) + " KiB"
+    }
+
+    /// Tenants don't know what a member is.
+    fn member_noun(&self) -> &'static str {
+        if self.vendor.is_some() { "Server" } else { "Member" }
     }
 
     fn keys(&self) -> Vec<OpeningKey> {

@@ -81,6 +81,8 @@ pub struct Message {
     text: String,
     help: Option<HelpCode>,
     pub lines: Vec<String>,
+    /// Errors in the words of a program, which are shown on demand.
+    pub technical: Vec<String>,
     pub values: Vec<(&'static str, String)>,
 }
 
@@ -88,7 +90,14 @@ impl HtmlSafe for Message {}
 
 impl Message {
     pub fn success(text: impl Into<String>) -> Self {
-        Self { tone: "good", text: text.into(), help: None, lines: Vec::new(), values: Vec::new() }
+        Self {
+            tone: "good",
+            text: text.into(),
+            help: None,
+            lines: Vec::new(),
+            technical: Vec::new(),
+            values: Vec::new(),
+        }
     }
 
     pub fn warning(text: &str) -> Self {
@@ -128,6 +137,7 @@ pub struct Field {
     name: &'static str,
     label: String,
     hint: &'static str,
+    placeholder: &'static str,
     /// `select`, or the type of an input.
     kind: &'static str,
     autocomplete: &'static str,
@@ -154,6 +164,7 @@ impl Form<'_> {
             name,
             label: label.to_string(),
             hint: "",
+            placeholder: "",
             kind: "text",
             autocomplete: "off",
             is_required: true,
@@ -176,6 +187,11 @@ impl Field {
 
     pub fn hint(self, hint: &'static str) -> Self {
         Self { hint, ..self }
+    }
+
+    /// What holds if the field stays empty.
+    pub fn placeholder(self, placeholder: &'static str) -> Self {
+        Self { placeholder, ..self }
     }
 
     pub fn kind(self, kind: &'static str) -> Self {

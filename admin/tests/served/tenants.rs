@@ -1,7 +1,8 @@
-//! Tenants through the API.
+//! Tenants through the API, and through their own links.
 
 use anyhow::Result;
 use bson::doc;
+use coffer_cluster_tests::kms::{KeyServer, log_in_to};
 use coffer_keyring::kms::Region;
 use serde_json::json;
 
@@ -55,6 +56,12 @@ async fn a_tenant_is_added_moved_revoked_and_removed_and_no_database_is_named_in
     let key_by_link =
         [("action", "set"), ("key", &first.to_string()), ("identity", "arn:aws:iam::111122223333:role/a")];
     assert!(stranger.post(&link, &key_by_link).await?.text.contains("only the operator can change it"));
+    let person = admin.anonymous.as_person(OWNER).await?;
+    let project = page_of(&group);
+    let list =
+        format!("{project}/clusters/{}/tenants", person.get(&project).await?.between("/clusters/", '"')?);
+    let found = person.get(&format!("{list}?search=MERGER")).await?.text;
+    assert!(found.contains("tenant=acme#") && !found.contains("acme-eu"), "{found}");
     let feed = link.replace("/tenant", "/tenant.json");
 
     kms.disable(&second)?;
@@ -65,7 +72,7 @@ async fn a_tenant_is_added_moved_revoked_and_removed_and_no_database_is_named_in
     assert_eq!(report.json()["openingKeys"][1]["key"], first.to_string());
     let page = stranger.post(&link, &[("action", "test")]).await?;
     assert!(
-        page.text.contains("Not every member can use the key") && page.text.contains("Revoked"),
+        page.text.matches("Your key is disabled").count() == 1 && page.text.contains("Revoked"),
         "{}",
         page.text
     );
@@ -77,7 +84,6 @@ async fn a_tenant_is_added_moved_revoked_and_removed_and_no_database_is_named_in
     assert!(listed.text.contains("BAD"), "{}", listed.text);
     let alerts = format!("{group}/alerts?status=OPEN");
     owner.until(&alerts, |reply| reply.text.contains("The key of the tenant acme is revoked")).await?;
-    let person = admin.anonymous.as_person(OWNER).await?;
     person
         .until(&format!("{}/report", page_of(&group)), |reply| {
             reply.text.contains("acme: locked, because its key is denied")
@@ -94,4 +100,63 @@ async fn a_tenant_is_added_moved_revoked_and_removed_and_no_database_is_named_in
     assert!(!activity.text.contains("merger"), "{}", activity.text);
     admin.stop().await?;
     cluster.finish_expecting(&["tenant_revoked"])
+}
+
+/// The text of the first element that begins with `start` and ends before `end`.
+fn unescaped(page: &Reply, start: &str, end: char) -> Result<String> {
+    let entities = [("&#60;", "<"), ("&#62;", ">"), ("&#34;", "\""), ("&#39;", "'"), ("&#38;", "&")];
+    Ok(entities
+        .into_iter()
+        .fold(page.between(start, end)?, |text, (entity, sign)| text.replace(entity, sign)))
+}
+
+#[tokio::test]
+#[ignore = "needs `vault` on PATH"]
+async fn real_vault_takes_the_commands_on_a_tenants_page() -> Result<()> {
+    let vault = KeyServer::start("real-vault");
+    let cluster =
+        lone_member("admin-real-vault").settings(|settings| log_in_to(settings, &vault)).start().await?;
+    let mut admin = Admin::start(&cluster).await?;
+    let group = admin.project("Shop").await?;
+    admin.adopt(&group, "orders", &cluster.endpoints()).await?;
+    let others = "vault read auth/jwt/config; vault read auth/jwt/role/coffer; vault policy read coffer";
+    let noted = cluster.folder().join("others").display().to_string();
+    vault.ask("shell", &format!("({others}) >{noted}"));
+    let server = vault.key.split('/').nth(2).unwrap_or_default();
+    let all = format!("/api/coffer/v1{group}/clusters/orders/tenants");
+    let stranger = admin.anonymous.clone();
+
+    // One tenant uses an engine that exists, and the other a new one.
+    for (name, engine) in [("acme", ""), ("globex", "keys/eu")] {
+        admin.owner.ok("POST", &all, json!({ "name": name, "databasePatterns": [name] })).await?;
+        let link = text(&admin.owner.ok("POST", &format!("{all}/{name}/link"), json!({})).await?["url"]);
+        let link = link.replace(&stranger.origin(), "");
+        let steps = format!(
+            "{link}&service=vault&address=https://{server}/ui/vault/dashboard&name={name}&engine={engine}"
+        );
+        let page = stranger.get(&steps).await?;
+        let field = |name: &str| unescaped(&page, &format!("name=\"{name}\" value=\""), '"');
+        let [key, role, mount] = [field("key")?, field("identity")?, field("mount")?];
+        let form = [("action", "set"), ("key", &key), ("identity", &role), ("mount", &mount)];
+        let refused = stranger.post(&steps, &form).await?.text;
+        assert_eq!(refused.matches("refuses the login").count(), 1, "{refused}");
+
+        let commands = unescaped(&page, "<pre>", '<')?;
+        for _ in 0..2 {
+            vault.ask("shell", &commands);
+            let connected = stranger.post(&steps, &form).await?.text;
+            assert!(
+                connected.contains("Your key works") && !connected.contains("Name your key"),
+                "{connected}"
+            );
+        }
+        cluster.client()?.database(name).collection("c").insert_one(doc! {}).await?;
+    }
+    assert_eq!(
+        admin.owner.ok("POST", &format!("{all}/acme/tests"), json!({})).await?["results"][0]["problem"],
+        ""
+    );
+    vault.ask("shell", &format!("({others}) | cmp - {noted}"));
+    admin.stop().await?;
+    cluster.finish()
 }

@@ -327,7 +327,7 @@ async function allClear() {
   await inspect("verified-report");
 }
 
-/** The tenant's role is created only when its own page has shown its external ID. */
+/** The tenant's role is created only when its own page has shown the policies. */
 async function tenants() {
   await createProject();
   for (const link of ["orders", "Tenants"]) await follow(link);
@@ -339,17 +339,32 @@ async function tenants() {
   const [project, link] = [page.url(), await shown("Link")];
   await inspect("tenant-waits");
   await page.goto(link);
-  await fill("Your key", scene.key);
-  await fill("The role", ROLE);
-  await press("Set and test the key");
-  await see("Not every member can use the key");
+  await inspect("tenant-own-choice");
+  await follow("Vault or OpenBao");
+  await fill("Address of your Vault", "https://vault.example.com:8200/ui/vault/dashboard");
+  await fill("Name of the key", "orders");
+  await press("Show the next steps");
+  assert.match(await shown("Commands"), /path "transit\/decrypt\/orders"/);
+  assert.doesNotMatch(await page.locator("main").innerText(), /ARN|external ID/);
+  await inspect("tenant-own-vault");
+  await follow("AWS KMS");
+  await fill("ARN of your key", "alias/orders");
+  await press("Show the next steps");
+  await see("This is not the ARN of a key");
+  await fill("ARN of your key", scene.key);
+  await press("Show the next steps");
+  const connect = async () => (await fill("ARN of the role", ROLE), press("Connect and test the key"));
+  await connect();
+  await see("can't assume your role");
   await inspect("tenant-own-setup");
-  const policy = (statement) => JSON.stringify({ Version: "2012-10-17", Statement: [{ Effect: "Allow", ...statement }] });
-  const Condition = { StringEquals: { "sts:ExternalId": await shown("The external ID") } };
-  await createRole(policy({ Principal: { AWS: ROLE.replace("role/owner", "root") }, Action: "sts:AssumeRole", Condition }));
-  await permitRole(policy({ Action: ["kms:Encrypt", "kms:Decrypt"], Resource: scene.key }));
-  await press("Test the key");
-  await see("Every member has used the key");
+  const permissions = await shown("Permissions policy");
+  await createRole(await shown("Trust policy"));
+  await connect();
+  await see("Your role may not use the key");
+  await permitRole(permissions);
+  await connect();
+  await see("Your key works");
+  await inspect("tenant-own-open");
   await page.goto(project);
   const becomes = (name) => until(async () => (await follow("Tenants"), page.getByRole("row", { name }).count()));
   await becomes(/^acme Open 0/);
@@ -361,6 +376,7 @@ async function tenants() {
   await follow("acme");
   await inspect("tenant-revoked");
   await page.goto(link);
+  await see("Your key is disabled");
   await inspect("tenant-own-revoked");
   await page.goto(project);
   await fill("Type its name", "acme");

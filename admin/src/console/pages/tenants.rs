@@ -7,6 +7,7 @@ use crate::actions::tenants;
 use crate::console::html;
 use crate::console::tenant_view::{TenantView, tested, wanted_key};
 use crate::console::visit::{Done, Next, Visit};
+use crate::console::widgets::number;
 use crate::model::{Cluster, Right, listed};
 use crate::problem::Result;
 use crate::web::Response;
@@ -29,17 +30,37 @@ impl TenantsPage<'_> {
         self.tenants.iter().flatten().find(|tenant| tenant.name == name)
     }
 
-    fn shown(&self) -> Vec<&Tenant> {
+    /// The tenants that have the searched text in their name, their key, or the name of a database.
+    fn found(&self) -> impl Iterator<Item = &Tenant> {
         let search = self.v.query.get("search").trim().to_lowercase();
-        self.tenants.iter().flatten().filter(|tenant| tenant.name.contains(&search)).take(SHOWN).collect()
+        self.tenants.iter().flatten().filter(move |tenant| {
+            let mut texts = [&tenant.name, &tenant.key].into_iter().chain(&tenant.databases);
+            texts.any(|text| text.to_lowercase().contains(&search))
+        })
+    }
+
+    fn shown(&self) -> Vec<&Tenant> {
+        self.found().take(SHOWN).collect()
+    }
+
+    /// What the table leaves out, if anything.
+    fn omission(&self) -> Option<String> {
+        match self.found().count() {
+            0 => Some("No tenant matches this search.".to_owned()),
+            1..=SHOWN => None,
+            count => Some(format!(
+                "These are the first {SHOWN} of {}. Search for the others.",
+                number(count as f64)
+            )),
+        }
     }
 
     fn needs_search(&self) -> bool {
-        self.tenants.as_ref().is_ok_and(|all| all.len() > SHOWN)
+        self.tenants.as_ref().is_ok_and(|all| all.len() > 1)
     }
 
     fn view(tenant: &Tenant) -> TenantView<'_> {
-        TenantView { tenant }
+        TenantView { tenant, vendor: None }
     }
 
     fn names(tenant: &Tenant) -> String {

@@ -17,7 +17,7 @@ use coffer_testkit::ports::reserve_ports;
 use serde_json::{Value, json};
 use tokio::process::Command;
 
-pub use self::http::Caller;
+pub use self::http::{Caller, Reply};
 
 pub const OWNER: &str = "ada@example.com";
 pub const PASSWORD: &str = "correct horse battery";

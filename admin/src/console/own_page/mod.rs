@@ -1,13 +1,19 @@
 //! What a tenant's link leads to: its own page, and the same as JSON. Nothing here shows another tenant, or the project.
 
+mod advice;
+mod aws;
+mod setup;
+mod vault;
+
 use askama::Template;
 use coffer_client::tenants::{Tenant, opening_keys, state_name, summary};
 use http::StatusCode;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 
+use self::setup::Setup;
 use super::prose::Prose;
-use super::tenant_view::{TenantView, tested, wanted_key};
+use super::tenant_view::{TenantView, wanted_key};
 use super::widgets::{Form, Message};
 use super::{Console, failed, html};
 use crate::actions::tenant_link::LinkHolder;
@@ -19,26 +25,27 @@ use crate::web::{Fields, Request, Response};
 #[derive(Template)]
 #[template(path = "own_page.html")]
 struct OwnPage<'a> {
+    vendor: &'a str,
     tenant: &'a Tenant,
     view: TenantView<'a>,
     message: Option<Message>,
     token: &'a str,
-    setup: Option<Form<'a>>,
-    test: Form<'a>,
-    /// Who the members are in AWS, if the console's configuration says.
-    principal: Option<String>,
+    setup: Option<Setup<'a>>,
+    test: Option<Form<'a>>,
     found: Found,
+    shows_older_events: bool,
     now: Moment,
 }
 
 pub async fn page(console: &Console, request: &Request, form: Option<Fields>) -> Result<Response> {
-    let (query, said) = (request.query(), Mutex::default());
+    let query = request.query();
     let mut holder = LinkHolder::admit(&console.app, query.get("token"), request.address).await?;
     let outcome = match &form {
         Some(form) => Some(act(&mut holder, form).await),
         None => None,
     };
     let sent = form.unwrap_or_default();
+    let said = Mutex::default();
     let form = |action| Form {
         target: request.target(),
         token: "",
@@ -47,15 +54,26 @@ pub async fn page(console: &Console, request: &Request, form: Option<Fields>) ->
         obstacle: None,
         said: &said,
     };
+    let tenant = &holder.tenant;
+    let setup =
+        if holder.may_set_key() { Some(Setup::new(&holder, &query, form("set")).await) } else { None };
+    let message = match &outcome {
+        Some(outcome) => Some(outcome.clone().unwrap_or_else(|problem| (&problem).into())),
+        // Before a first key, only the leader tries one, and the steps may be about another key by now.
+        None if tenant.key_version == 0 => None,
+        None => advice::of_problems(&holder.vendor, tenant.members.iter().map(|member| &member.problem)),
+    };
+    let has_test = !tenant.key.is_empty() && !setup.as_ref().is_some_and(Setup::has_test);
     let page = html(&OwnPage {
-        tenant: &holder.tenant,
-        view: TenantView { tenant: &holder.tenant },
-        message: outcome.clone().map(|outcome| outcome.unwrap_or_else(|problem| (&problem).into())),
+        vendor: &holder.vendor,
+        tenant,
+        view: TenantView { tenant, vendor: Some(&holder.vendor) },
+        message,
         token: query.get("token"),
-        setup: holder.may_set_key().then(|| form("set")),
-        test: form("test"),
-        principal: console.app.config.aws_principal.as_ref().map(|principal| principal.0.to_string()),
+        setup,
+        test: has_test.then(|| form("test")),
         found: holder.events(query.optional("start")?).await?,
+        shows_older_events: query.find("start").is_some(),
         now: Moment::now(),
     })?;
     Ok(match outcome {
@@ -70,7 +88,11 @@ async fn act(holder: &mut LinkHolder, form: &Fields) -> Result<Message> {
         "test" => {}
         _ => return Err(Problem::invalid("This page has no such form.")),
     }
-    Ok(tested(&holder.test_key().await?))
+    let results = holder.test_key().await?;
+    let vendor = &holder.vendor;
+    Ok(advice::of_problems(vendor, results.iter().map(|result| &result.problem)).unwrap_or_else(|| {
+        Message::success(format!("Your key works: every server of {vendor} has used it just now."))
+    }))
 }
 
 /// For programs, which can send the token as a bearer's so that it is in no URL.
