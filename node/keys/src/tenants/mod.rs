@@ -17,6 +17,7 @@ mod image_transfer;
 mod leader;
 mod login;
 mod monitor;
+mod opening;
 mod promotion;
 mod registry;
 mod repair;
@@ -26,6 +27,7 @@ mod roster;
 mod store;
 mod supervise;
 mod unlock_queue;
+mod wake_queue;
 
 pub use self::calls::{create, remove, set_key, set_link, test_key, try_key};
 pub use self::image_transfer::send_image;

@@ -13,13 +13,15 @@ use coffer_proto::internal::v1::TenantRecord;
 use coffer_replica::system_records::Expect;
 use coffer_replica::{Serving, now_ms};
 use coffer_verdict::{Policy, TenantMachine, TenantStance};
+use tokio::sync::{Notify, OwnedSemaphorePermit};
 use tokio::task::{JoinSet, spawn_blocking};
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep_until, timeout};
 
 use super::login::{Probe, TenantService};
 use super::registry::AwakeTenant;
 use super::rewrap::rewrap;
 use super::unlock_queue::UnlockQueue;
+use super::wake_queue::PLACE_TIMEOUT;
 use super::{TENANT_PROBES, store};
 use crate::Keys;
 use crate::alerts::AlertKind;
@@ -71,14 +73,20 @@ impl Monitor {
         }
     }
 
-    /// Runs until the key is evicted. Unlocking waits for its turn in `unlocks`, and delays no probe.
-    pub(super) async fn run(mut self, unlocks: Arc<UnlockQueue>) {
+    /// Runs until the key is evicted. `place` is that of its first probe. Unlocking waits for its turn in `unlocks`, and delays no probe.
+    pub(super) async fn run(mut self, place: OwnedSemaphorePermit, unlocks: Arc<UnlockQueue>) {
         let (tenant, engine) = (self.tenant.clone(), self.serving.engine.clone());
+        let probed = Notify::new();
+        let leave_place = async {
+            drop(timeout(PLACE_TIMEOUT, probed.notified()).await);
+            drop(place);
+            std::future::pending().await
+        };
         let unlock = async {
             loop {
                 tenant.unlock.notified().await;
                 let wanted_before = engine.tenants().last_wanted(tenant.id);
-                // A waiting request wants the key again whenever another tenant is unlocked, and each review notifies.
+                // A waiting request wants the key again whenever another tenant is unlocked, and the next review notifies.
                 let needed = async {
                     while engine.tenants().last_wanted(tenant.id) == wanted_before {
                         tenant.unlock.notified().await;
@@ -101,11 +109,12 @@ impl Monitor {
                 }
                 let began = Instant::now();
                 next = began + self.probe(began).await;
+                probed.notify_one();
             }
         };
         // The first probe is due now, and a timer would wait for its next tick.
         tenant.probe.notify_one();
-        tokio::select! { () = unlock => {} () = probe => {} }
+        tokio::select! { () = unlock => {} () = probe => {} () = leave_place => {} }
     }
 
     async fn evict(&self) -> bool {

@@ -4,12 +4,15 @@ use std::time::Duration;
 
 use coffer_proto::internal::v1::{ReportTenantsRequest, ReportTenantsResponse, TenantReport};
 use coffer_replica::{Deadline, PeerCall, Serving};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::report::{PEER_LIMIT, is_well, report};
 use crate::Keys;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+/// The pause is at least so many times as long as the reports took. Those of thousands of tenants would otherwise slow the learner down.
+const PAUSE_FACTOR: u32 = 4;
 
 /// Waits until the member `peer` has applied what its tenants have missed, and can fetch their keys.
 ///
@@ -27,6 +30,7 @@ pub async fn await_serving(
     let index = serving.engine.databases().published_index();
     let request = ReportTenantsRequest { all: true, tenant_id: 0 };
     loop {
+        let began = Instant::now();
         let asked = async {
             let mut call = PeerCall::new(&keys.member, peer, PEER_LIMIT.min(deadline.left()))?;
             call.await_applied(index).await?;
@@ -36,10 +40,11 @@ pub async fn await_serving(
             Ok(learner) => check(&report(keys, serving, request), &learner),
             Err(error) => Err(format!("it has not applied the log ({error})")),
         };
-        if result.is_ok() || deadline.left() < 4 * POLL_INTERVAL {
+        let pause = POLL_INTERVAL.max(began.elapsed() * PAUSE_FACTOR);
+        if result.is_ok() || deadline.left() < pause + (4 * POLL_INTERVAL).max(pause) {
             return result;
         }
-        sleep(POLL_INTERVAL).await;
+        sleep(pause).await;
     }
 }
 

@@ -21,7 +21,7 @@ pub(crate) struct Registry {
     pub(super) awake: Mutex<BTreeMap<TenantId, Arc<AwakeTenant>>>,
     /// A tenant that is not awake is idle, unless its record is newer than this revision.
     pub(super) known_revision: AtomicU64,
-    /// The awake tenants that were not open, or had a problem, at their last review. Peers ask for these every two seconds.
+    /// The awake tenants that were neither open nor opening, or had a problem, at their last review. Peers ask for these every two seconds.
     pub(super) unwell: Mutex<BTreeSet<TenantId>>,
     /// The alerts of all tenants, including the idle ones.
     pub(super) alerts: Mutex<TenantAlerts>,

@@ -37,7 +37,7 @@ pub fn report(keys: &Keys, serving: &Serving, request: ReportTenantsRequest) -> 
         id => Vec::from_iter(keys.tenants.get(TenantId(id))),
     };
     let reports = awake.iter().map(|tenant| of_member(keys, serving, tenant, status(serving, tenant)));
-    let mut tenants: Vec<_> = reports.filter(|report| request.all || !is_well(report)).collect();
+    let mut tenants: Vec<_> = reports.filter(|report| request.all || concerns_peers(report)).collect();
     if request.all {
         let is_wanted = |id: u64| request.tenant_id == 0 || request.tenant_id == id;
         tenants.extend(last_seen_revoked(keys).filter(|report| is_wanted(report.tenant_id)));
@@ -51,7 +51,15 @@ pub fn report(keys: &Keys, serving: &Serving, request: ReportTenantsRequest) -> 
     ReportTenantsResponse { tenants, known_revision, databases_catching_up }
 }
 
-/// Whether peers need not hear of a tenant.
+/// Whether peers must hear of a tenant every two seconds. Thousands can be waiting to be unlocked, which is of no use to peers.
+pub(super) fn concerns_peers(report: &TenantReport) -> bool {
+    let is_normal = |member: &TenantOnMember| {
+        matches!(member.state(), TenantState::Open | TenantState::Opening) && member.problem.is_empty()
+    };
+    !report.member.as_ref().is_some_and(is_normal)
+}
+
+/// Whether a tenant is open, and its last probe has succeeded.
 pub(super) fn is_well(report: &TenantReport) -> bool {
     report
         .member

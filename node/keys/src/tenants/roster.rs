@@ -13,6 +13,7 @@ use coffer_replica::Serving;
 use coffer_replica::scheduler::{Rounds, Turn, WorkKind};
 use coffer_storage::TenantRecords;
 use coffer_verdict::Policy;
+use tokio::sync::OwnedSemaphorePermit;
 use tokio::task::{AbortHandle, JoinSet, spawn_blocking};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -20,6 +21,7 @@ use super::monitor::Monitor;
 use super::registry::AwakeTenant;
 use super::store;
 use super::unlock_queue::UnlockQueue;
+use super::wake_queue::WakeQueue;
 use crate::Keys;
 
 /// If more records change at once, they come from a start or a snapshot, and nobody waits for their probes.
@@ -73,6 +75,7 @@ pub(super) struct Roster<'a> {
     known: HashMap<TenantId, String>,
     tasks: JoinSet<TenantId>,
     handles: BTreeMap<TenantId, AbortHandle>,
+    wakes: WakeQueue,
     unlocks: Arc<UnlockQueue>,
     /// When it last looked for tenants to evict.
     evicted: Instant,
@@ -89,6 +92,7 @@ impl<'a> Roster<'a> {
             known,
             tasks,
             handles,
+            wakes: WakeQueue::new(),
             unlocks: Arc::new(UnlockQueue::new()),
             evicted: Instant::now(),
         }
@@ -99,12 +103,11 @@ impl<'a> Roster<'a> {
         self.handles.len() > self.limit()
     }
 
-    /// Waits until a monitor has ended, because its tenant was evicted.
-    pub(super) async fn ended(&mut self) {
-        match self.tasks.join_next().await {
-            Some(Ok(id)) => self.note_eviction(id),
-            Some(Err(_)) => {}
-            None => std::future::pending().await,
+    /// Waits until a monitor has ended because its tenant was evicted, or until another one can start.
+    pub(super) async fn changed(&mut self) {
+        tokio::select! {
+            Some(ended) = self.tasks.join_next() => ended.into_iter().for_each(|id| self.note_eviction(id)),
+            () = self.wakes.ready() => {}
         }
     }
 
@@ -112,7 +115,7 @@ impl<'a> Roster<'a> {
         self.end(id);
         // Somebody came while it was still in the registry.
         if self.serving.engine.tenants().last_wanted(id).is_some() {
-            self.wake(id);
+            self.wakes.add(id);
         }
     }
 
@@ -128,7 +131,10 @@ impl<'a> Roster<'a> {
         if let Some(records) = engine.system().tenants().ok().filter(|now| !Arc::ptr_eq(now, &self.records)) {
             self.follow(records);
         }
-        wanted.into_iter().for_each(|id| self.wake(id));
+        wanted.into_iter().filter(|id| !self.handles.contains_key(id)).for_each(|id| self.wakes.add(id));
+        while let Some((id, place)) = self.wakes.next() {
+            self.wake(id, place);
+        }
     }
 
     /// Evicts the keys that were needed least recently, while too many tenants are awake.
@@ -168,7 +174,7 @@ impl<'a> Roster<'a> {
                 *tenant.record.lock() = (record.clone(), *revision);
                 tenant.probe.notify_one();
             } else if wakes_all || is_wanted || record.is_converting {
-                self.wake(id);
+                self.wakes.add(id);
             }
         }
         for (former, _) in replaced {
@@ -190,14 +196,14 @@ impl<'a> Roster<'a> {
         known_revision.store(if records.all().len() == 0 { 0 } else { newest }, Ordering::Release);
     }
 
-    fn wake(&mut self, id: TenantId) {
+    fn wake(&mut self, id: TenantId, place: OwnedSemaphorePermit) {
         let found = self.known.get(&id).and_then(|name| self.records.named(name));
         let Some((record, revision)) = found.filter(|_| !self.handles.contains_key(&id)) else { return };
         self.serving.engine.tenants().want(id);
         let tenant = AwakeTenant::new(record.clone(), *revision);
         self.keys.tenants.awake.lock().insert(id, tenant.clone());
         let task = Monitor::new(self.keys.clone(), self.serving.clone(), tenant, self.policy)
-            .run(self.unlocks.clone());
+            .run(place, self.unlocks.clone());
         self.handles.insert(
             id,
             self.tasks.spawn(async move {

@@ -15,8 +15,9 @@ use coffer_verdict::Policy;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::alerts::listed;
+use super::opening::OpeningTenants;
 use super::registry::AwakeTenant;
-use super::report::{is_well, of_member, of_peers, status};
+use super::report::{concerns_peers, of_member, of_peers, status};
 use super::roster::{Roster, wake_idle_in_turn};
 use crate::Keys;
 use crate::alerts::AlertKind;
@@ -65,7 +66,7 @@ async fn follow(keys: &Arc<Keys>, serving: &Arc<Serving>, policy: Policy) -> Str
     loop {
         changes.mark_unchanged();
         roster.update();
-        let is_due = !tenants.changed().is_empty() || !reviews.unsettled.is_empty() || roster.is_crowded();
+        let is_due = !tenants.changed().is_empty() || reviews.have_work() || roster.is_crowded();
         if is_due && Instant::now() >= next_review {
             keys.tenants.alerts.lock().retain(|id| roster.knows(id));
             // Without the replica set's key it would not come back, and an outage must stop no member.
@@ -78,7 +79,7 @@ async fn follow(keys: &Arc<Keys>, serving: &Arc<Serving>, policy: Policy) -> Str
         }
         tokio::select! {
             _ = changes.changed() => {}
-            () = roster.ended() => {}
+            () = roster.changed() => {}
             () = tenants.wanted().added() => {}
             () = tenants.changed().added(), if !is_due => {}
             () = sleep_until(next_review), if is_due => {}
@@ -91,17 +92,25 @@ async fn follow(keys: &Arc<Keys>, serving: &Arc<Serving>, policy: Policy) -> Str
 struct Reviews {
     /// The tenants whose state can change without an announcement, such as when the last holder of a key ends.
     unsettled: BTreeSet<TenantId>,
+    /// The same for tenants that are being opened. After a crash or a copy these can be all, and for minutes.
+    opening: OpeningTenants,
     /// The awake tenants whose key this member lacks, with their names.
     locked: BTreeMap<TenantId, String>,
 }
 
 impl Reviews {
+    fn have_work(&self) -> bool {
+        !self.unsettled.is_empty() || !self.opening.is_empty()
+    }
+
     /// Unlocks what can be unlocked, and sets the alerts. Returns which keys a lock has failed to remove.
     fn run(&mut self, keys: &Keys, serving: &Serving) -> Option<String> {
         let mut due = serving.engine.tenants().changed().take();
         due.append(&mut self.unsettled);
+        due.extend(self.opening.due(|id| serving.engine.tenants().last_wanted(id)));
         let mut lingering = Vec::new();
         for id in due {
+            self.opening.remove(id);
             self.locked.remove(&id);
             if let Some(tenant) = keys.tenants.get(id) {
                 lingering.extend(self.review(keys, serving, &tenant));
@@ -122,7 +131,9 @@ impl Reviews {
     /// Returns the problem if a lock has failed to remove the tenant's key.
     fn review(&mut self, keys: &Keys, serving: &Serving, tenant: &AwakeTenant) -> Option<String> {
         let name = tenant.name();
+        let last_wanted = serving.engine.tenants().last_wanted(tenant.id);
         let status = status(serving, tenant);
+        let is_opening = status.state() == TenantState::Opening;
         let has_key = status.key_version.is_some();
         if has_key && (status.locked > 0 || status.converting > 0) {
             tenant.unlock.notify_one();
@@ -132,18 +143,19 @@ impl Reviews {
         }
         let is_locking =
             (has_key || status.key_state == TenantState::Locking) && tenant.status.lock().lingered.is_some();
-        if is_locking || !status.is_settled() {
+        if is_opening && !is_locking {
+            self.opening.add(tenant.id, last_wanted);
+        } else if is_locking || !status.is_settled() {
             self.unsettled.insert(tenant.id);
         }
         let lingering =
             (is_locking && is_overdue(tenant)).then(|| format!("the key of {name} is still in memory"));
         let mut stuck = Vec::from_iter(lingering.clone());
         stuck.extend(status.damage.is_some().then(|| format!("a database of {name} is damaged")));
-        let is_opening = status.state() == TenantState::Opening;
         let report = of_member(keys, serving, tenant, status);
-        match is_well(&report) {
-            true => keys.tenants.unwell.lock().remove(&tenant.id),
-            false => keys.tenants.unwell.lock().insert(tenant.id),
+        match concerns_peers(&report) {
+            true => keys.tenants.unwell.lock().insert(tenant.id),
+            false => keys.tenants.unwell.lock().remove(&tenant.id),
         };
         stuck.extend(report.is_full.then(|| format!("the backlog of {name} is full")));
         // A database that is being opened may turn out to be damaged again.

@@ -1,0 +1,67 @@
+//! Decides which tenants get their monitors next.
+//!
+//! After a crash or a copy, all tenants can need their keys at once. Thousands of first probes would wait on the runtime in front of Raft's
+//! heartbeats, and cause elections.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use coffer_keyring::TenantId;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+/// The first probes that run at once.
+const PLACES: usize = 32;
+
+/// After this time a first probe leaves its place to the next, so that a key service that hangs hardly delays other tenants.
+pub(super) const PLACE_TIMEOUT: Duration = Duration::from_millis(250);
+
+pub(super) struct WakeQueue {
+    /// The last one is next. A request adds its tenant again, and so overtakes the thousands that nobody waits for.
+    waiting: Vec<TenantId>,
+    places: Arc<Semaphore>,
+}
+
+impl WakeQueue {
+    pub(super) fn new() -> Self {
+        Self { waiting: Vec::new(), places: Arc::new(Semaphore::new(PLACES)) }
+    }
+
+    pub(super) fn add(&mut self, id: TenantId) {
+        self.waiting.push(id);
+    }
+
+    /// The next tenant with a place for its first probe, if there are both. A tenant that was added twice comes twice.
+    pub(super) fn next(&mut self) -> Option<(TenantId, OwnedSemaphorePermit)> {
+        let place = self.places.clone().try_acquire_owned().ok()?;
+        Some((self.waiting.pop()?, place))
+    }
+
+    /// Waits until [`Self::next`] has a tenant.
+    pub(super) async fn ready(&self) {
+        if self.waiting.is_empty() {
+            return std::future::pending().await;
+        }
+        drop(self.places.acquire().await);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt;
+
+    use super::*;
+
+    #[test]
+    fn few_tenants_start_at_once_and_one_that_is_wanted_again_is_next() {
+        let mut queue = WakeQueue::new();
+        assert!(queue.ready().now_or_never().is_none());
+        (1..=10_000).for_each(|id| queue.add(TenantId(id)));
+        let mut started = Vec::from_iter(std::iter::from_fn(|| queue.next()));
+        assert_eq!(started.len(), PLACES);
+        queue.add(TenantId(7));
+        assert!(queue.ready().now_or_never().is_none());
+        started.pop();
+        assert!(queue.ready().now_or_never().is_some());
+        assert_eq!(queue.next().map(|(id, _)| id), Some(TenantId(7)));
+    }
+}
