@@ -6,14 +6,49 @@ use coffer_client::tenants::{
 };
 use coffer_proto::ErrorCode;
 use coffer_proto::check::Check;
+use futures::future::try_join_all;
 
 use super::Scope;
 use super::tenant_link::Token;
+use crate::fleet::TenantEntry;
 use crate::model::{self, Event, Right, Topic};
 use crate::problem::{Problem, Result};
 
 /// Above every valid name of a tenant or a key. They go into the activity before a cluster has checked them.
 const MAX_TEXT: usize = 2048;
+
+/// The result of a search.
+pub struct Matches {
+    /// The first of those that match, sorted by name.
+    pub first: Vec<Tenant>,
+    /// How many match, and how many the cluster has.
+    pub matching: usize,
+    pub total: usize,
+}
+
+/// Finds the tenants that have `text` in their name, their key, or the name of a database. Their states are always current. Among many
+/// tenants, one that is only a minute old may be found only by its whole name.
+pub async fn search(scope: &Scope, cluster: &str, text: &str, limit: usize) -> Result<Matches> {
+    let text = text.trim().to_lowercase();
+    let tenants = connect(scope, cluster).await?;
+    let link = scope.app.fleet.link(scope.project()?.cluster(cluster)?);
+    let Some(known) = link.known_tenants() else {
+        let mut first = link.list_tenants().await?;
+        let total = first.len();
+        first.retain(|tenant| TenantEntry::of(tenant).matches(&text));
+        let matching = first.len();
+        first.truncate(limit);
+        return Ok(Matches { first, matching, total });
+    };
+    let others = known.iter().filter(|entry| entry.name != text && entry.matches(&text));
+    let names = std::iter::once(&text).chain(others.clone().take(limit).map(|entry| &entry.name));
+    let found = try_join_all(names.map(|name| named(&tenants, name))).await?;
+    let mut first = Vec::from_iter(found.into_iter().flatten());
+    let matching = first.len() + others.count().saturating_sub(limit);
+    first.truncate(limit);
+    first.sort_by(|one, other| one.name.cmp(&other.name));
+    Ok(Matches { first, matching, total: known.len() })
+}
 
 /// For everybody who sees the project.
 pub async fn list(scope: &Scope, cluster: &str) -> Result<Vec<Tenant>> {

@@ -31,9 +31,8 @@ impl TenantKeyReader {
             return Duration::ZERO;
         }
         let Some(source) = place.source(app, leader.id) else { return Duration::ZERO };
-        let Ok(client) = link.client() else { return RETRY_PERIOD };
         let began = Instant::now();
-        match client.tenants().list("").await {
+        match link.list_tenants().await {
             Ok(tenants) => {
                 let holdings = holdings(&source.cluster_name, &tenants);
                 app.activity.track(

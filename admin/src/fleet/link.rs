@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use coffer_client::keys::KeyWorkResponse;
 use coffer_client::status::StatusResponse;
+use coffer_client::tenants::Tenant;
 use coffer_client::{Client, ClientOptions, KeyAdmin};
 use coffer_proto::check::Check;
 use futures::future::join_all;
@@ -14,6 +15,7 @@ use tokio::time::timeout;
 
 use super::contents::Contents;
 use super::history::History;
+use super::long_list::{LongList, TenantEntry};
 use super::view::{Details, MemberView, View};
 use crate::config::Config;
 use crate::model::{Cluster, Moment};
@@ -32,6 +34,11 @@ const DETAILS_PERIOD: Duration = Duration::from_secs(60);
 /// Contents are read this often while a page shows them, which waits this long.
 const CONTENTS_PERIOD: Duration = Duration::from_secs(5);
 const CONTENTS_WAIT: Duration = Duration::from_millis(100);
+
+/// Up to so many tenants and databases are listed anew for each page.
+const FEW_TENANTS: usize = 100;
+const FEW_DATABASES: usize = 1000;
+
 /// More than a replica set has.
 const MAX_MEMBERS: usize = 64;
 
@@ -45,6 +52,9 @@ pub struct Link {
     pub recorded: Mutex<Recorded>,
     /// When a page last asked for the contents.
     contents_wanted: Mutex<Option<Instant>>,
+    tenants: LongList<TenantEntry>,
+    /// Their ids and names.
+    databases: LongList<(u64, String)>,
     /// When the details were read, and at which [`Link::marks`]. Held while they are read, so that old ones can't win.
     details_read: tokio::sync::Mutex<Option<(Instant, Marks)>>,
     /// Held while the project's settings are applied.
@@ -84,6 +94,8 @@ impl Link {
             client: OnceLock::new(),
             history: Mutex::default(),
             recorded: Mutex::default(),
+            tenants: LongList::new(FEW_TENANTS),
+            databases: LongList::new(FEW_DATABASES),
             contents_wanted: Mutex::default(),
             view: Mutex::new(Arc::new(View { members, ..View::default() })),
             details_read: tokio::sync::Mutex::default(),
@@ -143,6 +155,8 @@ impl Link {
             learn_members(view);
             if view.leader().is_none() {
                 view.contents = None;
+                self.tenants.forget();
+                self.databases.forget();
             }
         });
         lock(&self.history).add(&self.view(), Moment::now());
@@ -185,13 +199,39 @@ impl Link {
         drop(timeout(CONTENTS_WAIT, read).await);
     }
 
-    /// The names of its databases by their ids; none unless a leader answers in time.
-    pub async fn database_names(&self) -> BTreeMap<u64, String> {
-        let listed = async {
-            self.view().leader()?;
-            timeout(STATUS_LIMIT, self.client().ok()?.list_databases()).await.ok()?.ok()
+    /// The names of its databases by their ids; none unless a leader answers in time. Among thousands, the newest can be missing.
+    pub async fn database_names(self: Arc<Self>) -> BTreeMap<u64, String> {
+        let Some(kept) = self.databases.kept() else {
+            return self.list_databases().await.into_iter().flatten().collect();
         };
-        listed.await.into_iter().flatten().map(|database| (database.id, database.name)).collect()
+        if self.databases.claim_refresh(Instant::now()) {
+            tokio::spawn(async move { self.list_databases().await });
+        }
+        kept.iter().cloned().collect()
+    }
+
+    async fn list_databases(&self) -> Option<Vec<(u64, String)>> {
+        self.view().leader()?;
+        let all = timeout(STATUS_LIMIT, self.client().ok()?.list_databases()).await.ok()?.ok()?;
+        let names = Vec::from_iter(all.into_iter().map(|database| (database.id, database.name)));
+        self.databases.replace(names.iter().cloned());
+        Some(names)
+    }
+
+    /// All tenants, as they are now.
+    pub async fn list_tenants(&self) -> Result<Vec<Tenant>> {
+        let all = self.client()?.tenants().list("").await?;
+        self.tenants.replace(all.iter().map(TenantEntry::of));
+        Ok(all)
+    }
+
+    /// The tenants of an earlier list, if there are too many to list them for each page.
+    pub fn known_tenants(self: &Arc<Self>) -> Option<Arc<[TenantEntry]>> {
+        if self.tenants.claim_refresh(Instant::now()) {
+            let link = self.clone();
+            tokio::spawn(async move { link.list_tenants().await.map(drop) });
+        }
+        self.tenants.kept()
     }
 
     pub async fn are_details_due(&self) -> bool {

@@ -6,6 +6,7 @@ mod denial;
 mod findings;
 mod history;
 mod link;
+mod long_list;
 mod view;
 
 use std::collections::HashMap;
@@ -15,6 +16,7 @@ pub use denial::{Denial, region_help};
 pub use findings::Findings;
 pub use history::{Incident, Point};
 pub use link::{Link, connect};
+pub use long_list::TenantEntry;
 #[cfg(test)]
 pub use view::examples;
 pub use view::{Health, MemberView, View, is_same_key};

@@ -2,8 +2,10 @@
 
 use anyhow::Result;
 use bson::doc;
+use coffer_client::tenants::CreateTenantRequest;
 use coffer_cluster_tests::kms::{KeyServer, log_in_to};
 use coffer_keyring::kms::Region;
+use futures::future::try_join_all;
 use serde_json::json;
 
 use crate::support::*;
@@ -157,6 +159,34 @@ async fn real_vault_takes_the_commands_on_a_tenants_page() -> Result<()> {
         ""
     );
     vault.ask("shell", &format!("({others}) | cmp - {noted}"));
+    admin.stop().await?;
+    cluster.finish()
+}
+
+#[tokio::test]
+async fn among_many_tenants_the_page_finds_a_new_one_and_leaves_out_a_removed_one() -> Result<()> {
+    let cluster = lone_member("admin-many-tenants").start().await?;
+    let mut admin = Admin::start(&cluster).await?;
+    let tenants = cluster.client()?.tenants();
+    let create = async |name: String| {
+        tenants
+            .create(CreateTenantRequest { databases: vec![name.clone()], name, ..Default::default() })
+            .await
+    };
+    try_join_all((0..102).map(|number| create(format!("t{number:03}")))).await?;
+    let group = admin.project("Shop").await?;
+    admin.adopt(&group, "orders", &cluster.endpoints()).await?;
+    let person = admin.anonymous.as_person(OWNER).await?;
+    let project = page_of(&group);
+    let list =
+        format!("{project}/clusters/{}/tenants", person.get(&project).await?.between("/clusters/", '"')?);
+    person.until(&list, |page| page.text.contains("These are 100 of 102 tenants")).await?;
+
+    create("t10".to_owned()).await?;
+    tenants.remove("t100", false).await?;
+    let page = person.get(&format!("{list}?search=T10")).await?.text;
+    let shown = ["t10", "t100", "t101", "t099"].map(|name| page.contains(&format!("?tenant={name}#")));
+    assert_eq!(shown, [true, false, true, false]);
     admin.stop().await?;
     cluster.finish()
 }

@@ -59,6 +59,10 @@ impl<'a> Setup<'a> {
         self.answers.get("service")
     }
 
+    fn has_chosen(&self, service: &str) -> bool {
+        self.service() == service
+    }
+
     fn question(&self, name: &'static str, label: &str) -> Field {
         let form = Form { action: "show", obstacle: None, ..self.connect };
         form.field(name, label).value(self.answers.get(name))

@@ -3,7 +3,7 @@
 use askama::Template;
 use coffer_client::tenants::{CreateTenantRequest, Tenant};
 
-use crate::actions::tenants;
+use crate::actions::tenants::{self, Matches};
 use crate::console::html;
 use crate::console::tenant_view::{TenantView, tested, wanted_key};
 use crate::console::visit::{Done, Next, Visit};
@@ -20,43 +20,24 @@ const SHOWN: usize = 100;
 struct TenantsPage<'a> {
     v: &'a Visit,
     cluster: &'a Cluster,
-    tenants: Result<Vec<Tenant>>,
+    matches: Result<Matches>,
+    chosen: Option<Tenant>,
 }
 
 impl TenantsPage<'_> {
-    fn chosen(&self) -> Option<&Tenant> {
-        let is_sent = self.v.has_sent("rotate move test link unlink remove");
-        let name = if is_sent { &self.v.form } else { &self.v.query }.get("tenant");
-        self.tenants.iter().flatten().find(|tenant| tenant.name == name)
-    }
-
-    /// The tenants that have the searched text in their name, their key, or the name of a database.
-    fn found(&self) -> impl Iterator<Item = &Tenant> {
-        let search = self.v.query.get("search").trim().to_lowercase();
-        self.tenants.iter().flatten().filter(move |tenant| {
-            let mut texts = [&tenant.name, &tenant.key].into_iter().chain(&tenant.databases);
-            texts.any(|text| text.to_lowercase().contains(&search))
-        })
-    }
-
-    fn shown(&self) -> Vec<&Tenant> {
-        self.found().take(SHOWN).collect()
-    }
-
     /// What the table leaves out, if anything.
-    fn omission(&self) -> Option<String> {
-        match self.found().count() {
+    fn omission(matches: &Matches) -> Option<String> {
+        match matches.matching {
             0 => Some("No tenant matches this search.".to_owned()),
             1..=SHOWN => None,
-            count => Some(format!(
-                "These are the first {SHOWN} of {}. Search for the others.",
-                number(count as f64)
-            )),
+            count => {
+                Some(format!("These are {SHOWN} of {} tenants. Search for the others.", number(count as f64)))
+            }
         }
     }
 
     fn needs_search(&self) -> bool {
-        self.tenants.as_ref().is_ok_and(|all| all.len() > 1)
+        self.matches.as_ref().is_ok_and(|matches| matches.total > 1)
     }
 
     fn view(tenant: &Tenant) -> TenantView<'_> {
@@ -70,7 +51,13 @@ impl TenantsPage<'_> {
 
 pub async fn show(v: &Visit) -> Result<Response> {
     let cluster = v.cluster()?;
-    html(&TenantsPage { v, cluster, tenants: tenants::list(&v.scope, &cluster.name).await })
+    let is_sent = v.has_sent("rotate move test link unlink remove");
+    let chosen = if is_sent { &v.form } else { &v.query }.get("tenant");
+    let (matches, chosen) = tokio::join!(
+        tenants::search(&v.scope, &cluster.name, v.query.get("search"), SHOWN),
+        tenants::find(&v.scope, &cluster.name, chosen),
+    );
+    html(&TenantsPage { v, cluster, matches, chosen: chosen.ok() })
 }
 
 pub async fn act(v: &mut Visit) -> Result<Done> {
