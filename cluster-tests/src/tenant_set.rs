@@ -12,7 +12,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-use crate::meters::Meters;
+use crate::meters::{Meters, Usage};
 use crate::{Cluster, ClusterBuilder, wait_for};
 
 /// How long a call may take on a busy machine.
@@ -92,6 +92,12 @@ pub struct SteadyLoad {
 }
 
 impl SteadyLoad {
+    /// Leaves out the first calls, whose documents were inserted already.
+    #[must_use]
+    pub fn after(self, calls: usize) -> Self {
+        Self { made: calls, ..self }
+    }
+
     /// Makes calls until `work` is done, and prints how long both took. A call counts from when it was due.
     pub async fn beside<T>(
         &mut self,
@@ -176,6 +182,14 @@ impl TenantSet {
     pub async fn call(&self, tenants: usize, calls: std::ops::Range<usize>) -> anyhow::Result<()> {
         let calls = stream::iter(calls).map(|number| Call::make(&self.client, number, tenants));
         calls.buffer_unordered(CLIENTS).try_collect().await
+    }
+
+    /// Makes such calls, and returns what the members use for one, with the flush of all tenants that follows them.
+    pub async fn cost(&mut self, tenants: usize, calls: std::ops::Range<usize>) -> anyhow::Result<Usage> {
+        let before = self.meters.usage(&mut self.cluster).await?;
+        self.call(tenants, calls.clone()).await?;
+        self.wait_for_flush(tenants).await?;
+        Ok((self.meters.usage(&mut self.cluster).await? - before).per_call(calls.len()))
     }
 
     /// The same calls, so many each second.

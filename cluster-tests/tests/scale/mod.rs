@@ -1,5 +1,5 @@
-//! Replica sets of production size. `make scale` runs each of these steps alone; the other tests are their small versions. The step
-//! `full_set` needs the console, so it is among the tests of `coffer-admin`.
+//! Replica sets of production size. `make scale` runs each of these steps alone; the other tests are their small versions. The steps
+//! `full_set` and `full_spread` need the console, so they are among the tests of `coffer-admin`.
 
 mod aging;
 mod background;

@@ -1,16 +1,7 @@
 //! The same calls cost little more when they are spread over many tenants.
 
 use coffer_cluster_tests::ClusterBuilder;
-use coffer_cluster_tests::meters::Usage;
 use coffer_cluster_tests::tenant_set::{TenantSet, size};
-
-/// What the members use for one of these calls, with the flush of all tenants that follows them.
-async fn cost(set: &mut TenantSet, tenants: usize, calls: std::ops::Range<usize>) -> anyhow::Result<Usage> {
-    let before = set.meters.usage(&mut set.cluster).await?;
-    set.call(tenants, calls.clone()).await?;
-    set.wait_for_flush(tenants).await?;
-    Ok((set.meters.usage(&mut set.cluster).await? - before).per_call(calls.len()))
-}
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn writes_to_a_hundred_tenants_take_turns_without_a_flush_for_each() -> anyhow::Result<()> {
@@ -36,12 +27,11 @@ async fn a_call_on_one_of_many_tenants_costs_little_more() -> anyhow::Result<()>
     let mut set = TenantSet::with_memory("spread", memory).await?;
     let key = set.new_key()?;
     set.add_tenants(0..1, &key).await?;
-    let one = cost(&mut set, 1, 0..calls).await?;
+    let one = set.cost(1, 0..calls).await?;
     set.add_tenants(1..tenants, &key).await?;
     set.wait_for_flush(tenants).await?;
-    let ratios = cost(&mut set, tenants, calls..2 * calls).await?.compare(one, tenants);
+    let ratios = set.cost(tenants, calls..2 * calls).await?.compare(one, tenants);
     assert!(set.peak_memory()? <= memory);
-    let limits = if tenants > 1500 { vec![3.0] } else { vec![2.0, 8.0, 2.0] };
-    assert!(ratios.iter().zip(limits).all(|(ratio, limit)| *ratio <= limit));
+    assert!(ratios.iter().zip([2.0, 8.0, 2.0]).all(|(ratio, limit)| *ratio <= limit));
     set.cluster.finish()
 }

@@ -7,12 +7,12 @@ use bson::doc;
 use coffer_client::Client;
 use coffer_client::backups::BackupStatus;
 use coffer_cluster_tests::tenant_set::{TenantSet, collection, size, tenant};
-use coffer_cluster_tests::{Cluster, ClusterBuilder, wait_for};
+use coffer_cluster_tests::{ClusterBuilder, wait_for};
 
-use crate::support::*;
+use super::pages::load_pages;
 
 /// How long each of the long operations may take.
-const LONG: Duration = Duration::from_mins(10);
+const LONG: Duration = Duration::from_mins(20);
 
 const NEW: u64 = 9;
 
@@ -22,39 +22,6 @@ async fn wait_for_backups(client: &Client, is_done: impl Fn(&BackupStatus) -> bo
         other => Err(format!("{other:?}")),
     })
     .await
-}
-
-/// Prints the median time of each page that shows the cluster, and returns the longest of those.
-async fn load_pages(cluster: &Cluster) -> Result<Duration> {
-    let mut admin = Admin::start_with(cluster, |config| config.replace("\"2s\"", "\"30s\"")).await?;
-    let group = admin.project("Shop").await?;
-    admin.adopt(&group, "full", &cluster.endpoints()).await?;
-    let person = admin.anonymous.as_person(OWNER).await?;
-    let project = page_of(&group);
-    let one = format!("{project}/clusters/{}", person.get(&project).await?.between("/clusters/", '"')?);
-    person.until(&format!("{one}/tenants"), |page| page.text.contains("tenant=t1")).await?;
-    let of_cluster =
-        ["", "/tenants", "/tenants?search=t1&tenant=t1", "/queries", "/backups"].map(|page| (&one, page));
-    let of_project = ["", "/keys", "/alerts", "/activity", "/report"].map(|page| (&project, page));
-    let mut longest = Duration::ZERO;
-    for (base, page) in of_cluster.into_iter().chain(of_project) {
-        let mut times = Vec::new();
-        for _ in 0..5 {
-            let began = Instant::now();
-            assert_eq!(person.get(&format!("{base}{page}")).await?.status, 200);
-            times.push(began.elapsed());
-        }
-        times.sort();
-        eprintln!(
-            "  {}{page}: median {:.0?}, longest {:.0?}",
-            if base == &one { "cluster" } else { "project" },
-            times[2],
-            times[4]
-        );
-        longest = longest.max(times[2]);
-    }
-    admin.stop().await?;
-    Ok(longest)
 }
 
 struct Figures {

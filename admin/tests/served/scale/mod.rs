@@ -1,6 +1,8 @@
 //! Many clusters. The test checks that every page shows them; `make bench BENCH=console` also checks how soon.
 
 mod full_set;
+mod full_spread;
+mod pages;
 
 use std::time::{Duration, Instant};
 
