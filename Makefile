@@ -53,7 +53,7 @@ MEMBERS ?= 3
 SEED ?=
 OUT ?= soak
 # `make scale`: the modules of cluster-tests/tests/scale and of admin/tests/served/scale.
-STEP ?= spread full_spread full_set slow_link large_load aging $(if $(shell command -v "$(MONGOD)"),mongodb)
+STEP ?= spread slow_link large_load aging $(if $(shell command -v "$(MONGOD)"),mongodb) full_set full_spread
 # `make upgrade`: the last release.
 RELEASED ?= 99b7a349
 SIMULATIONS := verdicts storage keystore rotation recall

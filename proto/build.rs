@@ -2,7 +2,7 @@
 
 use std::{env, error::Error, fmt::Write, fs, path::PathBuf};
 
-const FILES: [&str; 16] = [
+const FILES: [&str; 17] = [
     "coffer/v1/documents.proto",
     "coffer/v1/admin.proto",
     "coffer/v1/key_admin.proto",
@@ -10,6 +10,7 @@ const FILES: [&str; 16] = [
     "coffer/v1/backups.proto",
     "coffer/v1/monitoring.proto",
     "coffer/v1/tenants.proto",
+    "coffer/v1/tenant_lifecycle.proto",
     "coffer/internal/v1/raft.proto",
     "coffer/internal/v1/copy.proto",
     "coffer/internal/v1/members.proto",
@@ -24,7 +25,11 @@ const FILES: [&str; 16] = [
 const PACKAGES: [&str; 2] = ["coffer.v1", "coffer.internal.v1"];
 
 /// Messages that can't be printed by accident.
-const SECRETS: [&str; 6] = [
+const SECRETS: [&str; 10] = [
+    ".coffer.internal.v1.ArchivedWrap",
+    ".coffer.internal.v1.ConversionSecret",
+    ".coffer.internal.v1.ErasedTenant",
+    ".coffer.internal.v1.TenantPolicyRecord",
     ".coffer.internal.v1.CopyRecord",
     ".coffer.internal.v1.TenantRecord",
     ".coffer.internal.v1.ImageHead",
@@ -38,14 +43,35 @@ const JSON: [&str; 4] =
     [".coffer.v1.KeyInventory", ".coffer.v1.InventoryKey", ".coffer.v1.KeyReplica", ".coffer.v1.KeyUse"];
 
 /// Public messages that were added after release 0.2.0. They can gain fields without breaking the driver's users.
-const NON_EXHAUSTIVE: [&str; 2] = [".coffer.v1.CheckRetirementRequest", ".coffer.v1.CheckRetirementResponse"];
+const NON_EXHAUSTIVE: [&str; 20] = [
+    ".coffer.v1.ChangeTenantRequest",
+    ".coffer.v1.CheckRetirementRequest",
+    ".coffer.v1.CheckRetirementResponse",
+    ".coffer.v1.DescribeTenantsRequest",
+    ".coffer.v1.DescribeTenantsResponse",
+    ".coffer.v1.EraseTenantRequest",
+    ".coffer.v1.ErasureReceipt",
+    ".coffer.v1.ExportPiece",
+    ".coffer.v1.MatchDatabasesRequest",
+    ".coffer.v1.MatchDatabasesResponse",
+    ".coffer.v1.MemberCleanup",
+    ".coffer.v1.NamedTenant",
+    ".coffer.v1.RestoreTenantRequest",
+    ".coffer.v1.TenantCleanup",
+    ".coffer.v1.TenantDetails",
+    ".coffer.v1.TenantErasure",
+    ".coffer.v1.TenantMemberUsage",
+    ".coffer.v1.TenantRestore",
+    ".coffer.v1.TenantRule",
+    ".coffer.v1.TenantUsage",
+];
 
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo:rerun-if-changed=proto");
     let descriptors = protox::compile(FILES, ["proto"])?;
     let out = PathBuf::from(env::var("OUT_DIR")?);
     // Reflection serves the public contracts only.
-    let public = protox::compile(&FILES[..7], ["proto"])?;
+    let public = protox::compile(&FILES[..8], ["proto"])?;
     fs::write(out.join("public.bin"), prost::Message::encode_to_vec(&public))?;
     let mut builder = tonic_prost_build::configure().bytes(".").skip_debug(SECRETS);
     for message in JSON {

@@ -20,6 +20,7 @@ use tokio_util::sync::CancellationToken;
 use zeroize::Zeroizing;
 
 use crate::cmks::{Cmks, Wrap};
+use crate::converted::SecretOpener;
 use crate::error::{ArchiveError, Result};
 use crate::head;
 use crate::object::{KeyId, Kind, Object, ObjectWriter, decode, random};
@@ -172,6 +173,7 @@ pub struct Chain {
     place: ChainPlace,
     head: ChainHead,
     keys: Arc<ChainKeys>,
+    pub(crate) secret_opener: Option<SecretOpener>,
 }
 
 struct ChainKeys {
@@ -180,6 +182,8 @@ struct ChainKeys {
     read: Mutex<HashMap<(u64, KeyId), Arc<SecretKey>>>,
     /// Each process creates its own keys, so that it needs no listing and no agreement with others.
     written: Mutex<HashMap<u64, (KeyId, Arc<SecretKey>)>>,
+    /// For each tenant, the fingerprint of the wrap that this process has last stored.
+    wraps: Mutex<HashMap<u64, u64>>,
 }
 
 impl Chain {
@@ -223,8 +227,13 @@ impl Chain {
     }
 
     fn new(place: ChainPlace, head: ChainHead, own: SecretKey) -> Self {
-        let (arena, read, written) = Default::default();
-        Self { place, head, keys: Arc::new(ChainKeys { own, arena, read, written }) }
+        let (arena, read, written, wraps) = Default::default();
+        Self {
+            place,
+            head,
+            keys: Arc::new(ChainKeys { own, arena, read, written, wraps }),
+            secret_opener: None,
+        }
     }
 
     /// The same chain, whose calls fail once `cancel` is set.
@@ -284,7 +293,7 @@ impl Chain {
             return Ok(0);
         }
         self.put_note(&format!("shredded/{database}"), b"")?;
-        self.place.store.delete_all(&self.key_folder(database))
+        Ok(self.place.store.delete_all(&self.key_folder(database))? + self.delete_converted_keys(database)?)
     }
 
     /// Whether anything of a database is readable in this chain.
@@ -292,7 +301,7 @@ impl Chain {
     /// # Errors
     /// The store fails.
     pub fn has_keys(&self, database: u64) -> Result<bool> {
-        Ok(!self.place.store.list(&self.key_folder(database))?.is_empty())
+        Ok(!self.place.store.list(&self.key_folder(database))?.is_empty() || self.is_converted(database)?)
     }
 
     pub(crate) fn put_note(&self, rest: &str, content: &[u8]) -> Result<()> {
@@ -303,6 +312,20 @@ impl Chain {
             Err(ArchiveError::Exists(_)) => Ok(()),
             stored => stored,
         }
+    }
+
+    /// The content of a note, if it exists.
+    pub(crate) fn note(&self, rest: &str) -> Result<Option<Vec<u8>>> {
+        let name = self.place.name(rest);
+        self.place
+            .store
+            .get(&name)?
+            .map(|bytes| Object::parse(&name, Kind::Note, bytes)?.only(self.key()))
+            .transpose()
+    }
+
+    pub(crate) fn stored_wraps(&self) -> MutexGuard<'_, HashMap<u64, u64>> {
+        self.keys.wraps.lock()
     }
 
     pub(crate) fn key(&self) -> &SecretKey {
@@ -331,13 +354,15 @@ impl Chain {
             return Ok(known.clone());
         }
         let name = self.key_name(database, id);
-        let Some(wrapped) = self.place.store.get(&name)? else {
-            let note = self.place.name(format_args!("shredded/{database}"));
-            let bytes = self.place.store.get(&note)?.ok_or_else(|| ArchiveError::missing(&name))?;
-            Object::parse(&note, Kind::Note, bytes)?.only(self.key())?;
-            return Err(ArchiveError::Shredded(database));
+        let mut bytes = match self.place.store.get(&name)? {
+            Some(wrapped) => Zeroizing::new(Object::parse(&name, Kind::Key, wrapped)?.only(self.key())?),
+            None if self.note(&format!("shredded/{database}"))?.is_some() => {
+                return Err(ArchiveError::Shredded(database));
+            }
+            None => {
+                self.converted_key(database, &hex::encode(id))?.ok_or_else(|| ArchiveError::missing(&name))?
+            }
         };
-        let mut bytes = Zeroizing::new(Object::parse(&name, Kind::Key, wrapped)?.only(self.key())?);
         let bytes = bytes.as_mut_slice().try_into().map_err(|_| ArchiveError::changed(&name))?;
         let key = Arc::new(self.keys.arena.adopt(bytes).map_err(ArchiveError::system)?);
         lock(&self.keys.read).insert((database, id), key.clone());
@@ -348,7 +373,7 @@ impl Chain {
         self.key_folder(database) + &hex::encode(id)
     }
 
-    fn key_folder(&self, database: u64) -> String {
+    pub(crate) fn key_folder(&self, database: u64) -> String {
         self.place.name(format_args!("keys/{database}/"))
     }
 }

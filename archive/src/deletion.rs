@@ -74,9 +74,19 @@ impl Deletion {
             store.delete_all(&place.name(format_args!("{folder}/{id}/")))?;
         }
         if self.whole {
-            for folder in
-                ["backups/", "packs/", "lists/", "log/", "keys/", "dropped/", "shredded/", "tenants/", ""]
-            {
+            for folder in [
+                "backups/",
+                "packs/",
+                "lists/",
+                "log/",
+                "keys/",
+                "converted/",
+                "dropped/",
+                "shredded/",
+                "tenants/",
+                "erased/",
+                "",
+            ] {
                 store.delete_all(&place.name(folder))?;
             }
         }

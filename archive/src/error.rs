@@ -55,6 +55,9 @@ pub enum ArchiveError {
     /// The keys of this database were destroyed.
     #[error("database {0} was shredded in the backups")]
     Shredded(u64),
+    /// This database has become a tenant's, whose key its backups need now.
+    #[error("database {0} has become a tenant's, and can't be read without that tenant's key")]
+    NeedsTenantKey(u64),
     /// The request can't be met; the text says what to do.
     #[error("{0}")]
     Refused(String),

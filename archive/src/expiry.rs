@@ -112,7 +112,8 @@ impl Expired<'_> {
             }
         }
         if self.last_kept.is_none() {
-            for folder in ["log/", "keys/", "dropped/", "shredded/", "tenants/", ""] {
+            for folder in ["log/", "keys/", "converted/", "dropped/", "shredded/", "tenants/", "erased/", ""]
+            {
                 deleted += store.delete_all(&place.name(folder))?;
             }
         }

@@ -1,12 +1,13 @@
 //! Backups as they lie in a store. `FORMAT.md` draws the objects.
 //!
 //! ```text
-//! catalog, target             what a store holds; what restores a moment
-//! expiry, deletion            what can go; what an owner has ordered to go
-//! snapshot, segment           the state at one log id, in chunks; the committed log
-//! chain                       both under one key, which the customer key wraps
-//! object, head                encrypted frames; readable JSON with a checksum
-//! store                       a directory or a bucket, with retries
+//! catalog, target                    what a store holds; what restores a moment
+//! expiry, deletion                   what can go; what an owner has ordered to go
+//! snapshot, segment                  the state at one log id, in chunks; the committed log
+//! tenant_wraps, converted, erased    what a chain has of tenants, in objects that can be deleted alone
+//! chain                              all of that under one key, which the customer key wraps
+//! object, head                       encrypted frames; readable JSON with a checksum
+//! store                              a directory or a bucket, with retries
 //! ```
 //!
 //! Invariants:
@@ -24,7 +25,9 @@
 mod catalog;
 mod chain;
 mod cmks;
+mod converted;
 mod deletion;
+mod erased;
 mod error;
 pub mod expiry;
 mod head;
@@ -41,6 +44,7 @@ mod verify;
 pub use catalog::{Catalog, ListedChain};
 pub use chain::{Chain, ChainHead, ChainPlace};
 pub use cmks::Cmks;
+pub use converted::SecretOpener;
 pub use deletion::Deletion;
 pub use error::ArchiveError;
 pub use hidden::hidden_text;

@@ -99,7 +99,7 @@ impl Chain {
             until_ms: until_ms.max(position.until_ms),
         };
         let mut blocks = BTreeMap::<u64, Vec<u8>>::new();
-        for entry in &mut entries {
+        for (index, entry) in (position.next..).zip(&mut entries) {
             let bytes = std::mem::take(&mut entry.entry);
             entry.length = bytes.len() as u32;
             blocks.entry(entry.database_id).or_default().extend_from_slice(&bytes);
@@ -110,6 +110,9 @@ impl Chain {
             }
             if let Some(dropped) = entry.dropped.take() {
                 self.note_drop(&dropped)?;
+            }
+            if let Some(wrap) = entry.wrap.take() {
+                self.keep_tenant_wrap(&decode("the record of a tenant", wrap.record.into())?, index)?;
             }
         }
         let keys: Vec<_> =

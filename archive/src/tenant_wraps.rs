@@ -1,10 +1,12 @@
 //! The newest wraps of tenants' keys, in objects of their own.
 //!
-//! Backups and the log have a tenant's record as it was at their time, and can't be changed. Its wrap is useless once the
-//! tenant has retired that version of its customer key, or the whole key. A newer wrap contains all earlier versions of the
-//! tenant key, so a restore to any moment can use the newest one.
+//! Backups and segments can't be changed, so a wrap inside them could be neither replaced nor destroyed. They have a tenant's record
+//! without its wrap, except for those that release 0.2.0 has written. A newer wrap contains all earlier versions of the tenant key,
+//! so a restore to any moment can use the newest one.
 //!
-//! Invariant: a wrap is encrypted under the chain's key, so write access to the store doesn't suffice to replace a tenant's key.
+//! Invariants:
+//! - A wrap is encrypted under the chain's key, so write access to the store doesn't suffice to replace a tenant's key.
+//! - A chain has a tenant's wrap before any backup or segment that needs it.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -36,6 +38,8 @@ pub struct NewerWraps {
     pub records: Vec<TenantRecord>,
     /// The objects that can't be read. They don't fail a restore, because each affects only one tenant.
     pub problems: Vec<ArchiveError>,
+    /// The ids of the tenants of whose keys the chain has no wrap, as after their erasure.
+    pub lacking: Vec<u64>,
 }
 
 impl NewerWraps {
@@ -49,6 +53,11 @@ impl WrapName {
     /// Whether the object has the same wrap as `tenant`.
     pub fn has_wrap_of(&self, tenant: &TenantRecord) -> bool {
         self.tenant == tenant.id && self.fingerprint == fingerprint(tenant)
+    }
+
+    /// Whether the object has this wrap of `tenant`, or one from a later revision of its record than `revision`.
+    pub fn is_as_new_as(&self, tenant: &TenantRecord, revision: u64) -> bool {
+        self.has_wrap_of(tenant) || (self.tenant == tenant.id && self.revision > revision)
     }
 
     fn parse(name: &str) -> Option<Self> {
@@ -77,14 +86,23 @@ impl ChainPlace {
         }
         Ok(wraps)
     }
+
+    /// Deletes wraps, also after one of them can't be deleted.
+    ///
+    /// # Errors
+    /// The store fails, or a wrap is locked.
+    pub fn delete_tenant_wraps<'a>(&self, names: impl IntoIterator<Item = &'a WrapName>) -> Result<()> {
+        let results = Vec::from_iter(names.into_iter().map(|name| self.store.delete(&self.name(name))));
+        results.into_iter().collect()
+    }
 }
 
 impl Chain {
-    /// Stores the wrap in a tenant's record, and then deletes the older ones among the tenant's `listed` wraps.
+    /// Stores the wrap in a tenant's record.
     ///
     /// # Errors
     /// The store fails, or the chain is not encrypted.
-    pub fn put_tenant_wrap(&self, tenant: &TenantRecord, revision: u64, listed: &[WrapName]) -> Result<()> {
+    pub fn put_tenant_wrap(&self, tenant: &TenantRecord, revision: u64) -> Result<()> {
         if self.head().cmk().is_none() {
             return Err(ArchiveError::Unaccepted(None));
         }
@@ -93,17 +111,25 @@ impl Chain {
             format: tenant.format,
             id: tenant.id,
             name: tenant.name.clone(),
+            databases: tenant.databases.clone(),
+            created_ms: tenant.created_ms,
+            external_id: tenant.external_id.clone(),
+            login_seed: tenant.login_seed.clone(),
             ..Default::default()
         };
         self.put_note(&name.to_string(), &with_wrap(identity, tenant.clone()).encode_to_vec())?;
-        for older in listed.iter().filter(|other| other.tenant == tenant.id && other.revision < revision) {
-            // A locked object stays until its chain expires, and readers prefer the newer one.
-            drop(self.place().store.delete(&self.place().name(older)));
-        }
+        self.stored_wraps().insert(tenant.id, name.fingerprint);
         Ok(())
     }
 
-    /// Reads a wrap, as a record with only the tenant's id, name, key and login. `None` if it was replaced since it was listed.
+    /// Stores the wrap from an entry of the log, unless this process has stored it before. Most changes of a record keep its wrap.
+    pub(crate) fn keep_tenant_wrap(&self, tenant: &TenantRecord, index: u64) -> Result<()> {
+        let is_stored = self.stored_wraps().get(&tenant.id) == Some(&fingerprint(tenant));
+        // Tenants need encryption, and a chain without it is closed before they can have data.
+        if is_stored || self.head().cmk().is_none() { Ok(()) } else { self.put_tenant_wrap(tenant, index) }
+    }
+
+    /// Reads a wrap, as a record with the tenant's identity, its key and its login. `None` if it was replaced since it was listed.
     ///
     /// # Errors
     /// The store fails, or the object is corrupted.
@@ -113,7 +139,7 @@ impl Chain {
         decode(&name, Object::parse(&name, Kind::Note, bytes)?.only(self.key())?).map(Some)
     }
 
-    /// Finds the wraps that are newer than those in `restored`, which has records with their revisions.
+    /// Finds the wraps that the records in `restored` lack, or that are newer than theirs. Each record comes with its revision.
     ///
     /// # Errors
     /// The store fails, or a wrap is replaced just now.
@@ -125,7 +151,13 @@ impl Chain {
         let mut newer = NewerWraps::default();
         for (tenant, revision) in restored {
             let names = listed.get(&tenant.id).into_iter().flatten().rev();
-            for name in names.take_while(|name| name.revision > *revision && !name.has_wrap_of(tenant)) {
+            let is_detached = tenant.key_version > 0 && tenant.wrapped_key.is_empty();
+            if is_detached && !listed.contains_key(&tenant.id) {
+                newer.lacking.push(tenant.id);
+            }
+            for name in names
+                .take_while(|name| is_detached || (name.revision > *revision && !name.has_wrap_of(tenant)))
+            {
                 match self.tenant_wrap(name) {
                     Ok(Some(wrap)) => {
                         newer.records.push(with_wrap(tenant.clone(), wrap));

@@ -40,6 +40,7 @@ impl ListedChain {
             verify_segment(chain, *name, &mut found)?;
         }
         found.note(chain.dropped())?;
+        found.note(chain.erased_tenants())?;
         for name in self.place.tenant_wraps()?.values().flatten() {
             found.note(chain.tenant_wrap(name))?;
         }
@@ -66,7 +67,7 @@ struct Findings(Vec<ArchiveError>);
 impl Findings {
     fn note<T>(&mut self, result: Result<T>) -> Result<Option<T>> {
         match result {
-            Err(ArchiveError::Shredded(_)) => {}
+            Err(ArchiveError::Shredded(_) | ArchiveError::NeedsTenantKey(_)) => {}
             Err(error) if error.is_of_object() => {
                 if self.0.iter().all(|known| known.to_string() != error.to_string()) {
                     self.0.push(error);

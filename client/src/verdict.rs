@@ -83,7 +83,7 @@ impl Failure {
 }
 
 fn is_of_a_lock(code: ErrorCode) -> bool {
-    matches!(code, ErrorCode::TenantKeyRevoked | ErrorCode::TenantKeyUnavailable)
+    matches!(code, ErrorCode::TenantKeyRevoked | ErrorCode::TenantKeyUnavailable | ErrorCode::TenantSuspended)
 }
 
 /// Interprets the status from `endpoint`, or of the connection to it.

@@ -26,6 +26,7 @@ const TAG_LEN: usize = 16;
 const SECTION: &[u8] = b"coffer tenant section v1";
 const FILES: &[u8] = b"coffer tenant files v1";
 const OLDER_KEYS: &[u8] = b"coffer tenant older keys v1";
+const SECRET: &[u8] = b"coffer tenant secret v1";
 
 /// One for all tenants, since the memory that a process may lock is limited.
 static ARENA: LazyLock<SecretArena> = LazyLock::new(SecretArena::new);
@@ -108,24 +109,52 @@ impl TenantKey {
     /// # Errors
     /// Those of the service, also when it doesn't answer within [`PROBE_LIMIT`].
     pub async fn wrap(&self, kms: &dyn Kms, cmk: &KeyName) -> Result<WrappedTenantKey, KmsError> {
-        let (newest, older) = self.versions.split_last().expect("a key has a version");
+        let newest = self.newest();
         let (region, context) = (cmk.region(), EncryptionContext::tenant_key(self.tenant));
         let encrypt = async {
             kms.ready(region).await?;
             kms.encrypt(region, cmk, newest.bytes(), &context).await
         };
         let encrypted = within(Instant::now() + PROBE_LIMIT, encrypt).await?;
-        let write = |bytes: &mut Vec<u8>| older.iter().for_each(|key| bytes.extend_from_slice(key.bytes()));
-        let older =
-            seal(newest, (OLDER_KEYS, self.tenant, 0), older.len() * KEY_LEN, write).map_err(no_key)?;
         let wrapped = WrappedTenantKey {
             newest: encrypted.ciphertext,
-            older,
+            older: self.seal_older()?,
             key_material_id: encrypted.key_material_id,
         };
         // The older versions open only under the very same key.
         Self::unwrap(self.tenant, kms, cmk, &wrapped).await?;
         Ok(wrapped)
+    }
+
+    /// A managed key as its record has it. The newest version is not encrypted, because the keys of the replica set encrypt the
+    /// whole record.
+    ///
+    /// # Errors
+    /// The system has no random data.
+    pub fn to_managed(&self) -> Result<WrappedTenantKey, KmsError> {
+        Ok(WrappedTenantKey {
+            newest: self.newest().bytes().to_vec(),
+            older: self.seal_older()?,
+            key_material_id: None,
+        })
+    }
+
+    /// Reverses [`TenantKey::to_managed`].
+    ///
+    /// # Errors
+    /// These bytes are not a managed key of this tenant.
+    pub fn from_managed(tenant: TenantId, mut wrapped: WrappedTenantKey) -> Result<Self, KmsError> {
+        Self::from_newest(tenant, &mut wrapped.newest, &wrapped.older)
+    }
+
+    fn newest(&self) -> &SecretKey {
+        self.versions.last().expect("a key has a version")
+    }
+
+    fn seal_older(&self) -> Result<Vec<u8>, KmsError> {
+        let older = &self.versions[..self.versions.len() - 1];
+        let write = |bytes: &mut Vec<u8>| older.iter().for_each(|key| bytes.extend_from_slice(key.bytes()));
+        seal(self.newest(), (OLDER_KEYS, self.tenant, 0), older.len() * KEY_LEN, write).map_err(no_key)
     }
 
     /// Unwraps a key, if all of its [probe](TenantKey::probe) succeeds.
@@ -194,6 +223,20 @@ impl TenantKey {
     /// What [`TenantKey::seal_section`] has sealed; `None` if it was changed or moved, or the key lacks `version`.
     pub fn open_section(&self, version: u32, database: DatabaseId, sealed: &[u8]) -> Option<Vec<u8>> {
         open(self.secret(version)?, (SECTION, self.tenant, database.0), sealed)
+    }
+
+    /// Encrypts another key under the newest version.
+    ///
+    /// # Errors
+    /// The system has no random data.
+    pub fn seal_secret(&self, secret: &[u8; KEY_LEN]) -> io::Result<Vec<u8>> {
+        seal(self.newest(), (SECRET, self.tenant, 0), KEY_LEN, |bytes| bytes.extend_from_slice(secret))
+    }
+
+    /// What [`TenantKey::seal_secret`] has encrypted when `version` was the newest; `None` if it was changed, or the key lacks
+    /// `version`.
+    pub fn open_secret(&self, version: u32, sealed: &[u8]) -> Option<SecretKey> {
+        adopt(&mut Zeroizing::new(open(self.secret(version)?, (SECRET, self.tenant, 0), sealed)?)).ok()
     }
 
     /// The key of a database's files, from both halves; `None` if this one lacks `version`, or there is no memory.
@@ -312,6 +355,19 @@ mod tests {
         let of = |version, half: &DataKey| *key.file_key(version, half).unwrap().bytes();
         assert_eq!(of(1, &own), of(1, &own));
         assert!(of(1, &own) != of(2, &own) && of(1, &own) != of(1, &half()) && of(1, &own) != *own.bytes());
+    }
+
+    #[test]
+    fn a_managed_key_keeps_its_versions_and_a_secret_needs_its_own() {
+        let first = TenantKey::generate(TenantId(1)).unwrap();
+        let secret = first.seal_secret(&[7; KEY_LEN]).unwrap();
+        let stored = first.rotated().unwrap().to_managed().unwrap();
+        assert!(TenantKey::from_managed(TenantId(2), stored.clone()).is_err());
+        let key = TenantKey::from_managed(TenantId(1), stored).unwrap();
+        assert_eq!(key.open_secret(1, &secret).unwrap().bytes(), &[7; KEY_LEN]);
+        assert!(
+            key.open_secret(2, &secret).is_none() && key.open_section(1, DatabaseId(0), &secret).is_none()
+        );
     }
 
     #[tokio::test]

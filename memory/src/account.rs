@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::atomic::{AtomicBool, AtomicIsize, AtomicUsize};
+use std::sync::atomic::{AtomicBool, AtomicIsize, AtomicU64, AtomicUsize};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
@@ -66,6 +66,8 @@ pub(crate) struct Holder {
     pub(crate) booked: AtomicUsize,
     /// Its deadline, and how long it waits at a time; `None` for memory that is only held.
     pub(crate) waits: Option<(Instant, Duration)>,
+    /// Only for a tenant: the processor time of its work, in nanoseconds.
+    pub(crate) processor_nanos: AtomicU64,
     is_abandoned: AtomicBool,
     is_exempt: AtomicBool,
     shortage: OnceLock<Shortage>,
@@ -79,6 +81,7 @@ impl Account {
             held: AtomicIsize::new(0),
             booked: AtomicUsize::new(0),
             waits,
+            processor_nanos: AtomicU64::new(0),
             is_abandoned: AtomicBool::new(false),
             is_exempt: AtomicBool::new(false),
             shortage: OnceLock::new(),
@@ -175,6 +178,10 @@ impl Drop for Holder {
     fn drop(&mut self) {
         if self.booked.load(Relaxed) > 0 {
             self.budget.book(self, 0);
+        }
+        let time = Duration::from_nanos(*self.processor_nanos.get_mut());
+        if !time.is_zero() {
+            self.budget.meter().add_time(self.consumer, time);
         }
     }
 }

@@ -9,6 +9,7 @@ use parking_lot::{Condvar, Mutex, MutexGuard};
 
 use crate::account::{Account, Holder, Shortage};
 use crate::consumer::Consumer;
+use crate::meter::Meter;
 use crate::processors::Processors;
 
 /// What a request may hold without asking: a first batch, or some thousand decoded values.
@@ -55,6 +56,7 @@ struct Shared {
     changed: Condvar,
     process: OnceLock<Process>,
     processors: Processors,
+    meter: Meter,
 }
 
 #[derive(Debug, Default)]
@@ -97,8 +99,16 @@ fn id(holder: &Holder) -> usize {
 impl Budget {
     /// A budget of `limit` bytes, for which at most `max_waiting` requests wait.
     pub fn new(limit: usize, max_waiting: usize) -> Self {
-        let (state, changed, process) = Default::default();
-        Self(Arc::new(Shared { limit, max_waiting, state, changed, process, processors: Processors::new() }))
+        let (state, changed, process, meter) = Default::default();
+        Self(Arc::new(Shared {
+            limit,
+            max_waiting,
+            state,
+            changed,
+            process,
+            processors: Processors::new(),
+            meter,
+        }))
     }
 
     /// A budget that never runs out.
@@ -144,6 +154,11 @@ impl Budget {
     pub fn close(&self) {
         self.0.state.lock().is_closed = true;
         self.0.changed.notify_all();
+    }
+
+    /// What the tenants' requests have cost.
+    pub fn meter(&self) -> &Meter {
+        &self.0.meter
     }
 
     pub(crate) fn processors(&self) -> &Processors {
@@ -258,7 +273,7 @@ impl Budget {
         self.0.limit - self.shared()
     }
 
-    /// What all consumers but the greatest get together, whatever that one holds.
+    /// What all users but the greatest get together, whatever that one holds.
     fn reserve(&self) -> usize {
         self.0.limit / 8
     }
@@ -266,7 +281,11 @@ impl Budget {
     /// Whether an account may go on, if necessary by taking the turn.
     fn admit(&self, state: &mut State, claim: Claim, more: usize) -> bool {
         let Claim { account, consumer, held } = claim;
-        if state.beside_greatest(consumer).is_some_and(|bytes| bytes + more <= self.reserve()) {
+        let fits = |level: fn(Consumer) -> Consumer, reserve| {
+            state.beside_greatest(consumer, level).is_some_and(|bytes| bytes + more <= reserve)
+        };
+        if fits(Consumer::without_tenant, self.reserve()) || fits(std::convert::identity, self.reserve() / 2)
+        {
             return true;
         }
         let total = state.total + more;
@@ -321,12 +340,15 @@ impl State {
         self.total.saturating_sub(claim.held + waiting.map(|other| other.held).sum::<usize>())
     }
 
-    /// The bytes of all consumers but the greatest, unless `consumer` is that one.
-    fn beside_greatest(&self, consumer: Consumer) -> Option<usize> {
-        let all = || self.consumers.iter().filter(|(one, _)| **one != Consumer::MEMBER);
-        let (greatest, most) = all().max_by_key(|(_, bytes)| **bytes)?;
-        let is_other = ![*greatest, Consumer::MEMBER].contains(&consumer);
-        is_other.then(|| all().map(|(_, bytes)| bytes).sum::<usize>() - most)
+    /// The bytes of all groups but the greatest, unless `consumer` is in that one. `group_of` gives a consumer's group.
+    fn beside_greatest(&self, consumer: Consumer, group_of: fn(Consumer) -> Consumer) -> Option<usize> {
+        let mut groups = BTreeMap::<Consumer, usize>::new();
+        for (one, bytes) in self.consumers.iter().filter(|(one, _)| **one != Consumer::MEMBER) {
+            *groups.entry(group_of(*one)).or_default() += bytes;
+        }
+        let (greatest, most) = groups.iter().max_by_key(|(_, bytes)| **bytes)?;
+        let is_other = ![*greatest, Consumer::MEMBER].contains(&group_of(consumer));
+        is_other.then(|| groups.values().sum::<usize>() - most)
     }
 
     /// The oldest that waits; of another consumer than the last one with the turn, if there is any.

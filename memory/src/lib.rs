@@ -10,7 +10,8 @@
 //! - Larger ones share a quarter of the budget. Beyond that, one at a time has the *turn*, and may take the rest. It never
 //!   waits for those that wait for it, so they can't deadlock: these give up if it needs their memory.
 //! - While the [`Process`] is close to its limit, a request grows beyond that quarter only if little else is booked.
-//! - Whatever the greatest consumer holds, the others together get an eighth without waiting. The turn alternates between consumers.
+//! - Whatever the greatest user holds, the others together get an eighth without waiting, and that user's other tenants a
+//!   sixteenth. The turn alternates between consumers.
 //! - A [`Shortage`] is final: every later check fails, and the account keeps it. A caller that asks the account therefore
 //!   can't mistake a swallowed error for a result.
 //! - In [`Mode::Count`], nothing waits or fails. Log entries are applied there, so that members agree.
@@ -21,6 +22,7 @@ mod account;
 mod allocator;
 mod budget;
 mod consumer;
+mod meter;
 mod pool;
 mod processors;
 mod scope;
@@ -29,5 +31,6 @@ pub use account::{Account, Mode, Shortage};
 pub use allocator::CountingAllocator;
 pub use budget::{Budget, Process, Usage};
 pub use consumer::Consumer;
+pub use meter::{Meter, TenantCost};
 pub use pool::{Pool, Portion};
 pub use scope::{adopt, check, current, exempt, held, is_large, is_scarce, reserve, shortage};

@@ -2,8 +2,10 @@
 //!
 //! Invariants:
 //! - A consumer that is alone gets all of its size, and no more.
-//! - Beyond the size, a quarter more is kept for consumers that hold little: each gets up to half of that.
-//! - What comes free goes to the waiting consumer that holds least, and there to its oldest request.
+//! - Beyond the size, a quarter more is kept for users that hold little: each gets up to half of that.
+//! - Tenants that hold little can use half of that reserve even if their user holds much: each gets up to a quarter of it.
+//! - What comes free goes to the waiting user that holds least, there to the tenant that holds least, and there to its oldest
+//!   request.
 
 use std::collections::BTreeMap;
 use std::future::poll_fn;
@@ -33,6 +35,8 @@ struct State {
     size: usize,
     used: usize,
     held: BTreeMap<Consumer, usize>,
+    /// The sums of `held` for each user.
+    held_by_users: BTreeMap<Consumer, usize>,
     /// By their tickets. No queue is empty.
     waiting: BTreeMap<Consumer, BTreeMap<u64, Waiter>>,
     next_ticket: u64,
@@ -111,15 +115,20 @@ impl Drop for Portion {
 }
 
 impl State {
-    fn held_by(&self, consumer: Consumer) -> usize {
-        self.held.get(&consumer).copied().unwrap_or(0)
+    /// What the consumer's user holds, and what the consumer holds of that.
+    fn held_by(&self, consumer: Consumer) -> [usize; 2] {
+        [self.held_by_users.get(&consumer.without_tenant()), self.held.get(&consumer)]
+            .map(|held| held.copied().unwrap_or(0))
     }
 
     fn has_room(&self, consumer: Consumer, amount: usize) -> bool {
         let (wanted, reserve) = (self.used.saturating_add(amount), self.size / 4);
-        amount == 0
-            || wanted <= self.size
-            || (wanted <= self.size + reserve && self.held_by(consumer) + amount <= reserve.div_ceil(2))
+        if amount == 0 || wanted <= self.size {
+            return true;
+        }
+        let [of_user, own] = self.held_by(consumer).map(|held| held.saturating_add(amount));
+        (wanted <= self.size + reserve && of_user <= reserve.div_ceil(2))
+            || (wanted <= self.size + reserve.div_ceil(2) && own <= reserve.div_ceil(4))
     }
 
     /// Returns the ticket of a request that may have to wait.
@@ -145,8 +154,8 @@ impl State {
         }
     }
 
-    /// What its consumer holds, its ticket, its consumer and its amount.
-    fn next_in_line(&self) -> Option<(usize, u64, Consumer, usize)> {
+    /// What its user and its consumer hold, its ticket, its consumer and its amount.
+    fn next_in_line(&self) -> Option<([usize; 2], u64, Consumer, usize)> {
         let firsts = self.waiting.iter().filter_map(|(consumer, queue)| {
             let (ticket, waiter) = queue.first_key_value()?;
             Some((self.held_by(*consumer), *ticket, *consumer, waiter.amount))
@@ -166,13 +175,17 @@ impl State {
     fn add(&mut self, consumer: Consumer, amount: usize) {
         self.used += amount;
         *self.held.entry(consumer).or_default() += amount;
+        *self.held_by_users.entry(consumer.without_tenant()).or_default() += amount;
     }
 
     fn subtract(&mut self, consumer: Consumer, amount: usize) {
         self.used -= amount;
-        match self.held_by(consumer) - amount {
-            0 => self.held.remove(&consumer),
-            left => self.held.insert(consumer, left),
-        };
+        for (held, key) in [(&mut self.held, consumer), (&mut self.held_by_users, consumer.without_tenant())]
+        {
+            match held.get(&key).unwrap_or(&0) - amount {
+                0 => held.remove(&key),
+                left => held.insert(key, left),
+            };
+        }
     }
 }

@@ -1,4 +1,5 @@
-//! Keeps the long computations of one consumer to half of the processors, while others have requests.
+//! Keeps the long computations of one consumer to half of the processors, while others have requests. The same holds for
+//! all tenants of one user together, while other users have requests.
 //!
 //! Work pays for each slice after it has computed it, by sleeping. It holds nothing meanwhile that another thread could wait for,
 //! and time that it spends waiting for a disk is free.
@@ -25,13 +26,49 @@ const ACTIVE: Duration = Duration::from_secs(1);
 pub(crate) struct Processors {
     count: u32,
     origin: Instant,
-    /// The consumer of the last request. Races between the three only misjudge one slice.
+    consumers: Rivals,
+    users: Rivals,
+}
+
+/// Those who compete for the processors, each known by a number.
+#[derive(Debug, Default)]
+struct Rivals {
+    /// Who has sent the last request. Races between the three only misjudge one slice.
     last: AtomicU64,
-    /// Until when it is active, and any other one; milliseconds from `origin`.
+    /// Until when that one is active, and any other one; milliseconds from the origin.
     last_until: AtomicU64,
     other_until: AtomicU64,
-    /// When each consumer has paid for what it has computed.
-    paid_at: Mutex<BTreeMap<Consumer, Instant>>,
+    /// When each has paid for what it has computed.
+    paid_at: Mutex<BTreeMap<u64, Instant>>,
+}
+
+impl Rivals {
+    fn note_request(&self, id: u64, active_until: u64) {
+        let until = self.last_until.swap(active_until, Relaxed);
+        if self.last.swap(id, Relaxed) != id {
+            self.other_until.store(until, Relaxed);
+        }
+    }
+
+    fn has_active_rival(&self, id: u64, millis: u64) -> bool {
+        let until = if self.last.load(Relaxed) == id { &self.other_until } else { &self.last_until };
+        millis < until.load(Relaxed)
+    }
+
+    fn charge(&self, id: u64, spent: Duration, processors: u32, now: Instant, pays: bool) -> Instant {
+        let began = now.checked_sub(spent).unwrap_or(now);
+        let mut paid_at = self.paid_at.lock();
+        paid_at.retain(|_, at| *at + ACTIVE > now);
+        let at = paid_at.entry(id).or_insert(began);
+        let owed = began.max(*at) + spent * 2 / processors;
+        *at = if pays { owed } else { owed.min(now + MAX_UNPAID).max(*at) };
+        *at
+    }
+}
+
+/// Both parts are random, so different consumers get different numbers.
+fn number(consumer: Consumer) -> u64 {
+    consumer.user ^ consumer.tenant
 }
 
 impl Processors {
@@ -41,35 +78,29 @@ impl Processors {
     }
 
     fn counting(count: u32) -> Self {
-        let (last, last_until, other_until, paid_at) = Default::default();
-        Self { count, origin: Instant::now(), last, last_until, other_until, paid_at }
+        Self { count, origin: Instant::now(), consumers: Rivals::default(), users: Rivals::default() }
     }
 
     pub(crate) fn note_request(&self, consumer: Consumer, now: Instant) {
-        if consumer == Consumer::MEMBER {
-            return;
-        }
-        let until = self.last_until.swap(self.millis(now + ACTIVE), Relaxed);
-        if self.last.swap(consumer.0, Relaxed) != consumer.0 {
-            self.other_until.store(until, Relaxed);
+        if consumer != Consumer::MEMBER {
+            let until = self.millis(now + ACTIVE);
+            self.consumers.note_request(number(consumer), until);
+            self.users.note_request(consumer.user, until);
         }
     }
 
     /// Whether another consumer is active.
     pub(crate) fn are_contested(&self, consumer: Consumer, now: Instant) -> bool {
-        let until = if self.last.load(Relaxed) == consumer.0 { &self.other_until } else { &self.last_until };
-        self.millis(now) < until.load(Relaxed)
+        self.consumers.has_active_rival(number(consumer), self.millis(now))
     }
 
     /// Books processor time that was spent until `now`, and returns when the work may go on if it `pays`.
     pub(crate) fn charge(&self, consumer: Consumer, spent: Duration, now: Instant, pays: bool) -> Instant {
-        let began = now.checked_sub(spent).unwrap_or(now);
-        let mut paid_at = self.paid_at.lock();
-        paid_at.retain(|_, at| *at + ACTIVE > now);
-        let at = paid_at.entry(consumer).or_insert(began);
-        let owed = began.max(*at) + spent * 2 / self.count;
-        *at = if pays { owed } else { owed.min(now + MAX_UNPAID).max(*at) };
-        *at
+        let own = self.consumers.charge(number(consumer), spent, self.count, now, pays);
+        match self.users.has_active_rival(consumer.user, self.millis(now)) {
+            true => own.max(self.users.charge(consumer.user, spent, self.count, now, pays)),
+            false => own,
+        }
     }
 
     fn millis(&self, time: Instant) -> u64 {
@@ -90,8 +121,8 @@ pub(crate) fn thread_time() -> Duration {
 mod tests {
     use super::*;
 
-    const ONE: Consumer = Consumer(1);
-    const OTHER: Consumer = Consumer(2);
+    const ONE: Consumer = Consumer { user: 1, tenant: 0 };
+    const OTHER: Consumer = Consumer { user: 2, tenant: 0 };
 
     #[test]
     fn only_the_recent_request_of_another_consumer_contests_the_processors() {
@@ -119,7 +150,20 @@ mod tests {
         assert!(processors.charge(OTHER, slice, now, true) <= now, "each pays for its own");
         let later = now + Duration::from_secs(5);
         assert!(processors.charge(ONE, slice, later, true) <= later);
-        assert_eq!(processors.paid_at.lock().len(), 1);
+        assert_eq!(processors.consumers.paid_at.lock().len(), 1);
+    }
+
+    #[test]
+    fn tenants_of_one_user_contest_each_other_and_pay_together_beside_another_user() {
+        let processors = Processors::counting(2);
+        let now = processors.origin + Duration::from_secs(1);
+        let tenant = |tenant| Consumer { tenant, ..ONE };
+        let wait = |id| processors.charge(tenant(id), SLICE, now, true).saturating_duration_since(now);
+        processors.note_request(tenant(16), now);
+        assert!(processors.are_contested(tenant(32), now) && !processors.are_contested(tenant(16), now));
+        assert_eq!([16, 32, 48].map(wait), [Duration::ZERO; 3]);
+        processors.note_request(OTHER, now);
+        assert_eq!([64, 80, 96].map(wait), [Duration::ZERO, SLICE, 2 * SLICE]);
     }
 
     #[test]

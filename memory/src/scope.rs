@@ -1,6 +1,7 @@
 //! Which account the present thread works for, and the checks of that work.
 
 use std::cell::{Cell, RefCell};
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use crate::account::{Account, Mode, Shortage};
@@ -36,6 +37,8 @@ thread_local! {
     /// The checks until the clock is read.
     static TICKS_LEFT: Cell<u32> = const { Cell::new(TICKS) };
     static UNPAID: Cell<Option<Slice>> = const { Cell::new(None) };
+    /// The thread's processor time when it began to work for the present tenant.
+    static TENANT_SINCE: Cell<Duration> = const { Cell::new(Duration::ZERO) };
 }
 
 /// Restores the enclosing work when it is dropped.
@@ -71,7 +74,18 @@ fn switch(next: Option<(Account, Mode)>) -> Option<(Account, Mode)> {
         Some((account, Mode::Limit | Mode::Pace)) if account.shortage().is_some() => 0,
         Some(_) => STEP,
     });
+    let is_tenant = |(account, _): &&(Account, Mode)| account.consumer().tenant != 0;
+    let enters_tenant = next.iter().any(|next| is_tenant(&next));
     let (last, bytes) = (CURRENT.replace(next), take_unseen());
+    let left_tenant = last.as_ref().filter(is_tenant);
+    // Reading this clock is a system call, which requests without a tenant don't pay for.
+    if enters_tenant || left_tenant.is_some() {
+        let now = thread_time();
+        let spent = now.saturating_sub(TENANT_SINCE.replace(now));
+        if let Some((account, _)) = left_tenant {
+            account.0.processor_nanos.fetch_add(u64::try_from(spent.as_nanos()).unwrap_or(0), Relaxed);
+        }
+    }
     last.inspect(|(account, _)| account.add(bytes))
 }
 

@@ -27,6 +27,7 @@ pub(crate) async fn lead(
             never = maintenance::work(commands, serving, term, options.expiry_interval.0) => never,
             never = coffer_keys::tenants::lead(&rotator.keys, serving, policy) => never,
             never = coffer_backup::lead(backups, serving, term) => never,
+            never = coffer_tenancy::lead(backups, serving) => never,
             never = compare(&rotator.keys, serving, options.compare_interval.0) => never,
         }
     };

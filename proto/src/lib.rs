@@ -27,3 +27,33 @@ pub mod latency;
 pub mod wire;
 
 pub use coffer_codes::ErrorCode;
+
+/// The name of a tenant's key while the replica set manages it.
+pub const MANAGED_KEY: &str = "managed";
+
+/// Builds a message that is `#[non_exhaustive]`, for which Rust allows no struct expression. Other fields have their defaults.
+///
+/// ```
+/// use coffer_proto::{message, v1::EraseTenantRequest};
+///
+/// let name = "acme".to_owned();
+/// let request = message!(EraseTenantRequest { name, wait_seconds: Some(60) });
+/// assert_eq!(request.name, "acme");
+/// ```
+#[macro_export]
+macro_rules! message {
+    ($type:path { $($field:ident $(: $value:expr)?),+ $(,)? }) => {{
+        let mut message = <$type>::default();
+        $(message.$field = $crate::message!(@value $field $($value)?);)+
+        message
+    }};
+    (@value $field:ident) => { $field };
+    (@value $field:ident $value:expr) => { $value };
+}
+
+/// Only its name, because the entry that has it is printed in tests.
+impl std::fmt::Debug for internal::v1::ArchivedWrap {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("ArchivedWrap")
+    }
+}

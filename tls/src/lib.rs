@@ -17,6 +17,7 @@ mod outgoing;
 mod pem;
 mod proof;
 mod revocation;
+pub mod signature;
 #[cfg(test)]
 mod tests;
 mod to_peer;

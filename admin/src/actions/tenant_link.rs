@@ -1,7 +1,8 @@
-//! What the holder of a tenant's link may do, without an account: see that tenant alone, test its key, and set its first one.
+//! What the holder of a tenant's link may do, without an account: see that tenant alone, test its key, bring its own, and get
+//! the receipt for its erasure.
 //!
-//! The cluster stores only the digest of a link's secret, in the tenant's record. So a link ends with its tenant, and
-//! outlives a restore.
+//! The cluster stores only the digest of a link's secret, in the tenant's record. So a link ends with its tenant's
+//! removal, and outlives a restore and an erasure.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -10,7 +11,10 @@ use std::str::FromStr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use coffer_client::tenants::{SetTenantKeyRequest, Tenant, TenantKeyTest, TenantLogin, Tenants};
+use coffer_client::tenants::{
+    ErasureReceipt, MANAGED_KEY, SetTenantKeyRequest, Tenant, TenantDetails, TenantKeyTest, TenantLogin,
+    Tenants,
+};
 use coffer_keyring::kms::IamArn;
 use futures::future::join_all;
 use http::StatusCode;
@@ -18,7 +22,7 @@ use ring::digest::{SHA256, digest};
 use subtle::ConstantTimeEq;
 use tokio::time::{sleep, timeout};
 
-use super::tenants::named;
+use super::tenants::{Described, with_link};
 use crate::activity::{Filter, Found, Position};
 use crate::app::App;
 use crate::fleet::Link;
@@ -54,6 +58,9 @@ pub struct LinkHolder {
     pub vendor: String,
     /// As of the start of the request, or its last change.
     pub tenant: Tenant,
+    pub details: TenantDetails,
+    /// The public key that verifies receipts.
+    pub receipt_key: String,
 }
 
 impl Token {
@@ -96,9 +103,16 @@ impl LinkHolder {
         });
         let (organization, project, link) = found.ok_or_else(ended)?;
         let tenants = link.client().map_err(unavailable)?.tenants();
-        let tenant = named(&tenants, &token.tenant).await.map_err(unavailable)?;
-        let tenant =
-            tenant.filter(|tenant| tenant.link_digest.ct_eq(&token.digest()).into()).ok_or_else(ended)?;
+        let mut found = with_link(&tenants, &token.tenant, &token.digest())
+            .await
+            .map_err(unavailable)?
+            .ok_or_else(ended)?;
+        let described = found
+            .tenants
+            .pop()
+            .map(Described::from)
+            .filter(|one| one.tenant.link_digest.ct_eq(&token.digest()).into());
+        let Described { tenant, details } = described.ok_or_else(ended)?;
         Ok(Self {
             app: app.clone(),
             organization: organization.id,
@@ -109,12 +123,45 @@ impl LinkHolder {
             tenants,
             vendor: organization.name.clone(),
             tenant,
+            details,
+            receipt_key: found.receipt_public_key,
         })
     }
 
-    /// Whether the tenant still waits for its first key, and the link is young enough to set it.
+    /// The tenant's name, without what the cluster adds once another tenant has got it.
+    pub fn name(&self) -> &str {
+        self.tenant.name.split('~').next().unwrap_or_default()
+    }
+
+    /// Whether the tenant has no customer key that works yet, or may replace its key.
+    pub fn wants_key(&self) -> bool {
+        let is_present = !self.tenant.is_removed && self.details.erasure.is_none();
+        is_present
+            && (self.tenant.key_version == 0
+                || self.tenant.key == MANAGED_KEY
+                || self.details.link_replaces_key)
+    }
+
+    /// Whether the link is young enough for that.
     pub fn may_set_key(&self) -> bool {
-        self.tenant.key_version == 0 && Moment::now().millis() <= self.tenant.link_sets_key_until_ms
+        self.wants_key() && Moment::now().millis() <= self.tenant.link_sets_key_until_ms
+    }
+
+    pub async fn receipt(&self) -> Result<ErasureReceipt> {
+        limit(&self.app.link_calls, (&self.tenant.id, "receipt"))?;
+        self.tenants.receipt(&self.tenant.name).await.map_err(refusal)
+    }
+
+    async fn refresh(&mut self) {
+        let found = with_link(&self.tenants, self.name(), &self.tenant.link_digest).await.ok().flatten();
+        if let Some(found) = found
+            .and_then(|mut found| found.tenants.pop())
+            .map(Described::from)
+            .filter(|one| one.tenant.id == self.tenant.id)
+        {
+            self.tenant = found.tenant;
+            self.details = found.details;
+        }
     }
 
     /// The identities that the tenant's role in AWS must trust; none if the members have none.
@@ -160,11 +207,12 @@ impl LinkHolder {
             &author,
             Some(self.project),
             "TENANT_KEY_NAMED",
-            format!("Requested to set the first key of the tenant {name}"),
+            format!("Requested to set the key of the tenant {name}"),
         );
         self.app.activity.record(self.organization, event.about(Topic::Rotations));
         let change = SetTenantKeyRequest { name, key, login: Some(login), link_digest };
         self.tenant = self.tenants.set_key(change).await.map_err(refusal)?;
+        self.refresh().await;
         Ok(())
     }
 
@@ -181,18 +229,17 @@ impl LinkHolder {
     async fn await_first_key(&mut self) {
         while self.tenant.key_version == 0 {
             sleep(POLL_INTERVAL).await;
-            let found = named(&self.tenants, &self.tenant.name).await.ok().flatten();
-            if let Some(tenant) = found.filter(|tenant| tenant.id == self.tenant.id) {
-                self.tenant = tenant;
-            }
+            self.refresh().await;
         }
     }
 
     /// What members have recorded of this tenant, the newest first.
     pub async fn events(&self, start: Option<Position>) -> Result<Found> {
-        // An earlier tenant may have had its name.
-        let period = Moment::of_millis(self.tenant.created_ms)..=Moment(i64::MAX);
-        let (subject, project) = (format!("The tenant {}: ", self.tenant.name), self.project);
+        // An earlier or a later tenant may have its name.
+        let period = Moment::of_millis(self.tenant.created_ms)
+            ..=Moment::if_set(self.details.released_ms)
+                .map_or(Moment(i64::MAX), |released| released.plus(-1));
+        let (subject, project) = (format!("The tenant {}: ", self.name()), self.project);
         let filter =
             Filter { words: vec![subject.to_lowercase()], start, ..Filter::new(None, period, EVENTS) };
         self.app.activity.flush().await;

@@ -120,7 +120,9 @@ fn wording(what: &str, fields: &Value) -> (Topic, &'static str) {
         "call_refused" => (Refusals, "Was refused {call}"),
         "call_admitted" if call.starts_with("Backups/") => (Backups, "Called {call}"),
         "call_admitted"
-            if ["KeyAdmin/", "KmsAccess/", "Tenants/"].iter().any(|service| call.starts_with(service)) =>
+            if ["KeyAdmin/", "KmsAccess/", "Tenants/", "TenantLifecycle/"]
+                .iter()
+                .any(|service| call.starts_with(service)) =>
         {
             (Keys, "Called {call}")
         }

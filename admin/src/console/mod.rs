@@ -75,7 +75,7 @@ impl Console {
     pub async fn answer(&self, request: &Request) -> Response {
         self.route(request).await.unwrap_or_else(|problem| {
             failed(
-                html(&ProblemPage { problem: &problem, has_account: request.path() != "/tenant" })
+                html(&ProblemPage { problem: &problem, has_account: !request.path().starts_with("/tenant") })
                     .unwrap_or_else(|_| Response::empty(problem.status)),
                 &problem,
             )
@@ -104,6 +104,7 @@ impl Console {
             provider::CALLBACK => provider::come_back(self, request).await,
             "/join" => entrance::join(self, request, form).await,
             "/tenant" => own_page::page(self, request, form).await,
+            "/tenant/receipt" => own_page::download_receipt(self, request).await,
             "/tenant.json" => Ok(own_page::feed(self, request).await),
             _ => self.visit(request, form).await,
         }

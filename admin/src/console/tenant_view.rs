@@ -3,7 +3,8 @@
 use askama::Template;
 use askama::filters::HtmlSafe;
 use coffer_client::tenants::{
-    OpeningKey, Tenant, TenantKeyTest, TenantLogin, TenantOnMember, TenantState, opening_keys,
+    MANAGED_KEY, OpeningKey, Tenant, TenantDetails, TenantKeyTest, TenantLogin, TenantOnMember, TenantState,
+    cleanup_end_ms, is_erased, remaining_keys,
 };
 use coffer_keyring::kms::{KeyName, Service};
 
@@ -18,6 +19,7 @@ use crate::web::Fields;
 #[template(path = "widgets/tenant.html")]
 pub struct TenantView<'a> {
     pub tenant: &'a Tenant,
+    pub details: &'a TenantDetails,
     /// On the tenant's own page, the operator's name. That page explains errors once, instead of quoting them for each member.
     pub vendor: Option<&'a str>,
 }
@@ -25,7 +27,17 @@ pub struct TenantView<'a> {
 impl HtmlSafe for TenantView<'_> {}
 
 impl TenantView<'_> {
-    pub fn state(tenant: &Tenant) -> State {
+    pub fn state(tenant: &Tenant, details: &TenantDetails) -> State {
+        match details.erasure {
+            Some(erasure) if erasure.begun_ms == 0 => State::warning("To be erased"),
+            Some(_) if is_erased(details) => State::neutral("Erased"),
+            Some(_) => State::warning("Being erased"),
+            None if details.is_suspended && !tenant.is_removed => State::warning("Suspended"),
+            None => Self::state_of_key(tenant),
+        }
+    }
+
+    fn state_of_key(tenant: &Tenant) -> State {
         // An idle member neither confirms nor contradicts the others.
         let awake: Vec<_> =
             tenant.members.iter().filter(|member| member.state() != TenantState::Idle).collect();
@@ -57,7 +69,7 @@ impl TenantView<'_> {
         }
     }
 
-    fn time(time_ms: &i64) -> String {
+    pub fn time(time_ms: &i64) -> String {
         Moment::if_set(*time_ms).map(Moment::readable).unwrap_or_default()
     }
 
@@ -71,7 +83,34 @@ impl TenantView<'_> {
     }
 
     fn keys(&self) -> Vec<OpeningKey> {
-        opening_keys(self.tenant)
+        remaining_keys(self.details)
+    }
+
+    /// Where former keys are still left, as sentences. Only the operator is told what the backups wait for.
+    fn cleanup(&self) -> Vec<String> {
+        let Some(cleanup) = self.details.cleanup.as_ref().filter(|_| cleanup_end_ms(self.details).is_none())
+        else {
+            return Vec::new();
+        };
+        let keys = if self.details.erasure.is_some_and(|erasure| erasure.begun_ms != 0) {
+            "The keys"
+        } else {
+            "Former keys"
+        };
+        let members = cleanup.members.iter().filter(|member| member.done_ms == 0).map(|member| {
+            let (noun, id) = (self.member_noun().to_lowercase(), member.member_id);
+            let rest = if member.was_removed { ", which was removed: its disk must be wiped" } else { "" };
+            format!("{keys} are not yet destroyed on {noun} {id}{rest}.")
+        });
+        let backups = match (Moment::if_set(cleanup.locked_until_ms), cleanup.backups_problem.as_str()) {
+            _ if cleanup.backups_ms != 0 => None,
+            (_, problem) if self.vendor.is_none() && !problem.is_empty() => {
+                Some(format!("{keys} are not yet destroyed in the backups: {problem}."))
+            }
+            (Some(until), _) => Some(format!("{keys} stay in locked backups until {}.", until.readable())),
+            (None, _) => Some(format!("{keys} are not yet destroyed in the backups.")),
+        };
+        members.chain(backups).collect()
     }
 
     /// What the key's owner needs to let members in. Before it has named a key, that of both services which a link can set.
@@ -93,6 +132,9 @@ impl TenantView<'_> {
 pub fn wanted_key(form: &Fields) -> (String, TenantLogin) {
     let [key, identity, vault_login_mount] =
         ["key", "identity", "mount"].map(|name| form.get(name).trim().to_owned());
+    if form.get("managed") == "true" && key.is_empty() {
+        return (MANAGED_KEY.to_owned(), TenantLogin::default());
+    }
     let mut login = TenantLogin { vault_login_mount, ..TenantLogin::default() };
     *match KeyName::parse(&key).map(|key| key.service()) {
         Ok(Service::Vault) => &mut login.vault_role,

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use coffer_client::keys::KeyWorkResponse;
 use coffer_client::status::StatusResponse;
-use coffer_client::tenants::Tenant;
+use coffer_client::tenants::{Tenant, TenantDetails};
 use coffer_client::{Client, ClientOptions, KeyAdmin};
 use coffer_proto::check::Check;
 use futures::future::join_all;
@@ -222,6 +222,14 @@ impl Link {
     pub async fn list_tenants(&self) -> Result<Vec<Tenant>> {
         let all = self.client()?.tenants().list("").await?;
         self.tenants.replace(all.iter().map(TenantEntry::of));
+        Ok(all)
+    }
+
+    /// The same with their details, and with removed and erased tenants.
+    pub async fn describe_tenants(&self) -> Result<Vec<TenantDetails>> {
+        let all = self.client()?.tenants().describe("").await?.tenants;
+        let present = all.iter().filter(|one| one.removed_ms == 0).flat_map(|one| &one.tenant);
+        self.tenants.replace(Vec::from_iter(present.map(TenantEntry::of)).into_iter());
         Ok(all)
     }
 

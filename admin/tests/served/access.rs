@@ -115,6 +115,13 @@ async fn each_role_passes_where_it_should() -> Result<()> {
         ("POST", format!("{own}/clusters/c/tenants/t/link"), json!({}), key_owner),
         ("DELETE", format!("{own}/clusters/c/tenants/t/link"), json!({}), key_owner),
         ("DELETE", format!("{own}/clusters/c/tenants/t"), json!({}), key_owner),
+        ("PUT", format!("{own}/clusters/c/tenantPolicy"), json!({ "rule": "" }), key_owner),
+        ("POST", format!("{own}/clusters/c/tenantMatches"), json!({ "databasePatterns": [] }), key_owner),
+        ("PATCH", format!("{own}/clusters/c/tenants/t"), json!({}), key_owner),
+        ("POST", format!("{own}/clusters/c/tenants/t/restores"), json!({}), key_owner),
+        ("PUT", format!("{own}/clusters/c/tenants/t/erasure"), json!({}), key_owner),
+        ("DELETE", format!("{own}/clusters/c/tenants/t/erasure"), json!({}), key_owner),
+        ("POST", format!("{own}/clusters/c/tenants/t/release"), json!({}), key_owner),
         ("DELETE", format!("{group}/maintenanceWindow"), json!({}), key_owner),
         ("POST", format!("{group}/maintenanceWindow/defer"), json!({}), key_owner),
         (

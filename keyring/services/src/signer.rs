@@ -3,14 +3,11 @@
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use base64::Engine;
-use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use coffer_keyring::TenantId;
-use ring::signature::{Ed25519KeyPair, KeyPair};
+use coffer_tls::signature::SigningKey;
 use serde_json::json;
 use zeroize::Zeroizing;
-
-/// What precedes an Ed25519 key in a SubjectPublicKeyInfo (RFC 8410).
-const PUBLIC_KEY_INFO: [u8; 12] = [0x30, 0x2a, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x03, 0x21, 0x00];
 
 /// How long a JWT is valid. Vault allows for 150 more seconds between the clocks.
 const LIFE_SECONDS: u64 = 60;
@@ -18,7 +15,7 @@ const LIFE_SECONDS: u64 = 60;
 /// Signs the JWTs of one tenant.
 pub struct TenantSigner {
     tenant: TenantId,
-    key: Ed25519KeyPair,
+    key: SigningKey,
 }
 
 impl TenantSigner {
@@ -27,13 +24,12 @@ impl TenantSigner {
 
     /// From the seed in the tenant's record; `None` unless that has 32 bytes.
     pub fn new(tenant: TenantId, seed: &[u8]) -> Option<Self> {
-        Some(Self { tenant, key: Ed25519KeyPair::from_seed_unchecked(seed).ok()? })
+        Some(Self { tenant, key: SigningKey::new(seed)? })
     }
 
     /// Its public key as PEM.
     pub fn public_key(&self) -> String {
-        let info = STANDARD.encode([&PUBLIC_KEY_INFO, self.key.public_key().as_ref()].concat());
-        format!("-----BEGIN PUBLIC KEY-----\n{info}\n-----END PUBLIC KEY-----\n")
+        self.key.public_key()
     }
 
     pub(crate) fn jwt(&self) -> Zeroizing<String> {
@@ -47,7 +43,7 @@ impl TenantSigner {
 
 #[cfg(test)]
 mod tests {
-    use ring::signature::{ED25519, UnparsedPublicKey};
+    use coffer_tls::signature::verify;
 
     use super::*;
 
@@ -55,10 +51,8 @@ mod tests {
     fn the_public_key_verifies_a_jwt_that_names_the_tenant() {
         let signer = TenantSigner::new(TenantId(0xab), &[7; 32]).unwrap();
         let (pem, jwt) = (signer.public_key(), signer.jwt());
-        let info = STANDARD.decode(pem.lines().nth(1).unwrap()).unwrap();
         let (signed, signature) = jwt.rsplit_once('.').unwrap();
-        let key = UnparsedPublicKey::new(&ED25519, &info[PUBLIC_KEY_INFO.len()..]);
-        key.verify(signed.as_bytes(), &URL_SAFE_NO_PAD.decode(signature).unwrap()).unwrap();
+        assert!(verify(&pem, signed.as_bytes(), &URL_SAFE_NO_PAD.decode(signature).unwrap()));
         let claims = URL_SAFE_NO_PAD.decode(signed.split_once('.').unwrap().1).unwrap();
         assert_eq!(serde_json::from_slice::<serde_json::Value>(&claims).unwrap()["sub"], "00000000000000ab");
         assert!(TenantSigner::new(TenantId(1), &[7; 31]).is_none());

@@ -23,6 +23,7 @@ use crate::remote::{Identity, Remote, Remotes};
 use crate::rights::{Resource, Right};
 use crate::roles::{MONITOR, OF_LEADER, OPERATE, ORGANIZATION_OWNER, ROLES, gives};
 use crate::settings::{AccessSettings, IdentityMode, TlsMode};
+use crate::tenant_scope::scope_of;
 use crate::throttle::Throttle;
 use crate::users::{EXTERNAL, UserCache, UserName, Users};
 
@@ -243,7 +244,9 @@ impl Access {
 
     /// Whether a role gives the caller anything on a collection, or on any part of a database.
     pub fn has_privilege_in(&self, who: &Identity, on: Resource<'_>) -> bool {
-        self.users().is_ok_and(|users| users.roles.touch(self.roles_in(&users, who), on))
+        self.users().is_ok_and(|users| {
+            self.directly_or_by_tenant(on, |on| users.roles.touch(self.roles_in(&users, who), on))
+        })
     }
 
     /// The roles of a caller; none if this member can't read them.
@@ -375,7 +378,21 @@ impl Access {
             users => users?,
         };
         let roles = stored_roles(&users, who);
-        Ok(roles.is_some_and(|roles| right == Right::Login || users.roles.give(roles, right, on)))
+        Ok(roles.is_some_and(|roles| {
+            right == Right::Login || self.directly_or_by_tenant(on, |on| users.roles.give(roles, right, on))
+        }))
+    }
+
+    /// Whether `is_granted` holds for a resource, or for the same one in all databases of its tenant.
+    pub(crate) fn directly_or_by_tenant(
+        &self,
+        on: Resource<'_>,
+        is_granted: impl Fn(Resource<'_>) -> bool,
+    ) -> bool {
+        let scope = || scope_of(&self.member.serving().ok()?.engine, on.database);
+        is_granted(on)
+            || (!on.database.is_empty()
+                && scope().is_some_and(|scope| is_granted(Resource { database: &scope, ..on })))
     }
 
     /// Waits until this member's users are current enough to decide on `right`.

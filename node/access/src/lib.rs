@@ -24,6 +24,7 @@ mod rights;
 mod roles;
 mod scram;
 mod settings;
+mod tenant_scope;
 mod throttle;
 mod users;
 mod watch;
@@ -39,6 +40,7 @@ pub use rights::{PROFILE, Resource, Right};
 pub use roles::{ROLES, Role};
 pub use scram::Mechanism;
 pub use settings::{AccessSettings, IdentityMode, TlsMode};
+pub use tenant_scope::{scoped_tenant, tenant_scope};
 pub use users::{EXTERNAL, UserName};
 pub use watch::watch;
 

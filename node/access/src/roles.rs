@@ -156,6 +156,13 @@ impl Role {
     }
 }
 
+impl Right {
+    /// Whether it is about users and roles.
+    pub fn is_of_users(self) -> bool {
+        VIEW_USERS.contains(&self) || MANAGE_USERS.contains(&self)
+    }
+}
+
 /// Whether a built-in role gives `right` on `database`.
 pub(crate) fn gives(granted: &GrantedRole, right: Right, database: &str) -> bool {
     Role::of(granted)

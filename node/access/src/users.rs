@@ -126,7 +126,7 @@ impl Users {
     }
 }
 
-/// The users, with the number of system changes at which they were read.
+/// The users, with the number of their changes at which they were read.
 #[derive(Default)]
 pub(crate) struct UserCache(Mutex<Option<(u64, Arc<Users>)>>);
 
@@ -135,7 +135,7 @@ impl UserCache {
     pub fn current(&self, engine: &Engine) -> Result<Arc<Users>, ServiceError> {
         let mut cached = lock(&self.0);
         // Taken before the records: a change in between causes another read.
-        let changes = *engine.system().changes().borrow();
+        let changes = engine.system().user_changes();
         match &*cached {
             Some((seen, users)) if *seen == changes => Ok(users.clone()),
             earlier => {

@@ -17,7 +17,7 @@ pub(crate) fn catalog_change(segment: &mut Segment, index: u64) -> Result<Option
         return Ok(None);
     };
     let bytes = match segment.entry(index, database) {
-        Err(ArchiveError::Shredded(_)) => return Ok(None),
+        Err(ArchiveError::Shredded(_) | ArchiveError::NeedsTenantKey(_)) => return Ok(None),
         bytes => bytes?,
     };
     let entry = wire::decode_entry(bytes)

@@ -2,11 +2,12 @@
 
 use std::collections::{BTreeSet, VecDeque};
 use std::path::Path;
+use std::sync::Arc;
 
 use coffer_archive::{
-    ArchiveError, Catalog, Chain, Cmks, LogReader, Manifest, RestorePlan, Target, time_text,
+    ArchiveError, Catalog, Chain, Cmks, LogReader, Manifest, RestorePlan, SecretOpener, Target, time_text,
 };
-use coffer_keyring::DatabaseId;
+use coffer_keyring::{DatabaseId, TenantId};
 use coffer_proto::internal::v1::command::Action;
 use coffer_proto::internal::v1::{Effects, EntryKind};
 use coffer_storage::{Engine, StorageError, TEMPORARY_PREFIX};
@@ -32,7 +33,7 @@ pub struct Extract<'a> {
     /// Empty: all its collections.
     pub collection: &'a str,
     /// The member whose keys open the databases of tenants, if this is one.
-    pub live: Option<&'a Engine>,
+    pub live: Option<&'a Arc<Engine>>,
     /// Asked often: whether the work has lost its purpose.
     pub is_cancelled: &'a dyn Fn() -> bool,
 }
@@ -43,6 +44,8 @@ pub struct Extracted {
     pub scratch: Scratch,
     /// Its id there.
     pub database: DatabaseId,
+    /// The tenant whose database it was then, or has become since.
+    pub tenant: Option<TenantId>,
     /// The wanted collections; at least one.
     pub collections: Vec<String>,
     /// The log index of this state.
@@ -86,6 +89,8 @@ impl Extract<'_> {
 
     fn restore(&self, plan: &RestorePlan<'_>) -> Result<Result<Extracted, Absent>> {
         let (chain, scratch) = (plan.chain.open(self.cmks)?, Scratch::new(self.parent)?);
+        let chain =
+            self.live.map_or_else(|| chain.clone(), |live| chain.with_tenant_keys(secret_opener(live)));
         let reserve = self.live.map_or(0, |live| live.databases().space().reserve());
         let proceed = |_| self.proceed().and_then(|()| scratch.check_room(reserve));
         let wanted = |engine: &Engine, id, _| engine.databases().id(self.database) == Some(id);
@@ -97,7 +102,12 @@ impl Extract<'_> {
                 index,
             }));
         };
-        if state.lacking.contains(&database) {
+        let tenant = self.tenant_of(&chain, engine, database)?;
+        if state.needing_tenant_key.contains(&database) {
+            let why = "the database has become a tenant's, so its backups need that tenant's key, which only a member can use: \
+                       use `coffer restore`, after `cofferd restore` if the replica set is lost";
+            return Err(ArchiveError::Refused(why.to_owned()).into());
+        } else if state.lacking.contains(&database) {
             let why = "the database was shredded, or dropped while this backup was taken";
             return Err(ArchiveError::Refused(why.to_owned()).into());
         }
@@ -123,7 +133,34 @@ impl Extract<'_> {
         if collections.is_empty() {
             return Ok(Err(Absent { what: "collection", index }));
         }
-        Ok(Ok(Extracted { scratch, database, collections, index, note: None }))
+        Ok(Ok(Extracted { scratch, database, tenant, collections, index, note: None }))
+    }
+
+    /// Whose a restored database is. Refuses that of a tenant that is no longer there.
+    fn tenant_of(&self, chain: &Chain, restored: &Engine, database: DatabaseId) -> Result<Option<TenantId>> {
+        let noted =
+            restored.databases().tenant_of(database).or(chain.converter_of(database.0)?.map(TenantId));
+        let Some(live) = self.live else { return Ok(noted) };
+        let records = live.system().tenants()?;
+        // Its backups may not be under the tenant's key yet.
+        let tenant = noted.or_else(|| records.converter_of(database).map(|tenant| TenantId(tenant.id)));
+        let why = match tenant.map(|id| records.with_id(id.0).map(|(tenant, _)| tenant)) {
+            Some(Some(tenant)) if tenant.erasure.is_some() => {
+                format!("the database is of the tenant {}, whose erasure was ordered", tenant.name)
+            }
+            Some(Some(tenant)) if tenant.is_removed => {
+                format!(
+                    "the database is of the removed tenant {0}: bring it back with `coffer tenant restore {0}`",
+                    tenant.name
+                )
+            }
+            Some(None) => {
+                "the database is of a tenant that was removed, and whose key this replica set no longer has"
+                    .to_owned()
+            }
+            _ => return Ok(tenant),
+        };
+        Err(ArchiveError::Refused(why).into())
     }
 
     /// A plan that gives the database the same state as `plan`, from an earlier backup and its log up to the entry `last_write`.
@@ -230,7 +267,7 @@ impl Extract<'_> {
         let Some(section) = effects.sections.iter().find(|section| ids.contains(&section.database_id)) else {
             return Ok(false);
         };
-        let Some(tenants) = self.live.map(Engine::tenants) else { return Ok(true) };
+        let Some(tenants) = self.live.map(|live| live.tenants()) else { return Ok(true) };
         let Some(tenant) = tenants.of_name(self.database) else { return Ok(true) };
         let removed = tenants.removed_collections(tenant, section)?;
         Ok(removed.is_none_or(|names| names.iter().any(|name| self.wants(name))))
@@ -246,4 +283,17 @@ impl Extract<'_> {
     fn proceed(&self) -> Result<()> {
         if (self.is_cancelled)() { Err(ArchiveError::Cancelled.into()) } else { Ok(()) }
     }
+}
+
+/// Opens the backups of converted databases with the tenants' keys that a member can get.
+pub(crate) fn secret_opener(live: &Arc<Engine>) -> SecretOpener {
+    let live = live.clone();
+    Arc::new(move |sealed| {
+        let refused = |error: StorageError| ArchiveError::Refused(error.to_string());
+        let records = live.system().tenants().map_err(refused)?;
+        match records.with_id(sealed.tenant_id).is_some_and(|(tenant, _)| !tenant.is_removed) {
+            true => live.tenants().open_secret(sealed).map_err(refused),
+            false => Ok(None),
+        }
+    })
 }

@@ -5,7 +5,7 @@
 //!             │
 //!           worker               on every member: holds its log, keeps the chains' keys, runs its job
 //!
-//! replay ──► a new data directory, or a scratch one
+//! replay ──► a new data directory, or a scratch one ──► staging ──► the running replica set
 //! ```
 //!
 //! Invariants:
@@ -22,6 +22,7 @@ mod changes;
 mod checks;
 mod error;
 mod extract;
+pub mod former_keys;
 mod leader;
 pub mod peers;
 mod policy;
@@ -29,6 +30,8 @@ mod record;
 mod replay;
 mod scratch;
 mod scratch_disk;
+mod staging;
+pub mod tenant_restore;
 mod worker;
 
 use std::convert::Infallible;

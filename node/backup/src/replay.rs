@@ -25,6 +25,8 @@ pub struct Replayed {
     pub time_ms: i64,
     /// Wanted databases that exist in this state, but not in the backup: shredded, or dropped while it was taken.
     pub lacking: BTreeSet<DatabaseId>,
+    /// Those of them that have become a tenant's, whose key the chain could not get.
+    pub needing_tenant_key: BTreeSet<DatabaseId>,
 }
 
 /// Restores `plan` from its opened `chain`. Blocks.
@@ -45,13 +47,21 @@ pub fn replay(
     Features::check_known(head.feature)?;
     let engine = into.engine();
     let wanted = |id, index| id == ADMIN || wanted(engine, id, index);
-    let mut state =
-        Replayed { term: head.term, index: head.log_index, time_ms: head.time_ms, lacking: BTreeSet::new() };
+    let mut state = Replayed {
+        term: head.term,
+        index: head.log_index,
+        time_ms: head.time_ms,
+        lacking: BTreeSet::new(),
+        needing_tenant_key: BTreeSet::new(),
+    };
     into.skip_to(head.term, head.log_index);
     let mut loaded = BTreeSet::new();
     for database in databases.iter().filter(|database| wanted(DatabaseId(database.id), 0)) {
         match load(chain, database, into, &mut proceed) {
             Err(BackupError::Archive(ArchiveError::Shredded(id))) if id != ADMIN.0 => {}
+            Err(BackupError::Archive(ArchiveError::NeedsTenantKey(id))) if id != ADMIN.0 => {
+                state.needing_tenant_key.insert(DatabaseId(id));
+            }
             result => result.map(|()| loaded.insert(DatabaseId(database.id))).map(drop)?,
         }
     }
@@ -81,6 +91,10 @@ pub fn replay(
                     Some(Err(ArchiveError::Shredded(id))) if id != ADMIN.0 => {
                         state.lacking.insert(database);
                     }
+                    Some(Err(ArchiveError::NeedsTenantKey(id))) if id != ADMIN.0 => {
+                        state.lacking.insert(database);
+                        state.needing_tenant_key.insert(database);
+                    }
                     Some(Err(error)) => return Err(error.into()),
                     None => {}
                 }
@@ -90,6 +104,7 @@ pub fn replay(
         }
     }
     state.lacking.retain(|id| engine.databases().name(*id).is_some());
+    state.needing_tenant_key.retain(|id| state.lacking.contains(id));
     Ok(state)
 }
 

@@ -61,6 +61,7 @@ mod write_concern;
 pub use activity::{Activity, Traffic};
 pub use command::{Caller, Command, DriverConnection, Sequence};
 pub use context::Context;
+pub use dumps::archive::DumpArchive;
 pub use reply::Reply;
 pub use run::{COMMAND_SECONDS, COMMANDS, run};
 pub use services::Services;

@@ -8,7 +8,6 @@ use bson::raw::RawBsonRef;
 use bytes::Bytes;
 use coffer_document::ErrorCode;
 use coffer_document::{DocumentError, MAX_NAMESPACE_BYTES, decode_stored};
-use coffer_memory::Consumer;
 use coffer_proto::wire::MAX_BATCH_BYTES;
 use coffer_replica::{Boxed, Deadline, Refusal, ServiceError};
 use metrics::{counter, histogram};
@@ -29,7 +28,7 @@ use crate::reply::{Reply, encode};
 use crate::spec::Spec;
 use crate::spec::Trait;
 use crate::table::{self, Row, unknown_command};
-use crate::tenants::await_opening;
+use crate::tenants::{await_opening, check_command_admitted, consumer};
 use crate::weight;
 
 /// Seconds until a command was answered, except handshakes and logins; label `command`.
@@ -76,7 +75,7 @@ async fn run_command(
             let weight = weight::of_command(spec, call.command_bytes, &arguments);
             let listed = Box::pin(run_listed(row, &call, arguments));
             let deadline = if spec.has(Trait::Continues) { &call.own_deadline } else { &call.deadline };
-            let consumer = Consumer::of(call.client.user, &call.database);
+            let consumer = consumer(context, call.client.user, &call.database);
             context.member.requests().run(consumer, weight, call.command_bytes, deadline, listed).await
         }
     };
@@ -88,6 +87,7 @@ async fn run_command(
 /// Runs a command where `currentOp` shows it, and `killOp` can interrupt it.
 async fn run_listed(row: &Row, call: &Call, arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
     authorize(call, &arguments).await?;
+    check_command_admitted(&call.context, call.spec, &call.database)?;
     let collection = match call.spec.has(Trait::Continues) {
         true => arguments.peek("collection").and_then(RawBsonRef::as_str),
         false => own_collection(call.spec, &arguments),
@@ -203,6 +203,7 @@ impl Table for AllCommands {
             )?;
             call.timestamps.are_kept = true;
             authorize(&call, &arguments).await?;
+            check_command_admitted(&call.context, spec, database)?;
             let reply = match uuid.filter(|_| spec.name == "create") {
                 Some(uuid) => create::with_uuid(&call, arguments, uuid).await,
                 None => dispatch(row, &call, arguments).await,

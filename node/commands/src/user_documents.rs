@@ -86,7 +86,9 @@ pub fn read_roles(
     database: &str,
 ) -> Result<Option<Vec<GrantedRole>>, Refusal> {
     let granted = |(database, role): (&str, &str)| {
-        validate_names(database, None)?;
+        if coffer_access::scoped_tenant(database).is_none() {
+            validate_names(database, None)?;
+        }
         Ok(GrantedRole { role: role.to_owned(), database: database.to_owned() })
     };
     let read = |roles| {

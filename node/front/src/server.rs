@@ -23,6 +23,7 @@ use coffer_proto::v1::documents_server::DocumentsServer;
 use coffer_proto::v1::key_admin_server::KeyAdminServer;
 use coffer_proto::v1::kms_access_server::KmsAccessServer;
 use coffer_proto::v1::monitoring_server::MonitoringServer;
+use coffer_proto::v1::tenant_lifecycle_server::TenantLifecycleServer;
 use coffer_proto::v1::tenants_server::TenantsServer;
 use coffer_proto::v1::transactions_server::TransactionsServer;
 use coffer_replica::{Member, MemberState};
@@ -114,6 +115,7 @@ pub fn spawn(
         .build_v1()
         .map_err(|error| format!("reflection: {error}"))?;
     let key_admin = Arc::new(KeyAdminService::new(rotator.clone(), context.access.clone()));
+    let tenants = Arc::new(grpc::TenantsService::new(backups.clone()));
     let room = large_messages::room(member.limits());
     let router = Server::builder()
         .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
@@ -136,7 +138,8 @@ pub fn spawn(
         .add_service(MonitoringServer::new(grpc::MonitoringService(context.clone())))
         .add_service(KeyAdminServer::from_arc(key_admin.clone()))
         .add_service(KmsAccessServer::from_arc(key_admin))
-        .add_service(TenantsServer::new(grpc::TenantsService::new(rotator.keys.clone())))
+        .add_service(TenantsServer::from_arc(tenants.clone()))
+        .add_service(TenantLifecycleServer::from_arc(tenants))
         .add_service(BackupsServer::new(BackupsService(backups.clone())))
         .add_service(coffer_backup::peers::server(backups))
         .add_service(coffer_replica::transport::server(member.clone()))
@@ -239,6 +242,7 @@ async fn report_health(member: Arc<Member>, reporter: HealthReporter) {
             <KeyAdminServer<KeyAdminService> as NamedService>::NAME,
             <KmsAccessServer<KeyAdminService> as NamedService>::NAME,
             <TenantsServer<grpc::TenantsService> as NamedService>::NAME,
+            <TenantLifecycleServer<grpc::TenantsService> as NamedService>::NAME,
             <BackupsServer<BackupsService> as NamedService>::NAME,
         ] {
             reporter.set_service_status(service, status).await;

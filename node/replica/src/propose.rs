@@ -313,7 +313,7 @@ fn command(action: Action) -> Command {
 }
 
 /// Whether the replica set is set to record no events. A member that can't tell is about to stop.
-fn skips_events(serving: &Serving) -> bool {
+pub(crate) fn skips_events(serving: &Serving) -> bool {
     serving.engine.system().retention().is_ok_and(|retention| !retention.records())
 }
 

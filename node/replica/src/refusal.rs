@@ -124,8 +124,13 @@ impl Refusal {
 impl From<DocumentError> for Refusal {
     fn from(error: DocumentError) -> Self {
         let DocumentError { code, code_name, message, details } = error;
-        let of_state =
-            [ErrorCode::TenantKeyRevoked, ErrorCode::TenantKeyUnavailable, ErrorCode::OutOfDiskSpace];
+        let of_state = [
+            ErrorCode::TenantKeyRevoked,
+            ErrorCode::TenantKeyUnavailable,
+            ErrorCode::TenantSuspended,
+            ErrorCode::TenantQuotaExceeded,
+            ErrorCode::OutOfDiskSpace,
+        ];
         let kind =
             if ErrorCode::is_among(code, &of_state) { RefusalKind::State } else { RefusalKind::Request };
         Self { kind, code, code_name, message, details: details.into() }

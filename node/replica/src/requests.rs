@@ -81,6 +81,7 @@ impl Requests {
     ) -> Result<T, ServiceError> {
         let account = Abandon(self.account(consumer, deadline));
         account.0.set(bytes);
+        self.memory.meter().count_operation(consumer);
         let result = self.measure(&account.0, weight, || {}, work).await;
         account.0.shortage().map_or(result, |shortage| Err(refusal(shortage, deadline)))
     }

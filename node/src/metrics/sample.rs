@@ -205,7 +205,7 @@ fn forget_regions(known: &[RegionStatus]) {
 }
 
 fn show_release(in_force: Features) {
-    for release in [Features::OLDEST, Features::OWN].map(Features::release) {
+    for release in Features::RELEASES.map(Features::release) {
         gauge!("coffer_release_in_force", "release" => release).set(flag(release == in_force.release()));
     }
 }

@@ -3,6 +3,7 @@
 mod inspect;
 mod keys;
 mod source;
+mod tenants;
 mod whole_set;
 
 use std::io::{self, Write};

@@ -16,6 +16,7 @@ use coffer_storage::raft::{Membership, Node};
 
 use super::RestoreError;
 use super::source::{self, Source};
+use super::tenants::{self, Erasures};
 use crate::args::RestoreArgs;
 use crate::boot::{BootError, DataDir, IdentityFile, Origin, storage_options};
 use crate::config::Config;
@@ -48,9 +49,17 @@ pub(super) fn restore(args: &RestoreArgs) -> Result<(), RestoreError> {
 
     let keyring = create_keyring(&config, &cluster)?;
     let mut restoration = Restoration::begin(&storage_options(&config, &data_dir), &keyring)?;
-    let state = replay(&plan, &chain, &restoration, |_, _, _| true, |_| Ok(()))?;
-    let names: Vec<_> =
-        state.lacking.iter().filter_map(|id| restoration.engine().databases().name(*id)).collect();
+    let chain = chain.with_tenant_keys(tenants::secret_opener(&chain, &config.encryption, member));
+    let erasures = Erasures::read(&chain)?;
+    let mut state = replay(&plan, &chain, &restoration, |_, id, _| !erasures.covers(id), |_| Ok(()))?;
+    let tenants = tenants::bring_up_to_date(&chain, &erasures, &mut restoration, &mut state)?;
+    let names: Vec<_> = state
+        .lacking
+        .iter()
+        .filter_map(|id| {
+            Some((restoration.engine().databases().name(*id)?, tenants.why_left_out(*id, &state)))
+        })
+        .collect();
     let databases = restoration.engine().databases().count() - names.len();
 
     for damaged in restoration.engine().repairs().damaged() {
@@ -69,13 +78,8 @@ pub(super) fn restore(args: &RestoreArgs) -> Result<(), RestoreError> {
     let lacking: Vec<_> = state.lacking.iter().map(|id| id.0).collect();
     let mut stamp =
         format!("{restored} of term {}, for members {voters:?}, without databases {lacking:?}", state.term);
-    let wraps = chain.newer_wraps(restoration.engine().system().tenants()?.all())?;
-    for problem in &wraps.problems {
-        source::warn(format!("a tenant may need a former key, or an older version of its key: {problem}"));
-    }
     // Members whose stamps differ don't form a replica set, as their records would differ.
-    stamp.extend(wraps.fingerprint().map(|wraps| format!(", with the tenants' keys {wraps:016x}")));
-    restoration.replace_tenants(wraps.records);
+    stamp.push_str(&tenants.stamp);
     let membership =
         Membership::new(vec![voters], nodes).map_err(|error| BootError::Internal(error.to_string()))?;
     restoration.finish(membership, &state.lacking, &restored)?;
@@ -88,11 +92,8 @@ pub(super) fn restore(args: &RestoreArgs) -> Result<(), RestoreError> {
         "restored {restored}, with the writes until {}; databases: {databases}",
         time_text(state.time_ms)
     )?;
-    for name in names {
-        writeln!(
-            out,
-            "left out the database {name:?}: it was shredded, or dropped while the backup was taken"
-        )?;
+    for (name, why) in names {
+        writeln!(out, "left out the database {name:?}: {why}")?;
     }
     Ok(writeln!(
         out,

@@ -147,6 +147,8 @@ error_codes! {
         NotARetryableWriteCommand = 50768,
         TenantKeyRevoked = 770000001,
         TenantKeyUnavailable = 770000002,
+        TenantSuspended = 770000003,
+        TenantQuotaExceeded = 770000004,
     }
     unnamed {
         LegacyNotPrimary = 10058,

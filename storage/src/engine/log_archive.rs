@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use coffer_proto::internal::v1::{
-    ArchivedEntry, ArchivedSection, Command, DroppedDatabase, Effects, Section, command::Action,
+    ArchivedEntry, ArchivedSection, ArchivedWrap, Command, DroppedDatabase, Effects, Section, command::Action,
 };
 use openraft::EntryPayload;
 use parking_lot::Mutex;
@@ -14,7 +14,7 @@ use super::{
     databases::Databases,
 };
 use crate::{
-    engine::records::ADMIN,
+    engine::records::{ADMIN, SystemKind, detach_wrap},
     error::StorageError,
     raft_types::{Entry, Proposal, wire},
 };
@@ -79,16 +79,22 @@ fn archived(entry: &Entry) -> ArchivedEntry {
     };
     let dropped = match &command.action {
         Some(Action::DropDatabase(drop)) if drop.database_id != ADMIN.0 => {
-            Some(DroppedDatabase { id: drop.database_id, name: drop.name.clone() })
+            let tenant_id = drop.state.as_ref().map_or(0, |state| state.tenant_id);
+            Some(DroppedDatabase { id: drop.database_id, name: drop.name.clone(), tenant_id })
         }
         _ => None,
     };
     let sections = take_user_sections(&mut command);
+    let wrap = take_wrap(&mut command);
     let encode = |command: &Command| {
         let payload = EntryPayload::Normal(Proposal::new(command));
         Bytes::from(wire::encode_entry(&Entry { log_id: entry.log_id, payload }))
     };
-    let bytes = if sections.is_empty() { wire::encode_entry(entry).into() } else { encode(&command) };
+    let bytes = if sections.is_empty() && wrap.is_none() {
+        wire::encode_entry(entry).into()
+    } else {
+        encode(&command)
+    };
     let archived_section = |section: Section| {
         let database_id = section.database_id;
         let effects = Effects { sections: vec![section], kind: kind_of(&command).into(), cause: None };
@@ -106,6 +112,7 @@ fn archived(entry: &Entry) -> ArchivedEntry {
         entry: bytes,
         dropped,
         sections: sections.into_iter().map(archived_section).collect(),
+        wrap,
     }
 }
 
@@ -117,4 +124,14 @@ fn take_user_sections(command: &mut Command) -> Vec<Section> {
         }
         _ => Vec::new(),
     }
+}
+
+/// Takes the keys out of the change of a tenant's record. A segment can't be changed, so they could never be destroyed in one.
+fn take_wrap(command: &mut Command) -> Option<ArchivedWrap> {
+    let Some(Action::PutSystemRecord(put)) = &mut command.action else { return None };
+    if put.kind != SystemKind::Tenant.number() {
+        return None;
+    }
+    let (rest, _) = detach_wrap(&put.value).filter(|(_, tenant)| tenant.is_wrap_detached)?;
+    Some(ArchivedWrap { record: std::mem::replace(&mut put.value, rest.into()) })
 }

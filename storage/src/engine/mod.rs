@@ -56,8 +56,9 @@ pub use query::{
     StateHash, Statistics, TailableCursor, TtlIndex, Verbosity,
 };
 pub use records::{
-    ADMIN, ClusterClock, CollectionSummary, RESTORED_BUCKETS_PREFIX, SystemKind, SystemRecord,
-    TEMPORARY_PREFIX, TenantRecords, catalog_entry, options_document, read_catalog, stored_membership,
+    ADMIN, ClusterClock, CollectionSummary, RESTORED_BUCKETS_PREFIX, SHREDDING_ORDER, SystemKind,
+    SystemRecord, TEMPORARY_PREFIX, TenantRecords, catalog_entry, detach_stored_wrap, options_document,
+    read_catalog, stored_membership,
 };
 pub use repairs::{DamagedDatabase, Repairs, ScrubFile};
 pub use restoration::{DatabaseLoader, Restoration};

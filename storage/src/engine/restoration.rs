@@ -2,7 +2,7 @@
 //!
 //! Invariant: the directory is no member's before [`Restoration::finish`] has returned. After a crash, the caller deletes it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
@@ -18,7 +18,7 @@ use crate::{
     LogStore, StorageOptions,
     engine::{
         databases::DatabaseSlot,
-        records::{ADMIN, SystemKind, read_catalog},
+        records::{ADMIN, SystemKind, TenantRecords, read_catalog},
     },
     error::StorageError,
     instance::{
@@ -35,8 +35,8 @@ pub struct Restoration {
     engine: Engine,
     /// Bytes of entries since the last checkpoint. Backlogs keep them in memory until the next.
     applied_bytes: AtomicU64,
-    /// The records that `finish` writes instead of the restored ones.
-    replaced_tenants: Vec<pb::TenantRecord>,
+    /// What `finish` writes instead of the restored records of tenants.
+    tenants: Option<TenantRecords>,
 }
 
 /// A database that receives its keys and values.
@@ -59,7 +59,7 @@ impl Restoration {
     /// The disk fails.
     pub fn begin(options: &StorageOptions, keyring: &Keyring) -> Result<Self, StorageError> {
         let engine = Engine::new(options, keyring, &LogStore::open(options, keyring)?);
-        Ok(Self { engine, applied_bytes: AtomicU64::new(0), replaced_tenants: Vec::new() })
+        Ok(Self { engine, applied_bytes: AtomicU64::new(0), tenants: None })
     }
 
     /// For reads of what is restored so far.
@@ -174,9 +174,58 @@ impl Restoration {
         state.with_prefix(&Key::documents(CollectionId(record.id))).try_for_each(|item| take(item?.1.into()))
     }
 
-    /// Has [`Restoration::finish`] replace the records of these tenants, whose ids and names must be unchanged.
-    pub fn replace_tenants(&mut self, records: Vec<pb::TenantRecord>) {
-        self.replaced_tenants = records;
+    /// The tenants as [`Restoration::finish`] will write them.
+    ///
+    /// # Errors
+    /// A record is unreadable.
+    pub fn tenants(&self) -> Result<TenantRecords, StorageError> {
+        self.tenants.clone().map_or_else(|| Ok(TenantRecords::clone(&*self.engine.system().tenants()?)), Ok)
+    }
+
+    /// Has [`Restoration::finish`] add a tenant, or replace the one with its name and id. Its patterns must overlap no other tenant's.
+    /// If it is converting, it will convert the databases that match them.
+    ///
+    /// # Errors
+    /// As [`Restoration::tenants`].
+    pub fn put_tenant(&mut self, tenant: pb::TenantRecord) -> Result<(), StorageError> {
+        let mut tenants = self.tenants()?;
+        tenants.insert(tenant, 0);
+        self.tenants = Some(tenants);
+        Ok(())
+    }
+
+    /// Adds the records of tenants that differ from the restored ones to the changes of the entry `index`.
+    fn write_tenants(&self, batch: &mut Changes, index: u64) -> Result<(), StorageError> {
+        let restored = self.engine.system().tenants()?;
+        for (tenant, _) in self.tenants()?.all() {
+            let mut tenant = tenant.clone();
+            // The backup was taken before the conversion had rewritten the files, so this replica set must do that again.
+            if !tenant.is_removed && self.engine.tenants().has_earlier_files(TenantId(tenant.id)) {
+                tenant.is_converting = true;
+                tenant.converted_ms = 0;
+            }
+            if restored.named(&tenant.name).is_some_and(|(known, _)| *known == tenant) {
+                continue;
+            }
+            for (name, id) in
+                self.engine.tenants().unconverted(&tenant).into_iter().filter(|_| !tenant.is_removed)
+            {
+                let key = Key::database(&name);
+                let record =
+                    pb::DatabaseRecord { format: wire::FORMAT, id: id.0, name, awaits_conversion: true };
+                batch.put(key, record.encode_to_vec());
+            }
+            let stored = pb::SystemRecord {
+                format: wire::FORMAT,
+                revision: index,
+                value: tenant.encode_to_vec().into(),
+            };
+            batch.put(Key::system(SystemKind::Tenant.number(), &tenant.name), stored.encode_to_vec());
+            // Without a previous change, so that readers compare all records.
+            let change = pb::TenantChange { format: wire::FORMAT, log_index: index, ..Default::default() };
+            batch.put(Key::TENANT_CHANGE, change.encode_to_vec());
+        }
+        Ok(())
     }
 
     /// Makes the directory that of a member of a new replica set, by one more entry in a term of its own. It sets
@@ -201,8 +250,14 @@ impl Restoration {
         let (id, admin, mut batch) = (log_id(term, index), engine.databases().admin()?, Changes::default());
         let membership = StoredMembership::new(Some(id), membership);
         batch.put(Key::MEMBERSHIP, wire::stored_membership_to_pb(&membership).encode_to_vec());
-        let kept = [SystemKind::User, SystemKind::Role, SystemKind::Parameter, SystemKind::Tenant]
-            .map(|kind| Key::system(kind.number(), ""));
+        let kept = [
+            SystemKind::User,
+            SystemKind::Role,
+            SystemKind::Parameter,
+            SystemKind::Tenant,
+            SystemKind::TenantPolicy,
+        ]
+        .map(|kind| Key::system(kind.number(), ""));
         for item in admin.with_prefix(Key::SYSTEM_RECORDS) {
             let (key, _) = item?;
             if !kept.iter().any(|prefix| key.starts_with(prefix)) {
@@ -212,27 +267,7 @@ impl Restoration {
         let stored =
             pb::SystemRecord { format: wire::FORMAT, revision: index, value: origin.to_owned().into() };
         batch.put(Key::system(SystemKind::Backup.number(), UNACCEPTED_RESTORE), stored.encode_to_vec());
-        let tenants = engine.system().tenants()?;
-        let replaced: BTreeMap<_, _> =
-            self.replaced_tenants.iter().map(|tenant| (tenant.id, tenant)).collect();
-        for (restored, revision) in tenants.all() {
-            let mut tenant = replaced.get(&restored.id).copied().unwrap_or(restored).clone();
-            // The backup was taken before the conversion had rewritten the files, so this replica set must do that again.
-            if engine.tenants().has_earlier_files(TenantId(tenant.id)) {
-                tenant.is_converting = true;
-                tenant.converted_ms = 0;
-            }
-            if tenant == *restored {
-                continue;
-            }
-            // The revision stays, because no record may be newer than the last change that the admin database has noted.
-            let stored = pb::SystemRecord {
-                format: wire::FORMAT,
-                revision: *revision,
-                value: tenant.encode_to_vec().into(),
-            };
-            batch.put(Key::system(SystemKind::Tenant.number(), &tenant.name), stored.encode_to_vec());
-        }
+        self.write_tenants(&mut batch, index)?;
         for database in lacking {
             engine.databases().name(*database).iter().for_each(|name| batch.delete(Key::database(name)));
             engine.databases().end_database(*database, &id)?;

@@ -46,6 +46,11 @@ impl HeldKey {
         }
     }
 
+    /// All versions that it has now.
+    pub fn versions(&self) -> Arc<TenantKey> {
+        self.key.read().0.clone()
+    }
+
     /// The version that seals new sections and files.
     pub fn sealing_version(&self) -> u32 {
         self.key.read().1

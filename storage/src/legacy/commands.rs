@@ -2,7 +2,7 @@
 
 use bson::RawDocument;
 use coffer_document::{IndexSpec, MAX_DOCUMENT_BYTES, decode_document};
-use coffer_proto::internal::v1::{UserRecord, command::Action};
+use coffer_proto::internal::v1::{TenantRecord, UserRecord, command::Action};
 use prost::Message;
 
 use crate::{Feature, Features, RESTORED_BUCKETS_PREFIX, SystemKind};
@@ -11,6 +11,7 @@ use crate::{Feature, Features, RESTORED_BUCKETS_PREFIX, SystemKind};
 /// [version in force](crate::SystemRecords::features_in_force) if it is higher, and thereby select newer rules.
 pub fn required_feature(action: &Action) -> u32 {
     match action {
+        _ if needs_tenant_lifecycle(action) => Feature::TenantLifecycle.since(),
         _ if needs_dumps(action) => Feature::Dumps.since(),
         _ if needs_kinds(action) => Feature::Kinds.since(),
         Action::TrimEvents(_) | Action::Evict(_) => Feature::Streams.since(),
@@ -70,6 +71,17 @@ pub fn needs_wider_limits(action: &Action) -> bool {
         _ => return false,
     };
     documents.into_iter().any(|bytes| coffer_document::nests_deeply(bytes))
+}
+
+fn needs_tenant_lifecycle(action: &Action) -> bool {
+    let Action::PutSystemRecord(put) = action else { return false };
+    match SystemKind::from_number(put.kind) {
+        Some(SystemKind::TenantPolicy) => true,
+        Some(SystemKind::Tenant) => {
+            TenantRecord::decode(put.value.clone()).is_ok_and(|tenant| tenant.is_wrap_detached)
+        }
+        _ => false,
+    }
 }
 
 fn needs_dumps(action: &Action) -> bool {

@@ -1,14 +1,14 @@
 //! What the members of a replica set may use: the one place that compares feature versions.
 //!
-//! A release has one version, which covers all that it adds. Rolling upgrades come from 4, 5 and 11; data of every version opens.
+//! A release has one version, which covers all that it adds. Rolling upgrades come from 4, 5, 11 and 12; data of every version opens.
 
 use crate::error::StorageError;
 
 /// The feature version of this program. A command that requires more is not applied, because members would diverge.
-pub const FEATURE: u32 = 12;
+pub const FEATURE: u32 = 13;
 
 /// Before a feature version: the id of the parameter which records that all members know it.
-const RECORD_PREFIX: &str = "featureVersion.";
+pub(crate) const RECORD_PREFIX: &str = "featureVersion.";
 
 /// Something that older programs would refuse, or do differently.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,6 +59,8 @@ pub enum Feature {
     StoredVotes,
     /// Large inserts into a time series store buckets.
     Buckets,
+    /// Managed keys, quotas, logins, restores and erasure of tenants; their wraps are objects of their own in backups.
+    TenantLifecycle,
 }
 
 impl Feature {
@@ -80,6 +82,7 @@ impl Feature {
             | Self::WiderLimits
             | Self::StoredVotes
             | Self::Buckets => 12,
+            Self::TenantLifecycle => 13,
         }
     }
 }
@@ -94,6 +97,9 @@ impl Features {
 
     /// Those of the oldest programs that can be in a replica set with this one. They don't report their version.
     pub const OLDEST: Self = Self(4);
+
+    /// Those of each release.
+    pub const RELEASES: [Self; 3] = [Self::OLDEST, Self(12), Self::OWN];
 
     /// Those of `version`.
     pub const fn of(version: u32) -> Self {
@@ -119,7 +125,8 @@ impl Features {
     pub const fn release(self) -> &'static str {
         match self.0 {
             ..12 => "0.1.0",
-            12.. => "0.2.0",
+            12 => "0.2.0",
+            13.. => "0.3.0",
         }
     }
 

@@ -120,7 +120,11 @@ impl KeyMaintenance {
         self.follow_members().await?;
         self.purge_drops().await?;
         self.rewrite_log().await?;
-        self.blocking(|engine| engine.keys().rewrite_databases()).await
+        self.blocking(|engine| {
+            engine.keys().shred_replaced_records()?;
+            engine.keys().rewrite_databases()
+        })
+        .await
     }
 
     /// Notes what lagging members need, and deletes what interrupted copies have left once nobody needs it.

@@ -76,7 +76,7 @@ pub fn install(engine: &Engine, meta: &SnapshotMeta, staged: &StagedGeneration) 
     remains.remove()?;
     engine.streams().announce_all(last.index);
     live.publish(Some(last), Some(meta.last_membership.clone()), &[]);
-    live.wake_system_watchers();
+    live.wake_system_watchers(true);
     drop(generation_turn);
     live.slots().iter().filter_map(|slot| slot.lock()).for_each(|lock| lock.custody.request_review());
     Ok(())

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::manifest;
 
 /// The folders of the crates, from the ground up; those on one floor do not know each other.
-const FLOORS: [&[&str]; 12] = [
+const FLOORS: [&[&str]; 13] = [
     &["memory", "proto/codes"],
     &["proto", "wire", "tls", "disk"],
     &["storage/document", "testkit", "help", "outgoing"],
@@ -16,6 +16,7 @@ const FLOORS: [&[&str]; 12] = [
     &["node/access"],
     &["node/commands"],
     &["node/backup"],
+    &["node/tenancy"],
     &["node/front"],
     &["node"],
 ];

@@ -12,6 +12,7 @@ mod key_objects;
 mod project_settings;
 mod projects;
 mod service_accounts;
+mod tenant_lifecycle;
 mod tenants;
 
 use super::operation::Operation;

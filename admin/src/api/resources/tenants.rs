@@ -4,7 +4,8 @@ use coffer_client::tenants::{CreateTenantRequest, Tenant, TenantLogin, TenantOnM
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::actions::tenants;
+use super::tenant_lifecycle::{self, TenantLife};
+use crate::actions::tenants::{self, Described};
 use crate::api::call::{Call, Page};
 use crate::api::operation::{Operation, operation};
 use crate::api::version::Prefix;
@@ -13,9 +14,10 @@ use crate::problem::Result;
 
 pub fn operations() -> Vec<Operation> {
     let own = [
-        operation("GET C/tenants", "List the tenants of a cluster", list),
+        operation("GET C/tenants", "List the tenants of a cluster", list).filters(&["includeRemoved"]),
         operation("POST C/tenants", "Add a tenant", create).status(201),
-        operation("GET C/tenants/{tenantName}", "Get a tenant with its state on each member", get),
+        operation("GET C/tenants/{tenantName}", "Get a tenant with its state on each member", get)
+            .filters(&["includeRemoved"]),
         operation("PUT C/tenants/{tenantName}/key", "Move a tenant to another customer key", set_key),
         operation("POST C/tenants/{tenantName}/rotations", "Make a new version of a tenant's key", rotate),
         operation("POST C/tenants/{tenantName}/tests", "Have every member use a tenant's key now", test),
@@ -27,7 +29,10 @@ pub fn operations() -> Vec<Operation> {
         operation("DELETE C/tenants/{tenantName}/link", "End that link", end_link),
         operation("DELETE C/tenants/{tenantName}", "Remove a tenant", remove).filters(&["dropDatabases"]),
     ];
-    own.map(|operation| operation.under(&[Prefix::Coffer])).into()
+    own.into_iter()
+        .chain(tenant_lifecycle::operations())
+        .map(|operation| operation.under(&[Prefix::Coffer]))
+        .collect()
 }
 
 /// Only the fields of the key's service may be set.
@@ -47,7 +52,7 @@ struct NewTenant {
     name: String,
     /// Names of databases, or prefixes that end in `*`. Those that exist are converted, for good.
     database_patterns: Vec<String>,
-    /// Without one, it is set later, such as through the tenant's link.
+    /// A customer key, or `managed`. Without one, it is set later, such as through the tenant's link.
     #[serde(default)]
     key: String,
     #[serde(default)]
@@ -64,7 +69,7 @@ struct NewTenantKey {
 
 #[derive(Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-struct TenantView {
+pub(super) struct TenantView {
     name: String,
     /// The subject of its JWTs, and `coffer:tenant` in the context of its wraps.
     id: String,
@@ -75,13 +80,13 @@ struct TenantView {
     key: String,
     /// 0 until its key has worked once.
     key_version: u32,
-    /// They still open older backups.
+    /// They open older backups until `cleanup` is complete.
     former_keys: Vec<String>,
     /// Whether databases from before its creation can still be read without its key.
     converting: bool,
     /// Those of them whose conversion has not begun.
     unconverted_databases: Vec<String>,
-    /// Chains of backups that began before open without its key.
+    /// Chains of backups that began before open without its key until `cleanup` is complete.
     converted: Option<Moment>,
     has_link: bool,
     login: TenantAccess,
@@ -91,8 +96,10 @@ struct TenantView {
     vault_public_key: String,
     members: Vec<TenantMember>,
     removed: bool,
-    /// Until then the names of a removed tenant can't be used.
+    /// Until then the names of a removed tenant can't be released.
     refused_until: Option<Moment>,
+    #[serde(flatten)]
+    life: TenantLife,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -153,7 +160,7 @@ impl From<TenantLogin> for TenantAccess {
     }
 }
 
-fn view(tenant: Tenant) -> TenantView {
+pub(super) fn view(Described { tenant, details }: Described) -> TenantView {
     let member = |member: TenantOnMember| TenantMember {
         id: member.member_id,
         state: state_name(member.state()),
@@ -180,32 +187,48 @@ fn view(tenant: Tenant) -> TenantView {
         members: tenant.members.into_iter().map(member).collect(),
         removed: tenant.is_removed,
         refused_until: Moment::if_set(tenant.refused_until_ms),
+        life: TenantLife::of(&details),
     }
 }
 
 async fn list(call: Call, (): ()) -> Result<Page<TenantView>> {
-    call.page(tenants::list(&call.scope, call.path.get("clusterName")).await?.into_iter().map(view))
+    let with_former = call.query.optional("includeRemoved")?.unwrap_or(false);
+    let all = tenants::describe(&call.scope, call.path.get("clusterName"))
+        .await?
+        .tenants
+        .into_iter()
+        .map(Described::from);
+    call.page(Vec::from_iter(all.filter(|one| with_former || !one.is_former())).into_iter().map(view))
 }
 
 async fn get(call: Call, (): ()) -> Result<TenantView> {
-    tenants::find(&call.scope, call.path.get("clusterName"), call.path.get("tenantName")).await.map(view)
+    let with_former = call.query.optional("includeRemoved")?.unwrap_or(false);
+    let found = tenants::find(&call.scope, call.path.get("clusterName"), call.path.get("tenantName")).await?;
+    let is_shown = with_former || !found.is_former() || found.details.erasure.is_some();
+    is_shown.then(|| view(found)).ok_or_else(tenants::not_found)
+}
+
+async fn changed(call: &Call, tenant: Tenant) -> Result<TenantView> {
+    Ok(view(tenants::with_details(&call.scope, call.path.get("clusterName"), tenant).await))
 }
 
 async fn create(mut call: Call, new: NewTenant) -> Result<TenantView> {
     let NewTenant { name, database_patterns: databases, key, login } = new;
     let new = CreateTenantRequest { name, key, databases, login: Some(login.into()) };
-    tenants::create(&mut call.scope, call.path.get("clusterName"), new).await.map(view)
+    let tenant = tenants::create(&mut call.scope, call.path.get("clusterName"), new).await?;
+    changed(&call, tenant).await
 }
 
 async fn set_key(mut call: Call, NewTenantKey { key, login }: NewTenantKey) -> Result<TenantView> {
     let (cluster, name) = (call.path.get("clusterName"), call.path.get("tenantName"));
-    tenants::set_key(&mut call.scope, cluster, name, (key, login.into())).await.map(view)
+    let tenant = tenants::set_key(&mut call.scope, cluster, name, (key, login.into())).await?;
+    changed(&call, tenant).await
 }
 
 async fn rotate(mut call: Call, (): ()) -> Result<TenantView> {
-    tenants::rotate(&mut call.scope, call.path.get("clusterName"), call.path.get("tenantName"))
-        .await
-        .map(view)
+    let tenant =
+        tenants::rotate(&mut call.scope, call.path.get("clusterName"), call.path.get("tenantName")).await?;
+    changed(&call, tenant).await
 }
 
 async fn test(call: Call, (): ()) -> Result<Page<TenantKeyTest>> {

@@ -6,7 +6,9 @@ mod setup;
 mod vault;
 
 use askama::Template;
-use coffer_client::tenants::{Tenant, opening_keys, state_name, summary};
+use coffer_client::tenants::{
+    MANAGED_KEY, Tenant, TenantErasure, detailed_summary, is_erased, receipt, remaining_keys, state_name,
+};
 use http::StatusCode;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
@@ -26,7 +28,14 @@ use crate::web::{Fields, Request, Response};
 #[template(path = "own_page.html")]
 struct OwnPage<'a> {
     vendor: &'a str,
+    name: &'a str,
     tenant: &'a Tenant,
+    erasure: Option<TenantErasure>,
+    is_erased: bool,
+    is_managed: bool,
+    /// Whether a key could be set, if the link were younger.
+    wants_key: bool,
+    receipt_key: &'a str,
     view: TenantView<'a>,
     message: Option<Message>,
     token: &'a str,
@@ -63,11 +72,21 @@ pub async fn page(console: &Console, request: &Request, form: Option<Fields>) ->
         None if tenant.key_version == 0 => None,
         None => advice::of_problems(&holder.vendor, tenant.members.iter().map(|member| &member.problem)),
     };
-    let has_test = !tenant.key.is_empty() && !setup.as_ref().is_some_and(Setup::has_test);
+    let is_managed = tenant.key == MANAGED_KEY;
+    let has_test = !tenant.key.is_empty()
+        && !is_managed
+        && !tenant.is_removed
+        && !setup.as_ref().is_some_and(Setup::has_test);
     let page = html(&OwnPage {
         vendor: &holder.vendor,
+        name: holder.name(),
         tenant,
-        view: TenantView { tenant, vendor: Some(&holder.vendor) },
+        erasure: holder.details.erasure,
+        is_erased: is_erased(&holder.details),
+        is_managed,
+        wants_key: holder.wants_key(),
+        receipt_key: &holder.receipt_key,
+        view: TenantView { tenant, details: &holder.details, vendor: Some(&holder.vendor) },
         message,
         token: query.get("token"),
         setup,
@@ -84,7 +103,13 @@ pub async fn page(console: &Console, request: &Request, form: Option<Fields>) ->
 
 async fn act(holder: &mut LinkHolder, form: &Fields) -> Result<Message> {
     match form.get("action") {
-        "set" => holder.set_key(wanted_key(form)).await?,
+        "set" => match holder.set_key(wanted_key(form)).await {
+            // A key that replaces another is stored only if it works, so the error of its service is that of the change.
+            Err(problem) if problem.detail.contains("KMS: ") => {
+                return advice::of_problems(&holder.vendor, [&problem.detail]).ok_or(problem);
+            }
+            set => set?,
+        },
         "test" => {}
         _ => return Err(Problem::invalid("This page has no such form.")),
     }
@@ -93,6 +118,14 @@ async fn act(holder: &mut LinkHolder, form: &Fields) -> Result<Message> {
     Ok(advice::of_problems(vendor, results.iter().map(|result| &result.problem)).unwrap_or_else(|| {
         Message::success(format!("Your key works: every server of {vendor} has used it just now."))
     }))
+}
+
+/// The receipt for the tenant's erasure, as a file.
+pub async fn download_receipt(console: &Console, request: &Request) -> Result<Response> {
+    let holder = LinkHolder::admit(&console.app, request.query().get("token"), request.address).await?;
+    let file = receipt::to_json(&holder.receipt().await?);
+    let response = Response::new(StatusCode::OK, "application/json", format!("{file:#}\n"));
+    Ok(response.with("content-disposition", "attachment; filename=\"erasure-receipt.json\""))
 }
 
 /// For programs, which can send the token as a bearer's so that it is in no URL.
@@ -115,7 +148,7 @@ async fn report(console: &Console, request: &Request) -> Result<Value> {
             "probed": Moment::if_set(member.probed_ms), "problem": member.problem,
         })
     });
-    let keys = opening_keys(tenant).into_iter();
+    let keys = remaining_keys(&holder.details).into_iter();
     let keys = keys.map(
         |one| json!({ "key": one.key, "opens": one.opens, "before": one.before_ms.map(Moment::of_millis) }),
     );
@@ -124,7 +157,8 @@ async fn report(console: &Console, request: &Request) -> Result<Value> {
         |one| json!({ "id": one.id, "created": one.created, "member": member(one), "text": detail(one) }),
     );
     Ok(json!({
-        "name": tenant.name, "asOf": Moment::now(), "state": summary(tenant), "key": tenant.key,
+        "name": holder.name(), "asOf": Moment::now(), "state": detailed_summary(&holder.details), "key": tenant.key,
+        "receiptPublicKey": holder.receipt_key,
         "keyVersion": tenant.key_version, "keyCreated": Moment::if_set(tenant.key_created_ms), "databases": tenant.databases,
         "members": members.collect::<Vec<_>>(), "openingKeys": keys.collect::<Vec<_>>(),
         "events": events.collect::<Vec<_>>(), "next": found.next.map(|next| next.to_string()),

@@ -38,8 +38,8 @@ enum Steps {
 
 impl<'a> Setup<'a> {
     pub async fn new(holder: &'a LinkHolder, query: &'a Fields, connect: Form<'a>) -> Self {
-        let answers =
-            if query.find("service").is_some() { query.clone() } else { answers_of(&holder.tenant.key) };
+        let untried = if holder.tenant.key_version == 0 { holder.tenant.key.as_str() } else { "" };
+        let answers = if query.find("service").is_some() { query.clone() } else { answers_of(untried) };
         let steps = match answers.get("service") {
             "aws" if answers.find("key").is_some() => Some(aws_steps(holder, answers.get("key")).await),
             "vault" if answers.find("address").is_some() => {

@@ -31,7 +31,7 @@ impl Edit {
     pub(super) fn check(&self, before: &Users, after: &mut Users, reach: Right) -> Result<(), ServiceError> {
         // What users change of their own is small, and must work in a full database.
         let has_share = !self.is_own && !self.access.permits(&self.who, Right::GrantRole, Resource::SET);
-        limits::check(before, after, has_share)?;
+        limits::check(before, after, has_share, self.serving.features())?;
         let is_supported = || require(self.serving.features(), Feature::Dumps);
         for name in changed(&before.roles.0, &after.roles.0) {
             is_supported()?;
@@ -133,7 +133,8 @@ impl Edit {
     fn controls(&self, now: &Users, state: &Users, roles: &[&GrantedRole], reach: Right) -> bool {
         let own: Vec<_> = self.access.roles_in(now, &self.who).cloned().collect();
         state.roles.is_within(roles.iter().copied(), reach, |right, database| {
-            now.roles.give(&own, right, Resource::database(database))
+            self.access
+                .directly_or_by_tenant(Resource::database(database), |on| now.roles.give(&own, right, on))
         })
     }
 }

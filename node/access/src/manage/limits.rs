@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 use coffer_proto::internal::v1::Restriction;
 use coffer_replica::Refusal;
+use coffer_storage::{Feature, Features};
 use prost::Message;
 
 use crate::users::Users;
@@ -13,8 +14,11 @@ use crate::users::Users;
 /// Users, custom roles, and their bytes in memory.
 type Usage = [usize; 3];
 
-/// Users and roles are among 4,096 system records; keys and alerts need the rest.
+/// Roles are among 4,096 system records, and so are users while a member runs release 0.2.0. Keys and alerts need the rest.
 const LIMITS: Usage = [2048, 640, 64 << 20];
+
+/// Once all members know tenants' logins, there is room for three users for each of 10,000 tenants. The share of a database stays.
+const LIMITS_WITH_TENANTS: Usage = [32_768, LIMITS[1], LIMITS[2]];
 
 /// A database has one of so many shares. The last is kept for the administrators of all databases.
 const SHARES: usize = 8;
@@ -23,10 +27,16 @@ const SHARES: usize = 8;
 const ENTRY_BYTES: usize = 100;
 
 /// Refuses a change that grows beyond a limit. A caller who administers only some databases `has_share`.
-pub(super) fn check(before: &Users, after: &Users, has_share: bool) -> Result<(), Refusal> {
+pub(super) fn check(
+    before: &Users,
+    after: &Users,
+    has_share: bool,
+    features: Features,
+) -> Result<(), Refusal> {
     let (before, after) = (by_database(before), by_database(after));
-    for (kind, limit) in LIMITS.into_iter().enumerate() {
-        let (share, total) = (limit / SHARES, |all: &BTreeMap<&str, Usage>| {
+    let limits = if features.has(Feature::TenantLifecycle) { LIMITS_WITH_TENANTS } else { LIMITS };
+    for (kind, limit) in limits.into_iter().enumerate() {
+        let (share, total) = (LIMITS[kind] / SHARES, |all: &BTreeMap<&str, Usage>| {
             all.values().map(|usage| usage[kind]).sum::<usize>()
         });
         let had = |database: &str| before.get(database).map_or(0, |usage| usage[kind]);
@@ -84,6 +94,22 @@ mod tests {
 
     use super::*;
     use crate::UserName;
+
+    fn check(before: &Users, after: &Users, has_share: bool) -> Result<(), Refusal> {
+        super::check(before, after, has_share, Features::OWN)
+    }
+
+    #[test]
+    fn each_of_ten_thousand_tenants_can_have_users_once_all_members_are_upgraded() {
+        let mut users = Users::default();
+        for name in (0..30_000).map(|number| number.to_string()) {
+            let user =
+                UserRecord { database: "admin".to_owned(), name: name.clone(), ..UserRecord::default() };
+            users.by_name.insert(UserName::new("admin", &name), user.into());
+        }
+        let is_allowed = |features| super::check(&Users::default(), &users, false, features).is_ok();
+        assert_eq!([Features::OWN, Features::OLDEST].map(is_allowed), [true, false]);
+    }
 
     /// Adds roles to a database until one is refused, and returns how many were not.
     fn fill(users: &mut Users, database: &str, model: &RoleRecord, has_share: bool) -> usize {

@@ -1,7 +1,7 @@
 //! Creates, changes and drops users and roles, on the leader.
 //!
 //! `users`, `roles` and `restore` make a change in a copy of all of them. `check` and `limits` judge the difference,
-//! and `store` writes it.
+//! and `store` writes it. `tenants` has what concerns grants on tenants.
 //!
 //! Invariants:
 //! - A caller changes a user or a role only if it may grant all that this has, before and after. Otherwise it could take
@@ -16,6 +16,7 @@ mod restore;
 mod roles;
 mod show;
 mod store;
+mod tenants;
 mod users;
 
 use std::sync::Arc;
@@ -28,6 +29,7 @@ use tokio::time::timeout_at;
 pub use self::restore::{Replaced, Restored};
 pub use self::roles::{RoleChange, RoleFields, add_privileges};
 pub use self::show::{custom_roles, dumped_users, has_users, list, list_where, note_dump};
+pub use self::tenants::forget_tenant;
 pub use self::users::{UserChange, UserFields};
 use crate::access::Access;
 use crate::remote::Identity;
@@ -126,6 +128,8 @@ impl Edit {
         let reaches = change.reaches();
         let before = self.access.users()?;
         let mut after = Users::clone(&before);
+        // A dump is taken as it is: its tenants may be created afterwards.
+        let is_dump = matches!(change, Change::Restore(_));
         match change {
             Change::User(name, change) => {
                 // Also if nothing would change.
@@ -140,6 +144,9 @@ impl Edit {
             Change::Restore(restored) => restored.apply(&mut after, &self.who)?,
         }
         reaches.iter().try_for_each(|reach| self.check(&before, &mut after, *reach))?;
+        if !is_dump {
+            tenants::check_new_grants(&self.serving, &before, &after)?;
+        }
         roles::revoke_dropped(&before.roles, &mut after);
         self.store(&before, &after).await?;
         let count = |users: &Users| users.by_name.len() + users.roles.0.len();

@@ -7,7 +7,7 @@ use coffer_document::ErrorCode;
 use coffer_keyring::audit::{AuditAction, AuditEvent};
 use coffer_proto::internal::v1::{GrantedRole, OwnerGrant, UserRecord};
 use coffer_replica::system_records::{self, Expect, PutError};
-use coffer_replica::{Refusal, ServiceError, now_ms};
+use coffer_replica::{Deadline, Refusal, ServiceError, Serving, now_ms};
 use coffer_storage::SystemKind;
 use prost::Message;
 
@@ -22,7 +22,6 @@ use crate::users::{FORMAT, UserName, Users};
 const MAX_OWNER_GRANTS: usize = 16;
 
 impl Edit {
-    /// Roles are there before their holders, and until after them.
     pub(super) async fn store(&self, before: &Users, after: &Users) -> Result<(), ServiceError> {
         let users = changed(&before.by_name, &after.by_name);
         self.announce(
@@ -30,15 +29,13 @@ impl Edit {
             users.iter().find_map(|name| Some((name, self.owner_grant(before.get(name), after.get(name)?)?))),
         )
         .await?;
-        let (kept, dropped): (Vec<_>, Vec<_>) = changed(&before.roles.0, &after.roles.0)
-            .into_iter()
-            .partition(|name| after.roles.0.contains_key(name));
-        let mut records: Vec<_> = kept.iter().map(|name| self.role_record(name, after)).collect();
-        records.extend(users.iter().map(|name| self.user_record(name, before, after)));
-        records.extend(dropped.iter().map(|name| self.role_record(name, after)));
-        for (written, (record, action)) in records.into_iter().enumerate() {
-            let (stored, event) =
-                (self.put(before, record).await, AuditEvent::new(action).by(self.access.describe(&self.who)));
+        let action_of = |record: &Record| match record.key.0 {
+            SystemKind::Role => self.role_action(&record.name, after),
+            _ => self.user_action(&record.name, before, after),
+        };
+        for (written, record) in Record::differences(before, after).into_iter().enumerate() {
+            let event = AuditEvent::new(action_of(&record)).by(self.access.describe(&self.who));
+            let stored = record.put(&self.serving, before, &self.deadline).await;
             self.access.keys.audit.record_access(match &stored {
                 Ok(()) => event,
                 Err(error) => event.failed(error),
@@ -48,32 +45,30 @@ impl Edit {
         Ok(())
     }
 
-    fn user_record(&self, name: &UserName, before: &Users, after: &Users) -> (Record, AuditAction) {
+    fn user_action(&self, name: &UserName, before: &Users, after: &Users) -> AuditAction {
         let user = after.get(name);
-        let action = AuditAction::UserChanged {
+        AuditAction::UserChanged {
             address: self.who.remote.address.ip().to_string(),
             call: self.call.to_owned(),
             user: self.access.qualify(&name.name, &name.database),
             roles: user.map(|user| self.names(&user.roles).join(", ")).unwrap_or_default(),
             password_set: user.is_some_and(|user| sets_password(before.get(name), user)),
-        };
-        (Record::new(SystemKind::User, name, user), action)
+        }
     }
 
     /// Resources are left out: logs are not encrypted.
-    fn role_record(&self, name: &UserName, after: &Users) -> (Record, AuditAction) {
+    fn role_action(&self, name: &UserName, after: &Users) -> AuditAction {
         let role = after.roles.0.get(name).map(Arc::as_ref);
         let actions =
             role.iter().flat_map(|role| &role.privileges).flat_map(|privilege| privilege.actions.clone());
         let grants: BTreeSet<_> =
             actions.chain(role.iter().flat_map(|role| self.names(&role.roles))).collect();
-        let action = AuditAction::RoleChanged {
+        AuditAction::RoleChanged {
             address: self.who.remote.address.ip().to_string(),
             call: self.call.to_owned(),
             role: self.access.qualify(&name.name, &name.database),
             grants: Vec::from_iter(grants).join(", "),
-        };
-        (Record::new(SystemKind::Role, name, role), action)
+        }
     }
 
     fn names(&self, roles: &[GrantedRole]) -> Vec<String> {
@@ -116,17 +111,54 @@ impl Edit {
             shared.owner_grants.push(OwnerGrant { time_ms, text });
             shared.owner_grants.drain(..shared.owner_grants.len().saturating_sub(MAX_OWNER_GRANTS));
         }
-        self.put(
-            users,
-            Record { key: (SystemKind::User, String::new()), value: Some(shared.encode_to_vec()) },
-        )
-        .await
+        let record = Record {
+            key: (SystemKind::User, String::new()),
+            name: UserName::new("", ""),
+            value: Some(shared.encode_to_vec()),
+        };
+        record.put(&self.serving, users, &self.deadline).await
+    }
+}
+
+/// A system record that a change writes or removes.
+pub(super) struct Record {
+    key: (SystemKind, String),
+    name: UserName,
+    /// `None` removes it.
+    value: Option<Vec<u8>>,
+}
+
+impl Record {
+    fn new(kind: SystemKind, name: &UserName, value: Option<&impl Message>) -> Self {
+        Self {
+            key: (kind, hex::encode(name.fingerprint())),
+            name: name.clone(),
+            value: value.map(Message::encode_to_vec),
+        }
     }
 
-    async fn put(&self, before: &Users, Record { key, value }: Record) -> Result<(), ServiceError> {
-        let expect = before.revision(&key).map_or(Expect::Absent, Expect::Revision);
-        let (raft, (kind, id), limit) = (&self.serving.raft, key, self.deadline.left());
-        let stored = match value {
+    /// In the order in which to write them: roles are there before their holders, and until after them.
+    pub(super) fn differences(before: &Users, after: &Users) -> Vec<Self> {
+        let roles = changed(&before.roles.0, &after.roles.0).into_iter();
+        let roles =
+            roles.map(|name| Self::new(SystemKind::Role, &name, after.roles.0.get(&name).map(Arc::as_ref)));
+        let (kept, dropped): (Vec<_>, Vec<_>) = roles.partition(|role| role.value.is_some());
+        let users = changed(&before.by_name, &after.by_name).into_iter();
+        kept.into_iter()
+            .chain(users.map(|name| Self::new(SystemKind::User, &name, after.get(&name))))
+            .chain(dropped)
+            .collect()
+    }
+
+    pub(super) async fn put(
+        self,
+        serving: &Serving,
+        before: &Users,
+        deadline: &Deadline,
+    ) -> Result<(), ServiceError> {
+        let expect = before.revision(&self.key).map_or(Expect::Absent, Expect::Revision);
+        let (raft, (kind, id), limit) = (&serving.raft, self.key, deadline.left());
+        let stored = match self.value {
             Some(value) => system_records::put(raft, kind.number(), &id, expect, value, limit).await,
             None => system_records::remove(raft, kind.number(), &id, expect, limit).await,
         };
@@ -137,18 +169,6 @@ impl Edit {
             PutError::Refused(reason) => Refusal::argument(reason).into(),
             other => other.into(),
         })
-    }
-}
-
-struct Record {
-    key: (SystemKind, String),
-    /// `None` removes it.
-    value: Option<Vec<u8>>,
-}
-
-impl Record {
-    fn new(kind: SystemKind, name: &UserName, value: Option<&impl Message>) -> Self {
-        Self { key: (kind, hex::encode(name.fingerprint())), value: value.map(Message::encode_to_vec) }
     }
 }
 

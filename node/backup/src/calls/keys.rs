@@ -72,7 +72,7 @@ fn outdated_wraps(
 ) -> Result<Option<String>> {
     let listing = backups.place(record, chain)?.tenant_wraps()?;
     let outdated: Vec<_> =
-        tenants.all().filter(|(tenant, _)| tenant_wraps::is_outdated(&listing, tenant)).collect();
+        tenants.all().filter(|(tenant, _)| tenant_wraps::is_outdated(chain, &listing, tenant)).collect();
     Ok(outdated.first().map(|(first, _)| {
         format!(
             "chain {} still needs former keys or key versions of tenants ({}, such as {})",

@@ -24,14 +24,14 @@ pub use status::{list, ship_log, show};
 use crate::backups::Backups;
 use crate::error::Result;
 
-fn leading(backups: &Backups) -> Result<Arc<Serving>> {
+pub(crate) fn leading(backups: &Backups) -> Result<Arc<Serving>> {
     let serving = backups.member.serving().map_err(ServiceError::from)?;
     refuse_unless_leader(&serving.raft)?;
     Ok(serving)
 }
 
 /// Waits for other work on the stores, which also limits the threads that calls take.
-async fn take_turn(backups: &Backups, deadline: &Deadline) -> Result<OwnedMutexGuard<()>> {
+pub(crate) async fn take_turn(backups: &Backups, deadline: &Deadline) -> Result<OwnedMutexGuard<()>> {
     let turn = timeout_at(deadline.at(), backups.leading.turn.clone().lock_owned()).await;
     Ok(turn.map_err(|_| ServiceError::Deadline("other work on the backup store was done"))?)
 }

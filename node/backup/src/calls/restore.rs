@@ -4,24 +4,15 @@
 //! They get their names only when all are complete, and never those of existing collections.
 
 use std::sync::Arc;
-use std::time::Duration;
 
-use bson::Document;
-use bytes::Bytes;
 use coffer_archive::{ArchiveError, Target};
-use coffer_commands::maintenance::temporary_collection;
 use coffer_commands::tenants::await_opening;
-use coffer_commands::write;
 use coffer_document::{validate_database_name, validate_namespace};
 use coffer_proto::internal::v1::command::Action;
-use coffer_proto::internal::v1::{
-    BackupRecord, CollectionDefinition, CollectionOptions, CreateCollection, CreateIndexes, DropCollection,
-    InsertDocuments, RenameCollection, RestoreRecord,
-};
+use coffer_proto::internal::v1::{BackupRecord, RenameCollection, RestoreRecord};
 use coffer_proto::v1::{RestoreJob, StartRestoreRequest};
-use coffer_proto::wire::ENTRY_TARGET_BYTES;
 use coffer_replica::system_records::{Expect, remove};
-use coffer_replica::{Deadline, Refusal, ServiceError, Serving, now_ms};
+use coffer_replica::{Deadline, ServiceError, Serving, now_ms};
 use coffer_storage::{StorageError, SystemKind, TEMPORARY_PREFIX, UNACCEPTED_RESTORE};
 use tokio::sync::mpsc;
 
@@ -31,26 +22,15 @@ use crate::backups::Backups;
 use crate::error::{Result, refuse};
 use crate::extract::{Extract, Extracted};
 use crate::record::{self, RAFT_LIMIT, edit, next_id, open_chains, require_store, short};
+use crate::staging::{ENTRY_LIMIT, Piece, Staged, Staging, send_collection};
 use crate::worker::in_background;
 
 /// Restores that the record remembers.
 const REMEMBERED: usize = 8;
 
-/// Most documents of one entry, so that applying it delays nobody.
-const MAX_DOCUMENTS: usize = 2000;
-
-/// Time limit of one entry.
-const ENTRY_LIMIT: Duration = Duration::from_secs(60);
-
 const HIDDEN_NAME: &str = "(hidden)";
 
 const WITHOUT_EXPIRY: &str = "TTL indexes were restored without expireAfterSeconds: set it with collMod";
-
-/// What the scratch directory sends to the replica set.
-enum Piece {
-    Collection(String, Box<CollectionDefinition>),
-    Documents(Vec<Bytes>),
-}
 
 /// Starts a restore, whose outcome appears in the status.
 ///
@@ -92,7 +72,8 @@ pub async fn start_restore(backups: &Arc<Backups>, mut request: StartRestoreRequ
     };
     let (record, job) = edit(&serving, change).await?;
     let answer = RestoreJob { request: Some(request.clone()), ..job.clone() };
-    let restore = Restore { backups: backups.clone(), serving, term, request, job, filled: Vec::new() };
+    let staging = Staging::new(backups.clone(), serving.clone(), term);
+    let restore = Restore { backups: backups.clone(), serving, term, request, job, staging };
     tokio::spawn(backups.member.draining().clone().run_until_cancelled_owned(restore.run(record)));
     Ok(answer)
 }
@@ -136,18 +117,17 @@ struct Restore {
     term: u64,
     request: StartRestoreRequest,
     job: RestoreJob,
-    /// The temporary collections: their database, their name, and the name that they will get.
-    filled: Vec<(u64, String, String)>,
+    staging: Staging,
 }
 
 impl Restore {
     async fn run(mut self, record: BackupRecord) {
-        if let Err(error) = self.copy(record).await {
+        let copied = self.copy(record).await;
+        self.job.collections = self.staging.collections.len() as u64;
+        self.job.documents = self.staging.documents;
+        if let Err(error) = copied {
             self.job.failure = short(&error.to_string());
-            for (database_id, name, _) in std::mem::take(&mut self.filled) {
-                let collection = DropCollection { database_id, name };
-                self.backups.commands.abandoned.discard(&self.serving, collection, RAFT_LIMIT).await;
-            }
+            self.staging.discard().await;
         }
         self.job.finished_ms = now_ms();
         let outcome = if self.job.failure.is_empty() { "is complete" } else { "has failed" };
@@ -178,102 +158,25 @@ impl Restore {
         let (backups, serving, request) = (self.backups.clone(), self.serving.clone(), self.request.clone());
         let reader = tokio::spawn(in_background(move || read(&backups, &serving, &record, &request, &send)));
         while let Some(piece) = pieces.recv().await {
-            match piece {
-                Piece::Collection(name, definition) => self.create(name, *definition).await?,
-                Piece::Documents(documents) => self.insert(documents).await?,
-            }
+            self.staging.add(piece).await?;
         }
         let (log_index, note) = reader.await.map_err(|_| ArchiveError::Cancelled)??;
         self.job.log_index = log_index;
-        self.job.notes.extend(note);
+        self.job.notes.extend(
+            self.staging.has_removed_expiry.then(|| WITHOUT_EXPIRY.to_owned()).into_iter().chain(note),
+        );
         check_free(&self.serving, &self.request)?;
-        for (database_id, name, to) in self.filled.clone() {
-            self.put(Action::RenameCollection(RenameCollection {
-                database_id,
-                name,
-                to,
+        for Staged { database, temporary_name, name } in self.staging.collections.clone() {
+            let rename = RenameCollection {
+                database_id: database.0,
+                name: temporary_name,
+                to: name,
                 drop_target: false,
                 target: None,
-            }))
-            .await?;
+            };
+            self.staging.put(Action::RenameCollection(rename)).await?;
         }
         Ok(())
-    }
-
-    async fn create(&mut self, name: String, definition: CollectionDefinition) -> Result<()> {
-        let to = if self.request.collection.is_empty() { name } else { self.request.to_collection.clone() };
-        validate_namespace(&self.request.to_database, &to).map_err(ServiceError::from)?;
-        let (database, deadline) = (self.request.to_database.clone(), Deadline::after(ENTRY_LIMIT));
-        let create = |mut write: write::Write| async move { write.database_or_new(&database).await };
-        let database_id = write::begin(&self.backups.commands, deadline, None, 0, create).await?.0;
-        let name = temporary_collection(self.term, rand::random());
-        self.filled.push((database_id, name.clone(), to));
-        let mut options = definition.options.filter(|options| *options != CollectionOptions::default());
-        if options.as_mut().and_then(|options| options.expire_after_seconds.take()).is_some() {
-            self.job.notes = vec![WITHOUT_EXPIRY.to_owned()];
-        }
-        self.put(Action::CreateCollection(CreateCollection {
-            database_id,
-            name: name.clone(),
-            options,
-            ..Default::default()
-        }))
-        .await?;
-        self.job.collections += 1;
-        if definition.indexes.is_empty() {
-            return Ok(());
-        }
-        let specifications = definition.indexes.iter().map(|index| self.without_expiry(index)).collect();
-        self.put(Action::CreateIndexes(CreateIndexes { database_id, collection: name, specifications })).await
-    }
-
-    /// With its expiry, an index would delete the older documents before anybody has seen them.
-    fn without_expiry(&mut self, index: &Bytes) -> Bytes {
-        let mut specification = Document::from_reader(index.as_ref()).unwrap_or_default();
-        if specification.remove("expireAfterSeconds").is_none() {
-            return index.clone();
-        }
-        self.job.notes = vec![WITHOUT_EXPIRY.to_owned()];
-        specification.to_vec().map_or_else(|_| index.clone(), Into::into)
-    }
-
-    async fn insert(&mut self, documents: Vec<Bytes>) -> Result<()> {
-        let Some((database_id, collection, _)) = self.filled.last().cloned() else { return Ok(()) };
-        self.job.documents += documents.len() as u64;
-        // They may be older than the validator.
-        let insert = InsertDocuments {
-            database_id,
-            collection,
-            documents,
-            ordered: true,
-            bypass_validation: true,
-            ids_ms: 0,
-            ids_number: 0,
-        };
-        self.put(Action::Insert(insert)).await
-    }
-
-    /// Proposes one entry in this restore's term, and waits for a place among the clients' writes.
-    async fn put(&self, action: Action) -> Result<()> {
-        let (term, deadline) = (self.term, Deadline::after(ENTRY_LIMIT));
-        loop {
-            let action = action.clone();
-            let put = move |mut write: write::Write| async move {
-                if write.within_term() != term {
-                    return Err(refuse("the leader changed: start the restore again"));
-                }
-                let failure = write.put(action).await?.failures.into_iter().next();
-                failure.map_or(Ok(()), |failure| {
-                    Err(Refusal::from_command(failure.error.unwrap_or_default()).into())
-                })
-            };
-            match write::begin(&self.backups.commands, deadline, None, ENTRY_TARGET_BYTES, put).await {
-                Err(ServiceError::Overloaded { retry_after, .. }) if !deadline.is_over() => {
-                    tokio::time::sleep(retry_after).await
-                }
-                result => return Ok(result?),
-            }
-        }
     }
 }
 
@@ -295,30 +198,15 @@ fn read(
         live: Some(&serving.engine),
         is_cancelled: &|| send.is_closed(),
     };
-    let Extracted { scratch, database, collections, index, note } = extract.at(request.target.into())?;
-    let engine = scratch.restoration.engine();
-    // A backup from before a conversion has the tenant's documents too.
-    let (tenants, stored) = (serving.engine.tenants(), engine.databases().tenant_of(database));
+    let Extracted { scratch, database, tenant, collections, index, note } =
+        extract.at(request.target.into())?;
+    let tenants = serving.engine.tenants();
     tenants
-        .check_copy(stored.or(tenants.of_name(&request.database)), &request.to_database)
+        .check_copy(tenant.or(tenants.of_name(&request.database)), &request.to_database)
         .map_err(StorageError::from)?;
-    let send = |piece| -> Result<()> { Ok(send.blocking_send(piece).map_err(|_| ArchiveError::Cancelled)?) };
-    for collection in collections {
-        send(Piece::Collection(
-            collection.clone(),
-            Box::new(engine.catalogs().collection_definition(database, &collection)?),
-        ))?;
-        let (mut batch, mut bytes) = (Vec::new(), 0);
-        scratch.restoration.documents(database, &collection, |document| {
-            bytes += document.len();
-            batch.push(document);
-            if bytes < ENTRY_TARGET_BYTES && batch.len() < MAX_DOCUMENTS {
-                return Ok(());
-            }
-            bytes = 0;
-            send(Piece::Documents(std::mem::take(&mut batch)))
-        })?;
-        send(Piece::Documents(batch))?;
+    for collection in &collections {
+        let name = if request.collection.is_empty() { collection } else { &request.to_collection };
+        send_collection(&scratch.restoration, (database, collection), (&request.to_database, name), send)?;
     }
     Ok((index, note))
 }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use coffer_keyring::kms::{KeyName, Service};
 use coffer_keys::tenants::is_wrap_stale;
+use coffer_keys::tenants::store::is_gone;
 use coffer_proto::internal::v1::{BackupRecord, ChainRecord, MemberKeysRecord, TenantRecord};
 use coffer_proto::v1::{CheckRetirementRequest, CheckRetirementResponse};
 use coffer_replica::{Deadline, ServiceError, Serving};
@@ -117,7 +118,7 @@ impl Retirement {
 
     async fn check_tenants(&mut self, deadline: &Deadline) -> Result<()> {
         for (tenant, _) in self.tenants.clone().all() {
-            if !self.is_key(&tenant.key) {
+            if is_gone(tenant) || !self.is_key(&tenant.key) {
                 continue;
             }
             if deadline.is_over() {
@@ -196,12 +197,12 @@ impl Retirement {
         let tenants = self.tenants.clone();
         let mut live = BTreeSet::new();
         let mut to_read = Vec::new();
-        for (tenant, _) in tenants.all().filter(|(tenant, _)| tenant.key_version > 0) {
+        for (tenant, _) in tenants.all().filter(|(tenant, _)| tenant.key_version > 0 && !is_gone(tenant)) {
             live.insert(tenant.id);
             if !self.was_key_of(tenant) {
                 continue;
             }
-            if tenant_wraps::is_outdated(&listing, tenant) {
+            if tenant_wraps::is_outdated(chain, &listing, tenant) {
                 self.add(&format!("the tenant {} in chain {}", tenant.name, chain.id), REWRAP);
             }
             // A name in a listing doesn't prove that a restore can read the object.

@@ -11,6 +11,7 @@ use coffer_keyring::kms::KeyName;
 use coffer_proto::internal::v1::report_backup_response::Outcome;
 use coffer_proto::internal::v1::{BackupRecord, ChainRecord, JobRecord, OpenChain, ReportBackupResponse};
 use coffer_replica::{Serving, now_ms};
+use coffer_storage::Feature;
 use futures::future::join_all;
 use tokio::time::timeout;
 
@@ -140,6 +141,7 @@ impl Coordinator<'_> {
             cmk_arn: arn.to_owned(),
             version: 1,
             lock: schedule::store_lock(&record).into(),
+            has_detached_wraps: self.serving.features().has(Feature::TenantLifecycle),
             ..Default::default()
         };
         let place = backups.place(&record, &chain)?;

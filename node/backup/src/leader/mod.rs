@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 
 use coffer_keyring::kms::KeyName;
 use coffer_keys::rotation::ordered_encryption;
-use coffer_proto::v1::BackupCheck;
+use coffer_proto::v1::{BackupCheck, TenantRestore};
 use coffer_replica::{Boxed, Deadline, ServiceError, Serving};
 use metrics::gauge;
 use parking_lot::Mutex;
@@ -48,6 +48,8 @@ pub(crate) struct Leading {
     pub(crate) problems: Mutex<BTreeMap<Task, (Instant, String)>>,
     /// The progress of the job.
     pub(crate) read_bytes: Mutex<u64>,
+    /// The progress of the restore of a tenant.
+    pub(crate) tenant_restore: Mutex<Option<TenantRestore>>,
     /// Asks for a look at the stores.
     pub(crate) survey: Notify,
     /// Asks for a try of the customer keys.
@@ -143,6 +145,7 @@ pub fn lead<'a>(backups: &'a Arc<Backups>, serving: &'a Arc<Serving>, term: u64)
             never = standby::run(backups, serving) => never,
             never = tenant_wraps::run(backups, serving) => never,
             never = deletions::run(backups, serving) => never,
+            never = crate::tenant_restore::run(backups, serving, term) => never,
         }
     })
 }
@@ -153,6 +156,7 @@ impl Drop for Findings<'_> {
     fn drop(&mut self) {
         lock(&self.0.leading.key_checks).clear();
         *lock(&self.0.leading.surveyed) = None;
+        *lock(&self.0.leading.tenant_restore) = None;
         *lock(&self.0.leading.hidden) = hidden::Hidden::default();
         lock(&self.0.leading.problems).clear();
         self.0.leading.shipped.send_replace(Shipped::default());

@@ -1,5 +1,5 @@
 //! Copies the newest wrap of each tenant's key into the chains, so that no backup needs a key or a version that the tenant
-//! has left behind. The store's listing shows what is missing, so any leader can continue.
+//! has left behind, and deletes the earlier wraps. The store's listing shows what is missing, so any leader can continue.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -7,7 +7,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use coffer_archive::{ArchiveError, Chain, Cmks, WrapName};
+use coffer_keys::tenants::store::{is_erased, is_gone};
 use coffer_proto::internal::v1::{BackupRecord, ChainRecord, TenantRecord};
+use coffer_proto::v1::ObjectLock;
 use coffer_replica::Serving;
 use coffer_storage::TenantRecords;
 use tokio::time::sleep;
@@ -88,25 +90,45 @@ fn copy_some(
     chain: &ChainRecord,
     tenants: &TenantRecords,
 ) -> Result<bool> {
-    let listing = backups.place(record, chain)?.tenant_wraps()?;
+    let (place, began) = (backups.place(record, chain)?, Instant::now());
+    let mut listing = place.tenant_wraps()?;
     // An open chain gets first wraps too. They show which keys the chain needs for tenants that are removed later.
     let is_new = |tenant: &TenantRecord| {
-        chain.open.is_some() && tenant.key_version > 0 && !listing.contains_key(&tenant.id)
+        chain.open.is_some()
+            && tenant.key_version > 0
+            && !is_gone(tenant)
+            && !listing.contains_key(&tenant.id)
     };
     let missing: Vec<_> =
-        tenants.all().filter(|(tenant, _)| is_new(tenant) || is_outdated(&listing, tenant)).collect();
-    if missing.is_empty() {
-        return Ok(true);
+        tenants.all().filter(|(tenant, _)| is_new(tenant) || is_outdated(chain, &listing, tenant)).collect();
+    if !missing.is_empty() {
+        let opened = open(backups, record, chain)?;
+        for (tenant, revision) in missing {
+            if began.elapsed() > TURN {
+                return Ok(false);
+            }
+            opened.put_tenant_wrap(tenant, *revision)?;
+        }
+        listing = place.tenant_wraps()?;
     }
-    let opened = open(backups, record, chain)?;
-    let began = Instant::now();
-    for (tenant, revision) in missing {
-        if began.elapsed() > TURN {
+    // Locked wraps stay until their chain expires, and readers prefer the newest.
+    for (tenant, _) in tenants.all().filter(|_| chain.lock() == ObjectLock::None) {
+        let names = obsolete(&listing, tenant);
+        if !names.is_empty() && place.delete_tenant_wraps(names).is_ok() && began.elapsed() > TURN {
             return Ok(false);
         }
-        opened.put_tenant_wrap(tenant, *revision, listing.get(&tenant.id).map_or(&[], Vec::as_slice))?;
     }
     Ok(true)
+}
+
+/// The wraps of a tenant that no restore needs: those before its present one, and after its erasure all.
+pub(crate) fn obsolete<'a>(listing: &'a Listing, tenant: &TenantRecord) -> &'a [WrapName] {
+    let names = listing.get(&tenant.id).map_or(&[][..], Vec::as_slice);
+    match names.iter().position(|name| name.has_wrap_of(tenant)) {
+        _ if is_erased(tenant) => names,
+        Some(present) => &names[..present],
+        None => &[],
+    }
 }
 
 /// The chains from which a tenant can be restored, now or once their first backup is complete.
@@ -118,11 +140,11 @@ pub(crate) fn chains(record: &BackupRecord) -> impl Iterator<Item = &ChainRecord
 }
 
 /// Whether a restore from a chain could end up with an earlier wrap than the one in `tenant`.
-pub(crate) fn is_outdated(listing: &Listing, tenant: &TenantRecord) -> bool {
+pub(crate) fn is_outdated(chain: &ChainRecord, listing: &Listing, tenant: &TenantRecord) -> bool {
     match listing.get(&tenant.id) {
-        _ if tenant.key_version == 0 => false,
+        _ if tenant.wrapped_key.is_empty() => false,
         Some(names) => !names.iter().any(|name| name.has_wrap_of(tenant)),
-        None => tenant.key_version > 1 || tenant.rewrapped_ms != 0,
+        None => !chain.has_detached_wraps && (tenant.key_version > 1 || tenant.rewrapped_ms != 0),
     }
 }
 
@@ -133,5 +155,5 @@ pub(crate) fn open(backups: &Backups, record: &BackupRecord, chain: &ChainRecord
     }
     let place = backups.place(record, chain)?;
     let head = place.head(chain.version)?;
-    Ok(Chain::open(place, head, &Cmks { accepts_plain: false, ..backups.cmks(record) })?)
+    Ok(Chain::open(place, head, &Cmks { accepts_plain: chain.cmk_arn.is_empty(), ..backups.cmks(record) })?)
 }

@@ -1,10 +1,13 @@
 //! Takes a backup from a pinned view of this member's databases.
 
 use coffer_archive::{ArchiveError, Chain, Manifest, ManifestHead, SnapshotWriter};
-use coffer_proto::internal::v1::{BackupRecord, JobRecord};
+use coffer_keys::tenants::store::is_gone;
+use coffer_proto::internal::v1::{BackupRecord, JobRecord, TenantRecord};
 use coffer_proto::v1::BackupInfo;
 use coffer_replica::now_ms;
-use coffer_storage::{PinnedDatabase, PinnedDatabases, SnapshotSource, StorageError};
+use coffer_storage::{
+    ADMIN, Feature, PinnedDatabase, PinnedDatabases, SnapshotSource, StorageError, detach_stored_wrap,
+};
 
 use super::pace::{Pace, in_background};
 use crate::error::{BackupError, Result};
@@ -48,7 +51,13 @@ pub(super) async fn take(mut pace: Pace, record: BackupRecord, job: JobRecord) -
         if ManifestHead::read(chain.place(), job.id)?.is_none() {
             let open = open_chains(&record).find(|(chain, open)| chain.id == job.chain && open.backups > 0);
             let previous = open.map(|(_, open)| Manifest::read(&chain, open.last_backup)).transpose()?;
-            match write(&mut pace, &view, SnapshotWriter::new(chain.clone(), job.id, previous), head) {
+            let wraps = DetachedWraps {
+                chain: &chain,
+                takes_all: pace.serving.reported_features().has(Feature::TenantLifecycle)
+                    || record.chains.iter().any(|chain| chain.id == job.chain && chain.has_detached_wraps),
+                taken: Vec::new(),
+            };
+            match write(&mut pace, &view, SnapshotWriter::new(chain.clone(), job.id, previous), head, wraps) {
                 Ok(()) | Err(BackupError::Archive(ArchiveError::Exists(_))) => {}
                 Err(error) => return Err(error),
             }
@@ -56,6 +65,42 @@ pub(super) async fn take(mut pace: Pace, record: BackupRecord, job: JobRecord) -
         stored(&chain, job.id)
     })
     .await
+}
+
+/// The wraps of tenants' keys, which a backup leaves out of its admin database, so that they can be destroyed later.
+struct DetachedWraps<'a> {
+    chain: &'a Chain,
+    /// Otherwise a member of release 0.2.0 may have to read the backup, and records that it has written keep their wraps.
+    takes_all: bool,
+    taken: Vec<(TenantRecord, u64)>,
+}
+
+impl DetachedWraps<'_> {
+    /// What to store instead of a value of the admin database, if it has a wrap.
+    fn take(&mut self, key: &[u8], value: &[u8]) -> Option<Vec<u8>> {
+        let found = detach_stored_wrap(key, value);
+        let (rest, tenant, revision) =
+            found.filter(|(_, tenant, _)| self.takes_all || tenant.is_wrap_detached)?;
+        // A removed tenant has no data in this backup.
+        self.taken.extend((!is_gone(&tenant)).then_some((tenant, revision)));
+        Some(rest)
+    }
+
+    /// Stores those that the chain lacks.
+    fn store(self, pace: &mut Pace) -> Result<()> {
+        if self.taken.is_empty() {
+            return Ok(());
+        }
+        let listing = self.chain.place().tenant_wraps()?;
+        for (tenant, revision) in &self.taken {
+            if !listing.get(&tenant.id).into_iter().flatten().any(|name| name.is_as_new_as(tenant, *revision))
+            {
+                self.chain.put_tenant_wrap(tenant, *revision)?;
+                pace.count(tenant.wrapped_key.len())?;
+            }
+        }
+        Ok(())
+    }
 }
 
 fn stored(chain: &Chain, id: u64) -> Result<BackupInfo> {
@@ -67,11 +112,12 @@ fn write(
     view: &PinnedDatabases,
     mut writer: SnapshotWriter,
     mut head: ManifestHead,
+    mut wraps: DetachedWraps<'_>,
 ) -> Result<()> {
     let engine = pace.serving.engine.clone();
     for database in view.databases()? {
         let id = database.id;
-        match write_database(pace, view, &mut writer, database) {
+        match write_database(pace, view, &mut writer, database, &mut wraps) {
             // While a member closes, all its databases are gone, the admin database too.
             Err(BackupError::Storage(StorageError::DatabaseNotFound(_)))
                 if engine.databases().name(id).is_none() && view.databases().is_ok() =>
@@ -85,6 +131,7 @@ fn write(
         }
         view.release(id)?;
     }
+    wraps.store(pace)?;
     Ok(writer.finish(head).map(drop)?)
 }
 
@@ -93,6 +140,7 @@ fn write_database(
     view: &PinnedDatabases,
     writer: &mut SnapshotWriter,
     database: PinnedDatabase,
+    wraps: &mut DetachedWraps<'_>,
 ) -> Result<()> {
     let PinnedDatabase { id, name } = database;
     let writes_end = view.writes_end(id)?;
@@ -101,7 +149,8 @@ fn write_database(
     }
     let mut database = writer.database(id.0, name, writes_end)?;
     view.scan(id, |key, value| {
-        database.add(key, value)?;
+        let without_wrap = if id == ADMIN { wraps.take(key, value) } else { None };
+        database.add(key, without_wrap.as_deref().unwrap_or(value))?;
         pace.count(key.len() + value.len())
     })?;
     Ok(database.finish()?)

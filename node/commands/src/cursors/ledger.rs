@@ -1,4 +1,4 @@
-//! What clients keep on this member, by user, host and connection: where all is used up, it says who has to give way.
+//! What clients keep on this member, by user, tenant, host and connection: where all is used up, it says who has to give way.
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::{IpAddr, SocketAddr};
@@ -16,10 +16,12 @@ pub enum Group {
 }
 
 impl Group {
-    /// The path to the host of a client whose request is running: without a login, that tells the consumer.
-    pub fn host_of(client: &Client) -> [Self; 2] {
-        let consumer = if client.user.is_some() { Consumer::user(client.user) } else { Consumer::current() };
-        [Self::Consumer(consumer), Self::Host(client.host())]
+    /// The path to the host of a client whose request is running. That request tells the tenant, and without a login the user.
+    pub fn host_of(client: &Client) -> [Self; 3] {
+        let consumer = Consumer::current();
+        let user =
+            if client.user.is_some() { Consumer::user(client.user) } else { consumer.without_tenant() };
+        [Self::Consumer(user), Self::Consumer(consumer), Self::Host(client.host())]
     }
 
     /// The path to the connection of a client, whatever databases it uses.

@@ -43,7 +43,7 @@ pub(super) struct Open {
 pub(super) struct Slot {
     pub(super) client: Client,
     pub(super) kind: Kind,
-    path: [Group; 2],
+    path: [Group; 3],
     waits: Option<Waits>,
     _counted: Counted,
 }

@@ -5,8 +5,9 @@
 use bson::{Bson, DateTime, Document, doc};
 use bytes::Bytes;
 use coffer_document::{BucketLayout, BucketPacker, Collation, DocumentError, decode_document, decode_stored};
-use coffer_proto::internal::v1::CreateIndexes;
+use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::command::Action;
+use coffer_proto::internal::v1::{CollectionOptions, CreateIndexes};
 use coffer_replica::{Refusal, ServiceError};
 use coffer_storage::{Cursor, Engine, FindQuery, RESTORED_BUCKETS_PREFIX};
 
@@ -36,7 +37,15 @@ pub(super) struct Series {
 impl Series {
     /// `None` if the name is not that of one.
     pub async fn find(call: &Call, database: &str, name: &str) -> Result<Option<Self>, ServiceError> {
-        let options = call.options_of(database, name).await?;
+        Self::with_options(database, name, call.options_of(database, name).await?)
+    }
+
+    /// `None` if the options are not those of one.
+    pub fn with_options(
+        database: &str,
+        name: &str,
+        options: CollectionOptions,
+    ) -> Result<Option<Self>, ServiceError> {
         let Some(series) = options.time_series else { return Ok(None) };
         let bucketing = series.bucketing.unwrap_or_default();
         let rounding_seconds = match bucketing.granularity.as_str() {
@@ -127,7 +136,7 @@ impl Series {
 
     async fn dump(self, call: &Call, arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
         let (query, first) = find::read(call, arguments)?;
-        let (BucketLayout { time_field, meta_field, .. }, scope) = (&self.layout, call.scope());
+        let (meta_field, scope) = (&self.layout.meta_field, call.scope());
         if query.skip + query.limit > 0 || query.projection.is_some_and(|fields| !fields.is_empty()) {
             return Err(only_dumps().into());
         }
@@ -138,30 +147,41 @@ impl Series {
             _ => Err(only_dumps()),
         });
         let filter = filter.collect::<Result<_, _>>()?;
-        let sort = Some(if meta_field.is_empty() {
-            doc! { time_field: 1 }
-        } else {
-            doc! { meta_field: 1, time_field: 1 }
-        });
         first
             .of_read(call, call.namespace(&query.collection), move |serving, cancel| {
                 let measurements =
                     scope.query(serving, &self.database, "open a cursor", |database, state| {
                         serving.engine.queries().find(FindQuery {
                             filter,
-                            sort,
                             state,
                             cancel,
-                            ..FindQuery::new(database, self.name)
+                            ..self.query_in_bucket_order(database)
                         })
                     })?;
-                let (index, packer) = (
-                    measurements.applied_index(),
-                    BucketPacker::new(self.layout, self.collation, rand::random()),
-                );
-                Ok((Batches::new(Packed { measurements, packer, is_done: false }), index))
+                let index = measurements.applied_index();
+                Ok((Batches::new(self.pack(measurements)), index))
             })
             .await
+    }
+
+    /// All its measurements, in the order that [`Series::pack`] needs.
+    pub fn query_in_bucket_order(&self, database: DatabaseId) -> FindQuery {
+        let BucketLayout { time_field, meta_field, .. } = &self.layout;
+        let sort = if meta_field.is_empty() {
+            doc! { time_field: 1 }
+        } else {
+            doc! { meta_field: 1, time_field: 1 }
+        };
+        FindQuery { sort: Some(sort), ..FindQuery::new(database, self.name.clone()) }
+    }
+
+    /// The buckets of its measurements.
+    pub fn pack(self, measurements: Cursor) -> impl Rows + 'static {
+        Packed {
+            measurements,
+            packer: BucketPacker::new(self.layout, self.collation, rand::random()),
+            is_done: false,
+        }
     }
 
     /// The first match among its kept buckets or its measurements.

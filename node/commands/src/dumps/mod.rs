@@ -5,10 +5,12 @@
 //! | `staging` | `tempusers` and `temproles`, from which `_mergeAuthzCollections` takes them back |
 //! | `buckets` | `system.buckets.NAME`, in which a time series is dumped and restored |
 //! | `oplog`, `bucket_oplog` | `applyOps` |
+//! | `archive` | the file that `mongorestore --archive` reads |
 //! | `fence` | the refusal of a `coffer migrate` that has been replaced |
 //!
 //! Invariant: each needs the rights of the ordinary commands that would have the same effect.
 
+pub mod archive;
 mod bucket_oplog;
 mod buckets;
 pub mod fence;

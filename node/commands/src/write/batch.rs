@@ -141,7 +141,7 @@ pub async fn run_in_databases(
         .iter()
         .map(|name| Target { name, is_one_of_many: count > 1, is_there: true, next_part: 0, lock: None })
         .collect();
-    // A locked tenant fails only its own statements, so that the reply can say which of the others were applied.
+    // A locked or suspended tenant fails only its own statements, so that the reply can say which of the others were applied.
     let is_split_by_locks = targets.len() > 1 && !write.is_in_transaction();
     if count > 1 {
         // `None` for a database without statements.
@@ -152,7 +152,9 @@ pub async fn run_in_databases(
         }
         for (target, inserts) in targets.iter_mut().zip(inserts) {
             if inserts.is_some() && is_split_by_locks {
-                write.wake(target.name).await?;
+                if write.check_admitted(target.name).is_ok() {
+                    write.wake(target.name).await?;
+                }
                 target.check_lock(write);
             }
             match inserts.filter(|_| target.lock.is_none()) {
@@ -215,7 +217,11 @@ struct Target<'a> {
 impl Target<'_> {
     fn check_lock(&mut self, write: &Write) {
         if self.lock.is_none() {
-            self.lock = write.serving.engine.tenants().refusal(self.name).map(Refusal::from);
+            self.lock = write
+                .check_admitted(self.name)
+                .err()
+                .or_else(|| write.serving.engine.tenants().refusal(self.name))
+                .map(Refusal::from);
         }
     }
 }

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use coffer_document::DocumentError;
 use coffer_document::ErrorCode;
 use coffer_keyring::DatabaseId;
+use coffer_keys::Keys;
 use coffer_memory::Consumer;
 use coffer_proto::internal::v1::command::Action;
 use coffer_proto::internal::v1::{CommandResult, CreateDatabase};
@@ -50,6 +51,9 @@ pub struct Write {
     ids_ms: i64,
     ids_number: u64,
     new_databases: Arc<Mutex<()>>,
+    keys: Arc<Keys>,
+    /// Whether it may write to the databases of a tenant whose requests are refused.
+    is_restore: bool,
     pub(crate) abandoned: Arc<AbandonedCollections>,
 }
 
@@ -75,6 +79,11 @@ impl Write {
     /// What this member serves with.
     pub fn serving(&self) -> &Arc<Serving> {
         &self.serving
+    }
+
+    /// Lets it write to the databases of a tenant that is suspended, or is being brought back.
+    pub fn mark_as_restore(&mut self) {
+        self.is_restore = true;
     }
 
     /// Whether it is a statement of a transaction.
@@ -197,6 +206,8 @@ where
         ids_ms,
         ids_number,
         new_databases,
+        keys: context.access.keys.clone(),
+        is_restore: false,
         abandoned: context.abandoned.clone(),
     }));
     detached(async move {
@@ -242,14 +253,21 @@ impl Write {
         let tenants = self.serving.engine.tenants();
         tenants.check_copy(tenants.of_name(from), to)?;
         for name in [from, to] {
+            self.check_admitted(name)?;
             opened(&self.serving, name, &self.deadline).await?;
         }
         Ok(())
     }
 
+    fn check_admitted(&self, database: &str) -> Result<(), DocumentError> {
+        let tenants = self.serving.engine.tenants();
+        if self.is_restore || !tenants.exist() { Ok(()) } else { tenants.check_admitted(database) }
+    }
+
     /// Waits while an idle tenant's key is fetched. Every lookup of a database does so, because a command can write to other
     /// databases than the one that it was sent to.
     async fn wake(&self, database: &str) -> Result<(), ServiceError> {
+        self.check_admitted(database)?;
         opened(&self.serving, database, &self.deadline)
             .await
             .map_err(|error| self.commands.after_begin(error))
@@ -294,8 +312,14 @@ impl Write {
             );
             return Err(Refusal::new(ErrorCode::DatabaseDifferCase, message).into());
         }
-        self.serving.engine.tenants().check_new_name(name)?;
         self.serving.engine.databases().space().check_growth()?;
+        if Box::pin(coffer_keys::tenants::sign_up(&self.keys, &self.serving, name)).await? {
+            self.wake(name).await?;
+        }
+        if !self.is_restore {
+            self.serving.engine.tenants().check_admitted(name)?;
+        }
+        self.serving.engine.tenants().check_new_name(name)?;
         let action = Action::CreateDatabase(CreateDatabase { name: name.to_owned() });
         let result = self.commands.propose_idempotent(action, term, turn).await?;
         Ok(DatabaseId(result.database_id))

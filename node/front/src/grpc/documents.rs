@@ -6,8 +6,8 @@ use coffer_access::Identity;
 use coffer_commands::cursors::Client;
 use coffer_commands::monitor::{Observation, Operation};
 use coffer_commands::read::Scope;
+use coffer_commands::tenants;
 use coffer_commands::{Caller, Command, Context, Reply};
-use coffer_memory::Consumer;
 use coffer_proto::v1;
 use coffer_proto::v1::documents_server::Documents;
 use coffer_replica::{RetryToken, ServiceError};
@@ -77,13 +77,15 @@ async fn typed<
     let ((weight, bytes), deadline) = (request.weigh(), deadline(metadata, context.member.limits())?);
     let (database, collection) =
         (request.resource().database.to_owned(), request.resource().collection.to_owned());
-    coffer_commands::tenants::await_opening(context, &database, &deadline).await?;
+    tenants::check_admitted(context, &database)?;
+    tenants::await_opening(context, &database, &deadline).await?;
     let command = coffer_commands::spec_of(R::COMMAND).ok_or(ServiceError::Internal)?;
     let operation = Operation { command, database: &database, collection: &collection };
     let mut observation = Observation::begin(&context.monitor, who, operation, request.query());
     // Boxed, since it has kilobytes.
     let call: BoxFuture<'_, _> = Box::pin(run(joined.scope(), request));
-    let (consumer, call) = (Consumer::of(who.owner(), &database), observation.run(call, R::returned));
+    let (consumer, call) =
+        (tenants::consumer(context, who.owner(), &database), observation.run(call, R::returned));
     joined.finish(context.member.requests().run(consumer, weight, bytes, &deadline, call).await)
 }
 

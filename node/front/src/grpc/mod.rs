@@ -20,6 +20,7 @@ mod refusal_details;
 mod rights;
 mod status;
 mod stream;
+mod tenant_lifecycle;
 mod tenants;
 mod transactions;
 mod watch_commands;

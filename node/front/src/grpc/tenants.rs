@@ -2,10 +2,12 @@
 
 use std::sync::Arc;
 
-use coffer_keys::{Keys, tenants};
+use coffer_backup::Backups;
+use coffer_keys::tenants;
 use coffer_proto::v1;
 use coffer_proto::v1::tenants_server::Tenants;
 use coffer_replica::{Boxed, Deadline, Gate, ServiceError, Serving, detached};
+use coffer_tenancy::Exports;
 use tonic::{Request, Response, Status};
 
 use super::call::{deadline, observed};
@@ -13,33 +15,36 @@ use super::call::{deadline, observed};
 /// Changes at once, and those that may wait. Each calls a tenant's key service, which may hang.
 const MAX_CHANGES: (usize, usize) = (16, 256);
 
-/// Answers those who look after tenants.
+/// Answers those who look after tenants, by both services.
 pub struct TenantsService {
-    keys: Arc<Keys>,
+    pub(super) backups: Arc<Backups>,
+    pub(super) exports: Exports,
     changes: Gate,
 }
 
 /// A change, with all that it needs.
-type Change<Q, T> = for<'a> fn(&'a Keys, &'a Serving, Q, &'a Deadline) -> Boxed<'a, Result<T, ServiceError>>;
+pub(super) type Change<Q, T> =
+    for<'a> fn(&'a Arc<Backups>, &'a Serving, Q, &'a Deadline) -> Boxed<'a, Result<T, ServiceError>>;
 
 impl TenantsService {
     /// The service of a member.
-    pub fn new(keys: Arc<Keys>) -> Self {
-        Self { keys, changes: Gate::new("tenant_changes", MAX_CHANGES.0, MAX_CHANGES.1) }
+    pub fn new(backups: Arc<Backups>) -> Self {
+        let exports = Exports::new(backups.commands.clone());
+        Self { backups, exports, changes: Gate::new("tenant_changes", MAX_CHANGES.0, MAX_CHANGES.1) }
     }
 
     /// Makes a change to its end, also where its client goes away.
-    async fn change<Q: Send + 'static, T: Send + 'static>(
+    pub(super) async fn change<Q: Send + 'static, T: Send + 'static>(
         &self,
         request: Request<Q>,
         change: Change<Q, T>,
     ) -> Result<T, ServiceError> {
-        let deadline = deadline(request.metadata(), self.keys.member.limits())?;
-        let (keys, serving) = (self.keys.clone(), self.keys.member.serving()?);
+        let deadline = deadline(request.metadata(), self.backups.member.limits())?;
+        let (backups, serving) = (self.backups.clone(), self.backups.member.serving()?);
         let permit = self.changes.enter(0, &deadline).await?;
         detached(async move {
             let _permit = permit;
-            change(&keys, &serving, request.into_inner(), &deadline).await
+            change(&backups, &serving, request.into_inner(), &deadline).await
         })
         .await
     }
@@ -51,7 +56,7 @@ impl Tenants for TenantsService {
         request: Request<v1::CreateTenantRequest>,
     ) -> Result<Response<v1::Tenant>, Status> {
         let create: Change<_, _> =
-            |keys, serving, request, by| Box::pin(tenants::create(keys, serving, request, by));
+            |backups, serving, request, by| Box::pin(coffer_tenancy::create(backups, serving, request, by));
         observed("CreateTenant", self.change(request, create)).await
     }
 
@@ -60,9 +65,9 @@ impl Tenants for TenantsService {
         request: Request<v1::ListTenantsRequest>,
     ) -> Result<Response<v1::ListTenantsResponse>, Status> {
         observed("ListTenants", async {
-            let serving = self.keys.member.serving()?;
+            let serving = self.backups.member.serving()?;
             Ok(v1::ListTenantsResponse {
-                tenants: tenants::list(&self.keys, &serving, &request.get_ref().name).await?,
+                tenants: tenants::list(&self.backups.keys, &serving, &request.get_ref().name).await?,
             })
         })
         .await
@@ -73,7 +78,7 @@ impl Tenants for TenantsService {
         request: Request<v1::SetTenantKeyRequest>,
     ) -> Result<Response<v1::Tenant>, Status> {
         let set_key: Change<_, _> =
-            |keys, serving, request, by| Box::pin(tenants::set_key(keys, serving, request, by));
+            |backups, serving, request, by| Box::pin(tenants::set_key(&backups.keys, serving, request, by));
         observed("SetTenantKey", self.change(request, set_key)).await
     }
 
@@ -82,7 +87,7 @@ impl Tenants for TenantsService {
         request: Request<v1::TestTenantKeyRequest>,
     ) -> Result<Response<v1::TestTenantKeyResponse>, Status> {
         let test: Change<_, _> =
-            |keys, serving, request, by| Box::pin(tenants::test_key(keys, serving, request, by));
+            |backups, serving, request, by| Box::pin(tenants::test_key(&backups.keys, serving, request, by));
         observed("TestTenantKey", self.change(request, test)).await
     }
 
@@ -91,7 +96,7 @@ impl Tenants for TenantsService {
         request: Request<v1::SetTenantLinkRequest>,
     ) -> Result<Response<v1::Tenant>, Status> {
         let set_link: Change<_, _> =
-            |keys, serving, request, by| Box::pin(tenants::set_link(keys, serving, request, by));
+            |backups, serving, request, by| Box::pin(tenants::set_link(&backups.keys, serving, request, by));
         observed("SetTenantLink", self.change(request, set_link)).await
     }
 
@@ -100,7 +105,7 @@ impl Tenants for TenantsService {
         request: Request<v1::RemoveTenantRequest>,
     ) -> Result<Response<v1::RemoveTenantResponse>, Status> {
         let remove: Change<_, _> =
-            |keys, serving, request, by| Box::pin(tenants::remove(keys, serving, request, by));
+            |backups, serving, request, by| Box::pin(tenants::remove(&backups.keys, serving, request, by));
         observed("RemoveTenant", self.change(request, remove)).await
     }
 }

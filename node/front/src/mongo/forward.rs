@@ -7,7 +7,6 @@ use bson::RawDocument;
 use bson::raw::RawBsonRef;
 use coffer_access::Identity;
 use coffer_commands::{Caller, Context, DriverConnection, Reply};
-use coffer_memory::Consumer;
 use coffer_proto::internal::v1::{ForwardRequest, ForwardResponse};
 use coffer_replica::{
     Deadline, LeaderHint, MAX_MESSAGE_BYTES, PeerCall, PeerCallError, ServiceError, Uncertainty, wait_applied,
@@ -61,7 +60,7 @@ async fn forward(
     let Some(mut leader) = leader.and_then(|id| PeerCall::new(member, id, limits.max_deadline).ok()) else {
         return Err(ServiceError::NotLeader(hint));
     };
-    let consumer = Consumer::of(caller.identity.owner(), &request.database);
+    let consumer = coffer_commands::tenants::consumer(context, caller.identity.owner(), &request.database);
     let _place = context.forwards.enter_for(consumer, 0, &Deadline::after(limits.default_deadline)).await?;
     match member.draining().run_until_cancelled(leader.forward(message)).await {
         Some(Ok(ForwardResponse { reply, applied_index })) => {

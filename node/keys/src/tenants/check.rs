@@ -3,6 +3,7 @@
 use coffer_document::validate_database_name;
 use coffer_key_services::AzureOptions;
 use coffer_keyring::kms::{IamArn, KeyName, Service};
+use coffer_proto::MANAGED_KEY;
 use coffer_proto::internal::v1::TenantRecord;
 use coffer_proto::v1::TenantLogin;
 use coffer_replica::Refusal;
@@ -11,10 +12,10 @@ use coffer_storage::TenantRecords;
 use crate::rotation::plan::is_same_key;
 
 /// The databases of the console and of `coffer migrate`, which work for all tenants.
-const SHARED_DATABASES: [&str; 2] = ["coffer_admin", "coffer_migration"];
+pub(super) const SHARED_DATABASES: [&str; 2] = ["coffer_admin", "coffer_migration"];
 
 const MAX_NAME_BYTES: usize = 63;
-const MAX_PATTERNS: usize = 16;
+const MAX_PATTERNS: usize = 64;
 const MAX_LOGIN_BYTES: usize = 256;
 
 pub(super) fn name(name: &str) -> Result<(), Refusal> {
@@ -25,6 +26,15 @@ pub(super) fn name(name: &str) -> Result<(), Refusal> {
     Err(Refusal::argument(format!(
         "a tenant's name has 1 to {MAX_NAME_BYTES} lower-case letters, digits, - and _, and does not begin with -"
     )))
+}
+
+/// Refuses changes of a tenant whose removal has begun.
+pub(super) fn present(tenant: &TenantRecord) -> Result<(), Refusal> {
+    match (tenant.is_removed, tenant.removed_ms) {
+        (false, _) => Ok(()),
+        (true, 0) => Err(Refusal::not_now("the tenant is being removed")),
+        (true, _) => Err(Refusal::not_now("the tenant was removed")),
+    }
 }
 
 /// The patterns as the record has them: sorted, each once.
@@ -96,6 +106,14 @@ pub(super) fn directory(login: &TenantLogin, azure: &AzureOptions) -> Result<(),
 
 /// The name of a customer key as the record has it, if `login` fits its service.
 pub(super) fn key(key: &str, login: &TenantLogin) -> Result<String, Refusal> {
+    if key.trim() == MANAGED_KEY {
+        let why = "a managed key needs no login: leave that out, or name a customer key";
+        return if *login == TenantLogin::default() {
+            Ok(MANAGED_KEY.to_owned())
+        } else {
+            Err(Refusal::argument(why))
+        };
+    }
     let key = KeyName::parse(key.trim()).map_err(|error| Refusal::argument(error.to_string()))?;
     for (what, text, service) in [
         ("a role's ARN", &login.aws_role_arn, Service::Aws),
@@ -139,9 +157,9 @@ pub(super) fn by_link(
 ) -> Result<(), Refusal> {
     let why = if tenant.link_digest != digest {
         "the link was replaced: ask the operator for the new one"
-    } else if tenant.key_version > 0 {
+    } else if tenant.key_version > 0 && tenant.key != MANAGED_KEY && !tenant.link_replaces_key {
         // A stolen link must not move the data under a thief's key.
-        "the tenant has a key, and only the operator can change it"
+        "the tenant has a key, and only the operator can change it or allow this link to replace it"
     } else if now_ms > tenant.link_sets_key_until_ms {
         "the link is too old to set a key: ask the operator for a new one"
     } else if login.aws_role_arn.is_empty() && login.vault_role.is_empty() {
@@ -201,14 +219,17 @@ mod tests {
     }
 
     #[test]
-    fn a_link_sets_only_a_first_key_in_time_and_with_a_role() {
+    fn a_link_sets_a_key_in_time_and_with_a_role_and_replaces_a_customer_key_only_if_allowed() {
         let tenant =
             TenantRecord { link_digest: vec![7].into(), link_sets_key_until_ms: 10, ..Default::default() };
         let role = TenantLogin { vault_role: "coffer".into(), ..TenantLogin::default() };
         assert!(by_link(&tenant, &[7], &role, 10).is_ok());
         assert!(by_link(&tenant, &[8], &role, 10).is_err() && by_link(&tenant, &[7], &role, 11).is_err());
         assert!(by_link(&tenant, &[7], &TenantLogin::default(), 10).is_err());
-        assert!(by_link(&TenantRecord { key_version: 1, ..tenant }, &[7], &role, 10).is_err());
+        let keyed = TenantRecord { key_version: 1, ..tenant };
+        assert!(by_link(&keyed, &[7], &role, 10).is_err());
+        assert!(by_link(&TenantRecord { key: MANAGED_KEY.into(), ..keyed.clone() }, &[7], &role, 10).is_ok());
+        assert!(by_link(&TenantRecord { link_replaces_key: true, ..keyed }, &[7], &role, 10).is_ok());
     }
 
     #[test]

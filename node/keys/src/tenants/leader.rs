@@ -1,17 +1,23 @@
-//! The leader's work for tenants, which ends with its term: it converts the databases that are older than their tenant, frees
-//! the names of removed tenants, and has the keys of idle tenants probed.
+//! The leader's work for tenants, which ends with its term: it converts the databases that are older than their tenant, and has
+//! the keys of idle tenants probed.
 
 use std::convert::Infallible;
 
+use coffer_keyring::TenantId;
+use coffer_proto::MANAGED_KEY;
 use coffer_proto::internal::v1::command::Action;
-use coffer_proto::internal::v1::{ConvertDatabase, TenantRecord};
+use coffer_proto::internal::v1::{ConversionSecret, ConvertDatabase, TenantRecord};
 use coffer_proto::v1::TenantState;
 use coffer_replica::scheduler::WorkKind;
 use coffer_replica::system_records::Expect;
 use coffer_replica::{Boxed, ServiceError, Serving, now_ms, propose_system};
+use coffer_storage::Feature;
 use coffer_verdict::Policy;
+use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
+use super::create::random;
+use super::remove::note_converted;
 use super::report::list;
 use super::roster::wake_idle_in_turn;
 use super::store;
@@ -26,7 +32,9 @@ pub fn lead<'a>(keys: &'a Keys, serving: &'a Serving, policy: Policy) -> Boxed<'
             maintain_records(keys, serving).await;
         }
     };
-    let rewrap = wake_idle_in_turn(keys, serving, policy, WorkKind::Rewrap, |tenant| tenant.key_version > 0);
+    let rewrap = wake_idle_in_turn(keys, serving, policy, WorkKind::Rewrap, |tenant| {
+        tenant.key_version > 0 && tenant.key != MANAGED_KEY
+    });
     Box::pin(async move {
         tokio::select! {
             never = maintain => never,
@@ -40,7 +48,9 @@ async fn maintain_records(keys: &Keys, serving: &Serving) {
     for (tenant, revision) in records.all() {
         let result = if tenant.is_converting && !tenant.is_removed {
             advance_conversion(keys, serving, tenant, *revision).await
-        } else if store::is_gone(tenant) && tenant.kept_until_ms <= now_ms() {
+        } else if lacks_conversion_secret(serving, tenant) {
+            prepare_conversion(serving, tenant).await
+        } else if is_left_by_earlier_release(tenant) && tenant.kept_until_ms <= now_ms() {
             store::delete(serving, &tenant.name, *revision).await
         } else {
             continue;
@@ -49,6 +59,50 @@ async fn maintain_records(keys: &Keys, serving: &Serving) {
             tracing::debug!(tenant = tenant.name, %error, "work for a tenant failed and will be retried");
         }
     }
+}
+
+/// Release 0.2.0 keeps the record of a removed tenant only while writes to its databases can be retried.
+fn is_left_by_earlier_release(tenant: &TenantRecord) -> bool {
+    store::is_gone(tenant) && tenant.removed_ms == 0 && tenant.login_seed.is_empty()
+}
+
+/// Whether release 0.2.0 has converted the tenant's databases, and this member has the key to protect their earlier backups with.
+fn lacks_conversion_secret(serving: &Serving, tenant: &TenantRecord) -> bool {
+    tenant.converted_ms != 0
+        && !tenant.had_conversion_secret
+        && !tenant.is_removed
+        && serving.features().has(Feature::TenantLifecycle)
+        && serving.engine.tenants().status(TenantId(tenant.id)).key_version.is_some()
+}
+
+/// Records which databases are converted, and the secret that their earlier backups will need.
+async fn prepare_conversion(serving: &Serving, tenant: &TenantRecord) -> Result<(), ServiceError> {
+    let (id, engine, secret) = (TenantId(tenant.id), serving.engine.clone(), random::<32>()?);
+    let sealed = spawn_blocking(move || engine.tenants().seal_secret(id, &secret)).await;
+    let sealed = sealed.map_err(|error| ServiceError::internal("prepare a conversion", &error))?;
+    let sealed = sealed.map_err(|error| ServiceError::from_storage("prepare a conversion", &error))?;
+    let prepare = |tenant: &mut TenantRecord| {
+        let tenants = serving.engine.tenants();
+        let mut databases = Vec::from_iter(tenants.unconverted(tenant).into_iter().map(|(_, id)| id));
+        databases.extend(tenants.converted(id));
+        note_converted(tenant, &databases);
+        let new = ConversionSecret {
+            secret: secret.to_vec().into(),
+            sealed: Some(sealed.clone()),
+            last_chain: None,
+        };
+        tenant.conversion_secret.get_or_insert(new).last_chain = None;
+        tenant.had_conversion_secret = true;
+        Ok(())
+    };
+    store::edit(serving, tenant, prepare).await.map(drop)
+}
+
+fn is_prepared(serving: &Serving, tenant: &TenantRecord) -> bool {
+    let mut unconverted = serving.engine.tenants().unconverted(tenant).into_iter();
+    !serving.features().has(Feature::TenantLifecycle)
+        || (tenant.conversion_secret.as_ref().is_some_and(|secret| secret.last_chain.is_none())
+            && unconverted.all(|(_, id)| tenant.converted_databases.contains(&id.0)))
 }
 
 async fn advance_conversion(
@@ -62,18 +116,26 @@ async fn advance_conversion(
         !members.is_empty()
             && members.iter().all(|member| member.key_version > 0 && states.contains(&member.state()))
     };
-    if all_are(&[TenantState::Open]) {
+    // There is no way back, so a key that some member can't use takes no database out of service.
+    if !all_are(&[TenantState::Open, TenantState::Converting]) {
+        return Ok(());
+    } else if !is_prepared(serving, tenant) {
+        prepare_conversion(serving, tenant).await?;
+    } else if all_are(&[TenantState::Open]) {
         let done = TenantRecord { is_converting: false, converted_ms: now_ms(), ..tenant.clone() };
         store::put(serving, &done, Expect::Revision(revision)).await?;
         store::audit(keys, &tenant.name, "no member can read its earlier databases without its key any more");
-    } else if all_are(&[TenantState::Open, TenantState::Converting]) {
-        // There is no way back, so a key that some member can't use takes no database out of service.
-        for (name, id) in serving.engine.tenants().unconverted(tenant) {
-            let conversion = ConvertDatabase { name, database_id: id.0, tenant_id: tenant.id, time_ms: 0 };
-            coffer_replica::check(
-                propose_system(serving, Action::ConvertDatabase(conversion), store::RAFT_LIMIT).await?,
-            )?;
-        }
+        return Ok(());
+    }
+    let records = store::read(serving)?;
+    let Some((tenant, _)) = records.named(&tenant.name).filter(|(now, _)| is_prepared(serving, now)) else {
+        return Ok(());
+    };
+    for (name, id) in serving.engine.tenants().unconverted(tenant) {
+        let conversion = ConvertDatabase { name, database_id: id.0, tenant_id: tenant.id, time_ms: 0 };
+        coffer_replica::check(
+            propose_system(serving, Action::ConvertDatabase(conversion), store::RAFT_LIMIT).await?,
+        )?;
     }
     Ok(())
 }

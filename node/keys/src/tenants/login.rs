@@ -1,19 +1,23 @@
 //! A tenant's key service, as this member logs in to it.
 
+use coffer_aws::SharedAws;
 use coffer_key_services::{Services, TenantSigner};
 use coffer_keyring::health::Verdict;
 use coffer_keyring::kms::{KeyName, KmsError};
-use coffer_keyring::{TenantId, TenantKey, WrappedTenantKey};
+use coffer_keyring::{MemberId, TenantId, TenantKey, WrappedTenantKey};
+use coffer_proto::MANAGED_KEY;
 use coffer_proto::internal::v1::{SettingsRecord, TenantRecord};
 use coffer_replica::now_ms;
 
 use crate::Keys;
-use crate::cmk::services;
+use crate::cmk::{EncryptionSection, services};
 
-/// The client for one tenant's customer key.
-pub(super) struct TenantService {
-    services: Services,
-    key: KeyName,
+/// What wraps and unwraps one tenant's key.
+pub(super) enum TenantService {
+    /// The key is in the tenant's record, so nobody has to be asked.
+    Managed,
+    /// The client for the tenant's customer key.
+    Customer { services: Box<Services>, key: KeyName },
 }
 
 /// What one probe of a tenant's key has found.
@@ -36,9 +40,26 @@ impl Probe {
 impl TenantService {
     /// Endpoints, CAs and time limits are the member's; roles and identities are the tenant's. Sends no requests.
     pub(super) fn new(keys: &Keys, tenant: &TenantRecord) -> Result<Self, KmsError> {
+        Self::configured(
+            keys.access.config(),
+            keys.member.identity().member_id,
+            Some(&keys.tenants.aws),
+            tenant,
+        )
+    }
+
+    fn configured(
+        config: &EncryptionSection,
+        member: MemberId,
+        aws: Option<&SharedAws>,
+        tenant: &TenantRecord,
+    ) -> Result<Self, KmsError> {
+        if tenant.key == MANAGED_KEY {
+            return Ok(Self::Managed);
+        }
         let unusable = |why: String| KmsError::misconfigured("TenantMisconfigured", why);
         let key = KeyName::parse(&tenant.key).map_err(|error| unusable(error.to_string()))?;
-        let (mut config, login) = (keys.access.config().clone(), tenant.login.clone().unwrap_or_default());
+        let (mut config, login) = (config.clone(), tenant.login.clone().unwrap_or_default());
         (config.vault.role, config.vault.login_mount) = (login.vault_role, login.vault_login_mount);
         config.google.service_account = login.google_service_account;
         let identity = SettingsRecord {
@@ -52,21 +73,31 @@ impl TenantService {
             ..SettingsRecord::default()
         };
         let services =
-            services(&config, keys.member.identity().member_id, &identity, Some(&keys.tenants.aws))
-                .map_err(|error| unusable(error.to_string()))?;
+            services(&config, member, &identity, aws).map_err(|error| unusable(error.to_string()))?;
         let signer =
             signer(tenant).ok_or_else(|| unusable("its record has no key to log in with".to_owned()))?;
-        Ok(Self { services: services.of_tenant(signer), key })
+        Ok(Self::Customer { services: Box::new(services.of_tenant(signer)), key })
     }
 
     /// The key in a tenant's record.
     pub(super) async fn unwrap(&self, tenant: &TenantRecord) -> Result<TenantKey, KmsError> {
-        TenantKey::unwrap(TenantId(tenant.id), &self.services, &self.key, &wrapped_key(tenant)).await
+        let id = TenantId(tenant.id);
+        match self {
+            Self::Managed => TenantKey::from_managed(id, wrapped_key(tenant)),
+            Self::Customer { services, key } => {
+                TenantKey::unwrap(id, services.as_ref(), key, &wrapped_key(tenant)).await
+            }
+        }
     }
 
     pub(super) async fn probe(&self, tenant: &TenantRecord) -> Probe {
+        let Self::Customer { services, key } = self else {
+            let found =
+                |key| Probe { verdict: Verdict::Accessible, error: None, key: Some(key), is_stale: false };
+            return self.unwrap(tenant).await.map_or_else(Probe::failed, found);
+        };
         let (outcome, key) =
-            TenantKey::probe(TenantId(tenant.id), &self.services, &self.key, &wrapped_key(tenant)).await;
+            TenantKey::probe(TenantId(tenant.id), services.as_ref(), key, &wrapped_key(tenant)).await;
         let is_stale = outcome.stale_wrap == Some(true);
         Probe { verdict: outcome.verdict, error: outcome.error.or(outcome.expiry), key, is_stale }
     }
@@ -86,13 +117,30 @@ impl TenantService {
 
     /// Puts `key` into a tenant's record, under the newest version of the customer key.
     pub(super) async fn wrap(&self, tenant: &mut TenantRecord, key: TenantKey) -> Result<(), KmsError> {
-        let wrapped = key.wrap(&self.services, &self.key).await?;
+        let wrapped = match self {
+            Self::Managed => key.to_managed()?,
+            Self::Customer { services, key: customer_key } => {
+                key.wrap(services.as_ref(), customer_key).await?
+            }
+        };
         tenant.wrapped_key = wrapped.newest.into();
         tenant.older_keys = wrapped.older.into();
         tenant.key_material_id = wrapped.key_material_id.unwrap_or_default();
         tenant.key_version = key.version();
         Ok(())
     }
+}
+
+/// Unwraps the key in a tenant's record, for a program that has a member's configuration but runs no member.
+///
+/// # Errors
+/// Those of the tenant's key service.
+pub async fn unwrap_key(
+    config: &EncryptionSection,
+    member: MemberId,
+    tenant: &TenantRecord,
+) -> Result<TenantKey, KmsError> {
+    TenantService::configured(config, member, None, tenant)?.unwrap(tenant).await
 }
 
 fn wrapped_key(tenant: &TenantRecord) -> WrappedTenantKey {

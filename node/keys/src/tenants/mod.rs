@@ -1,4 +1,4 @@
-//! Tenants: databases under a customer key of their own.
+//! Tenants: databases under a key of their own, which a customer key wraps or the replica set manages.
 //!
 //! Invariants:
 //! - Each member decides for itself whether it keeps a tenant's key, by
@@ -12,30 +12,39 @@
 
 mod alerts;
 mod calls;
+mod change;
 mod check;
+mod create;
 mod image_transfer;
 mod leader;
 mod login;
 mod monitor;
 mod opening;
+pub mod policy;
 mod promotion;
 mod registry;
+mod remove;
 mod repair;
 mod report;
 mod rewrap;
 mod roster;
-mod store;
+mod rule;
+pub mod store;
 mod supervise;
 mod unlock_queue;
 mod wake_queue;
 
-pub use self::calls::{create, remove, set_key, set_link, test_key, try_key};
+pub use self::calls::{require_encryption, set_key, set_link, test_key, try_key};
+pub use self::change::{change, claim_names, match_databases};
+pub use self::create::{NewTenant, sign_up};
 pub use self::image_transfer::send_image;
 pub use self::leader::lead;
+pub use self::login::unwrap_key;
 pub use self::promotion::await_serving;
 pub(crate) use self::registry::Registry;
+pub use self::remove::{drop_databases, mark_removed, remove};
 pub use self::repair::{ScrubPolicy, keep_healthy};
-pub use self::report::{list, report};
+pub use self::report::{Survey, list, no_tenant, report};
 pub use self::rewrap::{is_wrap_stale, rewrap_all};
 pub(crate) use self::store::refuse_turning_off;
 pub use self::supervise::supervise;

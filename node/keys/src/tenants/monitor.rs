@@ -9,6 +9,7 @@ use coffer_keyring::TenantKey;
 use coffer_keyring::audit::{TENANT_GRANTED_AGAIN, TENANT_REVOKED};
 use coffer_keyring::health::{PROBE_LIMIT, Verdict};
 use coffer_keyring::kms::KmsError;
+use coffer_proto::MANAGED_KEY;
 use coffer_proto::internal::v1::TenantRecord;
 use coffer_replica::system_records::Expect;
 use coffer_replica::{Serving, now_ms};
@@ -161,7 +162,9 @@ impl Monitor {
             Ok(service) => service.probe(record).await,
             Err(error) => Probe::failed(error),
         };
-        metrics::counter!(TENANT_PROBES, "verdict" => verdict_name(verdict)).increment(1);
+        if record.key != MANAGED_KEY {
+            metrics::counter!(TENANT_PROBES, "verdict" => verdict_name(verdict)).increment(1);
+        }
         let mut pause = self.machine.probed(verdict, is_told);
         let key = key.filter(|_| {
             verdict != Verdict::Denied && !error.as_ref().is_some_and(KmsError::is_unexplained_refusal)

@@ -28,7 +28,7 @@ pub async fn await_serving(
         return Ok(());
     }
     let index = serving.engine.databases().published_index();
-    let request = ReportTenantsRequest { all: true, tenant_id: 0 };
+    let request = ReportTenantsRequest { all: true, tenant_id: 0, with_usage: false };
     loop {
         let began = Instant::now();
         let asked = async {

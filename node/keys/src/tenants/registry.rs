@@ -1,8 +1,8 @@
 //! What the monitors of tenants share with the code that reports on them.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, OnceLock};
 
 use coffer_aws::SharedAws;
 use coffer_keyring::TenantId;
@@ -27,6 +27,8 @@ pub(crate) struct Registry {
     pub(super) alerts: Mutex<TenantAlerts>,
     /// Held by the leader from checking that no other tenant has a key until the record with that key is stored.
     pub(super) claim_turn: tokio::sync::Mutex<()>,
+    /// When this member started, and with it the counting of what tenants use.
+    pub(super) started_ms: OnceLock<i64>,
     /// What the tenants' clients of AWS have in common.
     pub(super) aws: SharedAws,
 }

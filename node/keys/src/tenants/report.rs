@@ -1,13 +1,16 @@
 //! How the tenants are on each member.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use coffer_document::ErrorCode;
 use coffer_keyring::TenantId;
-use coffer_proto::internal::v1::{ReportTenantsRequest, ReportTenantsResponse, TenantRecord, TenantReport};
-use coffer_proto::v1::{Tenant, TenantOnMember, TenantState};
+use coffer_proto::internal::v1::{
+    CleanupRecord, ReportTenantsRequest, ReportTenantsResponse, TenantRecord, TenantReport,
+};
+use coffer_proto::message;
+use coffer_proto::v1::{Tenant, TenantMemberUsage, TenantOnMember, TenantState};
 use coffer_replica::{PeerCall, Refusal, RefusalKind, ServiceError, Serving, now_ms};
 use coffer_storage::TenantStatus;
 use futures::future::join_all;
@@ -48,7 +51,34 @@ pub fn report(keys: &Keys, serving: &Serving, request: ReportTenantsRequest) -> 
     let is_whole = request.all && request.tenant_id == 0;
     let databases_catching_up =
         if is_whole { serving.engine.tenants().databases_catching_up() as u64 } else { 0 };
-    ReportTenantsResponse { tenants, known_revision, databases_catching_up }
+    ReportTenantsResponse {
+        tenants,
+        known_revision,
+        databases_catching_up,
+        shredded_index: serving.engine.keys().shredded_records_index(),
+        usage: if request.with_usage { usage(keys, request.tenant_id) } else { HashMap::new() },
+        usage_since_ms: *keys
+            .tenants
+            .started_ms
+            .get_or_init(|| now_ms() - keys.member.uptime().as_millis() as i64),
+    }
+}
+
+/// What one tenant has used on this member; with the id 0, all tenants.
+fn usage(keys: &Keys, tenant_id: u64) -> HashMap<u64, TenantMemberUsage> {
+    let costs = keys.member.requests().memory().meter().costs().into_iter();
+    let wanted = costs.filter(|(id, _)| tenant_id == 0 || *id == tenant_id);
+    wanted
+        .map(|(id, cost)| {
+            (
+                id,
+                message!(TenantMemberUsage {
+                    operations: cost.operations,
+                    cpu_micros: cost.processor_time.as_micros() as u64
+                }),
+            )
+        })
+        .collect()
 }
 
 /// Whether peers must hear of a tenant every two seconds. Thousands can be waiting to be unlocked, which is of no use to peers.
@@ -84,43 +114,102 @@ fn last_seen_revoked(keys: &Keys) -> impl Iterator<Item = TenantReport> {
 /// There is none of this name.
 pub async fn list(keys: &Keys, serving: &Serving, name: &str) -> Result<Vec<Tenant>, ServiceError> {
     let records = store::read(serving)?;
-    let (wanted, tenant_id): (Vec<_>, _) = match name {
-        "" => (records.all().collect(), 0),
-        _ => records.named(name).map(|one| (vec![one], one.0.id)).ok_or_else(no_tenant)?,
+    let is_listed = |one: &&(TenantRecord, u64)| store::is_listed(&one.0);
+    let wanted: Vec<_> = match name {
+        "" => records.all().filter(is_listed).collect(),
+        _ => vec![records.named(name).filter(is_listed).ok_or_else(no_tenant)?],
     };
-    if wanted.is_empty() {
-        return Ok(Vec::new());
-    }
-    let (request, own) = (ReportTenantsRequest { all: true, tenant_id }, keys.member.identity().member_id.0);
-    let mut reports = of_peers(keys, request).await;
-    reports.insert(own, report(keys, serving, request));
-    let mut members: Vec<u64> = keys.member.peers().into_keys().chain([own]).collect();
-    members.sort_unstable();
-    let on_member = |(tenant, revision): &(TenantRecord, u64), member_id: u64| {
-        let only =
-            |state: TenantState| TenantOnMember { member_id, state: state.into(), ..Default::default() };
-        let Some(reports) = reports.get(&member_id) else { return only(TenantState::Unknown) };
-        match reports.tenants.binary_search_by_key(&tenant.id, |report| report.tenant_id) {
-            Ok(at) => reports.tenants[at].member.clone().unwrap_or_else(|| only(TenantState::Unknown)),
-            Err(_) if *revision <= reports.known_revision => only(TenantState::Idle),
-            // It has not applied the record yet.
-            Err(_) => only(TenantState::Opening),
-        }
-    };
-    let show = |one: &(TenantRecord, u64)| Tenant {
-        members: members.iter().filter(|_| !store::is_gone(&one.0)).map(|id| on_member(one, *id)).collect(),
-        ..described(serving, &one.0)
-    };
+    let survey = Survey::of(keys, serving, &wanted, false).await;
     // Thousands take a while, each with a public key to compute.
     let mut tenants = Vec::with_capacity(wanted.len());
     for one in wanted {
-        tenants.push(show(one));
+        tenants.push(survey.show(serving, one));
         tokio::task::consume_budget().await;
     }
     Ok(tenants)
 }
 
-pub(super) fn no_tenant() -> Refusal {
+/// What all members say about some tenants.
+pub struct Survey {
+    /// Sorted.
+    members: Vec<u64>,
+    /// Those of the members that have answered.
+    reports: BTreeMap<u64, ReportTenantsResponse>,
+}
+
+impl Survey {
+    /// Asks the members about the `wanted` tenants.
+    pub async fn of(
+        keys: &Keys,
+        serving: &Serving,
+        wanted: &[&(TenantRecord, u64)],
+        with_usage: bool,
+    ) -> Self {
+        let tenant_id = match wanted {
+            [] => return Self { members: Vec::new(), reports: BTreeMap::new() },
+            [(one, _)] => one.id,
+            _ => 0,
+        };
+        Self::ask(keys, serving, ReportTenantsRequest { all: true, tenant_id, with_usage }).await
+    }
+
+    /// Asks the members only about themselves.
+    pub async fn of_members(keys: &Keys, serving: &Serving) -> Self {
+        Self::ask(keys, serving, ReportTenantsRequest::default()).await
+    }
+
+    async fn ask(keys: &Keys, serving: &Serving, request: ReportTenantsRequest) -> Self {
+        let own = keys.member.identity().member_id.0;
+        let mut reports = of_peers(keys, request).await;
+        reports.insert(own, report(keys, serving, request));
+        let mut members: Vec<u64> = keys.member.peers().into_keys().chain([own]).collect();
+        members.sort_unstable();
+        Self { members, reports }
+    }
+
+    /// For each member, the entry up to which it has shredded replaced records of tenants; 0 if it has not answered.
+    pub fn shredded_indexes(&self) -> BTreeMap<u64, u64> {
+        self.members
+            .iter()
+            .map(|id| (*id, self.reports.get(id).map_or(0, |report| report.shredded_index)))
+            .collect()
+    }
+
+    /// What a tenant has used on each member that has answered.
+    pub fn usage(&self, tenant: &TenantRecord) -> Vec<TenantMemberUsage> {
+        let on_member = |(member_id, report): (&u64, &ReportTenantsResponse)| {
+            let mut usage = report.usage.get(&tenant.id).copied().unwrap_or_default();
+            usage.member_id = *member_id;
+            usage.since_ms = report.usage_since_ms;
+            usage
+        };
+        self.reports.iter().filter(|_| !store::is_gone(tenant)).map(on_member).collect()
+    }
+
+    /// A tenant with its state on every member.
+    pub fn show(&self, serving: &Serving, (tenant, revision): &(TenantRecord, u64)) -> Tenant {
+        let members = self.members.iter().filter(|_| !store::is_gone(tenant));
+        Tenant {
+            members: members.map(|id| self.on_member(tenant, *revision, *id)).collect(),
+            ..described(serving, tenant)
+        }
+    }
+
+    fn on_member(&self, tenant: &TenantRecord, revision: u64, member_id: u64) -> TenantOnMember {
+        let only =
+            |state: TenantState| TenantOnMember { member_id, state: state.into(), ..Default::default() };
+        let Some(reports) = self.reports.get(&member_id) else { return only(TenantState::Unknown) };
+        match reports.tenants.binary_search_by_key(&tenant.id, |report| report.tenant_id) {
+            Ok(at) => reports.tenants[at].member.clone().unwrap_or_else(|| only(TenantState::Unknown)),
+            Err(_) if revision <= reports.known_revision => only(TenantState::Idle),
+            // It has not applied the record yet.
+            Err(_) => only(TenantState::Opening),
+        }
+    }
+}
+
+/// The error for a name that no tenant has.
+pub fn no_tenant() -> Refusal {
     Refusal {
         kind: RefusalKind::NotFound,
         ..Refusal::new(ErrorCode::NoSuchKey, "there is no such tenant: `coffer tenant list` shows them")
@@ -144,7 +233,19 @@ pub(super) fn status(serving: &Serving, tenant: &AwakeTenant) -> TenantStatus {
     let unconverted = serving.engine.tenants().unconverted(&tenant.record.lock().0).len();
     let mut status = serving.engine.tenants().status(tenant.id);
     status.converting += unconverted;
+    if has_former_managed_key(serving, &tenant.record.lock().0) {
+        status.converting = status.converting.max(serving.engine.tenants().databases(tenant.id).len()).max(1);
+    }
     status
+}
+
+/// Whether this member's disk may still have a managed key that the tenant has replaced. A revocation is not complete until it has gone.
+fn has_former_managed_key(serving: &Serving, tenant: &TenantRecord) -> bool {
+    let is_shredded = |cleanup: &CleanupRecord| {
+        cleanup.log_index != 0 && serving.engine.keys().shredded_records_index() >= cleanup.log_index
+    };
+    store::progress(tenant).is_some_and(|progress| progress.has_managed_key && progress.members_ms == 0)
+        && !tenant.cleanup.as_ref().is_some_and(is_shredded)
 }
 
 /// The report on a tenant that has this `status` on this member.
@@ -188,7 +289,12 @@ fn described(serving: &Serving, tenant: &TenantRecord) -> Tenant {
         name: tenant.name.clone(),
         id: TenantId(tenant.id).to_string(),
         key: tenant.key.clone(),
-        database_patterns: tenant.databases.clone(),
+        database_patterns: if tenant.released_ms == 0 {
+            &tenant.databases
+        } else {
+            &tenant.released_databases
+        }
+        .clone(),
         databases: store::databases(serving, tenant).into_iter().map(|(name, _)| name).collect(),
         login: tenant.login.clone(),
         external_id: tenant.external_id.clone(),

@@ -33,7 +33,7 @@ pub async fn rewrap_all(
 ) -> Result<Vec<String>, ServiceError> {
     let mut warnings = Vec::new();
     for (tenant, revision) in store::read(serving)?.all() {
-        if tenant.key_version == 0 || !is_same_key(&tenant.key, customer_key) {
+        if tenant.key_version == 0 || store::is_gone(tenant) || !is_same_key(&tenant.key, customer_key) {
             continue;
         }
         let mut result = rewrap(keys, serving, tenant, *revision).await;

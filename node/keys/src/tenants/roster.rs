@@ -184,6 +184,7 @@ impl<'a> Roster<'a> {
                 .is_some_and(|(record, _)| record.id == id.0 && !store::is_gone(record));
             if !is_live && self.known.remove(&id).is_some() {
                 self.end(id);
+                self.keys.member.requests().memory().meter().forget(id.0);
                 let engine = self.serving.engine.clone();
                 drop(spawn_blocking(move || engine.tenants().forget(id)));
             }

@@ -5,19 +5,51 @@ use std::time::Duration;
 
 use coffer_keyring::DatabaseId;
 use coffer_keyring::audit::{AuditAction, AuditEvent};
-use coffer_proto::internal::v1::TenantRecord;
-use coffer_replica::system_records::{self, Expect};
-use coffer_replica::{ServiceError, Serving};
-use coffer_storage::{SystemKind, TenantRecords};
+use coffer_proto::internal::v1::{CleanupRecord, TenantRecord};
+use coffer_proto::message;
+use coffer_proto::v1::TenantCleanup;
+use coffer_replica::system_records::{self, Expect, PutError};
+use coffer_replica::{Deadline, ServiceError, Serving, linearize, now_ms, refuse_unless_leader};
+use coffer_storage::{Feature, SystemKind, TenantRecords};
 use prost::Message;
 
+use super::report::no_tenant;
 use crate::Keys;
 
 /// How long an entry may take.
-pub(super) const RAFT_LIMIT: Duration = Duration::from_secs(10);
+pub const RAFT_LIMIT: Duration = Duration::from_secs(10);
 
-pub(super) fn read(serving: &Serving) -> Result<Arc<TenantRecords>, ServiceError> {
+/// Tries of a change. Between two of them, another change of the same tenant has succeeded.
+const TRIES: u32 = 20;
+
+/// The records in this member's state.
+///
+/// # Errors
+/// One is unreadable.
+pub fn read(serving: &Serving) -> Result<Arc<TenantRecords>, ServiceError> {
     serving.engine.system().tenants().map_err(|error| ServiceError::from_storage("read the tenants", &error))
+}
+
+/// The records with all acknowledged changes.
+///
+/// # Errors
+/// This member doesn't lead.
+pub async fn latest(serving: &Serving, deadline: &Deadline) -> Result<Arc<TenantRecords>, ServiceError> {
+    refuse_unless_leader(&serving.raft)?;
+    linearize(&serving.raft, deadline).await?;
+    read(serving)
+}
+
+/// The latest record of this name, also that of a removed tenant.
+///
+/// # Errors
+/// This member doesn't lead, or there is none.
+pub async fn find(
+    serving: &Serving,
+    name: &str,
+    deadline: &Deadline,
+) -> Result<(TenantRecord, u64), ServiceError> {
+    Ok(latest(serving, deadline).await?.named(name).cloned().ok_or_else(no_tenant)?)
 }
 
 /// Writes a record, and returns its revision.
@@ -26,26 +58,119 @@ pub(super) async fn put(
     tenant: &TenantRecord,
     expect: Expect,
 ) -> Result<u64, ServiceError> {
-    let (kind, value) = (SystemKind::Tenant.number(), tenant.encode_to_vec());
-    Ok(system_records::put(&serving.raft, kind, &tenant.name, expect, value, RAFT_LIMIT).await?)
+    Ok(send(serving, &*read(serving)?, tenant, expect).await?)
 }
 
-pub(super) async fn delete(serving: &Serving, name: &str, revision: u64) -> Result<(), ServiceError> {
+async fn send(
+    serving: &Serving,
+    records: &TenantRecords,
+    tenant: &TenantRecord,
+    expect: Expect,
+) -> Result<u64, PutError> {
+    let mut tenant = tenant.clone();
+    if serving.features().has(Feature::TenantLifecycle) {
+        let stored = records.named(&tenant.name).map(|(stored, _)| stored);
+        tenant.had_attached_wrap |=
+            stored.is_some_and(|old| old.had_attached_wrap || (!old.is_wrap_detached && old.key_version > 0));
+        tenant.is_wrap_detached = true;
+    }
+    let (kind, value) = (SystemKind::Tenant.number(), tenant.encode_to_vec());
+    system_records::put(&serving.raft, kind, &tenant.name, expect, value, RAFT_LIMIT).await
+}
+
+/// Changes the present record of `tenant` by compare-and-set. Returns the result, and whether anything has changed.
+///
+/// # Errors
+/// Those of `change`; this member doesn't lead, or the tenant no longer has this name.
+pub async fn edit(
+    serving: &Serving,
+    tenant: &TenantRecord,
+    change: impl Fn(&mut TenantRecord) -> Result<(), ServiceError>,
+) -> Result<(TenantRecord, bool), ServiceError> {
+    for _ in 0..TRIES {
+        let records = latest(serving, &Deadline::after(RAFT_LIMIT)).await?;
+        let (before, revision) =
+            records.named(&tenant.name).filter(|(now, _)| now.id == tenant.id).ok_or_else(no_tenant)?;
+        let mut after = before.clone();
+        change(&mut after)?;
+        if after == *before {
+            return Ok((after, false));
+        }
+        match send(serving, &records, &after, Expect::Revision(*revision)).await {
+            Err(PutError::Conflict { .. }) => {}
+            stored => return Ok(stored.map(|_| (after, true))?),
+        }
+    }
+    Err(PutError::Conflict { present: 0 }.into())
+}
+
+/// Deletes a record if it still has this revision.
+///
+/// # Errors
+/// It has changed, or this member doesn't lead.
+pub async fn delete(serving: &Serving, name: &str, revision: u64) -> Result<(), ServiceError> {
     let (kind, expect) = (SystemKind::Tenant.number(), Expect::Revision(revision));
     Ok(system_records::remove(&serving.raft, kind, name, expect, RAFT_LIMIT).await.map(drop)?)
 }
 
-/// Whether only the refusal of its names is left of a tenant.
-pub(super) fn is_gone(tenant: &TenantRecord) -> bool {
-    tenant.is_removed && tenant.key.is_empty()
+/// Gives the record of a released tenant another name, so that a new tenant can have this one.
+pub(super) async fn move_aside(
+    serving: &Serving,
+    released: &TenantRecord,
+    revision: u64,
+) -> Result<(), ServiceError> {
+    let moved = TenantRecord { name: TenantRecords::former_name(released), ..released.clone() };
+    put(serving, &moved, Expect::Anything).await?;
+    delete(serving, &released.name, revision).await
+}
+
+/// Whether a tenant has neither databases nor a key in use. Its record may still keep its names refused.
+pub fn is_gone(tenant: &TenantRecord) -> bool {
+    tenant.is_removed && (tenant.removed_ms != 0 || tenant.key.is_empty())
+}
+
+/// Whether a tenant's erasure has taken the keys out of its record. Members and backups may still have earlier copies.
+pub fn is_erased(tenant: &TenantRecord) -> bool {
+    tenant.erasure.is_some_and(|erasure| erasure.begun_ms != 0)
+        && tenant.removed_ms != 0
+        && tenant.login_seed.is_empty()
+}
+
+/// Whether `ListTenants` and the other calls of its service know a tenant.
+pub(super) fn is_listed(tenant: &TenantRecord) -> bool {
+    tenant.removed_ms == 0 || tenant.kept_until_ms > now_ms()
+}
+
+/// Notes that a change of the record leaves former keys behind, which the leader then has destroyed. An unfinished cleanup starts over.
+pub fn begin_cleanup(tenant: &mut TenantRecord, replaces_managed_key: bool) {
+    let has_managed_key = replaces_managed_key
+        || progress(tenant).is_some_and(|earlier| earlier.has_managed_key && !is_complete(earlier));
+    let progress = Some(message!(TenantCleanup { began_ms: now_ms(), has_managed_key }));
+    tenant.cleanup = Some(CleanupRecord { progress, ..CleanupRecord::default() });
+}
+
+/// The progress of a tenant's last cleanup.
+pub fn progress(tenant: &TenantRecord) -> Option<&TenantCleanup> {
+    tenant.cleanup.as_ref()?.progress.as_ref()
+}
+
+/// Whether both the members and the backups are done.
+pub fn is_complete(cleanup: &TenantCleanup) -> bool {
+    cleanup.members_ms != 0 && cleanup.backups_ms != 0
+}
+
+/// Whether a tenant's erasure or cleanup still has work for the members.
+pub fn awaits_members(tenant: &TenantRecord) -> bool {
+    progress(tenant).is_some_and(|progress| progress.members_ms == 0)
 }
 
 /// The databases of a tenant, sorted by name.
-pub(super) fn databases(serving: &Serving, tenant: &TenantRecord) -> Vec<(String, DatabaseId)> {
+pub fn databases(serving: &Serving, tenant: &TenantRecord) -> Vec<(String, DatabaseId)> {
     serving.engine.tenants().databases(coffer_keyring::TenantId(tenant.id))
 }
 
-pub(super) fn audit(keys: &Keys, tenant: &str, detail: impl Into<String>) {
+/// Writes a line about a tenant into the audit log. That log is not encrypted, so `detail` must name no database.
+pub fn audit(keys: &Keys, tenant: &str, detail: impl Into<String>) {
     keys.audit.record(AuditEvent::new(AuditAction::TenantChanged {
         tenant: tenant.to_owned(),
         detail: detail.into(),
@@ -54,7 +179,17 @@ pub(super) fn audit(keys: &Keys, tenant: &str, detail: impl Into<String>) {
 
 /// Why encryption must stay on.
 pub(crate) fn refuse_turning_off(serving: &Serving) -> Result<(), String> {
-    match read(serving).map_err(|error| error.to_string())?.all().find(|(tenant, _)| !is_gone(tenant)) {
+    let needs_encryption = |tenant: &TenantRecord| {
+        !is_gone(tenant)
+            || awaits_members(tenant)
+            || tenant.erasure.is_some_and(|erasure| erasure.users_ms == 0)
+    };
+    match read(serving).map_err(|error| error.to_string())?.all().find(|(tenant, _)| needs_encryption(tenant))
+    {
+        Some((tenant, _)) if is_gone(tenant) => Err(format!(
+            "the keys of the tenant {} are still being destroyed: retry when that is complete",
+            tenant.name
+        )),
         Some((tenant, _)) => {
             Err(format!("tenants need encryption: remove {} and all others first", tenant.name))
         }

@@ -7,6 +7,7 @@
 //! of their ids, so that commits can't wait for each other in a circle.
 
 mod joining;
+mod switch;
 
 use std::collections::{HashMap, VecDeque};
 use std::num::NonZero;

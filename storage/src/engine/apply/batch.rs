@@ -12,7 +12,7 @@ use prost::Message;
 use crate::{
     engine::{
         databases::Databases,
-        records::{ADMIN, EventLog, shared},
+        records::{ADMIN, EventLog, SystemKind, shared},
         state::{Changes, State},
         streams::{Streams, Touched},
     },
@@ -129,7 +129,10 @@ impl<'a> Batch<'a> {
         }
         // Every commit of a transaction writes there, and must not wake all who watch the system records.
         if state.instance.id() == ADMIN && changes.get(Key::LAST_COMMIT).is_none() {
-            self.databases.note_system_change();
+            let changes_kind =
+                |kind: SystemKind| changes.with_prefix(&Key::system(kind.number(), "")).next().is_some();
+            self.databases
+                .note_system_change(changes_kind(SystemKind::User) || changes_kind(SystemKind::Role));
         }
         if let Some(tick) = self.tick.take_if(|_| state.instance.id() == ADMIN) {
             changes.append(tick);

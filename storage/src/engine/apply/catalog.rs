@@ -53,6 +53,10 @@ pub fn create(
         _ if databases.count() >= limit => {
             Some(format!("the limit of {limit} databases has been reached: drop one, or use collections"))
         }
+        Some(tenant) if tenant.removed_ms != 0 && tenant.kept_until_ms <= command.now_ms => Some(format!(
+            "this name belongs to the tenant {0}, which was removed: `coffer tenant release {0}` frees its names",
+            tenant.name
+        )),
         Some(tenant) if tenant.is_removed => Some(format!(
             "this name belongs to the tenant {}, which is being removed: `coffer tenant show` says until when",
             tenant.name

@@ -26,6 +26,9 @@ use crate::{
 /// As many as there can be databases.
 const MAX_TENANTS: usize = MAX_DATABASES;
 
+/// Limit on all records, with those of removed and erased tenants.
+const MAX_RECORDS: usize = 5 * MAX_TENANTS;
+
 /// Stores or removes a tenant's record. No proposer could check it, since a database may be created just before.
 pub fn put(
     batch: &mut Batch<'_>,
@@ -48,7 +51,7 @@ pub fn put(
     })
 }
 
-/// Marks the databases that have the names of a new tenant, or frees those of a removed one. Returns what forbids the change.
+/// Marks the databases whose names a tenant gains, and frees those that it gives up. Returns what forbids the change.
 fn claim_names(
     databases: &Databases,
     admin: &State,
@@ -56,40 +59,53 @@ fn claim_names(
     changes: &mut Changes,
 ) -> Result<Option<String>, StorageError> {
     let tenants = databases.tenant_records(admin)?;
-    let (old, new) = (tenants.named(&action.id).map(|(old, _)| old), decode_tenant(&action.value).ok());
-    let tenant = match (old, new.as_ref().filter(|new| new.name == action.id)) {
-        (None, _) if action.remove => return Ok(None),
-        (Some(old), _) if action.remove => old,
-        (Some(old), Some(new)) if (old.id, &old.databases) == (new.id, &new.databases) => return Ok(None),
-        (None, Some(new)) => match obstacle(&tenants, new) {
-            None => new,
-            why => return Ok(why),
-        },
-        _ => {
-            return Ok(Some(
-                "the record of a tenant is malformed, or changes its id or its names".to_owned(),
-            ));
-        }
+    let old = tenants.named(&action.id).map(|(old, _)| old);
+    let is_fit = |new: &TenantRecord| new.name == action.id && old.is_none_or(|old| old.id == new.id);
+    let new = match decode_tenant(&action.value).ok().filter(is_fit) {
+        _ if action.remove => None,
+        None => return Ok(Some("the record of a tenant is malformed, or changes its id".to_owned())),
+        new => new,
     };
-    let names = databases.map().matching(&tenant.databases);
-    for (name, _) in names {
-        let Some(record) = database_record(admin, &name)? else { continue };
-        if action.remove && !record.awaits_conversion {
+    if let Some(why) = new.as_ref().and_then(|new| obstacle(&tenants, old, new)) {
+        return Ok(Some(why));
+    }
+    if claimed(old) == claimed(new.as_ref()) {
+        return Ok(None);
+    }
+    let [before, after] = [old, new.as_ref()].map(|tenant| databases.map().matching(claimed(tenant)));
+    let freed = before.keys().filter(|name| !after.contains_key(*name)).map(|name| (name, false));
+    let gained = after.keys().filter(|name| !before.contains_key(*name)).map(|name| (name, true));
+    for (name, is_gained) in freed.chain(gained) {
+        let Some(record) = database_record(admin, name)? else { continue };
+        if !is_gained && !record.awaits_conversion {
             return Ok(Some(format!("the database {name} exists: drop it first")));
-        } else if !action.remove && !tenant.is_converting {
+        } else if is_gained && !new.as_ref().is_some_and(|new| new.is_converting) {
             return Ok(Some(format!("the database {name} was created just now: repeat the command")));
         }
-        let record = DatabaseRecord { awaits_conversion: !action.remove, ..record };
-        changes.put(Key::database(&name), record.encode_to_vec());
+        let record = DatabaseRecord { awaits_conversion: is_gained, ..record };
+        changes.put(Key::database(name), record.encode_to_vec());
     }
     Ok(None)
 }
 
-fn obstacle(tenants: &TenantRecords, new: &TenantRecord) -> Option<String> {
-    if tenants.all().len() >= MAX_TENANTS {
+/// The patterns whose databases are a tenant's, or are to be converted. Those of a removed tenant only keep new databases out.
+fn claimed(tenant: Option<&TenantRecord>) -> &[String] {
+    tenant.filter(|tenant| tenant.removed_ms == 0).map_or(&[], |tenant| &tenant.databases)
+}
+
+fn obstacle(tenants: &TenantRecords, old: Option<&TenantRecord>, new: &TenantRecord) -> Option<String> {
+    let is_added = new.removed_ms == 0 && old.is_none_or(|old| old.removed_ms != 0);
+    if is_added && tenants.present() >= MAX_TENANTS {
         return Some(format!("the limit of {MAX_TENANTS} tenants is reached: use another replica set"));
+    } else if old.is_none() && tenants.all().len() >= MAX_RECORDS {
+        return Some(format!(
+            "the limit of {MAX_RECORDS} present and removed tenants is reached: release removed ones, or use another replica set"
+        ));
+    } else if old.is_some_and(|old| old.databases == new.databases) {
+        return None;
     }
-    let (pattern, other) = new.databases.iter().find_map(|one| Some((one, tenants.overlapping(one)?)))?;
+    let others = tenants.without(&new.name);
+    let (pattern, other) = new.databases.iter().find_map(|one| Some((one, others.overlapping(one)?)))?;
     Some(format!("{pattern} overlaps the databases of the tenant {}", other.name))
 }
 

@@ -20,7 +20,10 @@ use coffer_keyring::TenantId;
 use coffer_proto::{internal::v1::BacklogNote, v1::TenantState};
 use parking_lot::{Condvar, Mutex, MutexGuard, RwLock};
 
-use super::Signals;
+use super::{
+    Signals,
+    quota::{Compaction, Measurement},
+};
 use crate::{
     blocking::blocking,
     error::StorageError,
@@ -48,6 +51,7 @@ pub struct Custody {
     signals: Arc<Signals>,
     /// Wakes the threads that wait for this tenant.
     changed: (Mutex<()>, Condvar),
+    pub(super) measurement: Mutex<Option<Measurement>>,
 }
 
 /// What this member has of a tenant's key.
@@ -76,6 +80,7 @@ pub struct Lock {
     pub damage: Arc<Damage>,
     is_locked: AtomicBool,
     backlog: Mutex<Backlog>,
+    pub(super) quota_compaction: Mutex<Option<Compaction>>,
 }
 
 impl KeyState {
@@ -99,6 +104,7 @@ impl Custody {
             requested: Mutex::default(),
             signals,
             changed: Default::default(),
+            measurement: Mutex::default(),
         })
     }
 
@@ -249,7 +255,13 @@ impl Lock {
             announcer.signals.damage.notify_one();
             announcer.announce();
         });
-        Self { custody, damage, is_locked: AtomicBool::new(true), backlog: Mutex::new(Backlog::new(backlog)) }
+        Self {
+            custody,
+            damage,
+            is_locked: AtomicBool::new(true),
+            backlog: Mutex::new(Backlog::new(backlog)),
+            quota_compaction: Mutex::default(),
+        }
     }
 
     pub fn backlog(&self) -> MutexGuard<'_, Backlog> {

@@ -9,6 +9,7 @@ mod names;
 mod note;
 mod parallel;
 mod publication;
+mod quota;
 mod reclaim;
 mod signals;
 mod slot;
@@ -35,6 +36,7 @@ pub use self::{
     names::DatabaseMap,
     note::note_of,
     parallel::{FEW, for_all},
+    quota::{check_quota, tenant_bytes},
     signals::{Signals, TenantQueue},
     slot::{DatabaseSlot, LatePin},
     snapshot::ReadSnapshot,

@@ -8,7 +8,7 @@ use crate::{
     engine::{
         records::{
             ADMIN, EventLog, TEMPORARY_PREFIX, collections_of, expiries, newest_time_of,
-            overfull_collections, summary,
+            overfull_collections, stored_bytes, summary,
         },
         state::State,
     },
@@ -38,6 +38,7 @@ pub fn note_of(instance: &Arc<DatabaseInstance>) -> Result<CheckpointDatabase, S
             oldest_event_ms: oldest.as_ref().map(|oldest| oldest.wall_ms),
             event_bytes: oldest.map_or(0, |oldest| events.end_offset() - oldest.offset),
             next_expiry_ms: expiries(&state)?.into_iter().map(|(_, _, first_ms)| first_ms).min(),
+            stored_bytes: instance.tenant_key().and_then(|_| stored_bytes(&state).ok()),
             ..summary(instance, &collections)
         }),
     };

@@ -47,6 +47,9 @@ pub(super) struct Publication {
     system_changes: watch::Sender<u64>,
     /// Whether such a change is written, but not published.
     has_system_change: AtomicBool,
+    /// The same two for users and roles, which take long to read again.
+    user_changes: AtomicU64,
+    has_user_change: AtomicBool,
 }
 
 impl Databases {
@@ -167,7 +170,7 @@ impl Databases {
         }
         // Before the index: who waits for an entry must find that its system record has changed.
         if self.publication.has_system_change.swap(false, Ordering::Relaxed) {
-            self.wake_system_watchers();
+            self.wake_system_watchers(self.publication.has_user_change.swap(false, Ordering::Relaxed));
         }
         // Under the lock, so that no reader of the new versions finds an older index here.
         self.publication.applied_index.send_replace(log_id.map_or(0, |id| id.index));
@@ -185,12 +188,18 @@ impl Databases {
     }
 
     /// Notes that the next publication changes a system record.
-    pub(in crate::engine) fn note_system_change(&self) {
+    pub(in crate::engine) fn note_system_change(&self, is_of_users: bool) {
         self.publication.has_system_change.store(true, Ordering::Relaxed);
+        self.publication.has_user_change.fetch_or(is_of_users, Ordering::Relaxed);
     }
 
-    pub(crate) fn wake_system_watchers(&self) {
+    pub(crate) fn wake_system_watchers(&self, have_users_changed: bool) {
+        self.publication.user_changes.fetch_add(have_users_changed.into(), Ordering::Release);
         self.publication.system_changes.send_modify(|count| *count += 1);
+    }
+
+    pub(in crate::engine) fn user_change_count(&self) -> u64 {
+        self.publication.user_changes.load(Ordering::Acquire)
     }
 
     pub(in crate::engine) fn system_changes(&self) -> watch::Receiver<u64> {

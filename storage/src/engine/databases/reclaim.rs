@@ -8,7 +8,7 @@ use std::{collections::BTreeSet, ops::Range, sync::Arc};
 use coffer_keyring::DatabaseId;
 use rocksdb::properties;
 
-use super::Databases;
+use super::{Databases, quota::compact_if_over_quota};
 use crate::{
     Room,
     engine::{
@@ -50,6 +50,7 @@ impl Databases {
             if is_mostly_deleted(&instance) {
                 compact(instance.db());
             }
+            compact_if_over_quota(&slot, &instance);
         }
     }
 

@@ -4,15 +4,16 @@ use bson::{Bson, Document, doc};
 use coffer_document::ErrorCode;
 use coffer_document::{DocumentError, IndexSpec, decode_document};
 use coffer_proto::internal::v1::{
-    CappedState, CollectionKind, CollectionOptions, CollectionRecord, CommandResult, CreateCollection,
-    DropCollection, Event, EventKind, IndexesResult, ModifyCollection, MoveLease, RenameCollection,
+    CappedState, CollectionKind, CollectionOptions, CollectionRecord, Command, CommandResult,
+    CreateCollection, DropCollection, Event, EventKind, IndexesResult, ModifyCollection, MoveLease,
+    RenameCollection,
 };
 
 use super::{
     Evaluation,
     capped::modify_cap,
     evaluation::conflicting,
-    events::event_of,
+    events::{event_of, records_events},
     indexes::{add_index, count_indexes, modify_index},
     time_series,
     views::{create_view, modify_view},
@@ -21,10 +22,10 @@ use crate::engine::records::RESTORED_BUCKETS_PREFIX;
 use crate::{
     engine::{
         records::{TEMPORARY_PREFIX, action_name, collection_definition, level_name, options_document, uuid},
-        state::{is_a_view, to_bytes},
+        state::{Changes, State, is_a_view, to_bytes},
     },
     error::StorageError,
-    instance::{CollectionId, Validator},
+    instance::{CollectionId, Key, Validator},
     raft_types::wire,
 };
 
@@ -135,10 +136,42 @@ pub fn rename_collection(
         let (to, description) = (action.to.clone(), to_bytes(&description)?.into());
         Ok(Event { to, description, ..event_of(&record, EventKind::Rename) })
     })?;
-    evaluation.changes.delete(crate::instance::Key::collection(&record.name));
+    evaluation.changes.delete(Key::collection(&record.name));
     // After the removal of the target, which has this key: a batch is applied in order.
     evaluation.save(&CollectionRecord { name: action.to.clone(), ..record });
     Ok(result)
+}
+
+/// Gives temporary collections their names: `staged` has each with its new name. All other collections are dropped if it `replaces`
+/// them, and must not exist otherwise. Returns the changes and their events.
+///
+/// # Errors
+/// `NamespaceExists`, `NamespaceNotFound`; the disk fails.
+pub fn publish_staged(
+    state: &State,
+    command: &Command,
+    staged: &[(String, String)],
+    replaces: bool,
+) -> Result<(Changes, Option<Vec<Event>>), StorageError> {
+    let events = records_events(state, command)?.then(Vec::new);
+    let mut evaluation = Evaluation { events, ..Evaluation::new(state, command) };
+    for record in state.collections()?.iter().filter(|record| !record.name.starts_with(TEMPORARY_PREFIX)) {
+        if !replaces {
+            let why = "a target database has collections: choose another suffix, or drop that database first";
+            return Err(DocumentError::new(ErrorCode::NamespaceExists, why).into());
+        }
+        evaluation.remove_collection(record);
+        evaluation.record(|| Ok(event_of(record, EventKind::Drop)))?;
+    }
+    for (name, to) in staged {
+        let record = named_or_view(&evaluation, name)?;
+        let description = to_bytes(&Document::new())?.into();
+        evaluation
+            .record(|| Ok(Event { to: to.clone(), description, ..event_of(&record, EventKind::Rename) }))?;
+        evaluation.changes.delete(Key::collection(name));
+        evaluation.save(&CollectionRecord { name: to.clone(), ..record });
+    }
+    Ok((evaluation.changes, evaluation.events))
 }
 
 pub fn modify_collection(

@@ -6,10 +6,13 @@ use prost::Message;
 
 use super::{Evaluation, refusal::refused};
 use crate::{
-    engine::records::{SystemKind, decode_system_record},
+    engine::{
+        records::{SystemKind, decode_system_record},
+        state::State,
+    },
     error::StorageError,
     instance::Key,
-    raft_types::wire,
+    raft_types::{FEATURE_RECORD_PREFIX, Feature, Features, wire},
 };
 
 /// Limit on a record's value in bytes: settings and reports of a replica set have a few KiB. It must be the same on all
@@ -19,7 +22,8 @@ pub const MAX_VALUE_BYTES: usize = 64 << 10;
 /// Limit on a record's id in bytes.
 pub const MAX_ID_BYTES: usize = 256;
 
-/// Maximum number of system records beside those of tenants; together with the value limit, this bounds their size.
+/// Maximum number of system records beside those of tenants and users, which have limits of their own. Together with the value
+/// limit, this bounds their size.
 pub const MAX_RECORDS: usize = 4096;
 
 pub fn put_system_record(
@@ -49,10 +53,7 @@ pub fn put_system_record(
         evaluation.changes.delete(key);
         return Ok(CommandResult::default());
     }
-    if revision == 0
-        && action.kind != SystemKind::Tenant.number()
-        && system_records_reach(evaluation, MAX_RECORDS)?
-    {
+    if revision == 0 && is_full(evaluation.state, action.kind)? {
         return Ok(refused(DocumentError::illegal_operation(format!(
             "the limit of {MAX_RECORDS} system records has been reached: delete old ones first"
         ))));
@@ -62,16 +63,36 @@ pub fn put_system_record(
     Ok(CommandResult { revision: log_index, ..CommandResult::default() })
 }
 
-/// Whether there are `limit` records. They are counted each time, since new records are rare.
-fn system_records_reach(evaluation: &Evaluation<'_>, limit: usize) -> Result<bool, StorageError> {
-    let (tenants, mut count) = (Key::system(SystemKind::Tenant.number(), ""), 0);
-    let later = Key::after_prefix(&tenants)..Key::after_prefix(Key::SYSTEM_RECORDS);
-    let ranges = [Key::SYSTEM_RECORDS.to_vec()..tenants, later].into_iter();
-    for item in ranges.flat_map(|range| evaluation.state.scan(range, Direction::Forward, false)).take(limit) {
-        item?;
-        count += 1;
+/// Whether there is no room for another record of `kind`. Records are counted each time, since new ones of the counted kinds are rare.
+fn is_full(admin: &State, kind: u32) -> Result<bool, StorageError> {
+    let uncounted: &[SystemKind] = match has_recorded(admin, Feature::TenantLifecycle)? {
+        true => &[SystemKind::User, SystemKind::Tenant],
+        false => &[SystemKind::Tenant],
+    };
+    if uncounted.iter().any(|other| other.number() == kind) {
+        return Ok(false);
     }
-    Ok(count == limit)
+    let mut from = Key::SYSTEM_RECORDS.to_vec();
+    let mut ranges = Vec::new();
+    for prefix in uncounted.iter().map(|kind| Key::system(kind.number(), "")) {
+        ranges.push(std::mem::replace(&mut from, Key::after_prefix(&prefix))..prefix);
+    }
+    ranges.push(from..Key::after_prefix(Key::SYSTEM_RECORDS));
+    let mut records =
+        ranges.into_iter().flat_map(|range| admin.scan(range, Direction::Forward, false)).take(MAX_RECORDS);
+    Ok(records.try_fold(0, |count, item| item.map(|_| count + 1))? == MAX_RECORDS)
+}
+
+/// Whether the log has recorded that all members know `feature`. Commands on system records don't say which version is in force.
+fn has_recorded(admin: &State, feature: Feature) -> Result<bool, StorageError> {
+    let kind = SystemKind::Parameter.number();
+    for item in admin.with_prefix(&Key::system(kind, FEATURE_RECORD_PREFIX)) {
+        let id = String::from_utf8_lossy(&item?.0[Key::system(kind, "").len()..]).into_owned();
+        if Features::of_record(&id).is_some_and(|recorded| recorded.has(feature)) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 fn malformed(action: &PutSystemRecord) -> Option<DocumentError> {

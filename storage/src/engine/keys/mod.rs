@@ -3,9 +3,13 @@
 mod database_key;
 mod progress;
 mod raft_key;
+mod replaced_records;
 
 use std::sync::{Arc, atomic::AtomicBool};
 
+use parking_lot::Mutex;
+
+use self::replaced_records::AdminRewrite;
 pub use self::{
     progress::{DatabaseKeyProgress, DropState},
     raft_key::LogRewrite,
@@ -18,11 +22,12 @@ pub struct StorageKeys {
     staging: StagingPlace,
     /// Whether databases may have several versions of their key.
     is_pending: AtomicBool,
+    admin_rewrite: Mutex<AdminRewrite>,
 }
 
 impl StorageKeys {
     pub(super) fn new(databases: Arc<Databases>, staging: StagingPlace) -> Self {
         // A rotation may have been interrupted before this start.
-        Self { databases, staging, is_pending: AtomicBool::new(true) }
+        Self { databases, staging, is_pending: AtomicBool::new(true), admin_rewrite: Mutex::default() }
     }
 }

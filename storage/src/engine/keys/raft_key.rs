@@ -62,10 +62,11 @@ impl StorageKeys {
         last.ok().flatten().map_or(0, |last| last.log_index)
     }
 
-    /// Log index of the last drop or conversion before which the log is not shredded.
+    /// Log index of the last drop, conversion or order to shred before which the log is not shredded.
     pub(crate) fn last_unshredded(&self) -> Option<u64> {
         let drops = self.databases.keyring().tombstones().into_iter().map(|(_, log_index)| log_index);
-        let last = drops.chain(self.databases.keyring().last_conversion()).max();
+        let last =
+            drops.chain(self.databases.keyring().last_conversion()).chain(self.shredding_order()).max();
         last.filter(|last| *last >= self.databases.log().shredded_end())
     }
 

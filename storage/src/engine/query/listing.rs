@@ -6,7 +6,10 @@ use coffer_proto::internal::v1::CollectionDefinition;
 
 use super::Catalogs;
 use crate::{
-    engine::records::{CollectionSummary, collection_definition, collections_of, summary},
+    engine::{
+        records::{CollectionSummary, collection_definition, collections_of, summary},
+        state::{ReadState, State},
+    },
     error::StorageError,
     instance::CollectionId,
 };
@@ -104,19 +107,23 @@ impl Catalogs {
         database: DatabaseId,
         collection: &str,
     ) -> Result<Option<Vec<IndexSummary>>, StorageError> {
-        let state = self.databases.state(database)?;
-        let Some(record) = state.collection(collection)? else { return Ok(None) };
-        let catalog = state.catalog().collection(CollectionId(record.id));
-        let of_id = catalog.id_index().map(|specification| IndexSummary { specification, progress: None });
-        let others = catalog.secondary_indexes().map(|index| IndexSummary {
-            specification: index.spec.to_document(),
-            progress: index.record.build.as_ref().map(|build| BuildProgress {
-                build: build.id,
-                documents: build.documents,
-                of: record.documents,
-            }),
-        });
-        Ok(Some(of_id.into_iter().chain(others).collect()))
+        indexes_of(&self.databases.state(database)?, collection)
+    }
+
+    /// The collections of a database in a snapshot, sorted by name, each with its indexes. Blocks.
+    ///
+    /// # Errors
+    /// The database was dropped, or the disk fails.
+    pub fn describe(
+        &self,
+        state: &ReadState,
+    ) -> Result<Vec<(CollectionSummary, Vec<IndexSummary>)>, StorageError> {
+        let with_indexes = |collection: CollectionSummary| {
+            let has_indexes = collection.options.view.is_none();
+            let indexes = has_indexes.then(|| indexes_of(&state.0, &collection.name)).transpose()?;
+            Ok((collection, indexes.flatten().unwrap_or_default()))
+        };
+        collections_of(&state.0)?.into_iter().map(with_indexes).collect()
     }
 
     /// Whether a collection or a view exists.
@@ -139,4 +146,19 @@ impl Catalogs {
     ) -> Result<CollectionDefinition, StorageError> {
         collection_definition(&self.databases.state(database)?, name)
     }
+}
+
+fn indexes_of(state: &State, collection: &str) -> Result<Option<Vec<IndexSummary>>, StorageError> {
+    let Some(record) = state.collection(collection)? else { return Ok(None) };
+    let catalog = state.catalog().collection(CollectionId(record.id));
+    let of_id = catalog.id_index().map(|specification| IndexSummary { specification, progress: None });
+    let others = catalog.secondary_indexes().map(|index| IndexSummary {
+        specification: index.spec.to_document(),
+        progress: index.record.build.as_ref().map(|build| BuildProgress {
+            build: build.id,
+            documents: build.documents,
+            of: record.documents,
+        }),
+    });
+    Ok(Some(of_id.into_iter().chain(others).collect()))
 }

@@ -11,7 +11,7 @@ use coffer_proto::internal::v1::{
 use crate::{
     engine::state::State,
     error::StorageError,
-    instance::{CollectionId, DatabaseInstance, parse_view},
+    instance::{CollectionId, DatabaseInstance, Key, live::approximate_size, parse_view},
 };
 
 /// Before the name of a time series: an unlisted collection with the buckets that a dump has brought, which the dump's
@@ -66,6 +66,25 @@ pub fn collections_of(state: &State) -> Result<Vec<CollectionSummary>, StorageEr
         }
     };
     Ok(state.collections()?.into_iter().filter(|record| is_listed(&record.name)).map(summary).collect())
+}
+
+/// About how many bytes the documents and indexes of a database take, without its events and its temporary collections. Deleted
+/// documents count until they are compacted.
+///
+/// # Errors
+/// The disk fails.
+pub fn stored_bytes(state: &State) -> Result<u64, StorageError> {
+    let mut bytes = 0;
+    for record in state.collections()?.iter().filter(|record| !record.name.starts_with(TEMPORARY_PREFIX)) {
+        let id = CollectionId(record.id);
+        let catalog = state.catalog().collection(id);
+        let entries = catalog.indexes.iter().map(|index| Key::entries(index.id));
+        for prefix in entries.chain([Key::documents(id), Key::sequence(id, &[])]) {
+            bytes += approximate_size(state.instance.db(), &prefix, &Key::after_prefix(&prefix))
+                .map_err(|error| StorageError::io(format!("measure {}", state.instance.name()), error))?;
+        }
+    }
+    Ok(bytes)
 }
 
 /// Whether users see a collection, and its events.

@@ -20,8 +20,8 @@ pub use self::{
     cluster_clock::ClusterClock,
     collections::{
         CollectionSummary, RESTORED_BUCKETS_PREFIX, TEMPORARY_PREFIX, action_name, collection_definition,
-        collections_of, is_listed, level_name, options_document, overfull_collections, summary, type_name,
-        uuid,
+        collections_of, is_listed, level_name, options_document, overfull_collections, stored_bytes, summary,
+        type_name, uuid,
     },
     commits::{commit_record, last_commit, last_commit_ms},
     event_log::{EventLog, Records},
@@ -30,5 +30,7 @@ pub use self::{
     retries::{MAX_RECORDS_READ, SESSION_MS, newest_minute, newest_time_of, newest_within},
     system_kind::SystemKind,
     system_record::{SystemRecord, decode_system_record},
-    tenants::{TenantRecords, decode_tenant, last_tenant_change},
+    tenants::{
+        SHREDDING_ORDER, TenantRecords, decode_tenant, detach_stored_wrap, detach_wrap, last_tenant_change,
+    },
 };

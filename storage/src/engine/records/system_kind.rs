@@ -24,6 +24,8 @@ pub enum SystemKind {
     Role = 9,
     /// Tenants: one record each.
     Tenant = 10,
+    /// What holds for all tenants: one record, and one while members must shred earlier versions of tenants' records.
+    TenantPolicy = 11,
 }
 
 impl SystemKind {
@@ -40,6 +42,7 @@ impl SystemKind {
             Self::Parameter,
             Self::Role,
             Self::Tenant,
+            Self::TenantPolicy,
         ]
         .into_iter()
         .find(|kind| kind.number() == number)
@@ -57,9 +60,9 @@ mod tests {
 
     #[test]
     fn numbers_come_back_as_their_kinds_and_others_are_unknown() {
-        for number in 1..=10 {
+        for number in 1..=11 {
             assert_eq!(SystemKind::from_number(number).map(SystemKind::number), Some(number));
         }
-        assert_eq!((SystemKind::from_number(0), SystemKind::from_number(11)), (None, None));
+        assert_eq!((SystemKind::from_number(0), SystemKind::from_number(12)), (None, None));
     }
 }

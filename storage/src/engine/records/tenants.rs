@@ -9,8 +9,11 @@ use std::{
     sync::Arc,
 };
 
+use bytes::Bytes;
 use coffer_document::RESERVED_DATABASES;
-use coffer_proto::internal::v1::{TenantChange, TenantRecord};
+use coffer_keyring::{DatabaseId, TenantId};
+use coffer_proto::internal::v1::{SystemRecord, TenantChange, TenantRecord};
+use prost::Message;
 use rpds::RedBlackTreeMapSync;
 
 use super::{SystemKind, decode_system_record};
@@ -24,6 +27,10 @@ use crate::{
 /// A record and its revision.
 type Revised = Arc<(TenantRecord, u64)>;
 
+/// The id of the [`SystemKind::TenantPolicy`] record that orders members to shred the versions of tenants' records that were
+/// replaced before it was written.
+pub const SHREDDING_ORDER: &str = "shredding";
+
 /// How many of the last changes are remembered. Whoever is further behind compares all records.
 const RECENT_CHANGES: usize = 64;
 
@@ -35,6 +42,8 @@ pub struct TenantRecords {
     /// By name.
     all: RedBlackTreeMapSync<String, Revised>,
     patterns: RedBlackTreeMapSync<Pattern, Revised>,
+    /// How many of them are completely removed.
+    removed: usize,
     /// The last changes, the oldest first.
     recent: VecDeque<Arc<TenantChange>>,
 }
@@ -89,6 +98,52 @@ impl TenantRecords {
         self.all.values().map(Arc::as_ref)
     }
 
+    /// The number of those that are not completely removed.
+    pub fn present(&self) -> usize {
+        self.all.size() - self.removed
+    }
+
+    /// The tenant with this name, and the removed ones that had it.
+    pub fn ever_named<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a (TenantRecord, u64)> {
+        let former = self
+            .all
+            .range(format!("{name}~")..)
+            .take_while(move |(other, _)| Self::original_name(other) == name);
+        self.named(name).into_iter().chain(former.map(|(_, tenant)| tenant.as_ref()))
+    }
+
+    /// The name of a removed tenant's record once another tenant has taken its own.
+    pub fn former_name(tenant: &TenantRecord) -> String {
+        format!("{}~{}", Self::original_name(&tenant.name), TenantId(tenant.id))
+    }
+
+    /// Reverses [`Self::former_name`].
+    pub fn original_name(name: &str) -> &str {
+        name.split_once('~').map_or(name, |(original, _)| original)
+    }
+
+    /// The tenant with this id. Looks at all records.
+    pub fn with_id(&self, id: u64) -> Option<&(TenantRecord, u64)> {
+        self.all().find(|(tenant, _)| tenant.id == id)
+    }
+
+    /// The tenant that a database became the property of, also if that database no longer exists. Looks at all records.
+    pub fn converter_of(&self, database: DatabaseId) -> Option<&TenantRecord> {
+        self.all().map(|(tenant, _)| tenant).find(|tenant| tenant.converted_databases.contains(&database.0))
+    }
+
+    /// Adds a record, or replaces the one with its name. Its patterns must overlap no other tenant's.
+    pub(crate) fn insert(&mut self, tenant: TenantRecord, revision: u64) {
+        self.replace(&tenant.name.clone(), Some(Arc::new((tenant, revision))));
+    }
+
+    /// The same without the record of this name.
+    pub fn without(&self, name: &str) -> Self {
+        let mut others = self.clone();
+        others.replace(name, None);
+        others
+    }
+
     /// Compares them with `earlier` ones. Returns the records that are new or changed, and the earlier records that were changed or
     /// removed.
     pub fn changes_since<'a>(&'a self, earlier: &'a Self) -> [Vec<&'a (TenantRecord, u64)>; 2] {
@@ -139,21 +194,29 @@ impl TenantRecords {
 
     /// Whether a name is one of `tenant`'s.
     pub fn covers(tenant: &TenantRecord, name: &str) -> bool {
-        tenant.databases.iter().any(|pattern| match pattern.strip_suffix('*') {
-            Some(prefix) => name
-                .as_bytes()
-                .get(..prefix.len())
-                .is_some_and(|own| own.eq_ignore_ascii_case(prefix.as_bytes())),
-            None => pattern.eq_ignore_ascii_case(name),
-        })
+        Self::matches(&tenant.databases, name)
+    }
+
+    /// Whether a name matches one of `patterns`.
+    pub fn matches(patterns: &[String], name: &str) -> bool {
+        !RESERVED_DATABASES.contains(&name)
+            && patterns.iter().any(|pattern| match pattern.strip_suffix('*') {
+                Some(prefix) => name
+                    .as_bytes()
+                    .get(..prefix.len())
+                    .is_some_and(|own| own.eq_ignore_ascii_case(prefix.as_bytes())),
+                None => pattern.eq_ignore_ascii_case(name),
+            })
     }
 
     fn replace(&mut self, name: &str, new: Option<Revised>) {
         for pattern in self.all.get(name).into_iter().flat_map(Pattern::all_of) {
             self.patterns.remove_mut(&pattern);
         }
+        self.removed -= usize::from(self.all.get(name).is_some_and(|old| old.0.removed_ms != 0));
         self.all.remove_mut(name);
         let Some(new) = new else { return };
+        self.removed += usize::from(new.0.removed_ms != 0);
         Pattern::all_of(&new).for_each(|pattern| self.patterns.insert_mut(pattern, new.clone()));
         self.all.insert_mut(name.to_owned(), new);
     }
@@ -174,6 +237,23 @@ impl Pattern {
 /// Reads the value of a tenant's record.
 pub fn decode_tenant(bytes: &[u8]) -> Result<TenantRecord, WireError> {
     wire::decode("tenant", bytes, |tenant: &TenantRecord| tenant.format)
+}
+
+/// Takes the keys out of the encoded record of a tenant, for a backup. Returns the rest, and the whole record; `None` if it has no key.
+pub fn detach_wrap(bytes: &[u8]) -> Option<(Vec<u8>, TenantRecord)> {
+    let tenant = decode_tenant(bytes).ok().filter(|tenant| !tenant.wrapped_key.is_empty())?;
+    let mut rest = TenantRecord { wrapped_key: Bytes::new(), older_keys: Bytes::new(), ..tenant.clone() };
+    rest.conversion_secret.iter_mut().for_each(|conversion| conversion.secret.clear());
+    Some((rest.encode_to_vec(), tenant))
+}
+
+/// The same for a key and a value of the admin database. Also returns the record's revision.
+pub fn detach_stored_wrap(key: &[u8], value: &[u8]) -> Option<(Vec<u8>, TenantRecord, u64)> {
+    key.strip_prefix(Key::SYSTEM_RECORDS)?.strip_prefix(&SystemKind::Tenant.number().to_be_bytes())?;
+    let stored = SystemRecord::decode(value).ok()?;
+    let (rest, tenant) = detach_wrap(&stored.value)?;
+    let revision = stored.revision;
+    Some((SystemRecord { value: rest.into(), ..stored }.encode_to_vec(), tenant, revision))
 }
 
 /// The last change of a tenant's record; one with the index 0 if none was noted.
@@ -232,6 +312,20 @@ mod tests {
             .changes_since(&earlier)
             .map(|records| String::from_iter(records.iter().map(|one| one.0.name.as_str())));
         assert_eq!(names, ["bm", "am"]);
+    }
+
+    #[test]
+    fn removed_tenants_are_not_counted_and_are_found_by_their_former_names() {
+        let mut records = with("m");
+        let removed = TenantRecord { id: 7, name: "m".into(), removed_ms: 1, ..Default::default() };
+        records.insert(TenantRecord { name: TenantRecords::former_name(&removed), ..removed.clone() }, 2);
+        records.insert(TenantRecord { name: "m2".into(), ..removed }, 3);
+        let names = Vec::from_iter(records.ever_named("m").map(|(tenant, _)| tenant.name.as_str()));
+        assert_eq!(names, ["m", "m~0000000000000007"]);
+        assert_eq!(
+            [records.present(), records.without("m2").present(), records.without("m").present()],
+            [3, 3, 2]
+        );
     }
 
     #[test]

@@ -78,7 +78,7 @@ impl Commit {
                 let changes = contain_panic(|| {
                     rebase(&newest, (&part.base, &part.own), &part.written, &self.command)
                 })??;
-                growth::check_commit(manager.databases().space(), &changes)?;
+                growth::check_commit(manager.databases(), id, &changes)?;
                 effects.insert(id, (Arc::new(changes), newest));
             }
         }

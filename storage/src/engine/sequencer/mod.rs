@@ -16,6 +16,7 @@ mod continuation;
 mod draft;
 mod growth;
 mod search;
+mod switch;
 mod tenants;
 
 use std::{collections::VecDeque, sync::Arc};
@@ -30,6 +31,7 @@ pub use self::{
     commit::Commit,
     continuation::Continuation,
     search::{Search, window_of},
+    switch::{LAST_SWITCH, Switch},
 };
 use super::{
     SHORT_BYTES,
@@ -319,7 +321,7 @@ impl Sequencer {
                     _ => {
                         // The retry of a write that has taken effect must get its result, also on a full disk.
                         if !effect.result.replayed {
-                            growth::check_command(manager.databases().space(), command)?;
+                            growth::check_command(manager.databases(), self.database, command)?;
                         }
                         // A deadline must not leave the overlay half changed.
                         coffer_memory::exempt(|| {
@@ -427,10 +429,7 @@ impl Sequencer {
 }
 
 /// Stops the member after an error that is neither the request's nor a panic, so that one with a working disk leads.
-fn stop_on_fault(
-    manager: &TransactionManager,
-    step: Result<Step, StorageError>,
-) -> Result<Step, StorageError> {
+fn stop_on_fault<T>(manager: &TransactionManager, step: Result<T, StorageError>) -> Result<T, StorageError> {
     if let Err(error) = &step
         && !matches!(
             error,

@@ -83,6 +83,11 @@ impl SystemRecords {
         self.databases.system_changes()
     }
 
+    /// Grows whenever a user or a role may have changed.
+    pub fn user_changes(&self) -> u64 {
+        self.databases.user_change_count()
+    }
+
     /// What the replica set was restored from, unless that was accepted.
     ///
     /// # Errors

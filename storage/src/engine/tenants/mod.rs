@@ -9,8 +9,8 @@ mod status;
 use std::{sync::Arc, time::Instant};
 
 use coffer_document::{DocumentError, ErrorCode};
-use coffer_keyring::{DatabaseId, TenantId, TenantKey, planted};
-use coffer_proto::internal::v1::Section;
+use coffer_keyring::{DatabaseId, TenantId, TenantKey, planted, secret::SecretKey};
+use coffer_proto::internal::v1::{SealedSecret, Section};
 use tokio::sync::watch;
 
 pub use self::status::TenantStatus;
@@ -88,6 +88,27 @@ impl Tenants {
         let why = "this member does not have the key of the database's tenant";
         let unknown = || DocumentError::new(ErrorCode::TenantKeyUnavailable, why);
         custody.key().ok_or_else(|| StorageError::Locked(custody.refusal().unwrap_or_else(unknown)))
+    }
+
+    /// Encrypts another key under a tenant's. Blocks.
+    ///
+    /// # Errors
+    /// `Locked`: this member can't get the tenant's key.
+    pub fn seal_secret(&self, tenant: TenantId, secret: &[u8; 32]) -> Result<SealedSecret, StorageError> {
+        let key = self.fetch_key(tenant)?.versions();
+        let bytes = key.seal_secret(secret).map_err(|error| StorageError::io("encrypt a secret", error))?;
+        Ok(SealedSecret { tenant_id: tenant.0, key_version: key.version(), bytes: bytes.into() })
+    }
+
+    /// Reverses [`Tenants::seal_secret`]; `None` if the tenant's key doesn't decrypt it. Blocks.
+    ///
+    /// # Errors
+    /// As [`Tenants::seal_secret`].
+    pub fn open_secret(&self, sealed: &SealedSecret) -> Result<Option<SecretKey>, StorageError> {
+        Ok(self
+            .fetch_key(TenantId(sealed.tenant_id))?
+            .versions()
+            .open_secret(sealed.key_version, &sealed.bytes))
     }
 
     /// The names of the collections that an encrypted section of the log drops or renames. `None` if the section is not this

@@ -1,9 +1,10 @@
 //! The state of a tenant on this member. It follows from what the member holds, never from what a probe has found.
 
-use coffer_keyring::TenantId;
+use coffer_keyring::{DatabaseId, TenantId};
 use coffer_proto::v1::TenantState;
 
 use super::Tenants;
+use crate::engine::databases::tenant_bytes;
 
 /// A tenant on this member.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -58,6 +59,19 @@ impl Tenants {
             status.damage = status.damage.or_else(|| Some(lock.damage.report()?.cause));
         }
         status
+    }
+
+    /// About how many bytes a tenant's documents and indexes take on this member. Opens no database.
+    pub fn stored_bytes(&self, tenant: TenantId) -> u64 {
+        tenant_bytes(&self.databases, tenant)
+    }
+
+    /// The databases of a tenant that were no tenant's at first.
+    pub fn converted(&self, tenant: TenantId) -> Vec<DatabaseId> {
+        let is_converted = |id: &DatabaseId| {
+            self.databases.keyring().tenant_of(*id).is_some_and(|mark| mark.conversion.is_some())
+        };
+        self.slots(tenant).iter().map(|slot| slot.id()).filter(is_converted).collect()
     }
 
     /// Whether this member has files of a tenant's database from before its conversion, which need no tenant key.

@@ -165,7 +165,7 @@ pub struct Restore {
     pub no_wait: bool,
 }
 
-fn seconds(text: &str) -> Result<u64, String> {
+pub(super) fn seconds(text: &str) -> Result<u64, String> {
     let time = humantime::parse_duration(text.trim())
         .map_err(|_| "expected a number with a unit, such as 12h, 7d or 1y".to_owned())?;
     Ok(time.as_secs() + u64::from(time.subsec_nanos() > 0))

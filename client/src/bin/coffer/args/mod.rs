@@ -34,7 +34,7 @@ pub use self::migrate::Migrate;
 pub use self::migrate::{RunMigration, Sides, TargetSide};
 pub use self::policy::Policy;
 pub use self::queries::{Aggregate, Bulk, Distinct, Explain, FindAndModify, Queries, RunCommand};
-pub use self::tenants::{Tenant, TenantKey};
+pub use self::tenants::{Conversion, RestoreTenant, Tenant, TenantKey};
 pub use self::watch::{Watch, Watched};
 use crate::namespace::Namespace;
 use crate::output::Format;
@@ -114,7 +114,7 @@ pub enum Command {
     /// Turn encryption at rest on or off for an existing replica set.
     #[command(subcommand)]
     Encryption(Encryption),
-    /// Give the databases of a tenant a customer key of their own.
+    /// Manage tenants: groups of databases with their own key, limits, restores, exports and erasure.
     #[command(subcommand)]
     Tenant(Tenant),
     /// Set up, take, list and test backups, and manage their keys.

@@ -37,7 +37,7 @@ use std::time::Duration;
 use clap::CommandFactory;
 use coffer_client::{Client, ClientOptions};
 
-use crate::args::{Args, Audit, Command, Explain, Global, Index, Kms};
+use crate::args::{Args, Audit, Command, Explain, Global, Index, Kms, Tenant};
 use crate::failure::Failure;
 use crate::login::credentials;
 use crate::output::Output;
@@ -99,6 +99,9 @@ pub async fn run(args: Args) -> Result<(), Failure> {
             let why =
                 "this program was built without migrations, as `make demo` does: use that of `make build`";
             return Err(Failure::Usage(why.to_owned()));
+        }
+        Command::Tenant(Tenant::VerifyReceipt { ref file, ref public_key }) => {
+            return tenants::receipts::verify(&mut Output::new(args.global.output), file, public_key);
         }
         Command::Certs(certs) => return certs::run(certs, &mut Output::new(args.global.output)),
         Command::DevKms(kms) => return dev_kms::run(kms, &mut Output::new(args.global.output)),

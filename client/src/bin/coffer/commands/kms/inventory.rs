@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use coffer_client::inventory::{self, FILE, KeyInventory, MAX_FILE_BYTES};
 use coffer_client::status::RaftRole;
-use coffer_client::tenants::{OpeningKey, Tenant, opening_keys};
+use coffer_client::tenants::{OpeningKey, TenantDetails, remaining_keys};
 use serde_json::json;
 
 use super::super::backups::time;
@@ -40,7 +40,9 @@ pub async fn ask(cx: &mut Context) -> Result<(), Failure> {
     };
     // Without a leader the call would only wait, and people ask for this list when members are sealed.
     let tenants = match answers.iter().any(|status| status.role() == RaftRole::Leader) {
-        true => cx.client.tenants().list("").await.map_err(|error| error.to_string()),
+        true => {
+            cx.client.tenants().describe("").await.map(|all| all.tenants).map_err(|error| error.to_string())
+        }
         false => Err("no member leads".to_owned()),
     };
     print(&mut cx.output, &list, tenants)
@@ -75,7 +77,7 @@ fn read_one(path: &Path) -> Result<KeyInventory, Failure> {
 fn print(
     output: &mut Output,
     list: &KeyInventory,
-    tenants: Result<Vec<Tenant>, String>,
+    tenants: Result<Vec<TenantDetails>, String>,
 ) -> Result<(), Failure> {
     let mut json = inventory::to_json(list);
     json["closed"] = json!(list.closed());
@@ -93,7 +95,8 @@ fn print(
         Ok(tenants) => {
             let keys: Vec<_> = tenants
                 .iter()
-                .flat_map(|tenant| opening_keys(tenant).into_iter().map(|key| (&tenant.name, key)))
+                .filter_map(|details| Some((details, &details.tenant.as_ref()?.name)))
+                .flat_map(|(details, name)| remaining_keys(details).into_iter().map(move |key| (name, key)))
                 .collect();
             json["tenant_keys"] = keys.iter().map(|(tenant, key)| tenant_key_json(tenant, key)).collect();
             lines.extend((!keys.is_empty()).then(|| format!("Keys of tenants. {NEED_THE_SET}")));

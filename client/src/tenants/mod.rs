@@ -1,7 +1,11 @@
 //! Tenants: databases under a customer key of their own.
 
+mod lifecycle;
+pub mod receipt;
+
 use std::sync::Arc;
 
+pub use coffer_proto::MANAGED_KEY;
 use coffer_proto::v1::tenants_client::TenantsClient;
 pub use coffer_proto::v1::{
     CreateTenantRequest, FormerTenantKey, RemoveTenantResponse, SetTenantKeyRequest, Tenant, TenantKeyTest,
@@ -10,6 +14,7 @@ pub use coffer_proto::v1::{
 use coffer_proto::v1::{ListTenantsRequest, RemoveTenantRequest, SetTenantLinkRequest, TestTenantKeyRequest};
 use coffer_proto::wire::MAX_CLIENT_MESSAGE_BYTES;
 
+pub use self::lifecycle::*;
 use crate::Result;
 use crate::call::Caller;
 use crate::operation::Plan;
@@ -121,6 +126,9 @@ pub fn opening_keys(tenant: &Tenant) -> Vec<OpeningKey> {
     // Tenants don't let members describe their keys, so the Regions of the replicas are unknown.
     let has_replicas = |key: &str| key.contains(":key/mrk-");
     let present = (tenant.key_version > 0).then(|| match has_replicas(&tenant.key) {
+        _ if tenant.key == MANAGED_KEY => {
+            of(None, "its databases and their backups, because its key is managed", None)
+        }
         true => {
             of(Some(&tenant.key), "its databases, and new backups; so does each replica of the key", None)
         }

@@ -1,0 +1,199 @@
+//! Grants on tenants: new ones need their tenant, and none outlives it.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use coffer_document::ErrorCode;
+use coffer_keyring::audit::{AuditAction, AuditEvent};
+use coffer_keys::tenants::store;
+use coffer_proto::internal::v1::{GrantedRole, TenantRecord};
+use coffer_replica::{Deadline, Refusal, ServiceError, Serving, require};
+use coffer_storage::{Feature, TenantRecords};
+use tokio::time::timeout_at;
+
+use super::check::changed;
+use super::store::Record;
+use crate::access::Access;
+use crate::roles::owns_key;
+use crate::tenant_scope::{scoped_tenant, tenant_scope};
+use crate::users::{UserName, Users};
+
+/// Refuses new grants that would give nothing now, or something to a later tenant of the same name.
+pub(super) fn check_new_grants(serving: &Serving, before: &Users, after: &Users) -> Result<(), ServiceError> {
+    let mut names = changed(&before.by_name, &after.by_name);
+    names.extend(changed(&before.roles.0, &after.roles.0));
+    for name in &names {
+        for database in granted_databases(after, name).difference(&granted_databases(before, name)) {
+            if database.contains('*') {
+                return Err(Refusal::argument(format!(
+                    "{database:.64} is no database, because privileges know no patterns: for all databases of a tenant, write tenant/NAME"
+                ))
+                .into());
+            }
+            let Some(tenant) = scoped_tenant(database) else { continue };
+            require(serving.features(), Feature::TenantLifecycle)?;
+            if store::read(serving)?.named(tenant).is_none_or(|(tenant, _)| tenant.is_removed) {
+                let why = format!(
+                    "there is no tenant {tenant:.64} to grant rights on: `coffer tenant list` shows them"
+                );
+                return Err(Refusal::new(ErrorCode::RoleNotFound, why).into());
+            }
+        }
+    }
+    Ok(())
+}
+
+/// The databases that the user and the custom role of this name have grants or privileges on.
+fn granted_databases<'a>(users: &'a Users, name: &UserName) -> BTreeSet<&'a str> {
+    let role = users.roles.0.get(name);
+    let grants = users
+        .get(name)
+        .into_iter()
+        .flat_map(|user| &user.roles)
+        .chain(role.into_iter().flat_map(|role| &role.roles));
+    let privileges = role.into_iter().flat_map(|role| &role.privileges);
+    grants
+        .map(|grant| grant.database.as_str())
+        .chain(privileges.map(|privilege| privilege.database.as_str()))
+        .collect()
+}
+
+/// Takes away all rights on a removed tenant and on its names. Drops the users and custom roles that were created in its databases,
+/// and those that had no other rights.
+///
+/// # Errors
+/// This member doesn't lead. Repeating it completes the work.
+pub async fn forget_tenant(
+    access: &Access,
+    tenant: &TenantRecord,
+    deadline: &Deadline,
+) -> Result<(), ServiceError> {
+    let turn = timeout_at(deadline.at(), access.changing.lock()).await;
+    let _turn = turn.map_err(|_| ServiceError::Deadline("other changes of users were complete"))?;
+    let serving = access.member.serving()?;
+    // Its name and its patterns may be another tenant's by now.
+    let (tenant, _) = match store::find(&serving, &tenant.name, deadline).await? {
+        found if found.0.id == tenant.id && store::is_gone(&found.0) => found,
+        _ => return Err(Refusal::not_now("the tenant was changed meanwhile: retry").into()),
+    };
+    let (before, scope) = (access.users()?, tenant_scope(&tenant.name));
+    // A database that exists has matched its patterns, but was never converted.
+    let is_its_name =
+        |name: &str| TenantRecords::covers(&tenant, name) && serving.engine.databases().id(name).is_none();
+    let after = without_rights_on(&before, |database| database == scope || is_its_name(database));
+    let records = Record::differences(&before, &after);
+    let count = records.len();
+    for record in records {
+        record.put(&serving, &before, deadline).await?;
+    }
+    if count > 0 {
+        let dropped = before.by_name.len() - after.by_name.len();
+        let detail = format!(
+            "its rights were taken from {count} users and roles, and {dropped} of those users were dropped"
+        );
+        let event = AuditEvent::new(AuditAction::TenantChanged { tenant: tenant.name.clone(), detail });
+        access.keys.audit.record(event);
+    }
+    Ok(())
+}
+
+fn without_rights_on(before: &Users, is_meant: impl Fn(&str) -> bool) -> Users {
+    let mut after = before.clone();
+    let mut dropped = BTreeSet::new();
+    let is_kept = |dropped: &BTreeSet<UserName>, grant: &GrantedRole| {
+        !is_meant(&grant.database) && !dropped.contains(&UserName::new(&grant.database, &grant.role))
+    };
+    // Dropping a role can leave those empty that inherit it.
+    loop {
+        let known = dropped.len();
+        after.roles.edit().retain(|name, role| {
+            let is_affected = role.privileges.iter().any(|one| is_meant(&one.database))
+                || !role.roles.iter().all(|one| is_kept(&dropped, one));
+            if is_affected {
+                let role = Arc::make_mut(role);
+                role.privileges.retain(|privilege| !is_meant(&privilege.database));
+                role.roles.retain(|grant| is_kept(&dropped, grant));
+            }
+            let goes = is_meant(&name.database)
+                || (is_affected
+                    && role.privileges.is_empty()
+                    && role.roles.is_empty()
+                    && role.restrictions.is_empty());
+            dropped.extend(goes.then(|| name.clone()));
+            !goes
+        });
+        if dropped.len() == known {
+            break;
+        }
+    }
+    after.by_name.retain(|name, user| {
+        let is_affected = !user.roles.iter().all(|grant| is_kept(&dropped, grant));
+        if is_affected {
+            Arc::make_mut(user).roles.retain(|grant| is_kept(&dropped, grant));
+        }
+        let goes = is_meant(&name.database) || (is_affected && user.roles.is_empty());
+        !goes || user.roles.iter().any(owns_key)
+    });
+    after
+}
+
+#[cfg(test)]
+mod tests {
+    use coffer_proto::internal::v1::{Privilege, RoleRecord, UserRecord};
+
+    use super::*;
+
+    fn grants(all: &[&str]) -> Vec<GrantedRole> {
+        let parts = all.iter().map(|grant| grant.split_once('@').unwrap());
+        parts.map(|(role, database)| GrantedRole { role: role.into(), database: database.into() }).collect()
+    }
+
+    #[test]
+    fn users_lose_their_rights_on_a_tenant_and_go_if_they_had_no_others() {
+        let mut users = Users::default();
+        for (name, database, inherited) in [
+            ("clerk", Some("acme"), &[][..]),
+            ("boss", None, &["clerk@admin"]),
+            ("both", Some("shop"), &["boss@admin"]),
+        ] {
+            let privileges = Vec::from_iter(
+                database.map(|database| Privilege { database: database.into(), ..Default::default() }),
+            );
+            users.roles.insert(RoleRecord {
+                database: "admin".into(),
+                name: name.into(),
+                privileges,
+                roles: grants(inherited),
+                ..Default::default()
+            });
+        }
+        for (database, name, roles) in [
+            ("admin", "scoped", &["read@tenant/acme"][..]),
+            ("admin", "inherits", &["boss@admin"]),
+            ("admin", "shared", &["read@acme", "both@admin"]),
+            ("admin", "without", &[]),
+            ("acme", "inside", &["read@shop"]),
+            ("acme", "owner", &["projectOwner@admin", "read@acme"]),
+        ] {
+            users.by_name.insert(
+                UserName::new(database, name),
+                UserRecord { roles: grants(roles), ..Default::default() }.into(),
+            );
+        }
+        let after = without_rights_on(&users, |database| ["acme", "tenant/acme"].contains(&database));
+        let left =
+            Vec::from_iter(after.by_name.iter().map(|(name, user)| (name.name.as_str(), user.roles.clone())));
+        assert_eq!(
+            left,
+            [
+                ("owner", grants(&["projectOwner@admin"])),
+                ("shared", grants(&["both@admin"])),
+                ("without", vec![])
+            ]
+        );
+        assert_eq!(
+            Vec::from_iter(after.roles.iter().map(|role| (role.name.as_str(), role.roles.len()))),
+            [("both", 0)]
+        );
+    }
+}

@@ -1,0 +1,176 @@
+//! Adds tenants: on an operator's request, or by the rule when a database is first written to.
+
+use coffer_proto::MANAGED_KEY;
+use coffer_proto::internal::v1::TenantRecord;
+use coffer_proto::v1::{CreateTenantRequest, Tenant, TenantLogin};
+use coffer_replica::system_records::Expect;
+use coffer_replica::{Deadline, Refusal, RefusalKind, ServiceError, Serving, now_ms, require};
+use coffer_storage::Feature;
+use coffer_storage::raft::wire::FORMAT;
+
+use super::calls::{check_login, put_with_new_key, require_encryption, settled};
+use super::login::TenantService;
+use super::rule::Rule;
+use super::{check, policy, store};
+use crate::Keys;
+
+/// A tenant that was checked, but is not stored yet.
+pub struct NewTenant(TenantRecord);
+
+impl NewTenant {
+    /// Checks a request, except for whether its name and its patterns are free.
+    ///
+    /// # Errors
+    /// This member doesn't lead, tenants are off, or the request is invalid.
+    pub async fn check(
+        keys: &Keys,
+        serving: &Serving,
+        request: CreateTenantRequest,
+        deadline: &Deadline,
+    ) -> Result<Self, ServiceError> {
+        let login = request.login.unwrap_or_default();
+        check::name(&request.name)?;
+        let databases = check::patterns(&request.databases)?;
+        let is_keyless = request.key.is_empty() && login == TenantLogin::default();
+        let key = if is_keyless { String::new() } else { check::key(&request.key, &login)? };
+        store::latest(serving, deadline).await?;
+        Self::new(keys, serving, request.name, databases, key, login)
+    }
+
+    fn new(
+        keys: &Keys,
+        serving: &Serving,
+        name: String,
+        databases: Vec<String>,
+        key: String,
+        login: TenantLogin,
+    ) -> Result<Self, ServiceError> {
+        check_allowed(
+            keys,
+            serving,
+            if key == MANAGED_KEY { Feature::TenantLifecycle } else { Feature::Tenants },
+        )?;
+        let mut tenant = TenantRecord {
+            format: FORMAT,
+            id: u64::from_be_bytes(random()?).max(1),
+            name,
+            databases,
+            created_ms: now_ms(),
+            key,
+            login: Some(login),
+            external_id: format!("coffer-{:032x}", u128::from_be_bytes(random()?)),
+            login_seed: random::<32>()?.to_vec().into(),
+            ..TenantRecord::default()
+        };
+        tenant.is_converting = !serving.engine.tenants().plain_with_names_of(&tenant).is_empty();
+        Ok(Self(tenant))
+    }
+
+    /// Its name.
+    pub fn name(&self) -> &str {
+        &self.0.name
+    }
+
+    /// The patterns of its databases.
+    pub fn patterns(&self) -> &[String] {
+        &self.0.databases
+    }
+
+    /// Adds it, also if its customer key doesn't work yet: its owner may need the login that is made here.
+    ///
+    /// # Errors
+    /// This member doesn't lead, or its name, a pattern or its key is another tenant's.
+    pub async fn create(self, keys: &Keys, serving: &Serving) -> Result<Tenant, ServiceError> {
+        let (name, began_ms) = (self.0.name.clone(), self.0.created_ms);
+        let is_repeated = |known: &TenantRecord| {
+            !known.is_removed
+                && (&known.key, &known.databases, &known.login)
+                    == (&self.0.key, &self.0.databases, &self.0.login)
+        };
+        if store::read(serving)?.named(&name).is_some_and(|(known, _)| is_repeated(known)) {
+            return settled(keys, serving, &name, 0).await;
+        }
+        let taken = "a tenant of this name exists: choose another name, or use `coffer tenant set-key`";
+        // Without its names of databases: the audit log is not sealed.
+        let detail = match self.0.key.as_str() {
+            "" => "created under a key that is not named yet".to_owned(),
+            MANAGED_KEY => "created under a managed key".to_owned(),
+            key => format!("created under {key}"),
+        };
+        self.store(keys, serving, taken).await?;
+        store::audit(keys, &name, detail);
+        settled(keys, serving, &name, began_ms).await
+    }
+
+    /// `taken` is the error if another tenant has its name.
+    async fn store(self, keys: &Keys, serving: &Serving, taken: &str) -> Result<(), ServiceError> {
+        let mut tenant = self.0;
+        match store::read(serving)?.named(&tenant.name) {
+            Some((known, revision)) if known.released_ms != 0 => {
+                store::move_aside(serving, known, *revision).await?
+            }
+            Some(_) => return Err(Refusal { kind: RefusalKind::Exists, ..Refusal::not_now(taken) }.into()),
+            None => {}
+        }
+        check_login(keys, serving, &tenant)?;
+        // The leader's task tries again, and shows why it fails.
+        drop(async { TenantService::new(keys, &tenant)?.wrap_next(&mut tenant, None).await }.await);
+        put_with_new_key(keys, serving, &tenant, Expect::Absent).await
+    }
+}
+
+/// Creates the tenant of a new database if the rule asks for one, and returns whether it did. The caller leads, has applied all
+/// acknowledged entries, and keeps other databases from being created meanwhile.
+///
+/// # Errors
+/// The name falls under the rule, but its tenant can't be created. The database must not be created either then.
+pub async fn sign_up(keys: &Keys, serving: &Serving, database: &str) -> Result<bool, ServiceError> {
+    let text = policy::read(serving)?.0.rule;
+    let Some((name, pattern)) = Rule::parse(&text).ok().and_then(|rule| rule.tenant_of(database)) else {
+        return Ok(false);
+    };
+    if store::read(serving)?.owner(database).is_some() {
+        return Ok(false);
+    }
+    let context = format!("by the rule {text}, the database {database} needs the tenant {name}");
+    let patterns = check::name(&name)
+        .and_then(|()| check::patterns(&[pattern]))
+        .map_err(|refusal| refusal.within(format_args!("{context}")))?;
+    let tenant = NewTenant::new(
+        keys,
+        serving,
+        name.clone(),
+        patterns,
+        MANAGED_KEY.to_owned(),
+        TenantLogin::default(),
+    )?;
+    if tenant.0.is_converting {
+        let why = format!(
+            "{context}, whose pattern matches databases that exist: convert them with `coffer tenant create`"
+        );
+        return Err(Refusal::not_now(why).into());
+    }
+    let taken = format!(
+        "{context}, which exists with other patterns: add this name with `coffer tenant set`, or release that tenant"
+    );
+    tenant.store(keys, serving, &taken).await?;
+    store::audit(keys, &name, "created by the rule, under a managed key");
+    Ok(true)
+}
+
+/// Checks that this replica set can have new tenants that need `feature`.
+pub(super) fn check_allowed(keys: &Keys, serving: &Serving, feature: Feature) -> Result<(), ServiceError> {
+    require(serving.features(), feature)?;
+    if !keys.access.config().tenants {
+        let why =
+            "the leader's configuration allows no new tenants: set encryption.tenants = true on every member";
+        return Err(Refusal::not_now(why).into());
+    }
+    require_encryption(serving)
+}
+
+pub(super) fn random<const N: usize>() -> Result<[u8; N], ServiceError> {
+    let mut bytes = [0; N];
+    getrandom::fill(&mut bytes).map_err(|error| ServiceError::internal("make a tenant's secret", &error))?;
+    Ok(bytes)
+}

@@ -1,0 +1,78 @@
+//! What holds for all tenants: the rule that creates them, and the key that signs the receipts of their erasures.
+
+use coffer_proto::internal::v1::TenantPolicyRecord;
+use coffer_proto::v1::TenantRule;
+use coffer_replica::system_records::{self, Expect};
+use coffer_replica::{Deadline, ServiceError, Serving};
+use coffer_storage::raft::wire::FORMAT;
+use coffer_storage::{Feature, SystemKind};
+use prost::Message;
+
+use super::create::{check_allowed, random};
+use super::rule::Rule;
+use super::store;
+use crate::Keys;
+
+/// The record in this member's state, and what a change of it must expect.
+///
+/// # Errors
+/// It is unreadable.
+pub fn read(serving: &Serving) -> Result<(TenantPolicyRecord, Expect), ServiceError> {
+    let what = "read the policy for tenants";
+    let stored = serving.engine.system().record(SystemKind::TenantPolicy, "");
+    let Some(stored) = stored.map_err(|error| ServiceError::from_storage(what, &error))? else {
+        return Ok((TenantPolicyRecord::default(), Expect::Absent));
+    };
+    let policy =
+        TenantPolicyRecord::decode(stored.value).map_err(|error| ServiceError::internal(what, &error))?;
+    Ok((policy, Expect::Revision(stored.revision)))
+}
+
+/// Sets or ends the rule. Databases that exist stay as they are.
+///
+/// # Errors
+/// This member doesn't lead, tenants are off, or the rule is invalid.
+pub async fn set_rule(
+    keys: &Keys,
+    serving: &Serving,
+    mut request: TenantRule,
+    deadline: &Deadline,
+) -> Result<TenantRule, ServiceError> {
+    request.rule = request.rule.trim().to_owned();
+    store::latest(serving, deadline).await?;
+    if !request.rule.is_empty() {
+        Rule::parse(&request.rule)?;
+        check_allowed(keys, serving, Feature::TenantLifecycle)?;
+    }
+    let (policy, expect) = read(serving)?;
+    if policy.rule != request.rule {
+        put(serving, TenantPolicyRecord { rule: request.rule.clone(), ..policy }, expect).await?;
+        let detail = if request.rule.is_empty() {
+            "the rule for new tenants was ended"
+        } else {
+            "the rule for new tenants was set"
+        };
+        store::audit(keys, "*", detail);
+    }
+    Ok(request)
+}
+
+/// Makes the key for receipts unless it exists. All members must know [`Feature::TenantLifecycle`].
+///
+/// # Errors
+/// This member doesn't lead.
+pub async fn ensure_receipt_key(serving: &Serving) -> Result<(), ServiceError> {
+    match read(serving)? {
+        (policy, expect) if policy.receipt_seed.is_empty() => put(serving, policy, expect).await,
+        _ => Ok(()),
+    }
+}
+
+async fn put(serving: &Serving, mut policy: TenantPolicyRecord, expect: Expect) -> Result<(), ServiceError> {
+    policy.format = FORMAT;
+    if policy.receipt_seed.is_empty() {
+        policy.receipt_seed = random::<32>()?.to_vec().into();
+    }
+    let (kind, value) = (SystemKind::TenantPolicy.number(), policy.encode_to_vec());
+    Ok(system_records::put(&serving.raft, kind, "", expect, value, store::RAFT_LIMIT).await.map(drop)?)
+}

@@ -1,0 +1,177 @@
+//! Removes a tenant.
+//!
+//! Its record stays. That keeps its names refused, and has the key with which a restore can bring the tenant back.
+
+use std::time::Duration;
+
+use coffer_keyring::{DatabaseId, TenantId};
+use coffer_proto::internal::v1::command::Action;
+use coffer_proto::internal::v1::{DropDatabase, TenantRecord};
+use coffer_proto::v1::{RemoveTenantRequest, RemoveTenantResponse};
+use coffer_replica::{Deadline, Refusal, ServiceError, Serving, now_ms, propose_system};
+use coffer_storage::{Feature, TenantRecords};
+use tokio::time::Instant;
+
+use super::calls::find_listed;
+use super::store;
+use crate::Keys;
+
+/// How long drivers may repeat a write: as long as a session lasts.
+const RETRIES_MS: i64 = 31 * 60 * 1000;
+
+/// How long a removal waits for the databases of an idle tenant to open.
+const OPENING_WAIT: Duration = Duration::from_secs(3);
+
+/// Removes a tenant. Repeating it completes one that was interrupted.
+///
+/// # Errors
+/// This member doesn't lead, or the tenant has databases that are not to be dropped.
+pub async fn remove(
+    keys: &Keys,
+    serving: &Serving,
+    request: RemoveTenantRequest,
+    deadline: &Deadline,
+) -> Result<RemoveTenantResponse, ServiceError> {
+    let (tenant, _) = find_listed(serving, &request.name, deadline).await?;
+    if let Some((database, _)) =
+        store::databases(serving, &tenant).first().filter(|_| !request.drop_databases)
+    {
+        let why = format!("the tenant has databases, such as {database}: drop them, or add --drop-databases");
+        return Err(Refusal::not_now(why).into());
+    }
+    let (tenant, dropped_databases) = match request.drop_databases {
+        true => drop_databases(serving, &tenant).await?,
+        false => (tenant, Vec::new()),
+    };
+    let refused_until_ms = if tenant.kept_until_ms > now_ms() { tenant.kept_until_ms } else { 0 };
+    if serving.features().has(Feature::TenantLifecycle) {
+        store::edit(serving, &tenant, |tenant| {
+            mark_removed(serving, tenant);
+            Ok(())
+        })
+        .await?;
+    } else {
+        remove_as_before(serving, tenant.clone(), refused_until_ms, deadline).await?;
+    }
+    store::audit(keys, &tenant.name, format!("removed, with {} databases", dropped_databases.len()));
+    Ok(RemoveTenantResponse { dropped_databases, refused_until_ms })
+}
+
+/// Refuses a tenant's requests for good, and drops its databases. If it is being erased, that includes those that await their
+/// conversion. Returns its record, and the names of the dropped databases.
+///
+/// # Errors
+/// This member doesn't lead, or the tenant was locked meanwhile. Repeating it drops the rest.
+pub async fn drop_databases(
+    serving: &Serving,
+    tenant: &TenantRecord,
+) -> Result<(TenantRecord, Vec<String>), ServiceError> {
+    let (tenants, until) = (serving.engine.tenants(), Instant::now() + OPENING_WAIT);
+    for (name, _) in store::databases(serving, tenant) {
+        tenants.await_opening(&name, until).await;
+    }
+    // A locked database can't tell which writes it has. Their retries must find no new one of its name.
+    let even_if_locked = tenants.status(TenantId(tenant.id)).locked > 0;
+    let close = |tenant: &mut TenantRecord| {
+        tenant.is_removed = true;
+        tenant.kept_until_ms = if even_if_locked { now_ms() + RETRIES_MS } else { tenant.kept_until_ms };
+        Ok(())
+    };
+    let (mut tenant, _) = store::edit(serving, tenant, close).await?;
+    let is_erased = tenant.erasure.is_some_and(|erasure| erasure.begun_ms != 0);
+    let plain = if is_erased && tenant.removed_ms == 0 { tenants.unconverted(&tenant) } else { Vec::new() };
+    if serving.features().has(Feature::TenantLifecycle) {
+        let converted = Vec::from_iter(
+            tenants.converted(TenantId(tenant.id)).into_iter().chain(plain.iter().map(|(_, id)| *id)),
+        );
+        let note = |tenant: &mut TenantRecord| {
+            note_last_state(serving, tenant);
+            note_converted(tenant, &converted);
+            Ok(())
+        };
+        tenant = store::edit(serving, &tenant, note).await?.0;
+    }
+    let mut dropped = Vec::new();
+    for (name, id) in store::databases(serving, &tenant).into_iter().chain(plain) {
+        let drop = DropDatabase {
+            name: name.clone(),
+            database_id: id.0,
+            keep_sessions: true,
+            state: None,
+            even_if_locked,
+        };
+        coffer_replica::check(propose_system(serving, Action::DropDatabase(drop), store::RAFT_LIMIT).await?)?;
+        dropped.push(name);
+    }
+    Ok((tenant, dropped))
+}
+
+/// Completes the removal of a tenant that has no database left.
+pub fn mark_removed(serving: &Serving, tenant: &mut TenantRecord) {
+    if tenant.removed_ms != 0 {
+        return;
+    }
+    note_last_state(serving, tenant);
+    tenant.is_removed = true;
+    tenant.removed_ms = now_ms();
+    tenant.is_converting = false;
+    tenant.is_returning = false;
+    forget_unconverted(serving, tenant);
+    // Without a key it never had data, so nothing needs its names to stay refused.
+    if tenant.key_version == 0 && tenant.erasure.is_none() {
+        tenant.databases.clear();
+    }
+}
+
+/// An interrupted removal, or a restore that has failed, keeps the state from before the first drop.
+fn note_last_state(serving: &Serving, tenant: &mut TenantRecord) {
+    if tenant.removed_index == 0 {
+        tenant.removed_index = serving.engine.databases().published_index();
+    }
+}
+
+pub(super) fn note_converted(tenant: &mut TenantRecord, databases: &[DatabaseId]) {
+    tenant.converted_databases.extend(databases.iter().map(|id| id.0));
+    tenant.converted_databases.sort_unstable();
+    tenant.converted_databases.dedup();
+}
+
+/// Takes the databases off a tenant's list of converted ones whose conversion was planned, but will not happen.
+pub(super) fn forget_unconverted(serving: &Serving, tenant: &mut TenantRecord) {
+    let (databases, mut converted) =
+        (serving.engine.databases(), std::mem::take(&mut tenant.converted_databases));
+    converted.retain(|id| {
+        let is_claimed = |name: String| tenant.removed_ms == 0 && TenantRecords::covers(tenant, &name);
+        databases.name(DatabaseId(*id)).is_none_or(is_claimed)
+    });
+    tenant.converted_databases = converted;
+}
+
+/// While a member runs release 0.2.0, which knows a removed tenant only by its missing key.
+async fn remove_as_before(
+    serving: &Serving,
+    tenant: TenantRecord,
+    refused_until_ms: i64,
+    deadline: &Deadline,
+) -> Result<(), ServiceError> {
+    if refused_until_ms == 0 {
+        let (_, revision) = store::find(serving, &tenant.name, deadline).await?;
+        return store::delete(serving, &tenant.name, revision).await;
+    }
+    let strip = |tenant: &mut TenantRecord| {
+        let TenantRecord { format, id, name, databases, created_ms, kept_until_ms, .. } =
+            std::mem::take(tenant);
+        *tenant = TenantRecord {
+            format,
+            id,
+            name,
+            databases,
+            created_ms,
+            kept_until_ms,
+            is_removed: true,
+            ..Default::default()
+        };
+        Ok(())
+    };
+    store::edit(serving, &tenant, strip).await.map(drop)
+}

@@ -1,0 +1,248 @@
+//! What a restore of the whole replica set takes from later than its moment: the tenants' newest keys, their conversions, and their
+//! erasures. Going back in time must undo none of these.
+//!
+//! Invariant: the result depends only on the chain and on which tenants' keys work, so all members get the same records.
+
+use std::collections::hash_map::Entry;
+use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
+
+use coffer_archive::{ArchiveError, Chain, SecretOpener};
+use coffer_backup::Replayed;
+use coffer_keyring::{DatabaseId, MemberId, TenantId, TenantKey};
+use coffer_keys::cmk::EncryptionSection;
+use coffer_keys::tenants::{store, unwrap_key};
+use coffer_proto::internal::v1::{ErasedTenant, TenantRecord};
+use coffer_storage::{Restoration, TenantRecords};
+use parking_lot::Mutex;
+use tokio::runtime::Handle;
+
+use super::RestoreError;
+use super::source::warn;
+
+/// The erasures that a chain has notes of.
+pub(super) struct Erasures {
+    notes: Vec<ErasedTenant>,
+    databases: BTreeSet<DatabaseId>,
+}
+
+/// What was changed in the restored state.
+#[derive(Default)]
+pub(super) struct Changes {
+    /// Text that differs where the changes do; empty without any.
+    pub(super) stamp: String,
+    erased: BTreeSet<DatabaseId>,
+    /// Converted databases whose tenant has no place among the restored ones.
+    homeless: BTreeSet<DatabaseId>,
+}
+
+impl Erasures {
+    pub(super) fn read(chain: &Chain) -> Result<Self, ArchiveError> {
+        let notes = chain.erased_tenants()?;
+        let databases = notes.iter().flat_map(|note| &note.databases).map(|id| DatabaseId(*id)).collect();
+        Ok(Self { notes, databases })
+    }
+
+    pub(super) fn covers(&self, database: DatabaseId) -> bool {
+        self.databases.contains(&database)
+    }
+}
+
+impl Changes {
+    pub(super) fn why_left_out(&self, database: DatabaseId, state: &Replayed) -> &'static str {
+        if self.erased.contains(&database) {
+            "its tenant was erased"
+        } else if self.homeless.contains(&database) {
+            "it has become a tenant's, whose name or patterns were another tenant's at this moment"
+        } else if state.needing_tenant_key.contains(&database) {
+            "it has become a tenant's, whose key is not available: restore a backup from after the conversion, or repeat this when the key works"
+        } else {
+            "it was shredded, or dropped while the backup was taken"
+        }
+    }
+}
+
+/// Opens converted databases with the keys that the chain has for their tenants. One tenant's key service can't fail the restore.
+pub(super) fn secret_opener(chain: &Chain, config: &EncryptionSection, member: MemberId) -> SecretOpener {
+    let (chain, config, runtime) = (chain.clone(), config.clone(), Handle::current());
+    let fetched = Mutex::new(HashMap::<u64, Option<TenantKey>>::new());
+    Arc::new(move |sealed| {
+        let unwrap = |tenant: TenantRecord| {
+            let key = runtime.block_on(unwrap_key(&config, member, &tenant));
+            key.inspect_err(|error| {
+                warn(format!("the key of the tenant {} doesn't work: {error}", tenant.name))
+            })
+            .ok()
+        };
+        let mut fetched = fetched.lock();
+        let key = match fetched.entry(sealed.tenant_id) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(place) => place.insert(newest_wrap(&chain, sealed.tenant_id)?.and_then(unwrap)),
+        };
+        Ok(key.as_ref().and_then(|key| key.open_secret(sealed.key_version, &sealed.bytes)))
+    })
+}
+
+fn newest_wrap(chain: &Chain, tenant: u64) -> Result<Option<TenantRecord>, ArchiveError> {
+    let listing = chain.place().tenant_wraps()?;
+    Ok(listing
+        .get(&tenant)
+        .and_then(|names| names.last())
+        .map(|name| chain.tenant_wrap(name))
+        .transpose()?
+        .flatten())
+}
+
+/// Changes the restored records of tenants, and adds the databases that must not come back to those that `state` lacks.
+pub(super) fn bring_up_to_date(
+    chain: &Chain,
+    erasures: &Erasures,
+    restoration: &mut Restoration,
+    state: &mut Replayed,
+) -> Result<Changes, RestoreError> {
+    let mut changes = Changes::default();
+    let wraps = chain.newer_wraps(restoration.tenants()?.all())?;
+    for problem in &wraps.problems {
+        warn(format!("a tenant may need a former key, or an older version of its key: {problem}"));
+    }
+    changes.stamp.extend(wraps.fingerprint().map(|wraps| format!(", with the tenants' keys {wraps:016x}")));
+    wraps.records.into_iter().try_for_each(|tenant| restoration.put_tenant(tenant))?;
+
+    let existing = BTreeSet::from_iter(restoration.engine().databases().ids());
+    changes.erased.extend(erasures.databases.intersection(&existing));
+    for erased in erasures.notes.iter().filter_map(|note| note.record.as_ref()) {
+        changes.erased.extend(
+            restoration.engine().tenants().databases(TenantId(erased.id)).into_iter().map(|(_, id)| id),
+        );
+        if let Some(tombstone) = tombstone(&restoration.tenants()?, erased) {
+            changes.stamp.push_str(&format!(", without the tenant {}", TenantId(erased.id)));
+            restoration.put_tenant(tombstone)?;
+        }
+    }
+    state.lacking.extend(&changes.erased);
+
+    for id in chain.converted_databases()?.into_iter().map(DatabaseId) {
+        let databases = restoration.engine().databases();
+        let Some(name) =
+            databases.name(id).filter(|_| !state.lacking.contains(&id) && databases.tenant_of(id).is_none())
+        else {
+            continue;
+        };
+        let (tenants, owner) = (restoration.tenants()?, chain.converter_of(id.0)?.unwrap_or_default());
+        let owner = tenants
+            .with_id(owner)
+            .map_or_else(|| newest_wrap(chain, owner), |(known, _)| Ok(Some(known.clone())))?;
+        match owner.and_then(|owner| with_database(&tenants, owner, name)) {
+            Some(owner) => restoration.put_tenant(owner)?,
+            None => drop(changes.homeless.insert(id)),
+        }
+    }
+    state.lacking.extend(&changes.homeless);
+
+    for (tenant, _) in restoration.tenants()?.all() {
+        if wraps.lacking.contains(&tenant.id) && !tenant.is_removed {
+            warn(format!("the store has no key of the tenant {}, which stays locked", tenant.name));
+        }
+        restoration.put_tenant(without_unfinished_work(tenant.clone()))?;
+    }
+    Ok(changes)
+}
+
+/// The record that keeps the names of an erased tenant refused, and has the leader drop its users again. `None` if the restored state
+/// is from after that.
+fn tombstone(restored: &TenantRecords, erased: &TenantRecord) -> Option<TenantRecord> {
+    let mut tombstone =
+        TenantRecord { released_ms: 0, released_databases: Vec::new(), cleanup: None, ..erased.clone() };
+    tombstone.erasure.iter_mut().for_each(|erasure| erasure.users_ms = 0);
+    match restored.with_id(erased.id) {
+        Some((known, _)) if store::is_erased(known) => return None,
+        Some((known, _)) => {
+            tombstone.name.clone_from(&known.name);
+            tombstone.databases.clone_from(&known.databases);
+            tombstone.released_ms = known.released_ms;
+            tombstone.released_databases.clone_from(&known.released_databases);
+        }
+        None => {
+            let name = TenantRecords::original_name(&erased.name);
+            tombstone.name = if restored.named(name).is_some() {
+                TenantRecords::former_name(erased)
+            } else {
+                name.to_owned()
+            };
+            tombstone.databases = [&erased.databases[..], &erased.released_databases].concat();
+            tombstone.databases.retain(|pattern| restored.overlapping(pattern).is_none());
+        }
+    }
+    Some(tombstone)
+}
+
+/// A tenant as it must be to convert the database `name` again. `None` if another tenant is in its way.
+fn with_database(restored: &TenantRecords, mut tenant: TenantRecord, name: String) -> Option<TenantRecord> {
+    if tenant.is_removed || restored.named(&tenant.name).is_some_and(|(known, _)| known.id != tenant.id) {
+        return None;
+    }
+    let others = restored.without(&tenant.name);
+    others.owner(&name).is_none().then_some(())?;
+    tenant.databases.retain(|pattern| others.overlapping(pattern).is_none());
+    if !TenantRecords::covers(&tenant, &name) {
+        tenant.databases.push(name);
+        tenant.databases.sort();
+    }
+    Some(TenantRecord { is_converting: true, converted_ms: 0, ..tenant })
+}
+
+/// The work of the backed-up replica set refers to its own members and backups.
+fn without_unfinished_work(mut tenant: TenantRecord) -> TenantRecord {
+    tenant.conversion_secret = None;
+    tenant.cleanup.take_if(|cleanup| !cleanup.progress.as_ref().is_some_and(store::is_complete));
+    // The order may have been cancelled after this moment, and an erasure can't be undone.
+    if tenant.erasure.take_if(|erasure| erasure.begun_ms == 0).is_some() {
+        warn(format!(
+            "the tenant {} was waiting for its erasure, and is suspended instead: order the erasure again, or resume it",
+            tenant.name
+        ));
+        tenant.is_suspended = true;
+    }
+    if std::mem::take(&mut tenant.is_returning) {
+        warn(format!(
+            "the tenant {} was being restored after its removal, and is suspended without its data",
+            tenant.name
+        ));
+        tenant.is_suspended = true;
+    }
+    tenant
+}
+
+#[cfg(test)]
+mod tests {
+    use coffer_proto::message;
+    use coffer_proto::v1::TenantErasure;
+
+    use super::*;
+
+    #[test]
+    fn an_erasure_that_could_still_be_cancelled_becomes_a_suspension() {
+        let restored = |begun_ms| {
+            let erasure = Some(message!(TenantErasure { begun_ms: begun_ms }));
+            let tenant = without_unfinished_work(TenantRecord { erasure, ..TenantRecord::default() });
+            (tenant.erasure.is_some(), tenant.is_suspended)
+        };
+        assert_eq!([restored(0), restored(1)], [(false, true), (true, false)]);
+    }
+
+    #[test]
+    fn a_moment_before_an_erased_tenant_existed_refuses_its_names_although_they_were_released() {
+        let erased = TenantRecord {
+            id: 7,
+            name: "acme~7".into(),
+            released_ms: 1,
+            released_databases: vec!["acme_*".into()],
+            ..TenantRecord::default()
+        };
+        let tombstone = tombstone(&TenantRecords::default(), &erased).unwrap();
+        assert_eq!(
+            (tombstone.name.as_str(), tombstone.databases, tombstone.released_ms),
+            ("acme", vec!["acme_*".to_owned()], 0)
+        );
+    }
+}

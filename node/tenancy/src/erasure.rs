@@ -1,0 +1,174 @@
+//! Erases tenants. After the waiting time, the leader drops a tenant's databases, takes the keys out of its record, and drops its users.
+//! The cleanup then destroys the earlier copies of those keys.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+
+use coffer_access::manage::forget_tenant;
+use coffer_backup::Backups;
+use coffer_keys::Keys;
+use coffer_keys::tenants::{drop_databases, mark_removed, policy, require_encryption, store};
+use coffer_proto::internal::v1::TenantRecord;
+use coffer_proto::v1::{EraseTenantRequest, TenantErasure};
+use coffer_proto::{MANAGED_KEY, message};
+use coffer_replica::{Deadline, Refusal, ServiceError, Serving, now_ms, require};
+use coffer_storage::Feature;
+
+use crate::{next_round, note_failure};
+
+const DAY_SECONDS: u64 = 24 * 60 * 60;
+const DEFAULT_WAIT_SECONDS: u64 = 7 * DAY_SECONDS;
+const MAX_WAIT_SECONDS: u64 = 366 * DAY_SECONDS;
+
+/// Orders an erasure, or changes its waiting time. That time counts from the first order, so repeating one postpones nothing.
+///
+/// # Errors
+/// This member doesn't lead, there is no such tenant, or the waiting time is too long.
+pub async fn erase(
+    keys: &Keys,
+    serving: &Serving,
+    request: &EraseTenantRequest,
+    deadline: &Deadline,
+) -> Result<(), ServiceError> {
+    if request.wait_seconds > Some(MAX_WAIT_SECONDS) {
+        return Err(Refusal::argument("the waiting time can be 366 days at most").into());
+    }
+    let (tenant, _) = store::find(serving, &request.name, deadline).await?;
+    require(serving.features(), Feature::TenantLifecycle)?;
+    // Members destroy a record by destroying the keys of the files that have it.
+    require_encryption(serving)?;
+    policy::ensure_receipt_key(serving).await?;
+    let order = |tenant: &mut TenantRecord| {
+        set_due(tenant, request.wait_seconds, now_ms());
+        Ok(())
+    };
+    if let (tenant, true) = store::edit(serving, &tenant, order).await? {
+        let seconds = tenant.erasure.map_or(0, |erasure| (erasure.due_ms - erasure.ordered_ms) / 1000);
+        store::audit(
+            keys,
+            &tenant.name,
+            format!("its erasure was ordered, with a waiting time of {seconds} s"),
+        );
+    }
+    Ok(())
+}
+
+fn set_due(tenant: &mut TenantRecord, wait_seconds: Option<u64>, now_ms: i64) {
+    let wait_seconds = wait_seconds.or(tenant.erasure.is_none().then_some(DEFAULT_WAIT_SECONDS));
+    let erasure = tenant.erasure.get_or_insert_with(|| message!(TenantErasure { ordered_ms: now_ms }));
+    if let Some(seconds) = wait_seconds.filter(|_| erasure.begun_ms == 0) {
+        erasure.due_ms = erasure.ordered_ms + seconds.cast_signed() * 1000;
+    }
+}
+
+/// Cancels an erasure, if one is ordered.
+///
+/// # Errors
+/// This member doesn't lead, there is no such tenant, or its erasure has begun.
+pub async fn cancel_erasure(
+    keys: &Keys,
+    serving: &Serving,
+    name: &str,
+    deadline: &Deadline,
+) -> Result<(), ServiceError> {
+    let (tenant, _) = store::find(serving, name, deadline).await?;
+    let cancel = |tenant: &mut TenantRecord| match tenant.erasure.take() {
+        Some(erasure) if erasure.begun_ms != 0 => {
+            Err(Refusal::not_now("the waiting time is over, and the erasure can't be undone").into())
+        }
+        _ => Ok(()),
+    };
+    if store::edit(serving, &tenant, cancel).await?.1 {
+        store::audit(keys, name, "its erasure was cancelled");
+    }
+    Ok(())
+}
+
+pub(crate) async fn run(backups: &Arc<Backups>, serving: &Serving) -> Infallible {
+    loop {
+        let records = next_round(serving).await;
+        // Early, so that a tenant can note the public key long before it needs it.
+        drop(policy::ensure_receipt_key(serving).await);
+        for (tenant, _) in records.all().filter(|(tenant, _)| tenant.erasure.is_some()) {
+            note_failure(tenant, Box::pin(advance(backups, serving, tenant)).await);
+        }
+    }
+}
+
+/// Does the next step, if one is due.
+async fn advance(backups: &Backups, serving: &Serving, tenant: &TenantRecord) -> Result<(), ServiceError> {
+    let erasure = tenant.erasure.unwrap_or_default();
+    if erasure.begun_ms == 0 {
+        if erasure.due_ms <= now_ms()
+            && store::edit(serving, tenant, |tenant| begin(serving, tenant)).await?.1
+        {
+            store::audit(&backups.keys, &tenant.name, "its erasure has begun");
+        }
+    } else if !store::is_erased(tenant) || tenant.cleanup.is_none() {
+        drop_databases(serving, tenant).await?;
+        let strip = |tenant: &mut TenantRecord| {
+            mark_removed(serving, tenant);
+            strip_keys(tenant);
+            Ok(())
+        };
+        store::edit(serving, tenant, strip).await?;
+        store::audit(
+            &backups.keys,
+            &tenant.name,
+            "its databases were dropped, and its key was taken out of its record",
+        );
+    } else if erasure.users_ms == 0 {
+        forget_tenant(&backups.commands.access, tenant, &Deadline::after(store::RAFT_LIMIT)).await?;
+        let note = |tenant: &mut TenantRecord| {
+            tenant.erasure.iter_mut().for_each(|erasure| erasure.users_ms = now_ms());
+            Ok(())
+        };
+        store::edit(serving, tenant, note).await?;
+    }
+    Ok(())
+}
+
+/// From here on the erasure can't be cancelled.
+fn begin(serving: &Serving, tenant: &mut TenantRecord) -> Result<(), ServiceError> {
+    let databases =
+        store::databases(serving, tenant).len() + serving.engine.tenants().unconverted(tenant).len();
+    if let Some(erasure) =
+        tenant.erasure.as_mut().filter(|erasure| erasure.begun_ms == 0 && erasure.due_ms <= now_ms())
+    {
+        erasure.begun_ms = now_ms();
+        erasure.databases = databases as u32;
+    }
+    Ok(())
+}
+
+/// The names of its customer keys stay, for the receipt.
+fn strip_keys(tenant: &mut TenantRecord) {
+    let was_managed = tenant.key == MANAGED_KEY;
+    tenant.wrapped_key.clear();
+    tenant.older_keys.clear();
+    tenant.login_seed.clear();
+    tenant.key_version = 0;
+    tenant.login = None;
+    tenant.conversion_secret = None;
+    tenant.link_replaces_key = false;
+    store::begin_cleanup(tenant, was_managed);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn repeating_an_order_postpones_nothing_and_one_that_has_begun_stays() {
+        let mut tenant = TenantRecord::default();
+        let due_after = |tenant: &mut TenantRecord, wait_seconds, now_ms| {
+            set_due(tenant, wait_seconds, now_ms);
+            tenant.erasure.unwrap().due_ms
+        };
+        assert_eq!(due_after(&mut tenant, None, 1000), 1000 + 7 * 86_400_000);
+        assert_eq!(due_after(&mut tenant, Some(60), 5000), 61_000);
+        assert_eq!([due_after(&mut tenant, Some(60), 9000), due_after(&mut tenant, None, 9000)], [61_000; 2]);
+        tenant.erasure.as_mut().unwrap().begun_ms = 61_000;
+        assert_eq!(due_after(&mut tenant, Some(600), 62_000), 61_000);
+    }
+}

@@ -1,0 +1,175 @@
+//! Gives names to new tenants, and frees those of removed and erased ones.
+//!
+//! Invariant: before a name can be used again, no user or role has a right on it that was meant for its former tenant.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+
+use coffer_access::manage::forget_tenant;
+use coffer_backup::Backups;
+use coffer_backup::former_keys::oldest_chain_ms;
+use coffer_keys::tenants::{NewTenant, store};
+use coffer_proto::internal::v1::TenantRecord;
+use coffer_proto::v1::{CreateTenantRequest, Tenant};
+use coffer_replica::{Deadline, Refusal, ServiceError, Serving, now_ms};
+use coffer_storage::TenantRecords;
+
+use crate::{next_round, note_failure};
+
+const DAY_MS: i64 = 24 * 60 * 60 * 1000;
+
+/// How long after its release the record of an erased tenant still gives its receipt.
+const RECEIPT_KEPT_MS: i64 = 366 * DAY_MS;
+
+/// Adds a tenant. Removed tenants that have its name or one of its patterns are released first.
+///
+/// # Errors
+/// This member doesn't lead; the request is invalid; or a name is that of a present tenant, or of an erased one that is not released.
+pub async fn create(
+    backups: &Arc<Backups>,
+    serving: &Serving,
+    request: CreateTenantRequest,
+    deadline: &Deadline,
+) -> Result<Tenant, ServiceError> {
+    let new = NewTenant::check(&backups.keys, serving, request, deadline).await?;
+    let holders = holders(&*store::read(serving)?, new.name(), new.patterns());
+    // Otherwise the creation is refused below, and nobody must lose the way back for nothing.
+    if holders.iter().all(|holder| holder.removed_ms != 0 && holder.kept_until_ms <= now_ms()) {
+        if let Some(erased) = holders.iter().find(|holder| holder.erasure.is_some()) {
+            let why = format!(
+                "the erasure of the tenant {0} keeps this name or pattern refused: free it with `coffer tenant release {0}`",
+                erased.name
+            );
+            return Err(Refusal::not_now(why).into());
+        }
+        for removed in &holders {
+            release_record(backups, serving, removed, deadline).await?;
+        }
+    }
+    new.create(&backups.keys, serving).await
+}
+
+/// The tenants that are not released, and have this name or overlap one of these patterns.
+fn holders(records: &TenantRecords, name: &str, patterns: &[String]) -> Vec<TenantRecord> {
+    let named = records.named(name).map(|(tenant, _)| tenant).filter(|tenant| tenant.released_ms == 0);
+    let (mut found, mut others) = (Vec::from_iter(named.cloned()), records.without(name));
+    while let Some(holder) = patterns.iter().find_map(|pattern| others.overlapping(pattern)).cloned() {
+        others = others.without(&holder.name);
+        found.push(holder);
+    }
+    found
+}
+
+/// Frees the names of a removed or erased tenant. It can no longer be restored then.
+///
+/// # Errors
+/// This member doesn't lead, or the tenant is not completely removed.
+pub async fn release(
+    backups: &Backups,
+    serving: &Serving,
+    name: &str,
+    deadline: &Deadline,
+) -> Result<(), ServiceError> {
+    release_record(backups, serving, &store::find(serving, name, deadline).await?.0, deadline).await
+}
+
+async fn release_record(
+    backups: &Backups,
+    serving: &Serving,
+    tenant: &TenantRecord,
+    deadline: &Deadline,
+) -> Result<(), ServiceError> {
+    check_releasable(tenant)?;
+    if tenant.released_ms != 0 {
+        return Ok(());
+    }
+    forget_tenant(&backups.commands.access, tenant, deadline).await?;
+    let free = |tenant: &mut TenantRecord| {
+        check_releasable(tenant)?;
+        if tenant.released_ms == 0 {
+            tenant.released_ms = now_ms();
+            tenant.released_databases = std::mem::take(&mut tenant.databases);
+        }
+        Ok(())
+    };
+    if store::edit(serving, tenant, free).await?.1 {
+        store::audit(&backups.keys, &tenant.name, "its names were released");
+    }
+    Ok(())
+}
+
+fn check_releasable(tenant: &TenantRecord) -> Result<(), Refusal> {
+    let why = match tenant.erasure {
+        _ if tenant.released_ms != 0 => return Ok(()),
+        Some(erasure) if erasure.users_ms == 0 => {
+            "its erasure has not got that far: see `coffer tenant show`"
+        }
+        _ if tenant.removed_ms == 0 => "remove or erase the tenant first",
+        _ if tenant.kept_until_ms > now_ms() => {
+            "it was locked, so drivers may still retry its writes: `coffer tenant show` says until when"
+        }
+        _ => return Ok(()),
+    };
+    Err(Refusal::not_now(format!("the tenant's names can't be released yet: {why}")))
+}
+
+/// Deletes the records that nobody needs any more.
+pub(crate) async fn forget_unneeded(backups: &Backups, serving: &Serving) -> Infallible {
+    loop {
+        let records = next_round(serving).await;
+        for (tenant, revision) in records.all().filter(|(tenant, _)| tenant.removed_ms != 0) {
+            if tenant.released_ms == 0 && never_had_data(tenant) {
+                note_failure(
+                    tenant,
+                    release_record(backups, serving, tenant, &Deadline::after(store::RAFT_LIMIT)).await,
+                );
+            } else if is_expired(tenant, now_ms()) && !is_in_backups(serving, tenant) {
+                note_failure(tenant, store::delete(serving, &tenant.name, *revision).await);
+            }
+        }
+    }
+}
+
+fn never_had_data(tenant: &TenantRecord) -> bool {
+    tenant.key_version == 0 && tenant.erasure.is_none()
+}
+
+fn is_expired(tenant: &TenantRecord, now_ms: i64) -> bool {
+    let kept_ms = match tenant.erasure {
+        Some(erasure) if erasure.users_ms == 0 => return false,
+        Some(_) => RECEIPT_KEPT_MS,
+        None if never_had_data(tenant) => 0,
+        None => DAY_MS,
+    };
+    tenant.released_ms != 0
+        && tenant.released_ms + kept_ms <= now_ms
+        && store::progress(tenant).is_none_or(store::is_complete)
+}
+
+/// While backups have a removed tenant, only its record lets somebody erase it there.
+fn is_in_backups(serving: &Serving, tenant: &TenantRecord) -> bool {
+    !never_had_data(tenant)
+        && !oldest_chain_ms(serving)
+            .is_ok_and(|oldest| oldest.is_none_or(|oldest| oldest > tenant.removed_ms))
+}
+
+#[cfg(test)]
+mod tests {
+    use coffer_proto::message;
+    use coffer_proto::v1::TenantErasure;
+
+    use super::*;
+
+    #[test]
+    fn a_record_stays_while_it_refuses_names_or_gives_a_receipt() {
+        let removed = TenantRecord { key_version: 1, removed_ms: 1, ..TenantRecord::default() };
+        let released = TenantRecord { released_ms: 1, ..removed.clone() };
+        let erased = |users_ms| TenantRecord {
+            erasure: Some(message!(TenantErasure { users_ms })),
+            ..released.clone()
+        };
+        let all = [removed, released.clone(), erased(1), erased(0)];
+        assert_eq!(all.each_ref().map(|tenant| is_expired(tenant, 2 * DAY_MS)), [false, true, false, false]);
+        assert_eq!(all.each_ref().map(|tenant| is_expired(tenant, 400 * DAY_MS)), [false, true, true, false]);
+    }
+}
