@@ -239,3 +239,16 @@ async fn a_replaced_access_key_is_used_without_a_restart() -> anyhow::Result<()>
     assert!(tool(&cluster, "cat", &["shop.orders"], 0).await?.contains("last"));
     finish(cluster, &[])
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_receipt_for_an_erasure_says_until_when_backups_are_locked() -> anyhow::Result<()> {
+    let cluster = start("backup-lock-erasure").await?;
+    cluster.aws().owner().create_bucket("backups");
+    run(&cluster, &["tenant", "create", "acme", "--managed", "--databases", "acme"]).await?;
+    run(&cluster, &["insert", "acme.orders", "{}"]).await?;
+    set(&cluster, &["--lock", "compliance"]).await?;
+    idle(&cluster).await?;
+    run(&cluster, &["tenant", "erase", "acme", "--after", "0s", "--yes"]).await?;
+    crate::tenants::erasure::until_only_pending(&cluster, "acme", "locked until").await?;
+    finish(cluster, &[])
+}

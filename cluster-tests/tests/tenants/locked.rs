@@ -1,21 +1,17 @@
 //! What is left of a tenant that has revoked its key, and what goes on meanwhile.
 
-use bson::{Document, doc};
+use bson::doc;
 use coffer_client::InsertManyOptions;
 use coffer_client::tenants::TenantState;
 use coffer_cluster_tests::mongo_connection::{MongoConnection, Refusal, refusal_code};
 use coffer_cluster_tests::write_load::{Load, LoadOptions};
 use coffer_cluster_tests::{Cluster, invariants, wait_for};
 
-use super::checker::{Backups, in_memory, is_in_files, open_tables};
-use super::{REVOKED, SOON, all_are, builder, count, create, create_for, replace, run, until};
-
-const MARKER: &str = "q7Zk-only-acme-may-read-Wd93";
-const OF_THE_SET: &str = "h2Xp-the-set-may-read-Lm58";
-
-fn marked(ids: std::ops::Range<i32>) -> Vec<Document> {
-    ids.map(|id| doc! { "_id": id, "text": format!("{MARKER} {id}"), "pad": "x".repeat(200) }).collect()
-}
+use super::checker::{Backups, id_of, in_memory, is_in_files, open_tables};
+use super::{
+    MARKER, OF_THE_SET, REVOKED, SOON, all_are, builder, count, create, create_for, marked, replace, run,
+    until, until_cleaned,
+};
 
 /// Waits until all members have the same hashes of a database.
 async fn assert_equal(cluster: &mut Cluster, database: &str) -> anyhow::Result<()> {
@@ -148,11 +144,13 @@ async fn a_database_converts_while_it_is_written_and_a_restore_goes_through_that
                 && open_tables(&cluster, member, "shop").await? == 0
         );
     }
+    until_cleaned(&cluster, "acme").await?;
     let shown = run(&cluster, &["tenant", "show", "acme"]).await?;
-    assert!(
-        shown.contains("the replica set's key alone opens chains of backups that began before"),
-        "{shown}"
-    );
+    assert!(shown.contains("the replica set's key alone opens only copies of disks or backups"), "{shown}");
+    // The restore reads a chain from before the conversion, which needs the tenant's key now.
+    run(&cluster, &["restore", "shop", "--as", "shop_before", "--backup", &first.to_string()]).await?;
+    assert_eq!(count(&cluster, "shop_before").await?, Ok(500));
+    assert!(Backups::read(&cluster, &store).await?.show(MARKER)?);
 
     shop.insert_many(marked(500..600), InsertManyOptions::default()).await?;
     run(&cluster, &["restore", "shop", "--as", "shop_copy"]).await?;
@@ -163,6 +161,12 @@ async fn a_database_converts_while_it_is_written_and_a_restore_goes_through_that
     cluster.kms().admin().disable(&key)?;
     all_are(&cluster, "acme", TenantState::Revoked).await?;
     assert_eq!(count(&cluster, "shop").await?, Err(REVOKED));
+    assert!(!Backups::read(&cluster, &store).await?.show(MARKER)?);
+    let printed = cluster
+        .member(1)
+        .cofferd(&["backup", "cat", &store, "shop.c", "--backup", &first.to_string()])
+        .await?;
+    assert!(printed.status != 0 && !printed.stdout.contains(MARKER), "{printed:?}");
     cluster.finish_expecting(&["tenant_revoked"])
 }
 
@@ -184,13 +188,13 @@ async fn a_locked_tenant_outlives_all_members_and_the_replica_set() -> anyhow::R
 
     client.database("kept").collection("c").insert_one(doc! { "text": OF_THE_SET }).await?;
     client.backups().ship_log().await?;
-    let backups = Backups::read(&cluster, &store).await?;
-    assert!(backups.show(OF_THE_SET)? && !backups.show(MARKER)?);
-    assert!(backups.show_with_key(&cluster, "acme", MARKER).await?);
+    assert!(Backups::read(&cluster, &store).await?.show(MARKER)?, "the tenant's key opens its log");
 
     cluster.kms().admin().disable(&key)?;
     all_are(&cluster, "acme", TenantState::Revoked).await?;
-    assert!(backups.show_with_key(&cluster, "acme", MARKER).await.is_err());
+    let backups = Backups::read(&cluster, &store).await?;
+    assert!(backups.show(OF_THE_SET)? && !backups.show(MARKER)?);
+    assert_eq!(backups.open_tables(id_of(&cluster, "acme_shop").await?)?, 0);
     // Shredding it purges the log.
     run(&cluster, &["db", "drop", "plain", "--yes"]).await?;
     run(&cluster, &["keys", "rotate-master", "--wait"]).await?;

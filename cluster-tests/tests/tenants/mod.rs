@@ -6,31 +6,46 @@ mod checker;
 mod commands;
 mod conformance;
 mod damage;
+pub(crate) mod erasure;
+#[cfg(any(feature = "simulation", feature = "bench"))]
+mod life;
+mod limits;
 #[cfg(any(feature = "simulation", feature = "bench"))]
 mod locked;
 mod many;
 mod neighbours;
+mod restores;
 mod services;
 mod speed;
 mod twins;
 
 use std::time::Duration;
 
+use anyhow::Context;
 use bson::{Document, doc};
-use coffer_client::tenants::{Tenant, TenantState};
-use coffer_client::{Client, ClientOptions};
+use coffer_client::tenants::{Tenant, TenantDetails, TenantState, cleanup_end_ms, receipt};
+use coffer_client::{Client, ClientOptions, InsertManyOptions};
 use coffer_cluster_tests::mongo_connection::{MongoConnection, Refusal};
 use coffer_cluster_tests::{Cluster, ClusterBuilder, wait_for};
 use coffer_keyring::kms::{KeyName, Region};
 
 const SOON: Duration = Duration::from_secs(60);
 
-/// `TenantKeyRevoked` and `TenantKeyUnavailable`.
+/// `TenantKeyRevoked`, `TenantKeyUnavailable`, `TenantSuspended` and `TenantQuotaExceeded`.
 const REVOKED: i32 = 770_000_001;
 const UNAVAILABLE: i32 = 770_000_002;
+const SUSPENDED: i32 = 770_000_003;
+const OVER_QUOTA: i32 = 770_000_004;
+
+const MARKER: &str = "q7Zk-only-acme-may-read-Wd93";
+const OF_THE_SET: &str = "h2Xp-the-set-may-read-Lm58";
 
 /// Of the tenants' keys: its outage leaves the replica set's key alone.
 const REGION: &str = "ap-south-1";
+
+fn marked(ids: std::ops::Range<i32>) -> Vec<Document> {
+    ids.map(|id| doc! { "_id": id, "text": format!("{MARKER} {id}"), "pad": "x".repeat(200) }).collect()
+}
 
 fn builder(name: &str) -> ClusterBuilder {
     ClusterBuilder::new(name).settings(|settings| _ = settings.text("backup.ship_interval", "200ms"))
@@ -121,4 +136,79 @@ async fn count(cluster: &Cluster, database: &str) -> anyhow::Result<Result<i32, 
         Ok(reply) => Ok(Ok(reply.get_i32("n")?)),
         Err(error) => Ok(Err(error.code().ok_or(error)?)),
     }
+}
+
+/// Lets the first write to a database `NAME_...` create the tenant NAME.
+pub(crate) async fn set_rule(cluster: &Cluster) -> anyhow::Result<()> {
+    // The release is in force a moment after the start.
+    cluster.client()?.database("plain").collection("c").insert_one(doc! {}).await?;
+    run(cluster, &["tenant", "rule", "{tenant}_*"]).await.map(drop)
+}
+
+async fn insert(cluster: &Cluster, database: &str, documents: Vec<Document>) -> anyhow::Result<()> {
+    let collection = cluster.client()?.database(database).collection("c");
+    Ok(collection.insert_many(documents, InsertManyOptions::default()).await.map(drop)?)
+}
+
+pub(crate) async fn until_details(
+    cluster: &Cluster,
+    name: &str,
+    holds: impl Fn(&TenantDetails) -> bool,
+) -> anyhow::Result<TenantDetails> {
+    let tenants = cluster.client()?.tenants();
+    wait_for(&format!("the details of the tenant {name}"), SOON, async || {
+        let details = tenants.describe(name).await.map_err(|error| error.to_string())?.tenants.remove(0);
+        if holds(&details) { Ok(details) } else { Err(format!("{details:?}")) }
+    })
+    .await
+}
+
+/// Waits until a tenant's former keys are destroyed on all members and in all backups.
+async fn until_cleaned(cluster: &Cluster, name: &str) -> anyhow::Result<()> {
+    until_details(cluster, name, |details| cleanup_end_ms(details).is_some()).await.map(drop)
+}
+
+/// The present moment, as a log index that the backups have.
+async fn moment(cluster: &Cluster) -> anyhow::Result<String> {
+    Ok(cluster.client()?.backups().ship_log().await?.shipped_index.to_string())
+}
+
+/// The statement of a tenant's receipt, after a check of its signature.
+pub(crate) async fn receipt(cluster: &Cluster, name: &str) -> anyhow::Result<serde_json::Value> {
+    let tenants = cluster.client()?.tenants();
+    let file = receipt::to_json(&tenants.receipt(name).await?).to_string();
+    receipt::verify(&file, &tenants.policy().await?.receipt_public_key)?.context("the signature is wrong")
+}
+
+/// Kills the leader as soon as it has applied `entries` more entries after `begin`, or when `is_over`. Returns whether it was over.
+/// All disks are slow meanwhile, so that the kill comes before the next entry is committed.
+async fn kill_leader_after(
+    cluster: &mut Cluster,
+    entries: u64,
+    begin: &[&str],
+    is_over: impl Fn(&TenantDetails) -> bool,
+) -> anyhow::Result<bool> {
+    let (leader, tenants) = (cluster.wait_serving(SOON).await?, cluster.client()?.tenants());
+    for member in cluster.members() {
+        member.chaos("disk slow-sync 25ms").await?;
+    }
+    let applied = async || anyhow::Ok(cluster.member(leader).status().await?.applied_index);
+    let goal = applied().await? + entries;
+    run(cluster, begin).await?;
+    let was_over = tokio::select! {
+        reached = async {
+            while applied().await? < goal {}
+            anyhow::Ok(false)
+        } => reached?,
+        over = wait_for("the end", SOON, async || {
+            let details = tenants.describe(begin[2]).await.map_err(|error| error.to_string())?.tenants.remove(0);
+            if is_over(&details) { Ok(true) } else { Err(format!("{details:?}")) }
+        }) => over?,
+    };
+    cluster.member_mut(leader).kill();
+    for member in cluster.members().iter().filter(|member| member.id() != leader) {
+        member.chaos("disk heal").await?;
+    }
+    cluster.start_all()?;
+    Ok(was_over)
 }

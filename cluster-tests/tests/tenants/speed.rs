@@ -1,16 +1,22 @@
-//! What tenants cost in throughput. `make tenants` runs these.
+//! What tenants cost in time. `make tenants` runs these.
 
+use std::fs::{File, FileTimes};
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use anyhow::Context;
 use bson::doc;
 use coffer_client::{Client, Collection, FindOptions, InsertManyOptions, UpdateOptions};
 use coffer_cluster_tests::ClusterBuilder;
 use coffer_cluster_tests::binaries::Binaries;
-use futures::future::try_join_all;
+use coffer_cluster_tests::files::files_under;
+use futures::future::{join_all, try_join_all};
+use rand::RngExt;
+use tokio::sync::Notify;
 
-use super::{builder, create, with_defaults};
+use super::{builder, create, insert, run, set_rule, with_defaults};
+use crate::key_services::back_up;
 
 /// Many short turns, because a machine's speed changes within seconds.
 const TURNS: usize = 41;
@@ -87,4 +93,134 @@ async fn a_set_without_tenants_is_as_fast_as_programs_from_before() -> anyhow::R
     assert!(compare([client, other]).await?.iter().all(|ratio| *ratio >= 0.98));
     before.finish()?;
     now.finish()
+}
+
+fn median(mut values: Vec<f64>) -> f64 {
+    values.sort_by(f64::total_cmp);
+    values[values.len() / 2]
+}
+
+async fn seconds<T, E: Into<anyhow::Error>>(work: impl Future<Output = Result<T, E>>) -> anyhow::Result<f64> {
+    let began = Instant::now();
+    work.await.map_err(Into::into)?;
+    Ok(began.elapsed().as_secs_f64())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "measures times: `make tenants`"]
+async fn a_sign_up_takes_at_most_three_times_as_long_as_a_plain_database() -> anyhow::Result<()> {
+    let (cluster, client) = with_defaults(builder("tenant-sign-up")).await?;
+    set_rule(&cluster).await?;
+    let first_write = async |database: String| {
+        seconds(client.database(&database).collection("c").insert_one(doc! {})).await
+    };
+    let (mut plain, mut signed_up) = (Vec::new(), Vec::new());
+    for turn in 0..TURNS {
+        plain.push(first_write(format!("plain{turn}")).await?);
+        signed_up.push(first_write(format!("t{turn}_shop")).await?);
+    }
+    let [plain, signed_up] = [plain, signed_up].map(median);
+    eprintln!(
+        "sign-up: {:.1} ms, plain: {:.1} ms, ratio {:.2}",
+        signed_up * 1e3,
+        plain * 1e3,
+        signed_up / plain
+    );
+    assert!(signed_up <= 3.0 * plain);
+    cluster.finish()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "measures times: `make tenants`"]
+async fn beside_eighty_aggregations_a_neighbour_takes_at_most_five_times_as_long() -> anyhow::Result<()> {
+    let (cluster, client) = with_defaults(builder("tenant-fair")).await?;
+    set_rule(&cluster).await?;
+    insert(&cluster, "greedy_shop", vec![doc! { "a": Vec::from_iter(0..100) }; 2000]).await?;
+    insert(&cluster, "modest_shop", Vec::from_iter((0..1000).map(|n| doc! { "n": n, "group": n % 100 })))
+        .await?;
+    let (modest, greedy) = (client.database("modest_shop"), cluster.client()?.database("greedy_shop"));
+    modest
+        .run_command(&doc! { "createIndexes": "c", "indexes": [{ "key": { "group": 1 }, "name": "group" }] })
+        .await?;
+    let latency = async || {
+        let mut times = Vec::new();
+        for group in 0..200 {
+            times.push(
+                seconds(modest.run_command(&doc! { "find": "c", "filter": { "group": group % 100 } }))
+                    .await?,
+            );
+        }
+        anyhow::Ok(median(times))
+    };
+    let heavy = doc! { "aggregate": "c", "cursor": {}, "pipeline": [
+        { "$unwind": "$a" }, { "$group": { "_id": "$a", "n": { "$sum": 1 } } },
+    ] };
+    let mut ratios = Vec::new();
+    for _ in 0..5 {
+        let (idle, is_measured, answered) = (latency().await?, AtomicBool::new(false), Notify::new());
+        let aggregate = async |_| {
+            while !is_measured.load(Ordering::Relaxed) {
+                // A refusal is a fair answer to somebody who asks too much.
+                drop(greedy.run_command(&heavy).await);
+                answered.notify_one();
+            }
+        };
+        let measure = async {
+            answered.notified().await;
+            let busy = latency().await;
+            is_measured.store(true, Ordering::Relaxed);
+            busy
+        };
+        let busy = tokio::join!(join_all((0..80).map(aggregate)), measure).1?;
+        eprintln!("neighbour: {:.2} ms, idle: {:.2} ms", busy * 1e3, idle * 1e3);
+        ratios.push(busy / idle);
+    }
+    let ratio = median(ratios);
+    eprintln!("ratio {ratio:.2}");
+    assert!(ratio <= 5.0);
+    cluster.finish()
+}
+
+/// Of the files under `store`, the bytes of those that were read while `work` ran, and of all.
+async fn bytes_read(
+    store: &str,
+    work: impl Future<Output = anyhow::Result<String>>,
+) -> anyhow::Result<(u64, u64)> {
+    let files = files_under(Path::new(store))?;
+    // Linux notes a read if the last one is older than the last change.
+    for path in &files {
+        File::open(path)?.set_times(FileTimes::new().set_accessed(UNIX_EPOCH))?;
+    }
+    work.await?;
+    let (mut read, mut all) = (0, 0);
+    for metadata in files.iter().filter_map(|path| path.metadata().ok()) {
+        all += metadata.len();
+        read += if metadata.accessed()? > UNIX_EPOCH { metadata.len() } else { 0 };
+    }
+    Ok((read, all))
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "writes 100 MB: `make tenants`"]
+async fn a_restore_reads_its_own_tenant_and_not_the_whole_backup() -> anyhow::Result<()> {
+    const TENANTS: u64 = 50;
+    let (cluster, _) = with_defaults(builder("tenant-restore-reads").members(1)).await?;
+    set_rule(&cluster).await?;
+    let mut random = coffer_testkit::seeded();
+    for tenant in 0..TENANTS {
+        let mut noise = || Vec::from_iter((0..250).map(|_| random.random::<i64>()));
+        insert(
+            &cluster,
+            &format!("t{tenant}_shop"),
+            Vec::from_iter((0..1000).map(|_| doc! { "noise": noise() })),
+        )
+        .await?;
+    }
+    let store = back_up(&cluster).await?;
+    let (read, all) =
+        bytes_read(&store, run(&cluster, &["tenant", "restore", "t7", "--beside=_copy"])).await?;
+    let shares = read as f64 * TENANTS as f64 / all as f64;
+    eprintln!("restore: read {read} of {all} bytes, {shares:.2} times the share of one tenant");
+    assert!((0.5..=1.5).contains(&shares));
+    cluster.finish()
 }

@@ -1,0 +1,135 @@
+//! `coffer tenant erase` and its receipt, when something gets in the way. `life` has the erasure that nothing disturbs.
+
+use bson::doc;
+use coffer_client::tenants::is_erased;
+use coffer_cluster_tests::{Cluster, wait_for};
+
+use super::{
+    SOON, builder, count, create_for, insert, marked, moment, receipt, run, set_rule, until, until_details,
+};
+use crate::key_services::{back_up, backed_up};
+
+async fn erase(cluster: &Cluster, name: &str) -> anyhow::Result<()> {
+    run(cluster, &["tenant", "erase", name, "--after", "0s", "--yes"]).await.map(drop)
+}
+
+/// Waits until a receipt has exactly one pending part, and that contains `text`.
+pub(crate) async fn until_only_pending(cluster: &Cluster, name: &str, text: &str) -> anyhow::Result<()> {
+    wait_for("the receipt", SOON, async || {
+        let statement = receipt(cluster, name).await.map_err(|error| error.to_string())?;
+        assert_eq!(statement["complete"], false);
+        match statement["pending"].as_array().map(Vec::as_slice) {
+            Some([only]) if only.to_string().contains(text) => Ok(()),
+            _ => Err(statement.to_string()),
+        }
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_receipt_names_a_member_that_is_down_and_a_store_that_is_away() -> anyhow::Result<()> {
+    let mut cluster = builder("tenant-erasure-pending").start().await?;
+    set_rule(&cluster).await?;
+    for database in ["acme_shop", "globex_shop"] {
+        insert(&cluster, database, marked(0..10)).await?;
+    }
+    let store = back_up(&cluster).await?;
+
+    let down = cluster.leader().await? % 3 + 1;
+    cluster.member_mut(down).kill();
+    erase(&cluster, "acme").await?;
+    until_only_pending(&cluster, "acme", &format!("member {down}")).await?;
+    cluster.start_all()?;
+    until_details(&cluster, "acme", is_erased).await?;
+
+    let away = format!("{store}-away");
+    std::fs::rename(&store, &away)?;
+    erase(&cluster, "globex").await?;
+    until_only_pending(&cluster, "globex", "backups").await?;
+    std::fs::rename(&away, &store)?;
+    until_details(&cluster, "globex", is_erased).await?;
+    assert_eq!(receipt(&cluster, "globex").await?["complete"], true);
+    cluster.finish_expecting(&["CK0082"])
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_restore_brings_back_an_erased_tenant_or_frees_its_names() -> anyhow::Result<()> {
+    let mut cluster = builder("tenant-erasure-restores").members(1).start().await?;
+    insert(&cluster, "shop", marked(0..10)).await?;
+    insert(&cluster, "other", vec![doc! {}]).await?;
+    let store = back_up(&cluster).await?;
+    let first = backed_up(&cluster, 0).await?.to_string();
+    let before_conversion = moment(&cluster).await?;
+    create_for(&cluster, "acme", "shop").await?;
+    until(&cluster, "acme", |tenant| tenant.converted_ms > 0).await?;
+    erase(&cluster, "acme").await?;
+    until_details(&cluster, "acme", is_erased).await?;
+
+    for attempt in [
+        &["restore", "shop", "--as", "leak", "--at", &before_conversion][..],
+        &["tenant", "restore", "acme", "--at", &before_conversion, "--yes"],
+        &["tenant", "cancel-erasure", "acme"],
+    ] {
+        assert_ne!(cluster.coffer(attempt).await?.status, 0, "{attempt:?}");
+    }
+    cluster.restore(&["--from", &store, "--backup", &first]).await?;
+    assert_eq!(count(&cluster, "other").await?, Ok(1));
+    assert!(insert(&cluster, "shop", vec![doc! {}]).await.is_err(), "a late write");
+    assert!(cluster.client()?.list_databases().await?.iter().all(|database| database.name != "shop"));
+
+    until_details(&cluster, "acme", is_erased).await?;
+    run(&cluster, &["tenant", "release", "acme", "--yes"]).await?;
+    insert(&cluster, "shop", vec![doc! {}]).await?;
+    assert_eq!(count(&cluster, "shop").await?, Ok(1));
+    cluster.finish()
+}
+
+#[cfg(any(feature = "simulation", feature = "bench"))]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_receipt_claims_too_much_when_the_leader_is_killed_after_any_entry_of_an_erasure()
+-> anyhow::Result<()> {
+    use super::checker::Backups;
+    use super::kill_leader_after;
+
+    let mut cluster = builder("tenant-erasure-kills").chaos_build().start().await?;
+    set_rule(&cluster).await?;
+    let store = back_up(&cluster).await?;
+    for entries in 1.. {
+        let name = format!("t{entries}");
+        let (database, marker) = (format!("{name}_shop"), format!("q7Zk-{name}-Wd93"));
+        insert(&cluster, &database, vec![doc! { "text": &marker }]).await?;
+        moment(&cluster).await?;
+        assert!(Backups::read(&cluster, &store).await?.show(&marker)?);
+
+        let order = ["tenant", "erase", &name, "--after", "0s", "--yes"];
+        let was_over = kill_leader_after(&mut cluster, entries, &order, is_erased).await?;
+        // Each claim is checked in the first receipt that makes it.
+        let mut unchecked = vec!["databases", "backups"];
+        wait_for("a complete receipt", SOON, async || {
+            let statement = receipt(&cluster, &name).await.map_err(|error| error.to_string())?;
+            let claims = statement["destroyed"].to_string();
+            for claim in Vec::from_iter(unchecked.extract_if(.., |claim| claims.contains(*claim))) {
+                let is_left = match claim {
+                    "databases" => cluster
+                        .client()
+                        .unwrap()
+                        .list_databases()
+                        .await
+                        .unwrap()
+                        .iter()
+                        .any(|one| one.name == database),
+                    _ => Backups::read(&cluster, &store).await.unwrap().show(&marker).unwrap(),
+                };
+                assert!(!is_left, "after {entries} entries: {statement}");
+            }
+            if statement["complete"] == true { Ok(()) } else { Err(statement.to_string()) }
+        })
+        .await?;
+        assert!(unchecked.is_empty(), "{unchecked:?}");
+        if was_over {
+            assert!(entries > 6, "an erasure has more steps than {entries}");
+            break;
+        }
+    }
+    cluster.finish()
+}

@@ -1,0 +1,144 @@
+//! `coffer tenant restore`.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use bson::{Document, doc};
+use coffer_client::Client;
+use coffer_client::tenants::TenantDetails;
+use coffer_cluster_tests::Cluster;
+
+use super::{builder, command, count, insert, kill_leader_after, moment, run, set_rule, until_details};
+use crate::key_services::back_up;
+
+/// The collections of a database with their options and indexes, without what differs between two copies.
+async fn schema(cluster: &Cluster, database: &str) -> anyhow::Result<Vec<String>> {
+    let listed = async |request: Document| {
+        let batch = command(cluster, database, request)
+            .await?
+            .get_document("cursor")?
+            .get_array("firstBatch")?
+            .clone();
+        anyhow::Ok(Vec::from_iter(batch.into_iter().filter_map(|one| one.as_document().cloned())))
+    };
+    let mut schema =
+        Vec::from_iter(listed(doc! { "listIndexes": "c" }).await?.iter().map(ToString::to_string));
+    for collection in listed(doc! { "listCollections": 1 }).await? {
+        schema.push(format!("{} {}", collection.get_str("name")?, collection.get_document("options")?));
+    }
+    schema.sort();
+    Ok(schema)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_tenant_with_a_single_name_goes_back_and_forth_and_returns_after_its_removal() -> anyhow::Result<()>
+{
+    let cluster = builder("tenant-restore").members(1).start().await?;
+    insert(&cluster, "plain", vec![doc! {}]).await?;
+    run(&cluster, &["tenant", "create", "acme", "--managed", "--databases", "acme"]).await?;
+    let indexes = [
+        doc! { "key": { "seen": 1 }, "name": "seen", "expireAfterSeconds": 3600 },
+        doc! { "key": { "n": 1 }, "name": "n", "unique": true },
+    ];
+    for step in [
+        doc! { "create": "c", "validator": { "n": { "$exists": true } } },
+        doc! { "createIndexes": "c", "indexes": indexes.to_vec() },
+        doc! { "create": "odd", "viewOn": "c", "pipeline": [{ "$match": { "n": 1 } }] },
+        doc! { "create": "events", "capped": true, "size": 4096 },
+        doc! { "create": "readings", "timeseries": { "timeField": "at" } },
+        doc! { "insert": "readings", "documents": [{ "at": bson::DateTime::now() }] },
+        doc! { "insert": "c", "documents": [{ "n": 1 }, { "n": 2 }] },
+    ] {
+        assert!(!command(&cluster, "acme", step.clone()).await?.contains_key("code"), "{step}");
+    }
+    back_up(&cluster).await?;
+    let (good, good_schema) = (moment(&cluster).await?, schema(&cluster, "acme").await?);
+    for step in [
+        doc! { "insert": "c", "documents": [{ "n": 3 }] },
+        doc! { "insert": "later", "documents": [{}] },
+        doc! { "dropIndexes": "c", "index": "n" },
+        doc! { "drop": "odd" },
+    ] {
+        command(&cluster, "acme", step).await?;
+    }
+    let later_schema = schema(&cluster, "acme").await?;
+    let state =
+        async |database| anyhow::Ok((count(&cluster, database).await?, schema(&cluster, database).await?));
+
+    run(&cluster, &["tenant", "restore", "acme", "--at", &good, "--beside"]).await?;
+    assert_eq!(state("acme~restored").await?, (Ok(2), good_schema.clone()));
+    let again =
+        cluster.coffer(&["tenant", "restore", "acme", "--at", &good, "--beside"]).await?.ended_with(1)?;
+    assert!(again.stderr.contains("choose another suffix"), "{again:?}");
+    run(&cluster, &["db", "drop", "acme~restored", "--yes"]).await?;
+
+    let restored = cluster.cli().json(&["tenant", "restore", "acme", "--at", &good, "--yes"]).await?;
+    assert_eq!(state("acme").await?, (Ok(2), good_schema));
+    for (collection, documents) in [("odd", 1), ("readings", 1)] {
+        assert_eq!(command(&cluster, "acme", doc! { "count": collection }).await?.get_i32("n")?, documents);
+    }
+    run(&cluster, &["tenant", "restore", "acme", "--at", &restored["replaced_index"].to_string(), "--yes"])
+        .await?;
+    assert_eq!(state("acme").await?, (Ok(3), later_schema.clone()));
+
+    run(&cluster, &["tenant", "remove", "acme", "--drop-databases", "--yes"]).await?;
+    assert!(insert(&cluster, "acme", vec![doc! {}]).await.is_err(), "a late write");
+    run(&cluster, &["tenant", "restore", "acme"]).await?;
+    assert_eq!(state("acme").await?, (Ok(3), later_schema));
+    insert(&cluster, "acme", vec![doc! { "n": 4 }]).await?;
+    cluster.finish()
+}
+
+const DATABASES: [&str; 2] = ["acme_orders", "acme_payments"];
+
+/// Reads both databases in turns until `is_done`. Each has 3 documents before the restore, and 2 after it.
+async fn watch_for_a_mix(client: &Client, is_done: &AtomicBool) -> anyhow::Result<()> {
+    let mut last = 3;
+    for database in DATABASES.into_iter().cycle().take_while(|_| !is_done.load(Ordering::Relaxed)) {
+        // A change of the leader may fail a read.
+        let Ok(reply) = client.database(database).run_command(&doc! { "count": "c" }).await else { continue };
+        let seen = reply.get_i32("n")?;
+        anyhow::ensure!(
+            (2..=last).contains(&seen),
+            "{database} has {seen} documents after a read has seen {last}"
+        );
+        last = seen;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_reader_sees_a_mix_when_the_leader_is_killed_after_any_entry_of_a_restore() -> anyhow::Result<()> {
+    let mut cluster = builder("tenant-restore-kills").chaos_build().start().await?;
+    let client = cluster.client()?;
+    set_rule(&cluster).await?;
+    for database in DATABASES {
+        insert(&cluster, database, vec![doc! {}; 2]).await?;
+    }
+    back_up(&cluster).await?;
+    let good = moment(&cluster).await?;
+    let is_over =
+        |details: &TenantDetails| details.restore.as_ref().is_some_and(|restore| restore.finished_ms != 0);
+    for entries in 1.. {
+        for database in DATABASES {
+            insert(&cluster, database, vec![doc! {}]).await?;
+        }
+        let is_done = AtomicBool::new(false);
+        let restore = async {
+            let order = ["tenant", "restore", "acme", "--at", &good, "--yes", "--no-wait"];
+            let was_over = kill_leader_after(&mut cluster, entries, &order, is_over).await?;
+            let details = until_details(&cluster, "acme", is_over).await?;
+            is_done.store(true, Ordering::Relaxed);
+            anyhow::Ok((was_over, details.restore.unwrap_or_default()))
+        };
+        let ((was_over, restore), ()) = tokio::try_join!(restore, watch_for_a_mix(&client, &is_done))?;
+        assert_eq!((restore.failure.as_str(), restore.documents), ("", 4), "after {entries} entries");
+        for database in DATABASES {
+            assert_eq!(count(&cluster, database).await?, Ok(2), "after {entries} entries");
+        }
+        if was_over {
+            assert!(entries > 6, "a restore has more steps than {entries}");
+            break;
+        }
+    }
+    cluster.finish()
+}
