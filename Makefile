@@ -178,7 +178,7 @@ compare: key-services build pymongo ## Send the same commands to MongoDB and Cof
 	"$(COFFER_CLIENTS_DIR)/python/bin/python" $(COMPARE)/compare.py --mongod "$(MONGOD)" --commands "$(COMMANDS)" --seeds $(SEEDS) \
 		--arguments --applications "$(COFFER_CLIENTS_DIR)/applications"
 	@scripts/venv.sh $(COMPARE)/moving/connector.txt "$(COFFER_CLIENTS_DIR)/connector/bin/python"
-	"$(COFFER_CLIENTS_DIR)/python/bin/python" $(COMPARE)/migration.py dumps live schedules generated connector --tap "$(COFFER_CLIENTS_DIR)/connector/bin/tap-mongodb" \
+	"$(COFFER_CLIENTS_DIR)/python/bin/python" $(COMPARE)/migration.py dumps live schedules generated split connector --tap "$(COFFER_CLIENTS_DIR)/connector/bin/tap-mongodb" \
 		--mongod "$(MONGOD)" --mongodump "$(MONGODUMP)" --orders "$(ORDERS)"
 
 key-services: chaos ## Run the tests with the real Vault, and check the recorded answers of Vault and the requests of Google's and Microsoft's SDKs

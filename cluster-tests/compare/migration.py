@@ -8,7 +8,7 @@ import traceback
 from functools import partial
 from pathlib import Path
 
-from moving import connector, dumps, endings, generated, live, pauses, sets, shop, speed
+from moving import connector, dumps, endings, generated, live, pauses, sets, shop, speed, split
 
 # For which writers may have to stop.
 MAX_PAUSE_SECONDS = 10
@@ -17,7 +17,7 @@ MAX_PAUSE_SECONDS = 10
 def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument(
-        "parts", nargs="+", choices=["connector", "dumps", "generated", "live", "schedules", "speed"]
+        "parts", nargs="+", choices=["connector", "dumps", "generated", "live", "schedules", "speed", "split"]
     )
     parser.add_argument("--mongod", help="the program")
     parser.add_argument("--mongodump", default="mongodump", help="the program, with mongorestore beside it")
@@ -25,6 +25,7 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--tap", type=Path, default=Path("tap-mongodb"), help="the connector")
     parser.add_argument("--collections", type=int, default=2000, help="generated ones")
     parser.add_argument("--orders", type=int, default=1_000_000)
+    parser.add_argument("--tenants", type=int, default=200, help="of a split")
     parser.add_argument(
         "--pauses", type=int, default=200, help="of `run` at random moments, in each direction"
     )
@@ -95,6 +96,13 @@ def run(part: str, arguments: argparse.Namespace, directory: Path) -> None:
                 name for way in [there, back][: 2 if mongod else 1] for name in try_schedules(way, arguments)
             ]
             assert not failed, failed
+        elif part == "split":
+            split.all_tenants(programs, there, arguments.tenants, orders // 5, arguments.seed)
+            there.reset()
+            split.one_tenant_first(there, arguments.seed)
+            there.reset()
+            # Within one replica set.
+            split.one_tenant_first(live.Migration(programs, source, source), arguments.seed)
         elif part == "speed":
             with sets.mongodb(mongod, programs, directory / "peer") as peer:
                 speed.measure(tools, there, peer, orders)

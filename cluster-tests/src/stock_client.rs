@@ -113,7 +113,9 @@ impl StockClient {
                 (
                     "migration",
                     installed.join("python/bin/python"),
-                    [MIGRATION, part, "--orders=3000", "--pauses=10", &programs].map(str::to_owned).into(),
+                    [MIGRATION, part, "--orders=3000", "--pauses=10", "--tenants=12", &programs]
+                        .map(str::to_owned)
+                        .into(),
                 )
             }
             Program::Rust => ("rust", installed.join("rust/debug/coffer-stock-rust-driver"), Vec::new()),

@@ -29,3 +29,13 @@ async fn no_schedule_of_pauses_repetitions_and_failures_loses_a_write() -> anyho
     StockClient::start_in(program, &place, vec![("TMPDIR", directory)])?.succeeded().await?;
     place.finish()
 }
+
+#[tokio::test]
+async fn shared_collections_are_split_by_tenant_while_they_are_written() -> anyhow::Result<()> {
+    let place = ClusterBuilder::new("migration-split").members(1).prepare().await?;
+    let directory = place.folder().to_str().context("a path")?.to_owned();
+    StockClient::start_in(Program::Migration("split"), &place, vec![("TMPDIR", directory)])?
+        .succeeded()
+        .await?;
+    place.finish()
+}

@@ -13,7 +13,7 @@ use crate::definition::{Definition, Kind};
 use crate::error::unless;
 use crate::server::documents_in;
 use crate::target::state;
-use crate::{Error, Server};
+use crate::{Error, Server, Split};
 
 /// Collections whose indexes are asked for at once.
 const LISTINGS: usize = 8;
@@ -39,6 +39,11 @@ impl Namespace {
             WildMatch::new(database).matches(&self.database)
                 && WildMatch::new(collection).matches(&self.collection)
         })
+    }
+
+    /// The collection of this name in another database.
+    pub fn within(&self, database: &str) -> Self {
+        Self { database: database.to_owned(), collection: self.collection.clone() }
     }
 
     /// A server's own, or the unfinished result of an `$out`.
@@ -69,6 +74,9 @@ pub struct Selection {
     pub exclude: Vec<String>,
     /// Whether users and roles stay behind.
     pub skips_users: bool,
+    /// If it is set, the documents go to a database for each tenant.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub split: Option<Split>,
 }
 
 impl Selection {
@@ -79,6 +87,11 @@ impl Selection {
         {
             return Err(Error::Usage(
                 "the migration in progress has another --include: leave it out, or use --exclude".into(),
+            ));
+        }
+        if later.split.is_some() && later.split != self.split {
+            return Err(Error::Usage(
+                "the migration in progress has another --split-by, --into or --tenant: leave them out, or finish it first".into(),
             ));
         }
         later.exclude.retain(|pattern| !self.exclude.contains(pattern));
@@ -224,7 +237,7 @@ mod tests {
         let selection = |include: &str, exclude: &str| {
             let [include, exclude] =
                 [include, exclude].map(|patterns| patterns.split_whitespace().map(str::to_owned).collect());
-            Selection { include, exclude, skips_users: false }
+            Selection { include, exclude, ..Selection::default() }
         };
         let both = selection("shop", "*.log").narrowed(selection("", "shop.fs.*")).unwrap();
         let names = [

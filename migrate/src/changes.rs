@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use bson::{RawDocument, Timestamp, doc};
+use bson::{Document, RawDocument, Timestamp, doc};
 
 use crate::catalog::{Namespace, Selection};
 use crate::documents::Key;
@@ -11,10 +11,15 @@ use crate::{Error, Server};
 
 const BATCH_EVENTS: u32 = 5000;
 
+/// A field that the stream of a split adds to its events.
+const MAY_CHANGE_TENANT: &str = "mayChangeTenant";
+
 pub struct Change {
     pub time: Time,
     pub name: Namespace,
     pub subject: Subject,
+    /// Whether a collection was created, which changes no document.
+    pub is_creation: bool,
 }
 
 pub enum Subject {
@@ -33,6 +38,8 @@ pub enum Subject {
 pub enum Operation {
     Insert,
     Update,
+    /// A replacement, or in a split an update that may have given it to another tenant.
+    Replace,
     Delete,
 }
 
@@ -56,8 +63,11 @@ impl<'a> Changes<'a> {
     ) -> Result<Self, Error> {
         let options = doc! { "allChangesForCluster": database.is_none(), "showExpandedEvents": true, "startAtOperationTime": Timestamp::from(Time(time.0 + 1)) };
         // Whole events can exceed the size of a document.
-        let fields =
+        let mut fields =
             doc! { "operationType": 1, "clusterTime": 1, "wallTime": 1, "ns": 1, "to": 1, "documentKey": 1 };
+        if let Some(split) = &selection.split {
+            fields.insert(MAY_CHANGE_TENANT, may_change(&split.field));
+        }
         let mut pipeline = vec![doc! { "$changeStream": options }, doc! { "$project": fields }];
         // Coffer then reads no other database, so that another tenant's revocation doesn't end the stream.
         if let Some(names) = selection.database_regex().filter(|_| server.is_coffer) {
@@ -111,11 +121,22 @@ pub async fn between(
     Ok(())
 }
 
+/// An expression: whether an update has set or removed a path that begins like `field`.
+fn may_change(field: &str) -> Document {
+    let updated = doc! { "$objectToArray": { "$ifNull": ["$updateDescription.updatedFields", {}] } };
+    let paths = doc! { "$concatArrays": [
+        { "$map": { "input": updated, "in": "$$this.k" } }, { "$ifNull": ["$updateDescription.removedFields", []] },
+    ] };
+    let begins_alike = doc! { "$eq": [{ "$indexOfBytes": ["$$this", field.split('.').next()] }, 0] };
+    doc! { "$anyElementTrue": [{ "$map": { "input": paths, "in": begins_alike } }] }
+}
+
 fn read(event: &RawDocument, changes: &mut Vec<Change>) -> Result<(), Error> {
     let (time, kind) = (event.get_timestamp("clusterTime")?.into(), event.get_str("operationType")?);
     let operation = match kind {
         "insert" => Operation::Insert,
         "delete" => Operation::Delete,
+        _ if kind == "replace" || event.get_bool(MAY_CHANGE_TENANT).unwrap_or(false) => Operation::Replace,
         _ => Operation::Update,
     };
     for name in ["ns", "to"].into_iter().filter_map(|field| event.get_document(field).ok()) {
@@ -124,7 +145,8 @@ fn read(event: &RawDocument, changes: &mut Vec<Change>) -> Result<(), Error> {
             ("create" | "drop" | "dropDatabase" | "rename", _) => Subject::Collection,
             _ => Subject::Definition,
         };
-        changes.push(Change { time, name: bson::deserialize_from_slice(name.as_bytes())?, subject });
+        let name = bson::deserialize_from_slice(name.as_bytes())?;
+        changes.push(Change { time, name, subject, is_creation: kind == "create" });
     }
     Ok(())
 }

@@ -15,6 +15,7 @@ use crate::definition::{Definition, Kind};
 use crate::error::unless;
 use crate::quiet::UNSEEN_TRANSACTIONS;
 use crate::server::documents_in;
+use crate::split::Router;
 use crate::target::state::{self, State};
 use crate::users::{self, Fate, TABLES, owns_key};
 use crate::{Error, Pending, Server};
@@ -96,14 +97,14 @@ pub enum Verdict {
     Blocks,
 }
 
-type Remark = Option<(Verdict, String)>;
+pub(crate) type Remark = Option<(Verdict, String)>;
 
-fn item(kind: &'static str, name: impl ToString, remark: Remark) -> Item {
+pub(crate) fn item(kind: &'static str, name: impl ToString, remark: Remark) -> Item {
     let (verdict, note) = remark.unwrap_or((Verdict::Moves, String::new()));
     Item { kind, name: name.to_string(), documents: None, bytes: None, verdict, note }
 }
 
-fn blocks(why: impl ToString) -> Remark {
+pub(crate) fn blocks(why: impl ToString) -> Remark {
     Some((Verdict::Blocks, why.to_string()))
 }
 
@@ -118,6 +119,11 @@ pub fn check<'a>(
     options: &'a CheckOptions,
 ) -> Pending<'a, Vec<Item>> {
     Box::pin(async move {
+        let finished = match target {
+            Some(target) => state::history(target).await?,
+            None => Vec::new(),
+        };
+        let router = Router::new(selection, &source.set, target.map(|target| &target.set), &finished)?;
         let mut items =
             Vec::from_iter(obstacle("login", source, source.require_rights(selection.databases()).await)?);
         let has_rights = items.is_empty();
@@ -135,7 +141,10 @@ pub fn check<'a>(
                 Some((Verdict::Changes, UNSEEN_TRANSACTIONS.to_owned())),
             ));
         }
-        if unless(&[ErrorCode::Unauthorized], state::read(source).await)?.flatten().is_some() {
+        let is_within_one_set = target.is_some_and(|target| target.set.is_same(&source.set));
+        if !is_within_one_set
+            && unless(&[ErrorCode::Unauthorized], state::read(source).await)?.flatten().is_some()
+        {
             items.push(item(
                 "database",
                 state::DATABASE,
@@ -148,20 +157,33 @@ pub fn check<'a>(
         {
             items.push(item("pattern", &pattern[0], blocks("no collection matches this --include")));
         }
-        let mut plan = Plan { source, target, state: State::default(), is_in_progress: false };
+        let state = State { finished, ..State::default() };
+        let mut plan = Plan { source, target, state, is_in_progress: false, is_split: router.is_some() };
         if let Some(target) = target {
-            let databases: BTreeSet<_> = catalog.keys().map(|name| name.database.as_str()).collect();
-            for database in &databases {
+            let mut databases: BTreeSet<_> = catalog.keys().map(|name| name.database.as_str()).collect();
+            for database in databases
+                .iter()
+                .filter(|database| router.as_ref().is_none_or(|router| router.fills(database)))
+            {
                 items.extend(tenant(source, target, database).await?);
             }
+            let filled = router.as_ref().map(Router::in_target);
+            databases = filled.as_ref().map_or(databases, Selection::databases);
             items.extend(obstacle("login", target, target.require_rights(databases).await)?);
-            match state::read(target).await? {
-                Some(state) => (plan.state, plan.is_in_progress) = (state, true),
-                None => plan.state.finished = state::history(target).await?,
+            if let Some(state) = state::read(target).await? {
+                plan.state = state;
+                plan.is_in_progress = true;
             }
         }
         plan.state.replaces |= options.replaces;
         items.extend(plan.handed_over(&catalog).await?);
+        if let Some(router) = &router {
+            items.extend(
+                router
+                    .survey(source, target, &catalog, Some(&plan.state).filter(|_| !plan.is_in_progress))
+                    .await?,
+            );
+        }
         for (name, definition) in &catalog {
             items.extend(plan.collection(name, definition, options.reads_documents).await?);
         }
@@ -214,6 +236,7 @@ struct Plan<'a> {
     target: Option<&'a Server>,
     state: State,
     is_in_progress: bool,
+    is_split: bool,
 }
 
 impl Plan<'_> {
@@ -221,17 +244,20 @@ impl Plan<'_> {
         self.target.is_none_or(|target| target.is_coffer)
     }
 
+    /// A split writes to other collections, which its survey looks at.
     async fn target_has(&self, name: &Namespace) -> Result<bool, Error> {
-        let Some(target) = self.target else { return Ok(false) };
+        let Some(target) = self.target.filter(|_| !self.is_split) else { return Ok(false) };
         Ok(target.definition(name).await?.is_some())
     }
 
     /// The first collection that applications may be using in the target by now.
     async fn handed_over(&self, catalog: &Catalog) -> Result<Option<Item>, Error> {
         for name in catalog.keys().filter(|_| !self.is_in_progress) {
-            for finished in self.state.finished.iter().filter(|finished| finished.selection.contains(name)) {
+            for finished in &self.state.finished {
                 // From the same source, it would come back even if they have dropped it.
-                if finished.source.is_same(&self.source.set) || self.target_has(name).await? {
+                if (finished.source.is_same(&self.source.set) && finished.has_moved(name))
+                    || (finished.may_have_written(name) && self.target_has(name).await?)
+                {
                     return Ok(Some(item(
                         "migration",
                         &finished.source.name,

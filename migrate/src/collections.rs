@@ -10,6 +10,7 @@ use crate::catalog::{Catalog, Namespace};
 use crate::definition::Definition;
 use crate::schema::Outcome;
 use crate::server::Time;
+use crate::split::WITHOUT_EVENTS;
 use crate::target::state::{Copy, Finished, Stage, State};
 use crate::{Error, Migration, Phase};
 
@@ -23,6 +24,8 @@ pub struct Collections<'m> {
     pub copies: BTreeMap<Namespace, Copy>,
     /// The definitions of the source that the target has got from this process.
     pub defined: Catalog,
+    /// How many of its places have each of those. A split finds new tenants all the time.
+    defined_places: BTreeMap<Namespace, usize>,
 }
 
 impl<'m> Collections<'m> {
@@ -30,7 +33,16 @@ impl<'m> Collections<'m> {
         let State { replaces, finished, .. } = migration.target.state().await?;
         let copies =
             migration.target.copies().await?.into_iter().map(|copy| (copy.name.clone(), copy)).collect();
-        Ok(Self { migration, replaces, finished, parallel, copies, defined: Catalog::new() })
+        migration.load_places().await?;
+        Ok(Self {
+            migration,
+            replaces,
+            finished,
+            parallel,
+            copies,
+            defined: Catalog::new(),
+            defined_places: BTreeMap::new(),
+        })
     }
 
     /// Has the next [`Collections::reconcile`] copy some anew.
@@ -50,9 +62,12 @@ impl<'m> Collections<'m> {
 
     /// Gives the target the expiry and the caps of the source, as the last step.
     pub async fn start_limits(self) -> Result<(), Error> {
-        in_parallel(&self.defined, self.parallel, async |(name, definition)| {
+        let places = self.defined.iter().flat_map(|(name, definition)| {
+            self.migration.places_of(name).into_iter().map(move |place| (place, definition))
+        });
+        in_parallel(places, self.parallel, async |(place, definition)| {
             for change in definition.limits() {
-                self.migration.target.modify(name, change).await?;
+                self.migration.target.modify(&place, change).await?;
             }
             Ok(())
         })
@@ -65,6 +80,10 @@ impl<'m> Collections<'m> {
         // Before the catalog, so that whatever outdates it has a later event.
         let now = source.now().await?;
         let catalog = source.catalog(databases, &self.migration.selection).await?;
+        if self.migration.router.as_ref().is_some_and(|router| databases.contains(&router.shared)) {
+            require_events(&catalog)?;
+            self.migration.places.shared.replace(catalog.clone());
+        }
         for database in databases {
             self.drop_absent(database, &catalog).await?;
         }
@@ -90,10 +109,16 @@ impl<'m> Collections<'m> {
         for (name, _) in
             self.copies.extract_if(.., |name, _| name.database == database && !catalog.contains_key(name))
         {
-            target.drop_collection(&name).await?;
-            // Coffer keeps an empty database, and its key.
-            if target.list(database, doc! { "listCollections": 1, "nameOnly": true }).await?.is_empty() {
-                target.change(database, doc! { "dropDatabase": 1 }).await?;
+            for place in self.migration.places_of(&name) {
+                target.drop_collection(&place).await?;
+                // Coffer keeps an empty database, and its key.
+                if target
+                    .list(&place.database, doc! { "listCollections": 1, "nameOnly": true })
+                    .await?
+                    .is_empty()
+                {
+                    target.change(&place.database, doc! { "dropDatabase": 1 }).await?;
+                }
             }
             self.defined.remove(&name);
             self.migration.target.forget_copy(&name).await?;
@@ -132,23 +157,12 @@ impl<'m> Collections<'m> {
         definition: &Definition,
         now: Time,
     ) -> Result<Option<Copy>, Error> {
-        if let Some(finished) = self.finished.iter().find(|finished| finished.selection.contains(name))
-            && !self.copies.contains_key(name)
-            && self.migration.target.definition(name).await?.is_some()
-        {
-            let refusal = finished.refusal(name);
-            return Err(Error::Refused(format!(
-                "leave {name} out with --exclude, because of an earlier migration: {refusal}"
-            )));
+        if !self.copies.contains_key(name) {
+            self.require_free(name).await?;
         }
         match self.copies.get(name) {
             Some(copy) if copy.stage != Stage::Stale && copy.uuid == definition.uuid => {
                 Ok((copy.stage == Stage::Copying).then(|| copy.clone()))
-            }
-            None if !self.replaces && self.migration.target.definition(name).await?.is_some() => {
-                Err(Error::Refused(format!(
-                    "the target already has {name}: replace it with --drop, or leave it out with --exclude"
-                )))
             }
             _ => Ok(Some(Copy {
                 name: name.clone(),
@@ -157,40 +171,65 @@ impl<'m> Collections<'m> {
                 stage: Stage::Copying,
                 last: None,
                 copied: 0,
+                counted_in: None,
                 limits: Some(definition.limits()),
             })),
         }
     }
 
+    /// Refuses to replace a collection that is not the migration's own.
+    async fn require_free(&self, name: &Namespace) -> Result<(), Error> {
+        // A split has checked each of its databases before the first write to it.
+        if self.migration.router.is_some() || self.migration.target.definition(name).await?.is_none() {
+            return Ok(());
+        }
+        match self.finished.iter().find(|finished| finished.may_have_written(name)) {
+            Some(finished) => Err(Error::Refused(format!(
+                "leave {name} out with --exclude, because of an earlier migration: {}",
+                finished.refusal(name)
+            ))),
+            None if self.replaces => Ok(()),
+            None => Err(Error::Refused(format!(
+                "the target already has {name}: replace it with --drop, or leave it out with --exclude"
+            ))),
+        }
+    }
+
     /// Returns those that need a new copy for it.
     async fn define(&mut self, catalog: &Catalog) -> Result<Vec<Namespace>, Error> {
-        let (migration, mut unfit) = (self.migration, Vec::new());
-        let changed: Vec<_> =
-            catalog.iter().filter(|(name, definition)| self.defined.get(name) != Some(definition)).collect();
-        for (name, definition) in &changed {
+        let (migration, mut places, mut outcomes) = (self.migration, Vec::new(), BTreeMap::new());
+        for (name, definition) in catalog {
             let limits = Some(definition.limits());
             if let Some(copy) = self.copies.get_mut(name).filter(|copy| copy.limits != limits) {
                 copy.limits = limits;
                 migration.target.save_copy(copy).await?;
             }
+            let all = migration.places_of(name);
+            let done = self.defined_places.insert(name.clone(), all.len());
+            let done = done.filter(|_| self.defined.remove(name).as_ref() == Some(definition)).unwrap_or(0);
+            places.extend(all.into_iter().skip(done).map(|place| (name, definition, place)));
+            outcomes.insert(name, Outcome::Equal);
         }
-        let outcomes = in_parallel(changed, self.parallel, async |(name, definition)| {
+        let defined = in_parallel(places, self.parallel, async |(name, definition, place)| {
             migration.report(|status| status.phase = Phase::Indexing);
-            Ok((
-                name.clone(),
-                definition.clone(),
-                migration.target.define(name, &definition.without_limits()).await?,
-            ))
+            Ok((name, migration.target.define(&place, &definition.without_limits()).await?))
         });
-        for (name, definition, outcome) in outcomes.await? {
-            self.defined.remove(&name);
-            match outcome {
-                Outcome::Equal => drop(self.defined.insert(name, definition)),
-                Outcome::NeedsCopy => unfit.push(name),
-                Outcome::Waits => {}
-            }
+        for (name, outcome) in defined.await? {
+            outcomes.entry(name).and_modify(|worst| *worst = outcome.max(*worst));
         }
-        Ok(unfit)
+        let with = |wanted| {
+            outcomes.iter().filter(move |(_, outcome)| **outcome == wanted).map(|(name, _)| (*name).clone())
+        };
+        self.defined.extend(with(Outcome::Equal).map(|name| (name.clone(), catalog[&name].clone())));
+        Ok(with(Outcome::NeedsCopy).collect())
+    }
+}
+
+/// A split can follow only collections whose changes have events.
+fn require_events(catalog: &Catalog) -> Result<(), Error> {
+    match catalog.iter().find(|(name, definition)| !definition.has_events(name)) {
+        Some((name, _)) => Err(Error::Refused(format!("{name}: {WITHOUT_EVENTS}"))),
+        None => Ok(()),
     }
 }
 

@@ -15,14 +15,26 @@ use crate::{Error, Migration};
 /// order of `_id` can be continued.
 const RESUMABLE_BYTES: u64 = 32 << 20;
 
+/// Whether a collection is read in the order of `_id`.
+pub fn is_resumable(definition: &Definition, size: Size) -> bool {
+    // MongoDB takes the `min` of a collated index as a key, not as a value.
+    let needs_natural_order =
+        ["capped", "timeseries", "collation"].iter().any(|option| definition.options.contains_key(option));
+    size.bytes >= RESUMABLE_BYTES && !needs_natural_order
+}
+
 impl Migration {
     /// Creates the collection and fills it, or goes on with that.
-    pub(crate) async fn copy(
-        &self,
-        mut copy: Copy,
-        definition: &Definition,
-        size: Size,
-    ) -> Result<Copy, Error> {
+    pub(crate) async fn copy(&self, copy: Copy, definition: &Definition, size: Size) -> Result<Copy, Error> {
+        match &self.router {
+            Some(router) => self.copy_split(router, copy.clone(), definition, size).await?,
+            None => self.copy_whole(copy.clone(), definition, size).await?,
+        }
+        let copy = Copy { stage: Stage::Complete, last: None, copied: 0, counted_in: None, ..copy };
+        self.target.save_copy(&copy).await.map(|()| copy)
+    }
+
+    async fn copy_whole(&self, mut copy: Copy, definition: &Definition, size: Size) -> Result<(), Error> {
         let name = copy.name.clone();
         let mut find = doc! { "find": &name.collection, "batchSize": size.batch(), "readConcern": copy.since.read_concern() };
         let last = self.resume_point(&copy, definition).await?;
@@ -35,19 +47,14 @@ impl Migration {
             self.target.save_copy(&copy).await?;
             self.recreate(&name, &definition.without_limits().options).await?;
         }
-        // MongoDB takes the `min` of a collated index as a key, not as a value.
-        let needs_natural_order = ["capped", "timeseries", "collation"]
-            .iter()
-            .any(|option| definition.options.contains_key(option));
-        let is_resumable = last.is_some() || (size.bytes >= RESUMABLE_BYTES && !needs_natural_order);
-        if is_resumable {
+        let is_in_order = last.is_some() || is_resumable(definition, size);
+        if is_in_order {
             find.extend(doc! { "hint": { "_id": 1 }, "sort": { "_id": 1 } });
         }
         if definition.kind() != Kind::View {
-            self.transfer(&name, find, size.batch(), is_resumable.then_some(&copy)).await?;
+            self.transfer(&name, find, size.batch(), is_in_order.then_some(&copy)).await?;
         }
-        let copy = Copy { stage: Stage::Complete, last: None, copied: 0, ..copy };
-        self.target.save_copy(&copy).await.map(|()| copy)
+        Ok(())
     }
 
     /// The `{_id}` from which an interrupted copy goes on; `None` if it must begin anew.
@@ -66,8 +73,7 @@ impl Migration {
 
     pub(crate) async fn recreate(&self, name: &Namespace, options: &Document) -> Result<(), Error> {
         self.target.drop_collection(name).await?;
-        let create = doc! { "create": &name.collection }.into_iter().chain(options.clone());
-        self.target.change(&name.database, create.collect()).await
+        self.target.create_collection(name, options).await
     }
 
     /// Inserts what `find` reads. A duplicate is from an earlier try, and has an event if it has changed since.

@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use bson::{Bson, Document, doc};
 use coffer_document::{Collation, IndexSpec, compare};
 
+use crate::catalog::Namespace;
+
 pub const EXPIRY: &str = "expireAfterSeconds";
 
 /// The longest expiry of an index, and the largest cap in bytes, that both servers accept.
@@ -89,6 +91,11 @@ impl Definition {
             (_, true) => Kind::View,
             _ => Kind::Collection,
         }
+    }
+
+    /// Whether a change stream shows the changes of its documents.
+    pub fn has_events(&self, name: &Namespace) -> bool {
+        self.kind() != Kind::TimeSeries && name.collection != "system.js"
     }
 
     pub fn collation(&self) -> Result<Collation, coffer_document::DocumentError> {

@@ -18,7 +18,7 @@ const MAX_KEYS: usize = 2000;
 const MAX_BYTES: usize = 4 << 20;
 
 /// `{_id}` as BSON.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Key(Box<[u8]>);
 
 impl Key {
@@ -45,6 +45,14 @@ impl fmt::Display for Key {
 
 /// The documents that exist of some keys.
 pub type Found = BTreeMap<Key, RawDocumentBuf>;
+
+/// The documents in the order of their `keys`.
+pub fn in_order(keys: &[Key], mut found: Found) -> Vec<(Key, RawDocumentBuf)> {
+    let mut present: Vec<_> = keys.iter().filter_map(|key| found.remove_entry(key)).collect();
+    // Another `_id` that is equal, such as 1.0 for 1.
+    present.extend(found);
+    present
+}
 
 impl Server {
     /// Takes as many of the first `keys` as fit into memory, and reads their documents, not before `time`.
@@ -97,32 +105,33 @@ impl Migration {
     ) -> Result<Vec<Key>, Error> {
         let mut deferred = Vec::new();
         while !keys.is_empty() {
-            let (taken, mut found) = self.source.fetch(name, &mut keys, time).await?;
+            let (taken, found) = self.source.fetch(name, &mut keys, time).await?;
             self.delete(
                 name,
                 taken.iter().filter(|key| !found.contains_key(key) || move_to_end.contains(key)),
             )
             .await?;
-            let mut present: Vec<_> = taken.iter().filter_map(|key| found.remove_entry(key)).collect();
-            // Another `_id` that is equal, such as 1.0 for 1.
-            present.extend(found);
-            let mut updates = RawArrayBuf::new();
-            for (key, document) in &present {
-                updates.push(rawdoc! { "q": key.filter()?, "u": document.clone(), "upsert": true });
-            }
-            // Also names that begin with `$`, which only an insert accepts.
-            let refused = self.target.write(name, Write::Update, &updates).await?;
-            let refused: Vec<_> = refused.iter().filter_map(|(place, _)| present.get(*place)).collect();
-            self.delete(name, refused.iter().map(|(key, _)| key)).await?;
-            deferred.extend(
-                self.insert(
-                    name,
-                    &refused.iter().map(|(_, document)| document.clone()).collect::<RawArrayBuf>(),
-                )
-                .await?,
-            );
+            deferred.extend(self.put(name, &in_order(taken, found)).await?);
         }
         Ok(deferred)
+    }
+
+    /// Writes documents whole. Returns the keys of those that the target lacks now, as [`Migration::refresh`] does.
+    pub(crate) async fn put(
+        &self,
+        name: &Namespace,
+        documents: &[(Key, RawDocumentBuf)],
+    ) -> Result<Vec<Key>, Error> {
+        let mut updates = RawArrayBuf::new();
+        for (key, document) in documents {
+            updates.push(rawdoc! { "q": key.filter()?, "u": document.clone(), "upsert": true });
+        }
+        // Also names that begin with `$`, which only an insert accepts.
+        let refused = self.target.write(name, Write::Update, &updates).await?;
+        let refused: Vec<_> = refused.iter().filter_map(|(place, _)| documents.get(*place)).collect();
+        self.delete(name, refused.iter().map(|(key, _)| key)).await?;
+        self.insert(name, &refused.iter().map(|(_, document)| document.clone()).collect::<RawArrayBuf>())
+            .await
     }
 
     /// Returns the keys of those that have a duplicate.
@@ -150,7 +159,11 @@ impl Migration {
         Ok(duplicates)
     }
 
-    async fn delete(&self, name: &Namespace, keys: impl Iterator<Item = &Key>) -> Result<(), Error> {
+    pub(crate) async fn delete(
+        &self,
+        name: &Namespace,
+        keys: impl Iterator<Item = &Key>,
+    ) -> Result<(), Error> {
         let deletes = keys
             .map(|key| Ok(rawdoc! { "q": key.filter()?, "limit": 1 }))
             .collect::<Result<RawArrayBuf, Error>>()?;

@@ -46,8 +46,9 @@ impl Migration {
                 })
                 .await?;
             let work = async |position: &Cell<Time>| {
-                let (result, state) =
+                let (mut result, state) =
                     self.retry(async || self.complete(position, stop, options).await).await?;
+                result.without_tenant = self.without_tenant();
                 if result.differences == 0 {
                     self.target.hand_over(State { selection: self.selection.clone(), ..state }).await?;
                 }

@@ -10,10 +10,11 @@ use coffer_document::ErrorCode;
 use crate::catalog::Namespace;
 use crate::changes::{Change, Changes, Operation, Subject};
 use crate::collections::{Collections, in_parallel};
-use crate::definition::{Definition, Kind};
+use crate::definition::Definition;
 use crate::documents::Key;
 use crate::error::unless;
 use crate::server::Time;
+use crate::split::Locators;
 use crate::target::state::{self, State};
 use crate::{CheckOptions, Error, Migration, Pending, Phase, Verdict};
 
@@ -88,7 +89,8 @@ impl Migration {
         }
         // Another process may have begun another migration meanwhile.
         let state = self.target.state().await?;
-        if state.selection.include != self.selection.include {
+        if state.selection.include != self.selection.include || state.selection.split != self.selection.split
+        {
             return Err(Error::Refused(
                 "another migration has just begun in the target: repeat the command".into(),
             ));
@@ -154,17 +156,23 @@ impl Migration {
 
 /// The documents of a collection that have an event.
 #[derive(Default)]
-struct Changed {
+pub(crate) struct Changed {
     /// In the order of their events.
-    keys: Vec<Key>,
+    pub keys: Vec<Key>,
     /// The first time of each.
     times: BTreeMap<Key, Time>,
     /// Those that were inserted into a capped collection. They go to its end, even if their `_id` was there before.
-    appended: BTreeSet<Key>,
+    pub appended: BTreeSet<Key>,
+    /// Those that were deleted, or may have changed their tenant.
+    pub may_have_left: BTreeSet<Key>,
 }
 
 impl Changed {
-    fn add(&mut self, key: Key, time: Time, is_appended: bool) {
+    fn add(&mut self, key: Key, time: Time, operation: Operation, is_capped: bool) {
+        if matches!(operation, Operation::Replace | Operation::Delete) {
+            self.may_have_left.insert(key.clone());
+        }
+        let is_appended = is_capped && operation == Operation::Insert;
         let is_new = !self.times.contains_key(&key);
         if is_appended {
             if !is_new {
@@ -186,6 +194,7 @@ pub(crate) struct Follower<'m> {
     changes: Option<Changes<'m>>,
     /// See [`Migration::refresh`]. The position stays before their events.
     deferred: BTreeMap<Namespace, BTreeMap<Key, Time>>,
+    locators: Locators,
 }
 
 impl<'m> Follower<'m> {
@@ -198,14 +207,22 @@ impl<'m> Follower<'m> {
         migration.report(|status| status.lag = None);
         let mut collections = Collections::load(migration, parallel).await?;
         collections.reconcile_all().await?;
-        Ok(Self { migration, position, parallel, collections, changes: None, deferred: BTreeMap::new() })
+        Ok(Self {
+            migration,
+            position,
+            parallel,
+            collections,
+            changes: None,
+            deferred: BTreeMap::new(),
+            locators: Locators::default(),
+        })
     }
 
     /// Brings over what has no events, and completes the indexes that wait.
     pub async fn poll(&mut self) -> Result<(), Error> {
         self.collections.reconcile_all().await?;
         for (name, definition) in &self.collections.defined {
-            if definition.kind() == Kind::TimeSeries || name.collection == "system.js" {
+            if !definition.has_events(name) {
                 self.migration.align_hours(name, definition).await?;
             }
         }
@@ -293,11 +310,24 @@ impl<'m> Follower<'m> {
         for (name, key, time, operation) in earlier.chain(new) {
             if self.collections.copies.get(&name).is_some_and(|copy| copy.since < time) {
                 let is_capped = self.collections.defined.get(&name).is_some_and(Definition::is_capped);
-                changed.entry(name).or_default().add(key, time, is_capped && operation == Operation::Insert);
+                changed.entry(name).or_default().add(key, time, operation, is_capped);
             }
         }
         let refreshed = in_parallel(changed, self.parallel, async |(name, mut changed)| {
-            let deferred = migration.refresh(&name, &changed.keys, &changed.appended, time).await?;
+            let deferred = match &migration.router {
+                Some(router) => {
+                    migration
+                        .refresh_split(
+                            router,
+                            &self.locators,
+                            &self.collections.copies[&name],
+                            &changed,
+                            time,
+                        )
+                        .await?
+                }
+                None => migration.refresh(&name, &changed.keys, &changed.appended, time).await?,
+            };
             Ok((name, deferred.iter().filter_map(|key| changed.times.remove_entry(key)).collect()))
         });
         self.deferred = refreshed.await?.into_iter().collect();
@@ -307,7 +337,7 @@ impl<'m> Follower<'m> {
 
     async fn apply_to_catalog(&mut self, changes: &[Change]) -> Result<(), Error> {
         let mut databases = BTreeSet::new();
-        for Change { time, name, subject } in changes {
+        for Change { time, name, subject, .. } in changes {
             if matches!(subject, Subject::Collection) {
                 let is_meant = |own: &Namespace| {
                     own == name || (own.database == name.database && name.collection.is_empty())

@@ -10,6 +10,7 @@
 //! | `server`, `changes`, `catalog`, `definition` | reading either side |
 //! | `rights`, `storable`, `quiet` | whether a login sees everything, a document fits, and the source is at rest |
 //! | `collections`, `copy`, `schema`, `documents`, `series`, `users` | making the target equal to the source |
+//! | `split` | the same for shared collections, whose documents go to a database for each tenant |
 //! | `target` | how far that is, which process may write, and how the others are refused |
 //!
 //! Invariants:
@@ -36,6 +37,7 @@ mod rights;
 mod schema;
 mod series;
 mod server;
+mod split;
 mod storable;
 mod target;
 mod users;
@@ -49,9 +51,11 @@ pub use follow::RunOptions;
 pub use progress::{Phase, Status};
 pub use promote::Promotion;
 pub use server::{Endpoint, Server};
+pub use split::Split;
 pub use target::Target;
 pub use verify::{Finding, Verification};
 
+use crate::split::{Places, Router};
 use crate::target::state::{self, State};
 
 /// What the public functions return. An `async fn` would compile MongoDB's driver into its caller, and be optimised with it.
@@ -62,25 +66,30 @@ pub struct Migration {
     source: Server,
     target: Target,
     selection: Selection,
+    /// Only for a split.
+    router: Option<Router>,
+    places: Places,
 }
 
 impl Migration {
     /// The `selection` of a migration in progress can only be narrowed.
     ///
     /// # Errors
-    /// Both are the same set, or the target is in the middle of another migration.
+    /// Both are the same set without a split, the split is invalid, or the target is in the middle of another migration.
     pub fn new(source: Server, target: Server, selection: Selection) -> Pending<'static, Self> {
         Box::pin(async move {
-            if source.set.is_same(&target.set) {
-                return Err(Error::Usage(
-                "the source and the target are the same replica set: name the target with --to or --endpoint"
-                    .into(),
-            ));
-            }
-            let mut migration = Self { source, target: Target::new(target).await?, selection };
+            let target = Target::new(target).await?;
+            let mut migration = Self { source, target, selection, router: None, places: Places::default() };
             if let Some(state) = migration.retry(async || state::read(&migration.target).await).await? {
                 migration.selection = migration.selection_in(state)?;
             }
+            let Self { source, target, selection, .. } = &migration;
+            if source.set.is_same(&target.set) && selection.split.is_none() {
+                let why = "the source and the target are the same replica set: name the target with --to or --endpoint";
+                return Err(Error::Usage(why.into()));
+            }
+            let finished = migration.retry(async || state::history(target).await).await?;
+            migration.router = Router::new(selection, &source.set, Some(&target.set), &finished)?;
             Ok(migration)
         })
     }

@@ -3,6 +3,7 @@
 use coffer_document::ErrorCode;
 use serde::Serialize;
 
+use crate::catalog::Namespace;
 use crate::definition::{EXPIRY, NEVER, whole};
 use crate::error::unless;
 use crate::target::state::{Copy, Stage, State};
@@ -40,27 +41,37 @@ impl Target {
         if !earlier_run_ended {
             self.require_sole_writer().await?;
         }
-        let mut incomplete = Vec::new();
+        let (state, mut incomplete) = (self.state().await?, Vec::new());
+        let databases = self.ready_places().await?;
         for copy in self.copies().await? {
-            let defects = self.limit(&copy).await?.into_iter();
-            incomplete.extend(defects.map(|what| Finding { name: copy.name.to_string(), what }));
+            if copy.stage != Stage::Complete {
+                incomplete.push(Finding {
+                    name: copy.name.to_string(),
+                    what: "its copy was not complete".to_owned(),
+                });
+            }
+            let places = match state.selection.split {
+                Some(_) => databases.iter().map(|database| copy.name.within(database)).collect(),
+                None => vec![copy.name.clone()],
+            };
+            for place in places {
+                let defects = self.limit(&copy, &place).await?.into_iter();
+                incomplete.extend(defects.map(|what| Finding { name: place.to_string(), what }));
+            }
         }
-        Ok((self.state().await?, incomplete))
+        Ok((state, incomplete))
     }
 
-    /// Returns what is wrong with the copy.
-    async fn limit(&self, copy: &Copy) -> Result<Vec<String>, Error> {
+    /// Gives the collection `name` the limits of a copy, and returns what is wrong with it.
+    async fn limit(&self, copy: &Copy, name: &Namespace) -> Result<Vec<String>, Error> {
         let mut defects = Vec::new();
-        if copy.stage != Stage::Complete {
-            defects.push("its copy was not complete".to_owned());
-        }
         for change in copy.limits.iter().flatten() {
-            let modified = self.modify(&copy.name, change.clone()).await;
+            let modified = self.modify(name, change.clone()).await;
             if unless(&[ErrorCode::NamespaceNotFound, ErrorCode::IndexNotFound], modified)?.is_none() {
                 defects.push("it lacks an index by which documents expire".to_owned());
             }
         }
-        let definition = self.definition(&copy.name).await?.unwrap_or_default();
+        let definition = self.definition(name).await?.unwrap_or_default();
         for (name, index) in &definition.indexes {
             if index.contains_key("prepareUnique") {
                 defects.push(format!("its index {name} refuses new duplicates, but may have old ones"));

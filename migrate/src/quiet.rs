@@ -8,6 +8,7 @@ use tokio::time::sleep;
 
 use crate::catalog::{Namespace, Selection};
 use crate::changes::{self, Operation, Subject};
+use crate::documents::Key;
 use crate::server::Time;
 use crate::{Error, Migration, Server};
 
@@ -97,14 +98,27 @@ impl Migration {
     }
 
     pub(crate) async fn require_quiet(&self, since: Time) -> Result<(), Error> {
-        // Whether each has had only deletes.
-        let mut written = BTreeMap::new();
+        // Whether each has had only deletes. A split notes its documents, because those of other tenants may be written.
+        let mut written = BTreeMap::<Namespace, BTreeMap<Option<Key>, bool>>::new();
         let note = |change: changes::Change| {
-            *written.entry(change.name).or_insert(true) &=
-                matches!(change.subject, Subject::Document { operation: Operation::Delete, .. })
+            let (key, is_delete) = match change.subject {
+                Subject::Document { key, operation } => {
+                    (self.router.as_ref().map(|_| key), operation == Operation::Delete)
+                }
+                _ => (None, false),
+            };
+            *written.entry(change.name).or_default().entry(key).or_insert(true) &= is_delete;
         };
         changes::between(&self.source, &self.selection, [since, self.source.now().await?], note).await?;
-        for (name, only_deletes) in written {
+        self.load_places().await?;
+        for (name, mut subjects) in written {
+            if let Some(router) = &self.router {
+                let moving = self
+                    .moving_of(router, &name, &Vec::from_iter(subjects.keys().flatten().cloned()))
+                    .await?;
+                subjects.retain(|key, _| key.as_ref().is_none_or(|key| moving.contains(key)));
+            }
+            let Some(only_deletes) = subjects.into_values().min() else { continue };
             if !only_deletes
                 || !self.source.definition(&name).await?.is_some_and(|definition| definition.expires())
             {

@@ -55,6 +55,9 @@ impl Migration {
     /// Those on which a comparison relies.
     pub(crate) async fn require_rights(&self) -> Result<(), Error> {
         self.source.require_rights(self.selection.databases()).await?;
+        if let Some(router) = &self.router {
+            return self.target.require_rights(router.in_target().databases()).await;
+        }
         let copies = self.target.copies().await?;
         self.target.require_rights(copies.iter().map(|copy| copy.name.database.as_str()).collect()).await
     }

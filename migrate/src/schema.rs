@@ -20,6 +20,8 @@ const UNINDEXABLE: [ErrorCode; 6] = [
     ErrorCode::UnknownTextLanguage,
 ];
 
+/// In the order of the work that is left.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Outcome {
     Equal,
     /// An index waits for changes that remove its obstacle.

@@ -97,11 +97,11 @@ impl Target {
         // Also then: the target may have been upgraded since they were made.
         self.revoke_leases(owner).await?;
         if !checks_owner {
-            // Transactions that create it at the same time would conflict.
-            unless(
-                &[ErrorCode::NamespaceExists],
-                self.send(DATABASE, doc! { "create": self.copies_name() }).await,
-            )?;
+            // Transactions that create them at the same time would conflict.
+            let is_split = self.state().await?.selection.split.is_some();
+            for list in [self.copies_name()].into_iter().chain(is_split.then(|| self.places_name())) {
+                unless(&[ErrorCode::NamespaceExists], self.send(DATABASE, doc! { "create": list }).await)?;
+            }
         }
         let leases = (!checks_owner).then(|| Leases::new(owner));
         Ok(Fence {
@@ -133,6 +133,11 @@ impl Target {
             _ => self.outside_transaction(&fence, database, command).await?,
         };
         write_errors(&place, &reply)?.pop().map_or(Ok(()), |(_, error)| Err(error))
+    }
+
+    pub(crate) async fn create_collection(&self, name: &Namespace, options: &Document) -> Result<(), Error> {
+        let create = doc! { "create": &name.collection }.into_iter().chain(options.clone());
+        self.change(&name.database, create.collect()).await
     }
 
     pub(crate) async fn drop_collection(&self, name: &Namespace) -> Result<(), Error> {

@@ -14,6 +14,7 @@ use super::process::Process;
 use crate::catalog::{Namespace, Selection};
 use crate::error::unless;
 use crate::server::{SetName, Time};
+use crate::split::Router;
 use crate::{Error, Server};
 
 pub const DATABASE: &str = "coffer_migration";
@@ -44,6 +45,20 @@ pub struct State {
     pub ownership: Ownership,
 }
 
+impl State {
+    /// Why a collection that the target had before a split is not replaced, unless it may be.
+    pub fn refusal_to_replace(&self, name: &Namespace) -> Option<String> {
+        match self.finished.iter().find(|finished| finished.may_have_written(name)) {
+            Some(finished) => {
+                Some(format!("an earlier migration may have moved {name}: {}", finished.refusal(name)))
+            }
+            None => {
+                (!self.replaces).then(|| format!("the target already has {name}: replace it with --drop"))
+            }
+        }
+    }
+}
+
 /// Which process works on a migration.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -72,6 +87,22 @@ pub struct Finished {
 }
 
 impl Finished {
+    /// Whether it has moved all documents of a collection of its source.
+    pub fn has_moved(&self, name: &Namespace) -> bool {
+        self.selection.contains(name)
+            && self.selection.split.as_ref().is_none_or(|split| split.tenants.is_empty())
+    }
+
+    /// Whether a collection of the target can be one of its copies.
+    pub fn may_have_written(&self, name: &Namespace) -> bool {
+        match Router::new(&self.selection, &self.source, None, &[]) {
+            Ok(Some(router)) => {
+                router.fills(&name.database) && self.selection.contains(&name.within(&router.shared))
+            }
+            _ => self.selection.contains(name),
+        }
+    }
+
     /// Why a collection that it has moved is not written again.
     pub fn refusal(&self, name: &Namespace) -> String {
         format!(
@@ -105,9 +136,21 @@ pub struct Copy {
     /// the order of `_id`. An `_id` would be readable here without the key of the collection's tenant.
     #[serde(default)]
     pub copied: u64,
+    /// In a split: the database whose documents `copied` counts.
+    #[serde(default)]
+    pub counted_in: Option<String>,
     /// The arguments of `collMod` that give it the source's expiry and cap. The first release didn't save them.
     #[serde(default)]
     pub limits: Option<Vec<Document>>,
+}
+
+/// A database of the target that belongs to a split.
+#[derive(Serialize, Deserialize)]
+pub struct Place {
+    #[serde(rename = "_id")]
+    pub database: String,
+    /// Whether it has got all collections. Until then it has no document.
+    pub is_ready: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -204,8 +247,10 @@ impl Target {
         let owner = self.fence()?.owner;
         let record = doc! { "finished": serialize_to_bson(&finished)?, "owner": owner };
         self.progress.retry(async || self.update_owned(owner, record.clone()).await).await?;
-        // If it stays, no later migration reads it.
-        drop(self.send(DATABASE, doc! { "drop": self.copies_name() }).await);
+        // If they stay, no later migration reads them.
+        for list in [self.copies_name(), self.places_name()] {
+            drop(self.send(DATABASE, doc! { "drop": list }).await);
+        }
         Ok(())
     }
 
@@ -222,6 +267,28 @@ impl Target {
     pub(crate) async fn forget_copy(&self, name: &Namespace) -> Result<(), Error> {
         let delete = doc! { "q": { "_id": serialize_to_bson(name)? }, "limit": 1 };
         self.change(DATABASE, doc! { "delete": self.copies_name(), "deletes": [delete] }).await
+    }
+
+    pub(crate) async fn ready_places(&self) -> Result<Vec<String>, Error> {
+        let ready =
+            self.list(DATABASE, doc! { "find": self.places_name(), "filter": { "is_ready": true } }).await?;
+        ready.into_iter().map(|place| parse(place).map(|place: Place| place.database)).collect()
+    }
+
+    pub(crate) async fn has_place(&self, database: &str) -> Result<bool, Error> {
+        Ok(!self
+            .list(DATABASE, doc! { "find": self.places_name(), "filter": { "_id": database } })
+            .await?
+            .is_empty())
+    }
+
+    pub(crate) async fn save_place(&self, place: &Place) -> Result<(), Error> {
+        let save = doc! { "q": { "_id": &place.database }, "u": serialize_to_bson(place)?, "upsert": true };
+        self.change(DATABASE, doc! { "update": self.places_name(), "updates": [save] }).await
+    }
+
+    pub(super) fn places_name(&self) -> String {
+        format!("databases_{}", self.finished)
     }
 
     /// Each migration has its own list, or it could take what an earlier one has handed over for its own copies.

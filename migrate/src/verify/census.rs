@@ -10,6 +10,7 @@ use crate::changes::{self, Change};
 use crate::collections::in_parallel;
 use crate::definition::{Kind, whole};
 use crate::server::Time;
+use crate::split::Router;
 use crate::{Error, Migration, Server};
 
 /// The smallest collections are compared whole, as long as they stay below both together. Writers wait meanwhile.
@@ -52,9 +53,13 @@ impl Migration {
 
     async fn count(&self, names: Vec<Namespace>, is_exact: bool) -> Result<Counts, Error> {
         in_parallel(names, PARALLEL, async |name| {
-            let counts =
-                tokio::try_join!(self.source.count(&name, is_exact), self.target.count(&name, is_exact))?;
-            Ok((name, counts.into()))
+            // The numbers say nothing if some documents stay behind.
+            let is_comparable = self.router.as_ref().is_none_or(Router::moves_everything);
+            let places = self.places_of(&name).into_iter().filter(|_| is_comparable);
+            let in_target =
+                in_parallel(places, PARALLEL, async |place| self.target.count(&place, is_exact).await);
+            let (source, target) = tokio::try_join!(self.source.count(&name, is_exact), in_target)?;
+            Ok((name, [source, if is_comparable { target.iter().sum() } else { source }]))
         })
         .await
     }
@@ -75,7 +80,7 @@ impl Migration {
 }
 
 impl Server {
-    async fn count(&self, name: &Namespace, is_exact: bool) -> Result<u64, Error> {
+    pub(crate) async fn count(&self, name: &Namespace, is_exact: bool) -> Result<u64, Error> {
         let reply = if is_exact {
             let count = doc! { "aggregate": &name.collection, "pipeline": [{ "$count": "n" }], "cursor": {} };
             self.list(&name.database, count).await?.pop().unwrap_or_default()

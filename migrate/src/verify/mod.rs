@@ -6,6 +6,7 @@
 
 mod census;
 mod scan;
+mod split;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -14,12 +15,13 @@ use coffer_document::ErrorCode;
 use serde::Serialize;
 
 use self::scan::{Scan, describe};
-use crate::catalog::Namespace;
+use crate::catalog::{Catalog, Namespace};
 use crate::changes::{self, Change, Subject};
 use crate::definition::{Definition, Kind};
 use crate::documents::Key;
 use crate::error::unless;
 use crate::server::Time;
+use crate::split::Router;
 use crate::target::state::{self, State, Verified};
 use crate::users::{Account, TABLES};
 use crate::{Error, Migration, Pending, Phase};
@@ -49,6 +51,9 @@ pub struct Verification {
     pub pending: u64,
     /// Those of them that have no events.
     pub behind: Vec<Finding>,
+    /// In a split: for each collection, the documents among the compared ones that name no tenant.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub without_tenant: Vec<Finding>,
 }
 
 /// Something that differs.
@@ -88,6 +93,7 @@ impl Migration {
                     })
                     .await?;
                 result.documents = *documents.get_or_insert(result.documents);
+                result.without_tenant = self.without_tenant();
                 if !is_migrating
                     || result.differences > 0
                     || passes == MAX_PASSES
@@ -139,9 +145,16 @@ impl Migration {
     ) -> Result<Changed, Error> {
         let changed = std::cell::RefCell::new(Changed { whole, ..Changed::default() });
         let add = |change| changed.borrow_mut().add(change);
+        let in_target = self.router.as_ref().map_or_else(|| self.selection.clone(), Router::in_target);
+        let add_of_target = |change: Change| match &self.router {
+            None => add(change),
+            // Each new tenant would have all collections compared whole.
+            Some(router) if change.is_creation || !router.fills(&change.name.database) => {}
+            Some(router) => add(Change { name: change.name.within(&router.shared), ..change }),
+        };
         tokio::try_join!(
             changes::between(&self.source, &self.selection, [from.source, to.source], add),
-            changes::between(&self.target, &self.selection, [from.target, to.target], add),
+            changes::between(&self.target, &in_target, [from.target, to.target], add_of_target),
         )?;
         Ok(changed.into_inner())
     }
@@ -183,9 +196,9 @@ impl Pass<'_> {
     async fn run(&mut self) -> Result<(), Error> {
         let Migration { source, target, selection, .. } = self.migration;
         let mut databases = source.databases().await?;
-        databases.extend(target.copies().await?.into_iter().map(|copy| copy.name.database));
-        let (wanted, present) =
-            tokio::try_join!(source.catalog(&databases, selection), target.catalog(&databases, selection))?;
+        let copied = BTreeSet::from_iter(target.copies().await?.into_iter().map(|copy| copy.name));
+        databases.extend(copied.iter().map(|name| name.database.clone()));
+        let wanted = source.catalog(&databases, selection).await?;
         let mut total = 0;
         for (name, definition) in wanted.iter().filter(|_| self.changed.is_none()) {
             total += source.size(name, definition).await?.documents;
@@ -193,12 +206,9 @@ impl Pass<'_> {
         self.migration.report(|status| {
             (status.phase, status.documents, status.total_documents) = (Phase::Verifying, 0, total)
         });
-        for name in wanted.keys().chain(present.keys()).collect::<BTreeSet<_>>() {
-            match (wanted.get(name), present.get(name)) {
-                (Some(wanted), Some(present)) => self.collection(name, wanted, present).await?,
-                (None, _) if self.state.is_some_and(|state| state.foreign.contains(name)) => {}
-                (wanted, present) => self.suspect(name, None, describe(wanted.is_some(), present.is_some())),
-            }
+        match &self.migration.router {
+            Some(router) => self.split(router, &wanted, &copied).await?,
+            None => self.collections(&wanted, &target.catalog(&databases, selection).await?).await?,
         }
         for table in TABLES {
             for one in self.migration.accounts(table, self.state).await?.into_iter().filter(Account::differs)
@@ -211,6 +221,25 @@ impl Pass<'_> {
         self.judge().await
     }
 
+    async fn collections(&mut self, wanted: &Catalog, present: &Catalog) -> Result<(), Error> {
+        for name in wanted.keys().chain(present.keys()).collect::<BTreeSet<_>>() {
+            match (wanted.get(name), present.get(name)) {
+                (Some(wanted), Some(present)) => self.collection(name, wanted, present).await?,
+                (None, _) if self.state.is_some_and(|state| state.foreign.contains(name)) => {}
+                (wanted, present) => self.suspect(name, None, describe(wanted.is_some(), present.is_some())),
+            }
+        }
+        Ok(())
+    }
+
+    /// The documents of a collection that have changed since the earlier pass; `None` if all must be compared.
+    fn changed_keys(&mut self, name: &Namespace) -> Option<BTreeSet<Key>> {
+        let changed = self.changed.as_mut().filter(|changed| !changed.whole.contains(name))?;
+        let keys = changed.keys.remove(name).unwrap_or_default();
+        self.migration.report(|status| status.documents += keys.len() as u64);
+        Some(keys)
+    }
+
     async fn collection(
         &mut self,
         name: &Namespace,
@@ -221,7 +250,7 @@ impl Pass<'_> {
         if wanted.kind() != present.kind() || wanted.kind() == Kind::View {
             return Ok(());
         }
-        if wanted.kind() == Kind::TimeSeries || name.collection == "system.js" {
+        if !wanted.has_events(name) {
             if let Some(first) = self.migration.differing_spans(name, wanted).await?.first() {
                 let since =
                     first.start().try_to_rfc3339_string().ok().filter(|_| wanted.kind() == Kind::TimeSeries);
@@ -232,9 +261,7 @@ impl Pass<'_> {
                     }),
                 );
             }
-        } else if let Some(changed) = self.changed.as_mut().filter(|changed| !changed.whole.contains(name)) {
-            let keys = changed.keys.remove(name).unwrap_or_default();
-            self.migration.report(|status| status.documents += keys.len() as u64);
+        } else if let Some(keys) = self.changed_keys(name) {
             self.documents(name, keys).await?;
         } else {
             let mut scan = Scan::open(self.migration, name, wanted, self.after).await?;
@@ -246,13 +273,16 @@ impl Pass<'_> {
         Ok(())
     }
 
-    fn definition(&mut self, name: &Namespace, wanted: &Definition, present: &Definition) {
-        let differences = match self.state {
+    fn differences(&self, wanted: &Definition, present: &Definition) -> Vec<String> {
+        match self.state {
             Some(_) => wanted.without_limits().differences(&present.without_limits()),
             None => wanted.differences(present),
-        };
+        }
+    }
+
+    fn definition(&mut self, name: &Namespace, wanted: &Definition, present: &Definition) {
         let is_converting = present.indexes.values().any(|index| index.contains_key("prepareUnique"));
-        match differences.join("; ") {
+        match self.differences(wanted, present).join("; ") {
             none if none.is_empty() => {}
             what if is_converting || wanted.kind() != Kind::Collection => self.behind(name.to_string(), what),
             what => self.suspect(name, None, what),

@@ -104,6 +104,9 @@ impl Migration {
         mut keys: &[Key],
         after: Verified,
     ) -> Result<Vec<Suspect>, Error> {
+        if let Some(router) = &self.router {
+            return self.compare_split(router, name, keys, after).await;
+        }
         let mut suspects = Vec::new();
         while !keys.is_empty() {
             let (mut some, source) = self.source.fetch(name, &mut keys, after.source).await?;

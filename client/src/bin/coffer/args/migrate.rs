@@ -87,6 +87,15 @@ pub struct Sides {
     /// Leave out users and roles.
     #[arg(long)]
     pub skip_users: bool,
+    /// Split the collections of one database by this field, into a database for each tenant. Users and roles don't move.
+    #[arg(long, value_name = "FIELD", requires_all = ["into", "include"])]
+    pub split_by: Option<String>,
+    /// The name of a tenant's database, such as 't_{tenant}'.
+    #[arg(long, value_name = "NAME", requires = "split_by")]
+    pub into: Option<String>,
+    /// Move only the documents with this value in the field. Can be repeated.
+    #[arg(long, value_name = "VALUE", requires = "split_by")]
+    pub tenant: Vec<String>,
 }
 
 /// `coffer migrate run`.

@@ -4,7 +4,7 @@ mod progress;
 
 use coffer_migrate::{
     CheckOptions, Endpoint, Error, FinishOptions, Item, Migration, Promotion, RunOptions, Selection, Server,
-    Target, Verdict, Verification,
+    Split, Target, Verdict, Verification,
 };
 use serde_json::json;
 
@@ -118,10 +118,15 @@ fn target_endpoint(global: &Global, side: &TargetSide) -> Result<Endpoint, Failu
 }
 
 fn selection(sides: &Sides) -> Selection {
+    let tenants = sides.tenant.iter().cloned().collect();
+    let split =
+        sides.split_by.clone().zip(sides.into.clone()).map(|(field, into)| Split { field, into, tenants });
     Selection {
         include: sides.include.clone(),
         exclude: sides.exclude.clone(),
-        skips_users: sides.skip_users,
+        // Their roles name the shared database.
+        skips_users: sides.skip_users || split.is_some(),
+        split,
     }
 }
 
@@ -175,7 +180,8 @@ fn print_items(output: &mut Output, items: &[Item]) -> Result<(), Failure> {
 }
 
 fn print_verification(output: &mut Output, result: &Verification, conclusion: &str) -> Result<(), Failure> {
-    let mut lines: Vec<_> = result.named.iter().map(|one| format!("{}: {}", one.name, one.what)).collect();
+    let findings = result.without_tenant.iter().chain(&result.named);
+    let mut lines: Vec<_> = findings.map(|one| format!("{}: {}", one.name, one.what)).collect();
     lines.extend(
         result.behind.iter().map(|one| format!("{}: {}; `finish` brings it up to date", one.name, one.what)),
     );
