@@ -6,7 +6,8 @@
 # killed at the end, so that some of the data is only in the log. Its store has a full backup, an increment and their log.
 # If the release has transactions, both logs have one. If it has capped collections and images of events, it gets those too;
 # likewise views, time series, and text, geospatial and wildcard indexes, a custom role with what a dump brings, and a
-# tenant whose key has two versions, with a converted database.
+# tenant whose key has two versions, with a converted database. If it can erase tenants, it gets an erased one, and one with a
+# managed key.
 set -euo pipefail
 programs=$(realpath "$1")
 out=$2
@@ -113,6 +114,18 @@ if has_tenants; then
     while coffer --output json tenant show acme | grep -q '"converting": *true'; do sleep 0.2; done
     coffer tenant rotate acme
 fi
+if coffer tenant erase --help >/dev/null 2>&1; then
+    collections+=(t_managed.documents)
+    coffer tenant rule 't_{tenant}'
+    for name in managed erased; do coffer insert "t_$name.documents" '{"_id": 1}'; done
+    coffer tenant set managed --quota 1GiB
+    coffer backup flush
+    coffer tenant erase erased --after 0s --yes
+    coffer tenant receipt-key >"$work/receipt.pem"
+    until coffer tenant receipt erased >"$work/receipt" &&
+        coffer tenant verify-receipt "$work/receipt" --public-key "$work/receipt.pem"; do sleep 1; done
+    until coffer tenant show acme | grep 'former keys were destroyed'; do sleep 1; done
+fi
 coffer insert gone.documents '{"_id": 1}'
 coffer db drop gone --yes
 coffer keys rotate-master --wait
@@ -156,6 +169,7 @@ coffer backup pause
 mkdir -p "$out"
 [ ! -e "$work/dropped.jsonl" ] || cp "$work/dropped.jsonl" "$out/dropped.txt"
 [ ! -e "$work/answers.txt" ] || cp "$work/answers.txt" "$out"
+[ ! -e "$work/receipt.pem" ] || cp "$work/receipt.pem" "$out"
 for collection in "${collections[@]}"; do coffer export "$collection" "$out/$collection.jsonl"; done
 coffer --output json hash shop >"$out/hash.json"
 kill -KILL "$member"

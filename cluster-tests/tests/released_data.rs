@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use bson::{Timestamp, doc};
+use coffer_client::tenants::receipt;
 use coffer_cluster_tests::change_stream::{ChangeStream, Scope};
 use coffer_cluster_tests::files::{copy_folder, replace_folder};
 use coffer_cluster_tests::keystore_file::KeystoreFile;
@@ -106,6 +107,12 @@ async fn is_whole(cluster: &Cluster, release: &Path) -> anyhow::Result<()> {
             cluster.coffer(&["run-command", parts[0], parts[1]]).await?.succeeded()?.stdout.replace('\n', ""),
             parts[2]
         );
+    }
+    if let Ok(public_key) = fs::read_to_string(release.join("receipt.pem")) {
+        let late = cluster.coffer(&["insert", "t_erased.documents", "{}"]).await?;
+        ensure!(late.status != 0 && late.stderr.contains("was erased"), "{late:?}");
+        let file = cluster.coffer(&["tenant", "receipt", "erased"]).await?.succeeded()?.stdout;
+        ensure!(receipt::verify(&file, &public_key)?.is_some(), "another key has signed the receipt");
     }
     if release.join("shop.watched.jsonl").exists() {
         has_its_events(cluster).await?;

@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use bson::doc;
-use coffer_client::tenants::CreateTenantRequest;
+use coffer_client::tenants::{CreateTenantRequest, receipt};
 use coffer_cluster_tests::kms::{KeyServer, log_in_to};
 use coffer_keyring::kms::Region;
 use futures::future::try_join_all;
@@ -102,6 +102,67 @@ async fn a_tenant_is_added_moved_revoked_and_removed_and_no_database_is_named_in
     assert!(!activity.text.contains("merger"), "{}", activity.text);
     admin.stop().await?;
     cluster.finish_expecting(&["tenant_revoked"])
+}
+
+#[tokio::test]
+async fn a_tenant_signs_up_is_limited_restored_and_erased_and_its_link_gives_the_receipt() -> Result<()> {
+    let cluster = lone_member("admin-tenant-life").start().await?;
+    let mut admin = Admin::start(&cluster).await?;
+    let (group, owner, client) = (admin.project("Shop").await?, admin.owner.clone(), cluster.client()?);
+    admin.adopt(&group, "orders", &cluster.endpoints()).await?;
+    let base = format!("/api/coffer/v1{group}/clusters/orders");
+    let at = |rest: &str| format!("{base}/tenants/acme{rest}");
+    let insert = async |database: &str| client.database(database).collection("c").insert_one(doc! {}).await;
+
+    let policy = format!("{base}/tenantPolicy");
+    assert_eq!(owner.send("PUT", &policy, json!({ "rule": "t_*" })).await?.outcome(), "409 CLUSTER_REFUSED");
+    owner.ok("PUT", &policy, json!({ "rule": "t_{tenant}" })).await?;
+    for database in ["t_acme", "acme_labs"] {
+        insert(database).await?;
+    }
+    assert_eq!(owner.get(&at("")).await?.json()["key"], "managed");
+    let matches =
+        owner.ok("POST", &format!("{base}/tenantMatches"), json!({ "databasePatterns": ["acme_*"] })).await?;
+    assert_eq!(matches["databases"], json!(["acme_labs"]));
+    let changed = owner.ok("PATCH", &at(""), json!({ "suspended": true, "quotaBytes": 1 << 30 })).await?;
+    assert!(changed["quotaBytes"] == 1 << 30 && insert("t_acme").await.is_err(), "{changed}");
+    owner.ok("PATCH", &at(""), json!({ "suspended": false })).await?;
+
+    let store = cluster.folder().join("store");
+    std::fs::create_dir(&store)?;
+    cluster.coffer(&["backup", "set", "--to", &store.display().to_string()]).await?.succeeded()?;
+    cluster.coffer(&["backup", "now"]).await?.succeeded()?;
+    let moment = client.backups().ship_log().await?.shipped_index;
+    insert("t_acme").await?;
+    assert_eq!(owner.send("POST", &at("/restores"), json!({ "logIndex": moment })).await?.status, 202);
+    let restored =
+        owner.until(&at(""), |reply| reply.json()["restore"]["finished"].is_string()).await?.json();
+    assert_eq!((&restored["restore"]["failure"], &restored["restore"]["documents"]), (&json!(""), &json!(1)));
+
+    let link = text(&owner.ok("POST", &at("/link"), json!({})).await?["url"]).replace(&owner.origin(), "");
+    let public_key = text(&owner.get(&policy).await?.json()["receiptPublicKey"]);
+    let stranger = admin.anonymous.clone();
+    assert!(stranger.get(&link).await?.text.contains(public_key.lines().nth(1).unwrap_or("no key")));
+    let is_complete = |reply: &Reply| {
+        receipt::verify(&reply.text, &public_key).is_ok_and(|signed| signed.unwrap()["complete"] == true)
+    };
+    owner.ok("PUT", &at("/erasure"), json!({})).await?;
+    let waiting = owner.get(&at("/receipt")).await?;
+    assert!(waiting.text.contains("can be cancelled") && !is_complete(&waiting), "{}", waiting.text);
+    assert_eq!(owner.send("DELETE", &at("/erasure"), "").await?.status, 204);
+    insert("t_acme").await?;
+    owner.ok("PUT", &at("/erasure"), json!({ "waitSeconds": 0 })).await?;
+    let download = link.replace("/tenant", "/tenant/receipt");
+    stranger.until(&download, is_complete).await?;
+
+    // The next tenant of this name is somebody else, whom the old link must not show.
+    owner.ok("POST", &at("/release"), json!({})).await?;
+    insert("t_acme").await?;
+    assert!(is_complete(&stranger.get(&download).await?));
+    assert!(!stranger.get(&link).await?.text.contains("Open"));
+    assert_ne!(owner.get(&at("/receipt")).await?.status, 200);
+    admin.stop().await?;
+    cluster.finish()
 }
 
 /// The text of the first element that begins with `start` and ends before `end`.

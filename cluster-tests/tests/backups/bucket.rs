@@ -249,6 +249,6 @@ async fn the_receipt_for_an_erasure_says_until_when_backups_are_locked() -> anyh
     set(&cluster, &["--lock", "compliance"]).await?;
     idle(&cluster).await?;
     run(&cluster, &["tenant", "erase", "acme", "--after", "0s", "--yes"]).await?;
-    crate::tenants::erasure::until_only_pending(&cluster, "acme", "locked until").await?;
+    crate::tenants::erasure::until_pending(&cluster, "acme", "locked until").await?;
     finish(cluster, &[])
 }

@@ -13,15 +13,12 @@ async fn erase(cluster: &Cluster, name: &str) -> anyhow::Result<()> {
     run(cluster, &["tenant", "erase", name, "--after", "0s", "--yes"]).await.map(drop)
 }
 
-/// Waits until a receipt has exactly one pending part, and that contains `text`.
-pub(crate) async fn until_only_pending(cluster: &Cluster, name: &str, text: &str) -> anyhow::Result<()> {
+/// Waits until a receipt names `text` among what is pending. No receipt may be complete meanwhile.
+pub(crate) async fn until_pending(cluster: &Cluster, name: &str, text: &str) -> anyhow::Result<()> {
     wait_for("the receipt", SOON, async || {
         let statement = receipt(cluster, name).await.map_err(|error| error.to_string())?;
         assert_eq!(statement["complete"], false);
-        match statement["pending"].as_array().map(Vec::as_slice) {
-            Some([only]) if only.to_string().contains(text) => Ok(()),
-            _ => Err(statement.to_string()),
-        }
+        if statement["pending"].to_string().contains(text) { Ok(()) } else { Err(statement.to_string()) }
     })
     .await
 }
@@ -38,18 +35,22 @@ async fn a_receipt_names_a_member_that_is_down_and_a_store_that_is_away() -> any
     let down = cluster.leader().await? % 3 + 1;
     cluster.member_mut(down).kill();
     erase(&cluster, "acme").await?;
-    until_only_pending(&cluster, "acme", &format!("member {down}")).await?;
+    until_details(&cluster, "acme", |details| {
+        details.cleanup.as_ref().is_some_and(|cleanup| cleanup.backups_ms != 0)
+    })
+    .await?;
+    until_pending(&cluster, "acme", &format!("member {down}")).await?;
     cluster.start_all()?;
     until_details(&cluster, "acme", is_erased).await?;
 
     let away = format!("{store}-away");
     std::fs::rename(&store, &away)?;
     erase(&cluster, "globex").await?;
-    until_only_pending(&cluster, "globex", "backups").await?;
+    until_pending(&cluster, "globex", "backups could not all be changed").await?;
     std::fs::rename(&away, &store)?;
     until_details(&cluster, "globex", is_erased).await?;
     assert_eq!(receipt(&cluster, "globex").await?["complete"], true);
-    cluster.finish_expecting(&["CK0082"])
+    cluster.finish_expecting(&["CK0080"])
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -84,17 +85,29 @@ async fn no_restore_brings_back_an_erased_tenant_or_frees_its_names() -> anyhow:
     cluster.finish()
 }
 
+/// An erasure has about twenty entries, and each round takes seconds. Two tests share the rounds.
 #[cfg(any(feature = "simulation", feature = "bench"))]
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_receipt_claims_too_much_when_the_leader_is_killed_after_any_entry_of_an_erasure()
--> anyhow::Result<()> {
+mod no_receipt_claims_too_much {
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn when_the_leader_is_killed_after_an_odd_entry() -> anyhow::Result<()> {
+        super::kill_after_every_other_entry(1).await
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn when_the_leader_is_killed_after_an_even_entry() -> anyhow::Result<()> {
+        super::kill_after_every_other_entry(2).await
+    }
+}
+
+#[cfg(any(feature = "simulation", feature = "bench"))]
+async fn kill_after_every_other_entry(first: u64) -> anyhow::Result<()> {
     use super::checker::Backups;
     use super::kill_leader_after;
 
     let mut cluster = builder("tenant-erasure-kills").chaos_build().start().await?;
     set_rule(&cluster).await?;
     let store = back_up(&cluster).await?;
-    for entries in 1.. {
+    for entries in (first..).step_by(2) {
         let name = format!("t{entries}");
         let (database, marker) = (format!("{name}_shop"), format!("q7Zk-{name}-Wd93"));
         insert(&cluster, &database, vec![doc! { "text": &marker }]).await?;

@@ -1,8 +1,9 @@
-//! What a tenant may do: its login, its quota and its suspension.
+//! What a tenant may do: its sign-up, its login, its quota and its suspension.
 
 use bson::{Binary, doc};
 use coffer_client::tenants::{is_erased, total_usage};
 use coffer_cluster_tests::wait_for;
+use futures::future::try_join_all;
 use rand::RngExt;
 
 use super::{OVER_QUOTA, SOON, SUSPENDED, builder, command, count, insert, run, set_rule, until_details};
@@ -39,6 +40,12 @@ async fn a_login_covers_exactly_its_tenant_and_never_the_next_holder_of_the_name
         assert_eq!(may_write("ada", database).await?, is_allowed, "{database}");
     }
 
+    let ada = cluster.cli().env("COFFER_USER", "ada").env("COFFER_PASSWORD", PASSWORD);
+    for (tenant, status) in [("acme", 0), ("globex", 1)] {
+        let file = cluster.folder().join(tenant).display().to_string();
+        ada.run(&["tenant", "export", tenant, &file]).await?.ended_with(status)?;
+    }
+
     run(&cluster, &["tenant", "erase", "acme", "--after", "0s", "--yes"]).await?;
     until_details(&cluster, "acme", is_erased).await?;
     run(&cluster, &["tenant", "release", "acme", "--yes"]).await?;
@@ -50,6 +57,17 @@ async fn a_login_covers_exactly_its_tenant_and_never_the_next_holder_of_the_name
     run(&cluster, &["tenant", "create", "next", "--managed", "--databases", "globex_*"]).await?;
     insert(&cluster, "globex_shop", vec![doc! {}]).await?;
     assert!(!may_write("bob", "globex_shop").await?);
+    cluster.finish()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn all_first_writes_of_tenants_succeed_when_they_come_at_once() -> anyhow::Result<()> {
+    let cluster = builder("tenant-sign-ups").start().await?;
+    set_rule(&cluster).await?;
+    let databases = Vec::from_iter((0..24).map(|number| format!("t{}_{}", number % 4, number % 3)));
+    try_join_all(databases.iter().map(|database| insert(&cluster, database, vec![doc! {}]))).await?;
+    let tenants = cluster.client()?.tenants().list("").await?;
+    assert_eq!(Vec::from_iter(tenants.iter().map(|tenant| tenant.databases.len())), [3; 4]);
     cluster.finish()
 }
 

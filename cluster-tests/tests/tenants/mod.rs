@@ -197,7 +197,9 @@ async fn kill_leader_after(
     run(cluster, begin).await?;
     let was_over = tokio::select! {
         reached = async {
-            while applied().await? < goal {}
+            while applied().await? < goal {
+                tokio::time::sleep(Duration::from_millis(2)).await;
+            }
             anyhow::Ok(false)
         } => reached?,
         over = wait_for("the end", SOON, async || {

@@ -71,7 +71,12 @@ async fn a_tenant_with_a_single_name_goes_back_and_forth_and_returns_after_its_r
     assert!(again.stderr.contains("choose another suffix"), "{again:?}");
     run(&cluster, &["db", "drop", "acme~restored", "--yes"]).await?;
 
+    // Neither keeps a restore out.
+    run(&cluster, &["tenant", "set", "acme", "--quota", "1B"]).await?;
+    run(&cluster, &["tenant", "suspend", "acme"]).await?;
     let restored = cluster.cli().json(&["tenant", "restore", "acme", "--at", &good, "--yes"]).await?;
+    run(&cluster, &["tenant", "resume", "acme"]).await?;
+    run(&cluster, &["tenant", "set", "acme", "--quota", "none"]).await?;
     assert_eq!(state("acme").await?, (Ok(2), good_schema));
     for (collection, documents) in [("odd", 1), ("readings", 1)] {
         assert_eq!(command(&cluster, "acme", doc! { "count": collection }).await?.get_i32("n")?, documents);

@@ -87,7 +87,11 @@ pub fn read_roles(
 ) -> Result<Option<Vec<GrantedRole>>, Refusal> {
     let granted = |(database, role): (&str, &str)| {
         if coffer_access::scoped_tenant(database).is_none() {
-            validate_names(database, None)?;
+            validate_names(database, None).map_err(|refusal| match database.contains('*') {
+                true => Refusal::from(refusal)
+                    .within(format_args!("for all databases of a tenant, write tenant/NAME")),
+                false => refusal.into(),
+            })?;
         }
         Ok(GrantedRole { role: role.to_owned(), database: database.to_owned() })
     };

@@ -42,6 +42,8 @@ struct SentView {
 pub struct SendingGuard {
     sending: Sending,
     number: u64,
+    /// How long the log is kept after that.
+    afterwards: Duration,
 }
 
 impl Sending {
@@ -51,7 +53,14 @@ impl Sending {
         let number = sent.next_number;
         sent.next_number += 1;
         sent.views.insert(number, SentView { index, bytes: 0, progressed: None, until: None });
-        SendingGuard { sending: self.clone(), number }
+        SendingGuard { sending: self.clone(), number, afterwards: AFTERWARDS }
+    }
+
+    /// Keeps the entries after this index for work on this member, and no longer than the guard.
+    pub fn keep_log(&self, index: u64) -> SendingGuard {
+        let mut guard = self.begin(index);
+        guard.afterwards = Duration::ZERO;
+        guard
     }
 
     /// The lowest index of all views being sent.
@@ -112,7 +121,7 @@ impl SendingGuard {
 impl Drop for SendingGuard {
     fn drop(&mut self) {
         if let Some(view) = self.sending.0.lock().views.get_mut(&self.number) {
-            view.until = Some(Instant::now() + AFTERWARDS);
+            view.until = Some(Instant::now() + self.afterwards);
         }
     }
 }
@@ -152,6 +161,15 @@ mod tests {
         assert_eq!(sending.lowest(), Some(10));
         drop(second);
         assert_eq!(sending.lowest(), Some(10));
+    }
+
+    #[test]
+    fn work_on_this_member_keeps_the_log_only_while_it_runs() {
+        let sending = Sending::default();
+        let kept = sending.keep_log(10);
+        assert_eq!(sending.lowest(), Some(10));
+        drop(kept);
+        assert_eq!(sending.lowest(), None);
     }
 
     #[test]

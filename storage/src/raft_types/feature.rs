@@ -8,7 +8,7 @@ use crate::error::StorageError;
 pub const FEATURE: u32 = 13;
 
 /// Before a feature version: the id of the parameter which records that all members know it.
-pub(crate) const RECORD_PREFIX: &str = "featureVersion.";
+const RECORD_PREFIX: &str = "featureVersion.";
 
 /// Something that older programs would refuse, or do differently.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -144,6 +144,11 @@ impl Features {
     /// The id of the parameter which records that all members have them; `None` if they have no parameters.
     pub fn record_id(self) -> Option<String> {
         self.has(Feature::Transactions).then(|| format!("{RECORD_PREFIX}{}", self.0))
+    }
+
+    /// The ids of the parameters that each record that all members know `feature`. A new replica set has only that of its own version.
+    pub(crate) fn record_ids_with(feature: Feature) -> impl Iterator<Item = String> {
+        (feature.since()..=FEATURE).filter_map(|version| Self(version).record_id())
     }
 
     /// Those that the parameter `id` records, if it is such a one.

@@ -13,7 +13,6 @@ pub mod wire;
 mod write_answer;
 
 pub(crate) use chain::{Chain, Link, Position};
-pub(crate) use feature::RECORD_PREFIX as FEATURE_RECORD_PREFIX;
 pub use feature::{FEATURE, Feature, Features};
 pub use proposal::{Outcome, Proposal};
 pub use types::{Entry, LeaderId, LogId, Membership, Node, SnapshotMeta, StoredMembership, TypeConfig, Vote};

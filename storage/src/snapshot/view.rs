@@ -94,7 +94,7 @@ impl PinnedDatabases {
         let engine = self.engine.upgrade().ok_or(StorageError::Closed)?;
         let databases = engine.databases();
         let through = databases.published_index();
-        let _kept_log = self.sending.begin(through);
+        let _kept_log = self.sending.keep_log(through);
         let mut images = Images::begin(databases, &databases.slots(), through)?;
         let view = {
             let _between_entries = databases.apply_turn();

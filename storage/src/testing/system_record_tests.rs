@@ -101,7 +101,7 @@ fn limits_hold_and_a_full_store_still_takes_changes() {
         put_system(kind, "x", 0, &over),
         put_system(kind, &"i".repeat(257), 0, b""),
         PutSystemRecord { kind: 0, ..put_system(kind, "x", 0, b"") },
-        PutSystemRecord { kind: 11, ..put_system(kind, "x", 0, b"") },
+        PutSystemRecord { kind: 12, ..put_system(kind, "x", 0, b"") },
         PutSystemRecord { remove: true, ..put_system(kind, "x", 0, b"1") },
     ] {
         assert_eq!(code_name(&put(&mut node, wrong)), "BadValue");

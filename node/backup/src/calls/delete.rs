@@ -53,22 +53,44 @@ pub async fn delete(
             "a member of this replica set runs an older version that can't delete backups: upgrade all members first",
         ));
     }
-    let turn = take_turn(backups, deadline).await?;
-    let before = record::latest(&serving).await?;
-    require_store(&before)?;
-    if target == Target::Unencrypted(true) {
-        check_replaced(&before, is_encrypted(&serving)?)?;
-    }
-    let (shared, read) = (backups.clone(), before.clone());
-    let (order, turn) = blocking(move || Ok((plan(&read, shared.catalog(&read)?, target)?, turn))).await?;
-    let (_, ids) = edit(&serving, |record| enter(record, &before, &order)).await?;
-    drop(turn);
+    let (order, ids) = loop {
+        if let Some(entered) = plan_and_enter(backups, &serving, target, deadline).await? {
+            break entered;
+        }
+    };
     for deletion in &order.deletions {
         backups.audit(format!("ordered the deletion of {}", deletions::describe(deletion)));
     }
     // The client must get the answer before its own time is over.
     drop(timeout(PATIENCE.min(deadline.left() / 2), wait_ended(&serving, &ids)).await);
     answer(&record::read(&serving.engine)?, &ids, order.warnings)
+}
+
+/// Returns the order, and the ids of its deletions. `None` if a backup was completed meanwhile, which outdates the plan.
+async fn plan_and_enter(
+    backups: &Arc<Backups>,
+    serving: &Arc<Serving>,
+    target: Target,
+    deadline: &Deadline,
+) -> Result<Option<(Order, Vec<u64>)>> {
+    let turn = take_turn(backups, deadline).await?;
+    let before = record::latest(serving).await?;
+    require_store(&before)?;
+    if target == Target::Unencrypted(true) {
+        check_replaced(&before, is_encrypted(serving)?)?;
+    }
+    let (shared, read) = (backups.clone(), before.clone());
+    let (order, _turn) = blocking(move || Ok((plan(&read, shared.catalog(&read)?, target)?, turn))).await?;
+    match edit(serving, |record| enter(record, &before, &order)).await {
+        Err(_) if !deadline.is_over() && has_newer_backup(&record::read(&serving.engine)?, &before) => {
+            Ok(None)
+        }
+        entered => Ok(Some((order, entered?.1))),
+    }
+}
+
+fn has_newer_backup(record: &BackupRecord, before: &BackupRecord) -> bool {
+    record.newest.as_ref().map(|one| one.id) > before.newest.as_ref().map(|one| one.id)
 }
 
 /// Getting rid of plain text must not leave the replica set without a backup by surprise.

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use coffer_archive::{ArchiveError, Target};
 use coffer_commands::tenants::await_opening;
+use coffer_keyring::TenantId;
 use coffer_keys::tenants::{claim_names, drop_databases, mark_removed, no_tenant, require_encryption, store};
 use coffer_proto::internal::v1::{TenantRecord, TenantRestoreJob};
 use coffer_proto::v1::{RestoreTenantRequest, TenantRestore};
@@ -138,6 +139,7 @@ impl<'a> Attempt<'a> {
         check_state(&tenant)?;
         self.ship_log(&tenant).await?;
         let tenant = self.bring_back(tenant).await?;
+        let _waiver = self.serving.engine.tenants().waive_quota(TenantId(tenant.id));
         // The receiver goes with this future, which ends the threads.
         let (send, mut pieces) = mpsc::channel(2);
         let (backups, serving, own, watched) =

@@ -288,10 +288,15 @@ impl Write {
     }
 
     /// Creates the database with this name if it doesn't exist, unless another name differs only in case.
-    ///
+    pub(super) async fn new_database(&mut self, name: &str) -> Result<DatabaseId, ServiceError> {
+        let id = self.propose_database(name).await?;
+        // The database of a tenant that has signed up just now may be there before this member has taken the tenant's key.
+        self.wake(name).await.map(|()| id)
+    }
+
     /// Members apply the command regardless of other names, as older versions do, so the leader must check: one
     /// creation at a time, after applying all earlier entries, and within the same term.
-    pub(super) async fn new_database(&mut self, name: &str) -> Result<DatabaseId, ServiceError> {
+    async fn propose_database(&mut self, name: &str) -> Result<DatabaseId, ServiceError> {
         self.commands.refuse_dropped()?;
         let turn = timeout_at(self.deadline.at(), self.new_databases.clone().lock_owned());
         let turn = turn.await.map_err(|_| {
@@ -313,9 +318,7 @@ impl Write {
             return Err(Refusal::new(ErrorCode::DatabaseDifferCase, message).into());
         }
         self.serving.engine.databases().space().check_growth()?;
-        if Box::pin(coffer_keys::tenants::sign_up(&self.keys, &self.serving, name)).await? {
-            self.wake(name).await?;
-        }
+        Box::pin(coffer_keys::tenants::sign_up(&self.keys, &self.serving, name)).await?;
         if !self.is_restore {
             self.serving.engine.tenants().check_admitted(name)?;
         }

@@ -119,18 +119,18 @@ impl NewTenant {
     }
 }
 
-/// Creates the tenant of a new database if the rule asks for one, and returns whether it did. The caller leads, has applied all
+/// Creates the tenant of a new database if the rule asks for one. The caller leads, has applied all
 /// acknowledged entries, and keeps other databases from being created meanwhile.
 ///
 /// # Errors
 /// The name falls under the rule, but its tenant can't be created. The database must not be created either then.
-pub async fn sign_up(keys: &Keys, serving: &Serving, database: &str) -> Result<bool, ServiceError> {
+pub async fn sign_up(keys: &Keys, serving: &Serving, database: &str) -> Result<(), ServiceError> {
     let text = policy::read(serving)?.0.rule;
     let Some((name, pattern)) = Rule::parse(&text).ok().and_then(|rule| rule.tenant_of(database)) else {
-        return Ok(false);
+        return Ok(());
     };
     if store::read(serving)?.owner(database).is_some() {
-        return Ok(false);
+        return Ok(());
     }
     let context = format!("by the rule {text}, the database {database} needs the tenant {name}");
     let patterns = check::name(&name)
@@ -155,7 +155,7 @@ pub async fn sign_up(keys: &Keys, serving: &Serving, database: &str) -> Result<b
     );
     tenant.store(keys, serving, &taken).await?;
     store::audit(keys, &name, "created by the rule, under a managed key");
-    Ok(true)
+    Ok(())
 }
 
 /// Checks that this replica set can have new tenants that need `feature`.

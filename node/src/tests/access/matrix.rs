@@ -89,11 +89,12 @@ async fn over_grpc(visitor: Visitor, login: Option<(&str, &str)>) -> Calls {
         return passed;
     }
     for path in paths() {
-        // These services have their database in field 1. The others can't decode a float there, so they do no harm.
-        let passes = match path.contains("Documents/") || path.contains("ChangeStreams/") {
-            true => grpc.passes(&path, "shop".to_owned()).await,
-            false => grpc.passes(&path, 1.0_f32).await,
-        };
+        // These calls have their database or tenant in field 1. The others can't decode a float there, so they do no harm.
+        let passes =
+            match ["Documents/", "ChangeStreams/", "/ExportTenant"].iter().any(|part| path.contains(part)) {
+                true => grpc.passes(&path, "shop".to_owned()).await,
+                false => grpc.passes(&path, 1.0_f32).await,
+            };
         passed.extend(passes.then(|| call_name(&path).to_owned()));
     }
     for command in commands() {

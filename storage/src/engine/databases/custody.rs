@@ -52,6 +52,7 @@ pub struct Custody {
     /// Wakes the threads that wait for this tenant.
     changed: (Mutex<()>, Condvar),
     pub(super) measurement: Mutex<Option<Measurement>>,
+    pub(super) quota_waiver: Mutex<Weak<()>>,
 }
 
 /// What this member has of a tenant's key.
@@ -105,6 +106,7 @@ impl Custody {
             signals,
             changed: Default::default(),
             measurement: Mutex::default(),
+            quota_waiver: Mutex::default(),
         })
     }
 

@@ -36,7 +36,7 @@ pub use self::{
     names::DatabaseMap,
     note::note_of,
     parallel::{FEW, for_all},
-    quota::{check_quota, tenant_bytes},
+    quota::{QuotaWaiver, check_quota, tenant_bytes, waive_quota},
     signals::{Signals, TenantQueue},
     slot::{DatabaseSlot, LatePin},
     snapshot::ReadSnapshot,

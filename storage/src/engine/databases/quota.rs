@@ -1,6 +1,9 @@
 //! The storage quotas of tenants. Only the leader enforces them, by its own files.
 
-use std::time::{Duration, Instant};
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use coffer_document::{DocumentError, ErrorCode};
 use coffer_keyring::{DatabaseId, TenantId};
@@ -36,6 +39,19 @@ pub struct Compaction {
     rests_until: Instant,
 }
 
+/// While it exists, this member doesn't enforce a tenant's quota.
+#[derive(Debug)]
+pub struct QuotaWaiver {
+    _held: Arc<()>,
+}
+
+/// Replaces any earlier waiver for this tenant.
+pub fn waive_quota(databases: &Databases, tenant: TenantId) -> QuotaWaiver {
+    let held = Arc::new(());
+    *databases.custody(tenant).quota_waiver.lock() = Arc::downgrade(&held);
+    QuotaWaiver { _held: held }
+}
+
 /// About how many bytes the documents and indexes of a tenant take on this member. Opens no database.
 pub fn tenant_bytes(databases: &Databases, tenant: TenantId) -> u64 {
     let slots = databases.map().of_tenant(tenant);
@@ -57,6 +73,9 @@ fn bytes_of(databases: &Databases, slot: &DatabaseSlot) -> u64 {
 pub fn check_quota(databases: &Databases, database: DatabaseId) -> Result<(), StorageError> {
     let Ok(slot) = databases.map().get(database) else { return Ok(()) };
     let Some(custody) = slot.lock().map(|lock| &lock.custody) else { return Ok(()) };
+    if custody.quota_waiver.lock().strong_count() > 0 {
+        return Ok(());
+    }
     let known = custody.measurement.lock().clone().filter(|known| known.taken.elapsed() < MEASUREMENT_LIFE);
     let measurement = match known {
         Some(known) => known,

@@ -12,7 +12,7 @@ use crate::{
     },
     error::StorageError,
     instance::Key,
-    raft_types::{FEATURE_RECORD_PREFIX, Feature, Features, wire},
+    raft_types::{Feature, Features, wire},
 };
 
 /// Limit on a record's value in bytes: settings and reports of a replica set have a few KiB. It must be the same on all
@@ -85,10 +85,8 @@ fn is_full(admin: &State, kind: u32) -> Result<bool, StorageError> {
 
 /// Whether the log has recorded that all members know `feature`. Commands on system records don't say which version is in force.
 fn has_recorded(admin: &State, feature: Feature) -> Result<bool, StorageError> {
-    let kind = SystemKind::Parameter.number();
-    for item in admin.with_prefix(&Key::system(kind, FEATURE_RECORD_PREFIX)) {
-        let id = String::from_utf8_lossy(&item?.0[Key::system(kind, "").len()..]).into_owned();
-        if Features::of_record(&id).is_some_and(|recorded| recorded.has(feature)) {
+    for id in Features::record_ids_with(feature) {
+        if admin.get(&Key::system(SystemKind::Parameter.number(), &id))?.is_some() {
             return Ok(true);
         }
     }

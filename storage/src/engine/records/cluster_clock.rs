@@ -136,9 +136,12 @@ impl ClusterClock {
 }
 
 fn all_members_tick(admin: &DatabaseInstance, command: &Command) -> Result<bool, StorageError> {
-    let record = Features::of(Feature::ClusterClock.since()).record_id().unwrap_or_default();
-    Ok(Features::of(command.feature).has(Feature::ClusterClock)
-        || admin.get(&Key::system(SystemKind::Parameter.number(), &record))?.is_some())
+    for id in Features::record_ids_with(Feature::ClusterClock) {
+        if admin.get(&Key::system(SystemKind::Parameter.number(), &id))?.is_some() {
+            return Ok(true);
+        }
+    }
+    Ok(Features::of(command.feature).has(Feature::ClusterClock))
 }
 
 /// The last stored tick up to `index`, and the index of the next one if that is stored.

@@ -16,7 +16,7 @@ use tokio::sync::watch;
 pub use self::status::TenantStatus;
 use super::{
     apply::Applier,
-    databases::{DatabaseSlot, Databases, Lock, OPENING_LIMIT, TenantQueue},
+    databases::{DatabaseSlot, Databases, Lock, OPENING_LIMIT, QuotaWaiver, TenantQueue, waive_quota},
     keys::StorageKeys,
     system::SystemRecords,
     transaction::TransactionManager,
@@ -271,6 +271,11 @@ impl Tenants {
     /// Has this member, when it leads, refuse a tenant's writes, or take them again.
     pub fn refuse_writes(&self, tenant: TenantId, refusal: Option<DocumentError>) {
         self.databases.custody(tenant).refuse_writes(refusal);
+    }
+
+    /// Lets a tenant exceed its quota for a while. During a restore it has its data twice.
+    pub fn waive_quota(&self, tenant: TenantId) -> QuotaWaiver {
+        waive_quota(&self.databases, tenant)
     }
 
     /// The number of databases whose stored backlog this member has yet to apply, as after a copy. Those of tenants that are
