@@ -175,6 +175,8 @@ coffer --output json hash shop >"$out/hash.json"
 kill -KILL "$member"
 wait "$member" 2>/dev/null || true
 member=
+# A member makes its ballast anew.
+rm -f "$work/data/ballast"
 cp -r "$work/data" "$out/data"
 cp -r "$work/kms" "$work/store" "$out"
 du -sh "$out"
