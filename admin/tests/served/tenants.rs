@@ -153,7 +153,8 @@ async fn a_tenant_signs_up_is_limited_restored_and_erased_and_its_link_gives_the
     insert("t_acme").await?;
     owner.ok("PUT", &at("/erasure"), json!({ "waitSeconds": 0 })).await?;
     let download = link.replace("/tenant", "/tenant/receipt");
-    stranger.until(&download, is_complete).await?;
+    owner.until(&at("/receipt"), is_complete).await?;
+    assert!(is_complete(&stranger.get(&download).await?));
 
     // The next tenant of this name is somebody else, whom the old link must not show.
     owner.ok("POST", &at("/release"), json!({})).await?;

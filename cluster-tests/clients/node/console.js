@@ -382,6 +382,44 @@ async function tenants() {
   await fill("Type its name", "acme");
   await press("Remove tenant");
   await see("This cluster has no tenants");
+  await managedTenant();
+}
+
+async function managedTenant() {
+  await follow("Tenants");
+  await fill("Rule", "t_{tenant}");
+  await press("Save rule");
+  await see("The rule was set");
+  await fill("Name of the tenant", "globex");
+  await fill("Its databases", "globex");
+  await (await reveal(page.getByLabel("Use a managed key"))).check();
+  await press("Add tenant");
+  await fill("Storage quota", "10 GiB");
+  await press("Save tenant");
+  await press("Suspend tenant");
+  await see("The tenant is suspended");
+  await press("Resume tenant");
+  await press("Make a link");
+  const [project, link] = [page.url(), await shown("Link")];
+  await inspect("tenant-managed");
+  await page.goto(link);
+  await see("You can replace it by a key in your own key service");
+  await inspect("tenant-own-managed");
+
+  await page.goto(project);
+  await fill("Days in which it can be cancelled", "0");
+  await fill("Type the tenant to erase", "globex");
+  await press("Erase tenant");
+  await see("The erasure was ordered");
+  await until(async () => (await page.goto(link), page.getByText("has erased your data").count()));
+  await inspect("tenant-own-erased");
+  await page.goto(project);
+  await press("Show the receipt");
+  assert.equal(JSON.parse(JSON.parse(await shown("Receipt")).statement).complete, true);
+  await inspect("tenant-erased");
+  await fill("Type the tenant to release", "globex");
+  await press("Release names");
+  await see("names are free");
 }
 
 browse((opened) => {
