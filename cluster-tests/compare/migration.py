@@ -89,6 +89,7 @@ def run(part: str, arguments: argparse.Namespace, directory: Path) -> None:
         back = there.reversed()
         if part == "dumps":
             dumps.there_and_back(tools, source, target, directory)
+            dumps.export_tenant(tools, programs, source, target, directory)
         elif part == "generated":
             generated.there_and_back(there, arguments.collections, arguments.seed)
         elif part == "schedules":

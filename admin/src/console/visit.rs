@@ -79,7 +79,13 @@ impl Done {
 
     /// Adds a value to copy, which is shown this once.
     pub fn with_value(mut self, label: &'static str, value: String) -> Self {
-        self.message.values.push((label, value));
+        self.message.is_shown_once = true;
+        self.with_text(label, value)
+    }
+
+    /// Adds a text to copy, which can be shown again.
+    pub fn with_text(mut self, label: &'static str, text: String) -> Self {
+        self.message.values.push((label, text));
         self
     }
 

@@ -84,6 +84,8 @@ pub struct Message {
     /// Errors in the words of a program, which are shown on demand.
     pub technical: Vec<String>,
     pub values: Vec<(&'static str, String)>,
+    /// Whether the values can't be shown again.
+    pub is_shown_once: bool,
 }
 
 impl HtmlSafe for Message {}
@@ -97,6 +99,7 @@ impl Message {
             lines: Vec::new(),
             technical: Vec::new(),
             values: Vec::new(),
+            is_shown_once: false,
         }
     }
 

@@ -130,9 +130,9 @@ pub fn opening_keys(tenant: &Tenant) -> Vec<OpeningKey> {
             of(None, "its databases and their backups, because its key is managed", None)
         }
         true => {
-            of(Some(&tenant.key), "its databases, and new backups; so does each replica of the key", None)
+            of(Some(&tenant.key), "its databases and their backups; so does each replica of the key", None)
         }
-        false => of(Some(&tenant.key), "its databases, and new backups", None),
+        false => of(Some(&tenant.key), "its databases and their backups", None),
     });
     let former = tenant.former_keys.iter().map(|one| {
         let opens = match has_replicas(&one.key) {

@@ -88,6 +88,26 @@ def there_and_back(tools: Tools, mongodb: ReplicaSet, coffer: ReplicaSet, direct
     _with_oplog(tools, mongodb, coffer, directory / "oplog")
 
 
+def export_tenant(tools: Tools, programs: Path, mongodb: ReplicaSet, coffer: ReplicaSet, directory: Path) -> None:
+    """`mongorestore` loads the export of a tenant into MongoDB, and back into Coffer."""
+
+    def data_of(side: ReplicaSet) -> dict[str, object]:
+        accounts = {one["_id"] for kind in ("users", "roles") for one in side.client.admin.system[kind].find()}
+        return {name: value for name, value in describe(side).items() if name not in accounts}
+
+    mongodb.clear()
+    coffer.clear()
+    coffer.as_project_owner(programs, "tenant", "create", "acme", "--managed", "--databases=shop,bank")
+    fill(coffer, ORDERS, SENSORS)
+    expected, archive = data_of(coffer), directory / "acme.archive"
+    coffer.as_project_owner(programs, "tenant", "export", "acme", archive)
+    coffer.clear()
+    for target in (mongodb, coffer):
+        tools.run("mongorestore", target, f"--archive={archive}")
+        check_equal(expected, data_of(target))
+    print(f"export of a tenant: {len(expected)} contents, options and indexes are equal", flush=True)
+
+
 def _allow_apply_ops(mongodb: ReplicaSet) -> None:
     admin = mongodb.client.admin
     admin.command(

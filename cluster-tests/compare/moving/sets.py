@@ -77,6 +77,13 @@ class ReplicaSet:
             connect=False,
         )
 
+    def as_project_owner(self, programs: Path, *arguments: object) -> str:
+        """Runs `coffer` with the operator's certificate, and the rights to manage and read tenants."""
+        login = [f"--ca-file={self.ca}", f"--certificate-file={self.directory}/certs/operator.pem"]
+        command = [programs / "coffer", f"--endpoint={self.hosts}", *login]
+        output(*command, "user", "grant", "CN=operator", "projectOwner", "readAnyDatabase")
+        return output(*command, *arguments)
+
     def kill_leader(self) -> None:
         """It is started again at once."""
         wait_for("a leader", lambda: self.client.admin.command("ping"))

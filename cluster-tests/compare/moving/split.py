@@ -18,7 +18,7 @@ from pymongo.errors import DuplicateKeyError
 
 from case import Document
 from moving.live import Migration
-from moving.sets import ReplicaSet, output, wait_for
+from moving.sets import ReplicaSet, wait_for
 
 SPLIT = ["--include=app", "--split-by=tenantId", "--into=t_{tenant}"]
 COLLECTIONS = ["orders", "people", "plans"]
@@ -45,13 +45,6 @@ def database_of(value: object) -> str:
         return f"t_{text}"
     stem = "-".join(re.findall("[a-z0-9]+", re.sub("[A-Z]", lambda letter: letter[0].lower(), text))) or "tenant"
     return f"t_{stem[:43].rstrip('-')}--{hashlib.sha256(text.encode()).hexdigest()[:16]}"
-
-
-def set_rule(programs: Path, target: ReplicaSet) -> None:
-    certificate = f"--certificate-file={target.directory}/certs/operator.pem"
-    operator = [programs / "coffer", f"--endpoint={target.hosts}", f"--ca-file={target.ca}"]
-    output(*operator, certificate, "user", "grant", "CN=operator", "projectOwner")
-    output(*operator, certificate, "tenant", "rule", "t_{tenant}")
 
 
 def fill(source: ReplicaSet, tenants: list[object], orders: int) -> None:
@@ -156,7 +149,7 @@ def all_tenants(programs: Path, migration: Migration, count: int, orders: int, s
     source, target = migration.source, migration.target
     tenants = ODD + [f"c{number}" for number in range(count - len(ODD))]
     fill(source, tenants, orders)
-    set_rule(programs, target)
+    target.as_project_owner(programs, "tenant", "rule", "t_{tenant}")
     check_refusals(migration)
     with writing(source, [*tenants, None, "late"], range(0, orders, 7), seed) as done:
         migration.run(*SPLIT)

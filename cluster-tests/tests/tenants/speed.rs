@@ -11,7 +11,7 @@ use coffer_client::{Client, Collection, FindOptions, InsertManyOptions, UpdateOp
 use coffer_cluster_tests::ClusterBuilder;
 use coffer_cluster_tests::binaries::Binaries;
 use coffer_cluster_tests::files::files_under;
-use futures::future::{join_all, try_join_all};
+use futures::future::try_join_all;
 use rand::RngExt;
 use tokio::sync::Notify;
 
@@ -144,7 +144,7 @@ async fn beside_eighty_aggregations_a_neighbour_takes_at_most_five_times_as_long
         .await?;
     let latency = async || {
         let mut times = Vec::new();
-        for group in 0..200 {
+        for group in 0..2000 {
             times.push(
                 seconds(modest.run_command(&doc! { "find": "c", "filter": { "group": group % 100 } }))
                     .await?,
@@ -159,11 +159,13 @@ async fn beside_eighty_aggregations_a_neighbour_takes_at_most_five_times_as_long
     for _ in 0..5 {
         let (idle, is_measured, answered) = (latency().await?, AtomicBool::new(false), Notify::new());
         let aggregate = async |_| {
+            let mut completed = 0;
             while !is_measured.load(Ordering::Relaxed) {
-                // A refusal is a fair answer to somebody who asks too much.
-                drop(greedy.run_command(&heavy).await);
+                greedy.run_command(&heavy).await?;
+                completed += 1;
                 answered.notify_one();
             }
+            anyhow::Ok(completed)
         };
         let measure = async {
             answered.notified().await;
@@ -171,8 +173,13 @@ async fn beside_eighty_aggregations_a_neighbour_takes_at_most_five_times_as_long
             is_measured.store(true, Ordering::Relaxed);
             busy
         };
-        let busy = tokio::join!(join_all((0..80).map(aggregate)), measure).1?;
-        eprintln!("neighbour: {:.2} ms, idle: {:.2} ms", busy * 1e3, idle * 1e3);
+        let (completed, busy) = tokio::try_join!(try_join_all((0..80).map(aggregate)), measure)?;
+        let completed: u32 = completed.iter().sum();
+        eprintln!(
+            "neighbour: {:.2} ms, idle: {:.2} ms, beside {completed} aggregations",
+            busy * 1e3,
+            idle * 1e3
+        );
         ratios.push(busy / idle);
     }
     let ratio = median(ratios);

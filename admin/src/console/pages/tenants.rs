@@ -225,10 +225,12 @@ async fn change_life(v: &mut Visit, cluster: &str, name: &str) -> Result<Option<
             .await
             .map(|_| "The erasure was cancelled.")?,
         "receipt" => {
-            let file = receipt::to_json(&tenants::receipt(&v.scope, cluster, name).await?);
+            let signed = tenants::receipt(&v.scope, cluster, name).await?;
+            let file = format!("{:#}", receipt::to_json(&signed));
             return Ok(Some(
                 Done::new("This receipt states the erasure as it is now.")
-                    .with_value("Receipt", format!("{file:#}")),
+                    .with_text("What it says", signed.statement)
+                    .with_text("Receipt", file),
             ));
         }
         "release" => {
