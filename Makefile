@@ -141,7 +141,7 @@ pymongo:
 	@scripts/venv.sh cluster-tests/clients/python/requirements.txt "$(COFFER_CLIENTS_DIR)/python/bin/python"
 
 clients: pymongo ## Install MongoDB's drivers, API clients, the KMS emulator, Chromium, Prometheus and rsyslog for the slow tests
-	@scripts/need.sh rust node openssl curl chromium prometheus rsyslog iso-codes
+	@scripts/need.sh rust node openssl curl chromium prometheus rsyslog iso-codes jq
 	@scripts/stock-clients.sh "$(COFFER_CLIENTS_DIR)"
 	@scripts/venv.sh "$(EMULATOR_REQUIREMENTS)" "$(COFFER_EMULATOR_PYTHON)"
 

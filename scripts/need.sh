@@ -3,7 +3,7 @@
 #
 # As root on a machine with apt-get, installs missing Debian packages. Otherwise lists the packages and fails.
 # Dependencies: rust, cxx, libclang, python, node, openssl, curl, chromium, prometheus, iso-codes, prose, etcd, sql, cargo-deb,
-# nextest, rsyslog, kubernetes, mdbook, vault.
+# jq, nextest, rsyslog, kubernetes, mdbook, vault.
 set -eu
 
 can_install() { [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null; }
@@ -90,6 +90,11 @@ need_openssl() {
     if pkg-config --exists openssl 2>/dev/null; then return; fi
     missing "OpenSSL's headers, for the test of MongoDB's Rust driver" "libssl-dev pkg-config" "openssl-devel pkgconf" \
         "openssl pkgconf" "brew install openssl pkgconf"
+}
+
+need_jq() {
+    if command -v jq >/dev/null && command -v openssl >/dev/null; then return; fi
+    missing "jq and openssl, with which the manual checks a receipt" "jq openssl" "jq openssl" "jq openssl" "brew install jq openssl"
 }
 
 need_curl() {

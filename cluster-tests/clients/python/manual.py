@@ -149,6 +149,26 @@ def back_up(terminal, key):
     assert first[0]["chain"] not in [backup["chain"] for backup in shown("backup list")["backups"]]
 
 
+def tenant_life(terminal):
+    page = "tenant-lifecycle.md"
+    terminal.type(f"export COFFER_NEW_PASSWORD='{PASSWORD}'")
+    terminal.type("KEY=$(coffer dev-kms --dir kms create --region eu-central-1); coffer backup now")
+    for section in ("Signing up", "A login for one tenant", "Usage, quotas and suspension"):
+        terminal.follow(page, section)
+    terminal.examples["2026-12-24T18:00:00Z"] = terminal.type("date -u +%FT%T.%3NZ")
+    # A reader answers their questions.
+    terminal.examples |= {f"tenant {verb} ": f"tenant {verb} --yes " for verb in ("restore", "erase")}
+    for section in (
+        "Bringing a key later",
+        "Restoring one tenant",
+        "Exporting one tenant",
+        "Erasing a tenant",
+    ):
+        terminal.follow(page, section)
+    terminal.type("until coffer tenant show acme | grep ': erased$'; do sleep 0.2; done")
+    terminal.follow(page, "The receipt")
+
+
 def migrate(stack, terminal):
     """Another Coffer stands in for MongoDB, with which `make compare` does the same."""
     address = f"127.0.0.1:{free_ports()}0"
@@ -165,8 +185,7 @@ def migrate(stack, terminal):
     terminal.examples["10.0.1.1:27017,10.0.1.2:27017"] = address
     terminal.follow("migrating.md", "Moving in from MongoDB, and back")
 
-    def follow_beside_run(section):
-        ((_, text),) = blocks("migrating.md", section)
+    def follow_beside_run(text):
         run, rest = text.split("\n", 1)
         terminal.type(f": >run.log; {run.partition('#')[0]} >run.log 2>&1 &")
         terminal.type(
@@ -174,16 +193,26 @@ def migrate(stack, terminal):
         )
         terminal.type(f"{rest}\nwait $!")
 
-    follow_beside_run("Live")
+    follow_beside_run(blocks("migrating.md", "Live")[0][1])
     assert terminal.type("coffer count library.books") == "1"
     terminal.type("coffer insert library.books '{\"_id\": 2}'")
     terminal.examples[" --drop"] = " --drop --yes"
-    follow_beside_run("Back to MongoDB")
+    follow_beside_run(blocks("migrating.md", "Back to MongoDB")[0][1])
     assert terminal.type(f"{source} count library.books") == "2"
+
+    terminal.type(f"""{source} insert app.orders '{{"tenantId": "Acme Inc."}}'""")
+    # The target would remember that this source has moved already.
+    terminal.type("coffer user grant mover projectOwner; coffer db drop coffer_migration --yes")
+    (_, check), (_, split) = blocks("shared-collections.md", "Splitting all tenants")
+    terminal.type(check)
+    follow_beside_run(split)
+    derived = re.search(r"`(acme-inc--\w+)`", (ROOT / "docs/shared-collections.md").read_text())[1]
+    assert terminal.type(f"coffer count t_{derived}.orders") == "1"
 
 
 def tasks(stack, terminal):
     back_up(terminal, deploy(stack, terminal))
+    tenant_life(terminal)
     migrate(stack, terminal)
 
 

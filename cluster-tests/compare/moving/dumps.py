@@ -88,11 +88,15 @@ def there_and_back(tools: Tools, mongodb: ReplicaSet, coffer: ReplicaSet, direct
     _with_oplog(tools, mongodb, coffer, directory / "oplog")
 
 
-def export_tenant(tools: Tools, programs: Path, mongodb: ReplicaSet, coffer: ReplicaSet, directory: Path) -> None:
+def export_tenant(
+    tools: Tools, programs: Path, mongodb: ReplicaSet, coffer: ReplicaSet, directory: Path
+) -> None:
     """`mongorestore` loads the export of a tenant into MongoDB, and back into Coffer."""
 
     def data_of(side: ReplicaSet) -> dict[str, object]:
-        accounts = {one["_id"] for kind in ("users", "roles") for one in side.client.admin.system[kind].find()}
+        accounts = {
+            one["_id"] for kind in ("users", "roles") for one in side.client.admin.system[kind].find()
+        }
         return {name: value for name, value in describe(side).items() if name not in accounts}
 
     mongodb.clear()

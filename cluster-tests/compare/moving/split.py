@@ -43,7 +43,9 @@ def database_of(value: object) -> str:
     text = str(value.as_uuid() if isinstance(value, Binary) else value)
     if re.fullmatch(r"[a-z0-9_][a-z0-9_-]{0,60}", text) and "--" not in text:
         return f"t_{text}"
-    stem = "-".join(re.findall("[a-z0-9]+", re.sub("[A-Z]", lambda letter: letter[0].lower(), text))) or "tenant"
+    stem = (
+        "-".join(re.findall("[a-z0-9]+", re.sub("[A-Z]", lambda letter: letter[0].lower(), text))) or "tenant"
+    )
     return f"t_{stem[:43].rstrip('-')}--{hashlib.sha256(text.encode()).hexdigest()[:16]}"
 
 
@@ -55,11 +57,14 @@ def fill(source: ReplicaSet, tenants: list[object], orders: int) -> None:
     app.create_collection("large", viewOn="orders", pipeline=[{"$match": {"n": {"$gt": 5}}}])
     app.plans.insert_many([{"_id": "free"}, {"_id": "paid"}])
     owners = tenants + NO_TENANT
-    app.people.insert_many([{"_id": n, "tenantId": owner, "email": f"{n}@example.com"} for n, owner in enumerate(owners)])
+    app.people.insert_many(
+        [{"_id": n, "tenantId": owner, "email": f"{n}@example.com"} for n, owner in enumerate(owners)]
+    )
     # Enough for a copy that can be continued.
     pad, now = "x" * (40_000_000 // orders), datetime.now(UTC)
     app.orders.insert_many(
-        {"_id": n, "tenantId": owners[n % len(owners)], "n": 0, "placed": now, "pad": pad} for n in range(orders)
+        {"_id": n, "tenantId": owners[n % len(owners)], "n": 0, "placed": now, "pad": pad}
+        for n in range(orders)
     )
 
 
@@ -87,7 +92,9 @@ def writing(source: ReplicaSet, tenants: list[object], ids: range, seed: int) ->
                     case "insert":
                         app.orders.insert_one({"_id": order["_id"], "tenantId": tenant})
                     case "email":
-                        app.people.update_one(person, {"$set": {"tenantId": tenant, "email": f"{random.randrange(3)}@a"}})
+                        app.people.update_one(
+                            person, {"$set": {"tenantId": tenant, "email": f"{random.randrange(3)}@a"}}
+                        )
             except DuplicateKeyError:
                 continue
             done[kind] += 1
@@ -106,10 +113,16 @@ def check_places(source: ReplicaSet, target: ReplicaSet, databases: set[str]) ->
     """Each document whose place is among `databases` is exactly there. Returns their number."""
     total = 0
     for name in COLLECTIONS:
-        homes = [(database_of(document.get("tenantId")), document) for document in source.client.app[name].find()]
+        homes = [
+            (database_of(document.get("tenantId")), document) for document in source.client.app[name].find()
+        ]
         wanted = Counter((home, encode(document)) for home, document in homes if home in databases)
-        present = Counter((home, encode(document)) for home in databases for document in target.client[home][name].find())
-        assert wanted == present, f"{name}: {(wanted - present).total()} missing, {(present - wanted).total()} too many"
+        present = Counter(
+            (home, encode(document)) for home in databases for document in target.client[home][name].find()
+        )
+        assert wanted == present, (
+            f"{name}: {(wanted - present).total()} missing, {(present - wanted).total()} too many"
+        )
         total += wanted.total()
     for home in databases:
         for name in COLLECTIONS:
@@ -120,7 +133,9 @@ def check_places(source: ReplicaSet, target: ReplicaSet, databases: set[str]) ->
 
 def indexes(side: ReplicaSet, database: str, collection: str) -> Document:
     listed = side.client[database][collection].index_information()
-    return {name: (one["key"], one.get("unique"), one.get("expireAfterSeconds")) for name, one in listed.items()}
+    return {
+        name: (one["key"], one.get("unique"), one.get("expireAfterSeconds")) for name, one in listed.items()
+    }
 
 
 def catch_up(migration: Migration, tenant: str) -> None:
@@ -136,10 +151,16 @@ def more_writes(done: Counter[str], count: int = 300) -> None:
 
 def check_refusals(migration: Migration) -> None:
     report = migration.step("check", *SPLIT, says='it is for the value "Acme Inc."')
-    assert "app.plans: documents without a usable tenantId: 2" in report and database_of("日本") in report, report
-    migration.refuse_run("--include=app", "--split-by=tenantID", "--into=t_{tenant}", says="no document names a tenant")
+    assert "app.plans: documents without a usable tenantId: 2" in report and database_of("日本") in report, (
+        report
+    )
+    migration.refuse_run(
+        "--include=app", "--split-by=tenantID", "--into=t_{tenant}", says="no document names a tenant"
+    )
     migration.refuse_run(*SPLIT, "--tenant=nobody", says="no document has the value")
-    migration.step("run", "--include=app", "--split-by=tenantId", "--into={tenant}", status=2, says="could give a tenant")
+    migration.step(
+        "run", "--include=app", "--split-by=tenantId", "--into={tenant}", status=2, says="could give a tenant"
+    )
     migration.target.client.t_c1.orders.insert_one({})
     migration.refuse_run(*SPLIT, says="the target already has t_c1.orders")
     migration.target.client.drop_database("t_c1")
@@ -154,7 +175,12 @@ def all_tenants(programs: Path, migration: Migration, count: int, orders: int, s
     with writing(source, [*tenants, None, "late"], range(0, orders, 7), seed) as done:
         migration.run(*SPLIT)
         copies = target.client.coffer_migration.collections
-        migration.wait("a part", lambda: copies.find_one({"_id.coll": "orders", "$or": [{"copied": {"$gt": 0}}, {"stage": "Complete"}]}))
+        migration.wait(
+            "a part",
+            lambda: copies.find_one(
+                {"_id.coll": "orders", "$or": [{"copied": {"$gt": 0}}, {"stage": "Complete"}]}
+            ),
+        )
         migration.run()
         catch_up(migration, "c0")
         # The paused process wakes up with old documents in its hands, after another one has gone on.
@@ -190,7 +216,8 @@ def all_tenants(programs: Path, migration: Migration, count: int, orders: int, s
     assert target.client.t_c0.command("dbStats")["tenant"]["key"] == "managed"
     migration.step("verify", *SPLIT, says="no differences")
     migration.refuse_run(*SPLIT, "--drop", "--yes", says="it was finished at")
-    print(f"{documents} documents in {len(databases)} databases, after {dict(done)}; `finish` took {seconds:.1f} s", flush=True)
+    print(f"{documents} documents in {len(databases)} databases, after {dict(done)}", flush=True)
+    print(f"`finish` took {seconds:.1f} s", flush=True)
 
 
 def one_tenant_first(migration: Migration, seed: int) -> None:
@@ -209,7 +236,9 @@ def one_tenant_first(migration: Migration, seed: int) -> None:
         assert check_places(source, target, {"t_c0"}) > 0
         target.client.t_c0.orders.delete_many({})
 
-        migration.refuse_run(*SPLIT, "--tenant=c0", "--drop", "--yes", says="an earlier split has moved this tenant")
+        migration.refuse_run(
+            *SPLIT, "--tenant=c0", "--drop", "--yes", says="an earlier split has moved this tenant"
+        )
         migration.run(*SPLIT)
         catch_up(migration, "c1")
         more_writes(others)
