@@ -222,6 +222,17 @@ fn another_consumer_gets_its_share_at_once_and_the_next_turn_although_the_queue_
 }
 
 #[test]
+fn another_tenant_of_the_same_user_gets_its_share_at_once() {
+    let budget = Budget::new(LIMIT, 0);
+    let of_tenant =
+        |tenant| budget.account(Consumer::of_tenant(Some([1; 32]), tenant), Instant::now() + MINUTE, MINUTE);
+    let first = of_tenant(1);
+    let _kept = take(&first, 90).unwrap();
+    assert_eq!(take(&of_tenant(1), 4).unwrap_err(), Shortage::Busy);
+    assert!(take(&of_tenant(2), 4).is_ok());
+}
+
+#[test]
 fn work_that_allocates_nothing_ends_at_its_deadline_unless_it_must_not_fail() {
     let budget = Budget::new(LIMIT, 4);
     let late = || budget.account(Consumer::MEMBER, Instant::now(), MINUTE);

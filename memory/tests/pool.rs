@@ -38,6 +38,17 @@ fn one_consumer_gets_the_size_and_others_a_reserve_beyond_it() {
 }
 
 #[test]
+fn tenants_of_one_user_get_half_of_the_reserve_and_leave_the_rest_to_other_users() {
+    let pool = Pool::new(32);
+    let of_tenant = |tenant| {
+        Vec::from_iter(std::iter::from_fn(|| pool.try_take(Consumer::of_tenant(Some([1; 32]), tenant), 1)))
+    };
+    let taken = [1, 2, 3, 4].map(of_tenant);
+    assert_eq!(taken.each_ref().map(Vec::len), [32, 2, 2, 0]);
+    assert_eq!(take_all(&pool, 2).len(), 4);
+}
+
+#[test]
 fn what_comes_free_goes_to_who_holds_least_and_there_in_order() {
     let pool = Pool::new(3);
     let mut taken = take_all(&pool, 1);

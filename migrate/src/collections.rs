@@ -197,7 +197,9 @@ impl<'m> Collections<'m> {
 
     /// Returns those that need a new copy for it.
     async fn define(&mut self, catalog: &Catalog) -> Result<Vec<Namespace>, Error> {
-        let (migration, mut places, mut outcomes) = (self.migration, Vec::new(), BTreeMap::new());
+        let migration = self.migration;
+        let mut places = Vec::new();
+        let mut outcomes = BTreeMap::new();
         for (name, definition) in catalog {
             let limits = Some(definition.limits());
             if let Some(copy) = self.copies.get_mut(name).filter(|copy| copy.limits != limits) {

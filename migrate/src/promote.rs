@@ -41,7 +41,8 @@ impl Target {
         if !earlier_run_ended {
             self.require_sole_writer().await?;
         }
-        let (state, mut incomplete) = (self.state().await?, Vec::new());
+        let state = self.state().await?;
+        let mut incomplete = Vec::new();
         let databases = self.ready_places().await?;
         for copy in self.copies().await? {
             if copy.stage != Stage::Complete {

@@ -50,7 +50,8 @@ mod tests {
     #[test]
     fn a_signature_holds_only_for_its_message_and_its_key() {
         let [key, other] = [7, 8].map(|byte| SigningKey::new(&[byte; 32]).unwrap());
-        let (pem, signature) = (key.public_key(), key.sign(b"erased"));
+        let pem = key.public_key();
+        let signature = key.sign(b"erased");
         let saved_on_windows = format!("\u{feff}{}", pem.replace('\n', "\r\n"));
         assert!(verify(&pem, b"erased", &signature) && verify(&saved_on_windows, b"erased", &signature));
         assert!(!verify(&pem, b"erased.", &signature) && !verify(&other.public_key(), b"erased", &signature));

@@ -239,7 +239,8 @@ impl LinkHolder {
         let period = Moment::of_millis(self.tenant.created_ms)
             ..=Moment::if_set(self.details.released_ms)
                 .map_or(Moment(i64::MAX), |released| released.plus(-1));
-        let (subject, project) = (format!("The tenant {}: ", self.name()), self.project);
+        let subject = format!("The tenant {}: ", self.name());
+        let project = self.project;
         let filter =
             Filter { words: vec![subject.to_lowercase()], start, ..Filter::new(None, period, EVENTS) };
         self.app.activity.flush().await;

@@ -98,7 +98,8 @@ impl TenantView<'_> {
             "Former keys"
         };
         let members = cleanup.members.iter().filter(|member| member.done_ms == 0).map(|member| {
-            let (noun, id) = (self.member_noun().to_lowercase(), member.member_id);
+            let noun = self.member_noun().to_lowercase();
+            let id = member.member_id;
             let rest = if member.was_removed { ", which was removed: its disk must be wiped" } else { "" };
             format!("{keys} are not yet destroyed on {noun} {id}{rest}.")
         });

@@ -108,7 +108,9 @@ async fn a_tenant_is_added_moved_revoked_and_removed_and_no_database_is_named_in
 async fn a_tenant_signs_up_is_limited_restored_and_erased_and_its_link_gives_the_receipt() -> Result<()> {
     let cluster = lone_member("admin-tenant-life").start().await?;
     let mut admin = Admin::start(&cluster).await?;
-    let (group, owner, client) = (admin.project("Shop").await?, admin.owner.clone(), cluster.client()?);
+    let group = admin.project("Shop").await?;
+    let owner = admin.owner.clone();
+    let client = cluster.client()?;
     admin.adopt(&group, "orders", &cluster.endpoints()).await?;
     let base = format!("/api/coffer/v1{group}/clusters/orders");
     let at = |rest: &str| format!("{base}/tenants/acme{rest}");

@@ -245,7 +245,8 @@ pub fn remaining_keys(details: &TenantDetails) -> Vec<OpeningKey> {
     else {
         return Vec::new();
     };
-    let (mut keys, end_ms) = (opening_keys(tenant), cleanup_end_ms(details));
+    let mut keys = opening_keys(tenant);
+    let end_ms = cleanup_end_ms(details);
     if details.cleanup.as_ref().is_some_and(|cleanup| cleanup.has_managed_key) {
         keys.retain(|one| one.key.is_some() || one.before_ms.is_none());
         let opens =

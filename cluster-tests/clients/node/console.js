@@ -415,7 +415,7 @@ async function managedTenant() {
   await inspect("tenant-own-erased");
   await page.goto(project);
   await press("Show the receipt");
-  assert.equal(JSON.parse(JSON.parse(await shown("Receipt")).statement).complete, true);
+  assert.equal(JSON.parse(JSON.parse(await shown("Signed file")).statement).complete, true);
   await inspect("tenant-erased");
   await fill("Type the tenant to release", "globex");
   await press("Release names");

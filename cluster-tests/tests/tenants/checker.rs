@@ -50,7 +50,8 @@ pub async fn is_in_files(cluster: &Cluster, member: u64, marker: &str) -> anyhow
 
 /// How many tables of a database any key of a member opens. They are compressed, so no marker would be found in them.
 pub async fn open_tables(cluster: &Cluster, member: u64, database: &str) -> anyhow::Result<usize> {
-    let (dir, id) = (cluster.member(member).data_dir(), id_of(cluster, database).await?);
+    let dir = cluster.member(member).data_dir();
+    let id = id_of(cluster, database).await?;
     let keys = LiveKeys::read(&dir, cluster.kms().dir()).await?.databases;
     let own = files_under(&dir)?
         .into_iter()
@@ -109,8 +110,8 @@ pub struct Backups {
 
 impl Backups {
     pub async fn read(cluster: &Cluster, store: &str) -> anyhow::Result<Self> {
-        let (first, kms) =
-            (Self::default().fill(cluster, store).await?, LocalKms::open(cluster.kms().dir())?);
+        let first = Self::default().fill(cluster, store).await?;
+        let kms = LocalKms::open(cluster.kms().dir())?;
         let mut tenant_keys = Vec::new();
         for record in first.records.iter().filter(|record| !record.wrapped_key.is_empty()) {
             let wrapped = WrappedTenantKey {
@@ -144,12 +145,14 @@ impl Backups {
 
     /// How many tables in the images of a database can be opened. They are compressed, so no marker would be found in them.
     pub fn open_tables(&self, database: u64) -> anyhow::Result<usize> {
-        let (dir, keys) = (self.files_of(Some(database))?, self.file_keys()?);
+        let dir = self.files_of(Some(database))?;
+        let keys = self.file_keys()?;
         Ok(files_under(dir.path())?.iter().filter(|path| is_open_table(path, &keys)).count())
     }
 
     fn files_of(&self, database: Option<u64>) -> anyhow::Result<tempfile::TempDir> {
-        let (dir, prefix) = (tempfile::tempdir()?, database.map(|id| format!("{id}-")).unwrap_or_default());
+        let dir = tempfile::tempdir()?;
+        let prefix = database.map(|id| format!("{id}-")).unwrap_or_default();
         let mut own = self.files.iter().filter(|(name, _)| name.starts_with(&prefix));
         own.try_for_each(|(name, bytes)| std::fs::write(dir.path().join(name), bytes))?;
         Ok(dir)

@@ -109,7 +109,8 @@ async fn kill_after_every_other_entry(first: u64) -> anyhow::Result<()> {
     let store = back_up(&cluster).await?;
     for entries in (first..).step_by(2) {
         let name = format!("t{entries}");
-        let (database, marker) = (format!("{name}_shop"), format!("q7Zk-{name}-Wd93"));
+        let database = format!("{name}_shop");
+        let marker = format!("q7Zk-{name}-Wd93");
         insert(&cluster, &database, vec![doc! { "text": &marker }]).await?;
         moment(&cluster).await?;
         assert!(Backups::read(&cluster, &store).await?.show(&marker)?);

@@ -25,7 +25,8 @@ async fn backups_show_acme(cluster: &Cluster, store: &str, database: u64) -> any
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_tenant_signs_up_brings_a_key_is_restored_exported_and_erased() -> anyhow::Result<()> {
     let mut cluster = builder("tenant-whole-life").start().await?;
-    let (client, folder) = (cluster.client()?, cluster.folder().to_owned());
+    let client = cluster.client()?;
+    let folder = cluster.folder().to_owned();
     set_rule(&cluster).await?;
     let options = LoadOptions { database: "globex_shop".into(), writers: 2, ..LoadOptions::default() };
     let load = Load::start(&client, &options, &mut coffer_testkit::seeded());
@@ -34,7 +35,8 @@ async fn a_tenant_signs_up_brings_a_key_is_restored_exported_and_erased() -> any
     assert_eq!(all_are(&cluster, "acme", TenantState::Open).await?.key, MANAGED_KEY);
     // It writes tables, so that the backup has some.
     client.database("acme_shop").run_command(&doc! { "compact": "c" }).await?;
-    let (store, shop) = (back_up(&cluster).await?, id_of(&cluster, "acme_shop").await?);
+    let store = back_up(&cluster).await?;
+    let shop = id_of(&cluster, "acme_shop").await?;
     let first = backed_up(&cluster, 0).await?;
     insert(&cluster, "acme_shop", marked(500..600)).await?;
     insert(&cluster, "globex_shop", vec![doc! { "text": OF_THE_SET }]).await?;

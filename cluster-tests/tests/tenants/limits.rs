@@ -77,7 +77,8 @@ async fn a_quota_refuses_only_growth_and_deletes_end_the_refusal() -> anyhow::Re
     set_rule(&cluster).await?;
     insert(&cluster, "acme_shop", vec![doc! {}]).await?;
     run(&cluster, &["tenant", "set", "acme", "--quota", "2MiB"]).await?;
-    let (client, mut random) = (cluster.client()?, coffer_testkit::seeded());
+    let client = cluster.client()?;
+    let mut random = coffer_testkit::seeded();
     let shop = client.database("acme_shop").collection("c");
     wait_for("a refusal", SOON, async || {
         let bytes = Vec::from_iter((0..500_000).map(|_| random.random::<u8>()));

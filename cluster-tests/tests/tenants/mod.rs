@@ -188,7 +188,8 @@ async fn kill_leader_after(
     begin: &[&str],
     is_over: impl Fn(&TenantDetails) -> bool,
 ) -> anyhow::Result<bool> {
-    let (leader, tenants) = (cluster.wait_serving(SOON).await?, cluster.client()?.tenants());
+    let leader = cluster.wait_serving(SOON).await?;
+    let tenants = cluster.client()?.tenants();
     for member in cluster.members() {
         member.chaos("disk slow-sync 25ms").await?;
     }

@@ -51,7 +51,8 @@ async fn a_tenant_with_a_single_name_goes_back_and_forth_and_returns_after_its_r
         assert!(!command(&cluster, "acme", step.clone()).await?.contains_key("code"), "{step}");
     }
     back_up(&cluster).await?;
-    let (good, good_schema) = (moment(&cluster).await?, schema(&cluster, "acme").await?);
+    let good = moment(&cluster).await?;
+    let good_schema = schema(&cluster, "acme").await?;
     for step in [
         doc! { "insert": "c", "documents": [{ "n": 3 }] },
         doc! { "insert": "later", "documents": [{}] },

@@ -114,7 +114,8 @@ async fn a_sign_up_takes_at_most_three_times_as_long_as_a_plain_database() -> an
     let first_write = async |database: String| {
         seconds(client.database(&database).collection("c").insert_one(doc! {})).await
     };
-    let (mut plain, mut signed_up) = (Vec::new(), Vec::new());
+    let mut plain = Vec::new();
+    let mut signed_up = Vec::new();
     for turn in 0..TURNS {
         plain.push(first_write(format!("plain{turn}")).await?);
         signed_up.push(first_write(format!("t{turn}_shop")).await?);
@@ -138,7 +139,8 @@ async fn beside_eighty_aggregations_a_neighbour_takes_at_most_five_times_as_long
     insert(&cluster, "greedy_shop", vec![doc! { "a": Vec::from_iter(0..100) }; 2000]).await?;
     insert(&cluster, "modest_shop", Vec::from_iter((0..1000).map(|n| doc! { "n": n, "group": n % 100 })))
         .await?;
-    let (modest, greedy) = (client.database("modest_shop"), cluster.client()?.database("greedy_shop"));
+    let modest = client.database("modest_shop");
+    let greedy = cluster.client()?.database("greedy_shop");
     modest
         .run_command(&doc! { "createIndexes": "c", "indexes": [{ "key": { "group": 1 }, "name": "group" }] })
         .await?;
@@ -157,7 +159,9 @@ async fn beside_eighty_aggregations_a_neighbour_takes_at_most_five_times_as_long
     ] };
     let mut ratios = Vec::new();
     for _ in 0..5 {
-        let (idle, is_measured, answered) = (latency().await?, AtomicBool::new(false), Notify::new());
+        let idle = latency().await?;
+        let is_measured = AtomicBool::new(false);
+        let answered = Notify::new();
         let aggregate = async |_| {
             let mut completed = 0;
             while !is_measured.load(Ordering::Relaxed) {
@@ -199,7 +203,8 @@ async fn bytes_read(
         File::open(path)?.set_times(FileTimes::new().set_accessed(UNIX_EPOCH))?;
     }
     work.await?;
-    let (mut read, mut all) = (0, 0);
+    let mut read = 0;
+    let mut all = 0;
     for metadata in files.iter().filter_map(|path| path.metadata().ok()) {
         all += metadata.len();
         read += if metadata.accessed()? > UNIX_EPOCH { metadata.len() } else { 0 };

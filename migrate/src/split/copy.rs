@@ -26,7 +26,8 @@ impl Migration {
     ) -> Result<(), Error> {
         let name = copy.name.clone();
         let mut find = doc! { "find": &name.collection, "batchSize": size.batch(), "readConcern": copy.since.read_concern() };
-        let (last, mut counts) = (self.last_counted(&copy).await?, Counts::new());
+        let last = self.last_counted(&copy).await?;
+        let mut counts = Counts::new();
         if let Some(last) = &last {
             find.insert("min", last);
             counts = self.counts_before(&name, last).await?;
@@ -48,7 +49,8 @@ impl Migration {
         let mut batches = self.source.cursor(&name.database, find, size.batch()).await?;
         let mut next = batches.next().await?;
         while let Some(batch) = next {
-            let (documents, mut parts) = (batch.documents()?, BTreeMap::<String, RawArrayBuf>::new());
+            let documents = batch.documents()?;
+            let mut parts = BTreeMap::<String, RawArrayBuf>::new();
             for document in &documents {
                 let Some(home) = self.home_of(router, &name, document)? else { continue };
                 parts.entry(home.clone()).or_default().push(*document);

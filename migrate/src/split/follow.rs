@@ -73,14 +73,16 @@ impl Migration {
         changed: &Changed,
         time: Time,
     ) -> Result<Vec<Key>, Error> {
-        let (name, mut keys, mut deferred) = (&copy.name, &changed.keys[..], Vec::new());
+        let name = &copy.name;
+        let mut keys = &changed.keys[..];
+        let mut deferred = Vec::new();
         // After a failure it is not put back.
         let known = locators.0.borrow_mut().remove(name).filter(|known| known.since == copy.since);
         let mut locator = known.unwrap_or_else(|| Locator { since: copy.since, ..Locator::default() });
         while !keys.is_empty() {
             let (taken, found) = self.source.fetch(name, &mut keys, time).await?;
-            let (mut homes, mut parts) =
-                (BTreeMap::new(), BTreeMap::<String, Vec<(Key, RawDocumentBuf)>>::new());
+            let mut homes = BTreeMap::new();
+            let mut parts = BTreeMap::<String, Vec<(Key, RawDocumentBuf)>>::new();
             for (key, document) in crate::documents::in_order(taken, found) {
                 if let Some(home) = self.home_of(router, name, &document)? {
                     homes.insert(key.clone(), home.clone());
@@ -119,7 +121,8 @@ impl Migration {
         homes: &BTreeMap<Key, String>,
         locator: &mut Locator,
     ) -> Result<(), Error> {
-        let (places, now) = (self.places_of(name), self.target.now().await?);
+        let places = self.places_of(name);
+        let now = self.target.now().await?;
         if locator.listed.is_none() && locator.cost > 0 {
             let documents = self.source.count(name, false).await?;
             if documents <= MAX_LISTED / 2
@@ -172,7 +175,8 @@ impl Migration {
         name: &Namespace,
         mut keys: &[Key],
     ) -> Result<BTreeSet<Key>, Error> {
-        let (mut moving, times) = (BTreeSet::new(), tokio::try_join!(self.source.now(), self.target.now())?);
+        let mut moving = BTreeSet::new();
+        let times = tokio::try_join!(self.source.now(), self.target.now())?;
         while !keys.is_empty() {
             let (taken, found) = self.source.fetch(name, &mut keys, times.0).await?;
             for (key, document) in found {

@@ -153,7 +153,8 @@ mod tests {
     fn every_text_gets_a_valid_name_of_its_own() {
         let template = Template::parse("{tenant}_app", "shared").unwrap();
         let derived = template.database_of_text("Acme Inc.");
-        let (long, longer) = ("x".repeat(60), "x".repeat(61));
+        let long = "x".repeat(60);
+        let longer = "x".repeat(61);
         let impostor = derived.trim_end_matches("_app");
         let texts = [
             "acme",

@@ -85,7 +85,8 @@ impl Migration {
         let tenant = router.tenant_of(document)?;
         if tenant.is_none() {
             let mut without_tenant = self.places.without_tenant.borrow_mut();
-            let (keys, key) = (without_tenant.entry(name.clone()).or_default(), Key::of(document)?);
+            let keys = without_tenant.entry(name.clone()).or_default();
+            let key = Key::of(document)?;
             if keys.is_empty() {
                 self.notice(format!("{name}: {}", router.fate_of_rest("at least 1", &key.to_string())));
             }
@@ -139,7 +140,8 @@ impl Migration {
                 router.field
             )));
         }
-        let (state, shared) = (self.target.state().await?, self.places.shared.borrow().clone());
+        let state = self.target.state().await?;
+        let shared = self.places.shared.borrow().clone();
         in_parallel(new, PARALLEL, async |database| self.open_place(router, database, &state, &shared).await)
             .await
             .map(drop)

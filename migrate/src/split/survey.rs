@@ -24,7 +24,9 @@ impl Router {
         catalog: &Catalog,
         state: Option<&State>,
     ) -> Result<Vec<Item>, Error> {
-        let (mut items, mut tenants, mut has_rest) = (Vec::new(), Tenants::new(), false);
+        let mut items = Vec::new();
+        let mut tenants = Tenants::new();
+        let mut has_rest = false;
         for (name, definition) in catalog.iter().filter(|(_, definition)| definition.kind() != Kind::View) {
             if !definition.has_events(name) {
                 items.push(item("collection", name, blocks(WITHOUT_EVENTS)));
@@ -89,8 +91,9 @@ impl Router {
         let aggregate = doc! {
             "aggregate": &name.collection, "pipeline": [group], "cursor": {}, "allowDiskUse": true, "collation": { "locale": "simple" },
         };
-        let (mut batches, mut without_tenant, mut example) =
-            (source.cursor(&name.database, aggregate, 1000).await?, 0, None);
+        let mut batches = source.cursor(&name.database, aggregate, 1000).await?;
+        let mut without_tenant = 0;
+        let mut example = None;
         while tenants.len() <= MAX_TENANTS
             && let Some(batch) = batches.next().await?
         {

@@ -65,12 +65,14 @@ impl Pass<'_> {
         name: &Namespace,
         definition: &Definition,
     ) -> Result<(), Error> {
-        let (migration, after) = (self.migration, self.after);
+        let migration = self.migration;
+        let after = self.after;
         let find = bson::doc! { "find": &name.collection, "readConcern": after.source.read_concern() };
         let batch_size = migration.source.size(name, definition).await?.batch();
         let mut batches = migration.source.cursor(&name.database, find, batch_size).await?;
         while let Some(batch) = batches.next().await? {
-            let (documents, mut parts) = (batch.documents()?, BTreeMap::<String, Found>::new());
+            let documents = batch.documents()?;
+            let mut parts = BTreeMap::<String, Found>::new();
             for document in &documents {
                 if let Some(home) = migration.home_of(router, name, document)? {
                     parts.entry(home).or_default().insert(Key::of(document)?, (*document).to_owned());
@@ -94,12 +96,14 @@ impl Pass<'_> {
 
     /// Looks for each document of the target in the source.
     async fn find_strays(&mut self, router: &Router, name: &Namespace) -> Result<(), Error> {
-        let (migration, after) = (self.migration, self.after);
+        let migration = self.migration;
+        let after = self.after;
         for place in migration.places_of(name) {
             let mut batches = migration.target.keys(&place, after.target).await?;
             while let Some(batch) = batches.next().await? {
                 let keys = batch.documents()?.into_iter().map(Key::of).collect::<Result<Vec<_>, _>>()?;
-                let (mut rest, mut strays) = (&keys[..], BTreeSet::from_iter(keys.iter().cloned()));
+                let mut rest = &keys[..];
+                let mut strays = BTreeSet::from_iter(keys.iter().cloned());
                 while !rest.is_empty() {
                     for (key, document) in migration.source.fetch(name, &mut rest, after.source).await?.1 {
                         if migration.home_of(router, name, &document)?.as_ref() == Some(&place.database) {

@@ -89,9 +89,12 @@ pub async fn destroy(
         .await?;
     }
     let turn = backups.leading.turn.clone().lock_owned().await;
-    let (backups, live, record) = (backups.clone(), serving.engine.clone(), record::latest(serving).await?);
+    let backups = backups.clone();
+    let live = serving.engine.clone();
+    let record = record::latest(serving).await?;
     blocking(move || {
-        let (catalog, _turn) = (backups.catalog(&record)?, turn);
+        let catalog = backups.catalog(&record)?;
+        let _turn = turn;
         let cmks = backups.cmks(&record);
         let open = |known| {
             OpenedChain::new(known, catalog.chains.iter().find(|listed| listed.head.id == known.id), &cmks)
@@ -172,7 +175,8 @@ impl<'a> OpenedChain<'a> {
                 "it is written to until the next full backup is complete: `coffer backup now --full` starts one",
             ));
         }
-        let (mut bytes, sealed) = (conversion.secret.to_vec(), conversion.sealed.clone().unwrap_or_default());
+        let mut bytes = conversion.secret.to_vec();
+        let sealed = conversion.sealed.clone().unwrap_or_default();
         let bytes = bytes
             .as_mut_slice()
             .try_into()
@@ -224,7 +228,8 @@ impl<'a> OpenedChain<'a> {
         if tenant.cleanup.as_ref().is_some_and(|cleanup| self.known.id <= cleanup.last_job) {
             self.chain.note_erasure(erased)?;
         }
-        let (wraps, mut readable) = (obsolete(&self.wraps, tenant), Vec::new());
+        let wraps = obsolete(&self.wraps, tenant);
+        let mut readable = Vec::new();
         for id in &erased.databases {
             readable.extend(self.chain.has_keys(*id)?.then_some(*id));
         }
@@ -297,7 +302,8 @@ impl Sweep<'_> {
     fn erased(&self, tenant: &TenantRecord) -> Result<ErasedTenant> {
         let mut databases = BTreeSet::from_iter(tenant.converted_databases.iter().copied());
         let patterns = [&tenant.databases[..], &tenant.released_databases].concat();
-        let (mut named, mut of_others) = (BTreeSet::new(), BTreeSet::from([ADMIN.0]));
+        let mut named = BTreeSet::new();
+        let mut of_others = BTreeSet::from([ADMIN.0]);
         for opened in self.chains.iter().flat_map(|(_, opened)| opened) {
             for dropped in opened.dropped()?.iter().filter(|dropped| dropped.tenant_id != 0) {
                 if dropped.tenant_id == tenant.id { &mut databases } else { &mut of_others }

@@ -73,7 +73,8 @@ pub(crate) fn send_collection(
         |piece| -> Result<()> { Ok(pieces.blocking_send(piece).map_err(|_| ArchiveError::Cancelled)?) };
     let definition = Box::new(restored.engine().catalogs().collection_definition(database, collection)?);
     send(Piece::Collection { database: to.to_owned(), name: name.to_owned(), definition })?;
-    let (mut batch, mut bytes) = (Vec::new(), 0);
+    let mut batch = Vec::new();
+    let mut bytes = 0;
     restored.documents(database, collection, |document| {
         bytes += document.len();
         batch.push(document);
@@ -130,7 +131,8 @@ impl Staging {
                 async move { write.database_or_new(&database).await }
             })
             .await?;
-        let (database_id, temporary_name) = (database.0, temporary_collection(self.term, rand::random()));
+        let database_id = database.0;
+        let temporary_name = temporary_collection(self.term, rand::random());
         self.collections.push(Staged { database, temporary_name: temporary_name.clone(), name });
         let mut options = definition.options.filter(|options| *options != CollectionOptions::default());
         if !self.keeps_expiry {
@@ -200,7 +202,8 @@ impl Staging {
         T: Send + 'static,
         F: Future<Output = Result<T, ServiceError>> + Send + 'static,
     {
-        let (term, deadline) = (self.term, Deadline::after(ENTRY_LIMIT));
+        let term = self.term;
+        let deadline = Deadline::after(ENTRY_LIMIT);
         loop {
             let in_term = |mut write: Write| {
                 if self.is_of_whole_tenant {

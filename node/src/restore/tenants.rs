@@ -64,7 +64,9 @@ impl Changes {
 
 /// Opens converted databases with the keys that the chain has for their tenants. One tenant's key service can't fail the restore.
 pub(super) fn secret_opener(chain: &Chain, config: &EncryptionSection, member: MemberId) -> SecretOpener {
-    let (chain, config, runtime) = (chain.clone(), config.clone(), Handle::current());
+    let chain = chain.clone();
+    let config = config.clone();
+    let runtime = Handle::current();
     let fetched = Mutex::new(HashMap::<u64, Option<TenantKey>>::new());
     Arc::new(move |sealed| {
         let unwrap = |tenant: TenantRecord| {
@@ -128,7 +130,8 @@ pub(super) fn bring_up_to_date(
         else {
             continue;
         };
-        let (tenants, owner) = (restoration.tenants()?, chain.converter_of(id.0)?.unwrap_or_default());
+        let tenants = restoration.tenants()?;
+        let owner = chain.converter_of(id.0)?.unwrap_or_default();
         let owner = tenants
             .with_id(owner)
             .map_or_else(|| newest_wrap(chain, owner), |(known, _)| Ok(Some(known.clone())))?;

@@ -94,7 +94,8 @@ async fn follow_members(keys: &Keys, serving: &Serving, records: &TenantRecords)
     let waiting = Vec::from_iter(
         records.all().map(|(tenant, _)| tenant).filter(|tenant| store::awaits_members(tenant)),
     );
-    let (kind, raft) = (SystemKind::TenantPolicy, &serving.raft);
+    let kind = SystemKind::TenantPolicy;
+    let raft = &serving.raft;
     let order = serving.engine.system().record(kind, SHREDDING_ORDER);
     let order = order
         .map_err(|error| ServiceError::from_storage("read the order to shred", &error))?
@@ -188,7 +189,8 @@ pub(crate) async fn in_backups(backups: &Arc<Backups>, serving: &Serving) -> Inf
     let name =
         |tenant: &TenantRecord| (tenant.id, tenant.cleanup.as_ref().map_or(0, |cleanup| cleanup.log_index));
     loop {
-        let (records, now) = (next_round(serving).await, Instant::now());
+        let records = next_round(serving).await;
+        let now = Instant::now();
         let is_waiting = |tenant: &TenantRecord| {
             name(tenant).1 != 0 && store::progress(tenant).is_some_and(|progress| progress.backups_ms == 0)
         };

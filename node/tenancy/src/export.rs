@@ -65,7 +65,8 @@ impl Exports {
     /// # Errors
     /// This member doesn't lead, or is busy with other exports; or the tenant is removed, locked or being converted.
     pub async fn begin(&self, name: &str, deadline: &Deadline) -> Result<Export, ServiceError> {
-        let (context, serving) = (self.context.clone(), self.context.serving()?);
+        let context = self.context.clone();
+        let serving = self.context.serving()?;
         let (tenant, _) = store::find(&serving, name, deadline).await?;
         if tenant.is_removed || tenant.is_returning {
             return Err(Refusal::not_now("the tenant was removed: restore it first").into());
@@ -90,9 +91,10 @@ impl Exports {
                 "a database of the tenant was created or dropped just now",
             ));
         }
-        let (reader, log_index) =
-            (Reader { context, serving, tenant, names, _place: place }, snapshot.index());
-        let (serving, names) = (reader.serving.clone(), reader.names.clone());
+        let reader = Reader { context, serving, tenant, names, _place: place };
+        let log_index = snapshot.index();
+        let serving = reader.serving.clone();
+        let names = reader.names.clone();
         let archive = reader
             .read(move || {
                 let state = |name: String| {
@@ -190,7 +192,8 @@ impl Reader {
 
     /// Resolves when the export must let go of the tenant's data.
     async fn ended(&self) -> ServiceError {
-        let (tenants, draining) = (self.serving.engine.tenants(), self.context.member.draining());
+        let tenants = self.serving.engine.tenants();
+        let draining = self.context.member.draining();
         while !draining.is_cancelled() {
             tenants.want(TenantId(self.tenant.id));
             let is_gone =

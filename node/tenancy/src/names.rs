@@ -52,7 +52,8 @@ pub async fn create(
 /// The tenants that are not released, and have this name or overlap one of these patterns.
 fn holders(records: &TenantRecords, name: &str, patterns: &[String]) -> Vec<TenantRecord> {
     let named = records.named(name).map(|(tenant, _)| tenant).filter(|tenant| tenant.released_ms == 0);
-    let (mut found, mut others) = (Vec::from_iter(named.cloned()), records.without(name));
+    let mut found = Vec::from_iter(named.cloned());
+    let mut others = records.without(name);
     while let Some(holder) = patterns.iter().find_map(|pattern| others.overlapping(pattern)).cloned() {
         others = others.without(&holder.name);
         found.push(holder);

@@ -69,7 +69,8 @@ impl TenantsPage<'_> {
 
     /// Exact, so that saving the form again doesn't change the quota.
     fn quota(one: &Described) -> String {
-        let (quota, rounded) = (one.details.quota_bytes, ByteSize(one.details.quota_bytes).to_string());
+        let quota = one.details.quota_bytes;
+        let rounded = ByteSize(one.details.quota_bytes).to_string();
         match rounded.parse() {
             _ if quota == 0 => String::new(),
             Ok(ByteSize(bytes)) if bytes == quota => rounded,
@@ -230,7 +231,7 @@ async fn change_life(v: &mut Visit, cluster: &str, name: &str) -> Result<Option<
             return Ok(Some(
                 Done::new("This receipt states the erasure as it is now.")
                     .with_text("What it says", signed.statement)
-                    .with_text("Receipt", file),
+                    .with_text("Signed file", file),
             ));
         }
         "release" => {

@@ -36,9 +36,8 @@ pub(super) fn check(
     let (before, after) = (by_database(before), by_database(after));
     let limits = if features.has(Feature::TenantLifecycle) { LIMITS_WITH_TENANTS } else { LIMITS };
     for (kind, limit) in limits.into_iter().enumerate() {
-        let (share, total) = (LIMITS[kind] / SHARES, |all: &BTreeMap<&str, Usage>| {
-            all.values().map(|usage| usage[kind]).sum::<usize>()
-        });
+        let share = LIMITS[kind] / SHARES;
+        let total = |all: &BTreeMap<&str, Usage>| all.values().map(|usage| usage[kind]).sum::<usize>();
         let had = |database: &str| before.get(database).map_or(0, |usage| usage[kind]);
         let exceeding = after.iter().find(|(database, usage)| usage[kind] > share.max(had(database)));
         if let Some((database, _)) = exceeding.filter(|_| has_share) {

@@ -76,7 +76,8 @@ pub async fn forget_tenant(
         found if found.0.id == tenant.id && store::is_gone(&found.0) => found,
         _ => return Err(Refusal::not_now("the tenant was changed meanwhile: retry").into()),
     };
-    let (before, scope) = (access.users()?, tenant_scope(&tenant.name));
+    let before = access.users()?;
+    let scope = tenant_scope(&tenant.name);
     // A database that exists has matched its patterns, but was never converted.
     let is_its_name =
         |name: &str| TenantRecords::covers(&tenant, name) && serving.engine.databases().id(name).is_none();

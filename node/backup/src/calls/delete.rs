@@ -79,7 +79,8 @@ async fn plan_and_enter(
     if target == Target::Unencrypted(true) {
         check_replaced(&before, is_encrypted(serving)?)?;
     }
-    let (shared, read) = (backups.clone(), before.clone());
+    let shared = backups.clone();
+    let read = before.clone();
     let (order, _turn) = blocking(move || Ok((plan(&read, shared.catalog(&read)?, target)?, turn))).await?;
     match edit(serving, |record| enter(record, &before, &order)).await {
         Err(_) if !deadline.is_over() && has_newer_backup(&record::read(&serving.engine)?, &before) => {

@@ -90,7 +90,8 @@ fn copy_some(
     chain: &ChainRecord,
     tenants: &TenantRecords,
 ) -> Result<bool> {
-    let (place, began) = (backups.place(record, chain)?, Instant::now());
+    let place = backups.place(record, chain)?;
+    let began = Instant::now();
     let mut listing = place.tenant_wraps()?;
     // An open chain gets first wraps too. They show which keys the chain needs for tenants that are removed later.
     let is_new = |tenant: &TenantRecord| {

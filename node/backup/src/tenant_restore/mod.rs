@@ -91,8 +91,8 @@ fn check_state(tenant: &TenantRecord) -> Result<()> {
 
 /// The moment that a request means; `None`: the latest.
 fn target(tenant: &TenantRecord, request: &RestoreTenantRequest) -> Result<Option<RestoreTarget>, Refusal> {
-    let (given, is_removed) =
-        (request.target.filter(|target| target.target.is_some()), tenant.is_removed || tenant.is_returning);
+    let given = request.target.filter(|target| target.target.is_some());
+    let is_removed = tenant.is_removed || tenant.is_returning;
     if request.suffix.is_empty() {
         let before_removal =
             is_removed.then_some(RestoreTarget { target: Some(Chosen::LogIndex(tenant.removed_index)) });

@@ -32,7 +32,8 @@ impl PastState {
         (target, suffix): (Target, &str),
         is_cancelled: impl Fn() -> bool,
     ) -> Result<Self> {
-        let (live, record) = (&serving.engine, record::read(&serving.engine)?);
+        let live = &serving.engine;
+        let record = record::read(&serving.engine)?;
         let catalog = backups.catalog(&record)?;
         let plan = catalog.plan(target)?;
         let chain = plan.chain.open(&backups.cmks(&record))?.with_tenant_keys(secret_opener(live));
@@ -54,7 +55,8 @@ impl PastState {
             |engine, id, _| wanted_name(engine, id).is_some(),
             proceed,
         )?;
-        let (restored, mut databases) = (scratch.restoration.engine(), Vec::new());
+        let restored = scratch.restoration.engine();
+        let mut databases = Vec::new();
         for id in restored.databases().ids() {
             let Some(name) = wanted_name(restored, id) else { continue };
             if state.lacking.contains(&id) {

@@ -142,9 +142,12 @@ impl<'a> Attempt<'a> {
         let _waiver = self.serving.engine.tenants().waive_quota(TenantId(tenant.id));
         // The receiver goes with this future, which ends the threads.
         let (send, mut pieces) = mpsc::channel(2);
-        let (backups, serving, own, watched) =
-            (self.backups.clone(), self.serving.clone(), tenant.clone(), send.clone());
-        let (target, suffix) = (self.target, self.request.suffix.clone());
+        let backups = self.backups.clone();
+        let serving = self.serving.clone();
+        let own = tenant.clone();
+        let watched = send.clone();
+        let target = self.target;
+        let suffix = self.request.suffix.clone();
         let past = in_background(move || {
             PastState::read(&backups, &serving, &own, (target, &suffix), || watched.is_closed())
         })

@@ -136,7 +136,8 @@ impl Series {
 
     async fn dump(self, call: &Call, arguments: Arguments<'_>) -> Result<Reply, ServiceError> {
         let (query, first) = find::read(call, arguments)?;
-        let (meta_field, scope) = (&self.layout.meta_field, call.scope());
+        let meta_field = &self.layout.meta_field;
+        let scope = call.scope();
         if query.skip + query.limit > 0 || query.projection.is_some_and(|fields| !fields.is_empty()) {
             return Err(only_dumps().into());
         }

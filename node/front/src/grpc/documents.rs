@@ -84,8 +84,8 @@ async fn typed<
     let mut observation = Observation::begin(&context.monitor, who, operation, request.query());
     // Boxed, since it has kilobytes.
     let call: BoxFuture<'_, _> = Box::pin(run(joined.scope(), request));
-    let (consumer, call) =
-        (tenants::consumer(context, who.owner(), &database), observation.run(call, R::returned));
+    let consumer = tenants::consumer(context, who.owner(), &database);
+    let call = observation.run(call, R::returned);
     joined.finish(context.member.requests().run(consumer, weight, bytes, &deadline, call).await)
 }
 

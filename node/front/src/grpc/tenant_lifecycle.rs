@@ -27,8 +27,9 @@ impl TenantsService {
 
     async fn export(&self, request: Request<v1::NamedTenant>) -> Result<Export, ServiceError> {
         let (serving, deadline) = self.begin_read(&request)?;
-        let (access, who, name) =
-            (&self.backups.commands.access, caller(request.extensions())?, &request.get_ref().name);
+        let access = &self.backups.commands.access;
+        let who = caller(request.extensions())?;
+        let name = &request.get_ref().name;
         access.authorize(who, EXPORT, Right::Find, Resource::database(&tenant_scope(name))).await?;
         // The operator can still export a tenant whose own logins are refused.
         let (tenant, _) = store::find(&serving, name, &deadline).await?;

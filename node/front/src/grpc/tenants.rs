@@ -40,7 +40,8 @@ impl TenantsService {
         change: Change<Q, T>,
     ) -> Result<T, ServiceError> {
         let deadline = deadline(request.metadata(), self.backups.member.limits())?;
-        let (backups, serving) = (self.backups.clone(), self.backups.member.serving()?);
+        let backups = self.backups.clone();
+        let serving = self.backups.member.serving()?;
         let permit = self.changes.enter(0, &deadline).await?;
         detached(async move {
             let _permit = permit;

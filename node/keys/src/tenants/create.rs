@@ -81,7 +81,8 @@ impl NewTenant {
     /// # Errors
     /// This member doesn't lead, or its name, a pattern or its key is another tenant's.
     pub async fn create(self, keys: &Keys, serving: &Serving) -> Result<Tenant, ServiceError> {
-        let (name, began_ms) = (self.0.name.clone(), self.0.created_ms);
+        let name = self.0.name.clone();
+        let began_ms = self.0.created_ms;
         let is_repeated = |known: &TenantRecord| {
             !known.is_removed
                 && (&known.key, &known.databases, &known.login)

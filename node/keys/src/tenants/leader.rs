@@ -77,7 +77,9 @@ fn lacks_conversion_secret(serving: &Serving, tenant: &TenantRecord) -> bool {
 
 /// Records which databases are converted, and the secret that their earlier backups will need.
 async fn prepare_conversion(serving: &Serving, tenant: &TenantRecord) -> Result<(), ServiceError> {
-    let (id, engine, secret) = (TenantId(tenant.id), serving.engine.clone(), random::<32>()?);
+    let id = TenantId(tenant.id);
+    let engine = serving.engine.clone();
+    let secret = random::<32>()?;
     let sealed = spawn_blocking(move || engine.tenants().seal_secret(id, &secret)).await;
     let sealed = sealed.map_err(|error| ServiceError::internal("prepare a conversion", &error))?;
     let sealed = sealed.map_err(|error| ServiceError::from_storage("prepare a conversion", &error))?;

@@ -59,7 +59,8 @@ impl TenantService {
         }
         let unusable = |why: String| KmsError::misconfigured("TenantMisconfigured", why);
         let key = KeyName::parse(&tenant.key).map_err(|error| unusable(error.to_string()))?;
-        let (mut config, login) = (config.clone(), tenant.login.clone().unwrap_or_default());
+        let mut config = config.clone();
+        let login = tenant.login.clone().unwrap_or_default();
         (config.vault.role, config.vault.login_mount) = (login.vault_role, login.vault_login_mount);
         config.google.service_account = login.google_service_account;
         let identity = SettingsRecord {

@@ -94,7 +94,8 @@ impl Monitor {
                     }
                 };
                 let _turn = unlocks.turn(needed).await;
-                let (engine, id) = (engine.clone(), tenant.id);
+                let engine = engine.clone();
+                let id = tenant.id;
                 drop(spawn_blocking(move || engine.tenants().unlock(id)).await);
             }
         };

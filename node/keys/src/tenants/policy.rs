@@ -73,6 +73,7 @@ async fn put(serving: &Serving, mut policy: TenantPolicyRecord, expect: Expect) 
     if policy.receipt_seed.is_empty() {
         policy.receipt_seed = random::<32>()?.to_vec().into();
     }
-    let (kind, value) = (SystemKind::TenantPolicy.number(), policy.encode_to_vec());
+    let kind = SystemKind::TenantPolicy.number();
+    let value = policy.encode_to_vec();
     Ok(system_records::put(&serving.raft, kind, "", expect, value, store::RAFT_LIMIT).await.map(drop)?)
 }

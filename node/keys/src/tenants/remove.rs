@@ -66,7 +66,8 @@ pub async fn drop_databases(
     serving: &Serving,
     tenant: &TenantRecord,
 ) -> Result<(TenantRecord, Vec<String>), ServiceError> {
-    let (tenants, until) = (serving.engine.tenants(), Instant::now() + OPENING_WAIT);
+    let tenants = serving.engine.tenants();
+    let until = Instant::now() + OPENING_WAIT;
     for (name, _) in store::databases(serving, tenant) {
         tenants.await_opening(&name, until).await;
     }
@@ -138,8 +139,8 @@ pub(super) fn note_converted(tenant: &mut TenantRecord, databases: &[DatabaseId]
 
 /// Takes the databases off a tenant's list of converted ones whose conversion was planned, but will not happen.
 pub(super) fn forget_unconverted(serving: &Serving, tenant: &mut TenantRecord) {
-    let (databases, mut converted) =
-        (serving.engine.databases(), std::mem::take(&mut tenant.converted_databases));
+    let databases = serving.engine.databases();
+    let mut converted = std::mem::take(&mut tenant.converted_databases);
     converted.retain(|id| {
         let is_claimed = |name: String| tenant.removed_ms == 0 && TenantRecords::covers(tenant, &name);
         databases.name(DatabaseId(*id)).is_none_or(is_claimed)

@@ -38,7 +38,8 @@ pub(super) async fn restore(cx: &mut Context, args: RestoreTenant) -> Result<(),
         }
         _ => {}
     }
-    let (tenants, suffix) = (cx.client.tenants(), beside.unwrap_or_default());
+    let tenants = cx.client.tenants();
+    let suffix = beside.unwrap_or_default();
     let order = message!(RestoreTenantRequest {
         name: name.clone(),
         target: Some(RestoreTarget { target }),
@@ -86,7 +87,8 @@ pub(super) async fn export(cx: &mut Context, name: &str, path: &Path) -> Result<
         _ => Failure::Usage(format!("cannot write {}: {error}", path.display())),
     };
     let export = cx.client.tenants().export(name).await?;
-    let (mut out, progress) = (Destination::open(path).map_err(cannot)?, Progress::new(None));
+    let mut out = Destination::open(path).map_err(cannot)?;
+    let progress = Progress::new(None);
     // An incomplete export does not replace an existing file.
     let written = write_all(export, &mut out, &progress).await;
     progress.finish();

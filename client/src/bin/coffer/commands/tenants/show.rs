@@ -31,8 +31,8 @@ pub(super) fn list(cx: &mut Context, all: &[TenantDetails]) -> Result<(), Failur
 }
 
 pub(super) fn usage(cx: &mut Context, all: &[TenantDetails]) -> Result<(), Failure> {
-    let (mut rows, mut objects) =
-        (table(&["TENANT", "STORED", "QUOTA", "OPERATIONS", "CPU SECONDS"], &[1, 2, 3, 4]), Vec::new());
+    let mut rows = table(&["TENANT", "STORED", "QUOTA", "OPERATIONS", "CPU SECONDS"], &[1, 2, 3, 4]);
+    let mut objects = Vec::new();
     for (details, tenant) in all.iter().filter_map(|details| Some((details, details.tenant.as_ref()?))) {
         let (operations, cpu_micros) = total_usage(details);
         let limit = quota(details).map_or_else(|| "-".to_owned(), bytes);
@@ -188,8 +188,8 @@ fn text(details: &TenantDetails) -> String {
     let mut rows = table(&["MEMBER", "STATE", "SINCE", "BACKLOG", "KEY VERSION"], &[0, 3, 4]);
     for member in &tenant.members {
         let version = if member.key_version == 0 { "-".to_owned() } else { member.key_version.to_string() };
-        let (state, since) =
-            (state_name(member.state()).to_owned(), moment(member.since_ms).unwrap_or_default());
+        let state = state_name(member.state()).to_owned();
+        let since = moment(member.since_ms).unwrap_or_default();
         rows.add_row([member.member_id.to_string(), state, since, bytes(member.backlog_bytes), version]);
     }
     lines.push(format!("\n{rows}"));
