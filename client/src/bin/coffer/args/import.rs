@@ -94,6 +94,10 @@ pub struct Import {
     /// Omit the fields of empty cells, instead of storing empty strings.
     #[arg(long, alias = "ignoreBlanks")]
     pub ignore_blanks: bool,
+    /// Read columns such as tags[0] and items[0].sku as elements of arrays, as Compass exports them.
+    #[arg(long)]
+    #[allow(rustdoc::broken_intra_doc_links, reason = "it is the text of --help")]
+    pub array_columns: bool,
     /// The column separator [default: detected from the header].
     #[arg(long, value_name = "CHARACTER", value_parser = delimiter)]
     pub delimiter: Option<u8>,

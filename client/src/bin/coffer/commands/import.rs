@@ -98,6 +98,7 @@ fn form(args: &Import) -> Result<Form, Failure> {
         || args.fields.is_some()
         || args.columns_have_types
         || args.ignore_blanks
+        || args.array_columns
         || args.parse_grace.is_some()
         || args.delimiter.is_some();
     if args.mode() == ImportMode::Insert && !args.upsert_fields.is_empty() {
@@ -134,6 +135,7 @@ fn form(args: &Import) -> Result<Form, Failure> {
         names,
         typed: args.columns_have_types,
         ignore_blanks: args.ignore_blanks,
+        has_arrays: args.array_columns,
         grace: args.parse_grace,
     }))
 }

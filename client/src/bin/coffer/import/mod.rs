@@ -1,5 +1,6 @@
 //! The parts of `coffer import`: reading files, deriving ids, writing, showing progress.
 
+mod arrays;
 pub mod batch;
 pub mod column;
 pub mod earlier;

@@ -104,6 +104,17 @@ impl<R: Read> Records<R> {
         }
     }
 
+    /// The next row, as column names. Spaces around a name mean nothing, even if they do around values.
+    ///
+    /// # Errors
+    /// As [`Records::next`].
+    pub fn next_header(&mut self) -> Result<Option<Record>, String> {
+        let is_padded = std::mem::replace(&mut self.is_padded, true);
+        let header = self.next();
+        self.is_padded = is_padded;
+        header
+    }
+
     /// The value at `at`, and the offset after it.
     fn cell(&mut self, at: usize, fault: &mut Option<&'static str>) -> Result<(Vec<u8>, usize), String> {
         let (delimiter, open) = (self.delimiter, if self.is_padded { self.after_spaces(at)? } else { at });

@@ -8,9 +8,9 @@ use bson::{Bson, Document};
 use serde_json::{Value, json};
 
 use super::column::{Column, auto, put};
-use super::header;
 use super::reader::{Entry, Take};
 use super::records::Records;
+use super::{arrays, header};
 use crate::args::ParseGrace;
 use crate::table::counted;
 
@@ -28,6 +28,8 @@ pub struct TableForm {
     pub typed: bool,
     /// Whether the fields of empty cells are omitted.
     pub ignore_blanks: bool,
+    /// Whether a name such as `tags[0]` means an element of an array.
+    pub has_arrays: bool,
     /// What happens to a cell that doesn't have its type; `None`: its row is refused.
     pub grace: Option<ParseGrace>,
 }
@@ -44,7 +46,7 @@ pub fn read(source: impl Read, form: &TableForm, take: Take<'_>) -> Result<(), S
     }
     let mut names: Vec<String> = match &form.names {
         Some(names) => names.clone(),
-        None => match records.next()? {
+        None => match records.next_header()? {
             None => return Ok(()),
             Some(header) => match header.fault {
                 Some(fault) => return Err(format!("line {}: {fault}", header.line)),
@@ -53,6 +55,15 @@ pub fn read(source: impl Read, form: &TableForm, take: Take<'_>) -> Result<(), S
         },
     };
     let mut columns = columns(&names, form.typed)?;
+    let column_names = || columns.iter().flatten().map(|column| column.name.as_str());
+    if form.has_arrays {
+        arrays::check(column_names())?;
+    } else if let Some(name) = column_names().find(|name| arrays::is_in_array(name)) {
+        take(Entry::Note(format!(
+            "the column '{name}' became a field of that name: if it is an element of an array, as Compass exports them, import the \
+             table again with --drop and --array-columns"
+        )))?;
+    }
     let has_one_name = form.names.is_none() && columns.iter().flatten().count() == 1;
     if has_one_name
         && let Some(other) = names[0]
@@ -218,6 +229,8 @@ fn document(
     for (at, (cell, column)) in row.iter().zip(columns).enumerate() {
         match column {
             Some(_) if form.ignore_blanks && cell.is_empty() => {}
+            // The array of this row is shorter than the longest, or the row has an array under this name.
+            Some(column) if form.has_arrays && cell.is_empty() && is_for_array(column, columns) => {}
             Some(column) => {
                 let value = match (column.value(cell), form.grace) {
                     (Ok(value), _) => value,
@@ -228,13 +241,23 @@ fn document(
                 if column.is_auto() {
                     mixtures[at].note(cell, &value);
                 }
-                put(&mut document, &column.name, value);
+                match form.has_arrays {
+                    true => arrays::put(&mut document, &column.name, value).map_err(Unfit::Row)?,
+                    false => put(&mut document, &column.name, value),
+                }
             }
             None if cell.trim().is_empty() => {}
             None => return Err(Unfit::Row(format!("column {} has no name in the header", at + 1))),
         }
     }
     Ok(document)
+}
+
+/// Whether a column is within an array, or other columns have an array under its name.
+fn is_for_array(column: &Column, columns: &[Option<Column>]) -> bool {
+    let has_elements =
+        |other: &Column| other.name.strip_prefix(&column.name).is_some_and(|rest| rest.starts_with('['));
+    arrays::is_in_array(&column.name) || columns.iter().flatten().any(has_elements)
 }
 
 /// A refused row as strings.
@@ -289,11 +312,41 @@ mod tests {
             "a,b\r\n1,x\r\n2,y\r\n",
             "a,b\r1,x\r2,y\r",
             "a, b\n1, x\n2, y\n",
+            "\"a\", \"b\"\n1,x\n2,y\n",
             "\"a\",\"b\"\n\"1\",\"x\"\n\"2\",\"y\"",
         ] {
             assert_eq!(read_all(text, &TableForm::default()), Ok((plain.clone(), vec![])), "{text:?}");
         }
         assert_eq!(read_all("", &TableForm::default()), Ok((vec![], vec![])));
+    }
+
+    #[test]
+    fn a_space_before_one_quoted_name_is_no_part_of_it_and_values_keep_theirs() {
+        let read = read_all("\"id\",\"name\", \"city\"\n1, Ada,\"Oslo\"\n", &TableForm::default());
+        assert_eq!(read, Ok((vec![doc! { "id": 1, "name": " Ada", "city": "Oslo" }], vec![])));
+    }
+
+    #[test]
+    fn columns_with_indexes_become_arrays_on_request_and_are_pointed_out_otherwise() {
+        let form = TableForm { has_arrays: true, ..TableForm::default() };
+        let text =
+            "tags,tags[0],tags[1],items[0].sku,m[1][0]\n,red,blue,A7,\n,,green,,5\nnone,,,,\nboth,red,,,\n";
+        let (found, refused) = read_all(text, &form).unwrap();
+        let expected = [
+            doc! { "tags": ["red", "blue"], "items": [{ "sku": "A7" }] },
+            doc! { "tags": [null, "green"], "m": [null, [5]] },
+            doc! { "tags": "none" },
+        ];
+        assert_eq!(found, expected);
+        assert!(
+            matches!(&refused[..], [only] if only.starts_with("line 5: the column 'tags[0]' conflicts")),
+            "{refused:?}"
+        );
+        assert!(read_all("a[99999999999999999999999]\n1\n", &form).unwrap_err().contains("index above"));
+
+        let (found, notes) = read_all("tags[0],size[cm]\nred,4\n", &TableForm::default()).unwrap();
+        assert_eq!(found, [doc! { "tags[0]": "red", "size[cm]": 4 }]);
+        assert!(matches!(&notes[..], [only] if only.contains("--array-columns")), "{notes:?}");
     }
 
     #[test]
