@@ -228,8 +228,8 @@ fn another_tenant_of_the_same_user_gets_its_share_at_once() {
         |tenant| budget.account(Consumer::of_tenant(Some([1; 32]), tenant), Instant::now() + MINUTE, MINUTE);
     let first = of_tenant(1);
     let _kept = take(&first, 90).unwrap();
-    assert_eq!(take(&of_tenant(1), 4).unwrap_err(), Shortage::Busy);
-    assert!(take(&of_tenant(2), 4).is_ok());
+    assert_eq!(take(&of_tenant(1), 7).unwrap_err(), Shortage::Busy);
+    assert!(take(&of_tenant(2), 7).is_ok());
 }
 
 #[test]
