@@ -109,6 +109,8 @@ switches! {
         refuses_lines_in_dates,
         /// `CURRENT` in the `let` of a command has no effect.
         ignores_given_current,
+        /// A write tests an `$expr` before the conditions that are written after it.
+        tests_expressions_where_written,
     }
 }
 

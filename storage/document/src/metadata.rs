@@ -73,6 +73,11 @@ impl Metadata {
         self.0 & kinds.0 != 0
     }
 
+    /// Its kinds that are `available`.
+    pub(crate) fn within(self, available: Self) -> Self {
+        Self(self.0 & available.0)
+    }
+
     /// Of its first kind.
     pub(crate) fn name(self) -> &'static str {
         NAMES[self.0.trailing_zeros() as usize]

@@ -17,6 +17,8 @@ pub(crate) struct Thresholds {
     pub(crate) join_table_cost: u64,
     /// Copying fewer bytes through a pipeline takes less time than fetching the document again.
     pub(crate) late_fetch_bytes: usize,
+    /// A row that joins and unwinds more bytes gets them in parts of this size.
+    pub(crate) unwound_join_bytes: usize,
 }
 
 impl Thresholds {
@@ -28,6 +30,7 @@ impl Thresholds {
         sampled_documents: 24,
         join_table_cost: 2000,
         late_fetch_bytes: 8 << 10,
+        unwound_join_bytes: 4 << 20,
     };
 }
 

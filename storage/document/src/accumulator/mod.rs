@@ -56,8 +56,17 @@ pub(crate) struct Accumulator {
     definition: &'static Definition,
     input: Input,
     settings: Settings,
-    /// `n`, if it is only known per group.
-    count: Option<Expression>,
+    /// `n` or `p`, if it is not known before the accumulator starts.
+    late: Option<LateSetting>,
+}
+
+#[derive(Clone)]
+enum LateSetting {
+    /// `n`, from the fields of the group's `_id`.
+    CountOfGroup(Expression),
+    /// `n` and `p`, from the variables of a `$lookup`.
+    Count(Expression),
+    Percentiles(Expression),
 }
 
 /// The parameters that are known before the first input.
@@ -107,9 +116,17 @@ impl Accumulator {
     }
 
     fn settings(&self, group: &Document, variables: &Variables) -> Result<Cow<'_, Settings>, DocumentError> {
-        let Some(count) = &self.count else { return Ok(Cow::Borrowed(&self.settings)) };
-        let count = parse::count(count.evaluate(group, variables)?.as_ref())?;
-        Ok(Cow::Owned(Settings { count, ..self.settings.clone() }))
+        let Some(late) = &self.late else { return Ok(Cow::Borrowed(&self.settings)) };
+        let mut settings = self.settings.clone();
+        match late {
+            LateSetting::CountOfGroup(count) | LateSetting::Count(count) => {
+                settings.count = parse::count(count.evaluate(group, variables)?.as_ref())?;
+            }
+            LateSetting::Percentiles(parts) => {
+                settings.percentiles = parse::percentiles(parts.evaluate(group, variables)?.as_ref())?
+            }
+        }
+        Ok(Cow::Owned(settings))
     }
 
     /// Whether its state can grow much after the first input.
@@ -119,7 +136,7 @@ impl Accumulator {
 
     /// Whether it needs the group to start.
     pub(crate) fn depends_on_group(&self) -> bool {
-        self.count.is_some()
+        matches!(self.late, Some(LateSetting::CountOfGroup(_)))
     }
 
     /// Converts a result for a sliding window: a deviation is null if one of the values isn't numeric (MongoDB's manual,

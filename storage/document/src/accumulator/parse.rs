@@ -3,7 +3,7 @@
 use bson::{Bson, Document};
 
 use super::{
-    Accumulator, Settings,
+    Accumulator, LateSetting, Settings,
     definition::{self, Definition, Form},
     input::Input,
 };
@@ -73,7 +73,7 @@ struct Reader<'a> {
 impl Reader<'_> {
     fn accumulator(&self, input: Input) -> Accumulator {
         let settings = Settings { collation: self.variables.collation().clone(), ..Settings::default() };
-        Accumulator { definition: self.definition, input, settings, count: None }
+        Accumulator { definition: self.definition, input, settings, late: None }
     }
 
     fn expression(&self, expression: &Bson) -> Result<Expression, DocumentError> {
@@ -125,15 +125,17 @@ impl Reader<'_> {
         }
     }
 
-    /// With an `n`: computed now, or per group if it reads the group's fields.
+    /// With an `n`: computed now, or per group if it reads the group's fields or the variables of a join.
     fn counted(&self, input: Input, n: &Bson) -> Result<Accumulator, DocumentError> {
         let expression = self.expression(n)?;
         let mut accumulator = self.accumulator(input);
-        if UsedFields::of_expression(n).is_empty() {
+        if !UsedFields::of_expression(n).is_empty() {
+            accumulator.late = Some(LateSetting::CountOfGroup(expression));
+        } else if self.variables.awaits_value(n) {
+            accumulator.late = Some(LateSetting::Count(expression));
+        } else {
             accumulator.settings.count =
                 count(expression.evaluate(&Document::new(), self.variables)?.as_ref())?;
-        } else {
-            accumulator.count = Some(expression);
         }
         Ok(accumulator)
     }
@@ -167,8 +169,13 @@ impl Reader<'_> {
             if !UsedFields::of_expression(parts).is_empty() {
                 return Err(wrong_parts(7750300));
             }
-            let value = self.expression(parts)?.evaluate(&Document::new(), self.variables)?;
-            accumulator.settings.percentiles = percentiles(value.as_ref())?;
+            let expression = self.expression(parts)?;
+            if self.variables.awaits_value(parts) {
+                accumulator.late = Some(LateSetting::Percentiles(expression));
+            } else {
+                accumulator.settings.percentiles =
+                    percentiles(expression.evaluate(&Document::new(), self.variables)?.as_ref())?;
+            }
         }
         Ok(accumulator)
     }
@@ -212,7 +219,7 @@ fn wrong_parts(code: i32) -> DocumentError {
 }
 
 /// `p`: one or more numbers from 0 to 1.
-fn percentiles(value: Option<&Bson>) -> Result<Vec<f64>, DocumentError> {
+pub(super) fn percentiles(value: Option<&Bson>) -> Result<Vec<f64>, DocumentError> {
     let Some(Bson::Array(values)) = value.filter(|value| **value != Bson::Array(Vec::new())) else {
         return Err(wrong_parts(7750301));
     };

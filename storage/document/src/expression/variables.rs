@@ -13,7 +13,7 @@ use bson::{Bson, DateTime, Document};
 use super::{Environment, Expression, folded::Folded, meter::Meter, parse::check_variable_name};
 use crate::limits::Limits;
 use crate::thresholds::Thresholds;
-use crate::{Collation, DocumentError, Rules, View, Views};
+use crate::{Collation, DocumentError, Random, Rules, View, Views};
 
 /// The constants of a command: the time and the random seed, which the leader sets, and the variables that its caller
 /// or an outer stage defines (`let`).
@@ -31,6 +31,9 @@ pub struct Variables {
     /// The number of `$rand`s parsed with these variables. Each gets its own number, so that two fields of a document
     /// get different values.
     random: Arc<AtomicU64>,
+    /// The number of draws so far, if each draw is a new one. Otherwise a `$rand` depends on its document, so that a write or a scan
+    /// can test a stored document twice.
+    draws: Option<Arc<AtomicU64>>,
     /// The folded constants in the command's expressions.
     folded: Arc<Folded>,
 }
@@ -136,6 +139,25 @@ impl Variables {
         self.seed
     }
 
+    /// For the stages of a pipeline, which see each row once, and whose rows can be equal.
+    #[must_use]
+    pub fn drawing_anew(&self) -> Self {
+        Self { draws: Some(Arc::default()), ..self.clone() }
+    }
+
+    /// For one scan of a collection, whose draws are independent of those of other scans.
+    #[must_use]
+    pub(crate) fn for_scan(&self) -> Self {
+        Self { seed: self.next_seed(), draws: None, ..self.clone() }
+    }
+
+    /// The seed for the next draw: another one each time after [`Variables::drawing_anew`], and otherwise that of the command.
+    pub(crate) fn next_seed(&self) -> u64 {
+        let next =
+            |draws: &Arc<AtomicU64>| Random::new(self.seed, draws.fetch_add(1, Ordering::Relaxed)).draw();
+        self.draws.as_ref().map_or(self.seed, next)
+    }
+
     /// Checks the name of a variable that a user defines in `let`: letters, digits and underscores, starting with a
     /// lower-case letter.
     ///
@@ -146,6 +168,11 @@ impl Variables {
         check_variable_name(name)
     }
 
+    /// Whether any `$rand` was parsed with these variables.
+    pub(crate) fn has_random(&self) -> bool {
+        self.random.load(Ordering::Relaxed) > 0
+    }
+
     /// The number of the next parsed `$rand`.
     pub(super) fn count_random(&self) -> u64 {
         self.random.fetch_add(1, Ordering::Relaxed)
@@ -154,6 +181,19 @@ impl Variables {
     /// The constants folded with these variables.
     pub(super) fn folded(&self) -> &Folded {
         &self.folded
+    }
+
+    /// Whether an expression, as it is written, names a variable that has no value yet, such as one in the `let` of a `$lookup`.
+    pub(crate) fn awaits_value(&self, expression: &Bson) -> bool {
+        match expression {
+            Bson::String(text) => {
+                let name = text.strip_prefix("$$").and_then(|path| path.split('.').next());
+                name.is_some_and(|name| self.has(name) && self.get(name).is_none())
+            }
+            Bson::Array(elements) => elements.iter().any(|element| self.awaits_value(element)),
+            Bson::Document(fields) => fields.values().any(|value| self.awaits_value(value)),
+            _ => false,
+        }
     }
 
     /// Whether `name` is defined.

@@ -6,7 +6,7 @@ use bson::Bson;
 
 use super::{Filter, comparison::Comparison, condition::Condition, equality::computes, predicate::Predicate};
 use crate::{
-    DocumentError, Expression, Variables,
+    DocumentError, Expression, Metadata, Variables,
     compare::TypeClass,
     decode::malformed,
     path::{Component, FinalArray, Origin},
@@ -65,8 +65,12 @@ pub(super) fn holds(condition: &Condition, row: &Row<'_>) -> Result<bool, Docume
             Ok(value) => Ok(value.is_true()),
             Err(Declined) => Ok(Expression::is_true(&expression.value(row.document()?, variables)?)),
         },
-        Condition::Schema(schema) => schema.accepts_encoded(RawValue::Document(row.bytes()), row),
-        Condition::Search(_) => condition.matches(Origin::Document(row.document()?), variables, &mut None),
+        Condition::Schema(schema) if row.field(Metadata::FIELD.as_bytes())?.is_missing() => {
+            schema.accepts_encoded(RawValue::Document(row.bytes()), row)
+        }
+        Condition::Schema(_) | Condition::Search(_) => {
+            condition.matches(Origin::Document(row.document()?), variables, &mut None)
+        }
     }
 }
 

@@ -163,6 +163,21 @@ impl Filter {
         Self { defers_arrays: matches!(*filter.root, Condition::And(_)), ..filter }
     }
 
+    /// The same filter, which tests each required `$expr` after its other conditions. One of those may keep the expression from
+    /// failing, as `{n: {$gt: 0}}` does for a division by `n`.
+    #[must_use]
+    pub fn with_expressions_last(&self) -> Self {
+        let mut required = self.conjuncts();
+        let computes = |part: &&Condition| equality::computes(part);
+        if self.variables.rules().tests_expressions_where_written()
+            || required.iter().is_sorted_by_key(computes)
+        {
+            return self.clone();
+        }
+        required.sort_by_key(computes);
+        Self::new(Condition::And(required.into_iter().cloned().collect()), self.variables.clone())
+    }
+
     /// `None` if that changes nothing.
     fn reordered(&self) -> Option<Self> {
         let mut required =

@@ -164,14 +164,17 @@ impl Filter {
     /// # Errors
     /// 40218.
     pub fn check_metadata(&self, wanted: Metadata) -> Result<(), DocumentError> {
-        wanted.check_within(
-            Metadata::INDEX_KEY
-                | match self.root.search() {
-                    None => Metadata::default(),
-                    Some(Search::Near(_)) => Metadata::DISTANCE | Metadata::POINT,
-                    Some(_) => Metadata::SCORE,
-                },
-        )
+        wanted.check_within(self.available_metadata())
+    }
+
+    /// The kinds of metadata that its matches can have.
+    pub(crate) fn available_metadata(&self) -> Metadata {
+        Metadata::INDEX_KEY
+            | match self.root.search() {
+                None => Metadata::default(),
+                Some(Search::Near(_)) => Metadata::DISTANCE | Metadata::POINT,
+                Some(_) => Metadata::SCORE,
+            }
     }
 
     /// The score of a match, or its distance, as the value of [`Metadata::FIELD`].

@@ -98,6 +98,8 @@ pub struct Pipeline {
     written: Vec<Written>,
     nested: Nested,
     output: Option<Output>,
+    /// Whether it draws random numbers, so that each run can give other rows.
+    is_random: bool,
 }
 
 impl Pipeline {
@@ -113,24 +115,39 @@ impl Pipeline {
         pipeline.check_metadata().map(|()| pipeline)
     }
 
-    /// The stages after a search that the host has planned itself, with the metadata that they need.
+    /// The stages after a search that the host has planned itself, and whose matches have this `metadata`.
     ///
     /// # Errors
     /// Those of each stage.
     pub fn parse_after_search(
         stages: &[Document],
+        metadata: Metadata,
         variables: &Arc<Variables>,
     ) -> Result<Self, DocumentError> {
-        Self::parse_within(stages, variables, PipelineKind::Top, 0)
+        let mut pipeline = Self::parse_within(stages, variables, PipelineKind::Top, 0)?;
+        pipeline.leading.metadata = pipeline.leading.metadata | metadata;
+        pipeline.narrow(UsedFields::all());
+        Ok(pipeline)
+    }
+
+    /// The kinds of metadata that its rows can have.
+    fn available_metadata(&self) -> Metadata {
+        match self.first_stage() {
+            Some(Stage::GeoNear(_)) => Metadata::DISTANCE | Metadata::POINT,
+            _ => self.leading.filter.available_metadata(),
+        }
+    }
+
+    /// Gives its rows, and those of its unions, what they can have of the `wanted` metadata.
+    fn want_metadata(&mut self, wanted: Metadata) {
+        self.leading.metadata = self.leading.metadata | wanted.within(self.available_metadata());
+        want_of_unions(&mut self.written, wanted);
+        want_of_unions(&mut self.stages, wanted);
+        self.narrow(UsedFields::all());
     }
 
     fn check_metadata(&self) -> Result<(), DocumentError> {
-        match self.first_stage() {
-            Some(Stage::GeoNear(_)) => {
-                self.leading.metadata.check_within(Metadata::DISTANCE | Metadata::POINT)
-            }
-            _ => self.leading.filter.check_metadata(self.leading.metadata),
-        }
+        self.leading.metadata.check_within(self.available_metadata())
     }
 
     fn parse_within(
@@ -150,8 +167,9 @@ impl Pipeline {
         place: PipelineKind,
         depth: usize,
     ) -> Result<Self, DocumentError> {
-        let parsed = parse::parse(stages, known, variables, place, depth)?;
+        let mut parsed = parse::parse(stages, known, variables, place, depth)?;
         let metadata = stages.iter().map(Metadata::used_by).fold(Metadata::default(), |all, used| all | used);
+        want_of_unions(&mut parsed.stages, metadata);
         let mut pipeline = Self {
             source: parsed.source,
             leading: Leading { metadata, ..Leading::everything(variables)? },
@@ -161,6 +179,7 @@ impl Pipeline {
             written: parsed.stages,
             nested: parsed.nested,
             output: parsed.output,
+            is_random: stages.iter().any(random::draws),
         };
         pipeline.optimize(place, variables).map(|()| pipeline)
     }
@@ -227,6 +246,7 @@ impl Pipeline {
             self.leading.filter = filter;
             self.filters.push(stages.remove(0).argument);
         }
+        self.leading.filter = self.leading.filter.with_expressions_last();
         if let Some(Written { stage: Stage::Sort(sort, _), .. }) = stages.first() {
             self.leading.sort = sort.clone();
             stages.remove(0);
@@ -292,7 +312,7 @@ impl Pipeline {
     }
 
     /// Starts the pipeline over `collection`. Rows are computed on request: a sort reads all documents before it
-    /// returns the first.
+    /// returns the first. Its random draws are independent only if the `variables` are [drawing anew](Variables::drawing_anew).
     ///
     /// # Errors
     ///
@@ -305,11 +325,9 @@ impl Pipeline {
         options: ExecutionOptions,
     ) -> Result<Execution<H>, H::Error> {
         let memory = Memory::new(options, self.holders());
-        let execution = self.start(
-            collection,
-            None,
-            Context { host, variables: variables.clone(), memory, has_metadata: false },
-        )?;
+        let variables = variables.clone();
+        let execution =
+            self.start(collection, None, Context { host, variables, memory, has_metadata: false })?;
         // Rows that no stage has created are stored documents within the size limit.
         let builds = !self.reads_collection() || self.stages.iter().any(|written| written.stage.builds());
         Ok(if builds { execution.with_limited_rows() } else { execution })
@@ -347,7 +365,10 @@ impl Pipeline {
                         (leading.fields, leading.rows, leading.ends) = (None, None, None);
                     }
                 }
-                let mut scan = context.host.scan(collection, &leading, variables)?;
+                // A stage that was moved into a union is not among those that say whether this pipeline is random.
+                let may_draw = self.is_random || variables.has_random();
+                let of_scan = if may_draw { &Arc::new(variables.for_scan()) } else { variables };
+                let mut scan = context.host.scan(collection, &leading, of_scan)?;
                 // A table of the collection could answer no search.
                 reads_all = scan.reads_all && !leading.filter.searches() && leading.metadata.is_empty();
                 let sorts = !scan.sorted && !leading.sort.is_empty();
@@ -400,6 +421,14 @@ impl Pipeline {
             operators.extend(Stage::operators(&self.stages[done..], &context));
         }
         Ok(Execution::new(context, feed, Chain::new(operators)).reading_all(reads_all))
+    }
+}
+
+fn want_of_unions(stages: &mut [Written], wanted: Metadata) {
+    for written in stages.iter_mut().filter(|_| !wanted.is_empty()) {
+        if let Stage::UnionWith(union) = &mut written.stage {
+            Arc::make_mut(union).other.want_metadata(wanted);
+        }
     }
 }
 

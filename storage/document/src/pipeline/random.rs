@@ -1,4 +1,21 @@
-//! The random numbers of `$sample`, derived from the command's seed, so that the sample is the same on every member.
+//! The random numbers of `$sample`, derived from the command's seed.
+
+use bson::{Bson, Document};
+
+/// Whether a stage, as it is written, draws random numbers. Its parser has limited its nesting.
+pub(super) fn draws(stage: &Document) -> bool {
+    stage.iter().any(|(name, value)| {
+        matches!(name.as_str(), "$rand" | "$sample" | "$sampleRate") || draws_within(value)
+    })
+}
+
+fn draws_within(value: &Bson) -> bool {
+    match value {
+        Bson::Document(fields) => draws(fields),
+        Bson::Array(elements) => elements.iter().any(draws_within),
+        _ => false,
+    }
+}
 
 /// A pseudo-random sequence: SplitMix64 (Steele, Lea and Flood, "Fast Splittable Pseudorandom Number Generators",
 /// 2014).

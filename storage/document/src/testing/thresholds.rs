@@ -12,6 +12,7 @@ const SMALL: Thresholds = Thresholds {
     sampled_documents: 3,
     join_table_cost: 20,
     late_fetch_bytes: 16,
+    unwound_join_bytes: 64,
 };
 
 impl Variables {

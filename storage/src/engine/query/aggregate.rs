@@ -80,5 +80,6 @@ pub(super) fn execute(
     host: ReadHost,
     options: ExecutionOptions,
 ) -> Result<Execution<ReadHost>, StorageError> {
-    pipeline.execute(host, query.collection.as_deref().unwrap_or_default(), &query.variables, options)
+    let variables = Arc::new(query.variables.drawing_anew());
+    pipeline.execute(host, query.collection.as_deref().unwrap_or_default(), &variables, options)
 }

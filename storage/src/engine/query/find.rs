@@ -157,7 +157,8 @@ impl Queries {
             observer: None,
         };
         let options = self.execution_options(query.allow_disk_use);
-        let mut pipeline = Pipeline::parse_after_search(&sorting_stages(query, &parsed), &query.variables)?;
+        let mut pipeline =
+            Pipeline::parse_after_search(&sorting_stages(query, &parsed), parsed.metadata, &query.variables)?;
         if let Some(needed) = &parsed.needed {
             pipeline.keep_only(needed.iter().map(String::as_str).chain(["_id", Metadata::FIELD]));
         }

@@ -12,10 +12,9 @@ use crate::{
 
 /// A random number in [0, 1).
 ///
-/// All members must compute the same number, so it is derived from what they share: the seed in the command, set by the
-/// leader, the document, the index of the `$rand` in the command, and the number of earlier draws, which distinguishes
-/// the iterations of a `$map`. The order in which documents are evaluated doesn't matter. Documents with equal fields
-/// get equal numbers.
+/// It is derived from the [seed](crate::Variables::next_seed), the document, the index of the `$rand` in the command, and the number
+/// of earlier draws for this document, which distinguishes the iterations of a `$map`. Members that replay the log of an old release
+/// must compute the same numbers.
 struct Random {
     /// The number of earlier `$rand`s with the same variables.
     index: u64,
@@ -43,7 +42,7 @@ impl Lazy for Random {
             .to_vec()
             .map_err(|_| DocumentError::invalid_bson("$rand needs a document that can be written as BSON"))?;
         environment.meter().work(document.len() / 64)?;
-        let mut state = mix(environment.variables().seed());
+        let mut state = mix(environment.variables().next_seed());
         state = mix(state ^ self.index);
         state = mix(state ^ environment.meter().draw());
         for chunk in document.chunks(8) {

@@ -80,8 +80,7 @@ impl<H: Host> Finder<H> {
         if self.find_unplanned(other, field, values, context, take)? {
             return Ok(());
         }
-        let values = values.iter().map(|value| value.decode()).collect::<Result<_, _>>()?;
-        self.search(other, Some(&one_of(field.text(), values)), context, take)
+        self.search(other, Some(&equal_to_one_of(field, values)?), context, take)
     }
 
     /// Runs `other`, whose own filter can require a field to equal a variable.
@@ -160,6 +159,14 @@ impl<H: Host> Finder<H> {
         }
         found.run(take)
     }
+}
+
+/// The filter for the documents with one of `values` at `field`, where null includes missing.
+pub(in crate::pipeline) fn equal_to_one_of(
+    field: &FieldPath,
+    values: &[RawValue<'_>],
+) -> Result<bson::Document, DocumentError> {
+    Ok(one_of(field.text(), values.iter().map(|value| value.decode()).collect::<Result<_, _>>()?))
 }
 
 /// A join by an index.

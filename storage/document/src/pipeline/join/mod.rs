@@ -12,5 +12,5 @@ mod sub_pipeline;
 mod table;
 mod values;
 
-pub(super) use finder::Finder;
+pub(super) use finder::{Finder, equal_to_one_of};
 pub(super) use sub_pipeline::SubPipeline;

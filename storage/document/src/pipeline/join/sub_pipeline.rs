@@ -6,7 +6,7 @@ use bson::{Bson, Document, doc};
 
 use super::table::Table;
 use crate::{
-    DocumentError, Expression, FieldSet, Filter, Variables,
+    DocumentError, Expression, FieldSet, Filter, Metadata, Variables,
     compare::type_name,
     path::{FieldPath, UsedFields, first_name},
     pipeline::{
@@ -106,6 +106,16 @@ impl SubPipeline {
 
     fn whole_mut(&mut self) -> &mut Pipeline {
         self.view.as_mut().map_or(&mut self.pipeline, |view| &mut view.whole)
+    }
+
+    /// Whether each run can give other rows.
+    pub(in crate::pipeline) fn is_random(&self) -> bool {
+        self.whole().is_random
+    }
+
+    /// Gives the rows of a union what they can have of the `wanted` metadata.
+    pub(in crate::pipeline) fn want_metadata(&mut self, wanted: Metadata) {
+        self.whole_mut().want_metadata(wanted);
     }
 
     /// Whether it gives the documents of a collection as they are.

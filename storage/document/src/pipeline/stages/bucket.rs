@@ -87,9 +87,9 @@ pub(super) fn is_computed(argument: &Bson) -> bool {
     }
 }
 
-/// The value of an expression that reads no fields; `None` for others.
+/// The value of an expression that reads no fields and no variables of a join; `None` for others.
 fn constant(expression: &Bson, scope: &Scope<'_>) -> Result<Option<Bson>, DocumentError> {
-    if !UsedFields::of_expression(expression).is_empty() {
+    if !UsedFields::of_expression(expression).is_empty() || scope.variables.awaits_value(expression) {
         return Ok(None);
     }
     Expression::parse(expression, scope.variables)?.evaluate(&Document::new(), scope.variables)

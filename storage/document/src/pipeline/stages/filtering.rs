@@ -46,7 +46,7 @@ impl Match {
 
 impl From<Filter> for Match {
     fn from(filter: Filter) -> Self {
-        Self { filter }
+        Self { filter: filter.with_expressions_last() }
     }
 }
 

@@ -180,7 +180,15 @@ impl Walk<'_> {
 
     fn reach(&mut self, stage: &GraphLookup, bytes: &[u8], level: u64) -> Result<(), DocumentError> {
         let document = RawValue::Document(bytes);
-        let id = document.field(b"_id")?.or_null().key(Collation::SIMPLE)?;
+        let id = document.field(b"_id")?;
+        if id.is_missing() {
+            return Err(wrong(
+                40271,
+                "the documents that $graphLookup searches need an _id, by which it knows them again"
+                    .to_owned(),
+            ));
+        }
+        let id = id.key(Collation::SIMPLE)?;
         let length = id.len();
         if self.seen.insert(id, ()).is_some() {
             return Ok(());

@@ -1,6 +1,6 @@
 //! `$lookup`: by equal fields, by a pipeline with variables, or both.
 
-use std::sync::Arc;
+use std::{borrow::Cow, sync::Arc};
 
 use bson::Bson;
 
@@ -10,9 +10,9 @@ use crate::{
     limits::MAX_COMPUTED_BYTES,
     path::{FieldPath, check_expression_path, each_value},
     pipeline::{
-        Host,
+        Execution, Host,
         context::Context,
-        join::{Finder, SubPipeline},
+        join::{Finder, SubPipeline, equal_to_one_of},
         memory::Reservation,
         operator::{Flow, Operator},
         plain_path,
@@ -79,59 +79,82 @@ impl Lookup {
             + usize::from(self.equal.is_some() || self.is_constant() || !self.other.correlations.is_empty())
     }
 
-    /// The array of the matching documents for `row`.
+    /// The array of the matching documents for `row`; `None` if they have more than `max_bytes`.
     fn find<H: Host>(
         &self,
         row: &[u8],
+        max_bytes: usize,
         finder: &mut Finder<H>,
         context: &Context<H>,
-    ) -> Result<Vec<u8>, H::Error> {
-        let fields = context.row(row);
-        let evaluate = |value: &Expression| value.of_row(&fields)?.decode_optional();
-        let context = match self.definitions.is_empty() {
-            true if context.has_metadata => &context.with(context.variables.clone()),
-            true => context,
-            false => &context.with(Arc::new(self.definitions.define(&context.variables, evaluate)?)),
-        };
+    ) -> Result<Option<Vec<u8>>, H::Error> {
+        let context = &*self.context_for(row, context)?;
         let mut found = Vec::with_capacity(256);
         let mut array = Writer::new(&mut found);
         let mut bytes = 0;
         let mut take = |document: &[u8]| {
             bytes += document.len();
-            if bytes > MAX_COMPUTED_BYTES {
-                return Err(DocumentError::location(
-                    4568,
-                    format!(
-                        "Total size of documents in the matching pipeline's $lookup stage exceeds {MAX_COMPUTED_BYTES} bytes"
-                    ),
-                )
-                .into());
+            if bytes <= max_bytes {
+                array.element(RawValue::Document(document))?;
             }
-            array.element(RawValue::Document(document))?;
-            Ok(true)
+            Ok(bytes <= max_bytes)
         };
         match &self.equal {
             None => finder.find_correlated(&self.other, context, &mut take)?,
             Some((local, foreign)) => {
-                let mut wanted = Vec::new();
-                each_value(RawValue::Document(row), local.components(), &mut |value| {
-                    wanted.push(value);
-                    crate::memory::check()
-                })?;
-                if wanted.is_empty() {
-                    wanted.push(RawValue::Null);
-                }
-                finder.find_equal(&self.other, foreign, &wanted, context, &mut take)?;
+                finder.find_equal(&self.other, foreign, &values_at(row, local)?, context, &mut take)?
             }
         }
         array.finish();
-        Ok(found)
+        Ok((bytes <= max_bytes).then_some(found))
+    }
+
+    /// Begins a search for the matching documents of `row`, which can be paused.
+    pub(super) fn start<H: Host>(&self, row: &[u8], context: &Context<H>) -> Result<Execution<H>, H::Error> {
+        let condition =
+            |(local, foreign): &(FieldPath, FieldPath)| equal_to_one_of(foreign, &values_at(row, local)?);
+        let filter = self.equal.as_ref().map(condition).transpose()?;
+        self.other.start(filter.as_ref(), self.context_for(row, context)?.into_owned())
+    }
+
+    /// That of its pipeline, with the variables for `row`.
+    fn context_for<'c, H: Host>(
+        &self,
+        row: &[u8],
+        context: &'c Context<H>,
+    ) -> Result<Cow<'c, Context<H>>, DocumentError> {
+        let fields = context.row(row);
+        let evaluate = |value: &Expression| value.of_row(&fields)?.decode_optional();
+        Ok(match self.definitions.is_empty() {
+            true if context.has_metadata => Cow::Owned(context.with(context.variables.clone())),
+            true => Cow::Borrowed(context),
+            false => {
+                Cow::Owned(context.with(Arc::new(self.definitions.define(&context.variables, evaluate)?)))
+            }
+        })
     }
 
     /// Whether all rows get the same documents.
     fn is_constant(&self) -> bool {
-        self.equal.is_none() && self.definitions.is_empty()
+        self.equal.is_none() && self.is_fixed()
     }
+
+    /// Whether its pipeline does the same for all rows.
+    fn is_fixed(&self) -> bool {
+        self.definitions.is_empty() && !self.other.is_random()
+    }
+}
+
+/// The values that a row is joined by.
+fn values_at<'r>(row: &'r [u8], path: &FieldPath) -> Result<Vec<RawValue<'r>>, DocumentError> {
+    let mut values = Vec::new();
+    each_value(RawValue::Document(row), path.components(), &mut |value| {
+        values.push(value);
+        crate::memory::check()
+    })?;
+    if values.is_empty() {
+        values.push(RawValue::Null);
+    }
+    Ok(values)
 }
 
 fn failed(text: String) -> DocumentError {
@@ -148,24 +171,43 @@ pub(super) struct LookingUp<H: Host> {
 
 impl<H: Host> LookingUp<H> {
     pub(super) fn new(stage: Arc<Lookup>) -> Self {
-        let finder = Finder::new(stage.definitions.is_empty());
+        let finder = Finder::new(stage.is_fixed());
         Self { stage, finder, constant: None }
     }
-}
 
-impl<H: Host> Operator<H> for LookingUp<H> {
-    fn push(&mut self, row: &[u8], out: &mut Vec<u8>, context: &Context<H>) -> Result<Flow, H::Error> {
+    /// Writes `row` with its matching documents. Returns false, and writes nothing, if those have more than `max_bytes`.
+    pub(super) fn join(
+        &mut self,
+        row: &[u8],
+        max_bytes: usize,
+        out: &mut Vec<u8>,
+        context: &Context<H>,
+    ) -> Result<bool, H::Error> {
         if let Some((found, _)) = &self.constant {
             self.stage.result.add(row, RawValue::Array(found), out)?;
-            return Ok(Flow::Written);
+            return Ok(true);
         }
-        let found = self.stage.find(row, &mut self.finder, context)?;
+        let Some(found) = self.stage.find(row, max_bytes, &mut self.finder, context)? else {
+            return Ok(false);
+        };
         self.stage.result.add(row, RawValue::Array(&found), out)?;
         if self.stage.is_constant() {
             let mut held = context.memory.reserve();
             held.add(found.capacity());
             self.constant = held.is_within_share().then_some((found, held));
         }
-        Ok(Flow::Written)
+        Ok(true)
+    }
+}
+
+impl<H: Host> Operator<H> for LookingUp<H> {
+    fn push(&mut self, row: &[u8], out: &mut Vec<u8>, context: &Context<H>) -> Result<Flow, H::Error> {
+        if self.join(row, MAX_COMPUTED_BYTES, out, context)? {
+            return Ok(Flow::Written);
+        }
+        let why = format!(
+            "Total size of documents in the matching pipeline's $lookup stage exceeds {MAX_COMPUTED_BYTES} bytes: put an $unwind right after it"
+        );
+        Err(DocumentError::location(4568, why).into())
     }
 }

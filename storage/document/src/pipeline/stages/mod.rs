@@ -23,6 +23,7 @@ mod sorting;
 mod stage;
 mod union_with;
 mod unwind;
+mod unwound_lookup;
 mod variables;
 mod window;
 

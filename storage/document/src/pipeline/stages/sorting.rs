@@ -119,7 +119,7 @@ impl<H: Host> Sorting<H> {
 
     /// `size` random rows; `stage` makes the samples of one pipeline independent.
     pub(super) fn sample(size: u64, stage: u64, context: &Context<H>) -> Self {
-        let random = Random::new(context.variables.seed(), stage);
+        let random = Random::new(context.variables.next_seed(), stage);
         Self {
             order: Order::Chance(random),
             state: SortPhase::Taking(Sorter::new("$sample", Some(size), context)),

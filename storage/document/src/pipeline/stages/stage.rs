@@ -22,6 +22,7 @@ use super::{
     sorting::{parse_sample, parse_sort},
     union_with::{UnionWith, Uniting},
     unwind::{Unwind, Unwinding},
+    unwound_lookup::UnwoundLookup,
     window::{WindowFields, Windowing},
 };
 use crate::{
@@ -181,7 +182,17 @@ impl Stage {
         stages: &[Written],
         context: &Context<H>,
     ) -> impl Iterator<Item = Box<dyn Operator<H>>> {
-        stages.iter().map(|written| written.stage.operator(context))
+        let mut rest = stages.iter().map(|written| &written.stage).peekable();
+        std::iter::from_fn(move || {
+            let stage = rest.next()?;
+            if let (Self::Lookup(lookup), Some(Self::Unwind(unwind))) = (stage, rest.peek())
+                && let Some(both) = UnwoundLookup::new(lookup, unwind)
+            {
+                rest.next();
+                return Some(Box::new(both) as Box<dyn Operator<H>>);
+            }
+            Some(stage.operator(context))
+        })
     }
 
     /// Whether [`Stage::in_place`] can apply it.

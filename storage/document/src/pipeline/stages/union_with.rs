@@ -49,6 +49,7 @@ impl<H: Host> Operator<H> for Uniting {
     }
 
     fn sequel(&self, context: &Context<H>) -> Result<Option<Box<Execution<H>>>, H::Error> {
-        Ok(Some(Box::new(self.0.other.start(None, context.clone())?)))
+        let rows = self.0.other.start(None, context.clone())?;
+        Ok(Some(Box::new(if context.has_metadata { rows.hiding_metadata(false) } else { rows })))
     }
 }

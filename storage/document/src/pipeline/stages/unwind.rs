@@ -141,7 +141,14 @@ impl Unwinding {
         Self { stage, row: Vec::new(), elements: Vec::new(), tested: Vec::new(), position: 0, index: 0 }
     }
 
-    fn begin(&mut self, row: &[u8], variables: &Variables, out: &mut Vec<u8>) -> Result<Flow, DocumentError> {
+    /// Takes a row whose array begins with the element number `first_index`.
+    pub(super) fn begin(
+        &mut self,
+        row: &[u8],
+        first_index: i64,
+        variables: &Variables,
+        out: &mut Vec<u8>,
+    ) -> Result<Flow, DocumentError> {
         let stage = &self.stage;
         let mut elements = match (stage.path.read(row)?, &stage.index) {
             (RawValue::Array(bytes), _) => Elements::of(bytes)?,
@@ -150,7 +157,7 @@ impl Unwinding {
             (_, None) => return Ok(Flow::Same),
         };
         match elements.take()? {
-            Some(first) => stage.write(row, first.read()?, RawValue::Int64(0), out)?,
+            Some(first) => stage.write(row, first.read()?, RawValue::Int64(first_index), out)?,
             None if stage.preserve => stage.write(row, RawValue::Missing, RawValue::Null, out)?,
             None => return Ok(Flow::Nothing),
         }
@@ -158,7 +165,7 @@ impl Unwinding {
             self.row.reserve(row.len() - elements.rest().len());
             stage.path.write(row, RawValue::Null, &mut self.row)?;
             append(&mut self.elements, elements.rest())?;
-            self.index = 1;
+            self.index = first_index + 1;
             if let Some((_, fields)) =
                 stage.next_filter.as_ref().filter(|_| self.row.len() >= variables.thresholds.wide_row_bytes)
             {
@@ -198,7 +205,7 @@ impl Unwinding {
 
 impl<H: Host> Operator<H> for Unwinding {
     fn push(&mut self, row: &[u8], out: &mut Vec<u8>, context: &Context<H>) -> Result<Flow, H::Error> {
-        Ok(self.begin(row, &context.variables, out)?)
+        Ok(self.begin(row, 0, &context.variables, out)?)
     }
 
     fn next(&mut self, out: &mut Vec<u8>, context: &Context<H>) -> Result<bool, H::Error> {

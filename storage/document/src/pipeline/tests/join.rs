@@ -321,3 +321,28 @@ fn joins_of_a_view_nest_to_the_greatest_depth() {
         assert_eq!(rows.next().unwrap().unwrap().get("in"), wanted.get("in"));
     }
 }
+
+#[test]
+fn a_row_joins_any_amount_if_the_result_is_unwound() {
+    let events = Vec::from_iter((0..2000).map(|id| doc! {"_id": id, "of": 1, "text": "x".repeat(20_000)}));
+    let host = MemoryHost::new([("c", vec![doc! {"_id": 1}, doc! {"_id": 2}]), ("events", events)]);
+    let correlated = bson!([{"$match": {"$expr": {"$eq": ["$of", "$$id"]}}}]);
+    for lookup in [
+        bson!({"from": "events", "localField": "_id", "foreignField": "of", "as": "e"}),
+        bson!({"from": "events", "let": {"id": "$_id"}, "pipeline": correlated, "as": "e"}),
+    ] {
+        let pipeline = bson!([
+            {"$lookup": lookup},
+            {"$unwind": {"path": "$e", "includeArrayIndex": "at", "preserveNullAndEmptyArrays": true}},
+            {"$group": {
+                "_id": "$_id", "rows": {"$count": {}}, "bytes": {"$sum": {"$binarySize": "$e.text"}},
+                "inOrder": {"$sum": {"$cond": [{"$eq": ["$at", "$e._id"]}, 1, 0]}},
+            }},
+        ]);
+        let expected = bson!([
+            {"_id": 1, "rows": 2000, "bytes": 40_000_000, "inOrder": 2000},
+            {"_id": 2, "rows": 1, "bytes": 0, "inOrder": 0},
+        ]);
+        assert_eq!(run_on(&host, &pipeline, ExecutionOptions::default()), Ok(expected));
+    }
+}

@@ -97,6 +97,7 @@ pub(super) fn verbatim(stages: &[Document]) -> Pipeline {
         stages: parsed.stages,
         nested: parsed.nested,
         output: None,
+        is_random: false,
     }
 }
 

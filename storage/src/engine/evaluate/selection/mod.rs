@@ -83,7 +83,7 @@ impl Selection {
         let takes_nearest = sort.is_none() && !multi && filter.orders_by_distance();
         let sort = if takes_nearest { Some(Sort::by_distance()) } else { sort };
         Ok(Self {
-            filter,
+            filter: filter.with_expressions_last(),
             sort,
             takes_nearest,
             hint,
