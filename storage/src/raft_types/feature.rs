@@ -61,6 +61,8 @@ pub enum Feature {
     Buckets,
     /// Managed keys, quotas, logins, restores and erasure of tenants; their wraps are objects of their own in backups.
     TenantLifecycle,
+    /// A member gets a copy one database at a time, with the log beside it.
+    Copies,
 }
 
 impl Feature {
@@ -82,7 +84,7 @@ impl Feature {
             | Self::WiderLimits
             | Self::StoredVotes
             | Self::Buckets => 12,
-            Self::TenantLifecycle => 13,
+            Self::TenantLifecycle | Self::Copies => 13,
         }
     }
 }

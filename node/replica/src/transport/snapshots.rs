@@ -61,6 +61,7 @@ impl Peer {
     ) -> Result<Option<Vote>, StreamingError<TypeConfig>> {
         // A copy follows the log by its sections, which the log has only once all members know them.
         let serving = self.member.serving().ok().filter(|serving| serving.features().has(Feature::Effects));
+        let may_be_older = serving.as_ref().is_some_and(|serving| !serving.features().has(Feature::Copies));
         let (Some(engine), Some(offered)) =
             (serving.map(|serving| serving.engine.clone()), snapshot.meta.last_log_id)
         else {
@@ -73,7 +74,10 @@ impl Peer {
             attempt.finish(&self.member, *copy).await.map(Some)
         } else {
             let opened = CopyExchange::open(self.stub()?, &self.route, &vote, limit).await;
-            if matches!(&opened, Err(PeerError::Status(status)) if status.code() == Code::Unimplemented) {
+            // With logins, release 0.2.0 says that nobody has the right to a call that it doesn't know.
+            let is_unknown =
+                |code| code == Code::Unimplemented || (code == Code::PermissionDenied && may_be_older);
+            if matches!(&opened, Err(PeerError::Status(status)) if is_unknown(status.code())) {
                 return self.send_view(vote, snapshot).await;
             }
             drop(snapshot);
