@@ -147,7 +147,7 @@ impl MongoDb {
 impl Drop for MongoDb {
     fn drop(&mut self) {
         for member in &mut self.members {
-            // It may have exited already.
+            // The process may have exited already.
             let _ = member.kill();
             let _ = member.wait();
         }

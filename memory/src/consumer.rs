@@ -19,7 +19,7 @@ impl Consumer {
     /// The member's own work, and what belongs to no user and no database.
     pub const MEMBER: Self = Self { user: 0, tenant: 0 };
 
-    /// That of a request to `database`, which is no tenant's, by the user with this fingerprint.
+    /// The consumer of a request to `database`, which is no tenant's, by the user with this fingerprint.
     pub fn of(user: Option<[u8; 32]>, database: &str) -> Self {
         match user {
             None if SHARED_DATABASES.contains(&database) => Self::MEMBER,
@@ -28,7 +28,7 @@ impl Consumer {
         }
     }
 
-    /// That of a request to a database of the tenant with this id.
+    /// The consumer of a request to a database of the tenant with this id.
     pub fn of_tenant(user: Option<[u8; 32]>, tenant: u64) -> Self {
         Self { tenant, ..user.map_or_else(|| Self::named(tenant), Self::named) }
     }

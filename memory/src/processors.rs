@@ -30,7 +30,7 @@ pub(crate) struct Processors {
     users: Rivals,
 }
 
-/// Those who compete for the processors, each known by a number.
+/// The users or consumers who compete for the processors, each known by a number.
 #[derive(Debug, Default)]
 struct Rivals {
     /// Who has sent the last request. Races between the three only misjudge one slice.

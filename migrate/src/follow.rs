@@ -163,7 +163,7 @@ pub(crate) struct Changed {
     times: BTreeMap<Key, Time>,
     /// Those that were inserted into a capped collection. They go to its end, even if their `_id` was there before.
     pub appended: BTreeSet<Key>,
-    /// Those that were deleted, or may have changed their tenant.
+    /// The documents that were deleted, or may have changed their tenant.
     pub may_have_left: BTreeSet<Key>,
 }
 

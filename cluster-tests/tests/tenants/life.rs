@@ -33,7 +33,7 @@ async fn a_tenant_signs_up_brings_a_key_is_restored_exported_and_erased() -> any
 
     insert(&cluster, "acme_shop", marked(0..500)).await?;
     assert_eq!(all_are(&cluster, "acme", TenantState::Open).await?.key, MANAGED_KEY);
-    // It writes tables, so that the backup has some.
+    // A compaction writes tables, so that the backup has some.
     client.database("acme_shop").run_command(&doc! { "compact": "c" }).await?;
     let store = back_up(&cluster).await?;
     let shop = id_of(&cluster, "acme_shop").await?;

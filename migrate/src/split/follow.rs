@@ -29,7 +29,7 @@ pub(crate) struct Locators(RefCell<BTreeMap<Namespace, Locator>>);
 /// short `finish` never gets there.
 #[derive(Default)]
 struct Locator {
-    /// That of the copy which it knows.
+    /// The start of the copy whose documents are listed.
     since: Time,
     /// In keys that could have been listed.
     cost: u64,
@@ -168,7 +168,7 @@ impl Migration {
         Ok(found)
     }
 
-    /// Those of `keys` whose documents move, or are in the target.
+    /// The `keys` whose documents move, or are in the target.
     pub(crate) async fn moving_of(
         &self,
         router: &Router,

@@ -22,7 +22,7 @@ const MAX_COUNTED: usize = 10_000;
 /// What a process knows of the places of a split.
 #[derive(Default)]
 pub(crate) struct Places {
-    /// Those that have all collections. The list only grows at its end.
+    /// The databases that have all collections. The list only grows at its end.
     ready: RefCell<Vec<String>>,
     /// The position of each in that list.
     numbers: RefCell<BTreeMap<String, usize>>,

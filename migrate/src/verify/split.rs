@@ -119,7 +119,7 @@ impl Pass<'_> {
 }
 
 impl Migration {
-    /// Those of `keys` whose documents differ, or are not in exactly their place.
+    /// The `keys` whose documents differ, or are not in exactly their place.
     pub(super) async fn compare_split(
         &self,
         router: &Router,

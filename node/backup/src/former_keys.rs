@@ -269,7 +269,7 @@ impl Sweep<'_> {
     /// Does what is possible in each chain, also if another one fails. Of several obstacles, it names one that somebody can remove.
     fn obstacle(&self, tenant: &TenantRecord, revision: u64) -> Option<Obstacle> {
         let last_job = tenant.cleanup.as_ref().map_or(0, |cleanup| cleanup.last_job);
-        // It may still store former keys.
+        // A running backup may still store former keys.
         let running = self.record.job.as_ref().filter(|job| !job.test && job.id <= last_job);
         let mut obstacles =
             Vec::from_iter(running.map(|job| Obstacle::of(format!("backup {} is running", job.id))));

@@ -25,7 +25,7 @@ pub struct Replayed {
     pub time_ms: i64,
     /// Wanted databases that exist in this state, but not in the backup: shredded, or dropped while it was taken.
     pub lacking: BTreeSet<DatabaseId>,
-    /// Those of them that have become a tenant's, whose key the chain could not get.
+    /// The lacking databases that have become a tenant's, whose key the chain could not get.
     pub needing_tenant_key: BTreeSet<DatabaseId>,
 }
 

@@ -174,7 +174,7 @@ impl Staging {
             collection: temporary_name,
             documents,
             ordered: true,
-            // They may be older than the validator.
+            // The documents may be older than the validator.
             bypass_validation: true,
             ids_ms: 0,
             ids_number: 0,

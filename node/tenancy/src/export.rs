@@ -55,7 +55,7 @@ struct Reader {
 }
 
 impl Exports {
-    /// Those of the member of `context`.
+    /// The exports of the member of `context`.
     pub fn new(context: Context) -> Self {
         Self { context, places: Arc::new(Semaphore::new(MAX_EXPORTS)) }
     }

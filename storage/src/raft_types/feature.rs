@@ -100,7 +100,7 @@ impl Features {
     /// Those of the oldest programs that can be in a replica set with this one. They don't report their version.
     pub const OLDEST: Self = Self(4);
 
-    /// Those of each release.
+    /// The features of each release.
     pub const RELEASES: [Self; 3] = [Self::OLDEST, Self(12), Self::OWN];
 
     /// Those of `version`.

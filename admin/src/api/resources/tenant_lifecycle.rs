@@ -100,7 +100,7 @@ struct TenantRestore {
 
 #[derive(Serialize, JsonSchema)]
 struct TenantErasure {
-    /// It can be cancelled until then.
+    /// The erasure can be cancelled until then.
     due: Moment,
     began: Option<Moment>,
     complete: bool,
@@ -146,7 +146,7 @@ struct TenantChange {
     link_replaces_key: Option<bool>,
 }
 
-/// It names one moment at most. Without one, a removed tenant gets its last state, and a restore beside gets the latest.
+/// A request names one moment at most. Without one, a removed tenant gets its last state, and a restore beside gets the latest.
 #[derive(Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct NewTenantRestore {

@@ -80,7 +80,7 @@ pub(super) struct TenantView {
     key: String,
     /// 0 until its key has worked once.
     key_version: u32,
-    /// They open older backups until `cleanup` is complete.
+    /// These keys open older backups until `cleanup` is complete.
     former_keys: Vec<String>,
     /// Whether databases from before its creation can still be read without its key.
     converting: bool,

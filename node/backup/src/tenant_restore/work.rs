@@ -260,7 +260,7 @@ impl<'a> Attempt<'a> {
         let _no_new_databases =
             turn.map_err(|_| ServiceError::Deadline("another new database was entered in the log"))?;
         self.check_wanted(&tenant.name)?;
-        // Those that are newer than the restored state become empty.
+        // Databases that are newer than the restored state become empty.
         for (_, id) in present() {
             staged.entry(id).or_default();
         }

@@ -30,7 +30,7 @@ impl OpeningTenants {
         self.tenants.remove(&id);
     }
 
-    /// Those whose turn it is, and those that somebody has wanted since their last review.
+    /// The tenants whose turn it is, and those that somebody has wanted since their last review.
     pub(super) fn due(&mut self, last_wanted: impl Fn(TenantId) -> Option<Instant>) -> Vec<TenantId> {
         let first = TenantId(self.next);
         let in_turn = self.tenants.range(first..).chain(self.tenants.range(..first));

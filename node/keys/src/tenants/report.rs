@@ -133,7 +133,7 @@ pub async fn list(keys: &Keys, serving: &Serving, name: &str) -> Result<Vec<Tena
 pub struct Survey {
     /// Sorted.
     members: Vec<u64>,
-    /// Those of the members that have answered.
+    /// The reports of the members that have answered.
     reports: BTreeMap<u64, ReportTenantsResponse>,
 }
 

@@ -216,7 +216,7 @@ async fn read_export(member: &Member, source: u64, request: ReadExportRequest) -
     };
     match call_peer(member, source, EXPORT_TIMEOUT, request, call).await {
         Ok(answer) => Some(answer.chunks),
-        // It was removed from the replica set.
+        // The member was removed from the replica set.
         Err(PeerCallError::Address(_)) => Some(Vec::new()),
         Err(PeerCallError::Silent(_) | PeerCallError::Refused(_)) => {
             sleep(EXPORT_PAUSE).await;

@@ -141,7 +141,7 @@ impl Pipeline {
     /// Gives its rows, and those of its unions, what they can have of the `wanted` metadata.
     fn want_metadata(&mut self, wanted: Metadata) {
         self.leading.metadata = self.leading.metadata | wanted.within(self.available_metadata());
-        want_of_unions(&mut self.written, wanted);
+        // The written stages need nothing: a pipeline with a union is never optimized again.
         want_of_unions(&mut self.stages, wanted);
         self.narrow(UsedFields::all());
     }

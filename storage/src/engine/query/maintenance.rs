@@ -24,7 +24,7 @@ pub struct TtlIndex {
 }
 
 impl Catalogs {
-    /// Those of these databases that take writes. Work for any other would be refused, and hold up the work behind it.
+    /// The databases among these that take writes. Work for any other would be refused, and hold up the work behind it.
     fn writable(&self, instances: Vec<Arc<DatabaseInstance>>) -> impl Iterator<Item = Arc<DatabaseInstance>> {
         instances.into_iter().filter(|instance| self.databases.takes_writes(instance.id()))
     }

@@ -67,7 +67,7 @@ impl LogExtract {
         live: &impl Fn(DatabaseId) -> Option<Position>,
     ) {
         let EntryPayload::Normal(proposal) = &entry.payload else { return };
-        // It was applied, so it can be decoded.
+        // The entry was applied, so it can be decoded.
         let command = proposal.decode().unwrap_or_default();
         let index = entry.log_id.index;
         let changed = match &command.action {

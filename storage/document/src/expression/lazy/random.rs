@@ -12,7 +12,7 @@ use crate::{
 
 /// A random number in [0, 1).
 ///
-/// It is derived from the [seed](crate::Variables::next_seed), the document, the index of the `$rand` in the command, and the number
+/// The number is derived from the [seed](crate::Variables::next_seed), the document, the index of the `$rand` in the command, and the number
 /// of earlier draws for this document, which distinguishes the iterations of a `$map`. Members that replay the log of an old release
 /// must compute the same numbers.
 struct Random {

@@ -116,7 +116,7 @@ impl Lookup {
         self.other.start(filter.as_ref(), self.context_for(row, context)?.into_owned())
     }
 
-    /// That of its pipeline, with the variables for `row`.
+    /// The context of its pipeline, with the variables for `row`.
     fn context_for<'c, H: Host>(
         &self,
         row: &[u8],
