@@ -2,8 +2,12 @@
 
 use bson::doc;
 use coffer_client::tenants::TenantState;
+use coffer_cluster_tests::wait_for;
 
-use super::{REVOKED, all_are, builder, command, count, create, create_for, make_idle, new_key, run, until};
+use super::{
+    REVOKED, SOON, all_are, builder, command, count, create, create_for, make_idle, new_key, run, until,
+    until_cleaned,
+};
 use crate::key_services::{back_up, backed_up, until_retirable};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -91,12 +95,14 @@ async fn backups_follow_a_tenant_to_its_next_key_and_still_need_a_removed_tenant
     let members = cluster.client()?.tenants().list("acme").await?.remove(0).members;
     assert!(members.iter().any(|member| member.key_version == 2), "the leader uses the new key at once");
     until_retirable(&cluster, &[&former.to_string()]).await?;
-    let inventory = run(&cluster, &["kms", "inventory"]).await?;
-    for line in
-        [format!("acme: {next} opens its databases"), format!("acme: {former} opens what was written before")]
-    {
-        assert!(inventory.contains(&line), "{inventory}");
-    }
+    until_cleaned(&cluster, "acme").await?;
+    // Members compile the list in the background.
+    let lines = [format!("acme: {next} opens its databases"), format!("acme: {former} opens only copies")];
+    wait_for("both keys in the inventory", SOON, async || {
+        let inventory = run(&cluster, &["kms", "inventory"]).await.map_err(|error| format!("{error:#}"))?;
+        if lines.iter().all(|line| inventory.contains(line)) { Ok(()) } else { Err(inventory) }
+    })
+    .await?;
     cluster.kms().admin().disable(&former)?;
     run(&cluster, &["tenant", "remove", "acme", "--drop-databases", "--yes"]).await?;
     assert!(obstacles(&next).await?.contains("the removed tenant acme"));
