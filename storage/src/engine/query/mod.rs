@@ -30,6 +30,7 @@ mod read_host;
 mod resumed_reader;
 mod sample;
 mod search;
+mod search_rows;
 mod series;
 mod set_aside;
 mod spill;
