@@ -108,7 +108,8 @@ pub use oplog_diff::apply_oplog_diff;
 pub use pattern::{Found, Pattern, count_patterns_anew};
 pub use pipeline::{
     EventPipeline, Execution, ExecutionOptions, Host, JoinIndex, Leading, Lent, MergeStage, Output, Pipeline,
-    Preparation, Random, ScanRows, Take, Target, Temporary, View, Views, WhenMatched, WhenNotMatched,
+    Preparation, Random, ScanRows, SearchStage, Take, Target, Temporary, View, Views, WhenMatched,
+    WhenNotMatched,
 };
 pub use plan::{
     CountKeys, Direction, GroupEnds, Hint, IndexCandidate, IndexRange, Lead, Match, Matches, MetDocuments,

@@ -11,28 +11,42 @@ use crate::{DocumentError, path::FieldPath};
 
 /// A set of kinds of metadata.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Metadata(u8);
+pub struct Metadata(u16);
 
-/// By their bits. No search has the last ones, which belong to Atlas Search.
-const NAMES: [&str; 8] = [
+/// By their bits.
+const NAMES: [&str; 11] = [
     "textScore",
     "geoNearDistance",
     "geoNearPoint",
     "indexKey",
     "searchScore",
     "vectorSearchScore",
+    "score",
+    "scoreDetails",
     "searchHighlights",
     "searchScoreDetails",
+    "searchSequenceToken",
 ];
 
 impl Metadata {
     /// The hidden field: a document by the names of the kinds. No path of a user can name it.
     pub const FIELD: &str = "$\u{1}meta";
 
-    pub(crate) const SCORE: Self = Self(1);
+    pub(crate) const TEXT_SCORE: Self = Self(1);
     pub(crate) const DISTANCE: Self = Self(2);
     pub(crate) const POINT: Self = Self(4);
     pub(crate) const INDEX_KEY: Self = Self(8);
+    pub(crate) const SEARCH_SCORE: Self = Self(1 << 4);
+    pub(crate) const VECTOR_SCORE: Self = Self(1 << 5);
+    /// The latest score of any kind.
+    pub(crate) const SCORE: Self = Self(1 << 6);
+    pub(crate) const SCORE_DETAILS: Self = Self(1 << 7);
+    /// Kinds of Atlas Search that Coffer never computes.
+    const UNSUPPORTED: Self = Self(0b111 << 8);
+    /// The kinds that rows can be sorted by.
+    pub(crate) const NUMBERS: Self = Self(
+        Self::TEXT_SCORE.0 | Self::DISTANCE.0 | Self::SEARCH_SCORE.0 | Self::VECTOR_SCORE.0 | Self::SCORE.0,
+    );
 
     /// Reads the argument of `$meta`.
     pub(crate) fn parse(argument: &Bson) -> Result<Self, DocumentError> {
@@ -78,6 +92,12 @@ impl Metadata {
         Self(self.0 & available.0)
     }
 
+    /// The metadata of a row that has `score` as each of these kinds.
+    pub fn with_score(self, score: f64) -> Document {
+        let kinds = NAMES.iter().enumerate().filter(|(bit, _)| self.has_any(Self(1 << bit)));
+        kinds.map(|(_, name)| ((*name).to_owned(), score.into())).collect()
+    }
+
     /// Of its first kind.
     pub(crate) fn name(self) -> &'static str {
         NAMES[self.0.trailing_zeros() as usize]
@@ -95,16 +115,24 @@ impl Metadata {
 
     /// Refuses kinds that are not `available`.
     pub(crate) fn check_within(self, available: Self) -> Result<(), DocumentError> {
-        match Self(self.0 & !available.0) {
-            Self(0) => Ok(()),
-            lacking => Err(DocumentError::location(
-                40218,
-                format!(
-                    "query requires {} metadata, but it is not available: it comes from $text, $near or $geoNear, after the filter",
-                    lacking.name()
-                ),
-            )),
+        let lacking = Self(self.0 & !available.0);
+        if lacking.is_empty() {
+            return Ok(());
         }
+        let first = Self(1 << lacking.0.trailing_zeros());
+        let advice = match first {
+            Self::TEXT_SCORE => "it comes from $text, after the filter",
+            Self::SEARCH_SCORE => "it comes from $search",
+            Self::VECTOR_SCORE => "it comes from $vectorSearch",
+            Self::SCORE => "it comes from $text, $search, $vectorSearch, $score, $rankFusion or $scoreFusion",
+            Self::SCORE_DETAILS => {
+                "it comes from $score, $rankFusion or $scoreFusion with scoreDetails: true"
+            }
+            _ if first.has_any(Self::UNSUPPORTED) => "Coffer doesn't support it, so remove it from the query",
+            _ => "it comes from $near or $geoNear, after the filter",
+        };
+        let message = format!("query requires {} metadata, but it is not available: {advice}", first.name());
+        Err(DocumentError::location(40218, message))
     }
 }
 

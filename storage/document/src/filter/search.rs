@@ -173,7 +173,7 @@ impl Filter {
             | match self.root.search() {
                 None => Metadata::default(),
                 Some(Search::Near(_)) => Metadata::DISTANCE | Metadata::POINT,
-                Some(_) => Metadata::SCORE,
+                Some(_) => Metadata::TEXT_SCORE | Metadata::SCORE,
             }
     }
 
@@ -181,7 +181,7 @@ impl Filter {
     pub(crate) fn metadata(&self, document: &Document, wanted: Metadata) -> Document {
         let mut metadata = Document::new();
         if let Some(search) = self.text().filter(|search| search.matches(document, false) == Ok(true)) {
-            metadata.insert(Metadata::SCORE.name(), search.score(document));
+            metadata = (Metadata::TEXT_SCORE | Metadata::SCORE).with_score(search.score(document));
         }
         if let Some((distance, location)) = self.near().and_then(|near| near.nearest(document)) {
             metadata.insert(Metadata::DISTANCE.name(), distance);

@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use bson::Document;
 
-use super::{Leading, Preparation};
-use crate::{Collation, DocumentError, Variables};
+use super::{Leading, Preparation, SearchStage};
+use crate::{Collation, DocumentError, Metadata, Variables};
 
 /// Gets an encoded row, and returns whether it wants more.
 pub type Take<'t, H> = &'t mut dyn FnMut(&[u8]) -> Result<bool, <H as Host>::Error>;
@@ -108,6 +108,20 @@ pub trait Host: Clone + Send + 'static {
         collection: &str,
         stage: &str,
         specification: &Document,
+    ) -> Result<Self::Rows, Self::Error>;
+
+    /// The rows of `stage` for `collection`, best first, with their scores as the `scores` kinds of metadata. `wanted` is the
+    /// number of rows that later stages need, if that is known.
+    ///
+    /// # Errors
+    ///
+    /// Those of the store, and of the stage's specification.
+    fn search_index(
+        &self,
+        collection: &str,
+        stage: &SearchStage,
+        wanted: Option<u64>,
+        scores: Metadata,
     ) -> Result<Self::Rows, Self::Error>;
 
     /// Storage for records that exceed the memory. It is freed when it is dropped.

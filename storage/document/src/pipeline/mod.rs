@@ -18,7 +18,7 @@
 //! | file | content |
 //! | --- | --- |
 //! | `parse`, `optimizer/` | allowed positions of stages, and their optimization |
-//! | `host`, `leading`, `shortcuts`, `preparation`, `late_fetch` | the interface to a store |
+//! | `host`, `leading`, `shortcuts`, `preparation`, `late_fetch`, `search_stage` | the interface to a store |
 //! | `execution`, `chain`, `operator` | running a pipeline |
 //! | `stages/` | one file or more for each stage |
 //! | `sink` | the keys of sorts and groups, computed by any thread |
@@ -48,6 +48,7 @@ mod plain_path;
 mod preparation;
 mod random;
 mod record;
+mod search_stage;
 mod shortcuts;
 mod sink;
 mod sorter;
@@ -68,6 +69,7 @@ pub use leading::Leading;
 pub use output::{MergeStage, Output, Target, WhenMatched, WhenNotMatched};
 pub use preparation::Preparation;
 pub use random::Random;
+pub use search_stage::SearchStage;
 pub use views::{View, Views};
 
 use crate::{DocumentError, FieldSet, Filter, Metadata, Variables, path::UsedFields};
@@ -132,8 +134,9 @@ impl Pipeline {
 
     /// The kinds of metadata that its rows can have.
     fn available_metadata(&self) -> Metadata {
-        match self.first_stage() {
-            Some(Stage::GeoNear(_)) => Metadata::DISTANCE | Metadata::POINT,
+        match (self.search_stage(), self.first_stage()) {
+            (Some(search), _) => search.scores(),
+            (_, Some(Stage::GeoNear(_))) => Metadata::DISTANCE | Metadata::POINT,
             _ => self.leading.filter.available_metadata(),
         }
     }
@@ -194,6 +197,9 @@ impl Pipeline {
         // The rows of a facet and of `$documents` don't come from a collection.
         if place != PipelineKind::Facet && self.reads_collection() {
             self.take_leading(&mut stages);
+        } else if self.search_stage().is_some() {
+            // Filters remain stages: within a search, they would change which rows are the best.
+            self.leading.rows = optimizer::first_rows(&stages);
         }
         self.stages = stages;
         if matches!(self.first_stage(), Some(Stage::Match(stage)) if stage.filter().has_text()) {
@@ -306,6 +312,14 @@ impl Pipeline {
         matches!(self.source, Source::Collection)
     }
 
+    /// Its first stage, if the rows come from a search index.
+    pub fn search_stage(&self) -> Option<&SearchStage> {
+        match &self.source {
+            Source::Search(stage) => Some(stage),
+            _ => None,
+        }
+    }
+
     /// Whether the rows come from `$documents`, and so not from a collection.
     pub fn is_self_contained(&self) -> bool {
         matches!(self.source, Source::Documents(_))
@@ -406,6 +420,16 @@ impl Pipeline {
                         context.host.statistics(collection, stage, specification)?,
                         Preparation::new(None, &[], variables),
                     ),
+                    Source::Search(stage) => {
+                        // The condition of a join comes before the limit.
+                        let wanted = self.leading.rows.filter(|_| operators.is_empty());
+                        let scores = self.leading.metadata.within(stage.scores());
+                        let fields = self.leading.fields.as_ref().filter(|_| operators.is_empty());
+                        Feed::Rows(
+                            context.host.search_index(collection, stage, wanted, scores)?,
+                            Preparation::new(fields.map(FieldSet::of_paths), &[], variables),
+                        )
+                    }
                     Source::Documents(documents) => {
                         Feed::Documents(source::documents(documents, variables)?.into_iter())
                     }

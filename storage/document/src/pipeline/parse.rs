@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use bson::{Bson, Document};
 
 use super::{
-    argument_types, events,
+    SearchStage, argument_types, events,
     output::{MergeStage, Output, parse_out},
     source::Source,
     stages::{PipelineKind, Scope, Stage},
@@ -83,9 +83,7 @@ pub(super) fn parse(
         check_place(name, place, index, documents.len())?;
         let argument = &*argument_types::checked(name, argument)?;
         match name.as_str() {
-            "$documents" | "$collStats" | "$indexStats" => {
-                parsed.source = Source::parse(name, argument, variables)?;
-            }
+            _ if is_source(name) => parsed.source = Source::parse(name, argument, variables)?,
             "$out" => parsed.output = Some(Output::Replace(parse_out(argument)?)),
             "$merge" => parsed.output = Some(Output::Merge(MergeStage::parse(argument, variables)?)),
             "$facet" | "$lookup" | "$unionWith" => {
@@ -128,10 +126,15 @@ impl Written {
     }
 }
 
+/// Whether a stage produces rows, instead of reading those of the collection.
+fn is_source(name: &str) -> bool {
+    matches!(name, "$documents" | "$collStats" | "$indexStats") || SearchStage::is_named(name)
+}
+
 /// Whether a stage is allowed in this position.
 fn check_place(name: &str, place: PipelineKind, index: usize, count: usize) -> Result<(), DocumentError> {
     let writes = matches!(name, "$out" | "$merge");
-    let begins = matches!(name, "$documents" | "$collStats" | "$indexStats");
+    let begins = is_source(name);
     let (streams, splits) = (name == "$changeStream", name == "$changeStreamSplitLargeEvent");
     let wrong = |code, text: String| Err(DocumentError::location(code, text));
     match place {
@@ -140,7 +143,7 @@ fn check_place(name: &str, place: PipelineKind, index: usize, count: usize) -> R
         {
             wrong(40600, format!("{name} is not allowed to be used within a $facet stage"))
         }
-        PipelineKind::Lookup if writes || streams => {
+        PipelineKind::Lookup if writes || streams || name == "$vectorSearch" => {
             wrong(51047, format!("{name} is not allowed within a $lookup's sub-pipeline"))
         }
         PipelineKind::Union if writes || streams => {

@@ -2,6 +2,7 @@
 
 use bson::{Bson, Document};
 
+use super::SearchStage;
 use crate::{DocumentError, Variables, compare::type_name, expression::Expression};
 
 /// The source of a pipeline's rows.
@@ -13,6 +14,8 @@ pub(super) enum Source {
     Documents(Expression),
     /// `$collStats` or `$indexStats`.
     Statistics(String, Document),
+    /// A search index.
+    Search(SearchStage),
 }
 
 impl Source {
@@ -20,6 +23,7 @@ impl Source {
     pub(super) fn parse(name: &str, argument: &Bson, variables: &Variables) -> Result<Self, DocumentError> {
         match (name, argument) {
             ("$documents", _) => Ok(Self::Documents(Expression::parse(argument, variables)?)),
+            _ if SearchStage::is_named(name) => SearchStage::parse(name, argument).map(Self::Search),
             ("$indexStats", _) if argument.as_document().is_none_or(|options| !options.is_empty()) => {
                 Err(DocumentError::location(28803, "$indexStats takes an empty object"))
             }

@@ -6,7 +6,8 @@ use bson::{Bson, Document};
 
 use crate::ErrorCode;
 use crate::{
-    Collation, DocumentError, MAX_DOCUMENT_BYTES, Metadata, decode::measure, limits::MAX_VIEW_DEPTH,
+    Collation, DocumentError, MAX_DOCUMENT_BYTES, Metadata, SearchStage, decode::measure,
+    limits::MAX_VIEW_DEPTH,
 };
 
 /// What each use of a view counts towards the size limit, besides its stages. Views that each join the next one twice
@@ -113,10 +114,18 @@ impl<E: From<DocumentError>> Resolver<'_, E> {
     /// Resolves a name whose rows go to `stages`.
     fn read<'s>(&mut self, name: &str, stages: impl IntoIterator<Item = &'s Document>) -> Result<(), E> {
         self.name(name)?;
+        let mut stages = stages.into_iter().peekable();
+        let search = stages.peek().and_then(|first| first.keys().find(|stage| SearchStage::is_named(stage)));
+        if let Some((stage, view)) = search.zip(self.views.get(name)) {
+            // A search index has the fields that the view hides.
+            let message =
+                format!("{stage} can't read the view '{name}': run it on the collection '{}'", view.source);
+            return Err(DocumentError::new(ErrorCode::CommandNotSupportedOnView, message).into());
+        }
         let hides =
             |view: &View| view.stages.iter().flatten().any(|(stage, _)| !SELECTING.contains(&stage.as_str()));
         let copies = |stage| Metadata::used_by(stage).has_any(Metadata::INDEX_KEY | Metadata::POINT);
-        if self.views.get(name).is_some_and(hides) && stages.into_iter().any(copies) {
+        if self.views.get(name).is_some_and(hides) && stages.any(copies) {
             self.views.bypassed = Some(name.to_owned());
         }
         Ok(())

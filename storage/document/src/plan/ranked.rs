@@ -75,7 +75,7 @@ fn by_scores<'c>(
         .collect();
     let first = request.sort.and_then(|sort| sort.fields().next());
     let is_best_first =
-        first.is_some_and(|(path, _)| Metadata::SCORE.path().is_ok_and(|score| score == *path));
+        first.is_some_and(|(path, _)| Metadata::TEXT_SCORE.path().is_ok_and(|score| score == *path));
     let best = request.limit.filter(|limit| is_best_first && *limit <= MAX_BEST);
     Ok(Plan {
         merged: plan.scans.len() > 1,
@@ -141,7 +141,9 @@ impl Plan {
         candidates: &[IndexCandidate<'_>],
     ) -> Result<Document, DocumentError> {
         let mut metadata = match found.rank.filter(|_| !wanted.has_any(Metadata::POINT)) {
-            Some(score) if filter.has_text() => doc! { Metadata::SCORE.name(): score },
+            Some(score) if filter.has_text() => {
+                (Metadata::TEXT_SCORE | Metadata::SCORE).within(wanted).with_score(score)
+            }
             Some(distance) => doc! { Metadata::DISTANCE.name(): distance },
             None => filter.metadata(found.document.document()?, wanted),
         };

@@ -90,11 +90,13 @@ impl Sort {
             if let Some(kind) = value.as_document().and_then(|order| order.get("$meta"))
                 && !rules.lacks_searches()
             {
-                let kind = Metadata::parse(kind)
-                    .ok()
-                    .filter(|kind| !kind.has_any(Metadata::POINT | Metadata::INDEX_KEY));
-                let kind = kind
-                    .ok_or_else(|| DocumentError::location(31138, "Illegal $meta sort: use 'textScore'"))?;
+                let kind = Metadata::parse(kind).ok().filter(|kind| kind.has_any(Metadata::NUMBERS));
+                let kind = kind.ok_or_else(|| {
+                    DocumentError::location(
+                        31138,
+                        "Illegal $meta sort: use a score, such as 'textScore' or 'score'",
+                    )
+                })?;
                 fields.push(SortField { path: kind.path()?, ascending: false, rules });
                 continue;
             }

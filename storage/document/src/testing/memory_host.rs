@@ -12,8 +12,8 @@ use std::{
 use bson::{Bson, Document};
 
 use crate::{
-    Collation, DocumentError, Host, IndexSpec, JoinIndex, Leading, Lent, Preparation, Projection, ScanRows,
-    Take, Temporary, Variables, raw::encoded,
+    Collation, DocumentError, Host, IndexSpec, JoinIndex, Leading, Lent, Metadata, Preparation, Projection,
+    ScanRows, SearchStage, Take, Temporary, Variables, raw::encoded,
 };
 
 /// Collections in memory. Clones share them, and the counts.
@@ -165,6 +165,30 @@ impl Host for MemoryHost {
     fn statistics(&self, collection: &str, stage: &str, _: &Document) -> Result<Self::Rows, DocumentError> {
         let count = self.collections.get(collection).map_or(0, Vec::len) as i64;
         Ok(vec![Ok(bson::doc! {"stage": stage, "count": count})].into_iter())
+    }
+
+    /// Finds the documents that have a score in the field that the stage names as its `path`. It stops after the `wanted` rows, so that
+    /// too low a number shows.
+    fn search_index(
+        &self,
+        collection: &str,
+        stage: &SearchStage,
+        wanted: Option<u64>,
+        scores: Metadata,
+    ) -> Result<Self::Rows, DocumentError> {
+        let path = stage.specification.get_str("path").unwrap_or_default();
+        let documents = self.collections.get(collection).into_iter().flatten();
+        let mut found: Vec<_> =
+            documents.filter_map(|document| Some((document.get_f64(path).ok()?, document.clone()))).collect();
+        found.sort_by(|a, b| b.0.total_cmp(&a.0));
+        found.truncate(wanted.map_or(usize::MAX, |rows| rows as usize));
+        let rows = found.into_iter().map(|(score, mut document)| {
+            if !scores.is_empty() {
+                document.insert(Metadata::FIELD, scores.with_score(score));
+            }
+            Ok(document)
+        });
+        Ok(rows.collect::<Vec<_>>().into_iter())
     }
 
     fn temporary(&self) -> Result<MemoryRecords, DocumentError> {

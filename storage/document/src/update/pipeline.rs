@@ -102,32 +102,33 @@ fn fields_of<'a>(stage: &str, argument: &'a Bson, code: i32) -> Result<&'a Docum
 
 /// Whether aggregations support a stage with this name, for a more precise error message.
 fn is_stage(name: &str) -> bool {
-    matches!(
-        name,
-        "$bucket"
-            | "$bucketAuto"
-            | "$collStats"
-            | "$count"
-            | "$densify"
-            | "$documents"
-            | "$facet"
-            | "$fill"
-            | "$geoNear"
-            | "$graphLookup"
-            | "$group"
-            | "$indexStats"
-            | "$limit"
-            | "$lookup"
-            | "$match"
-            | "$merge"
-            | "$out"
-            | "$redact"
-            | "$sample"
-            | "$setWindowFields"
-            | "$skip"
-            | "$sort"
-            | "$sortByCount"
-            | "$unionWith"
-            | "$unwind"
-    )
+    crate::SearchStage::is_named(name)
+        || matches!(
+            name,
+            "$bucket"
+                | "$bucketAuto"
+                | "$collStats"
+                | "$count"
+                | "$densify"
+                | "$documents"
+                | "$facet"
+                | "$fill"
+                | "$geoNear"
+                | "$graphLookup"
+                | "$group"
+                | "$indexStats"
+                | "$limit"
+                | "$lookup"
+                | "$match"
+                | "$merge"
+                | "$out"
+                | "$redact"
+                | "$sample"
+                | "$setWindowFields"
+                | "$skip"
+                | "$sort"
+                | "$sortByCount"
+                | "$unionWith"
+                | "$unwind"
+        )
 }

@@ -63,6 +63,10 @@ impl Queries {
 /// Those of the stages; `InvalidNamespace` if it lacks a collection, or has one that it must not have.
 pub(super) fn parse(query: &AggregateQuery) -> Result<Pipeline, DocumentError> {
     let pipeline = Pipeline::parse(&query.pipeline, &query.variables)?;
+    if let Some(stage) = pipeline.search_stage().filter(|_| query.hint.is_some()) {
+        let message = format!("{} can't have a hint: name its index in the stage", stage.name);
+        return Err(DocumentError::bad_value(message));
+    }
     let message = match (query.collection.is_some(), pipeline.is_self_contained()) {
         (true, false) | (false, true) => return Ok(pipeline),
         (true, true) => "'$documents' can only be run with {aggregate: 1}",

@@ -1,16 +1,22 @@
 //! Documents for a pipeline, one at a time.
 
-use std::vec;
+use std::{sync::Arc, vec};
 
-use coffer_document::{Lent, Preparation};
+use coffer_document::{Lent, Metadata, Preparation};
+use parking_lot::Mutex;
 
-use super::search::{Found, Search};
-use crate::error::StorageError;
+use super::{
+    search::{Found, Search},
+    search_rows::{ScoredRow, SearchRows},
+};
+use crate::{engine::state::StoredDocument, error::StorageError};
 
 /// Documents for a pipeline, one at a time.
 pub enum HostRows {
     /// The matches of a search.
     Search(Box<Search>),
+    /// The rows of a search index, which an `explain` shares, and the kinds of metadata that get their scores.
+    Scored(Arc<Mutex<SearchRows>>, Metadata),
     /// Encoded rows that are known in advance.
     Ready(vec::IntoIter<Vec<u8>>),
 }
@@ -23,6 +29,13 @@ impl HostRows {
     pub fn pass(&mut self, most: u64) -> Result<u64, StorageError> {
         match self {
             Self::Ready(rows) => Ok((0..most).zip(rows).count() as u64),
+            Self::Scored(rows, _) => {
+                let mut passed = 0;
+                while passed < most && rows.lock().next_row()?.is_some() {
+                    passed += 1;
+                }
+                Ok(passed)
+            }
             Self::Search(search) => {
                 search.pass(most).inspect(|passed| search.reader().examined.found(*passed))
             }
@@ -40,6 +53,19 @@ impl HostRows {
     ) -> Result<(), StorageError> {
         let search = match self {
             Self::Search(search) => search,
+            Self::Scored(rows, scores) => {
+                let mut rows = rows.lock();
+                while let Some(ScoredRow { document, score }) = rows.next_row()? {
+                    let mut row = StoredDocument::new(document);
+                    if let Some(score) = score.filter(|_| !scores.is_empty()) {
+                        row = row.with_metadata(scores.with_score(score))?;
+                    }
+                    if !take(Lent::Stored(&row.into_encoded()?))? {
+                        break;
+                    }
+                }
+                return Ok(());
+            }
             Self::Ready(rows) => {
                 while let Some(row) = rows.next()
                     && take(Lent::Stored(&row))?

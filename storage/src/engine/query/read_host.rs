@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use bson::{Document, doc};
 use coffer_document::{
-    Collation, Direction, Hint, Host, JoinIndex, Leading, Lent, Preparation, Random, ScanRows, Sort, Source,
-    Take, Variables,
+    Collation, Direction, Hint, Host, JoinIndex, Leading, Lent, Metadata, Preparation, Random, ScanRows,
+    SearchStage, Sort, Source, Take, Variables,
 };
 use coffer_proto::internal::v1::CollectionKind;
 use parking_lot::Mutex;
@@ -15,6 +15,7 @@ use super::{
     probe::Probe,
     sample::draw,
     search::{Reader, Search, SearchRequest},
+    search_rows::SearchRows,
     statistics::{Observer, Statistics},
 };
 use crate::engine::state::{CollectionReader, Effort, State, to_bytes};
@@ -46,6 +47,8 @@ pub enum FirstScan {
     Unplanned { hint: Option<Hint>, reader: Reader },
     /// That of a find that has turned out to need a sort.
     Planned(Box<Search>),
+    /// The rows of a search stage that is being explained.
+    Opened(Arc<Mutex<SearchRows>>),
 }
 
 impl ReadHost {
@@ -91,6 +94,19 @@ impl ReadHost {
         }
         Ok(search)
     }
+
+    /// Starts a stage that reads a search index.
+    pub fn open_search(
+        &self,
+        collection: &str,
+        stage: &SearchStage,
+        wanted: Option<u64>,
+        reader: &Reader,
+    ) -> Result<Arc<Mutex<SearchRows>>, StorageError> {
+        let rows =
+            SearchRows::open(&self.database, collection, &stage.name, &stage.specification, wanted, reader)?;
+        Ok(Arc::new(Mutex::new(rows)))
+    }
 }
 
 impl Host for ReadHost {
@@ -112,7 +128,9 @@ impl Host for ReadHost {
             Some(FirstScan::Unplanned { hint, reader }) => {
                 self.search(collection, leading, filter, hint.as_ref(), &reader)?
             }
-            None => self.search(collection, leading, filter, None, &self.reader)?,
+            Some(FirstScan::Opened(_)) | None => {
+                self.search(collection, leading, filter, None, &self.reader)?
+            }
         };
         let Some(search) = search else {
             let rows = HostRows::Ready(Vec::new().into_iter());
@@ -188,6 +206,26 @@ impl Host for ReadHost {
         let rows = Statistics { database, name: &self.name, collection, observer, cancel }
             .rows(stage, specification)?;
         Ok(HostRows::Ready(rows.iter().map(to_bytes).collect::<Result<Vec<_>, _>>()?.into_iter()))
+    }
+
+    fn search_index(
+        &self,
+        collection: &str,
+        stage: &SearchStage,
+        wanted: Option<u64>,
+        scores: Metadata,
+    ) -> Result<HostRows, StorageError> {
+        let first = self.first.lock().take();
+        let rows = match first {
+            Some(FirstScan::Opened(rows)) => rows,
+            Some(FirstScan::Unplanned { reader, .. }) => {
+                self.open_search(collection, stage, wanted, &reader)?
+            }
+            Some(FirstScan::Planned(_)) | None => {
+                self.open_search(collection, stage, wanted, &self.reader)?
+            }
+        };
+        Ok(HostRows::Scored(rows, scores))
     }
 
     fn temporary(&self) -> Result<SpilledRecords, StorageError> {

@@ -126,6 +126,10 @@ fn field(text: &str, scope: &Scope<'_>) -> Result<Node, DocumentError> {
         "DESCEND" | "PRUNE" | "KEEP" if let Some(decision) = scope.variables().get(name) => {
             Ok(Node::Constant(path.is_empty().then(|| decision.clone())))
         }
+        "SEARCH_META" => Err(DocumentError::location(
+            6347902,
+            "$$SEARCH_META is not supported by Coffer: count the matches with a $searchMeta stage",
+        )),
         _ if scope.variables().has(name) => Ok(Node::Path(Root::Variable(name.to_owned()), path)),
         _ => Err(DocumentError::location(17276, format!("Use of undefined variable: {name}"))),
     }

@@ -122,14 +122,6 @@ impl Stage {
                     "the stage $changeStream is not supported here: open a change stream with watch",
                 ));
             }
-            "$search" | "$searchMeta" | "$vectorSearch" | "$listSearchIndexes" => {
-                return Err(DocumentError::location(
-                    31082,
-                    format!(
-                        "the stage {name} belongs to Atlas Search, and is not supported by Coffer: see $text"
-                    ),
-                ));
-            }
             _ if REFUSED.contains(&name) => {
                 return Err(DocumentError::location(
                     40324,

@@ -12,6 +12,7 @@ mod optimizer;
 mod output;
 mod random;
 mod rows;
+mod search_stages;
 mod specifications;
 mod spill;
 mod window;

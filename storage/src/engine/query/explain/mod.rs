@@ -2,6 +2,7 @@
 
 mod executed;
 mod planned;
+mod search_stage;
 
 use std::time::Instant;
 
@@ -181,6 +182,9 @@ impl Queries {
         verbosity: Verbosity,
     ) -> Result<Document, StorageError> {
         let pipeline = parse(query)?;
+        if let Some(stage) = pipeline.search_stage() {
+            return self.explain_search(database, query, &pipeline, stage, verbosity);
+        }
         let first = Reader { cancel: query.cancel.clone(), ..Reader::default() };
         let collection = query.collection.clone().unwrap_or_default();
         let host = self.host(database, query, &first);
