@@ -56,6 +56,7 @@ pub mod raft {
 pub use blocking::blocking;
 pub use checkpoint::{Checkpointer, CheckpointerHandle};
 pub use cluster_time::ClusterTime;
+pub use coffer_search::{DEFAULT_NAME as DEFAULT_SEARCH_INDEX, IndexKind as SearchIndexKind};
 pub use disk_space::{DiskSpace, Room};
 pub use engine::{
     ADMIN, AggregateQuery, BuildProgress, Cancel, Catalogs, ClusterClock, CollectionHash, CollectionStats,

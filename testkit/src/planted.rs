@@ -102,6 +102,20 @@ pub enum Bug {
     TenantPeerIgnored,
     /// `keyring/verdict/src/tenant.rs`: an outage counts as a denial.
     TenantOutageLocks,
+    /// `storage/search/src/update.rs`: an update leaves the old vector and its code in the index.
+    SearchKeepsOldVector,
+    /// `storage/search/src/vector/scan.rs`: the vectors that are in no block yet are not searched.
+    SearchSkipsTail,
+    /// `storage/search/src/vector/query.rs`: the filter is applied to the closest documents, after the limit.
+    SearchFiltersAfterLimit,
+    /// `storage/search/src/vector/block.rs`: codes are taken around zero instead of the mean of their block.
+    SearchOmitsMean,
+    /// `storage/search/src/text/scorer.rs`: a word claims a lower bound on its scores than it has.
+    SearchBoundTooLow,
+    /// `storage/src/engine/evaluate/search_changes.rs`: a write enters a document that the build has yet to reach.
+    SearchBuildCountsTwice,
+    /// `storage/src/engine/evaluate/writer.rs`: a document that a unique index refuses enters the search indexes.
+    SearchCountsRefused,
 }
 
 /// Contains the name of the bug, in kebab case.
@@ -152,6 +166,13 @@ const NAMES: &[(&str, Bug)] = &[
     ("tenant-skipped-by-stream", Bug::TenantSkippedByStream),
     ("tenant-peer-ignored", Bug::TenantPeerIgnored),
     ("tenant-outage-locks", Bug::TenantOutageLocks),
+    ("search-keeps-old-vector", Bug::SearchKeepsOldVector),
+    ("search-skips-tail", Bug::SearchSkipsTail),
+    ("search-filters-after-limit", Bug::SearchFiltersAfterLimit),
+    ("search-omits-mean", Bug::SearchOmitsMean),
+    ("search-bound-too-low", Bug::SearchBoundTooLow),
+    ("search-build-counts-twice", Bug::SearchBuildCountsTwice),
+    ("search-counts-refused", Bug::SearchCountsRefused),
 ];
 
 static CHOSEN: OnceLock<Result<Option<Bug>, String>> = OnceLock::new();

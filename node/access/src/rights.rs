@@ -48,6 +48,7 @@ rights! {
         CreateCollection = "createCollection",
         CreateIndex = "createIndex",
         CreateRole = "createRole",
+        CreateSearchIndexes = "createSearchIndexes",
         CreateUser = "createUser",
         DbHash = "dbHash",
         DbStats = "dbStats",
@@ -55,6 +56,7 @@ rights! {
         DropDatabase = "dropDatabase",
         DropIndex = "dropIndex",
         DropRole = "dropRole",
+        DropSearchIndex = "dropSearchIndex",
         DropUser = "dropUser",
         EnableProfiler = "enableProfiler",
         Find = "find",
@@ -63,6 +65,7 @@ rights! {
         Insert = "insert",
         ListCollections = "listCollections",
         ListIndexes = "listIndexes",
+        ListSearchIndexes = "listSearchIndexes",
         PlanCacheIndexFilter = "planCacheIndexFilter",
         PlanCacheWrite = "planCacheWrite",
         Remove = "remove",
@@ -70,6 +73,7 @@ rights! {
         RevokeRole = "revokeRole",
         SetAuthenticationRestriction = "setAuthenticationRestriction",
         Update = "update",
+        UpdateSearchIndex = "updateSearchIndex",
         Validate = "validate",
         ViewRole = "viewRole",
         ViewUser = "viewUser",
@@ -144,16 +148,16 @@ const OTHER_ACTIONS: &str = "\
     auditConfigure authSchemaUpgrade bypassDefaultMaxTimeMS bypassWriteBlockingMode changeOwnPassword \
     checkMetadataConsistency cleanupOrphaned cleanupStructuredEncryptionData clearJumboFlag \
     compactStructuredEncryptionData configureQueryAnalyzer connPoolSync cpuProfiler \
-    createSearchIndexes dbCheck dropConnections dropSearchIndex enableSharding \
+    dbCheck dropConnections enableSharding \
     flushRouterConfig forceUUID getDatabaseVersion getShardMap getShardVersion \
     impersonate internal invalidateUserCache killAnyCursor killCursors listCachedAndActiveUsers \
-    listClusterCatalog listSampledQueries listSearchIndexes listShards logRotate moveChunk moveCollection \
+    listClusterCatalog listSampledQueries listShards logRotate moveChunk moveCollection \
     netstat oidReset performRawDataOperations planCacheRead \
     querySettings queryStatsRead queryStatsReadTransformed reIndex refineCollectionShardKey removeShard \
     replSetConfigure replSetHeartbeat replSetResizeOplog replSetStateChange reshardCollection resync \
     rewriteCollection rotateCertificates setFeatureCompatibilityVersion \
     setUserWriteBlockMode shardedDataDistribution shardingState shutdown splitChunk splitVector \
-    storageDetails touch unlock unshardCollection updateSearchIndex useUUID";
+    storageDetails touch unlock unshardCollection useUUID";
 
 /// Whether MongoDB has an action of this name.
 pub(crate) fn is_action(name: &str) -> bool {

@@ -27,9 +27,18 @@ pub struct Role {
 }
 
 const READ: &[Right] = &[Find, ChangeStream, DbHash];
-const LIST: &[Right] = &[ListCollections, ListIndexes, CollStats, DbStats, IndexStats];
+const LIST: &[Right] = &[ListCollections, ListIndexes, ListSearchIndexes, CollStats, DbStats, IndexStats];
 const WRITE: &[Right] = &[Insert, Update, Remove];
-const DEFINE: &[Right] = &[CreateCollection, CreateIndex, DropCollection, DropIndex, RenameCollection];
+const DEFINE: &[Right] = &[
+    CreateCollection,
+    CreateIndex,
+    CreateSearchIndexes,
+    DropCollection,
+    DropIndex,
+    DropSearchIndex,
+    RenameCollection,
+    UpdateSearchIndex,
+];
 const CAP: &[Right] = &[ConvertToCapped];
 const PROFILES: &[Right] = &[ReadProfile];
 const ADMINISTER: &[Right] = &[
@@ -68,6 +77,7 @@ pub(crate) const MONITOR: &[Right] = &[
     HostInfo,
     Inprog,
     ListDatabases,
+    ListSearchIndexes,
     ListSessions,
     ReplSetGetConfig,
     ReplSetGetStatus,

@@ -14,7 +14,8 @@ use coffer_document::validate_namespace;
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::command::Action;
 use coffer_proto::internal::v1::{
-    CollectionDefinition, CollectionOptions, CreateCollection, CreateIndexes, DropCollection, InsertDocuments,
+    ChangeSearchIndexes, CollectionDefinition, CollectionOptions, CreateCollection, CreateIndexes,
+    DropCollection, InsertDocuments,
 };
 use coffer_proto::wire::ENTRY_TARGET_BYTES;
 use coffer_replica::{Deadline, Refusal, ServiceError, Serving};
@@ -142,6 +143,15 @@ impl Staging {
         let create =
             CreateCollection { database_id, name: temporary_name.clone(), options, ..Default::default() };
         self.put(Action::CreateCollection(create)).await?;
+        if !definition.search_indexes.is_empty() {
+            let create = ChangeSearchIndexes {
+                database_id,
+                collection: temporary_name.clone(),
+                indexes: definition.search_indexes,
+                ..ChangeSearchIndexes::default()
+            };
+            self.put(Action::ChangeSearchIndexes(create)).await?;
+        }
         if definition.indexes.is_empty() {
             return Ok(());
         }

@@ -14,6 +14,7 @@ const MAX_SEPARATE_JOINS: usize = 16;
 pub fn right_of_source(stage: Option<&str>) -> Right {
     match stage {
         Some("$collStats") => Right::CollStats,
+        Some("$listSearchIndexes") => Right::ListSearchIndexes,
         Some("$indexStats") => Right::IndexStats,
         _ => Right::Find,
     }

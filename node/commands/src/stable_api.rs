@@ -12,7 +12,16 @@ use crate::spec::Spec;
 use crate::spec::Trait;
 
 /// The stages that Coffer has and version 1 doesn't. Each must be the first of their pipeline.
-pub const OTHER_STAGES: [&str; 4] = ["$currentOp", "$indexStats", "$listLocalSessions", "$listSessions"];
+pub const OTHER_STAGES: [&str; 8] = [
+    "$currentOp",
+    "$indexStats",
+    "$listLocalSessions",
+    "$listSearchIndexes",
+    "$listSessions",
+    "$search",
+    "$searchMeta",
+    "$vectorSearch",
+];
 
 /// Takes the arguments of the Stable API, and checks the command against them.
 ///

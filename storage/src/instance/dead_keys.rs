@@ -54,7 +54,9 @@ struct Section {
 
 impl Section {
     fn of(key: &[u8]) -> Self {
-        let has_id = [Key::DOCUMENTS, Key::ENTRIES, Key::SEQUENCES].iter().any(|kind| key.starts_with(kind));
+        let has_id = [Key::DOCUMENTS, Key::ENTRIES, Key::SEARCH_ENTRIES, Key::SEQUENCES]
+            .iter()
+            .any(|kind| key.starts_with(kind));
         let (kind, rest) = key.split_first().unwrap_or((&0, &[]));
         Self { kind: *kind, id: rest.first_chunk().copied().filter(|_| has_id) }
     }

@@ -10,6 +10,7 @@
 //! 'h' collection id (4, BE)             SharingRecord: see `records::shared`
 //! 'i' index id (4, BE) keys key         an index entry; its value is usually empty, or has additional data for
 //!                                       covered queries
+//! 'j' index id (4, BE) key              a key of a search index: see `coffer_search`
 //! 'k' collection id (4, BE) _id         the start of the document's record key, if that has a sequence number
 //! 'm'                                   RecordStoredMembership        (admin database only)
 //! 'n'                                   next id (4, BE) of a collection or an index
@@ -23,6 +24,7 @@
 //! 'u' collection id (4, BE) key         SharedRun that ends with this record key
 //! 'v' collection id (4, BE) key         a shared document as it was inserted, once it has changed
 //! 'x' collection id (4, BE) index id (4, BE)   IndexRecord
+//! 'y' collection id (4, BE) index id (4, BE)   SearchIndexRecord
 //! 'C' [place (8, BE)]                   the last tick of the clock, or one of its ring: number, log index and
 //!                                       cluster time (8, BE each)     (admin database only)
 //! 'D' name                              DatabaseRecord                (admin database only)
@@ -109,11 +111,15 @@ impl Key {
     pub const OPTIONS: &'static [u8] = b"o";
     /// Prefix of all index records.
     pub const INDEXES: &'static [u8] = b"x";
+    /// Prefix of all records of search indexes.
+    pub const SEARCH_INDEXES: &'static [u8] = b"y";
+    /// Prefix of the keys of all search indexes.
+    pub const SEARCH_ENTRIES: &'static [u8] = b"j";
     /// Prefix of all system records.
     pub const SYSTEM_RECORDS: &'static [u8] = b"S";
 
     /// Prefixes of the records that a [`Catalog`](super::Catalog) holds.
-    pub const CATALOG: [&'static [u8]; 2] = [Self::OPTIONS, Self::INDEXES];
+    pub const CATALOG: [&'static [u8]; 3] = [Self::OPTIONS, Self::INDEXES, Self::SEARCH_INDEXES];
 
     /// Whether a key has one of the prefixes [`Key::CATALOG`].
     pub fn is_of_catalog(key: &[u8]) -> bool {
@@ -158,6 +164,21 @@ impl Key {
     /// The record of an index.
     pub fn index(collection: CollectionId, index: IndexId) -> Vec<u8> {
         numbered(b'x', collection.0, &index.0.to_be_bytes())
+    }
+
+    /// Prefix of the records of a collection's search indexes.
+    pub fn search_indexes(collection: CollectionId) -> Vec<u8> {
+        numbered(b'y', collection.0, &[])
+    }
+
+    /// The record of a search index.
+    pub fn search_index(collection: CollectionId, index: IndexId) -> Vec<u8> {
+        numbered(b'y', collection.0, &index.0.to_be_bytes())
+    }
+
+    /// Prefix of the keys of a search index.
+    pub fn search_entries(index: IndexId) -> Vec<u8> {
+        numbered(b'j', index.0, &[])
     }
 
     /// The collection of a key that starts with its id.

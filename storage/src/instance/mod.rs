@@ -26,7 +26,10 @@ mod usage;
 mod write_pressure;
 
 pub use backlog::{Backlog, BacklogFiles};
-pub use catalog::{Catalog, CollectionCatalog, Index, TIME_INDEX, Validator, parse_view};
+pub use catalog::{
+    Catalog, CollectionCatalog, Index, SearchIndex, TIME_INDEX, Validator, parse_search_definition,
+    parse_view,
+};
 pub use changes::{ChangedKeys, Changes};
 pub use damage::{Damage, DamageReport, RepairStage};
 pub use database::{DatabaseInstance, Version};

@@ -12,6 +12,7 @@ use crate::{Feature, Features, RESTORED_BUCKETS_PREFIX, SystemKind};
 pub fn required_feature(action: &Action) -> u32 {
     match action {
         _ if needs_tenant_lifecycle(action) => Feature::TenantLifecycle.since(),
+        Action::ChangeSearchIndexes(_) => Feature::Search.since(),
         _ if needs_dumps(action) => Feature::Dumps.since(),
         _ if needs_kinds(action) => Feature::Kinds.since(),
         Action::TrimEvents(_) | Action::Evict(_) => Feature::Streams.since(),

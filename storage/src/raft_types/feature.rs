@@ -63,6 +63,8 @@ pub enum Feature {
     TenantLifecycle,
     /// A member gets a copy one database at a time, with the log beside it.
     Copies,
+    /// Indexes for vector and text search.
+    Search,
 }
 
 impl Feature {
@@ -84,7 +86,7 @@ impl Feature {
             | Self::WiderLimits
             | Self::StoredVotes
             | Self::Buckets => 12,
-            Self::TenantLifecycle | Self::Copies => 13,
+            Self::TenantLifecycle | Self::Copies | Self::Search => 13,
         }
     }
 }

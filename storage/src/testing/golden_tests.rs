@@ -261,7 +261,12 @@ fn records_and_commands_of_feature_version_four_are_still_read_and_written() {
     let (database_id, name) = (5, "shop".to_owned());
     let drop = DropDatabase { name, database_id, keep_sessions: true, ..DropDatabase::default() };
     check("drop_database_4", &Command { feature: 4, ..later_command(Action::DropDatabase(drop)) });
-    let target = CollectionDefinition { exists: true, options: options(), indexes: vec![empty_document()] };
+    let target = CollectionDefinition {
+        exists: true,
+        options: options(),
+        indexes: vec![empty_document()],
+        search_indexes: Vec::new(),
+    };
     let rename = RenameCollection {
         database_id,
         name: "orders".to_owned(),

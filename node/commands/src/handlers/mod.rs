@@ -39,6 +39,7 @@ pub mod plan_cache;
 pub mod profile;
 pub mod rename_collection;
 pub mod replica_set;
+pub mod search_indexes;
 pub mod server;
 pub mod server_status;
 pub mod sessions;

@@ -6,8 +6,8 @@ use bytes::Bytes;
 use coffer_keyring::DatabaseId;
 use coffer_proto::internal::v1::command::Action;
 use coffer_proto::internal::v1::{
-    CollectionDefinition, CollectionOptions, CreateCollection, CreateIndexes, DropCollection,
-    InsertDocuments, RenameCollection,
+    ChangeSearchIndexes, CollectionDefinition, CollectionOptions, CreateCollection, CreateIndexes,
+    DropCollection, InsertDocuments, RenameCollection,
 };
 use coffer_replica::{Refusal, ServiceError};
 
@@ -52,6 +52,15 @@ impl Staging {
                 specifications: definition.indexes,
             };
             write.put(Action::CreateIndexes(create)).await?;
+        }
+        if !definition.search_indexes.is_empty() {
+            let create = ChangeSearchIndexes {
+                database_id,
+                collection: self.name.clone(),
+                indexes: definition.search_indexes,
+                ..ChangeSearchIndexes::default()
+            };
+            write.put(Action::ChangeSearchIndexes(create)).await?;
         }
         Ok(())
     }

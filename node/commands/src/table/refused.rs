@@ -1,17 +1,10 @@
 //! The commands of MongoDB that have no meaning here, with what to use instead.
 
-use coffer_document::ErrorCode::{
-    self, CommandNotFound, CommandNotSupported, IllegalOperation, SearchNotEnabled,
-};
+use coffer_document::ErrorCode::{self, CommandNotFound, CommandNotSupported, IllegalOperation};
 use coffer_replica::Refusal;
 
 const REFUSED: &[(&[&str], ErrorCode, &str)] = &[
     (&["mapReduce", "mapreduce"], CommandNotFound, "Coffer runs no JavaScript; use aggregate"),
-    (
-        &["createSearchIndexes", "dropSearchIndex", "listSearchIndexes", "updateSearchIndex"],
-        SearchNotEnabled,
-        "it belongs to Atlas Search; use a text index and $text",
-    ),
     (
         &["fsyncUnlock"],
         IllegalOperation,

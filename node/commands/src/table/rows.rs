@@ -15,8 +15,8 @@ use crate::handlers::{
     convert_to_capped, count, create, create_indexes, db_stats, delete, distinct, drop, drop_database,
     drop_indexes, durability, end_transaction, explain, find, find_and_modify, get_more, hello, insert,
     kill_cursors, list_collections, list_databases, list_indexes, logins, operations, plan_cache, profile,
-    rename_collection, replica_set, server, server_status, sessions, update, user_info, users, validate,
-    validate_metadata,
+    rename_collection, replica_set, search_indexes, server, server_status, sessions, update, user_info,
+    users, validate, validate_metadata,
 };
 use crate::kinds::Kind::{
     Any, Array, Binary, Change, Collection, CountLimit, Flag, GivenFlag, GivenObject, Hint, Indexes, Long,
@@ -197,6 +197,10 @@ pub(super) static ROWS: &[Row] = &[
         .takes(ROLE)
         .with(&[Writes, ChecksRights])
         .runs(later!(users::run)),
+    Spec::new("createSearchIndexes", Collection, Right::CreateSearchIndexes)
+        .takes(&[("indexes", Array)])
+        .with(&[Writes])
+        .runs(later!(search_indexes::create)),
     Spec::new("createUser", Text, Right::CreateUser)
         .takes(USER)
         .with(&[Writes, ChecksRights, HasPasswords])
@@ -250,6 +254,10 @@ pub(super) static ROWS: &[Row] = &[
         .with(&[Writes, Stable])
         .runs(later!(drop_indexes::run)),
     Spec::new("dropRole", Text, Right::DropRole).with(&[Writes, ChecksRights]).runs(later!(users::run)),
+    Spec::new("dropSearchIndex", Collection, Right::DropSearchIndex)
+        .takes(&[("name", Text), ("id", Text)])
+        .with(&[Writes])
+        .runs(later!(search_indexes::drop)),
     Spec::new("dropUser", Text, Right::DropUser)
         .with(&[Writes, ChecksRights, HasPasswords])
         .runs(later!(users::run)),
@@ -386,6 +394,10 @@ pub(super) static ROWS: &[Row] = &[
         .takes(&[("cursor", Object), ("includeIndexBuildInfo", LooseFlag), ("includeBuildUUIDs", LooseFlag)])
         .with(&[OpensCursor, Stable])
         .runs(later!(list_indexes::run)),
+    Spec::new("listSearchIndexes", Collection, Right::ListSearchIndexes)
+        .takes(&[("name", Text), ("id", Text), ("cursor", Object)])
+        .with(&[OpensCursor])
+        .runs(later!(search_indexes::list)),
     Spec::new("logout", Any, Right::Anyone).runs(Now(|call, _| logins::logout(call))),
     Spec::new("ping", Any, Right::Anyone)
         .with(&[Stable])
@@ -466,6 +478,10 @@ pub(super) static ROWS: &[Row] = &[
         .takes(ROLE)
         .with(&[Writes, ChecksRights])
         .runs(later!(users::run)),
+    Spec::new("updateSearchIndex", Collection, Right::UpdateSearchIndex)
+        .takes(&[("name", Text), ("id", Text), ("type", Text), ("definition", Object)])
+        .with(&[Writes])
+        .runs(later!(search_indexes::update)),
     Spec::new("updateUser", Text, Right::ChangePassword)
         .takes(USER)
         .with(&[Writes, ChecksRights, HasPasswords])

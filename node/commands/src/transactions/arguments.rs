@@ -9,9 +9,19 @@ use crate::arguments::Arguments;
 use crate::spec::Spec;
 use crate::spec::Trait;
 
-/// Stages that write, or that read something else than documents.
-const OTHER_STAGES: [&str; 6] =
-    ["$changeStream", "$collStats", "$currentOp", "$indexStats", "$merge", "$out"];
+/// Stages that write, or that read something else than documents. Search indexes lack the writes of an open transaction.
+const OTHER_STAGES: [&str; 10] = [
+    "$changeStream",
+    "$collStats",
+    "$currentOp",
+    "$indexStats",
+    "$listSearchIndexes",
+    "$merge",
+    "$out",
+    "$search",
+    "$searchMeta",
+    "$vectorSearch",
+];
 
 /// What a command is to its transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

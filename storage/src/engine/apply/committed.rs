@@ -71,6 +71,7 @@ pub fn databases_of(command: &Command) -> Vec<DatabaseId> {
         Action::CreateIndexes(action) => action.database_id,
         Action::BuildIndex(action) => action.database_id,
         Action::DropIndexes(action) => action.database_id,
+        Action::ChangeSearchIndexes(action) => action.database_id,
         Action::Insert(action) => action.database_id,
         Action::Update(action) => action.database_id,
         Action::Delete(action) => action.database_id,

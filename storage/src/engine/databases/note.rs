@@ -25,8 +25,7 @@ pub fn note_of(instance: &Arc<DatabaseInstance>) -> Result<CheckpointDatabase, S
     let writes_end = instance.writes_end();
     let state = State::written(instance.clone());
     let collections = collections_of(&state)?;
-    let mut indexes = state.catalog().iter().flat_map(|(_, collection)| &collection.indexes);
-    let has_work = indexes.any(|index| !index.is_ready())
+    let has_work = state.catalog().iter().any(|(_, collection)| collection.is_building())
         || collections.iter().any(|collection| collection.name.starts_with(TEMPORARY_PREFIX))
         || !overfull_collections(&state)?.is_empty();
     let events = EventLog::of(&state)?;

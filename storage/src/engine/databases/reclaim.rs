@@ -86,7 +86,7 @@ impl Databases {
         let (instance, catalog) = (state.instance.clone(), state.catalog().collection(id));
         drop(state);
         let before = instance.size_on_disk();
-        let entries = catalog.indexes.iter().map(|index| Key::entries(index.id));
+        let entries = catalog.entry_prefixes();
         for prefix in
             entries.chain([Key::documents(id), Key::sequence(id, &[])]).take_while(|_| !self.is_stopping())
         {
@@ -131,6 +131,12 @@ fn dead_ranges(state: &State) -> Result<Vec<Range<Vec<u8>>>, StorageError> {
         .flat_map(|(_, collection)| &collection.indexes)
         .map(|index| index.id.0)
         .collect();
+    let search_indexes = state
+        .catalog()
+        .iter()
+        .flat_map(|(_, collection)| &collection.search_indexes)
+        .map(|index| index.id.0)
+        .collect();
     let (mut ranges, mut sharing) = (Vec::new(), BTreeSet::new());
     for collection in shared::sharing_collections(state)? {
         ranges.extend(shared::released_ranges(state, collection)?);
@@ -140,6 +146,7 @@ fn dead_ranges(state: &State) -> Result<Vec<Range<Vec<u8>>>, StorageError> {
         (Key::DOCUMENTS, &(&collections | &sharing)),
         (Key::ORIGINALS, &sharing),
         (Key::ENTRIES, &indexes),
+        (Key::SEARCH_ENTRIES, &search_indexes),
         (Key::SEQUENCES, &collections),
     ] {
         let (key, mut from) = (|id: u32| [kind, &id.to_be_bytes()].concat(), 0);

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use coffer_document::{Direction, Source};
 use coffer_proto::internal::v1::{
-    BuildIndex, CommandResult, EventKind, IndexBuild, IndexRecord, IndexesResult,
+    BuildIndex, CollectionRecord, CommandResult, EventKind, IndexBuild, IndexRecord, IndexesResult,
 };
 
 use super::{
@@ -15,6 +15,7 @@ use super::{
     index_changes::IndexChanges,
     rebuild::note_failed_rebuild,
     refusal::{command_error, separate},
+    search_build::{StepLimits, build_step},
 };
 use crate::{
     engine::state::{CollectionReader, as_it_is},
@@ -36,7 +37,13 @@ pub fn build_index(
 ) -> Result<CommandResult, StorageError> {
     let collection = CollectionId(action.collection_id);
     let catalog = evaluation.state.catalog().collection(collection);
-    let Some(build) = catalog.oldest_build() else { return Ok(CommandResult::default()) };
+    let Some(build) = catalog.oldest_build() else {
+        // Clients wait for ordinary indexes, so search indexes come last.
+        if let Some(index) = catalog.search_indexes.iter().find(|index| index.is_building()) {
+            build_step(evaluation, &record_of(evaluation, collection)?, index, limits_of(action))?;
+        }
+        return Ok(CommandResult::default());
+    };
     let indexes: Vec<Arc<Index>> =
         catalog.indexes.iter().filter(|index| is_of(index, build)).cloned().collect();
     let mut result = CommandResult::default();
@@ -64,14 +71,10 @@ fn enter_stretch(
     build: &IndexBuild,
     indexes: &[Arc<Index>],
 ) -> Result<bool, StorageError> {
-    let or = |given: u64, default: u64| if given > 0 { given } else { default };
-    let max_documents = or(action.max_documents.into(), DEFAULT_DOCUMENTS.into());
-    let max_bytes = or(action.max_bytes, DEFAULT_BYTES);
+    let StepLimits { documents: max_documents, bytes: max_bytes } = limits_of(action);
     let collection = CollectionId(action.collection_id);
     let state = evaluation.state;
-    // The command has only the id, and a database has far fewer collections than a part has documents.
-    let record = state.collections()?.into_iter().find(|record| record.id == collection.0);
-    let record = record.unwrap_or_default();
+    let record = record_of(evaluation, collection)?;
     let view = CollectionReader::new(state, &record, Vec::new());
     let mut rest = view.records();
     if !build.built_through.is_empty() {
@@ -132,6 +135,27 @@ fn enter_stretch(
         )?;
     }
     Ok(is_done)
+}
+
+fn limits_of(action: &BuildIndex) -> StepLimits {
+    let or = |given: u64, default: u64| if given > 0 { given } else { default };
+    StepLimits {
+        documents: or(action.max_documents.into(), DEFAULT_DOCUMENTS.into()),
+        bytes: or(action.max_bytes, DEFAULT_BYTES),
+    }
+}
+
+/// The command has only the id, and a database has far fewer collections than a part has documents.
+fn record_of(
+    evaluation: &Evaluation<'_>,
+    collection: CollectionId,
+) -> Result<CollectionRecord, StorageError> {
+    Ok(evaluation
+        .state
+        .collections()?
+        .into_iter()
+        .find(|record| record.id == collection.0)
+        .unwrap_or_default())
 }
 
 fn is_of(index: &Index, build: &IndexBuild) -> bool {

@@ -62,7 +62,7 @@ pub fn evict(
     };
     let mut writer = Writer::new(evaluation, record, true);
     let deleted = writer.evict()?;
-    writer.finish();
+    writer.finish()?;
     Ok(CommandResult { deleted, ..CommandResult::default() })
 }
 

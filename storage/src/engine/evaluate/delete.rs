@@ -40,7 +40,7 @@ pub fn delete(
         // Earlier ones stay deleted.
         Err(error) => result.error = Some(command_error(error)),
     }
-    writer.finish();
+    writer.finish()?;
     Ok(result)
 }
 

@@ -227,12 +227,19 @@ impl<'a> Evaluation<'a> {
         self.changes.delete(Key::index(collection, index));
     }
 
+    /// The same for a version of a search index.
+    pub fn remove_search_index(&mut self, collection: CollectionId, index: IndexId) {
+        let entries = Key::search_entries(index);
+        self.changes.delete_range(entries.clone(), Key::after_prefix(&entries));
+        self.changes.delete(Key::search_index(collection, index));
+    }
+
     /// Removes a collection with its documents, options and indexes.
     pub fn remove_collection(&mut self, record: &CollectionRecord) {
         let id = CollectionId(record.id);
-        for index in &self.state.catalog().collection(id).indexes {
-            self.remove_index(id, index.id);
-        }
+        let catalog = self.state.catalog().collection(id);
+        catalog.indexes.iter().for_each(|index| self.remove_index(id, index.id));
+        catalog.search_indexes.iter().for_each(|index| self.remove_search_index(id, index.id));
         let documents = Key::documents(id);
         self.changes.delete_range(documents.clone(), Key::after_prefix(&documents));
         if record.next_sequence > 0 {

@@ -94,7 +94,7 @@ fn insert_in_order(
             }
         }
     }
-    result.warned = writer.finish();
+    result.warned = writer.finish()?;
     if let Some(validator) = &catalog.validator {
         explain_failures(&mut result, action, validator, &evaluation.variables);
     }

@@ -27,6 +27,9 @@ mod rebase;
 mod rebuild;
 mod refusal;
 mod retry;
+mod search_build;
+mod search_changes;
+mod search_indexes;
 mod selection;
 mod system;
 mod time_series;
@@ -68,9 +71,11 @@ pub struct Effect {
 /// Who evaluates a command.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Evaluator {
-    /// Alone, so it is free in its choice of a plan. It may follow an index over several windows: no other write changes
-    /// the state of a transaction, and background work finds a missed document the next time.
+    /// Alone, so it is free in its choice of a plan. It may follow an index over several windows, because background work finds a
+    /// missed document the next time.
     Leader,
+    /// The same for a statement of a transaction, whose state no other write changes.
+    Transaction,
     /// The leader for a client, with other writes between the windows.
     Sequencer,
     /// The leader outside its sequencer, to find the next window with a match. The effect is discarded.
@@ -127,6 +132,9 @@ fn run(
         }
         Some(Action::BuildIndex(action)) => build::build_index(evaluation, action),
         Some(Action::DropIndexes(action)) => indexes::drop_indexes(evaluation, action),
+        Some(Action::ChangeSearchIndexes(action)) => {
+            search_indexes::change_search_indexes(evaluation, index, action)
+        }
         Some(Action::Insert(action)) => insert::insert(evaluation, action),
         Some(Action::Update(action)) => update::update(evaluation, action),
         Some(Action::Delete(action)) => delete::delete(evaluation, action),

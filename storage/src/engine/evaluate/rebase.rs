@@ -137,6 +137,6 @@ fn write_documents(
             None => writer.insert(split_record_key(record_key).1, &after, bytes.clone())?,
         }
     }
-    writer.finish();
+    writer.finish()?;
     Ok(())
 }

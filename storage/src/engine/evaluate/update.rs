@@ -60,7 +60,7 @@ pub fn update(
             // Earlier ones stay changed, as in MongoDB.
             Err(error) => failure = Some(error),
         }
-        result.warned = writer.finish();
+        result.warned = writer.finish()?;
     }
     if failure.is_none() && action.upsert && result.matched == 0 && result.resume_after.is_empty() {
         // This is the only write of the command: an error reverts all of it.
@@ -82,7 +82,7 @@ fn upsert(
     let mut writer = Writer::new(evaluation, record, action.bypass_validation);
     let inserted = writer.insert(&encode_key(&id)?, &document, to_bytes(&document)?.into());
     inserted.map_err(|error| writer.explained(error, &document))?;
-    result.warned += writer.finish();
+    result.warned += writer.finish()?;
     result.inserted = 1;
     result.upserted_id = to_bytes(&bson::doc! {"_id": id})?.into();
     if request.shown == ReturnDocument::After {

@@ -1,4 +1,4 @@
-//! Writes documents of one collection with everything that depends on them: the validator, index entries, the count,
+//! Writes documents of one collection with everything that depends on them: the validator, indexes of both kinds, the count,
 //! events, and the evictions from a capped collection.
 //!
 //! Invariant: a rejected document leaves nothing in the batch.
@@ -9,8 +9,9 @@ use bson::Document;
 use bytes::Bytes;
 use coffer_document::{
     DocumentError, IndexSpec, MAX_EXPRESSION_STEPS, MAX_INDEX_BYTES, sequence_key, split_record_key,
-    steps_taken,
+    steps_taken, write_id_key,
 };
+use coffer_keyring::planted;
 use coffer_proto::internal::v1::{CappedState, CollectionRecord, Event, EventKind};
 
 use super::{
@@ -20,6 +21,7 @@ use super::{
     explanation::explained,
     index_changes::IndexChanges,
     refusal::duplicate,
+    search_changes::SearchChanges,
     time_series,
 };
 use crate::{
@@ -39,6 +41,7 @@ pub struct Writer<'a, 's> {
     catalog: Arc<CollectionCatalog>,
     validates: bool,
     indexes: IndexChanges,
+    search: SearchChanges,
     /// What it has changed or deleted of a time series.
     removals: Removals,
     /// Invalid documents that were accepted because the validation action is "warn".
@@ -57,6 +60,7 @@ impl<'a, 's> Writer<'a, 's> {
         let catalog = evaluation.state.catalog().collection(CollectionId(record.id));
         Self {
             indexes: IndexChanges::new(&catalog.indexes),
+            search: SearchChanges::new(&catalog, evaluation.evaluator),
             removals: Removals::default(),
             validates: !bypass_validation && catalog.validator.is_some(),
             before: (record.documents, record.next_sequence, record.capped.clone()),
@@ -90,6 +94,9 @@ impl<'a, 's> Writer<'a, 's> {
             return Err(duplicate(&IndexSpec::id_index(), id, Some(document)).into());
         }
         let record_key = self.new_record_key(id);
+        if planted!(SearchCountsRefused) {
+            self.search.note_insert(&record_key, &bytes);
+        }
         self.change_indexes(&record_key, None, Some(document))?;
         self.evictable += bytes.len() + DOCUMENT_COST;
         self.put_new(&record_key, bytes)?;
@@ -157,7 +164,14 @@ impl<'a, 's> Writer<'a, 's> {
             {
                 break;
             }
-            rest[..new.documents].iter().try_for_each(|bytes| self.count_new(bytes))?;
+            for bytes in &rest[..new.documents] {
+                if self.search.is_needed() {
+                    let mut id = Vec::new();
+                    write_id_key(bytes, &mut id)?;
+                    self.search.note_insert(&self.new_record_key(&id), bytes);
+                }
+                self.count_new(bytes)?;
+            }
             rest = &rest[new.documents..];
             self.indexes.add(&mut self.evaluation.changes, new);
         }
@@ -182,6 +196,7 @@ impl<'a, 's> Writer<'a, 's> {
 
     fn put_new(&mut self, record_key: &[u8], bytes: Bytes) -> Result<(), StorageError> {
         self.count_new(&bytes)?;
+        self.search.note_insert(record_key, &bytes);
         self.evaluation.changes.put(self.key(record_key), bytes);
         if self.record.next_sequence > 0 && !self.is_time_series() {
             let (sequence, id) = split_record_key(record_key);
@@ -256,6 +271,7 @@ impl<'a, 's> Writer<'a, 's> {
             (self.key(id), if description.is_some() { EventKind::Update } else { EventKind::Replace });
         let written = written + self.record(kind, before, &bytes, description.unwrap_or_default().into())?;
         self.resize(&key, bytes.len())?;
+        let written = written + self.search.note_change(self.evaluation, &key, Some(&bytes))?;
         self.evaluation.changes.put(key, bytes);
         self.warned += warned;
         Ok(written)
@@ -286,6 +302,7 @@ impl<'a, 's> Writer<'a, 's> {
         let written =
             written + key.len() + self.record(EventKind::Delete, before, &Bytes::new(), Bytes::new())?;
         self.resize(&key, 0)?;
+        let written = written + self.search.note_change(self.evaluation, &key, None)?;
         self.evaluation.changes.delete(key);
         self.record.documents = self.record.documents.saturating_sub(1);
         Ok(written)
@@ -298,7 +315,11 @@ impl<'a, 's> Writer<'a, 's> {
     }
 
     /// Saves the resulting changes of the collection. Returns the number of documents with a validation warning.
-    pub fn finish(self) -> u64 {
+    ///
+    /// # Errors
+    /// Those of search indexes, which revert the whole command.
+    pub fn finish(self) -> Result<u64, StorageError> {
+        self.search.finish(self.evaluation)?;
         let collection = CollectionId(self.record.id);
         self.removals.rewrite(&mut self.evaluation.changes);
         for (index, record) in self.indexes.changed_records(&self.catalog.indexes) {
@@ -307,7 +328,7 @@ impl<'a, 's> Writer<'a, 's> {
         if (self.record.documents, self.record.next_sequence, self.record.capped.clone()) != self.before {
             self.evaluation.save(&self.record);
         }
-        self.warned
+        Ok(self.warned)
     }
 
     fn key(&self, id: &[u8]) -> Vec<u8> {

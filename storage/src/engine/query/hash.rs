@@ -121,6 +121,10 @@ impl Hashing<'_> {
             self.hash_all(&Key::index(collection, index), &mut hasher)?;
             self.hash_all(&Key::entries(index), &mut hasher)?;
         }
+        for index in &self.state.catalog().collection(collection).search_indexes {
+            self.hash_all(&Key::search_index(collection, index.id), &mut hasher)?;
+            self.hash_all(&Key::search_entries(index.id), &mut hasher)?;
+        }
         Ok(CollectionHash { name: record.name, documents, hash: hasher.finalize().into() })
     }
 

@@ -7,7 +7,7 @@ use coffer_proto::internal::v1::CollectionDefinition;
 use super::Catalogs;
 use crate::{
     engine::{
-        records::{CollectionSummary, collection_definition, collections_of, summary},
+        records::{CollectionSummary, collection_definition, collections_of, list_search_indexes, summary},
         state::{ReadState, State},
     },
     error::StorageError,
@@ -145,6 +145,19 @@ impl Catalogs {
         name: &str,
     ) -> Result<CollectionDefinition, StorageError> {
         collection_definition(&self.databases.state(database)?, name)
+    }
+
+    /// The search indexes of a collection, as `$listSearchIndexes` shows them; `None` if the collection doesn't exist.
+    ///
+    /// # Errors
+    /// The database doesn't exist or is locked; the disk fails.
+    pub fn list_search_indexes(
+        &self,
+        database: DatabaseId,
+        collection: &str,
+    ) -> Result<Option<Vec<bson::Document>>, StorageError> {
+        let state = self.databases.state(database)?;
+        state.collection(collection)?.map(|record| list_search_indexes(&state, &record)).transpose()
     }
 }
 

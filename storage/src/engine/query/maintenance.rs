@@ -49,7 +49,7 @@ impl Catalogs {
         // A closed database has nothing to build.
         self.writable(self.databases.instances_with_work()).find_map(|instance| {
             let catalog = instance.catalog();
-            let (id, _) = catalog.iter().find(|(_, collection)| collection.oldest_build().is_some())?;
+            let (id, _) = catalog.iter().find(|(_, collection)| collection.is_building())?;
             Some(BuildIndex { database_id: instance.id().0, collection_id: id.0, ..BuildIndex::default() })
         })
     }

@@ -37,6 +37,7 @@ mod spill;
 mod statistics;
 mod tailable;
 mod validate;
+mod validate_search;
 mod views;
 
 use std::sync::Arc;

@@ -124,6 +124,11 @@ impl<'a> Validation<'a> {
         for place in 0..validation.indexes.len() {
             validation.read_index(place)?;
         }
+        for index in &catalog.search_indexes {
+            validation
+                .errors
+                .extend(super::validate_search::search_index_problem(database, record, index, cancel)?);
+        }
         Ok(validation.report())
     }
 

@@ -78,8 +78,7 @@ pub fn stored_bytes(state: &State) -> Result<u64, StorageError> {
     for record in state.collections()?.iter().filter(|record| !record.name.starts_with(TEMPORARY_PREFIX)) {
         let id = CollectionId(record.id);
         let catalog = state.catalog().collection(id);
-        let entries = catalog.indexes.iter().map(|index| Key::entries(index.id));
-        for prefix in entries.chain([Key::documents(id), Key::sequence(id, &[])]) {
+        for prefix in catalog.entry_prefixes().chain([Key::documents(id), Key::sequence(id, &[])]) {
             bytes += approximate_size(state.instance.db(), &prefix, &Key::after_prefix(&prefix))
                 .map_err(|error| StorageError::io(format!("measure {}", state.instance.name()), error))?;
         }
@@ -197,6 +196,7 @@ pub fn collection_definition(state: &State, name: &str) -> Result<CollectionDefi
         exists: true,
         options: Some(catalog.options.clone()),
         indexes: catalog.secondary_indexes().map(|index| index.record.specification.clone()).collect(),
+        search_indexes: catalog.latest_search_indexes().map(|index| index.given.clone()).collect(),
     })
 }
 

@@ -8,6 +8,7 @@ mod event_log;
 mod expiry;
 mod position;
 mod retries;
+mod search_indexes;
 pub mod shared;
 mod system_kind;
 mod system_record;
@@ -28,6 +29,7 @@ pub use self::{
     expiry::expiries,
     position::Position,
     retries::{MAX_RECORDS_READ, SESSION_MS, newest_minute, newest_time_of, newest_within},
+    search_indexes::{list_search_indexes, search_index_id},
     system_kind::SystemKind,
     system_record::{SystemRecord, decode_system_record},
     tenants::{

@@ -1,7 +1,7 @@
 //! Which writes a leader refuses when a disk has only its reserve left, or when a tenant has reached its quota.
 
 use coffer_keyring::DatabaseId;
-use coffer_proto::internal::v1::{Command, command::Action};
+use coffer_proto::internal::v1::{Command, SearchIndexChange, command::Action};
 
 use crate::{
     engine::{
@@ -25,6 +25,9 @@ pub fn check_command(
         Some(
             Action::Insert(_) | Action::Update(_) | Action::CreateCollection(_) | Action::CreateIndexes(_),
         ) => check_growth(databases, database),
+        Some(Action::ChangeSearchIndexes(action)) if action.change() != SearchIndexChange::Drop => {
+            check_growth(databases, database)
+        }
         // A build that has begun within the quota is completed.
         Some(Action::BuildIndex(_)) => databases.space().check_growth().map_err(StorageError::DiskFull),
         Some(Action::Delete(_) | Action::Evict(_)) => {

@@ -22,6 +22,7 @@ mod progress;
 mod read_set;
 mod requested_sort;
 mod scan;
+mod search_store;
 mod seek;
 mod sequence_scan;
 mod stored_document;
@@ -51,6 +52,7 @@ pub use self::{
     read_set::ReadSet,
     requested_sort::read_sort,
     scan::KeyScan,
+    search_store::SearchStore,
     stored_document::StoredDocument,
 };
 use self::{
@@ -137,7 +139,9 @@ impl State {
         if !collections.is_empty() {
             let mut catalog = self.catalog().clone();
             for id in collections {
-                let (indexes, options) = (self.with_prefix(&Key::indexes(id)), self.get(&Key::options(id))?);
+                let indexes =
+                    self.with_prefix(&Key::indexes(id)).chain(self.with_prefix(&Key::search_indexes(id)));
+                let options = self.get(&Key::options(id))?;
                 catalog.replace(&self.instance, id, indexes, options)?;
             }
             self.catalog = Some(Arc::new(catalog));

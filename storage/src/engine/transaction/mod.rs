@@ -242,8 +242,9 @@ impl Transaction {
             current_ms: Some(manager.databases.log().wall_clock().now_ms()),
             worklist: Some(&worklist),
         };
-        let effect =
-            contain_panic(|| evaluate(&part.own, command, part.own.index + 1, Evaluator::Leader, leading));
+        let effect = contain_panic(|| {
+            evaluate(&part.own, command, part.own.index + 1, Evaluator::Transaction, leading)
+        });
         let Effect { changes, events, result, refused_document } = effect?.map_err(lost_database)?;
         if result.resume_after.is_empty() {
             worklist.clear();

@@ -48,7 +48,9 @@ impl Catalog {
     /// # Errors
     /// As [`Catalog::read`].
     pub fn refresh(&mut self, instance: &DatabaseInstance, id: CollectionId) -> Result<(), StorageError> {
-        self.replace(instance, id, instance.with_prefix(&Key::indexes(id)), instance.get(&Key::options(id))?)
+        let indexes =
+            instance.with_prefix(&Key::indexes(id)).chain(instance.with_prefix(&Key::search_indexes(id)));
+        self.replace(instance, id, indexes, instance.get(&Key::options(id))?)
     }
 
     /// Gives a collection these records of indexes, with their keys, and of options.
@@ -120,7 +122,8 @@ impl Catalog {
     pub fn insert_cost(&self) -> Option<usize> {
         let of_collection = |collection: &Arc<CollectionCatalog>| {
             let computes =
-                collection.indexes.iter().any(|index| index.spec.is_partial() || !index.spec.is_plain());
+                collection.indexes.iter().any(|index| index.spec.is_partial() || !index.spec.is_plain())
+                    || !collection.search_indexes.is_empty();
             (collection.validator.is_none() && !computes).then_some(1 + collection.indexes.len())
         };
         *self.insert_cost.get_or_init(|| {

@@ -6,8 +6,12 @@ use bson::{Document, doc};
 use coffer_document::{Collation, DocumentError, IndexSpec, View, decode_argument, decode_document};
 use coffer_proto::internal::v1::{CollectionOptions, CollectionOptionsRecord, IndexBuild};
 
-use super::{Index, Validator};
-use crate::{error::StorageError, instance::DatabaseInstance, raft_types::wire};
+use super::{Index, SearchIndex, Validator};
+use crate::{
+    error::StorageError,
+    instance::{DatabaseInstance, Key},
+    raft_types::wire,
+};
 
 /// The unlisted index of a time series.
 pub const TIME_INDEX: &str = "$time";
@@ -25,10 +29,12 @@ pub struct CollectionCatalog {
     pub validator: Option<Validator>,
     /// Its indexes in the order of their creation. That of `_id` is among them only with a default collation.
     pub indexes: Vec<Arc<Index>>,
+    /// The versions of its search indexes, in the order of their creation. Plans and lists of indexes don't know them.
+    pub search_indexes: Vec<Arc<SearchIndex>>,
 }
 
 impl CollectionCatalog {
-    /// Parses the records of its indexes, with their keys, and of its options; `None` if there are none. `before` is the
+    /// Parses the records of its indexes of both kinds, with their keys, and of its options; `None` if there are none. `before` is the
     /// previous entry.
     ///
     /// # Errors
@@ -40,8 +46,14 @@ impl CollectionCatalog {
         before: Option<&Self>,
     ) -> Result<Option<Self>, StorageError> {
         let mut indexes = Vec::new();
+        let mut search_indexes = Vec::new();
         for item in index_records {
             let (key, value) = item?;
+            if key.as_ref().starts_with(Key::SEARCH_INDEXES) {
+                let index = SearchIndex::decode(key.as_ref(), value.as_ref());
+                search_indexes.push(Arc::new(index.map_err(|error| instance.record(error))?));
+                continue;
+            }
             let mut index =
                 Index::decode(key.as_ref(), value.as_ref()).map_err(|error| instance.record(error))?;
             let known = before.and_then(|before| before.indexes.iter().find(|known| known.id == index.id));
@@ -53,8 +65,8 @@ impl CollectionCatalog {
             indexes.push(Arc::new(index));
         }
         let Some(bytes) = options else {
-            let only_indexes = Self { indexes, ..Self::default() };
-            return Ok(Some(only_indexes).filter(|collection| !collection.indexes.is_empty()));
+            let has_any = !indexes.is_empty() || !search_indexes.is_empty();
+            return Ok(has_any.then(|| Self { indexes, search_indexes, ..Self::default() }));
         };
         let what = "collection options";
         let record: CollectionOptionsRecord =
@@ -71,7 +83,7 @@ impl CollectionCatalog {
             .unwrap_or_default();
         let validator = Validator::parse(&options, &collation)
             .map_err(|error| instance.record(wire::WireError::refused(what, &error)))?;
-        Ok(Some(Self { options, collation, view, validator, indexes }))
+        Ok(Some(Self { options, collation, view, validator, indexes, search_indexes }))
     }
 
     /// The index of `_id` as lists show it; a time series has none.
@@ -114,7 +126,30 @@ impl CollectionCatalog {
         self.indexes.iter().filter(|index| !is_primary(index, &self.options) && index.replaces().is_none())
     }
 
-    /// The oldest unfinished build.
+    /// The versions of the search index with this name: one, or the one that serves and then its replacement.
+    pub fn search_versions(&self, name: &str) -> impl Iterator<Item = &Arc<SearchIndex>> {
+        self.search_indexes.iter().filter(move |index| index.given.name == name)
+    }
+
+    /// The latest version of each search index.
+    pub fn latest_search_indexes(&self) -> impl Iterator<Item = &SearchIndex> {
+        let is_latest =
+            |index: &&SearchIndex| self.search_versions(&index.given.name).all(|other| other.id <= index.id);
+        self.search_indexes.iter().map(|index| &**index).filter(is_latest)
+    }
+
+    /// The prefixes of the entries of its indexes of both kinds.
+    pub fn entry_prefixes(&self) -> impl Iterator<Item = Vec<u8>> {
+        let search = self.search_indexes.iter().map(|index| Key::search_entries(index.id));
+        self.indexes.iter().map(|index| Key::entries(index.id)).chain(search)
+    }
+
+    /// Whether an index of either kind is being built.
+    pub fn is_building(&self) -> bool {
+        self.oldest_build().is_some() || self.search_indexes.iter().any(|index| index.is_building())
+    }
+
+    /// The oldest unfinished build of an ordinary index.
     pub fn oldest_build(&self) -> Option<&IndexBuild> {
         self.indexes.iter().filter_map(|index| index.record.build.as_ref()).min_by_key(|build| build.id)
     }

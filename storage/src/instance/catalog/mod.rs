@@ -8,10 +8,12 @@ mod catalog;
 mod collection;
 mod index;
 mod index_usage;
+mod search_index;
 mod validator;
 
 pub use catalog::Catalog;
 pub use collection::{CollectionCatalog, TIME_INDEX, parse_view};
 pub use index::Index;
 pub use index_usage::IndexUsage;
+pub use search_index::{SearchIndex, parse_search_definition};
 pub use validator::Validator;

@@ -1,0 +1,78 @@
+//! Parses the definition of an index for `$vectorSearch`.
+
+use bson::{Bson, Document};
+
+use super::{Definition, IndexKind, Mapping, VectorField};
+use crate::{
+    error::invalid_query,
+    options::{Options, Parsed, document},
+    value::ValueType::{Boolean, Date, Fraction, Integer, Null, ObjectId, String, Uuid},
+    vector::{MAX_DIMENSIONS, Similarity},
+};
+
+const MAX_VECTOR_FIELDS: usize = 32;
+
+pub fn parse(definition: &Document) -> Parsed<Definition> {
+    let options =
+        Options::of("the definition of a vectorSearch index", definition, &["fields", "numPartitions"])?;
+    options.integer("numPartitions", 1..=4)?;
+    let fields = options.need("fields")?.as_array().ok_or_else(|| options.wrong("fields", "an array"))?;
+    let mut root = Mapping::default();
+    let mut vectors = Vec::new();
+    for field in fields {
+        match document("each of the fields", field)?.get_str("type") {
+            Ok("vector") => {
+                let vector = parse_vector(field)?;
+                if vectors.len() == MAX_VECTOR_FIELDS {
+                    return Err(invalid_query(format!(
+                        "an index can have {MAX_VECTOR_FIELDS} vector fields"
+                    )));
+                }
+                if root.entry(&vector.path).vector.replace(vectors.len() as u8).is_some() {
+                    return Err(invalid_query(format!(
+                        "the vector field \"{}\" is defined twice",
+                        vector.path
+                    )));
+                }
+                vectors.push(vector);
+            }
+            Ok("filter") => {
+                let path = Options::new("a filter field", field, &["type", "path"])?.path("path")?;
+                root.entry(path).values =
+                    vec![String, Integer, Fraction, Date, Boolean, ObjectId, Uuid, Null];
+            }
+            Ok(other) => {
+                return Err(invalid_query(format!(
+                    "Coffer does not support fields of the type \"{other}\" in a vectorSearch index; it supports: vector, filter"
+                )));
+            }
+            Err(_) => return Err(invalid_query("each of the fields needs a \"type\": vector or filter")),
+        }
+    }
+    if vectors.is_empty() {
+        return Err(invalid_query("a vectorSearch index needs a field of the type vector"));
+    }
+    Ok(Definition { kind: IndexKind::Vectors, root, dynamic: Mapping::default(), vectors })
+}
+
+fn parse_vector(field: &Bson) -> Parsed<VectorField> {
+    let known =
+        ["type", "path", "numDimensions", "similarity", "quantization", "indexingMethod", "hnswOptions"];
+    let options = Options::new("a vector field", field, &known)?;
+    // These tune Atlas's graph. Coffer has none, always scans codes of one bit, and always returns exact scores.
+    options.hint("quantization", &["none", "scalar", "binary"])?;
+    options.hint("indexingMethod", &["hnsw", "flat"])?;
+    options.document("hnswOptions")?;
+    let similarities = [
+        ("cosine", Similarity::Cosine),
+        ("dotProduct", Similarity::DotProduct),
+        ("euclidean", Similarity::Euclidean),
+    ];
+    Ok(VectorField {
+        path: options.path("path")?.to_owned(),
+        dimensions: options
+            .required("numDimensions", options.integer("numDimensions", 1..=MAX_DIMENSIONS)?)?
+            as usize,
+        similarity: options.required("similarity", options.choice("similarity", &similarities)?)?,
+    })
+}

@@ -1,0 +1,117 @@
+//! Changes a posting list.
+
+use super::{Head, Postings};
+use crate::{
+    KeyChanges, Number, Store,
+    codec::{varints, write_varint},
+    error::Result,
+    keys,
+};
+
+/// The postings of a head become a block when they exceed this. Each new document with the term writes the head again.
+const HEAD_BYTES: usize = 320;
+
+/// The size of a new block. One that has grown to twice this is split.
+const BLOCK_BYTES: usize = 640;
+
+/// A document with its new payload; `None` if it leaves the list.
+pub type PostingChange = (Number, Option<Vec<u8>>);
+
+type Posting<'a> = (Number, &'a [u8]);
+
+/// Applies `changes`, whose numbers ascend, to a list.
+pub fn change_list(
+    store: &dyn Store,
+    list: &[u8],
+    changes: &[PostingChange],
+    out: &mut KeyChanges,
+) -> Result<()> {
+    let head_key = keys::key(keys::HEADS, list);
+    let stored = store.get(&head_key)?;
+    let head = stored.as_deref().map(Head::decode).transpose()?.unwrap_or_default();
+    let Head { mut length, mut blocks_end, .. } = head;
+    let (mut older, newer) = changes.split_at(changes.partition_point(|(number, _)| *number <= blocks_end));
+    while let Some((first, _)) = older.first() {
+        let blocks = keys::blocks_of(list);
+        let found = store.first(&keys::numbered(&blocks, *first)..&keys::after_prefix(&blocks))?;
+        // The last blocks can have been emptied.
+        let (key, block) = found.unwrap_or_else(|| (keys::numbered(&blocks, blocks_end), Vec::new()));
+        let end = keys::number_of(&key)?;
+        let own = older.split_off(..older.partition_point(|(number, _)| *number <= end)).unwrap_or_default();
+        let postings = merge(&block, own, &mut length)?;
+        let rest = write_blocks(list, &postings, 2 * BLOCK_BYTES, out);
+        out.push((key, (!rest.is_empty()).then(|| encode(Vec::new(), rest))));
+    }
+    let postings = merge(head.postings, newer, &mut length)?;
+    let mut rest = write_blocks(list, &postings, BLOCK_BYTES, out);
+    if let Some((last, _)) = rest.last().filter(|_| size_of_all(rest) > HEAD_BYTES) {
+        out.push((keys::numbered(&keys::blocks_of(list), *last), Some(encode(Vec::new(), rest))));
+        rest = &[];
+    }
+    if let Some((last, _)) = postings[..postings.len() - rest.len()].last() {
+        blocks_end = *last;
+    }
+    out.push((head_key, (length > 0).then(|| encode(varints(&[length, blocks_end]), rest))));
+    Ok(())
+}
+
+/// The `stored` postings after the `changes`, which also change the `length` of their list.
+fn merge<'a>(stored: &'a [u8], changes: &'a [PostingChange], length: &mut u64) -> Result<Vec<Posting<'a>>> {
+    let mut stored = Postings::new(stored).collect::<Result<Vec<_>>>()?.into_iter().peekable();
+    let before = stored.len();
+    let mut merged = Vec::with_capacity(before + changes.len());
+    for (number, payload) in changes {
+        merged.extend(std::iter::from_fn(|| stored.next_if(|(own, _)| own < number)));
+        stored.next_if(|(own, _)| own == number);
+        merged.extend(payload.as_deref().map(|payload| (*number, payload)));
+    }
+    merged.extend(stored);
+    *length = (*length + merged.len() as u64).saturating_sub(before as u64);
+    Ok(merged)
+}
+
+/// Writes blocks of the first `postings` while more than `kept_bytes` are left. Returns the rest, which is not empty unless all is.
+fn write_blocks<'p, 'a>(
+    list: &[u8],
+    mut postings: &'p [Posting<'a>],
+    kept_bytes: usize,
+    out: &mut KeyChanges,
+) -> &'p [Posting<'a>] {
+    let mut left = size_of_all(postings);
+    while left > kept_bytes && postings.len() > 1 {
+        let mut bytes = 0;
+        let fits = |posting: &&Posting<'_>| {
+            bytes += size_of_one(posting);
+            bytes <= BLOCK_BYTES
+        };
+        let count = postings.iter().take_while(fits).count().clamp(1, postings.len() - 1);
+        let (block, rest) = postings.split_at(count);
+        out.push((
+            keys::numbered(&keys::blocks_of(list), block[count - 1].0),
+            Some(encode(Vec::new(), block)),
+        ));
+        left -= size_of_all(block);
+        postings = rest;
+    }
+    postings
+}
+
+/// Its distance and its length usually take three bytes.
+fn size_of_one((_, payload): &Posting<'_>) -> usize {
+    3 + payload.len()
+}
+
+fn size_of_all(postings: &[Posting<'_>]) -> usize {
+    postings.iter().map(size_of_one).sum()
+}
+
+fn encode(mut out: Vec<u8>, postings: &[Posting<'_>]) -> Vec<u8> {
+    out.reserve(size_of_all(postings));
+    let mut last = 0;
+    for (number, payload) in postings {
+        write_varint(&mut out, number - std::mem::replace(&mut last, *number));
+        write_varint(&mut out, payload.len() as u64);
+        out.extend_from_slice(payload);
+    }
+    out
+}

@@ -1,0 +1,57 @@
+//! Where an index keeps its keys.
+
+use std::ops::Range;
+
+use crate::error::Result;
+
+/// New values of keys; `None` deletes one. No key occurs twice.
+pub type KeyChanges = Vec<(Vec<u8>, Option<Vec<u8>>)>;
+
+/// How a scan goes on.
+pub enum Step {
+    /// With the next key.
+    Next,
+    /// With the first key from this later one on.
+    SkipTo(Vec<u8>),
+    /// Not at all.
+    Stop,
+}
+
+/// Gets a key and its value.
+pub type Visit<'v> = &'v mut dyn FnMut(&[u8], &[u8]) -> Result<Step>;
+
+/// The keys of one index, in one unchanging state.
+pub trait Store: Sync {
+    /// The value of a key.
+    ///
+    /// # Errors
+    /// Those of the store.
+    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>>;
+
+    /// Visits the keys in `range` in order. A scan that `is_long` should not fill a cache.
+    ///
+    /// # Errors
+    /// Those of the store, and of `visit`.
+    fn scan(&self, range: Range<&[u8]>, is_long: bool, visit: Visit<'_>) -> Result<()>;
+
+    /// Called regularly during long work, so that the store can slow it down or end it.
+    ///
+    /// # Errors
+    /// The request was cancelled, or has exceeded its time or its memory.
+    fn check(&self) -> Result<()>;
+
+    /// Runs `task` on this thread, and on up to `helpers` idle ones. Returns when all have ended.
+    fn share(&self, helpers: usize, task: &(dyn Fn() + Sync));
+}
+
+impl dyn Store + '_ {
+    /// The first key in `range`, with its value.
+    pub(crate) fn first(&self, range: Range<&[u8]>) -> Result<Option<(Vec<u8>, Vec<u8>)>> {
+        let mut first = None;
+        self.scan(range, false, &mut |key, value| {
+            first = Some((key.to_vec(), value.to_vec()));
+            Ok(Step::Stop)
+        })?;
+        Ok(first)
+    }
+}

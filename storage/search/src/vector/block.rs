@@ -1,0 +1,186 @@
+//! Blocks of codes. All numbers are little-endian.
+//!
+//! ```text
+//! count (4)  changes since the mean was taken (4)  mean (4 each)  numbers (8 each)  offsets (4 each)  scales (4 each)  codes
+//! ```
+//!
+//! With the mean `c` and a vector's remainder `r`, the product with a query `q` is `q·c + c·r + (q − c)·r`. The last part is about
+//! `(q − c)·signs(r) × ‖r‖² / ‖r‖₁`. A vector's *offset* is the part that no query changes, and its *scale* is that quotient.
+
+use coffer_keyring::planted;
+
+use super::{
+    Similarity, Space,
+    kernels::{self, Encoded, RoundedQuery},
+    rotation::{padded, rotated},
+};
+use crate::{
+    Number,
+    definition::VectorField,
+    error::{Result, SearchError},
+};
+
+/// A vector that is this many times as far from the mean as the median one, squared, doesn't count for the mean.
+const OUTLIER: f32 = 16.0;
+
+/// A stored block.
+pub struct Block<'a> {
+    /// How many vectors have entered or left it since its mean was taken.
+    pub changes: usize,
+    mean: &'a [Encoded],
+    numbers: &'a [[u8; 8]],
+    offsets: &'a [Encoded],
+    scales: &'a [Encoded],
+    codes: &'a [[u8; 8]],
+}
+
+/// What a block has of one vector.
+#[derive(PartialEq)]
+pub struct Code {
+    pub number: Number,
+    offset: Encoded,
+    scale: Encoded,
+    words: Vec<u64>,
+}
+
+/// What a scan reuses from block to block.
+#[derive(Default)]
+pub struct Scratch {
+    query: RoundedQuery,
+    estimates: Vec<f32>,
+}
+
+impl<'a> Block<'a> {
+    pub fn decode(bytes: &'a [u8], field: &VectorField) -> Result<Self> {
+        Self::split(bytes, padded(field.dimensions))
+            .ok_or(SearchError::Damaged("a block of codes has the wrong length"))
+    }
+
+    fn split(mut bytes: &'a [u8], dimensions: usize) -> Option<Self> {
+        let mut integer = || Some(u32::from_le_bytes(bytes.split_off(..4)?.try_into().ok()?) as usize);
+        let count = integer()?;
+        let block = Self {
+            changes: integer()?,
+            mean: bytes.split_off(..4 * dimensions)?.as_chunks().0,
+            numbers: bytes.split_off(..8 * count)?.as_chunks().0,
+            offsets: bytes.split_off(..4 * count)?.as_chunks().0,
+            scales: bytes.split_off(..4 * count)?.as_chunks().0,
+            codes: bytes.split_off(..dimensions / 8 * count)?.as_chunks().0,
+        };
+        (count > 0 && bytes.is_empty()).then_some(block)
+    }
+
+    pub fn count(&self) -> usize {
+        self.numbers.len()
+    }
+
+    #[inline]
+    pub fn number(&self, place: usize) -> Number {
+        Number::from_le_bytes(self.numbers[place])
+    }
+
+    pub fn codes(&self) -> Vec<Code> {
+        let code = |place| Code {
+            number: self.number(place),
+            offset: self.offsets[place],
+            scale: self.scales[place],
+            words: self.codes[place..]
+                .iter()
+                .step_by(self.count())
+                .map(|word| u64::from_le_bytes(*word))
+                .collect(),
+        };
+        (0..self.count()).map(code).collect()
+    }
+
+    /// The code that a stored vector has around its mean.
+    pub fn code_of(&self, field: &VectorField, space: Space, number: Number, vector: &[u8]) -> Result<Code> {
+        Ok(Code::new(field, self.mean, number, &rotated(field.prepared(space.element, vector)?)))
+    }
+
+    /// The block with the same mean and other codes.
+    pub(super) fn with(&self, codes: &[Code], changes: usize) -> Vec<u8> {
+        encode(self.mean, codes, changes)
+    }
+
+    /// A new block of stored vectors.
+    pub(super) fn pack(field: &VectorField, space: Space, vectors: &[(Number, Vec<u8>)]) -> Result<Vec<u8>> {
+        let prepare = |(_, vector): &(Number, Vec<u8>)| field.prepared(space.element, vector).map(rotated);
+        let prepared = vectors.iter().map(prepare).collect::<Result<Vec<_>>>()?;
+        let mut mean = robust_mean(&prepared);
+        if planted!(SearchOmitsMean) {
+            mean.fill([0; 4]);
+        }
+        let codes = vectors
+            .iter()
+            .zip(&prepared)
+            .map(|((number, _), vector)| Code::new(field, &mean, *number, vector));
+        Ok(encode(&mean, &Vec::from_iter(codes), 0))
+    }
+
+    /// How close each vector is to a rotated query: the first result plus its place in the second. For distances, it is half the negative square.
+    pub(super) fn estimate<'s>(
+        &self,
+        field: &VectorField,
+        query: &[f32],
+        scratch: &'s mut Scratch,
+    ) -> (f32, &'s [f32]) {
+        let squared_distance = kernels::squared_distance(self.mean, query);
+        scratch.query.set(self.mean, query, squared_distance);
+        scratch.query.estimate(self.codes, self.offsets, self.scales, &mut scratch.estimates);
+        let base = match field.similarity {
+            Similarity::Euclidean => -squared_distance / 2.0,
+            Similarity::Cosine | Similarity::DotProduct => kernels::dot(self.mean, query),
+        };
+        (base, &scratch.estimates)
+    }
+}
+
+impl Code {
+    fn new(field: &VectorField, mean: &[Encoded], number: Number, vector: &[f32]) -> Self {
+        let mut words = vec![0; vector.len() / 64];
+        let magnitudes = kernels::signs(mean, vector, &mut words);
+        let squared_distance = kernels::squared_distance(mean, vector);
+        let offset = match field.similarity {
+            Similarity::Euclidean => -squared_distance / 2.0,
+            Similarity::Cosine | Similarity::DotProduct => {
+                kernels::dot(mean, vector) - kernels::squared_length(mean)
+            }
+        };
+        let scale = if magnitudes > 0.0 { squared_distance / magnitudes } else { 0.0 };
+        Self { number, offset: offset.to_le_bytes(), scale: scale.to_le_bytes(), words }
+    }
+}
+
+fn encode(mean: &[Encoded], codes: &[Code], changes: usize) -> Vec<u8> {
+    let mut out = Vec::with_capacity(8 + 4 * mean.len() + (16 + mean.len() / 8) * codes.len());
+    out.extend([codes.len(), changes].into_iter().flat_map(|count| (count as u32).to_le_bytes()));
+    out.extend(mean.as_flattened());
+    out.extend(codes.iter().flat_map(|code| code.number.to_le_bytes()));
+    out.extend(codes.iter().flat_map(|code| code.offset));
+    out.extend(codes.iter().flat_map(|code| code.scale));
+    for word in 0..mean.len() / 64 {
+        out.extend(codes.iter().flat_map(|code| code.words[word].to_le_bytes()));
+    }
+    out
+}
+
+/// The mean without the outliers. One huge vector would otherwise make the remainders of all others alike.
+fn robust_mean(vectors: &[Vec<f32>]) -> Vec<Encoded> {
+    let mut kept: Vec<&Vec<f32>> = vectors.iter().collect();
+    loop {
+        let mut sums = vec![0.0; kept[0].len()];
+        for vector in &kept {
+            sums.iter_mut().zip(*vector).for_each(|(sum, element)| *sum += element);
+        }
+        let mean = Vec::from_iter(sums.iter().map(|sum| (sum / kept.len() as f32).to_le_bytes()));
+        let distances = Vec::from_iter(kept.iter().map(|vector| kernels::squared_distance(&mean, vector)));
+        let median = *distances.clone().select_nth_unstable_by(distances.len() / 2, f32::total_cmp).1;
+        let mut distances = distances.into_iter();
+        let before = kept.len();
+        kept.retain(|_| distances.next().is_some_and(|distance| distance <= OUTLIER * median));
+        if kept.len() == before || kept.is_empty() {
+            return mean;
+        }
+    }
+}

@@ -1,0 +1,90 @@
+//! Adds the existing documents of a collection to a search index, some at a time.
+//!
+//! Writes maintain the index only for the documents that the build has passed. Its counters would otherwise have a document twice.
+
+use coffer_document::{Direction, Source};
+use coffer_proto::internal::v1::{CollectionRecord, IndexBuild, SearchIndexRecord};
+use coffer_search::{DocumentChange, IndexKind};
+use prost::Message;
+
+use super::{Evaluation, refusal::separate, search_changes::change_index};
+use crate::{
+    engine::state::{CollectionReader, as_it_is},
+    error::StorageError,
+    instance::{CollectionId, Key, SearchIndex},
+};
+
+/// A byte of text takes about so many times longer to index than one of a vector.
+const TEXT_COST: u64 = 8;
+
+/// The most documents and bytes of one step.
+#[derive(Clone, Copy)]
+pub struct StepLimits {
+    pub documents: u64,
+    pub bytes: u64,
+}
+
+/// Adds the next documents to `index`, and saves its record. The last step removes the versions that it replaces.
+///
+/// # Errors
+/// The disk fails.
+pub fn build_step(
+    evaluation: &mut Evaluation<'_>,
+    collection: &CollectionRecord,
+    index: &SearchIndex,
+    limits: StepLimits,
+) -> Result<(), StorageError> {
+    let id = CollectionId(collection.id);
+    let record = match separate(add_documents(evaluation, collection, index, limits))? {
+        Ok(build) => SearchIndexRecord { build, ..index.record.clone() },
+        // Nobody waits for a build, so its error stays in the list of indexes.
+        Err(error) => {
+            evaluation.remove_search_index(id, index.id);
+            SearchIndexRecord { build: None, failure: error.message, ..index.record.clone() }
+        }
+    };
+    evaluation.changes.put(Key::search_index(id, index.id), record.encode_to_vec());
+    if record.build.is_none() && record.failure.is_empty() {
+        let catalog = evaluation.state.catalog().collection(id);
+        for replaced in catalog.search_versions(&index.given.name).filter(|version| version.id != index.id) {
+            evaluation.remove_search_index(id, replaced.id);
+        }
+    }
+    Ok(())
+}
+
+/// Returns how far the build is afterwards; `None` if it is complete.
+fn add_documents(
+    evaluation: &mut Evaluation<'_>,
+    collection: &CollectionRecord,
+    index: &SearchIndex,
+    limits: StepLimits,
+) -> Result<Option<IndexBuild>, StorageError> {
+    let build = index.record.build.clone().unwrap_or_default();
+    let view = CollectionReader::new(evaluation.state, collection, Vec::new());
+    let mut rest = view.records();
+    if !build.built_through.is_empty() {
+        // No key is a prefix of another: this is the first possible next key.
+        rest.lower = [&build.built_through[..], &[0]].concat();
+    }
+    let max_bytes = limits.bytes / if index.definition.kind() == IndexKind::Text { TEXT_COST } else { 1 };
+    let mut found = view.read(Source::Collection, vec![rest], Direction::Forward, as_it_is);
+    let mut stored: Vec<(Vec<u8>, Vec<u8>)> = Vec::new();
+    let mut bytes = 0;
+    let mut next = found.next().transpose()?;
+    while let Some(document) =
+        next.take_if(|_| (stored.len() as u64) < limits.documents && bytes <= max_bytes)
+    {
+        bytes += document.1.len() as u64;
+        stored.push(document);
+        next = found.next().transpose()?;
+    }
+    let added = stored.iter().map(|(record_key, document)| DocumentChange {
+        record_key,
+        before: None,
+        after: Some(document),
+    });
+    change_index(evaluation, index, added)?;
+    let documents = build.documents + stored.len() as u64;
+    Ok(next.and(stored.pop()).map(|(last, _)| IndexBuild { built_through: last.into(), documents, ..build }))
+}

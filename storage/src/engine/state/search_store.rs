@@ -1,0 +1,121 @@
+//! The keys of one search index in a state.
+
+use std::{
+    ops::Range,
+    sync::atomic::{AtomicU64, Ordering::Relaxed},
+};
+
+use coffer_document::{Direction, DocumentError, ErrorCode};
+use coffer_memory::Mode;
+use coffer_search::{SearchError, Step, Store, Visit};
+
+use super::{Cancel, State};
+use crate::{
+    error::StorageError,
+    instance::{Key, SearchIndex},
+};
+
+/// A scan checks for its cancellation after so many keys.
+const CHECKED_TOGETHER: u64 = 256;
+
+/// The keys of one search index in a state.
+pub struct SearchStore<'a> {
+    state: &'a State,
+    index: &'a SearchIndex,
+    prefix: Vec<u8>,
+    cancel: Option<&'a Cancel>,
+    keys_read: AtomicU64,
+}
+
+impl<'a> SearchStore<'a> {
+    /// `cancel` ends its work.
+    pub fn new(state: &'a State, index: &'a SearchIndex, cancel: Option<&'a Cancel>) -> Self {
+        Self { state, index, prefix: Key::search_entries(index.id), cancel, keys_read: AtomicU64::new(0) }
+    }
+
+    /// The key in the database for a key of the index.
+    pub fn key(&self, own: &[u8]) -> Vec<u8> {
+        [&self.prefix[..], own].concat()
+    }
+
+    /// How many keys it has read.
+    pub fn keys_read(&self) -> u64 {
+        self.keys_read.load(Relaxed)
+    }
+
+    /// The engine's form of an error of the index.
+    pub fn error(&self, error: SearchError) -> StorageError {
+        match error {
+            SearchError::Request(error) => error.into(),
+            // Files have checksums, so all members have the same fault. It must not stop them.
+            SearchError::Damaged(problem) => DocumentError::new(
+                ErrorCode::InternalError,
+                format!(
+                    "the search index '{}' is damaged, because {problem}: drop it and create it again",
+                    self.index.given.name
+                ),
+            )
+            .into(),
+            SearchError::Store(error) => *error.downcast().expect("this store has only the engine's errors"),
+        }
+    }
+}
+
+impl From<StorageError> for SearchError {
+    fn from(error: StorageError) -> Self {
+        Self::Store(Box::new(error))
+    }
+}
+
+impl Store for SearchStore<'_> {
+    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, SearchError> {
+        self.keys_read.fetch_add(1, Relaxed);
+        Ok(self.state.get_once(&self.key(key))?)
+    }
+
+    fn scan(&self, range: Range<&[u8]>, is_long: bool, visit: Visit<'_>) -> Result<(), SearchError> {
+        self.check()?;
+        let mut keys =
+            self.state.scan(self.key(range.start)..self.key(range.end), Direction::Forward, is_long);
+        let mut read: u64 = 0;
+        while let Some((key, value)) = keys.item()? {
+            read += 1;
+            if read.is_multiple_of(CHECKED_TOGETHER) {
+                self.check()?;
+            }
+            match visit(&key[self.prefix.len()..], value)? {
+                Step::Next => keys.advance(),
+                Step::SkipTo(key) => keys.move_to(&self.key(&key))?,
+                Step::Stop => break,
+            }
+        }
+        self.keys_read.fetch_add(read, Relaxed);
+        Ok(())
+    }
+
+    fn check(&self) -> Result<(), SearchError> {
+        self.state.instance.check_open()?;
+        if self.cancel.is_some_and(Cancel::is_cancelled) {
+            return Err(StorageError::Cancelled.into());
+        }
+        Ok(coffer_memory::check().map_err(StorageError::from)?)
+    }
+
+    fn share(&self, helpers: usize, task: &(dyn Fn() + Sync)) {
+        if helpers == 0 || coffer_memory::is_scarce() {
+            return task();
+        }
+        let account = coffer_memory::current();
+        let help = || match &account {
+            // Only the request's own thread waits for memory, so that it has one place in the budget's queue.
+            Some((account, Mode::Limit)) => account.measure(Mode::Pace, task),
+            Some((account, mode)) => account.measure(*mode, task),
+            None => task(),
+        };
+        let pool = self.state.instance.scan_helpers();
+        pool.run(&help, |add_helper| {
+            (0..helpers.min(pool.count())).for_each(|_| add_helper());
+            task();
+        });
+    }
+}
