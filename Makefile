@@ -24,7 +24,7 @@ export COFFER_EMULATOR_PYTHON ?= $(CARGO_TARGET_DIR)/emulator/bin/python
 
 # Where the process tests look for the programs. They run the chaos build, so that each crate is compiled once for all tests.
 export COFFER_BIN_DIR ?= $(CURDIR)/bin/chaos
-bench compare scale: export COFFER_BIN_DIR = $(CURDIR)/bin
+bench compare compare-search scale: export COFFER_BIN_DIR = $(CURDIR)/bin
 
 # Where MongoDB's drivers and mongosh are installed for the process tests.
 export COFFER_CLIENTS_DIR ?= $(CARGO_TARGET_DIR)/clients
@@ -44,9 +44,13 @@ CHAOS_FEATURES := coffer-test-features/chaos
 # coffer-bench, which links RocksDB and is built only for benchmarks.
 BENCH_FEATURES := coffer-cluster-tests/bench
 LINT_FEATURES := coffer-test-features/chaos,coffer-test-features/bench
-BENCH ?= short protocols mongodb console $(if $(shell command -v "$(MONGOD)"),$(WORKLOADS))
+BENCH ?= short protocols mongodb console $(if $(shell command -v "$(MONGOD)"),$(WORKLOADS)) $(if $(shell command -v "$(POSTGRES)"),search)
 # Those of cluster-tests/compare/speed.py, which gets ARGS.
 WORKLOADS := tpch tpcc kinds generated
+# The steps of cluster-tests/compare/search_speed.py. The step `million` is left out, because pgvector's build is long.
+SEARCH ?= vectors tenants $(if $(shell command -v "$(MONGOD)"),text)
+# PostgreSQL's server, with pgvector installed.
+POSTGRES ?= postgres
 BENCH_OUT = $(if $(filter file,$(origin OUT)),bench-out,$(OUT))
 MINUTES ?= 60
 MEMBERS ?= 3
@@ -65,6 +69,7 @@ ORDERS ?= 1000000
 COMMANDS ?= 100000
 SEEDS ?= 1 2 3
 COMPARE := cluster-tests/compare
+SEARCH_PYTHON = $(COFFER_CLIENTS_DIR)/search/bin/python
 KEY_SERVERS := keyring/services/tests/servers
 
 # `make test` and `make test-slow`: the folder or the name of one crate, a filter of nextest such as 'test(kill::)', and how
@@ -95,7 +100,7 @@ PREFIX ?= $(HOME)/.local
 # Arguments for criterion in `make microbench`: --test, --quick, --save-baseline NAME, --baseline NAME, or a part of a name.
 ARGS ?=
 
-.PHONY: api record-api help build chaos clients compare containers key-services soak scale tenants upgrade demo demo-start demo-stop docs pymongo test test-slow test-programs verify fix clean env needs-build idle bench bench-programs microbench release install package
+.PHONY: api record-api help build chaos clients compare compare-search containers key-services soak scale tenants upgrade demo demo-start demo-stop docs pymongo search-clients test test-slow test-programs verify fix clean env needs-build idle bench bench-programs microbench release install package
 
 help: ## List the targets
 	@echo "Coffer: a replicated document database with encryption at rest."
@@ -140,6 +145,10 @@ pymongo:
 	@scripts/need.sh python
 	@scripts/venv.sh cluster-tests/clients/python/requirements.txt "$(COFFER_CLIENTS_DIR)/python/bin/python"
 
+search-clients:
+	@scripts/need.sh python dictionaries
+	@scripts/venv.sh $(COMPARE)/search/requirements.txt "$(SEARCH_PYTHON)"
+
 clients: pymongo ## Install MongoDB's drivers, API clients, the KMS emulator, Chromium, Prometheus and rsyslog for the slow tests
 	@scripts/need.sh rust node openssl curl chromium prometheus rsyslog iso-codes jq
 	@scripts/stock-clients.sh "$(COFFER_CLIENTS_DIR)"
@@ -173,13 +182,17 @@ soak: chaos upgrade ## Run the rolling upgrade, the simulations, the search for 
 	bin/chaos/coffer-chaos run --tenants --minutes "$(MINUTES)" --members "$(MEMBERS)" --out "$(OUT)/tenants" $(if $(SEED),--seed "$(SEED)")
 	COFFER_TEST_GREEDY_SECONDS=60 $(CARGO) test $(TESTS) --test processes -- --nocapture neighbours::a_greedy
 
-compare: key-services build pymongo ## Send the same commands to MongoDB and Coffer, run real applications, and move data both ways: MONGOD=mongod MONGODUMP=mongodump COMMANDS=100000 SEEDS='1 2 3'
+compare: key-services compare-search build pymongo ## Send the same commands to MongoDB and Coffer, run real applications, and move data both ways: MONGOD=mongod MONGODUMP=mongodump COMMANDS=100000 SEEDS='1 2 3'
 	@scripts/need.sh prose
 	"$(COFFER_CLIENTS_DIR)/python/bin/python" $(COMPARE)/compare.py --mongod "$(MONGOD)" --commands "$(COMMANDS)" --seeds $(SEEDS) \
 		--arguments --applications "$(COFFER_CLIENTS_DIR)/applications"
 	@scripts/venv.sh $(COMPARE)/moving/connector.txt "$(COFFER_CLIENTS_DIR)/connector/bin/python"
 	"$(COFFER_CLIENTS_DIR)/python/bin/python" $(COMPARE)/migration.py dumps live schedules generated split connector --tap "$(COFFER_CLIENTS_DIR)/connector/bin/tap-mongodb" \
 		--mongod "$(MONGOD)" --mongodump "$(MONGODUMP)" --orders "$(ORDERS)"
+
+compare-search: build search-clients ## Run LangChain, LangGraph and LlamaIndex on Coffer, and compare its text search with Lucene
+	@scripts/need.sh prose lucene
+	"$(SEARCH_PYTHON)" $(COMPARE)/search_compare.py langchain langgraph llamaindex lucene
 
 key-services: chaos ## Run the tests with the real Vault, and check the recorded answers of Vault and the requests of Google's and Microsoft's SDKs
 	@scripts/need.sh python vault
@@ -261,15 +274,19 @@ fix: needs-build ## Format, and apply clippy's automatic fixes
 idle: build ## Measure memory and startup time of an idle member with ten databases
 	@scripts/idle.sh
 
-bench: bench-programs ## Benchmark Coffer's release build, etcd and MongoDB: BENCH='short protocols mongodb console tpch tpcc kinds generated' MONGOD=mongod OUT=bench-out
+bench: bench-programs ## Benchmark Coffer's release build, etcd, MongoDB and pgvector: BENCH='short protocols mongodb console tpch tpcc kinds generated search' MONGOD=mongod POSTGRES=postgres OUT=bench-out
 	@scripts/need.sh etcd $(if $(filter queries,$(BENCH)),sql)
-	for name in $(filter-out console $(WORKLOADS),$(BENCH)); do bin/coffer-bench "$$name" --out "$(BENCH_OUT)"; done
+	for name in $(filter-out console search $(WORKLOADS),$(BENCH)); do bin/coffer-bench "$$name" --out "$(BENCH_OUT)"; done
 ifneq ($(filter console,$(BENCH)),)
 	$(CARGO) test $(WITH_ALL_FEATURES) -p coffer-admin --test served -- --ignored --nocapture scale::with_a_thousand
 endif
 ifneq ($(filter $(WORKLOADS),$(BENCH)),)
 	@$(MAKE) -s pymongo
 	"$(COFFER_CLIENTS_DIR)/python/bin/python" $(COMPARE)/speed.py $(filter $(WORKLOADS),$(BENCH)) --mongod "$(MONGOD)" --out "$(BENCH_OUT)" $(ARGS)
+endif
+ifneq ($(filter search,$(BENCH)),)
+	@$(MAKE) -s search-clients
+	"$(SEARCH_PYTHON)" $(COMPARE)/search_speed.py $(SEARCH) --mongod "$(MONGOD)" --postgres "$(POSTGRES)" --out "$(BENCH_OUT)"
 endif
 
 # The pattern selects benchmarks without the tests of every library.

@@ -3,7 +3,7 @@
 #
 # As root on a machine with apt-get, installs missing Debian packages. Otherwise lists the packages and fails.
 # Dependencies: rust, cxx, libclang, python, node, openssl, curl, chromium, prometheus, iso-codes, prose, etcd, sql, cargo-deb,
-# jq, nextest, rsyslog, kubernetes, mdbook, vault.
+# jq, nextest, rsyslog, kubernetes, mdbook, vault, dictionaries, lucene.
 set -eu
 
 can_install() { [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null; }
@@ -167,6 +167,19 @@ need_prose() {
     if ls "$folder"/{literature,de,es,it,ru} >/dev/null 2>&1; then return; fi
     missing "prose in five languages" "fortunes fortunes-de fortunes-es fortunes-it fortunes-ru" fortune-mod fortune-mod \
         "unpack Debian's packages, and set FORTUNES to their directory games/fortunes"
+}
+
+need_dictionaries() {
+    if [ -r "${WORDNET:-/usr/share/wordnet}/data.noun" ] && [ -r "${GCIDE:-/usr/share/dictd/gcide.dict.dz}" ]; then return; fi
+    local others="(none: unpack Debian's packages, and set WORDNET to their directory wordnet and GCIDE to gcide.dict.dz)"
+    missing "WordNet and GCIDE, as texts to search" "wordnet-base dict-gcide" "$others" "$others" "$others"
+}
+
+need_lucene() {
+    command -v javac >/dev/null || missing "Java 17 or newer, for Lucene" default-jdk-headless java-latest-openjdk-devel jdk-openjdk "brew install openjdk"
+    if compgen -G "${LUCENE:-/usr/share/java}/lucene-analyzers-common-8*.jar" >/dev/null; then return; fi
+    local others="(none: set LUCENE to a directory with the jars lucene-core and lucene-analyzers-common of version 8)"
+    missing "Lucene 8, which judges the text search" liblucene8-java "$others" "$others" "$others"
 }
 
 need_iso-codes() {

@@ -1,0 +1,1 @@
+"""Judges and peers of Coffer's vector and text search."""

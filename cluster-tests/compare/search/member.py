@@ -1,0 +1,57 @@
+"""One member of Coffer on loopback, which can be restarted, and whose process can be measured."""
+
+import subprocess
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+from pymongo import MongoClient
+
+from moving.sets import Client, output, start, wait_for
+from servers import reserve_port
+
+
+class Member:
+    """It encrypts its data, and has neither TLS nor logins, like the peers beside which it is timed."""
+
+    def __init__(self, programs: Path, directory: Path, settings: tuple[str, ...]) -> None:
+        self.port = reserve_port()
+        self._programs = programs
+        self._log = directory / "cofferd.log"
+        kms = directory / "kms"
+        created = output(programs / "coffer", "dev-kms", "--dir", kms, "create", "--region", "eu-central-1")
+        key = next(word for word in created.split() if word.startswith("arn:"))
+        options = [f"--members=1=127.0.0.1:{self.port}", f"--cmk={key}", f"--kms-dir={kms}"]
+        output(programs / "cofferd", "init-config", f"--out={directory}", *options)
+        self._command = [
+            str(programs / "cofferd"),
+            f"--config={directory}/member-1.toml",
+            f"--data-dir={directory}/data",
+            *(f"--set={setting}" for setting in ("metrics.address=", *settings)),
+        ]
+        self.client: Client = MongoClient("127.0.0.1", self.port, directConnection=True, connect=False)
+        self.process = self._start()
+
+    def _start(self) -> subprocess.Popen[bytes]:
+        process = start(self._command, self._log)
+        wait_for("Coffer to lead", lambda: self.client.admin.command("hello")["isWritablePrimary"], 300)
+        return process
+
+    def restart(self) -> None:
+        self.process.terminate()
+        self.process.wait()
+        self.process = self._start()
+
+    def run_cli(self, *arguments: str) -> str:
+        return output(self._programs / "coffer", f"--endpoint=127.0.0.1:{self.port}", *arguments)
+
+
+@contextmanager
+def running(programs: Path, directory: Path, *settings: str) -> Iterator[Member]:
+    member = Member(programs, directory, settings)
+    try:
+        yield member
+    finally:
+        member.client.close()
+        member.process.kill()
+        member.process.wait()

@@ -1,0 +1,59 @@
+"""The vectors and queries of the benchmarks, with their exact answers."""
+
+from dataclasses import dataclass
+from pathlib import Path
+
+import numpy as np
+
+from search import corpus, embeddings
+from search.embeddings import Vectors, normalized
+
+QUERIES = 200
+LIMIT = 10
+# Vector number n is on shelf n % SHELVES, so a filter for one shelf keeps 1 %, whatever the vectors mean.
+SHELVES = 100
+
+
+@dataclass(frozen=True)
+class VectorData:
+    vectors: Vectors
+    queries: Vectors
+
+    @property
+    def dimensions(self) -> int:
+        return int(self.vectors.shape[1])
+
+    def shelves(self, is_filtered: bool) -> list[int | None]:
+        """The shelf to which each query is limited."""
+        return [number % SHELVES if is_filtered else None for number in range(len(self.queries))]
+
+    def exact_answers(self, is_filtered: bool) -> list[set[int]]:
+        answers = []
+        for query, shelf in zip(self.queries, self.shelves(is_filtered), strict=True):
+            allowed = slice(None) if shelf is None else slice(shelf, None, SHELVES)
+            best = np.argpartition(self.vectors[allowed] @ query, -LIMIT)[-LIMIT:]
+            answers.append(set(np.arange(len(self.vectors))[allowed][best].tolist()))
+        return answers
+
+
+def wordnet(cache: Path) -> VectorData:
+    """100,000 definitions, and others as queries."""
+    vectors = embeddings.embed_once(corpus.definitions(100_000 + QUERIES), cache)
+    return VectorData(vectors[:-QUERIES], vectors[-QUERIES:])
+
+
+def generated() -> VectorData:
+    """A million points around 1,000 centres in 32 dimensions, projected into 128, with some noise.
+
+    Embeddings also vary in far fewer directions than they have dimensions. Among points that are uniformly
+    random, all are about equally near, and no index works.
+    """
+    count = 1_000_000 + QUERIES
+    random = np.random.default_rng(1)
+    centres = random.standard_normal((1000, 32), np.float32)
+    points = centres[random.integers(len(centres), size=count)]
+    points += random.standard_normal(points.shape, np.float32)
+    vectors = points @ random.standard_normal((32, 128), np.float32)
+    vectors += random.standard_normal(vectors.shape, np.float32)
+    vectors = normalized(vectors)
+    return VectorData(vectors[:-QUERIES], vectors[-QUERIES:])

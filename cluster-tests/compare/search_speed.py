@@ -1,0 +1,86 @@
+"""Times Coffer's search beside pgvector and MongoDB, and measures its memory with many tenants."""
+
+import argparse
+import os
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
+
+from pymongo import MongoClient
+
+import servers
+from moving.sets import Client
+from search import member, pgvector, tenant_memory, text_speed, vector_data, vector_speed
+from search.vector_speed import Goals
+
+# As much as PostgreSQL gets. It holds all data of a step.
+CACHE = "storage.block_cache=3GiB"
+
+
+def vectors(args: argparse.Namespace, directory: Path) -> Iterator[str]:
+    with (
+        pgvector.running(args.postgres) as postgres,
+        member.running(args.programs, directory, CACHE) as coffer,
+    ):
+        goals = Goals(build=0.1, unfiltered=1.0, filtered=0.25)
+        yield from vector_speed.run(coffer, postgres, vector_data.wordnet(args.embeddings), goals)
+
+
+def million(args: argparse.Namespace, directory: Path) -> Iterator[str]:
+    with (
+        pgvector.running(args.postgres) as postgres,
+        member.running(args.programs, directory, CACHE) as coffer,
+    ):
+        yield from vector_speed.run(coffer, postgres, vector_data.generated(), Goals())
+
+
+def tenants(args: argparse.Namespace, directory: Path) -> Iterator[str]:
+    with member.running(args.programs, directory, f"limits.memory={args.memory}") as coffer:
+        yield f"limits.memory is {args.memory}"
+        yield from tenant_memory.run(coffer, vector_data.wordnet(args.embeddings))
+
+
+def text(args: argparse.Namespace, directory: Path) -> Iterator[str]:
+    with servers.mongodb(args.mongod, directory) as uri, member.running(args.programs, directory) as coffer:
+        mongodb: Client = MongoClient(uri)
+        with mongodb:
+            for language in ("none", "english"):
+                yield from text_speed.run(coffer, mongodb, language)
+
+
+STEPS = {"vectors": vectors, "text": text, "tenants": tenants, "million": million}
+
+
+def arguments() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("steps", nargs="+", choices=STEPS)
+    parser.add_argument("--mongod", default="mongod", help="MongoDB's server, not a debug build")
+    parser.add_argument("--postgres", default="postgres", help="PostgreSQL's server, with pgvector installed")
+    parser.add_argument(
+        "--programs", type=Path, default=os.environ.get("COFFER_BIN_DIR", "bin"), help="Coffer's"
+    )
+    parser.add_argument(
+        "--embeddings",
+        type=Path,
+        default=Path(os.environ.get("COFFER_CLIENTS_DIR", "bench-out"), "embeddings"),
+        help="keeps the embeddings for later runs",
+    )
+    parser.add_argument("--memory", default="2GiB", help="the member's limits.memory in the step tenants")
+    parser.add_argument("--out", type=Path, default="bench-out", help="gets a copy of each step's report")
+    return parser.parse_args()
+
+
+def main(args: argparse.Namespace) -> None:
+    args.out.mkdir(parents=True, exist_ok=True)
+    for step in args.steps:
+        with (
+            tempfile.TemporaryDirectory() as directory,
+            (args.out / f"search-{step}.txt").open("w") as report,
+        ):
+            for line in STEPS[step](args, Path(directory)):
+                print(line, flush=True)
+                print(line, file=report, flush=True)
+
+
+if __name__ == "__main__":
+    main(arguments())
