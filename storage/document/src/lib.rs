@@ -108,7 +108,7 @@ pub use oplog_diff::apply_oplog_diff;
 pub use pattern::{Found, Pattern, count_patterns_anew};
 pub use pipeline::{
     EventPipeline, Execution, ExecutionOptions, Host, JoinIndex, Leading, Lent, MergeStage, Output, Pipeline,
-    Preparation, Random, ScanRows, SearchStage, Take, Target, Temporary, View, Views, WhenMatched,
+    Preparation, Random, ScanRows, SearchStage, Take, TakeRow, Target, Temporary, View, Views, WhenMatched,
     WhenNotMatched,
 };
 pub use plan::{
@@ -117,7 +117,7 @@ pub use plan::{
     plans,
 };
 pub use projection::{AddFields, ProjectStage, Projection, ReplaceRoot};
-pub use raw::{FieldSet, date_field, encoded_field, is_field_surely_sorted};
+pub use raw::{FieldSet, RowBytes, date_field, encoded_field, is_field_surely_sorted};
 pub use record_key::{sequence_key, sequence_of, split_record_key};
 pub use sort::{Sort, SortKey};
 pub use update::{Excerpt, Update, UpdateSpec, Updated};

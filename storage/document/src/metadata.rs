@@ -1,13 +1,13 @@
 //! What a search knows about a match besides its fields: `$meta`.
 //!
-//! It travels in a hidden field of the row, and only if the request asks for it. So sorts, temporary files and most stages
-//! carry it without knowing. `$$ROOT` and results never show the field.
+//! Its values are a document by the names of the kinds, and are never among the fields of a row. Between stages they follow the
+//! row's document in its [bytes](crate::RowBytes). For a decoded document they are in the [variables](crate::Variables).
 
 use std::ops::BitOr;
 
 use bson::{Bson, Document};
 
-use crate::{DocumentError, path::FieldPath};
+use crate::DocumentError;
 
 /// A set of kinds of metadata.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -29,9 +29,6 @@ const NAMES: [&str; 11] = [
 ];
 
 impl Metadata {
-    /// The hidden field: a document by the names of the kinds. No path of a user can name it.
-    pub const FIELD: &str = "$\u{1}meta";
-
     pub(crate) const TEXT_SCORE: Self = Self(1);
     pub(crate) const DISTANCE: Self = Self(2);
     pub(crate) const POINT: Self = Self(4);
@@ -101,16 +98,6 @@ impl Metadata {
     /// Of its first kind.
     pub(crate) fn name(self) -> &'static str {
         NAMES[self.0.trailing_zeros() as usize]
-    }
-
-    /// Where a row has its first kind.
-    pub(crate) fn path(self) -> Result<FieldPath, DocumentError> {
-        FieldPath::parse(&format!("{}.{}", Self::FIELD, self.name()))
-    }
-
-    /// The value of its first kind.
-    pub(crate) fn of(self, row: &Document) -> Option<&Bson> {
-        row.get(Self::FIELD)?.as_document()?.get(self.name())
     }
 
     /// Refuses kinds that are not `available`.

@@ -29,7 +29,7 @@ impl Input {
             Self::Ranked(sort, output) => {
                 let mut key = Vec::with_capacity(48);
                 key.resize(BINARY_HEADER, 0);
-                sort.write_key(row, Sort::key, &mut key)?;
+                sort.write_key(row, Sort::key_with, &mut key)?;
                 let length = (key.len() - BINARY_HEADER) as u32;
                 key[..4].copy_from_slice(&length.to_le_bytes());
                 let key = RawValue::Other(kind::BINARY, row.keep(&key));

@@ -24,6 +24,8 @@ pub(super) enum Root {
     Bound(usize, usize),
     /// A variable of the command.
     Variable(String),
+    /// `$meta`, which has no path.
+    Metadata(Metadata),
 }
 
 /// A node of an expression.
@@ -134,11 +136,8 @@ pub(super) fn evaluate_all<'e>(
 
 fn follow<'e>(root: &'e Root, path: &[String], environment: &Environment<'e, '_>) -> Value<'e> {
     match root {
-        Root::Document if path.is_empty() => {
-            let mut root = environment.document().clone();
-            root.remove(Metadata::FIELD);
-            Some(Cow::Owned(root.into()))
-        }
+        Root::Document if path.is_empty() => Some(Cow::Owned(environment.document().clone().into())),
+        Root::Metadata(kind) => environment.variables().metadata(*kind).map(Cow::Borrowed),
         Root::Document => path::in_document(environment.document(), path),
         Root::Bound(frame, index) => path::in_value(environment.bound(*frame, *index)?, path),
         Root::Variable(name) => path::in_value(environment.variables().get(name)?, path),

@@ -13,7 +13,7 @@ use bson::{Bson, DateTime, Document};
 use super::{Environment, Expression, folded::Folded, meter::Meter, parse::check_variable_name};
 use crate::limits::Limits;
 use crate::thresholds::Thresholds;
-use crate::{Collation, DocumentError, Random, Rules, View, Views};
+use crate::{Collation, DocumentError, Metadata, Random, Rules, View, Views};
 
 /// The constants of a command: the time and the random seed, which the leader sets, and the variables that its caller
 /// or an outer stage defines (`let`).
@@ -36,6 +36,8 @@ pub struct Variables {
     draws: Option<Arc<AtomicU64>>,
     /// The folded constants in the command's expressions.
     folded: Arc<Folded>,
+    /// The metadata of the one decoded document that these variables were copied for.
+    metadata: Option<Arc<Document>>,
 }
 
 impl Variables {
@@ -85,6 +87,17 @@ impl Variables {
     /// The view with this name among them.
     pub fn view(&self, name: &str) -> Option<&View> {
         self.views.as_ref()?.get(name)
+    }
+
+    /// For evaluating one decoded document: sets what its `$meta` returns.
+    #[must_use]
+    pub(crate) fn with_metadata(self, metadata: Document) -> Self {
+        Self { metadata: Some(Arc::new(metadata)), ..self }
+    }
+
+    /// That document's metadata of this kind.
+    pub(crate) fn metadata(&self, kind: Metadata) -> Option<&Bson> {
+        self.metadata.as_ref()?.get(kind.name())
     }
 
     /// Adds a variable, which hides an older one with its name; `None` is a missing value.

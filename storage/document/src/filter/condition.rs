@@ -10,7 +10,7 @@ use super::{
     search::Search,
 };
 use crate::{
-    DocumentError, Metadata, Variables,
+    DocumentError, Variables,
     expression::Expression,
     path::{FieldPath, Origin, visit},
     work,
@@ -122,14 +122,6 @@ impl Condition {
                 Origin::Document(document) => search.matches(document),
                 Origin::Array(_) | Origin::Named(_) => Ok(false),
             },
-            Self::Schema(schema)
-                if let Origin::Document(row) = origin
-                    && row.contains_key(Metadata::FIELD) =>
-            {
-                let mut shown = crate::memory::copy_document(row)?;
-                shown.remove(Metadata::FIELD);
-                schema.accepts(Instance::Document(&shown))
-            }
             Self::Schema(schema) => schema.accepts(match origin {
                 Origin::Document(document) => Instance::Document(document),
                 Origin::Array(elements) => Instance::Array(elements),

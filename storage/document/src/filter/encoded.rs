@@ -6,7 +6,7 @@ use bson::Bson;
 
 use super::{Filter, comparison::Comparison, condition::Condition, equality::computes, predicate::Predicate};
 use crate::{
-    DocumentError, Expression, Metadata, Variables,
+    DocumentError, Expression, Variables,
     compare::TypeClass,
     decode::malformed,
     path::{Component, FinalArray, Origin},
@@ -63,14 +63,12 @@ pub(super) fn holds(condition: &Condition, row: &Row<'_>) -> Result<bool, Docume
         },
         Condition::Computed(expression) => match expression.in_place(row) {
             Ok(value) => Ok(value.is_true()),
-            Err(Declined) => Ok(Expression::is_true(&expression.value(row.document()?, variables)?)),
+            Err(Declined) => {
+                Ok(Expression::is_true(&expression.value(row.document()?, &*row.decoded_variables()?)?))
+            }
         },
-        Condition::Schema(schema) if row.field(Metadata::FIELD.as_bytes())?.is_missing() => {
-            schema.accepts_encoded(RawValue::Document(row.bytes()), row)
-        }
-        Condition::Schema(_) | Condition::Search(_) => {
-            condition.matches(Origin::Document(row.document()?), variables, &mut None)
-        }
+        Condition::Schema(schema) => schema.accepts_encoded(RawValue::Document(row.bytes()), row),
+        Condition::Search(_) => condition.matches(Origin::Document(row.document()?), variables, &mut None),
     }
 }
 

@@ -137,7 +137,8 @@ impl Filter {
         Self::new(self.root.with_search(rest.as_ref()), self.variables.clone())
     }
 
-    pub(crate) fn has_text(&self) -> bool {
+    /// Whether it has a `$text`.
+    pub fn has_text(&self) -> bool {
         matches!(self.root.search(), Some(Search::Query(_) | Search::Text { .. }))
     }
 
@@ -177,7 +178,7 @@ impl Filter {
             }
     }
 
-    /// The score of a match, or its distance, as the value of [`Metadata::FIELD`].
+    /// The metadata of a match: its score, or its distance.
     pub(crate) fn metadata(&self, document: &Document, wanted: Metadata) -> Document {
         let mut metadata = Document::new();
         if let Some(search) = self.text().filter(|search| search.matches(document, false) == Ok(true)) {
@@ -192,11 +193,9 @@ impl Filter {
         metadata
     }
 
-    /// A copy of `row` with the metadata of the match `found`; `None` if it has no search.
-    pub fn with_metadata(&self, row: &Document, found: &Document) -> Option<Document> {
-        let mut row = self.searches().then(|| row.clone())?;
-        row.insert(Metadata::FIELD, self.metadata(found, Metadata::POINT));
-        Some(row)
+    /// The metadata of a document that a write has `found`; `None` if it has no search.
+    pub fn metadata_of(&self, found: &Document) -> Option<Document> {
+        self.searches().then(|| self.metadata(found, Metadata::POINT))
     }
 }
 

@@ -34,6 +34,7 @@ pub(crate) struct UsedFields {
     /// Whether the order of the fields shows in the result.
     is_ordered: bool,
     has_expression: bool,
+    has_metadata: bool,
 }
 
 impl UsedFields {
@@ -78,7 +79,7 @@ impl UsedFields {
                         // One names a field without a dollar sign; the other returns a number that depends on the whole
                         // document.
                         ("$getField" | "$rand", _) => self.all = true,
-                        ("$meta", _) => self.add_path(crate::Metadata::FIELD),
+                        ("$meta", _) => self.has_metadata = true,
                         ("$size", Bson::String(path)) if path.starts_with('$') && !path.starts_with("$$") => {
                             self.add_outline(&path[1..]);
                             continue;
@@ -184,7 +185,7 @@ impl UsedFields {
     }
 
     pub(crate) fn add_sort(&mut self, sort: &Sort) {
-        sort.fields().for_each(|(path, _)| self.add_path(path.text()));
+        sort.paths().for_each(|path| self.add_path(path.text()));
     }
 
     /// Adds a field, but none within it or its elements.
@@ -252,14 +253,19 @@ impl UsedFields {
         !self.all && paths.try_fold(MAX_FOLLOWED_BYTES, |left, path| left.checked_sub(path.len())).is_some()
     }
 
-    /// Whether it reads no fields.
+    /// Whether it reads nothing of a row: neither fields nor metadata.
     pub(crate) fn is_empty(&self) -> bool {
-        !self.all && self.names().next().is_none()
+        !self.all && !self.has_metadata && self.names().next().is_none()
     }
 
     /// Whether one of its filters has an `$expr`.
     pub(crate) fn has_expression(&self) -> bool {
         self.has_expression
+    }
+
+    /// Whether one of its expressions has a `$meta`.
+    pub(crate) fn has_metadata(&self) -> bool {
+        self.has_metadata
     }
 
     /// Whether it reads anything in the top-level field of `path`.

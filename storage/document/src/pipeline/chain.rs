@@ -2,16 +2,18 @@
 //!
 //! Invariants:
 //! - Rows pass without recursion, however many stages there are.
+//! - A row that a stage rewrites keeps its metadata.
 //! - A stage is dropped, with all its memory, as soon as its last row is out or no more rows are needed from it.
 
 use std::{collections::VecDeque, mem};
 
 use super::{
-    Execution, Host, Take,
+    Execution, Host, TakeRow,
     context::Context,
     operator::{Flow, Operator},
     sink::Sink,
 };
+use crate::RowBytes;
 
 /// The unfinished stages of an execution. Its functions give finished rows to `take`, and return whether that wants more.
 pub(super) struct Chain<H: Host> {
@@ -54,9 +56,9 @@ impl<H: Host> Chain<H> {
     pub(super) fn push(
         &mut self,
         at: usize,
-        row: &[u8],
+        row: RowBytes<'_>,
         context: &Context<H>,
-        take: Take<'_, H>,
+        take: TakeRow<'_, H>,
     ) -> Result<bool, H::Error> {
         Ok(self.carry(at, Some(row), context, take)? && self.ready(context, take)?)
     }
@@ -72,7 +74,7 @@ impl<H: Host> Chain<H> {
     }
 
     /// Gives all rows that need no more from the caller.
-    pub(super) fn drain(&mut self, context: &Context<H>, take: Take<'_, H>) -> Result<bool, H::Error> {
+    pub(super) fn drain(&mut self, context: &Context<H>, take: TakeRow<'_, H>) -> Result<bool, H::Error> {
         while self.ready(context, take)? {
             match &mut self.input {
                 Input::Caller => return Ok(true),
@@ -107,10 +109,10 @@ impl<H: Host> Chain<H> {
         &mut self,
         mut sequel: Box<Execution<H>>,
         context: &Context<H>,
-        take: Take<'_, H>,
+        take: TakeRow<'_, H>,
     ) -> Result<bool, H::Error> {
         let mut wants_more = true;
-        sequel.run(&mut |row| {
+        sequel.run_with_metadata(&mut |row| {
             wants_more = self.push(0, row, context, take)?;
             Ok(wants_more && matches!(self.input, Input::Sequel(_)))
         })?;
@@ -122,7 +124,7 @@ impl<H: Host> Chain<H> {
 
     /// Gives the rows that stages have ready. Later stages are polled first, so that earlier ones never buffer more than one
     /// row.
-    fn ready(&mut self, context: &Context<H>, take: Take<'_, H>) -> Result<bool, H::Error> {
+    fn ready(&mut self, context: &Context<H>, take: TakeRow<'_, H>) -> Result<bool, H::Error> {
         let mut at = self.operators.len();
         while at > 0 {
             at -= 1;
@@ -142,14 +144,15 @@ impl<H: Host> Chain<H> {
     fn carry(
         &mut self,
         mut at: usize,
-        mut row: Option<&[u8]>,
+        mut row: Option<RowBytes<'_>>,
         context: &Context<H>,
-        take: Take<'_, H>,
+        take: TakeRow<'_, H>,
     ) -> Result<bool, H::Error> {
         while let Some(operator) = self.operators.get_mut(at) {
             crate::memory::check()?;
             self.spare.clear();
-            let flow = operator.push(row.unwrap_or(&self.written), &mut self.spare, context)?;
+            let input = row.unwrap_or_else(|| RowBytes::split(&self.written));
+            let flow = operator.push(input, &mut self.spare, context)?;
             if operator.is_done() {
                 self.operators.drain(..at);
                 self.input = Input::Ended;
@@ -159,12 +162,13 @@ impl<H: Host> Chain<H> {
                 Flow::Nothing => return Ok(true),
                 Flow::Same => {}
                 Flow::Written => {
+                    input.pass_metadata(&mut self.spare)?;
                     mem::swap(&mut self.written, &mut self.spare);
                     row = None;
                 }
             }
             at += 1;
         }
-        take(row.unwrap_or(&self.written))
+        take(row.unwrap_or_else(|| RowBytes::split(&self.written)))
     }
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::{Host, memory::Memory};
-use crate::{Variables, raw::Row};
+use crate::{RowBytes, Variables, raw::Row};
 
 /// The store, the variables and the memory accounting of an execution.
 #[derive(Clone)]
@@ -11,18 +11,16 @@ pub(super) struct Context<H> {
     pub(super) host: H,
     pub(super) variables: Arc<Variables>,
     pub(super) memory: Memory,
-    /// Whether rows have [`crate::Metadata::FIELD`].
-    pub(super) has_metadata: bool,
 }
 
 impl<H: Host> Context<H> {
     /// For a pipeline within a stage, with its own variables.
     pub(super) fn with(&self, variables: Arc<Variables>) -> Self {
-        Self { host: self.host.clone(), variables, memory: self.memory.clone(), has_metadata: false }
+        Self { host: self.host.clone(), variables, memory: self.memory.clone() }
     }
 
     #[inline]
-    pub(super) fn row<'a>(&'a self, bytes: &'a [u8]) -> Row<'a> {
-        Row::new(bytes, &self.variables)
+    pub(super) fn row<'a>(&'a self, row: RowBytes<'a>) -> Row<'a> {
+        Row::with_metadata(row, &self.variables)
     }
 }

@@ -4,17 +4,12 @@ use std::{fmt, vec};
 
 use bson::Document;
 
-use super::{
-    Host, Lent, Preparation, Take,
-    chain::Chain,
-    context::Context,
-    operator::{check_row, set_metadata},
-};
+use super::{Host, Lent, Preparation, Take, TakeRow, chain::Chain, context::Context, operator::check_row};
 use crate::{
-    DocumentError,
+    DocumentError, RowBytes,
     decode::decode_own,
     limits::{DEFAULT_PIPELINE_MEMORY_BYTES, MAX_DOCUMENT_BYTES},
-    raw::{RawValue, encoded},
+    raw::{append, encoded},
 };
 
 /// The rows of a pipeline, each computed on request. After an error there are no more.
@@ -25,8 +20,6 @@ pub struct Execution<H: Host> {
     /// Whether rows can be larger than a document and must be checked.
     limited: bool,
     reads_all: bool,
-    /// Whether rows have metadata that must be removed.
-    hides_metadata: bool,
     ended: bool,
 }
 
@@ -43,26 +36,12 @@ impl<H: Host> Execution<H> {
         if let Feed::Rows(_, preparation) = &mut feed {
             preparation.keying = chain.sink(preparation.stages.len()).and_then(|sink| sink.keying());
         }
-        Self {
-            hides_metadata: context.has_metadata,
-            context,
-            feed,
-            chain,
-            limited: false,
-            reads_all: false,
-            ended: false,
-        }
+        Self { context, feed, chain, limited: false, reads_all: false, ended: false }
     }
 
     /// Rejects rows that are larger than a document may be.
     pub(super) fn with_limited_rows(self) -> Self {
         Self { limited: true, ..self }
-    }
-
-    /// Sets whether [`crate::Metadata::FIELD`] is removed from its rows. A find still needs it for its projection.
-    #[must_use]
-    pub fn hiding_metadata(self, hides_metadata: bool) -> Self {
-        Self { hides_metadata, ..self }
     }
 
     /// Records whether the store scans the whole collection: [`super::ScanRows::reads_all`].
@@ -101,22 +80,22 @@ impl<H: Host> Execution<H> {
     ///
     /// Those of the stages, of the host, and of `take`.
     pub fn run(&mut self, take: Take<'_, H>) -> Result<(), H::Error> {
+        self.run_with_metadata(&mut |row| take(row.document()))
+    }
+
+    /// As [`Execution::run`], for a caller that reads the metadata of the rows.
+    ///
+    /// # Errors
+    ///
+    /// As [`Execution::run`].
+    pub fn run_with_metadata(&mut self, take: TakeRow<'_, H>) -> Result<(), H::Error> {
         if self.ended {
             return Ok(());
         }
-        let Self { limited, hides_metadata, .. } = *self;
-        let mut shown = Vec::new();
-        let is_complete = self.advance(&mut |row| {
-            if hides_metadata {
-                shown.clear();
-                set_metadata(row, RawValue::Missing, &mut shown)?;
-            }
-            let row = if hides_metadata { &shown } else { row };
-            if limited && row.len() > MAX_DOCUMENT_BYTES {
-                Err(too_large(row.len()).into())
-            } else {
-                take(row)
-            }
+        let limited = self.limited;
+        let is_complete = self.advance(&mut |row| match row.document().len() {
+            bytes if limited && bytes > MAX_DOCUMENT_BYTES => Err(too_large(bytes).into()),
+            _ => take(row),
         });
         self.ended = !matches!(is_complete, Ok(false));
         self.chain.release_buffers();
@@ -124,7 +103,7 @@ impl<H: Host> Execution<H> {
     }
 
     /// Returns false if `take` has paused it.
-    fn advance(&mut self, take: Take<'_, H>) -> Result<bool, H::Error> {
+    fn advance(&mut self, take: TakeRow<'_, H>) -> Result<bool, H::Error> {
         if !self.chain.drain(&self.context, take)? || self.chain.is_open() && !self.feed(take)? {
             return Ok(false);
         }
@@ -133,10 +112,10 @@ impl<H: Host> Execution<H> {
     }
 
     /// Gives the first stage all rows that it needs. Returns false if `take` has paused that.
-    fn feed(&mut self, take: Take<'_, H>) -> Result<bool, H::Error> {
+    fn feed(&mut self, take: TakeRow<'_, H>) -> Result<bool, H::Error> {
         let Self { context, feed, chain, .. } = self;
         let mut wants_more = true;
-        let mut push = |chain: &mut Chain<H>, at: usize, row: &[u8]| {
+        let mut push = |chain: &mut Chain<H>, at: usize, row: RowBytes<'_>| {
             context.host.check()?;
             wants_more = chain.push(at, row, context, take)?;
             Ok(wants_more && chain.is_open())
@@ -151,14 +130,23 @@ impl<H: Host> Execution<H> {
                             crate::memory::check()?;
                             sink.push_keyed(key, record, context).map(|()| true)
                         }
-                        None => push(chain, at, row),
+                        None => push(chain, at, RowBytes::plain(row)),
                     },
-                    (Lent::Stored(document), None) => push(chain, 0, document),
+                    (Lent::Stored(document), None) => push(chain, 0, RowBytes::plain(document)),
                     (Lent::Stored(document), _) if preparation.rejects(document, &mut needed) => Ok(true),
                     (Lent::Stored(document), Some(fields)) => {
                         needed.clear();
                         fields.copy(document, &mut needed)?;
-                        push(chain, 0, &needed)
+                        push(chain, 0, RowBytes::plain(&needed))
+                    }
+                    (Lent::WithMetadata(document, metadata), fields) => {
+                        needed.clear();
+                        match fields {
+                            Some(fields) => fields.copy(document, &mut needed)?,
+                            None => append(&mut needed, document)?,
+                        }
+                        append(&mut needed, &encoded(metadata)?)?;
+                        push(chain, 0, RowBytes::split(&needed))
                     }
                 })?;
             }
@@ -166,7 +154,7 @@ impl<H: Host> Execution<H> {
                 for document in documents {
                     let row = encoded(&document)?;
                     check_row(&row)?;
-                    if !push(chain, 0, &row)? {
+                    if !push(chain, 0, RowBytes::plain(&row))? {
                         break;
                     }
                 }

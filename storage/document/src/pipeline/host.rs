@@ -8,10 +8,13 @@ use std::sync::Arc;
 use bson::Document;
 
 use super::{Leading, Preparation, SearchStage};
-use crate::{Collation, DocumentError, Metadata, Variables};
+use crate::{Collation, DocumentError, Metadata, RowBytes, Variables};
 
-/// Gets an encoded row, and returns whether it wants more.
+/// Gets an encoded document, and returns whether it wants more.
 pub type Take<'t, H> = &'t mut dyn FnMut(&[u8]) -> Result<bool, <H as Host>::Error>;
+
+/// The same for a row with its metadata.
+pub type TakeRow<'t, H> = &'t mut dyn FnMut(RowBytes<'_>) -> Result<bool, <H as Host>::Error>;
 
 /// A store as one execution sees it: a snapshot, temporary records, and cancellation. Cheap to clone.
 pub trait Host: Clone + Send + 'static {
@@ -145,6 +148,8 @@ pub trait Host: Clone + Send + 'static {
 pub enum Lent<'a> {
     /// With at least the required fields.
     Stored(&'a [u8]),
+    /// The same with the values of its [metadata](Leading::metadata).
+    WithMetadata(&'a [u8], &'a Document),
     /// What [`Preparation::apply`] has made of it.
     Prepared(&'a [u8]),
 }

@@ -2,7 +2,7 @@
 //! stages up to the limit read or set. The few rows that remain then fetch the others by their `_id`. The limit may be in a
 //! pipeline of a `$facet`.
 //!
-//! Invariant: behind the limit, rows have the fields that they would have had, in the same order.
+//! Invariant: behind the limit, rows have the fields that they would have had, in the same order, and their metadata.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -15,7 +15,7 @@ use super::{
     stages::{Facet, Faceting, Stage},
 };
 use crate::{
-    DocumentError, FieldSet, Variables,
+    DocumentError, FieldSet, RowBytes, Variables,
     path::{UsedFields, first_name},
     raw::{Elements, merge_fields},
     write_id_key,
@@ -44,7 +44,7 @@ impl LateFetch {
     /// `None` unless a low limit follows stages that only select, order or unwind rows, or set fields.
     pub(super) fn plan(leading: &Leading, stages: &[Written]) -> Option<Self> {
         let ends = |written: &Written| is_low_limit(written) || matches!(written.stage, Stage::Facet(_));
-        let end = stages.iter().position(ends).filter(|_| leading.metadata.is_empty())?;
+        let end = stages.iter().position(ends)?;
         let (first, facet) = match &stages[end].stage {
             Stage::Facet(facet) => (&stages[..end], Some(facet)),
             _ => (&stages[..=end], None),
@@ -196,7 +196,8 @@ impl Fetching {
 }
 
 impl<H: Host> Operator<H> for Fetching {
-    fn push(&mut self, row: &[u8], out: &mut Vec<u8>, context: &Context<H>) -> Result<Flow, H::Error> {
+    fn push(&mut self, row: RowBytes<'_>, out: &mut Vec<u8>, context: &Context<H>) -> Result<Flow, H::Error> {
+        let row = row.document();
         let mut id = Vec::new();
         write_id_key(row, &mut id)?;
         merge_fields(row, &context.host.fetch(&self.collection, &id)?, |name| self.plan.is_late(name), out)?;

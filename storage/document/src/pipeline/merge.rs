@@ -6,10 +6,7 @@ use std::{
     vec,
 };
 
-use bson::Document;
-
 use super::{Host, Temporary, memory::Reservation, record::Record};
-use crate::decode::decode_own;
 
 type Records<H> = <<H as Host>::Temporary as Temporary>::Records;
 
@@ -111,13 +108,5 @@ impl<H: Host> Merge<H> {
     /// The key of the next record.
     pub(super) fn peek_key(&self) -> Option<&[u8]> {
         self.peek().map(Record::key)
-    }
-
-    /// The decoded document of the next record.
-    pub(super) fn next_document(&mut self) -> Result<Option<Document>, H::Error> {
-        match self.next_record()? {
-            Some(record) => Ok(Some(decode_own(record.document())?)),
-            None => Ok(None),
-        }
     }
 }

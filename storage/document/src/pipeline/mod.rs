@@ -1,7 +1,7 @@
 //! Aggregation pipelines: documents pass through stages that transform them.
 //!
 //! Invariants:
-//! - Rows are encoded BSON, whose nesting and size are within their limits.
+//! - Rows are encoded BSON, whose nesting and size are within their limits. Their metadata [follows](crate::RowBytes) them.
 //! - Rows are computed on request, one at a time; the caller can stop at any row.
 //! - The memory of stages is counted, and data beyond a limit is written to temporary records. This doesn't change the
 //!   rows or their order.
@@ -64,7 +64,7 @@ use bson::{Bson, Document, doc};
 
 pub use events::EventPipeline;
 pub use execution::{Execution, ExecutionOptions};
-pub use host::{Host, JoinIndex, Lent, ScanRows, Take, Temporary};
+pub use host::{Host, JoinIndex, Lent, ScanRows, Take, TakeRow, Temporary};
 pub use leading::Leading;
 pub use output::{MergeStage, Output, Target, WhenMatched, WhenNotMatched};
 pub use preparation::Preparation;
@@ -223,10 +223,6 @@ impl Pipeline {
     fn narrow(&mut self, wanted: UsedFields) {
         let mut needed = optimizer::narrow(&mut self.stages, wanted);
         needed.add_sort(&self.leading.sort);
-        // It passes stages that remove all other fields.
-        if !self.leading.metadata.is_empty() {
-            needed.add_path(Metadata::FIELD);
-        }
         self.leading.fields = needed.into_paths();
         self.late = LateFetch::plan(&self.leading, &self.stages).map(Arc::new);
     }
@@ -340,8 +336,7 @@ impl Pipeline {
     ) -> Result<Execution<H>, H::Error> {
         let memory = Memory::new(options, self.holders());
         let variables = variables.clone();
-        let execution =
-            self.start(collection, None, Context { host, variables, memory, has_metadata: false })?;
+        let execution = self.start(collection, None, Context { host, variables, memory })?;
         // Rows that no stage has created are stored documents within the size limit.
         let builds = !self.reads_collection() || self.stages.iter().any(|written| written.stage.builds());
         Ok(if builds { execution.with_limited_rows() } else { execution })
@@ -358,9 +353,8 @@ impl Pipeline {
         &self,
         collection: &str,
         filter: Option<Filter>,
-        mut context: Context<H>,
+        context: Context<H>,
     ) -> Result<Execution<H>, H::Error> {
-        context.has_metadata = !self.leading.metadata.is_empty();
         let variables = &context.variables;
         let mut operators: Vec<Box<dyn Operator<H>>> = Vec::with_capacity(self.stages.len() + 1);
         let (mut reads_all, mut done, mut late) = (false, 0, None);
@@ -404,8 +398,7 @@ impl Pipeline {
                 if operators.is_empty() {
                     (done, counted) = self.pass_unread::<H>(&mut scan.rows)?;
                 }
-                let first =
-                    if operators.is_empty() && !context.has_metadata { &self.stages[done..] } else { &[] };
+                let first = if operators.is_empty() { &self.stages[done..] } else { &[] };
                 counted.unwrap_or_else(|| {
                     let fields = early.or_else(|| leading.fields.as_ref().map(FieldSet::of_paths));
                     Feed::Rows(scan.rows, Preparation::new(fields, first, variables))

@@ -6,9 +6,9 @@ use bson::Document;
 
 use super::{Execution, Host, context::Context, sink::Sink};
 use crate::{
-    DocumentError, MAX_COMPUTED_BYTES, MAX_NESTING, Metadata, Variables,
+    DocumentError, MAX_COMPUTED_BYTES, MAX_NESTING, RowBytes, Variables,
     decode::decode_own,
-    raw::{RawValue, Row, encoded, set_path},
+    raw::{RawValue, Row, encoded},
 };
 
 /// What a stage passes on for a row.
@@ -17,7 +17,7 @@ pub(super) enum Flow {
     Nothing,
     /// That row.
     Same,
-    /// The row that it has written.
+    /// The document that it has written. The chain adds the metadata of the row, unless the stage has written new metadata.
     Written,
 }
 
@@ -31,7 +31,7 @@ impl Flow {
 /// that a stage buffers only what its semantics require. It gets `out` empty, and may use it for anything unless it writes a row.
 pub(super) trait Operator<H: Host>: Send {
     /// Takes a row.
-    fn push(&mut self, row: &[u8], out: &mut Vec<u8>, context: &Context<H>) -> Result<Flow, H::Error>;
+    fn push(&mut self, row: RowBytes<'_>, out: &mut Vec<u8>, context: &Context<H>) -> Result<Flow, H::Error>;
 
     /// Itself, if it keeps its input by a key.
     fn sink(&mut self) -> Option<&mut dyn Sink<H>> {
@@ -43,7 +43,7 @@ pub(super) trait Operator<H: Host>: Send {
         Ok(())
     }
 
-    /// Writes the next row that needs no further input; false if there is none.
+    /// Writes the next row that needs no further input, with its metadata; false if there is none.
     fn next(&mut self, _out: &mut Vec<u8>, _context: &Context<H>) -> Result<bool, H::Error> {
         Ok(false)
     }
@@ -74,31 +74,18 @@ pub(super) trait Transform: Send + Sync {
 }
 
 impl<H: Host, T: Transform> Operator<H> for Arc<T> {
-    fn push(&mut self, row: &[u8], out: &mut Vec<u8>, context: &Context<H>) -> Result<Flow, H::Error> {
-        let Some(flow) = self.in_place(&context.row(row), out)? else {
-            let Some(row) = transform(&**self, decode_own(row)?, &context.variables)? else {
+    fn push(&mut self, row: RowBytes<'_>, out: &mut Vec<u8>, context: &Context<H>) -> Result<Flow, H::Error> {
+        let row = context.row(row);
+        let Some(flow) = self.in_place(&row, out)? else {
+            let Some(row) = transform(&**self, decode_own(row.bytes())?, &*row.decoded_variables()?)? else {
                 return Ok(Flow::Nothing);
             };
             *out = encoded(&row)?;
             return Ok(Flow::Written);
         };
-        if T::BUILDS && context.has_metadata {
-            let metadata =
-                RawValue::Document(row).field(Metadata::FIELD.as_bytes()).map_err(DocumentError::from)?;
-            set_metadata(&std::mem::take(out), metadata, out)?;
-        }
         check_size(out)?;
         Ok(flow)
     }
-}
-
-/// Appends `row` with this [`Metadata::FIELD`], or without one.
-pub(super) fn set_metadata(
-    row: &[u8],
-    metadata: RawValue<'_>,
-    out: &mut Vec<u8>,
-) -> Result<(), DocumentError> {
-    set_path(row, &[Metadata::FIELD.to_owned()], metadata, out)
 }
 
 /// Applies `stage` to a decoded row and checks the result.
@@ -111,11 +98,7 @@ pub(super) fn transform<T: Transform>(
     row: Document,
     variables: &Variables,
 ) -> Result<Option<Document>, DocumentError> {
-    let metadata = T::BUILDS.then(|| row.get(Metadata::FIELD).cloned()).flatten();
-    let mut row = stage.apply(row, variables)?;
-    if let (Some(row), Some(metadata)) = (&mut row, metadata) {
-        row.insert(Metadata::FIELD, metadata);
-    }
+    let row = stage.apply(row, variables)?;
     if T::BUILDS
         && let Some(row) = &row
         && variables.limits.measure(row)? > variables.limits.computed_bytes

@@ -1,4 +1,5 @@
 //! The first steps of a pipeline that look at one document at a time, so that any thread of a scan can take them.
+//! A document with metadata is never prepared.
 
 use std::{fmt, mem, sync::Arc};
 

@@ -2,12 +2,12 @@
 //! encoded size.
 //!
 //! ```text
-//! length of the key (4, LE)  key  document as BSON
+//! length of the key (4, LE)  key  document as BSON  its metadata, if it has any
 //! ```
 
 use std::cmp::Ordering;
 
-use crate::{DocumentError, ErrorCode};
+use crate::{DocumentError, ErrorCode, RowBytes};
 
 const LENGTH_BYTES: usize = 4;
 
@@ -64,7 +64,13 @@ impl Record {
 
     #[inline]
     pub(super) fn document(&self) -> &[u8] {
-        &self.bytes[self.key_end()..]
+        self.row().document()
+    }
+
+    /// The document with its metadata.
+    #[inline]
+    pub(super) fn row(&self) -> RowBytes<'_> {
+        RowBytes::split(&self.bytes[self.key_end()..])
     }
 
     /// The order of the keys.

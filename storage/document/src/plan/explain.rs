@@ -6,7 +6,7 @@ use super::{
     Direction, Edge, IndexCandidate, Intervals, Plan, PlanRequest, Source, planned::Bounds, ranked::Ranking,
 };
 use crate::{
-    Collation, IndexSpec, Metadata,
+    Collation, IndexSpec,
     compare::TypeClass,
     geo::Surface,
     index::{IndexKind, multikey},
@@ -143,13 +143,7 @@ impl Plan {
 }
 
 fn sort_pattern(request: &PlanRequest<'_>) -> Document {
-    let fields = request.sort.into_iter().flat_map(|sort| sort.fields());
-    fields
-        .map(|(path, ascending)| match path.text().split_once('.') {
-            Some((Metadata::FIELD, name)) => (format!("${name}"), doc! {"$meta": name}.into()),
-            _ => (path.text().to_owned(), Bson::Int32(if ascending { 1 } else { -1 })),
-        })
-        .collect()
+    request.sort.map(crate::Sort::to_document).unwrap_or_default()
 }
 
 /// The keys of a field in the order of the scan.

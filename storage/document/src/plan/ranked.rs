@@ -73,17 +73,14 @@ fn by_scores<'c>(
         .into_iter()
         .map(|(fixed, ranges)| super::Scan { ranges, fixed, direction: Direction::Forward, ..all.clone() })
         .collect();
-    let first = request.sort.and_then(|sort| sort.fields().next());
-    let is_best_first =
-        first.is_some_and(|(path, _)| Metadata::TEXT_SCORE.path().is_ok_and(|score| score == *path));
+    let first = request.sort.and_then(crate::Sort::first_metadata);
+    let is_best_first = first.is_some_and(|kind| kind.has_any(Metadata::TEXT_SCORE | Metadata::SCORE));
     let best = request.limit.filter(|limit| is_best_first && *limit <= MAX_BEST);
     Ok(Plan {
         merged: plan.scans.len() > 1,
         repeats: false,
         filters,
-        covered: !filters
-            && request.needed.is_some_and(|paths| paths.iter().all(|path| path == Metadata::FIELD))
-            && !plan.sorts,
+        covered: !filters && request.needed.is_some_and(<[String]>::is_empty) && !plan.sorts,
         ranking: Some((Ranking::Scores(best.map(|best| best as usize)), rest)),
         ..plan
     })
@@ -129,7 +126,7 @@ impl BestScores {
 }
 
 impl Plan {
-    /// The value of [`Metadata::FIELD`] for one of its matches. `filter` and `candidates` must be those of the request.
+    /// The metadata of one of its matches. `filter` and `candidates` must be those of the request.
     ///
     /// # Errors
     /// None for a stored document.

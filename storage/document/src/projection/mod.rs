@@ -125,11 +125,11 @@ impl Projection {
     /// As [`Projection::apply`]; 51246 if `a` is an array and the filter matched no element, 51247 if it has none at
     /// that index.
     pub fn apply_matched(&self, document: &Document, filter: &Filter) -> Result<Document, DocumentError> {
-        self.apply_updated(document, document, filter)
+        self.apply_updated(document, document, filter, None)
     }
 
     /// As [`Projection::apply_matched`], for the updated version of the document `found`: `a.$` returns the new value
-    /// of the element that matched there, whether or not the filter still matches.
+    /// of the element that matched there, whether or not the filter still matches. `$meta` reads the `metadata`.
     ///
     /// # Errors
     ///
@@ -139,13 +139,17 @@ impl Projection {
         document: &Document,
         found: &Document,
         filter: &Filter,
+        metadata: Option<Document>,
     ) -> Result<Document, DocumentError> {
-        let Some(path) = &self.shape.positional else { return self.shape.apply(document, &self.variables) };
+        let with_metadata =
+            metadata.map(|metadata| Variables::clone(&self.variables).with_metadata(metadata));
+        let variables = with_metadata.as_ref().unwrap_or(&self.variables);
+        let Some(path) = &self.shape.positional else { return self.shape.apply(document, variables) };
         let searched = if self.variables.rules().projects_position_after_update() { document } else { found };
         let position = filter.array_position(searched)?;
         let mut cut = crate::memory::copy_document(document)?;
         positional::cut(&mut cut, path, position)?;
-        self.shape.apply(&cut, &self.variables)
+        self.shape.apply(&cut, variables)
     }
 
     /// The paths of the returned fields, if nothing else of a document is needed: an index with these fields, and

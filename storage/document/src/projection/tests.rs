@@ -190,7 +190,7 @@ fn the_matched_element_after_an_update() {
         let variables = Arc::new(Variables::default().with_rules(rules));
         let projection = Projection::parse_with(&doc! {"a.$": 1}, &variables).unwrap();
         let filter = Filter::parse_with(&filter, variables).unwrap();
-        let shown = projection.apply_updated(&updated, &found, &filter).unwrap();
+        let shown = projection.apply_updated(&updated, &found, &filter, None).unwrap();
         assert_eq!(shown, doc! {"a": [expected]}, "{rules:?}");
     }
 }

@@ -9,6 +9,7 @@
 //! | `elements` | walks the fields of encoded bytes |
 //! | `value`, `members`, `order` | a value, what it contains, and comparisons |
 //! | `row` | a document with the memory and the steps of its evaluation |
+//! | `row_bytes` | a document with its metadata |
 //! | `write` | from values to bytes |
 //! | `field_set` | copies some fields of a document |
 //! | `glance` | single fields, for inserts |
@@ -19,6 +20,7 @@ mod glance;
 mod members;
 mod order;
 mod row;
+mod row_bytes;
 mod value;
 mod write;
 
@@ -26,6 +28,7 @@ pub(crate) use elements::{Element, Elements, MAX_SEARCHED_NAMES, WIDE_BYTES, kin
 pub use field_set::FieldSet;
 pub use glance::{date_field, encoded_field, is_field_surely_sorted};
 pub(crate) use row::Row;
+pub use row_bytes::RowBytes;
 pub(crate) use value::RawValue;
 pub(crate) use write::{Writer, append, encoded, merge_fields, set_path, unencodable};
 

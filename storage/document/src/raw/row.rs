@@ -1,6 +1,7 @@
 //! An encoded document while a filter or a stage works on it.
 
 use std::{
+    borrow::Cow,
     cell::{Cell, OnceCell},
     cmp::Ordering,
 };
@@ -8,8 +9,8 @@ use std::{
 use bson::{Bson, Document};
 use bumpalo::{Bump, collections};
 
-use super::{Damaged, Declined, Elements, InPlace, RawValue, same_name, write::unencodable};
-use crate::{DocumentError, ErrorCode, Variables, decode::decode_own, encode, memory};
+use super::{Damaged, Declined, Elements, InPlace, RawValue, RowBytes, same_name, write::unencodable};
+use crate::{DocumentError, ErrorCode, Metadata, Variables, decode::decode_own, encode, memory};
 
 /// The steps in place for one row. It is so far below the limits of expressions that only decoded documents meet those.
 const MAX_STEPS: usize = 1 << 20;
@@ -26,6 +27,8 @@ const MAX_COMPUTED_LEVELS: usize = 32;
 /// An encoded document, with the memory of the values that are computed from it.
 pub(crate) struct Row<'a> {
     bytes: &'a [u8],
+    /// Encoded; no bytes if it has none.
+    metadata: &'a [u8],
     variables: &'a Variables,
     /// Where the last field was found. Most are asked for again, or in their order.
     position: Cell<usize>,
@@ -40,6 +43,7 @@ impl<'a> Row<'a> {
     pub(crate) fn new(bytes: &'a [u8], variables: &'a Variables) -> Self {
         Self {
             bytes,
+            metadata: &[],
             variables,
             position: Cell::new(0),
             arena: Bump::new(),
@@ -47,6 +51,12 @@ impl<'a> Row<'a> {
             is_light: false,
             decoded: OnceCell::new(),
         }
+    }
+
+    /// For a row between two stages.
+    #[inline]
+    pub(crate) fn with_metadata(row: RowBytes<'a>, variables: &'a Variables) -> Self {
+        Self { metadata: row.metadata(), ..Self::new(row.document(), variables) }
     }
 
     /// For a thread that can't wait for memory: it takes fewer steps, and is never decoded.
@@ -60,6 +70,7 @@ impl<'a> Row<'a> {
         let inner = Row {
             steps_left: self.steps_left.clone(),
             is_light: self.is_light,
+            metadata: self.metadata,
             ..Row::new(bytes, self.variables)
         };
         let result = work(&inner);
@@ -75,6 +86,27 @@ impl<'a> Row<'a> {
     #[inline]
     pub(crate) fn variables(&self) -> &'a Variables {
         self.variables
+    }
+
+    /// The variables for evaluating its decoded document, which have its metadata.
+    pub(crate) fn decoded_variables(&self) -> Result<Cow<'a, Variables>, DocumentError> {
+        Ok(match self.decoded_metadata()? {
+            None => Cow::Borrowed(self.variables),
+            Some(metadata) => Cow::Owned(self.variables.clone().with_metadata(metadata)),
+        })
+    }
+
+    /// All its metadata, if it has any.
+    pub(crate) fn decoded_metadata(&self) -> Result<Option<Document>, DocumentError> {
+        (!self.metadata.is_empty()).then(|| decode_own(self.metadata)).transpose()
+    }
+
+    /// Its metadata of this kind.
+    pub(crate) fn metadata(&self, kind: Metadata) -> Result<RawValue<'a>, Damaged> {
+        match self.metadata {
+            [] => Ok(RawValue::Missing),
+            metadata => RawValue::Document(metadata).field(kind.name().as_bytes()),
+        }
     }
 
     /// The top-level field with this name.

@@ -56,7 +56,8 @@ fn sort_keys_are_those_of_the_decoded_document() {
         for _ in 0..3000 {
             let document = random_document(&mut random, 3);
             let mut key = vec![7];
-            sort.write_key(&Row::new(&encoded(&document).unwrap(), &variables), Sort::key, &mut key).unwrap();
+            sort.write_key(&Row::new(&encoded(&document).unwrap(), &variables), Sort::key_with, &mut key)
+                .unwrap();
             assert_eq!(key[1..], *sort.key(&document).as_bytes(), "{order} of {document}");
         }
     }

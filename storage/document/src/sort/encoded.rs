@@ -10,15 +10,19 @@ use crate::{
 };
 
 impl Sort {
-    /// Appends the key of `row`. If an array is in the way, `of_decoded` gives it: [`Sort::key`] or [`Sort::stage_key`].
+    /// Appends the key of `row`. If an array is in the way, `of_decoded` gives it: [`Sort::key_with`] or [`Sort::stage_key`].
     pub(crate) fn write_key(
         &self,
         row: &Row<'_>,
-        of_decoded: fn(&Self, &Document) -> SortKey,
+        of_decoded: fn(&Self, &Document, Option<&Document>) -> SortKey,
         key: &mut Vec<u8>,
     ) -> Result<(), DocumentError> {
         let start = key.len();
         for field in &self.fields {
+            if let Some(kind) = field.metadata {
+                self.write_part(field, row.metadata(kind)?, key)?;
+                continue;
+            }
             let mut value = RawValue::Missing;
             for (level, component) in field.path.components().iter().enumerate() {
                 let name = component.name.as_bytes();
@@ -27,8 +31,9 @@ impl Sort {
                     let is_sorted_by =
                         |name: &str| self.fields.iter().any(|field| first_name(field.path.text()) == name);
                     key.truncate(start);
+                    let fields = decode_fields(row.bytes(), is_sorted_by)?;
                     key.extend_from_slice(
-                        of_decoded(self, &decode_fields(row.bytes(), is_sorted_by)?).as_bytes(),
+                        of_decoded(self, &fields, row.decoded_metadata()?.as_ref()).as_bytes(),
                     );
                     return Ok(());
                 }

@@ -15,12 +15,14 @@ use crate::{Collation, Rules, path::Component};
 /// The sort values of `document`, in the order of `fields`.
 pub(super) fn values<'a>(
     document: &'a Document,
+    metadata: Option<&'a Document>,
     fields: &[SortField],
     collation: &Collation,
 ) -> Vec<&'a Bson> {
     let cursors: Vec<Cursor<'a, '_>> = fields
         .iter()
         .enumerate()
+        .filter(|(_, field)| field.metadata.is_none())
         .map(|(index, field)| Cursor {
             field: index,
             ascending: field.ascending,
@@ -30,7 +32,8 @@ pub(super) fn values<'a>(
             path: field.path.components(),
         })
         .collect();
-    let mut values = vec![&Bson::Null; fields.len()];
+    let of_metadata = |field: &SortField| metadata?.get(field.metadata?.name());
+    let mut values = Vec::from_iter(fields.iter().map(|field| of_metadata(field).unwrap_or(&Bson::Null)));
     for (field, value) in resolve(cursors) {
         values[field] = value;
     }

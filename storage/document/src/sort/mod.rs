@@ -34,12 +34,20 @@ pub struct Sort {
 
 #[derive(Clone)]
 struct SortField {
+    /// For metadata, its name behind a dollar sign, which is the path of no index.
     path: FieldPath,
+    /// The kind of metadata that is read instead of a field.
+    metadata: Option<Metadata>,
     ascending: bool,
     rules: Rules,
 }
 
 impl SortField {
+    fn of_metadata(kind: Metadata, ascending: bool) -> Result<Self, DocumentError> {
+        let path = FieldPath::parse(&format!("${}", kind.name()))?;
+        Ok(Self { path, metadata: Some(kind), ascending, rules: Rules::default() })
+    }
+
     fn direct(&self, order: Ordering) -> Ordering {
         if self.ascending { order } else { order.reverse() }
     }
@@ -97,32 +105,28 @@ impl Sort {
                         "Illegal $meta sort: use a score, such as 'textScore' or 'score'",
                     )
                 })?;
-                fields.push(SortField { path: kind.path()?, ascending: false, rules });
+                fields.push(SortField::of_metadata(kind, false)?);
                 continue;
             }
             let path = check_expression_path(name)?;
             if value.as_document().is_some() && !rules.lacks_searches() {
                 return Err(DocumentError::location(17312, "$meta is the only expression that a sort takes"));
             }
-            fields.push(SortField { path, ascending: is_ascending(name, value)?, rules });
+            fields.push(SortField { path, metadata: None, ascending: is_ascending(name, value)?, rules });
         }
         Ok(Self { fields, collation: collation.clone() })
     }
 
     /// Nearest first, for rows with [`Metadata`].
     pub fn by_distance() -> Self {
-        let fields = Metadata::DISTANCE.path().into_iter().map(|path| SortField {
-            path,
-            ascending: true,
-            rules: Rules::default(),
-        });
-        Self { fields: fields.collect(), collation: Collation::default() }
+        let fields = SortField::of_metadata(Metadata::DISTANCE, true).into_iter().collect();
+        Self { fields, collation: Collation::default() }
     }
 
     /// The order of two documents.
     pub fn compare(&self, a: &Document, b: &Document) -> Ordering {
-        let a = keys::values(a, &self.fields, &self.collation);
-        let b = keys::values(b, &self.fields, &self.collation);
+        let a = keys::values(a, None, &self.fields, &self.collation);
+        let b = keys::values(b, None, &self.fields, &self.collation);
         self.fields
             .iter()
             .zip(a.iter().zip(b))
@@ -133,12 +137,17 @@ impl Sort {
 
     /// The sort key of `document` as bytes: cheaper than [`Sort::compare`] if each document is compared many times.
     pub fn key(&self, document: &Document) -> SortKey {
-        if let [field] = self.fields.as_slice()
+        self.key_with(document, None)
+    }
+
+    /// As [`Sort::key`], for a document that can have `metadata`.
+    pub fn key_with(&self, document: &Document, metadata: Option<&Document>) -> SortKey {
+        if let [field @ SortField { metadata: None, .. }] = self.fields.as_slice()
             && let Some(value) = keys::only_value(document, field, &self.collation)
         {
             return SortKey::new(&self.collation, [(value, field.ascending)].into_iter());
         }
-        let values = keys::values(document, &self.fields, &self.collation);
+        let values = keys::values(document, metadata, &self.fields, &self.collation);
         SortKey::new(&self.collation, values.into_iter().zip(self.fields.iter().map(|field| field.ascending)))
     }
 
@@ -162,18 +171,37 @@ impl Sort {
         self.fields.iter().map(|field| (&field.path, field.ascending))
     }
 
+    /// The paths that it reads of documents.
+    pub(crate) fn paths(&self) -> impl Iterator<Item = &FieldPath> {
+        self.fields.iter().filter(|field| field.metadata.is_none()).map(|field| &field.path)
+    }
+
+    /// The kind of metadata that it sorts by first, if it does.
+    pub(crate) fn first_metadata(&self) -> Option<Metadata> {
+        self.fields.first()?.metadata
+    }
+
+    /// As a request writes it, for explanations.
+    pub(crate) fn to_document(&self) -> Document {
+        let order = |field: &SortField| match field.metadata {
+            Some(kind) => bson::doc! {"$meta": kind.name()}.into(),
+            None => Bson::Int32(if field.ascending { 1 } else { -1 }),
+        };
+        self.fields.iter().map(|field| (field.path.text().to_owned(), order(field))).collect()
+    }
+
     /// Whether the sort has no fields.
     pub fn is_empty(&self) -> bool {
         self.fields.is_empty()
     }
 
     /// The key in a `$sort` stage. If that only sorts by `_id`, an array from an earlier stage counts as a whole.
-    pub(crate) fn stage_key(&self, row: &Document) -> SortKey {
+    pub(crate) fn stage_key(&self, row: &Document, metadata: Option<&Document>) -> SortKey {
         match (self.fields.as_slice(), row.get("_id")) {
             ([field], Some(id @ Bson::Array(_))) if field.path.text() == "_id" => {
                 SortKey::new(&self.collation, [(id, field.ascending)].into_iter())
             }
-            _ => self.key(row),
+            _ => self.key_with(row, metadata),
         }
     }
 }

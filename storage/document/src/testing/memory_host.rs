@@ -57,7 +57,8 @@ impl MemoryHost {
 
 impl Host for MemoryHost {
     type Error = DocumentError;
-    type Rows = vec::IntoIter<Result<Document, DocumentError>>;
+    /// Documents with their metadata.
+    type Rows = vec::IntoIter<(Document, Option<Document>)>;
     /// Each document after its keys.
     type Index = Vec<(Vec<Vec<u8>>, Vec<u8>)>;
     type Temporary = MemoryRecords;
@@ -85,7 +86,7 @@ impl Host for MemoryHost {
                 found = found.iter().map(|document| shown.apply(document)).collect::<Result<_, _>>()?;
             }
         }
-        let rows: Vec<_> = found.into_iter().map(Ok).collect();
+        let rows: Vec<_> = found.into_iter().map(|document| (document, None)).collect();
         Ok(ScanRows { rows: rows.into_iter(), sorted: self.sorts, reads_all: !self.sorts })
     }
 
@@ -107,11 +108,17 @@ impl Host for MemoryHost {
         mut take: impl FnMut(Lent<'_>) -> Result<bool, DocumentError>,
     ) -> Result<(), DocumentError> {
         let mut prepared = Vec::new();
-        while let Some(row) = rows.next() {
-            let row = encoded(&row?)?;
+        while let Some((row, metadata)) = rows.next() {
+            let row = encoded(&row)?;
             // Both forms in turns, as a store mixes them.
-            let is_prepared = rows.len() % 3 == 1 && preparation.apply(&row, &mut prepared);
-            if !take(if is_prepared { Lent::Prepared(&prepared) } else { Lent::Stored(&row) })? {
+            let lent = match &metadata {
+                Some(metadata) => Lent::WithMetadata(&row, metadata),
+                None if rows.len() % 3 == 1 && preparation.apply(&row, &mut prepared) => {
+                    Lent::Prepared(&prepared)
+                }
+                None => Lent::Stored(&row),
+            };
+            if !take(lent)? {
                 break;
             }
         }
@@ -164,7 +171,7 @@ impl Host for MemoryHost {
 
     fn statistics(&self, collection: &str, stage: &str, _: &Document) -> Result<Self::Rows, DocumentError> {
         let count = self.collections.get(collection).map_or(0, Vec::len) as i64;
-        Ok(vec![Ok(bson::doc! {"stage": stage, "count": count})].into_iter())
+        Ok(vec![(bson::doc! {"stage": stage, "count": count}, None)].into_iter())
     }
 
     /// Finds the documents that have a score in the field that the stage names as its `path`. It stops after the `wanted` rows, so that
@@ -182,12 +189,9 @@ impl Host for MemoryHost {
             documents.filter_map(|document| Some((document.get_f64(path).ok()?, document.clone()))).collect();
         found.sort_by(|a, b| b.0.total_cmp(&a.0));
         found.truncate(wanted.map_or(usize::MAX, |rows| rows as usize));
-        let rows = found.into_iter().map(|(score, mut document)| {
-            if !scores.is_empty() {
-                document.insert(Metadata::FIELD, scores.with_score(score));
-            }
-            Ok(document)
-        });
+        let rows = found
+            .into_iter()
+            .map(|(score, document)| (document, (!scores.is_empty()).then(|| scores.with_score(score))));
         Ok(rows.collect::<Vec<_>>().into_iter())
     }
 

@@ -209,9 +209,7 @@ pub fn show(
 ) -> Result<Vec<u8>, DocumentError> {
     match projection {
         Some(projection) => {
-            let ranked = filter.with_metadata(document, found);
-            let mut shown = projection.apply_updated(ranked.as_ref().unwrap_or(document), found, filter)?;
-            shown.remove(Metadata::FIELD);
+            let shown = projection.apply_updated(document, found, filter, filter.metadata_of(found))?;
             let shown = to_bytes(&shown)?;
             // The caller would reject it, and it is still possible to fail.
             decode_document(&shown)?;

@@ -108,7 +108,9 @@ impl DistinctSearch {
         };
         let ran = self.search.run(&prepare, |found| {
             match found {
-                Found::Stored(document) => self.values.add_encoded(&document.into_encoded()?)?,
+                Found::Stored(document) | Found::WithMetadata(document, _) => {
+                    self.values.add_encoded(&document.into_encoded()?)?
+                }
                 Found::Prepared(document) => self.values.add_encoded(document)?,
             }
             Ok(true)

@@ -160,10 +160,10 @@ impl Queries {
         let mut pipeline =
             Pipeline::parse_after_search(&sorting_stages(query, &parsed), parsed.metadata, &query.variables)?;
         if let Some(needed) = &parsed.needed {
-            pipeline.keep_only(needed.iter().map(String::as_str).chain(["_id", Metadata::FIELD]));
+            pipeline.keep_only(needed.iter().map(String::as_str).chain(["_id"]));
         }
         let execution = pipeline.execute(host, &query.collection, &query.variables, options)?;
-        let rows = PipelineRows::new(execution.hiding_metadata(false), shape).with_limit(query.limit);
+        let rows = PipelineRows::new(execution, shape).with_limit(query.limit);
         Ok(Some(Rows::Pipeline(Box::new(rows))))
     }
 

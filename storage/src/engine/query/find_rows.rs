@@ -50,8 +50,13 @@ impl FindRows {
         search.run(&prepare, |found| {
             let shown = match (found, shape) {
                 (Found::Prepared(shown), _) => shown.to_vec().into(),
-                (Found::Stored(mut document), Some(shape)) => shape.apply_stored(&mut document)?,
-                (Found::Stored(document), None) => document.into_bytes()?,
+                (Found::Stored(mut document), Some(shape)) => shape.apply_stored(&mut document, None)?,
+                (Found::WithMetadata(mut document, metadata), Some(shape)) => {
+                    shape.apply_stored(&mut document, Some(*metadata))?
+                }
+                (Found::Stored(document) | Found::WithMetadata(document, _), None) => {
+                    document.into_bytes()?
+                }
             };
             let wants_more = batch.push(shown);
             if let Some(left) = left {

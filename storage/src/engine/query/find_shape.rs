@@ -4,9 +4,7 @@ use std::sync::Arc;
 
 use bson::{Binary, Bson, Document, spec::BinarySubtype};
 use bytes::Bytes;
-use coffer_document::{
-    DocumentError, Filter, IndexCandidate, Metadata, Plan, Projection, Stored as _, encode_key,
-};
+use coffer_document::{DocumentError, Filter, IndexCandidate, Plan, Projection, Stored as _, encode_key};
 
 use super::{FindQuery, find::ParsedFind, search::Search};
 use crate::{
@@ -18,7 +16,6 @@ use crate::{
 pub struct FindShape {
     fields: Fields,
     show_record_id: bool,
-    hides_metadata: bool,
 }
 
 enum Fields {
@@ -33,43 +30,49 @@ impl FindShape {
         let fields = match projection {
             _ if query.return_key => Fields::Key(search.plan().clone(), search.indexes().to_vec()),
             Some(projection) => Fields::Projected(Box::new(projection), search.filter().clone()),
-            None if query.show_record_id || search.has_metadata() => Fields::All,
+            None if query.show_record_id => Fields::All,
             None => return None,
         };
-        Some(Self { fields, show_record_id: query.show_record_id, hides_metadata: search.has_metadata() })
+        Some(Self { fields, show_record_id: query.show_record_id })
     }
 
     /// For the rows of a view.
     pub(super) fn projecting(find: ParsedFind) -> Option<Self> {
         let fields = Fields::Projected(Box::new(find.projection?), Arc::new(find.filter));
-        Some(Self { fields, show_record_id: false, hides_metadata: false })
+        Some(Self { fields, show_record_id: false })
     }
 
     /// The result for a match, from bytes to bytes where that is possible.
     ///
     /// # Errors
     /// Those of the projection.
-    pub fn apply_stored(&self, found: &mut StoredDocument<'_>) -> Result<Bytes, DocumentError> {
-        match found.encoded().and_then(|bytes| self.apply_lightly(bytes)) {
+    pub fn apply_stored(
+        &self,
+        found: &mut StoredDocument<'_>,
+        metadata: Option<Document>,
+    ) -> Result<Bytes, DocumentError> {
+        match found.encoded().filter(|_| metadata.is_none()).and_then(|bytes| self.apply_lightly(bytes)) {
             Some(shown) => Ok(shown.into()),
-            None => Ok(to_bytes(&self.apply(found.document()?)?)?.into()),
+            None => Ok(to_bytes(&self.apply(found.document()?, metadata)?)?.into()),
         }
     }
 
-    /// The result for a match, unless that takes decoding it.
+    /// The result for a match without metadata, unless that takes decoding it.
     pub fn apply_lightly(&self, document: &[u8]) -> Option<Vec<u8>> {
         match &self.fields {
-            Fields::Projected(projection, filter) if !self.show_record_id && !self.hides_metadata => {
+            Fields::Projected(projection, filter) if !self.show_record_id => {
                 projection.apply_encoded(document, filter)
             }
             _ => None,
         }
     }
 
-    fn apply(&self, document: &Document) -> Result<Document, DocumentError> {
+    fn apply(&self, document: &Document, metadata: Option<Document>) -> Result<Document, DocumentError> {
         let mut shown = match &self.fields {
             Fields::All => document.clone(),
-            Fields::Projected(projection, filter) => projection.apply_matched(document, filter)?,
+            Fields::Projected(projection, filter) => {
+                projection.apply_updated(document, document, filter, metadata)?
+            }
             Fields::Key(plan, indexes) => {
                 let candidates = indexes
                     .iter()
@@ -77,9 +80,6 @@ impl FindShape {
                 plan.returned_key(document, &candidates.collect::<Vec<_>>())?
             }
         };
-        if self.hides_metadata {
-            shown.remove(Metadata::FIELD);
-        }
         if self.show_record_id {
             // The part of the record key that a sort or a projection preserves.
             let bytes = encode_key(document.get("_id").unwrap_or(&Bson::Null))?;

@@ -9,7 +9,7 @@ use super::{
     search::{Found, Search},
     search_rows::{ScoredRow, SearchRows},
 };
-use crate::{engine::state::StoredDocument, error::StorageError};
+use crate::error::StorageError;
 
 /// Documents for a pipeline, one at a time.
 pub enum HostRows {
@@ -56,11 +56,12 @@ impl HostRows {
             Self::Scored(rows, scores) => {
                 let mut rows = rows.lock();
                 while let Some(ScoredRow { document, score }) = rows.next_row()? {
-                    let mut row = StoredDocument::new(document);
-                    if let Some(score) = score.filter(|_| !scores.is_empty()) {
-                        row = row.with_metadata(scores.with_score(score))?;
-                    }
-                    if !take(Lent::Stored(&row.into_encoded()?))? {
+                    let metadata = score.filter(|_| !scores.is_empty()).map(|score| scores.with_score(score));
+                    let lent = match &metadata {
+                        Some(metadata) => Lent::WithMetadata(&document, metadata),
+                        None => Lent::Stored(&document),
+                    };
+                    if !take(lent)? {
                         break;
                     }
                 }
@@ -78,6 +79,9 @@ impl HostRows {
             matches += 1;
             match found {
                 Found::Stored(document) => take(Lent::Stored(&document.into_encoded()?)),
+                Found::WithMetadata(document, metadata) => {
+                    take(Lent::WithMetadata(&document.into_encoded()?, &metadata))
+                }
                 Found::Prepared(row) => take(Lent::Prepared(row)),
             }
         });

@@ -1,7 +1,7 @@
 //! The results of a pipeline, as BSON.
 
 use bytes::Bytes;
-use coffer_document::Execution;
+use coffer_document::{Execution, decode_stored};
 
 use super::{cursor::Batch, find_shape::FindShape, read_host::ReadHost};
 use crate::engine::state::{State, StoredDocument};
@@ -71,12 +71,15 @@ impl PipelineRows {
     /// Passes rows to `take` until it returns false.
     fn run(&mut self, mut take: impl FnMut(Bytes) -> bool) -> Result<(), StorageError> {
         let Self { execution: Some(execution), shape, left } = self else { return Ok(()) };
-        execution.run(&mut |row| {
+        execution.run_with_metadata(&mut |row| {
             *left = left.map(|left| left.saturating_sub(1));
-            coffer_memory::reserve(row.len())?;
+            coffer_memory::reserve(row.document().len())?;
             let shown = match shape {
-                Some(shape) => shape.apply_stored(&mut StoredDocument::new(row))?,
-                None => Bytes::copy_from_slice(row),
+                Some(shape) => {
+                    let metadata = (!row.metadata().is_empty()).then(|| decode_stored(row.metadata()));
+                    shape.apply_stored(&mut StoredDocument::new(row.document()), metadata.transpose()?)?
+                }
+                None => Bytes::copy_from_slice(row.document()),
             };
             Ok(take(shown) && *left != Some(0))
         })?;

@@ -72,7 +72,8 @@ impl<'a> SearchRequest<'a> {
     {
         PlanRequest {
             sort: self.sort,
-            needed: self.needed,
+            // Only a text index has the metadata of its matches. Other kinds are computed from whole documents.
+            needed: self.needed.filter(|_| self.metadata.is_empty() || filter.has_text()),
             hint: self.hint,
             limit: self.limit,
             ranks: true,
@@ -93,6 +94,8 @@ pub struct Reader {
 /// A match.
 pub enum Found<'a> {
     Stored(StoredDocument<'a>),
+    /// With the metadata that the search was asked for.
+    WithMetadata(StoredDocument<'a>, Box<Document>),
     /// What another thread has [made](Prepare) of it.
     Prepared(&'a [u8]),
 }
@@ -263,7 +266,7 @@ impl Search {
             return Ok(());
         }
         if let Some(mut nearest) = self.nearest.take() {
-            let result = self.follow_distances(&mut nearest, |document| take(Found::Stored(document)));
+            let result = self.follow_distances(&mut nearest, take);
             (self.is_done, self.nearest) = (result.is_err() || nearest.is_done(), Some(nearest));
             return result;
         }
@@ -289,8 +292,8 @@ impl Search {
                 &view,
                 &candidates,
                 &mut met,
-                prepare.is_some() || self.has_metadata(),
-                |document| take(Found::Stored(document)),
+                prepare.is_some() || !self.metadata.is_empty(),
+                take,
             ),
         };
         if met.bytes() <= MAX_IDLE_MET_BYTES {
@@ -376,10 +379,12 @@ impl Search {
         candidates: &[IndexCandidate<'_>],
         met: &mut MetDocuments,
         needs_documents: bool,
-        mut take: impl FnMut(StoredDocument<'_>) -> Result<bool, StorageError>,
+        mut take: impl FnMut(Found<'_>) -> Result<bool, StorageError>,
     ) -> Result<Option<Vec<Progress>>, StorageError> {
         if let Some(scan) = self.plan.scan_of_copies(candidates).filter(|_| self.metadata.is_empty()) {
-            return scan_copies(view, scan, &self.progress, &self.reader.examined, take);
+            return scan_copies(view, scan, &self.progress, &self.reader.examined, |copy| {
+                take(Found::Stored(copy))
+            });
         }
         let resumed = ResumedReader::new(view, &self.plan, &self.progress);
         let mut matches = self
@@ -405,7 +410,7 @@ impl Search {
     fn follow_distances(
         &self,
         nearest: &mut Nearest,
-        mut take: impl FnMut(StoredDocument<'_>) -> Result<bool, StorageError>,
+        mut take: impl FnMut(Found<'_>) -> Result<bool, StorageError>,
     ) -> Result<(), StorageError> {
         let (view, before) = (Undecoded(self.view()), nearest.examined);
         if before == (0, 0) {
@@ -428,17 +433,12 @@ impl Search {
         &self,
         mut found: Match<StoredDocument<'d>>,
         candidates: &[IndexCandidate<'_>],
-    ) -> Result<StoredDocument<'d>, StorageError> {
+    ) -> Result<Found<'d>, StorageError> {
         if self.metadata.is_empty() {
-            return Ok(found.document);
+            return Ok(Found::Stored(found.document));
         }
         let metadata = self.plan.metadata(&mut found, self.metadata, &self.filter, candidates)?;
-        Ok(found.document.with_metadata(metadata)?)
-    }
-
-    /// Whether its matches have [`Metadata::FIELD`].
-    pub fn has_metadata(&self) -> bool {
-        !self.metadata.is_empty()
+        Ok(Found::WithMetadata(found.document, Box::new(metadata)))
     }
 
     /// Passes the first `most` matches, before any was taken. Returns how many there were.

@@ -1,8 +1,8 @@
 //! A document between the store and its reader.
 
-use bson::{Document, doc};
+use bson::Document;
 use bytes::Bytes;
-use coffer_document::{DocumentError, Metadata, Stored, decode_stored};
+use coffer_document::{DocumentError, Stored, decode_stored};
 
 use super::{DocumentBytes, to_bytes};
 use crate::{error::StorageError, instance::DatabaseInstance};
@@ -36,26 +36,6 @@ impl<'a> StoredDocument<'a> {
     /// Wraps a stored value.
     pub fn new(bytes: impl Into<DocumentBytes<'a>>) -> Self {
         Self { bytes: Some(bytes.into()), decoded: None }
-    }
-
-    /// The same with [`Metadata::FIELD`].
-    ///
-    /// # Errors
-    /// None for documents that come from the store.
-    pub fn with_metadata(mut self, metadata: Document) -> Result<Self, DocumentError> {
-        let field = doc! { Metadata::FIELD: metadata };
-        if let Some(mut bytes) = self.bytes.take().map(DocumentBytes::into_vec) {
-            // In place of the terminator, without the length.
-            bytes.pop();
-            bytes.extend_from_slice(&to_bytes(&field)?[4..]);
-            let length = (bytes.len() as u32).to_le_bytes();
-            bytes[..4].copy_from_slice(&length);
-            self.bytes = Some(bytes.into());
-        }
-        if let Some(document) = &mut self.decoded {
-            document.extend(field);
-        }
-        Ok(self)
     }
 
     /// The document as BSON.

@@ -18,8 +18,8 @@ use super::{
     path,
 };
 use crate::{
-    DocumentError, Metadata,
-    raw::{Declined, Elements, InPlace, RawValue, Row},
+    DocumentError,
+    raw::{Declined, InPlace, RawValue, Row},
 };
 
 /// What an operator without a shortcut may allocate.
@@ -66,8 +66,8 @@ impl Expression {
 
     #[cold]
     fn of_decoded<'r>(&self, row: &'r Row<'r>) -> Result<RawValue<'r>, DocumentError> {
-        self.value(row.document()?, row.variables())?
-            .map_or(Ok(RawValue::Missing), |value| row.encode(&value))
+        let variables = row.decoded_variables()?;
+        self.value(row.document()?, &variables)?.map_or(Ok(RawValue::Missing), |value| row.encode(&value))
     }
 
     /// As [`Expression::of_row`], without ever decoding the row.
@@ -224,19 +224,11 @@ fn follow<'r>(root: &'r Root, names: &[String], bindings: &Bindings<'r, '_>) -> 
             (row.field(first.as_bytes())?, rest)
         }
         (Root::Bound(frame, index), _) => (bindings.bound(*frame, *index).ok_or(Declined)?, names),
-        (Root::Document, []) => return whole(row),
+        (Root::Document, []) => return Ok(RawValue::Document(row.bytes())),
+        (Root::Metadata(kind), _) => return Ok(row.metadata(*kind)?),
         (Root::Variable(name), _) => return in_variable(name, names, row),
     };
     if rest.is_empty() { Ok(start) } else { in_value(start, rest, row) }
-}
-
-#[inline(never)]
-fn whole<'r>(row: &'r Row<'r>) -> InPlace<'r> {
-    let document = RawValue::Document(row.bytes());
-    row.spend_pass(document)?;
-    let name = Metadata::FIELD.as_bytes();
-    let is_plain = Elements::of(row.bytes())?.surely_lack(name) || document.field(name)?.is_missing();
-    if is_plain { Ok(document) } else { Err(Declined) }
 }
 
 #[inline(never)]

@@ -175,10 +175,7 @@ fn operator(
         {
             return Err(unknown());
         }
-        "$meta" => {
-            let path = [Metadata::FIELD, Metadata::parse(argument)?.name()];
-            return Ok(Node::Path(scope.document(), path.map(str::to_owned).into()));
-        }
+        "$meta" => return Ok(Node::Path(scope.metadata(Metadata::parse(argument)?), Vec::new())),
         "$sigmoid" => {
             let power = bson!({"$exp": {"$multiply": [-1, argument]}});
             return node(&bson!({"$divide": [1, {"$add": [1, power]}]}), scope);

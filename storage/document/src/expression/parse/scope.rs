@@ -48,6 +48,12 @@ impl<'s> Scope<'s> {
         if self.variables.has_current() { Root::Variable("CURRENT".to_owned()) } else { self.document() }
     }
 
+    /// The document's metadata of this kind.
+    pub(super) fn metadata(&self, kind: crate::Metadata) -> Root {
+        self.reads_document.set(true);
+        Root::Metadata(kind)
+    }
+
     /// The future location of `name`'s value, if an enclosing operator binds it.
     pub(super) fn find(&self, name: &str) -> Option<Root> {
         let mut scope = self;

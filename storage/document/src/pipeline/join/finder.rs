@@ -14,7 +14,7 @@ use super::{
     values::{is_plain, keys_of, one_of},
 };
 use crate::{
-    DocumentError, FieldSet, Sort,
+    DocumentError, FieldSet, RowBytes, Sort,
     path::FieldPath,
     pipeline::{Host, JoinIndex, Take, context::Context},
     raw::{EMPTY, RawValue, append},
@@ -92,7 +92,7 @@ impl<H: Host> Finder<H> {
     ) -> Result<(), H::Error> {
         self.choose(other, other.correlations.iter().map(|(field, _)| field), context)?;
         if let Some((field, variable)) = other.correlations.get(self.correlation) {
-            let no_row = context.row(EMPTY);
+            let no_row = context.row(RowBytes::plain(EMPTY));
             let value = variable.of_row(&no_row)?;
             // For these, a filter's equality includes that of an expression, which is then tested.
             if is_plain(value) && self.find_unplanned(other, field, &[value], context, take)? {
@@ -273,7 +273,7 @@ impl<H: Host> ByIndex<H> {
         let Some(order) = self.order.as_ref().filter(|_| documents.len() > 1) else { return Ok(documents) };
         let mut keys = Documents::default();
         for document in &documents {
-            keys.add(|key| order.write_key(&context.row(document), Sort::key, key))?;
+            keys.add(|key| order.write_key(&context.row(RowBytes::plain(document)), Sort::key_with, key))?;
         }
         let mut indexes = Vec::from_iter(0..documents.len());
         indexes.sort_by_key(|index| keys.get(*index));

@@ -6,7 +6,7 @@ use bson::{Bson, Document, doc};
 
 use super::table::Table;
 use crate::{
-    DocumentError, Expression, FieldSet, Filter, Metadata, Variables,
+    DocumentError, Expression, FieldSet, Filter, Metadata, RowBytes, Variables,
     compare::type_name,
     path::{FieldPath, UsedFields, first_name},
     pipeline::{
@@ -262,7 +262,8 @@ impl SubPipeline {
             Box::new(Sorting::new(leading.sort.clone(), leading.rows, context)) as Box<dyn Operator<H>>
         });
         let mut chain = Chain::new(sorting.into_iter().chain(Stage::operators(stages, context)));
-        for document in documents {
+        let take = &mut |row: RowBytes<'_>| take(row.document());
+        for document in documents.iter().copied().map(RowBytes::plain) {
             context.host.check()?;
             if (all_match || leading.filter.matches_row(&context.row(document))?)
                 && !chain.push(0, document, context, take)?

@@ -6,7 +6,7 @@ use bson::{Bson, Document};
 
 use super::origin::{flag, includes};
 use crate::{
-    FieldSet, Metadata,
+    FieldSet,
     path::{UsedFields, first_name},
     pipeline::{
         parse::Written,
@@ -49,8 +49,8 @@ pub(in crate::pipeline) fn narrow(stages: &mut Vec<Written>, wanted: UsedFields)
 /// The stage that removes what is `needed`, but not `later`.
 fn prune(needed: &UsedFields, later: &UsedFields) -> Option<Written> {
     let mut names = needed.top_level();
-    // These two serve a late fetch and the caller.
-    names.retain(|name| !["_id", Metadata::FIELD].contains(name) && !later.touches(name));
+    // A late fetch and the caller need the `_id`.
+    names.retain(|name| *name != "_id" && !later.touches(name));
     (!names.is_empty()).then(|| Written {
         name: "prune".to_owned(),
         argument: Arc::new(Bson::Null),

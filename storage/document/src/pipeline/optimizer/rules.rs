@@ -101,6 +101,8 @@ fn filter_ahead(
         let used = UsedFields::of_condition(name, condition);
         let earlier_name = match name.starts_with('$') {
             false => origin_of_path(passed, name),
+            // The store tests its filter before a document has metadata.
+            true if used.has_metadata() => None,
             true if used.is_all() || used.has_expression() && target + 1 < at => None,
             true => used
                 .top_level()

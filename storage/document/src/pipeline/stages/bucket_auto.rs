@@ -8,7 +8,7 @@ use super::{
     Scope, accumulation::Accumulation, bucket::is_computed, granularity::Granularity, group_syntax::Group,
 };
 use crate::{
-    DocumentError,
+    DocumentError, RowBytes,
     accumulator::Accumulator,
     compare::{compare, type_name},
     expression::Expression,
@@ -220,7 +220,7 @@ impl<H: Host> Sink<H> for Bucketing<H> {
 }
 
 impl<H: Host> Operator<H> for Bucketing<H> {
-    fn push(&mut self, row: &[u8], out: &mut Vec<u8>, context: &Context<H>) -> Result<Flow, H::Error> {
+    fn push(&mut self, row: RowBytes<'_>, out: &mut Vec<u8>, context: &Context<H>) -> Result<Flow, H::Error> {
         if let Some(key_length) = self.stage.write_keyed(&context.row(row), out)? {
             self.push_keyed(&out[..key_length], &out[key_length..], context)?;
         }

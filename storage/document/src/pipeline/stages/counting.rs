@@ -3,7 +3,7 @@
 use bson::Bson;
 
 use crate::{
-    DocumentError, int_or_long,
+    DocumentError, RowBytes, int_or_long,
     pipeline::{
         Host,
         context::Context,
@@ -47,7 +47,7 @@ pub(super) fn parse_count(argument: &Bson) -> Result<String, DocumentError> {
 pub(super) struct Limit(pub(super) u64);
 
 impl<H: Host> Operator<H> for Limit {
-    fn push(&mut self, _: &[u8], _: &mut Vec<u8>, _: &Context<H>) -> Result<Flow, H::Error> {
+    fn push(&mut self, _: RowBytes<'_>, _: &mut Vec<u8>, _: &Context<H>) -> Result<Flow, H::Error> {
         let passes = self.0 > 0;
         self.0 = self.0.saturating_sub(1);
         Ok(Flow::same_if(passes))
@@ -62,7 +62,7 @@ impl<H: Host> Operator<H> for Limit {
 pub(super) struct Skip(pub(super) u64);
 
 impl<H: Host> Operator<H> for Skip {
-    fn push(&mut self, _: &[u8], _: &mut Vec<u8>, _: &Context<H>) -> Result<Flow, H::Error> {
+    fn push(&mut self, _: RowBytes<'_>, _: &mut Vec<u8>, _: &Context<H>) -> Result<Flow, H::Error> {
         let passes = self.0 == 0;
         self.0 = self.0.saturating_sub(1);
         Ok(Flow::same_if(passes))
@@ -83,7 +83,7 @@ impl Count {
 }
 
 impl<H: Host> Operator<H> for Count {
-    fn push(&mut self, _: &[u8], _: &mut Vec<u8>, _: &Context<H>) -> Result<Flow, H::Error> {
+    fn push(&mut self, _: RowBytes<'_>, _: &mut Vec<u8>, _: &Context<H>) -> Result<Flow, H::Error> {
         self.rows += 1;
         Ok(Flow::Nothing)
     }

@@ -6,7 +6,7 @@ use bson::{Bson, Document};
 
 use super::densify_syntax::{Densify, Range, partition_values};
 use crate::{
-    Collation, DocumentError,
+    Collation, DocumentError, RowBytes,
     compare::compare,
     decode::decode_own,
     limits::MAX_DENSIFIED_DOCUMENTS,
@@ -15,6 +15,7 @@ use crate::{
         context::Context,
         merge::Merge,
         operator::{Flow, Operator},
+        record::Record,
         sorter::Sorter,
     },
     raw::encoded,
@@ -40,9 +41,16 @@ enum DensifyPhase<H: Host> {
 /// What is left.
 struct Giving<H: Host> {
     rows: Merge<H>,
-    next: Option<Document>,
+    /// The next input row, and its decoded document.
+    next: Option<(Record, Document)>,
     /// The current partition.
     line: Option<Line>,
+}
+
+fn next_input<H: Host>(rows: &mut Merge<H>) -> Result<Option<(Record, Document)>, H::Error> {
+    let Some(record) = rows.next_record()? else { return Ok(None) };
+    let document = decode_own(record.document())?;
+    Ok(Some((record, document)))
 }
 
 /// The required values of one partition.
@@ -105,7 +113,7 @@ impl<H: Host> Densifying<H> {
     }
 
     /// Returns a document for the next value of the sequence, and advances it.
-    fn add(&mut self, line: &mut Line) -> Result<Document, DocumentError> {
+    fn add(&mut self, line: &mut Line) -> Result<Vec<u8>, DocumentError> {
         self.added += 1;
         if self.added > MAX_DENSIFIED_DOCUMENTS {
             return Err(DocumentError::location(
@@ -125,16 +133,16 @@ impl<H: Host> Densifying<H> {
         }
         self.stage.field.set(&mut document, line.next.clone());
         line.advance(&self.stage)?;
-        Ok(document)
+        encoded(&document)
     }
 }
 
 impl<H: Host> Densifying<H> {
     /// The next row, from the input or added.
-    fn advance(&mut self, left: &mut Giving<H>) -> Result<Option<Document>, H::Error> {
+    fn advance(&mut self, left: &mut Giving<H>) -> Result<Option<Vec<u8>>, H::Error> {
         loop {
             let Some(line) = &mut left.line else {
-                let Some(first) = &left.next else { return Ok(None) };
+                let Some((_, first)) = &left.next else { return Ok(None) };
                 left.line = self.line(Some(first))?;
                 if left.line.is_none() {
                     return Ok(None);
@@ -142,10 +150,10 @@ impl<H: Host> Densifying<H> {
                 continue;
             };
             let here = match &left.next {
-                Some(next) => self.partition_key(next)? == line.key,
+                Some((_, next)) => self.partition_key(next)? == line.key,
                 None => false,
             };
-            let value = left.next.as_ref().filter(|_| here).and_then(|next| self.stage.field.get(next));
+            let value = left.next.as_ref().filter(|_| here).and_then(|(_, next)| self.stage.field.get(next));
             match value {
                 Some(value) => {
                     let order = compare(&line.next, value);
@@ -155,8 +163,9 @@ impl<H: Host> Densifying<H> {
                     if order.is_eq() {
                         line.advance(&self.stage)?;
                     }
-                    let following = left.rows.next_document()?;
-                    return Ok(std::mem::replace(&mut left.next, following));
+                    let following = next_input(&mut left.rows)?;
+                    let given = std::mem::replace(&mut left.next, following);
+                    return Ok(given.map(|(record, _)| record.row().both().to_vec()));
                 }
                 None if line.is_left() => return Ok(Some(self.add(line)?)),
                 None => left.line = None,
@@ -166,8 +175,8 @@ impl<H: Host> Densifying<H> {
 }
 
 impl<H: Host> Operator<H> for Densifying<H> {
-    fn push(&mut self, bytes: &[u8], _: &mut Vec<u8>, context: &Context<H>) -> Result<Flow, H::Error> {
-        let row = decode_own(bytes)?;
+    fn push(&mut self, bytes: RowBytes<'_>, _: &mut Vec<u8>, context: &Context<H>) -> Result<Flow, H::Error> {
+        let row = decode_own(bytes.document())?;
         let value = match self.stage.field.get(&row) {
             // Documents without a value aren't part of a sequence.
             None | Some(Bson::Null | Bson::Undefined) => return Ok(Flow::Same),
@@ -183,7 +192,7 @@ impl<H: Host> Operator<H> for Densifying<H> {
         let mut key = self.partition_key(&row)?;
         key.extend(self.collation.key(value)?);
         if let DensifyPhase::Taking(sorter) = &mut self.state {
-            sorter.push(&key, bytes, context)?;
+            sorter.push(&key, bytes.both(), context)?;
         }
         Ok(Flow::Nothing)
     }
@@ -191,7 +200,7 @@ impl<H: Host> Operator<H> for Densifying<H> {
     fn end(&mut self, _: &Context<H>) -> Result<(), H::Error> {
         if let DensifyPhase::Taking(sorter) = std::mem::replace(&mut self.state, DensifyPhase::Turning) {
             let mut rows = sorter.finish()?;
-            let next = rows.next_document()?;
+            let next = next_input(&mut rows)?;
             // Explicit bounds are filled even without any rows between them.
             let line = match &next {
                 None if self.stage.partitions.is_empty() => self.line(None)?,
@@ -208,7 +217,7 @@ impl<H: Host> Operator<H> for Densifying<H> {
                 let given = self.advance(&mut left)?;
                 self.state = DensifyPhase::Giving(left);
                 let Some(given) = given else { return Ok(false) };
-                *out = encoded(&given)?;
+                *out = given;
                 Ok(true)
             }
             other => {

@@ -6,7 +6,7 @@ use bson::Bson;
 
 use super::{PipelineKind, Scope, Sorting, Stage};
 use crate::{
-    DocumentError, FieldSet, Sort, encode,
+    DocumentError, FieldSet, RowBytes, Sort, encode,
     limits::MAX_COMPUTED_BYTES,
     path::check_field_name,
     pipeline::{
@@ -14,11 +14,11 @@ use crate::{
         chain::Chain,
         context::Context,
         late_fetch::Fetching,
-        operator::{Flow, Operator, check_row, set_metadata},
+        operator::{Flow, Operator, check_row},
         optimizer::first_rows,
         specification::stages,
     },
-    raw::{RawValue, Writer, append, kind},
+    raw::{Writer, append, kind},
 };
 
 /// Passes each row through several pipelines, and returns one row with all their results.
@@ -79,29 +79,28 @@ impl<H: Host> Branch<H> {
     /// Takes a row, or the end of them. `bytes` is the size of the results of all pipelines. Overwrites `needed`.
     fn take(
         &mut self,
-        row: Option<&[u8]>,
+        row: Option<RowBytes<'_>>,
         needed: &mut Vec<u8>,
         bytes: &mut usize,
         context: &Context<H>,
     ) -> Result<(), H::Error> {
         let Self { chain, fields, elements, count } = self;
-        let mut gather = |row: &[u8]| {
-            *bytes += row.len();
+        let mut gather = |row: RowBytes<'_>| {
+            *bytes += row.document().len();
             check_results(*bytes)?;
             encode::element_header(elements, kind::DOCUMENT, *count);
             *count += 1;
-            if context.has_metadata {
-                set_metadata(row, RawValue::Missing, elements)?
-            } else {
-                append(elements, row)?
-            }
+            append(elements, row.document())?;
             Ok(true)
         };
         match (row, fields) {
-            (Some(row), Some(fields)) if row.len() >= context.variables.thresholds.wide_row_bytes => {
+            (Some(row), Some(fields))
+                if row.document().len() >= context.variables.thresholds.wide_row_bytes =>
+            {
                 needed.clear();
-                fields.copy(row, needed)?;
-                chain.push(0, needed, context, &mut gather).map(drop)?;
+                fields.copy(row.document(), needed)?;
+                row.pass_metadata(needed)?;
+                chain.push(0, RowBytes::split(needed), context, &mut gather).map(drop)?;
             }
             (Some(row), _) => chain.push(0, row, context, &mut gather).map(drop)?,
             (None, _) => chain.close(context)?,
@@ -168,7 +167,7 @@ impl<H: Host> Faceting<H> {
 
     fn take(
         &mut self,
-        row: Option<&[u8]>,
+        row: Option<RowBytes<'_>>,
         scratch: &mut Vec<u8>,
         context: &Context<H>,
     ) -> Result<(), H::Error> {
@@ -178,7 +177,12 @@ impl<H: Host> Faceting<H> {
 }
 
 impl<H: Host> Operator<H> for Faceting<H> {
-    fn push(&mut self, row: &[u8], scratch: &mut Vec<u8>, context: &Context<H>) -> Result<Flow, H::Error> {
+    fn push(
+        &mut self,
+        row: RowBytes<'_>,
+        scratch: &mut Vec<u8>,
+        context: &Context<H>,
+    ) -> Result<Flow, H::Error> {
         self.take(Some(row), scratch, context).map(|()| Flow::Nothing)
     }
 

@@ -5,11 +5,17 @@ use std::sync::Arc;
 use bson::{Bson, Document};
 
 use crate::{
-    DocumentError, Expression, Filter, Metadata, Variables,
+    DocumentError, Expression, Filter, Metadata, RowBytes, Variables,
     geo::Near,
     number::Number,
     path::FieldPath,
-    pipeline::{operator::Transform, plain_path::PlainPath},
+    pipeline::{
+        Host,
+        context::Context,
+        operator::{Flow, Operator},
+        plain_path::PlainPath,
+    },
+    raw::{RawValue, Row},
     truth::is_true,
 };
 
@@ -90,6 +96,21 @@ impl GeoNear {
         }
         Ok(Filter::of_near(near, variables))
     }
+
+    /// Writes `row` with its distance and its location.
+    fn write(&self, row: &Row<'_>, out: &mut Vec<u8>) -> Result<Flow, DocumentError> {
+        if let (Some(field), RawValue::Double(distance)) =
+            (&self.distance_field, row.metadata(Metadata::DISTANCE)?)
+        {
+            field.add(row.bytes(), RawValue::Double(distance * self.multiplier), out)?;
+        }
+        let location = row.metadata(Metadata::POINT)?;
+        if let Some(field) = self.location_field.as_ref().filter(|_| !location.is_missing()) {
+            let measured = std::mem::take(out);
+            field.add(if measured.is_empty() { row.bytes() } else { &measured }, location, out)?;
+        }
+        Ok(if out.is_empty() { Flow::Same } else { Flow::Written })
+    }
 }
 
 fn distance(name: &str, value: Option<&Bson>) -> Result<f64, DocumentError> {
@@ -100,18 +121,8 @@ fn distance(name: &str, value: Option<&Bson>) -> Result<f64, DocumentError> {
     }
 }
 
-impl Transform for GeoNear {
-    const BUILDS: bool = true;
-
-    fn apply(&self, mut row: Document, _: &Variables) -> Result<Option<Document>, DocumentError> {
-        if let Some((field, distance)) =
-            self.distance_field.as_ref().zip(Metadata::DISTANCE.of(&row).and_then(Bson::as_f64))
-        {
-            field.set(&mut row, Bson::Double(distance * self.multiplier));
-        }
-        if let Some((field, location)) = self.location_field.as_ref().zip(Metadata::POINT.of(&row).cloned()) {
-            field.set(&mut row, location);
-        }
-        Ok(Some(row))
+impl<H: Host> Operator<H> for Arc<GeoNear> {
+    fn push(&mut self, row: RowBytes<'_>, out: &mut Vec<u8>, context: &Context<H>) -> Result<Flow, H::Error> {
+        Ok(self.write(&context.row(row), out)?)
     }
 }

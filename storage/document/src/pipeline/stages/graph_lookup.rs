@@ -6,7 +6,7 @@ use bson::{Bson, Document, bson};
 
 use super::{PipelineKind, Scope};
 use crate::{
-    Collation, DocumentError, Filter,
+    Collation, DocumentError, Filter, RowBytes,
     accumulator::Packed,
     compare::type_name,
     expression::Expression,
@@ -129,7 +129,6 @@ impl GraphLookup {
         finder: &mut Finder<H>,
         context: &Context<H>,
     ) -> Result<Vec<u8>, H::Error> {
-        let context = &context.with(context.variables.clone());
         let mut found = Vec::new();
         let mut walk = Walk {
             collation: context.variables.collation(),
@@ -241,17 +240,17 @@ impl<H: Host> Searching<H> {
 }
 
 impl<H: Host> Operator<H> for Searching<H> {
-    fn push(&mut self, row: &[u8], out: &mut Vec<u8>, context: &Context<H>) -> Result<Flow, H::Error> {
+    fn push(&mut self, row: RowBytes<'_>, out: &mut Vec<u8>, context: &Context<H>) -> Result<Flow, H::Error> {
         let fields = context.row(row);
         let start = self.stage.start.of_row(&fields)?;
         let mut key = vec![start.kind(), start.is_missing().into()];
         start.write(&mut key)?;
         if let Some(found) = self.known.get(&key) {
-            self.stage.result.add(row, RawValue::Array(found), out)?;
+            self.stage.result.add(row.document(), RawValue::Array(found), out)?;
             return Ok(Flow::Written);
         }
         let found = self.stage.search(start, &mut self.finder, context)?;
-        self.stage.result.add(row, RawValue::Array(&found), out)?;
+        self.stage.result.add(row.document(), RawValue::Array(&found), out)?;
         let bytes = KNOWN_ENTRY_BYTES + key.capacity() + found.capacity();
         // It takes memory from other stages, which must then be able to spill.
         if context.memory.may_spill()

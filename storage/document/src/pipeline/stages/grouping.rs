@@ -10,7 +10,7 @@ use indexmap::map::IntoIter;
 
 use super::{accumulation::Accumulation, group_syntax::Group};
 use crate::{
-    DocumentError,
+    DocumentError, RowBytes,
     accumulator::Packed,
     pipeline::{
         Host, KeyMap,
@@ -160,7 +160,7 @@ impl<H: Host> Sink<H> for Grouping<H> {
 }
 
 impl<H: Host> Operator<H> for Grouping<H> {
-    fn push(&mut self, row: &[u8], key: &mut Vec<u8>, context: &Context<H>) -> Result<Flow, H::Error> {
+    fn push(&mut self, row: RowBytes<'_>, key: &mut Vec<u8>, context: &Context<H>) -> Result<Flow, H::Error> {
         let row = context.row(row);
         let id = self.stage.key.of(&row)?;
         id.write_key(context.variables.collation(), key)?;

@@ -6,7 +6,7 @@ use bson::Bson;
 
 use super::{PipelineKind, Scope, variables::Definitions};
 use crate::{
-    DocumentError, Expression,
+    DocumentError, Expression, RowBytes,
     limits::MAX_COMPUTED_BYTES,
     path::{FieldPath, check_expression_path, each_value},
     pipeline::{
@@ -82,7 +82,7 @@ impl Lookup {
     /// The array of the matching documents for `row`; `None` if they have more than `max_bytes`.
     fn find<H: Host>(
         &self,
-        row: &[u8],
+        row: RowBytes<'_>,
         max_bytes: usize,
         finder: &mut Finder<H>,
         context: &Context<H>,
@@ -100,18 +100,27 @@ impl Lookup {
         };
         match &self.equal {
             None => finder.find_correlated(&self.other, context, &mut take)?,
-            Some((local, foreign)) => {
-                finder.find_equal(&self.other, foreign, &values_at(row, local)?, context, &mut take)?
-            }
+            Some((local, foreign)) => finder.find_equal(
+                &self.other,
+                foreign,
+                &values_at(row.document(), local)?,
+                context,
+                &mut take,
+            )?,
         }
         array.finish();
         Ok((bytes <= max_bytes).then_some(found))
     }
 
     /// Begins a search for the matching documents of `row`, which can be paused.
-    pub(super) fn start<H: Host>(&self, row: &[u8], context: &Context<H>) -> Result<Execution<H>, H::Error> {
-        let condition =
-            |(local, foreign): &(FieldPath, FieldPath)| equal_to_one_of(foreign, &values_at(row, local)?);
+    pub(super) fn start<H: Host>(
+        &self,
+        row: RowBytes<'_>,
+        context: &Context<H>,
+    ) -> Result<Execution<H>, H::Error> {
+        let condition = |(local, foreign): &(FieldPath, FieldPath)| {
+            equal_to_one_of(foreign, &values_at(row.document(), local)?)
+        };
         let filter = self.equal.as_ref().map(condition).transpose()?;
         self.other.start(filter.as_ref(), self.context_for(row, context)?.into_owned())
     }
@@ -119,13 +128,12 @@ impl Lookup {
     /// The context of its pipeline, with the variables for `row`.
     fn context_for<'c, H: Host>(
         &self,
-        row: &[u8],
+        row: RowBytes<'_>,
         context: &'c Context<H>,
     ) -> Result<Cow<'c, Context<H>>, DocumentError> {
         let fields = context.row(row);
         let evaluate = |value: &Expression| value.of_row(&fields)?.decode_optional();
         Ok(match self.definitions.is_empty() {
-            true if context.has_metadata => Cow::Owned(context.with(context.variables.clone())),
             true => Cow::Borrowed(context),
             false => {
                 Cow::Owned(context.with(Arc::new(self.definitions.define(&context.variables, evaluate)?)))
@@ -178,19 +186,19 @@ impl<H: Host> LookingUp<H> {
     /// Writes `row` with its matching documents. Returns false, and writes nothing, if those have more than `max_bytes`.
     pub(super) fn join(
         &mut self,
-        row: &[u8],
+        row: RowBytes<'_>,
         max_bytes: usize,
         out: &mut Vec<u8>,
         context: &Context<H>,
     ) -> Result<bool, H::Error> {
         if let Some((found, _)) = &self.constant {
-            self.stage.result.add(row, RawValue::Array(found), out)?;
+            self.stage.result.add(row.document(), RawValue::Array(found), out)?;
             return Ok(true);
         }
         let Some(found) = self.stage.find(row, max_bytes, &mut self.finder, context)? else {
             return Ok(false);
         };
-        self.stage.result.add(row, RawValue::Array(&found), out)?;
+        self.stage.result.add(row.document(), RawValue::Array(&found), out)?;
         if self.stage.is_constant() {
             let mut held = context.memory.reserve();
             held.add(found.capacity());
@@ -201,7 +209,7 @@ impl<H: Host> LookingUp<H> {
 }
 
 impl<H: Host> Operator<H> for LookingUp<H> {
-    fn push(&mut self, row: &[u8], out: &mut Vec<u8>, context: &Context<H>) -> Result<Flow, H::Error> {
+    fn push(&mut self, row: RowBytes<'_>, out: &mut Vec<u8>, context: &Context<H>) -> Result<Flow, H::Error> {
         if self.join(row, MAX_COMPUTED_BYTES, out, context)? {
             return Ok(Flow::Written);
         }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::{
-    DocumentError, FieldSet, Variables,
+    DocumentError, FieldSet, RowBytes, Variables,
     pipeline::{
         Host,
         context::Context,
@@ -38,7 +38,7 @@ impl Prune {
 }
 
 impl<H: Host> Operator<H> for Prune {
-    fn push(&mut self, row: &[u8], out: &mut Vec<u8>, context: &Context<H>) -> Result<Flow, H::Error> {
-        Ok(self.write(row, &context.variables, out)?)
+    fn push(&mut self, row: RowBytes<'_>, out: &mut Vec<u8>, context: &Context<H>) -> Result<Flow, H::Error> {
+        Ok(self.write(row.document(), &context.variables, out)?)
     }
 }

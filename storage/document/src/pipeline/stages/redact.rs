@@ -4,7 +4,7 @@ use bson::{Bson, Document, bson};
 
 use super::Scope;
 use crate::{
-    DocumentError, Metadata, Variables,
+    DocumentError, Variables,
     expression::Expression,
     pipeline::operator::{Flow, Transform},
     raw::{Declined, Elements, RawValue, Row, Writer, append, kind},
@@ -66,9 +66,7 @@ impl Redact {
         }
         let mut left = Document::new();
         for (name, value) in document {
-            if name == Metadata::FIELD {
-                left.insert(name, value);
-            } else if let Some(value) = self.redact_value(value, root, variables)? {
+            if let Some(value) = self.redact_value(value, root, variables)? {
                 left.insert(name, value);
             }
         }
@@ -109,7 +107,6 @@ impl Redact {
         let (mut elements, mut left) = (Elements::of(bytes)?, Writer::new(out));
         while let Some(element) = elements.take()? {
             let flow = match element.kind {
-                _ if element.name == Metadata::FIELD.as_bytes() => Flow::Same,
                 kind::DOCUMENT => row.within(element.value, |level| self.flow(level))?,
                 kind::ARRAY => Flow::Written,
                 _ => Flow::Same,

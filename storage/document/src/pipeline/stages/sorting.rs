@@ -8,7 +8,7 @@ use std::sync::{
 use bson::Bson;
 
 use crate::{
-    Collation, DocumentError, Sort,
+    Collation, DocumentError, RowBytes, Sort,
     compare::type_name,
     number::Number,
     pipeline::{
@@ -147,12 +147,12 @@ impl<H: Host> Sink<H> for Sorting<H> {
 }
 
 impl<H: Host> Operator<H> for Sorting<H> {
-    fn push(&mut self, row: &[u8], key: &mut Vec<u8>, context: &Context<H>) -> Result<Flow, H::Error> {
+    fn push(&mut self, row: RowBytes<'_>, key: &mut Vec<u8>, context: &Context<H>) -> Result<Flow, H::Error> {
         match &mut self.order {
             Order::Sort(order) => order.sort.write_key(&context.row(row), Sort::stage_key, key)?,
             Order::Chance(random) => key.extend(random.draw().to_be_bytes()),
         }
-        self.push_keyed(key, row, context).map(|()| Flow::Nothing)
+        self.push_keyed(key, row.both(), context).map(|()| Flow::Nothing)
     }
 
     fn sink(&mut self) -> Option<&mut dyn Sink<H>> {
@@ -169,7 +169,7 @@ impl<H: Host> Operator<H> for Sorting<H> {
     fn next(&mut self, out: &mut Vec<u8>, _: &Context<H>) -> Result<bool, H::Error> {
         let SortPhase::Giving(rows) = &mut self.state else { return Ok(false) };
         let Some(record) = rows.next_record()? else { return Ok(false) };
-        append(out, record.document())?;
+        append(out, record.row().both())?;
         Ok(true)
     }
 }

@@ -6,7 +6,7 @@ use bson::Bson;
 
 use super::{PipelineKind, Scope};
 use crate::{
-    DocumentError,
+    DocumentError, RowBytes,
     pipeline::{
         Execution, Host,
         context::Context,
@@ -44,12 +44,11 @@ impl UnionWith {
 pub(super) struct Uniting(pub(super) Arc<UnionWith>);
 
 impl<H: Host> Operator<H> for Uniting {
-    fn push(&mut self, _: &[u8], _: &mut Vec<u8>, _: &Context<H>) -> Result<Flow, H::Error> {
+    fn push(&mut self, _: RowBytes<'_>, _: &mut Vec<u8>, _: &Context<H>) -> Result<Flow, H::Error> {
         Ok(Flow::Same)
     }
 
     fn sequel(&self, context: &Context<H>) -> Result<Option<Box<Execution<H>>>, H::Error> {
-        let rows = self.0.other.start(None, context.clone())?;
-        Ok(Some(Box::new(if context.has_metadata { rows.hiding_metadata(false) } else { rows })))
+        Ok(Some(Box::new(self.0.other.start(None, context.clone())?)))
     }
 }

@@ -5,7 +5,7 @@ use std::{mem, sync::Arc};
 use bson::Bson;
 
 use crate::{
-    DocumentError, FieldSet, Filter, Variables,
+    DocumentError, FieldSet, Filter, RowBytes, Variables,
     compare::type_name,
     pipeline::{
         Host,
@@ -131,6 +131,8 @@ pub(super) struct Unwinding {
     elements: Vec<u8>,
     /// The fields of a wide `row` that the next filter reads; otherwise empty.
     tested: Vec<u8>,
+    /// The metadata of the current input row, which each of its rows gets.
+    metadata: Vec<u8>,
     /// The position and the index of the next element.
     position: usize,
     index: i64,
@@ -138,18 +140,27 @@ pub(super) struct Unwinding {
 
 impl Unwinding {
     pub(super) fn new(stage: Arc<Unwind>) -> Self {
-        Self { stage, row: Vec::new(), elements: Vec::new(), tested: Vec::new(), position: 0, index: 0 }
+        Self {
+            stage,
+            row: Vec::new(),
+            elements: Vec::new(),
+            tested: Vec::new(),
+            metadata: Vec::new(),
+            position: 0,
+            index: 0,
+        }
     }
 
     /// Takes a row whose array begins with the element number `first_index`.
     pub(super) fn begin(
         &mut self,
-        row: &[u8],
+        input: RowBytes<'_>,
         first_index: i64,
         variables: &Variables,
         out: &mut Vec<u8>,
     ) -> Result<Flow, DocumentError> {
         let stage = &self.stage;
+        let row = input.document();
         let mut elements = match (stage.path.read(row)?, &stage.index) {
             (RawValue::Array(bytes), _) => Elements::of(bytes)?,
             (value, _) if value.is_nullish() && !stage.preserve => return Ok(Flow::Nothing),
@@ -165,6 +176,7 @@ impl Unwinding {
             self.row.reserve(row.len() - elements.rest().len());
             stage.path.write(row, RawValue::Null, &mut self.row)?;
             append(&mut self.elements, elements.rest())?;
+            input.metadata().clone_into(&mut self.metadata);
             self.index = first_index + 1;
             if let Some((_, fields)) =
                 stage.next_filter.as_ref().filter(|_| self.row.len() >= variables.thresholds.wide_row_bytes)
@@ -181,6 +193,7 @@ impl Unwinding {
             let value = element.read()?;
             if !self.is_rejected(value, out)? {
                 self.stage.write(&self.row, value, RawValue::Int64(self.index), out)?;
+                out.extend_from_slice(&self.metadata);
             }
             self.position += element.whole.len();
             self.index += 1;
@@ -204,7 +217,7 @@ impl Unwinding {
 }
 
 impl<H: Host> Operator<H> for Unwinding {
-    fn push(&mut self, row: &[u8], out: &mut Vec<u8>, context: &Context<H>) -> Result<Flow, H::Error> {
+    fn push(&mut self, row: RowBytes<'_>, out: &mut Vec<u8>, context: &Context<H>) -> Result<Flow, H::Error> {
         Ok(self.begin(row, 0, &context.variables, out)?)
     }
 

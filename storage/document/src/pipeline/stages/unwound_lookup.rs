@@ -7,6 +7,7 @@ use super::{
     unwind::{Unwind, Unwinding},
 };
 use crate::{
+    RowBytes,
     pipeline::{
         Execution, Host,
         context::Context,
@@ -25,6 +26,7 @@ pub(super) struct UnwoundLookup<H: Host> {
 
 /// A row whose documents come in parts.
 struct LongJoin<H: Host> {
+    /// With its metadata.
     row: Vec<u8>,
     documents: Execution<H>,
     /// How many documents the earlier parts had.
@@ -55,7 +57,9 @@ impl<H: Host> UnwoundLookup<H> {
         })?;
         array.finish();
         let mut joined = Vec::new();
-        self.lookup.result.add(&join.row, RawValue::Array(&part), &mut joined)?;
+        let row = RowBytes::split(&join.row);
+        self.lookup.result.add(row.document(), RawValue::Array(&part), &mut joined)?;
+        row.pass_metadata(&mut joined)?;
         // An empty last part must not count as an empty result.
         let is_left_out = first_index > 0 && join.count == first_index;
         self.long_join.take_if(|join| join.documents.is_done());
@@ -69,22 +73,29 @@ impl<H: Host> UnwoundLookup<H> {
         out: &mut Vec<u8>,
         context: &Context<H>,
     ) -> Result<Flow, H::Error> {
+        let joined = RowBytes::split(joined);
         match self.unwinding.begin(joined, first_index, &context.variables, out)? {
+            Flow::Nothing => return Ok(Flow::Nothing),
             // The caller doesn't have that row.
-            Flow::Same => Ok(append(out, joined).map(|()| Flow::Written)?),
-            flow => Ok(flow),
+            Flow::Same => append(out, joined.both())?,
+            Flow::Written => joined.pass_metadata(out)?,
         }
+        Ok(Flow::Written)
     }
 }
 
 impl<H: Host> Operator<H> for UnwoundLookup<H> {
-    fn push(&mut self, row: &[u8], out: &mut Vec<u8>, context: &Context<H>) -> Result<Flow, H::Error> {
+    fn push(&mut self, row: RowBytes<'_>, out: &mut Vec<u8>, context: &Context<H>) -> Result<Flow, H::Error> {
         let mut joined = Vec::new();
         if self.looking_up.join(row, context.variables.thresholds.unwound_join_bytes, &mut joined, context)? {
+            row.pass_metadata(&mut joined)?;
             return self.unwind(&joined, 0, out, context);
         }
-        self.long_join =
-            Some(LongJoin { row: row.to_vec(), documents: self.lookup.start(row, context)?, count: 0 });
+        self.long_join = Some(LongJoin {
+            row: row.both().to_vec(),
+            documents: self.lookup.start(row, context)?,
+            count: 0,
+        });
         self.next_part(out, context)
     }
 

@@ -8,6 +8,7 @@ mod facet;
 mod group;
 mod join;
 mod leading;
+mod metadata;
 mod optimizer;
 mod output;
 mod random;

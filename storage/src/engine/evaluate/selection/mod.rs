@@ -94,7 +94,7 @@ impl Selection {
     }
 
     fn sort_key(&self, sort: &Sort, document: &Document) -> SortKey {
-        sort.key(self.filter.with_metadata(document, document).as_ref().unwrap_or(document))
+        sort.key_with(document, self.filter.metadata_of(document).as_ref())
     }
 }
 

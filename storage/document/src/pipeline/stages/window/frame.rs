@@ -157,7 +157,7 @@ impl<H: Host> Frame<H> {
                 context.host.check()?;
                 let Some(row) = self.reader.next()? else { return Ok(false) };
                 let order = position.order_of(row.document())?;
-                (gather.input(&context.row(row.document()), &order)?, order)
+                (gather.input(&context.row(row.row()), &order)?, order)
             }
         };
         if !fits(&order) {

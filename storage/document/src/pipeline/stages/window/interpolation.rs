@@ -48,7 +48,7 @@ impl<H: Host> Interpolation<H> {
             context.host.check()?;
             let Some(row) = self.reader.next()? else { break };
             let order = Self::order(position.order_of(row.document())?, &mut self.last_order)?;
-            let value = expression.of_row(&context.row(row.document()))?.decode()?;
+            let value = expression.of_row(&context.row(row.row()))?.decode()?;
             match value {
                 Bson::Null | Bson::Undefined => {}
                 value if Number::of(&value).is_some() => {

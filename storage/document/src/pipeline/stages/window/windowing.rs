@@ -14,7 +14,7 @@ use super::{
     rank::Places,
 };
 use crate::{
-    DocumentError, Sort,
+    DocumentError, RowBytes, Sort,
     accumulator::check_held,
     pipeline::{
         Host,
@@ -77,7 +77,7 @@ impl WindowFields {
     /// Appends the key of `row`'s partition and of its place in that.
     fn write_key(&self, row: &Row<'_>, key: &mut Vec<u8>) -> Result<(), DocumentError> {
         self.write_partition_key(row, key)?;
-        self.sort.as_ref().map_or(Ok(()), |sort| sort.write_key(row, Sort::key, key))
+        self.sort.as_ref().map_or(Ok(()), |sort| sort.write_key(row, Sort::key_with, key))
     }
 
     /// Starts with the rows of a partition.
@@ -146,6 +146,7 @@ impl WindowFields {
         if self.output.is_empty() {
             append(out, record.document())?;
         }
+        record.row().pass_metadata(out)?;
         Ok(true)
     }
 }
@@ -170,9 +171,9 @@ impl<H: Host> Sink<H> for Windowing<H> {
 }
 
 impl<H: Host> Operator<H> for Windowing<H> {
-    fn push(&mut self, row: &[u8], key: &mut Vec<u8>, context: &Context<H>) -> Result<Flow, H::Error> {
+    fn push(&mut self, row: RowBytes<'_>, key: &mut Vec<u8>, context: &Context<H>) -> Result<Flow, H::Error> {
         self.stage.write_key(&context.row(row), key)?;
-        self.push_keyed(key, row, context).map(|()| Flow::Nothing)
+        self.push_keyed(key, row.both(), context).map(|()| Flow::Nothing)
     }
 
     fn sink(&mut self) -> Option<&mut dyn Sink<H>> {
@@ -198,7 +199,7 @@ impl<H: Host> Operator<H> for Windowing<H> {
             let Some(first) = rows.peek() else { return Ok(false) };
             // The key of a partition is a prefix of its rows' keys.
             let mut prefix = Vec::new();
-            self.stage.write_partition_key(&context.row(first.document()), &mut prefix)?;
+            self.stage.write_partition_key(&context.row(first.row()), &mut prefix)?;
             *present = Some(self.stage.begin(Partition::gather(rows, &prefix, context)?, context)?);
         }
     }
