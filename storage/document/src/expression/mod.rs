@@ -86,6 +86,26 @@ impl Expression {
         }
     }
 
+    /// The value of an argument that a stage needs when it is parsed, with null for a missing one.
+    ///
+    /// # Errors
+    ///
+    /// `FailedToParse`, which names the argument as `what`, if it reads a document or a variable that has no value yet; those of
+    /// [`Expression::parse`] and [`Expression::evaluate`].
+    pub(crate) fn constant(
+        what: &str,
+        expression: &Bson,
+        variables: &Variables,
+    ) -> Result<Bson, DocumentError> {
+        let (root, reads_document) = parse::parse(expression, variables)?;
+        if reads_document || variables.awaits_value(expression) {
+            return Err(DocumentError::failed_to_parse(format!(
+                "{what} must be a constant, so it can't use a field or a variable of a $lookup"
+            )));
+        }
+        Ok(Self { root }.evaluate(&Document::new(), variables)?.unwrap_or(Bson::Null))
+    }
+
     /// The value for `document`; `None` if it is missing.
     ///
     /// # Errors

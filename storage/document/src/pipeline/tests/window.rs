@@ -426,3 +426,21 @@ fn wrong_specifications() {
         (bson!({"$fill": {"output": {"a": {"method": "linear"}}}}), 605001),
     ]);
 }
+
+#[test]
+fn bounds_and_defaults_take_variables_of_the_command_but_not_of_a_join() {
+    let windows =
+        |function: &Bson| bson!({"$setWindowFields": {"sortBy": {"_id": 1}, "output": {"w": function}}});
+    let functions = [
+        (bson!({"$sum": 1, "window": {"documents": [0, {"$ifNull": ["$$three", 0]}]}}), 2),
+        (bson!({"$sum": 1, "window": {"range": [0, {"$ifNull": ["$$three", 0]}]}}), 2),
+        (bson!({"$shift": {"output": "$_id", "by": -1, "default": "$$three"}}), 3),
+    ];
+    for (function, first) in &functions {
+        let rows = bson!([{"_id": 1}, {"_id": 2}]);
+        check([(bson!([windows(function), {"$limit": 1}]), rows, Ok(bson!([{"_id": 1, "w": first}])))]);
+        let join = bson!({"from": "c", "let": {"three": "$_id"}, "pipeline": [windows(function)], "as": "j"});
+        refused([(bson!({"$lookup": join}), 9)]);
+    }
+    refused([(windows(&bson!({"$shift": {"output": "$a", "by": 1, "default": "$a"}})), 9)]);
+}

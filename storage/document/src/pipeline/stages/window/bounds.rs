@@ -1,6 +1,6 @@
 //! The rows in a window.
 
-use bson::{Bson, Document};
+use bson::Bson;
 
 use super::parse::SortBy;
 use crate::{
@@ -112,11 +112,7 @@ fn both<T>(
     let one = |bound: &Bson| match bound {
         Bson::String(word) if word == "unbounded" => Ok(Bound::Unbounded),
         Bson::String(word) if word == "current" => Ok(Bound::Current),
-        other => {
-            let value =
-                Expression::parse(other, scope.variables)?.evaluate(&Document::new(), scope.variables)?;
-            read(&value.unwrap_or(Bson::Null)).map(Bound::At)
-        }
+        other => read(&Expression::constant("a bound of a window", other, scope.variables)?).map(Bound::At),
     };
     match bounds {
         Bson::Array(bounds) if bounds.len() == 2 => Ok((one(&bounds[0])?, one(&bounds[1])?)),

@@ -234,11 +234,6 @@ impl Reader<'_> {
         Expression::parse(expression, self.scope.variables)
     }
 
-    fn constant(&self, expression: &Bson) -> Result<Bson, DocumentError> {
-        let value = self.expression(expression)?.evaluate(&Document::new(), self.scope.variables)?;
-        Ok(value.unwrap_or(Bson::Null))
-    }
-
     fn rank(&self, argument: &Bson, ranking: Ranking) -> Result<Function, DocumentError> {
         let name = self.name;
         if !matches!(argument, Bson::Document(fields) if fields.is_empty()) {
@@ -271,7 +266,8 @@ impl Reader<'_> {
             .and_then(Number::to_integer)
             .filter(|by| i32::try_from(*by).is_ok())
             .ok_or_else(|| failed("'$shift:by' field must be an integer".to_owned()))?;
-        let default = fields.get("default").map_or(Ok(Bson::Null), |default| self.constant(default))?;
+        let default = fields.get("default").unwrap_or(&Bson::Null);
+        let default = Expression::constant("the default of $shift", default, self.scope.variables)?;
         let bounds = Bounds::Documents(Bound::At(by), Bound::At(by));
         Ok(Function::Frame(Box::new(Gather::Shift(self.expression(output)?, default)), bounds))
     }
